@@ -1,4 +1,5 @@
 import express, { type Express, type Response } from 'express';
+import { nodeCallOf } from '../src/runtime/context/http.ts';
 import { createTaskCalls, type TaskCallsParts } from '../src/runtime/delays/task-calls.ts';
 import { textOf } from '../src/shared/core/errors.ts';
 
@@ -13,9 +14,6 @@ export type AppParts = TaskCallsParts & {
    */
   readonly isOnAppEngine?: boolean;
 };
-
-/** Larger than any task. */
-const bodyLimit = '2mb';
 
 /** Releases tasks at `POST /tasks/release` and serves health checks. */
 export function createApp({
@@ -55,16 +53,12 @@ export function createApp({
     );
     response.sendStatus(200);
   });
-  app.post(
-    '/tasks/release',
-    express.text({ type: () => true, limit: bodyLimit }),
-    async (request, response) => {
-      const isOwnTask = isOnAppEngine && request.headers['x-appengine-queuename'] !== undefined;
-      const { status, text } = await (isOwnTask ? handleOwnTask : handleTask)(request);
-      if (text === undefined) response.sendStatus(status);
-      else response.status(status).send(text);
-    },
-  );
+  app.post('/tasks/release', async (request, response) => {
+    const isOwnTask = isOnAppEngine && request.headers['x-appengine-queuename'] !== undefined;
+    const { status, text } = await (isOwnTask ? handleOwnTask : handleTask)(nodeCallOf(request));
+    if (text === undefined) response.sendStatus(status);
+    else response.status(status).send(text);
+  });
   return Object.assign(app, {
     /**
      * Closes keep-alive connections, which would otherwise deliver more tasks to an instance that

@@ -2,12 +2,10 @@ import { openDeployable } from '../src/runtime/deployable.ts';
 import { releaseService } from '../src/runtime/services.ts';
 import { textOf } from '../src/shared/core/errors.ts';
 import { preferBundledClients } from '../src/shared/packages.ts';
-import { boundBodies } from '../src/shared/transports/bodies.ts';
 import { createApp } from './app.ts';
 
 try {
   preferBundledClients(import.meta.dirname);
-  boundBodies();
   const { flush, ...service } = await releaseService(
     await openDeployable('appengine', process.env),
   );

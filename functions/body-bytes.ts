@@ -1,6 +1,8 @@
 import { subscribe } from 'node:diagnostics_channel';
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { brotliDecompressSync, gunzipSync, inflateSync } from 'node:zlib';
+import { tryParseJson } from '../src/shared/core/json.ts';
+import { maxPushBytes } from '../src/shared/transports/bodies.ts';
 
 const sentType = Symbol('the content type as it was sent');
 type HiddenTypeRequest = IncomingMessage & { [sentType]?: string | undefined };
@@ -24,31 +26,7 @@ export function sentHeaders({ headers, [sentType]: type }: HiddenTypeRequest): I
   return headers;
 }
 
-/** The framework's own limit. */
-export const maxBodyBytes = 2 ** 30;
-
-/**
- * The raw body; undefined if it exceeds the limit. Never settles for an aborted request, which
- * cannot be answered anyway.
- */
-export const bodyBytes = (request: IncomingMessage): Promise<Buffer | undefined> =>
-  new Promise((resolve) => {
-    if (Number(request.headers['content-length']) > maxBodyBytes) return resolve(undefined);
-    const chunks: Buffer[] = [];
-    let bytes = 0;
-    request.on('data', (chunk: Buffer) => {
-      bytes += chunk.length;
-      if (bytes > maxBodyBytes) resolve(undefined);
-      else chunks.push(chunk);
-    });
-    // The listeners live as long as the request, so empty `chunks` to avoid retaining a second copy
-    // of the body.
-    request.on('end', () => resolve(Buffer.concat(chunks.splice(0))));
-  });
-
 const decompressors = { gzip: gunzipSync, deflate: inflateSync, br: brotliDecompressSync };
-/** The size of a push of the largest message in base64. */
-const maxOutputLength = 16_000_000;
 
 /**
  * Parses a compressed JSON body; undefined if the body is not compressed or not JSON. The raw bytes
@@ -58,7 +36,9 @@ export function parseCompressed(headers: IncomingHttpHeaders, bytes: Uint8Array)
   const decompress =
     decompressors[headers['content-encoding']?.toLowerCase() as keyof typeof decompressors];
   try {
-    return decompress && JSON.parse(decompress(bytes, { maxOutputLength }).toString());
+    return (
+      decompress && tryParseJson(decompress(bytes, { maxOutputLength: maxPushBytes }).toString())
+    );
   } catch {
     return undefined;
   }

@@ -1,11 +1,12 @@
 import type { Request, Response } from '@google-cloud/functions-framework';
 import type { PushService } from '../src/runtime/services.ts';
-import type { PushAnswer } from '../src/shared/transports/push.ts';
-import { bodyBytes, maxBodyBytes, parseCompressed, sentHeaders } from './body-bytes.ts';
+import { system } from '../src/shared/core/time.ts';
+import { maxPushBytes, readUpload } from '../src/shared/transports/bodies.ts';
+import { createBodyBudget } from '../src/shared/transports/body-budget.ts';
+import { parseCompressed, sentHeaders } from './body-bytes.ts';
 
 export type HttpFunction = (request: Request, response: Response) => Promise<void>;
 
-const tooLarge: PushAnswer = { status: 413, text: `a body may have ${maxBodyBytes} bytes at most` };
 const readyPaths = new Set(['/ready', '/readyz']);
 
 /**
@@ -17,6 +18,7 @@ export function httpFunction({
   commands = {},
   isReady = async () => true,
 }: PushService): HttpFunction {
+  const budget = createBodyBudget(system.clock);
   return async (request, response) => {
     const { method, path } = request;
     const command = commands[path];
@@ -35,10 +37,17 @@ export function httpFunction({
       return;
     }
     if (method === 'POST') {
-      const [headers, rawBody] = [sentHeaders(request), await bodyBytes(request)];
-      const { status, text } = rawBody
-        ? await push({ headers, body: parseCompressed(headers, rawBody), rawBody })
-        : tooLarge;
+      if (response.closed) return;
+      const headers = sentHeaders(request);
+      // A function has no concurrency limit of its own, so a push keeps its share while it runs.
+      const share = budget.share();
+      response.once('close', share.release);
+      const upload = { chunks: request, length: headers['content-length'] };
+      const rawBody = await readUpload(upload, maxPushBytes, share);
+      const { status, text } =
+        'status' in rawBody
+          ? rawBody
+          : await push({ headers, body: parseCompressed(headers, rawBody), rawBody });
       if (text === undefined) response.status(status).end();
       else response.status(status).send(text);
       return;

@@ -2,7 +2,6 @@ import { http } from '@google-cloud/functions-framework';
 import { textOf } from '../src/shared/core/errors.ts';
 import type { Environment } from '../src/shared/core/options.ts';
 import { preferBundledClients } from '../src/shared/packages.ts';
-import { boundBodies } from '../src/shared/transports/bodies.ts';
 import { keepBodyBytes } from './body-bytes.ts';
 import { startDedup } from './dedup.ts';
 import { startDelay } from './delay.ts';
@@ -32,7 +31,6 @@ try {
     );
   preferBundledClients(import.meta.dirname);
   keepBodyBytes();
-  boundBodies();
   http(target, await start(process.env, import.meta.dirname));
 } catch (error) {
   console.error(`${target || 'the function'} does not start: ${textOf(error)}`);

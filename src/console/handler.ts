@@ -1,6 +1,7 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import { failureOf, textOf } from '../shared/core/errors.ts';
 import type { Log } from '../shared/core/ports.ts';
+import { type BodyRefusal, readUpload } from '../shared/transports/bodies.ts';
 import { acted, isAllowed, noted } from './acting.ts';
 import { type Answers, createAnswers } from './answers.ts';
 import { assets } from './assets.ts';
@@ -113,7 +114,9 @@ export function createHandler({
     if (path === 'health') return plain(200, 'Ok');
     if (!['GET', 'HEAD', 'POST'].includes(method))
       return plain(405, 'Only GET, HEAD and POST are allowed.', { allow: 'GET, HEAD, POST' });
-    const form = method === 'POST' ? decodedFields(await formOf(request)) : undefined;
+    const sent = method === 'POST' ? await formOf(request) : undefined;
+    if (sent && 'status' in sent) return plain(sent.status, sent.text);
+    const form = sent && decodedFields(sent);
     const foreign = refusalOf(request, names);
     const caller: Caller = foreign === undefined ? await callerOf(request) : { access: 'none' };
     if (caller.access === 'none' || (form && !isAllowed(caller, form))) {
@@ -192,7 +195,7 @@ function send(
 /** No form of ours comes near it. */
 const formBytes = 64 * 1024;
 
-async function formOf(request: IncomingMessage): Promise<URLSearchParams> {
+async function formOf(request: IncomingMessage): Promise<URLSearchParams | BodyRefusal> {
   const { body } = request as { readonly body?: unknown };
   // An app that has read the body keeps its fields there; Express also puts an empty object there
   // where nobody has read anything.
@@ -200,11 +203,7 @@ async function formOf(request: IncomingMessage): Promise<URLSearchParams> {
     const fields = Object.entries(Object(body)).map(([name, value]) => [name, String(value)]);
     return new URLSearchParams(Object.fromEntries(fields));
   }
-  const chunks: Buffer[] = [];
-  let bytes = 0;
-  for await (const chunk of request as AsyncIterable<Buffer>) {
-    bytes += chunk.length;
-    if (bytes <= formBytes) chunks.push(chunk);
-  }
-  return new URLSearchParams(bytes <= formBytes ? Buffer.concat(chunks).toString() : '');
+  const upload = { chunks: request, length: request.headers['content-length'] };
+  const bytes = await readUpload(upload, formBytes);
+  return 'status' in bytes ? bytes : new URLSearchParams(bytes.toString());
 }

@@ -2,6 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { isDeepStrictEqual } from 'node:util';
 import { invalid, textOf } from '../../shared/core/errors.ts';
 import type { Log } from '../../shared/core/ports.ts';
+import { type BodyAllowance, readUpload, type Upload } from '../../shared/transports/bodies.ts';
 
 export type HttpReply = { readonly status: number; readonly text?: string; readonly type?: string };
 
@@ -15,7 +16,7 @@ export type HttpCall = {
    * Present if no parser has read the body, which is then read only once the caller is known. It
    * may return an error response instead.
    */
-  readonly readBody?: (maxBytes: number) => Promise<Buffer | HttpReply>;
+  readonly readBody?: (maxBytes: number, allowance?: BodyAllowance) => Promise<Buffer | HttpReply>;
 };
 
 type NodeRequest = IncomingMessage & { readonly body?: unknown; readonly rawBody?: unknown };
@@ -65,7 +66,8 @@ export function httpHandlerOf(
   const fetch = async (request: Request): Promise<Response> => {
     if (typeof Object(request).headers?.get !== 'function')
       throw invalid('fetch takes a web Request; with Hono, pass c.req.raw');
-    const readBody = (maxBytes: number) => bytesOf(request.body ?? [], request.bodyUsed, maxBytes);
+    const upload = { chunks: request.body ?? [], length: request.headers.get('content-length') };
+    const readBody = readerOf(upload, () => request.bodyUsed);
     const call = { headers: Object.fromEntries(request.headers), body: undefined, readBody };
     const { status, text, type = 'text/plain' } = await answerTo(request.method, call);
     return new Response(text ?? null, { status, headers: { 'content-type': type } });
@@ -73,50 +75,30 @@ export function httpHandlerOf(
   return Object.assign(listener, { fetch });
 }
 
-function nodeCallOf(request: NodeRequest): HttpCall {
+export function nodeCallOf(request: NodeRequest): HttpCall {
   const { headers, body, rawBody, readable } = request;
   if (rawBody instanceof Uint8Array) return { headers, body: body ?? rawBody, rawBody };
   // A parser of Express 4 sets `body` to `{}` also for a content type that it does not read.
   const isParsed =
     body !== undefined && body !== null && !(readable && isDeepStrictEqual(body, {}));
-  return {
-    headers,
-    body,
-    ...(!isParsed && {
-      readBody: (maxBytes: number) => bytesOf(request, request.readableDidRead, maxBytes),
-    }),
-  };
+  if (isParsed) return { headers, body };
+  const upload = { chunks: request, length: headers['content-length'] };
+  return { headers, body, readBody: readerOf(upload, () => request.readableDidRead) };
 }
-
-type Chunks = AsyncIterable<Uint8Array | string> | Iterable<Uint8Array>;
 
 /**
- * @throws INVALID_SETTINGS if the body is gone: an empty body would end a task as a dead letter
- * without its message
+ * The reader rejects with INVALID_SETTINGS if the body is gone: an empty body would end a task as a
+ * dead letter without its message.
  */
-async function bytesOf(
-  source: Chunks,
-  isRead: boolean,
-  maxBytes: number,
-): Promise<Buffer | HttpReply> {
-  if (isRead)
-    throw invalid(
-      'the body was read before the toolkit got the request; put it in request.body, or pass a clone of a web Request',
-    );
-  const chunks: Buffer[] = [];
-  let bytes = 0;
-  try {
-    for await (const chunk of source) {
-      bytes += chunk.length;
-      if (bytes > maxBytes)
-        return { status: 413, text: `the body is larger than ${maxBytes} bytes` };
-      chunks.push(Buffer.from(chunk));
-    }
-  } catch {
-    return { status: 400, text: 'the request ended before its body did' };
-  }
-  return Buffer.concat(chunks);
-}
+const readerOf =
+  (upload: Upload, isRead: () => boolean): NonNullable<HttpCall['readBody']> =>
+  async (maxBytes, allowance) => {
+    if (isRead())
+      throw invalid(
+        'the body was read before the toolkit got the request; put it in request.body, or pass a clone of a web Request',
+      );
+    return readUpload(upload, maxBytes, allowance);
+  };
 
 /** The body as a string, even if a body parser has already read it. */
 export function textOfBody(body: unknown): string {

@@ -1,11 +1,9 @@
 import { invalid } from '../../shared/core/errors.ts';
 import type { Message } from '../../shared/core/message.ts';
+import { type BodyAllowance, maxPushBytes } from '../../shared/transports/bodies.ts';
 import { messageOf } from '../../shared/transports/push.ts';
 import { type WakeUp, wakeUpOf } from '../../shared/wake/decide.ts';
 import { type HttpCall, type HttpReply, textOfBody } from '../context/http.ts';
-
-/** A message of 10 MB in base64, with its attributes. */
-const maxPushBytes = 16_000_000;
 
 /**
  * Parses a request to a receiver, or returns an error response if its body cannot be read.
@@ -14,8 +12,9 @@ const maxPushBytes = 16_000_000;
  */
 export async function readPush(
   call: HttpCall,
+  allowance: BodyAllowance,
 ): Promise<{ readonly message: Message } | { readonly wakeUp: WakeUp } | HttpReply> {
-  const bytes = (await call.readBody?.(maxPushBytes)) ?? call.rawBody;
+  const bytes = (await call.readBody?.(maxPushBytes, allowance)) ?? call.rawBody;
   if (bytes && 'status' in bytes) return bytes;
   const { headers } = call;
   const body = call.readBody ? undefined : call.body;

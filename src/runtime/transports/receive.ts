@@ -2,6 +2,8 @@ import { errorCodeOf, ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import { fullSubscriptionName, type Message } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
+import { requestRunMs } from '../../shared/core/time.ts';
+import { type BodyShare, createBodyBudget } from '../../shared/transports/body-budget.ts';
 import { pullOptions } from '../../shared/transports/pull.ts';
 import { messageOfEvent } from '../../shared/transports/push.ts';
 import { createPushSlots } from '../../shared/transports/push-slots.ts';
@@ -82,6 +84,7 @@ export async function receive<Transaction>(
 
   // The rate of a batch handler counts calls, so it must not limit the deliveries that fill them.
   const slots = createPushSlots(concurrency, system.clock, batch ? undefined : controls.pace);
+  const bodies = createBodyBudget(system.clock, requestRunMs);
   const timers =
     context.config.platform.cpu === 'always'
       ? startWakeTimers(context, () => wake(undefined))
@@ -112,7 +115,7 @@ export async function receive<Transaction>(
     if (!current.known && (await subscription.appeared(isNamed))) await reopen();
   };
 
-  const take = (pushed: Message): Promise<HttpReply> =>
+  const take = (pushed: Message, share?: BodyShare): Promise<HttpReply> =>
     slots.inRequest(async ({ inPlace, signal }) => {
       context.registration.touch();
       if (pushed.subscription !== '' && shortName(pushed.subscription) !== shortName(name))
@@ -122,6 +125,8 @@ export async function receive<Transaction>(
       const message = { ...pushed, subscription: ownName };
       let result = notNow;
       await inPlace(async () => {
+        // From here on, `concurrency` limits the memory.
+        share?.release();
         result = await current.answer(message, signal);
       });
       // Parking needs no slot, and a rejected push would stall its stream for a back-off.
@@ -131,7 +136,7 @@ export async function receive<Transaction>(
         result = await current.answer(message, signal);
       await parts.beforeAnswer();
       return result;
-    });
+    }, share?.waitedMs());
 
   const wake = async (wakeUp: WakeUp | undefined): Promise<HttpReply> => {
     // Protection: a closing receiver leaves a wake-up to another instance.
@@ -147,8 +152,8 @@ export async function receive<Transaction>(
     return { status: 400, text: reason };
   };
 
-  opened.resolve(async (call) => {
-    const read = await readPush(call).catch((error: unknown) =>
+  const answerWithin = async (call: HttpCall, share: BodyShare): Promise<HttpReply> => {
+    const read = await readPush(call, share).catch((error: unknown) =>
       errorCodeOf(error) === 'MALFORMED_MESSAGE' ? refused(textOf(error)) : Promise.reject(error),
     );
     if ('status' in read) return read;
@@ -160,7 +165,11 @@ export async function receive<Transaction>(
       return refused(
         `this endpoint receives ${shortName(name)}; give each subscription its own path and its own receive call`,
       );
-    return take(read.message);
+    return take(read.message, share);
+  };
+  opened.resolve((call) => {
+    const share = bodies.share();
+    return answerWithin(call, share).finally(share.release);
   });
 
   let closing: Promise<void> | undefined;
@@ -168,7 +177,7 @@ export async function receive<Transaction>(
     controls.close(timeoutMs);
     timers?.stop();
     const ending = [...new Set([first, current])].map(({ passes }) => passes.stop());
-    const [left] = await Promise.all([slots.close(timeoutMs), ...ending]);
+    const [left] = await Promise.all([slots.close(timeoutMs, bodies.pending()), ...ending]);
     if (left > 0)
       log.error({ subscription: name, requests: left }, 'handler abandoned: it did not stop');
     await controls.recorded();

@@ -2,38 +2,65 @@
 export type ByteLimiter = {
   /**
    * Calls `begin` once there is capacity, synchronously if possible. The caller must call `leave`
-   * exactly once when it is done.
+   * when it is done.
    */
-  enter(bytes: number, begin: (leave: () => void) => void): void;
+  enter(bytes: number, begin: (leave: () => void) => void): ByteTicket;
+  hasWaiters(): boolean;
+};
+
+export type ByteTicket = {
+  /** Frees the bytes, or stops waiting for them. Further calls do nothing. */
+  leave(): void;
+  /** Frees the bytes above this number. */
+  shrinkTo(bytes: number): void;
 };
 
 /** Requests up to this size never wait, so that a few large messages cannot block ordinary ones. */
-const smallBytes = 100_000;
+export const smallBytes = 100_000;
 
 /**
  * Admits requests in order, up to `mostBytes` in total. An oversized request is admitted once no
  * other large request is active.
  */
 export function createByteLimiter(mostBytes: number): ByteLimiter {
-  const waiting: { readonly bytes: number; readonly begin: (leave: () => void) => void }[] = [];
+  const waiting = new Set<{ readonly bytes: number; start(): void }>();
   let takenBytes = 0;
   const admit = () => {
-    while (waiting[0]) {
-      const { bytes, begin } = waiting[0];
-      if (takenBytes > 0 && takenBytes + bytes > mostBytes) return;
-      waiting.shift();
-      takenBytes += bytes;
-      begin(() => {
-        takenBytes -= bytes;
-        admit();
-      });
+    for (const waiter of waiting) {
+      if (takenBytes > 0 && takenBytes + waiter.bytes > mostBytes) return;
+      waiting.delete(waiter);
+      waiter.start();
     }
   };
   return {
     enter(bytes, begin) {
-      if (bytes <= smallBytes) return begin(() => {});
-      waiting.push({ bytes, begin });
-      admit();
+      let ownBytes = 0;
+      const hold = (held: number) => {
+        takenBytes += held - ownBytes;
+        ownBytes = held;
+      };
+      const shrinkTo = (kept: number) => {
+        hold(Math.min(kept, ownBytes));
+        admit();
+      };
+      const leave = () => {
+        waiting.delete(waiter);
+        shrinkTo(0);
+      };
+      const waiter = {
+        bytes,
+        start() {
+          hold(bytes);
+          begin(leave);
+        },
+      };
+      if (bytes <= smallBytes) begin(leave);
+      else {
+        waiting.add(waiter);
+        admit();
+      }
+      return { leave, shrinkTo };
     },
+    hasWaiters: () => waiting.size > 0,
   };
 }

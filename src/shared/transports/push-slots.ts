@@ -49,17 +49,18 @@ export function createPushSlots(concurrency: number, clock: Clock, pace?: Pace) 
       admitWaiting();
     });
 
-  const endedWithin = (timeoutMs: number) =>
-    waitAtMost(clock, timeoutMs, Promise.allSettled(requests.keys()));
+  const endedWithin = (timeoutMs: number, others: readonly Promise<unknown>[] = []) =>
+    waitAtMost(clock, timeoutMs, Promise.allSettled([...requests.keys(), ...others]));
 
   return {
     /**
      * Resolves once `answer` and all work that it started have ended. Work that gets no slot in
      * time is skipped.
+     * @param waitedMs how long the request has waited already
      */
-    inRequest<T>(answer: (scope: Scope) => Promise<T>): Promise<T> {
+    inRequest<T>(answer: (scope: Scope) => Promise<T>, waitedMs = 0): Promise<T> {
       const stop = new AbortController();
-      const untilMs = clock.monotonicMs() + requestRunMs;
+      const untilMs = clock.monotonicMs() + requestRunMs - waitedMs;
       const started = new Set<Promise<void>>();
       let isAnswered = false;
       const mayBegin = () =>
@@ -106,13 +107,14 @@ export function createPushSlots(concurrency: number, clock: Clock, pace?: Pace) 
     },
     /**
      * Stops starting work and waits for open requests. Their signals abort after `timeoutMs`.
+     * @param arriving the ends of requests whose bodies are still being read
      * @returns the number of requests still running a second later
      */
-    async close(timeoutMs: number): Promise<number> {
+    async close(timeoutMs: number, arriving: readonly Promise<unknown>[] = []): Promise<number> {
       isClosing = true;
       isDraining = true;
       refuseWaiting();
-      await endedWithin(timeoutMs);
+      await endedWithin(timeoutMs, arriving);
       isDraining = false;
       for (const stop of requests.values())
         stop.abort(
