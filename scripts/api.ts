@@ -70,7 +70,7 @@ export const idsOnMainPage: ReadonlySet<string> = new Set(
 );
 
 /** The options that `startEmulator` itself passes to each service. */
-const injected = ['faults', 'time', 'journal', 'identity', 'strict', 'appEngineUrl'];
+const injected = ['faults', 'time', 'journal', 'identity', 'strict', 'production', 'appEngineUrl'];
 
 /** Members that only the toolkit itself uses. */
 const internalMembers: Readonly<Record<string, readonly string[]>> = {

@@ -5,6 +5,7 @@ import { checkRules } from '../emulator/core/faults.ts';
 import { manualTime } from '../emulator/core/time.ts';
 import { checkIndexes } from '../emulator/firestore/index-definitions.ts';
 import type { AccountDefinition } from '../emulator/iam/accounts.ts';
+import { modeVariables } from '../emulator/mode.ts';
 import type { Emulator, EmulatorOptions } from '../emulator/server.ts';
 import { type Environment, trimAndUnquote } from '../shared/core/options.ts';
 import { UsageError } from './command-line/failure.ts';
@@ -38,14 +39,17 @@ export async function runEmulator(
       : whole('--seed', flags.seed, 2 ** 32 - 1);
   const dataDir = flags['data-dir'];
   const appEngineUrl = flags['app-engine-url'];
+  const production = flags.production === true;
+  const strict = production || flags.strict === true;
   for (const flag of ['accounts', 'print-permissions'] as const)
-    if (flags[flag] && !flags.strict) throw new UsageError(`--${flag} needs --strict`);
+    if (flags[flag] && !strict) throw new UsageError(`--${flag} needs --strict`);
   // `startEmulator` validates them.
   const definitions = (
     flags.accounts === undefined ? [] : await readJsonArgument('--accounts', flags.accounts)
   ) as readonly AccountDefinition[];
   const options: EmulatorOptions = {
-    strict: flags.strict === true,
+    strict,
+    production,
     accounts: definitions,
     host: trimAndUnquote(flags.host),
     ports: {
@@ -139,11 +143,17 @@ async function variablesOf(flags: Invocation<'emulator'>['flags']): Promise<Vari
       FIRESTORE_EMULATOR_HOST: `127.0.0.1:${whole('--firestore-port', flags['firestore-port'], 65_535)}`,
       CLOUD_TASKS_EMULATOR_HOST: `127.0.0.1:${whole('--tasks-port', flags['tasks-port'], 65_535)}`,
       METADATA_SERVER_DETECTION: 'none',
+      ...modeVariables(flags.production === true),
     };
   }
   const file = join(folder, addressFile);
   if (!existsSync(file)) throw new UsageError(`no emulator has used the data folder ${folder}`);
-  return (await readJsonArgument('--data-dir', file)) as Variables;
+  const variables = (await readJsonArgument('--data-dir', file)) as Variables;
+  if (flags.production && variables.PTK_EMULATOR_MODE === undefined)
+    throw new UsageError(
+      `the emulator of ${folder} is not in production mode; restart it with --production`,
+    );
+  return variables;
 }
 
 /** Exported if the shell sets no project; the emulator accepts any project id. */

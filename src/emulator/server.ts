@@ -5,7 +5,7 @@ import { checkRules, createFaults, type FaultPlan } from './core/faults.ts';
 import { type CallParts, prepareProtos } from './core/grpc.ts';
 import { type Journal, noJournal, sqliteJournal } from './core/journal.ts';
 import { createIdentity } from './core/oidc.ts';
-import { createPortSets, type Ports, variablesOf } from './core/port-sets.ts';
+import { type Addresses, createPortSets, type Ports, variablesOf } from './core/port-sets.ts';
 import { realTime, type Time } from './core/time.ts';
 import type { Emulator } from './emulator.ts';
 import { createFirestoreEmulator, type FirestoreOptions } from './firestore/service.ts';
@@ -13,6 +13,7 @@ import { type AccountDefinition, createAccounts } from './iam/accounts.ts';
 import { createAuthority, owner } from './iam/authority.ts';
 import { guarded } from './iam/guard.ts';
 import { listen } from './listen.ts';
+import { modeOf, modeVariables } from './mode.ts';
 import { createPubsubEmulator, type PubsubOptions } from './pubsub/service.ts';
 import { createRest, isRest } from './rest/rest.ts';
 import { createAppEngineFront } from './tasks/app-engine-front.ts';
@@ -38,6 +39,11 @@ export type EmulatorOptions = {
    * false.
    */
   readonly strict?: boolean;
+  /**
+   * Implies `strict`, and adds Firestore locks that wait, push back-off, slow start and Pub/Sub's
+   * administrator quota. `env` then has `PTK_EMULATOR_MODE=production`. Default: false.
+   */
+  readonly production?: boolean;
   /** The accounts that a strict emulator starts with; `account` adds more. */
   readonly accounts?: readonly AccountDefinition[];
   /**
@@ -56,7 +62,7 @@ export type EmulatorOptions = {
    */
   readonly allowedHosts?: readonly string[];
   readonly pubsub?: Omit<PubsubOptions, keyof CallParts | 'identity'>;
-  readonly firestore?: Omit<FirestoreOptions, keyof CallParts | 'strict'>;
+  readonly firestore?: Omit<FirestoreOptions, keyof CallParts | 'strict' | 'production'>;
   readonly tasks?: Omit<TasksOptions, keyof CallParts | 'identity' | 'appEngineUrl'>;
 };
 
@@ -85,9 +91,8 @@ export async function startEmulator<T extends Time = Time>(
     throw new Error(
       `the URL of the App Engine app is "${appEngineUrl}"; it must be a URL such as http://127.0.0.1:8080`,
     );
-  const { strict = false, accounts: definitions = [] } = options;
-  if (typeof strict !== 'boolean')
-    throw new Error(`strict is ${JSON.stringify(strict)}; it must be true or false`);
+  const { strict, production } = modeOf(options);
+  const { accounts: definitions = [] } = options;
   if (!Array.isArray(definitions))
     throw new Error('accounts must be an array of { email, grants, ports }');
   await prepareProtos();
@@ -98,7 +103,7 @@ export async function startEmulator<T extends Time = Time>(
   const parts = { time, faults, journal };
   const createServices = () => ({
     pubsub: createPubsubEmulator({ ...options.pubsub, ...parts, identity }),
-    firestore: createFirestoreEmulator({ ...options.firestore, ...parts, strict }),
+    firestore: createFirestoreEmulator({ ...options.firestore, ...parts, strict, production }),
     tasks: createTasksEmulator({ ...options.tasks, ...parts, identity, appEngineUrl }),
   });
   const services = orClose(createServices, journal);
@@ -132,8 +137,12 @@ export async function startEmulator<T extends Time = Time>(
       (isRest(request) ? rest : controlled)(request, response);
     return listen(register, port, onRequest, allowedHosts, host);
   });
+  const envOf = (addresses: Addresses) => ({
+    ...variablesOf(addresses),
+    ...modeVariables(production),
+  });
   const accounts = createAccounts(authority, (email, ports) =>
-    portSets.open(email, ports).then(variablesOf),
+    portSets.open(email, ports).then(envOf),
   );
   const stop = async () => {
     for (const service of Object.values(services)) service.close();
@@ -155,7 +164,7 @@ export async function startEmulator<T extends Time = Time>(
     closed.catch(() => {});
     let closing: Promise<void> | undefined;
     running = {
-      env: variablesOf(addresses),
+      env: envOf(addresses),
       pubsub: { ...services.pubsub, address: addresses.pubsub },
       firestore: { ...services.firestore, address: addresses.firestore },
       tasks: { ...services.tasks, address: addresses.tasks },

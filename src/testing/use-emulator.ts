@@ -28,6 +28,7 @@ const emulatorShape: Shape<EmulatorOptions & { connect: unknown }> = {
   host: is.any,
   ports: is.any,
   strict: is.any,
+  production: is.any,
   accounts: is.any,
   appEngineUrl: is.any,
   dataDir: is.any,

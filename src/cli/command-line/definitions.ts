@@ -75,6 +75,11 @@ export const emulatorFlags = {
     type: 'boolean',
     about: 'enforce indexes and IAM, and return empty responses to some pulls',
   },
+  production: {
+    type: 'boolean',
+    about:
+      'implies --strict; adds lock waits, push back-off, slow start and the administrator quota',
+  },
   accounts: {
     type: 'string',
     value: 'FILE',
@@ -122,6 +127,7 @@ export const emulatorFlags = {
 const emulatorEnvFlags = {
   ...portFlags,
   'data-dir': { ...dataDir, about: 'print the variables of the emulator that uses this directory' },
+  production: { type: 'boolean', about: 'the emulator was started with --production' },
 } as const satisfies Flags;
 
 const redriveFlags = {

@@ -3,16 +3,21 @@ import type { Time } from '../core/time.ts';
 import { type Change, createDocuments, type Documents } from './documents.ts';
 import { type Timestamp, timestampOf } from './instants.ts';
 import type { CommitResponse, DatabaseJournal, KeptDatabase } from './journaled.ts';
+import { createLockWaits } from './lock-waits.ts';
 import { createPast } from './past.ts';
 import { runQuery, takesPart } from './query.ts';
 import { createReadLocks } from './read-locks.ts';
 import { readableMicros, type Snapshot, snapshotAt } from './snapshot.ts';
-import { createTransactions, type Outcome, type Transaction } from './transactions.ts';
+import { contention, createTransactions, type Outcome, type Transaction } from './transactions.ts';
 import type { CountCommit } from './usage.ts';
+import { writeLocksOf } from './write-locks.ts';
 import { type CommitPlan, planCommit, targetOf, type Write } from './writes.ts';
 
 export type TransactionOptions =
-  | { readonly mode?: 'readWrite' }
+  | {
+      readonly mode?: 'readWrite';
+      readonly readWrite?: { readonly retryTransaction: Buffer } | null;
+    }
   | { readonly mode: 'readOnly'; readonly readOnly: { readonly readTime: Timestamp | null } };
 
 /**
@@ -32,16 +37,25 @@ export type Reader = Snapshot & {
 };
 
 export type Database = {
+  /** In production mode, use `readWith` for a read that may be part of a transaction. */
   read(consistency: Consistency): Reader;
+  /**
+   * In production mode, a read in a transaction may wait for a lock. `use` then runs again, so it
+   * must have no effect before its last read.
+   */
+  readWith<Answer>(
+    consistency: Consistency,
+    use: (reader: Reader) => Answer,
+  ): Answer | Promise<Answer>;
   begin(options: TransactionOptions | null): Buffer;
-  /** At once, unless a live transaction has read what a commit without a transaction writes. */
+  /** At once, unless it has to wait for a lock. */
   commit(writes: readonly Write[], transaction: Buffer): CommitResponse | Promise<CommitResponse>;
   /** Without a transaction; answers with the document as this write left it. */
   commitOne(write: Write): Change['after'] | Promise<Change['after']>;
   rollback(transaction: Buffer): void;
   /** Called with what each commit changes, right after it; returns the removal. */
   watch(watcher: Watcher): () => void;
-  /** How many commits wait for a transaction to end. */
+  /** How many requests wait for a lock. */
   waiting(): number;
   liveTransactions(): number;
   readonly documents: Documents;
@@ -59,19 +73,16 @@ export type DatabaseParts = {
   readonly journal: DatabaseJournal;
   /** What was there when the process before ended. */
   readonly kept?: KeptDatabase | undefined;
-  /**
-   * How long a commit without a transaction waits for transactions that have read what it writes.
-   */
+  /** How long a request waits for a lock. */
   readonly lockTimeoutMs: number;
+  /** Transactions wait for locks too. */
+  readonly production?: boolean | undefined;
   /** Whether this commit of a transaction is to be refused on purpose. */
   readonly abortsNext: () => boolean;
   readonly countCommit?: CountCommit;
 };
 
 const noneBegun = Buffer.alloc(0);
-
-const contention = (): RpcError =>
-  aborted('Too much contention on these documents. Please try again.');
 
 /**
  * One database with its transactions.
@@ -81,6 +92,8 @@ const contention = (): RpcError =>
  * what still holds, and its commit is as if all of it happened at that instant. Only a commit
  * without a transaction waits, for those that had read before it came; it holds nothing meanwhile,
  * so nothing deadlocks.
+ *
+ * In production mode the older transaction wins instead, and the younger waits: see `lock-waits.ts`.
  */
 export function createDatabase({
   name,
@@ -88,6 +101,7 @@ export function createDatabase({
   journal,
   kept,
   lockTimeoutMs,
+  production,
   abortsNext,
   countCommit,
 }: DatabaseParts): Database {
@@ -103,22 +117,30 @@ export function createDatabase({
     whenEnded(transaction) {
       locks.release(transaction);
       if (transaction.snapshotAtMicros !== undefined) past.release(transaction.id);
+      lockWaits?.wake();
     },
   });
+  const lockWaits = production
+    ? createLockWaits({ time, timeoutMs: lockTimeoutMs, locks, transactions })
+    : undefined;
   const watchers = new Set<Watcher>();
 
   const presentMicros = () => {
     namedAtMicros = Math.max(Math.floor(time.nowMs() * 1_000), namedAtMicros);
     return namedAtMicros;
   };
+  const planUncounted = (writes: readonly Write[]) =>
+    planCommit(
+      name,
+      writes,
+      documents.get,
+      Math.max(Math.floor(time.nowMs() * 1_000), namedAtMicros + 1),
+    );
+  const locksFor = (writes: readonly Write[]) => () =>
+    writeLocksOf(writes, planUncounted, documents.get);
   const plan = (writes: readonly Write[]) => {
     try {
-      return planCommit(
-        name,
-        writes,
-        documents.get,
-        Math.max(Math.floor(time.nowMs() * 1_000), namedAtMicros + 1),
-      );
+      return planUncounted(writes);
     } catch (error) {
       countCommit?.(writes, 'refused');
       throw error;
@@ -166,6 +188,8 @@ export function createDatabase({
     writes: readonly Write[],
     applied: (plan: CommitPlan) => Answer,
   ): Answer | Promise<Answer> => {
+    if (lockWaits)
+      return lockWaits.commit(undefined, locksFor(writes), () => applied(plan(writes)));
     const planned = plan(writes);
     const holders = locks.holdersOf(planned.changes.values());
     return holders.size === 0
@@ -173,7 +197,7 @@ export function createDatabase({
       : whenEnded(holders).then(() => applied(plan(writes)));
   };
 
-  const commitTransaction = (writes: readonly Write[], id: string): CommitResponse => {
+  const commitNow = (writes: readonly Write[], id: string): CommitResponse => {
     const outcome = transactions.outcomeOf(id);
     if (outcome?.kind === 'committed') return outcome.response;
     const transaction = transactions.live(id);
@@ -192,11 +216,21 @@ export function createDatabase({
       throw error;
     }
   };
+  const commitTransaction = (writes: readonly Write[], id: string) => {
+    if (!lockWaits || transactions.outcomeOf(id)) return commitNow(writes, id);
+    const transaction = transactions.live(id);
+    return transaction.snapshotAtMicros === undefined
+      ? lockWaits.commit(transaction, locksFor(writes), () => commitNow(writes, id))
+      : commitNow(writes, id);
+  };
 
   const snapshotMicros = (readTime: Timestamp) =>
     readableMicros(readTime, presentMicros(), past.knownSinceMicros());
   const begin = (options: TransactionOptions | null | undefined): Transaction => {
-    if (options?.mode !== 'readOnly') return transactions.begin();
+    if (options?.mode !== 'readOnly') {
+      const retried = production ? options?.readWrite?.retryTransaction : undefined;
+      return transactions.begin(undefined, retried?.toString());
+    }
     const { readTime } = options.readOnly;
     const atMicros = readTime ? snapshotMicros(readTime) : presentMicros();
     const transaction = transactions.begin(atMicros);
@@ -222,33 +256,53 @@ export function createDatabase({
     return {
       ...presentReader(),
       get(document) {
+        lockWaits?.checkDocument(transaction, document);
         locks.lockDocument(transaction, document);
         return documents.get(document);
       },
       query(queryPlan) {
         const result = runQuery(queryPlan, documents);
-        locks.lockResult(transaction, takesPart(queryPlan, result.last));
+        const range = takesPart(queryPlan, result.last);
+        lockWaits?.checkResult(transaction, range);
+        locks.lockResult(transaction, range);
         return result;
       },
     };
   };
 
+  const read = ({ transaction, newTransaction, readTime }: Consistency): Reader => {
+    if (newTransaction) {
+      const begun = begin(newTransaction);
+      return { ...transactionReader(begun), begun: Buffer.from(begun.id) };
+    }
+    if (transaction?.length) return transactionReader(transactions.live(transaction.toString()));
+    return readTime ? snapshotReader(snapshotMicros(readTime)) : presentReader();
+  };
+  const readWith: Database['readWith'] = (consistency, use) => {
+    const { transaction: given, newTransaction } = consistency;
+    if (!lockWaits || !(newTransaction || given?.length)) return use(read(consistency));
+    const transaction = newTransaction ? begin(newTransaction) : transactions.live(String(given));
+    const id = Buffer.from(transaction.id);
+    const answer = lockWaits.read(transaction, () =>
+      use({ ...read({ transaction: id }), begun: newTransaction ? id : noneBegun }),
+    );
+    // The caller never learns the id, so it could not release the locks.
+    if (newTransaction && answer instanceof Promise)
+      answer.catch(() => transactions.end(transaction));
+    return answer;
+  };
+
   const close = () => {
     transactions.close();
-    for (const turnAway of waiting)
-      turnAway(new RpcError(status.UNAVAILABLE, `the database ${name} was closed`));
+    const closed = new RpcError(status.UNAVAILABLE, `the database ${name} was closed`);
+    for (const turnAway of waiting) turnAway(closed);
+    lockWaits?.rejectAll(closed);
   };
 
   return {
     documents,
-    read({ transaction, newTransaction, readTime }) {
-      if (newTransaction) {
-        const begun = begin(newTransaction);
-        return { ...transactionReader(begun), begun: Buffer.from(begun.id) };
-      }
-      if (transaction?.length) return transactionReader(transactions.live(transaction.toString()));
-      return readTime ? snapshotReader(snapshotMicros(readTime)) : presentReader();
-    },
+    read,
+    readWith,
     begin: (options) => Buffer.from(begin(options).id),
     commit: (writes, transaction) =>
       transaction.length > 0
@@ -264,7 +318,7 @@ export function createDatabase({
       watchers.add(watcher);
       return () => watchers.delete(watcher);
     },
-    waiting: () => waiting.size,
+    waiting: () => lockWaits?.count() ?? waiting.size,
     liveTransactions: transactions.count,
     close,
     erase() {

@@ -22,6 +22,7 @@ export type DatabasesParts = {
   readonly faults: Faults;
   readonly journal: Journal;
   readonly lockTimeoutMs: number;
+  readonly production: boolean;
   readonly countCommit: CountCommit;
 };
 
@@ -30,6 +31,7 @@ export function createDatabases({
   faults,
   journal,
   lockTimeoutMs,
+  production,
   countCommit,
 }: DatabasesParts): Databases {
   const databases = new Map<string, Database>();
@@ -42,6 +44,7 @@ export function createDatabases({
       journal: databaseJournal(journal, name),
       kept,
       lockTimeoutMs,
+      production,
       abortsNext,
       countCommit,
     });

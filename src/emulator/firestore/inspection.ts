@@ -38,7 +38,7 @@ export type Inspection = {
   storedBytes(): Readonly<Record<string, number>>;
   /** Transactions that have neither ended nor expired. */
   liveTransactions(): number;
-  /** How many commits wait for a transaction that has read what they write. */
+  /** How many commits wait for a lock. In production mode, waiting reads count too. */
   waitingCommits(): number;
 };
 

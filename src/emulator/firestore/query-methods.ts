@@ -41,31 +41,34 @@ export function queryMethods(
 ) {
   const answersTo = (
     request: QueryRequest,
+    checkWanted: () => void,
     given: StructuredQuery,
     aggregations?: readonly Aggregation[],
-  ): readonly object[] => {
+  ): readonly object[] | Promise<readonly object[]> => {
     const queried = databases.above(request.parent);
     // Refused before the read begins a transaction that nobody would end.
     if (aggregations) aggregated([], aggregations);
     const query = aggregations ? inAggregatedOrder(request.parent, given, aggregations) : given;
     const plan = planned(request.parent, query);
-    const reader = queried.read(request);
-    const execute = () => {
-      const executed = aggregations
-        ? aggregationOf(reader, plan, aggregations)
-        : documentsOf(reader, plan);
-      counted(plan.scope.collectionId, executed.cost.reads);
-      return executed;
-    };
-    const { explainOptions } = request;
-    if (explainOptions && !explainOptions.analyze) counted(plan.scope.collectionId, 1);
-    const answers = explainOptions
-      ? explained(
-          planSummaryOf(indexesFor(plan, query)),
-          explainOptions.analyze ? execute : undefined,
-        )
-      : execute().answers;
-    return reader.begun.length > 0 ? [{ transaction: reader.begun }, ...answers] : answers;
+    return queried.readWith(request, (reader) => {
+      checkWanted();
+      const execute = () => {
+        const executed = aggregations
+          ? aggregationOf(reader, plan, aggregations)
+          : documentsOf(reader, plan);
+        counted(plan.scope.collectionId, executed.cost.reads);
+        return executed;
+      };
+      const { explainOptions } = request;
+      if (explainOptions && !explainOptions.analyze) counted(plan.scope.collectionId, 1);
+      const answers = explainOptions
+        ? explained(
+            planSummaryOf(indexesFor(plan, query)),
+            explainOptions.analyze ? execute : undefined,
+          )
+        : execute().answers;
+      return reader.begun.length > 0 ? [{ transaction: reader.begun }, ...answers] : answers;
+    });
   };
 
   /**
@@ -87,20 +90,20 @@ export function queryMethods(
     RunQuery: streaming(
       'Firestore.RunQuery',
       parts,
-      (request: QueryRequest & { structuredQuery: StructuredQuery | null }) => {
+      (request: QueryRequest & { structuredQuery: StructuredQuery | null }, checkWanted) => {
         if (!request.structuredQuery) throw invalidArgument('RunQuery needs a structured query');
-        return answersTo(request, request.structuredQuery);
+        return answersTo(request, checkWanted, request.structuredQuery);
       },
     ),
 
     RunAggregationQuery: streaming(
       'Firestore.RunAggregationQuery',
       parts,
-      (request: AggregationRequest) => {
+      (request: AggregationRequest, checkWanted) => {
         const asked = request.structuredAggregationQuery;
         if (!asked?.structuredQuery)
           throw invalidArgument('RunAggregationQuery needs a structured query');
-        return answersTo(request, asked.structuredQuery, asked.aggregations);
+        return answersTo(request, checkWanted, asked.structuredQuery, asked.aggregations);
       },
     ),
   };

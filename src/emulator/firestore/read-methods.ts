@@ -24,10 +24,12 @@ export function readMethods(databases: Databases, parts: CallParts, counted: Cou
         const databaseName = databaseOf(request.name);
         checkDocument(databaseName, request.name);
         const answer = masked(request.mask);
-        const found = databases.named(databaseName).read(request).get(request.name);
-        counted(collectionIdOf(request.name), 1);
-        if (!found) throw notFound(`Document "${request.name}" not found.`);
-        return answer(found);
+        return databases.named(databaseName).readWith(request, ({ get }) => {
+          const found = get(request.name);
+          counted(collectionIdOf(request.name), 1);
+          if (!found) throw notFound(`Document "${request.name}" not found.`);
+          return answer(found);
+        });
       },
     ),
 
@@ -38,14 +40,16 @@ export function readMethods(databases: Databases, parts: CallParts, counted: Cou
         const listed = databases.above(request.parent);
         checkId(request.collectionId, request.parent);
         const answer = masked(request.mask);
-        const { items, nextPageToken } = listDocuments(listed.read(request), request);
-        counted(request.collectionId, Math.max(items.length, 1));
-        return {
-          documents: items.map((item) =>
-            typeof item === 'string' ? { name: item } : answer(item),
-          ),
-          nextPageToken,
-        };
+        return listed.readWith(request, (reader) => {
+          const { items, nextPageToken } = listDocuments(reader, request);
+          counted(request.collectionId, Math.max(items.length, 1));
+          return {
+            documents: items.map((item) =>
+              typeof item === 'string' ? { name: item } : answer(item),
+            ),
+            nextPageToken,
+          };
+        });
       },
     ),
 
@@ -77,19 +81,24 @@ export function readMethods(databases: Databases, parts: CallParts, counted: Cou
     BatchGetDocuments: streaming(
       'Firestore.BatchGetDocuments',
       parts,
-      (request: Consistency & { database: string; documents: string[]; mask: Mask | null }) => {
+      (
+        request: Consistency & { database: string; documents: string[]; mask: Mask | null },
+        checkWanted,
+      ) => {
         const queried = databases.named(request.database);
         const names = new Set(request.documents);
         for (const name of names) checkDocument(request.database, name);
         const answer = masked(request.mask);
-        const { get, begun, readTime } = queried.read(request);
-        const answers: unknown[] = begun.length > 0 ? [{ transaction: begun }] : [];
-        for (const name of names) {
-          const found = get(name);
-          counted(collectionIdOf(name), 1);
-          answers.push(found ? { found: answer(found), readTime } : { missing: name, readTime });
-        }
-        return answers;
+        return queried.readWith(request, ({ get, begun, readTime }) => {
+          checkWanted();
+          const read = [...names].map((name) => ({ name, found: get(name) }));
+          const answers: unknown[] = begun.length > 0 ? [{ transaction: begun }] : [];
+          for (const { name, found } of read) {
+            counted(collectionIdOf(name), 1);
+            answers.push(found ? { found: answer(found), readTime } : { missing: name, readTime });
+          }
+          return answers;
+        });
       },
     ),
   };

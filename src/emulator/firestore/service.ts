@@ -54,8 +54,8 @@ export type FirestoreEmulator = Inspection & {
 
 export type FirestoreOptions = CallParts & {
   /**
-   * How long a non-transactional write waits for transactions that have read its documents.
-   * Default: 20,000 ms.
+   * How long a non-transactional write waits for transactions that have read its documents. In
+   * production mode, it limits every wait for a lock. Default: 20,000 ms.
    */
   readonly lockTimeoutMs?: number;
   /**
@@ -65,6 +65,8 @@ export type FirestoreOptions = CallParts & {
   readonly indexes?: unknown;
   /** Enforces the toolkit's indexes if `indexes` is not set. */
   readonly strict?: boolean;
+  /** Transactions wait for locks, and the older one wins a conflict. */
+  readonly production?: boolean;
 };
 
 /** @throws Error that names the entry of `indexes` which is wrong */
@@ -72,10 +74,11 @@ export function createFirestoreEmulator({
   lockTimeoutMs = 20_000,
   indexes,
   strict,
+  production = false,
   ...parts
 }: FirestoreOptions): FirestoreEmulator {
   const { countReads: counted, countCommit, usage } = createUsage();
-  const databases = createDatabases({ ...parts, lockTimeoutMs, countCommit });
+  const databases = createDatabases({ ...parts, lockTimeoutMs, production, countCommit });
   let definitions = indexes === undefined ? undefined : checkIndexes(indexes);
   const shipped = strict && !definitions ? shippedIndexes() : undefined;
   const indexesOf: IndexesOf = (collectionId) => definitions ?? shipped?.(collectionId);

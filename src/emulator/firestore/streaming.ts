@@ -8,11 +8,17 @@ import {
   wireError,
 } from '../core/grpc.ts';
 
-/** One method that answers a request with several messages, all of them of one instant. */
+/**
+ * One method that answers a request with several messages, all of them of one instant. A handler
+ * that may have waited calls `checkWanted`, which throws if the caller has hung up meanwhile.
+ */
 export function streaming<Request extends { readonly database?: string; readonly parent?: string }>(
   rpc: string,
   parts: CallParts,
-  handle: (request: Request) => readonly unknown[],
+  handle: (
+    request: Request,
+    checkWanted: () => void,
+  ) => readonly unknown[] | Promise<readonly unknown[]>,
 ): (call: ServerWritableStream<Request, unknown>) => void {
   return (call) => {
     const respond = async () => {
@@ -22,7 +28,15 @@ export function streaming<Request extends { readonly database?: string; readonly
       const site = { rpc, resource: call.request.database || call.request.parent || '' };
       const before = beforeCall(site, parts);
       if (before !== undefined) await before;
-      const answers = handle(call.request);
+      let isCancelled = false;
+      const handled = handle(call.request, () => {
+        if (isCancelled) throw new RpcError(status.CANCELLED, `${rpc} was cancelled`);
+      });
+      if (handled instanceof Promise)
+        call.once('cancelled', () => {
+          isCancelled = true;
+        });
+      const answers = handled instanceof Promise ? await handled : handled;
       const after = afterCall(site, parts);
       if (after !== undefined) await after;
       for (const answer of answers) {

@@ -1,17 +1,22 @@
 import { randomUUID } from 'node:crypto';
 import { churnMap } from '../core/churn-map.ts';
-import { invalidArgument, type RpcError } from '../core/grpc.ts';
+import { aborted, invalidArgument, type RpcError } from '../core/grpc.ts';
 import { readyQueue } from '../core/ready-queue.ts';
 import type { Time } from '../core/time.ts';
 import type { CommitResponse, DatabaseJournal, KeptOutcome } from './journaled.ts';
+import { ageIn, type Priority, transactionId } from './priority.ts';
 
 /** What the commit of a transaction answers, again and again. */
 export type Outcome =
   | { readonly kind: 'committed'; readonly response: CommitResponse }
   | { readonly kind: 'refused'; readonly error: RpcError };
 
+export const contention = (): RpcError =>
+  aborted('Too much contention on these documents. Please try again.');
+
 export type Transaction = {
   readonly id: string;
+  readonly priority: Priority;
   /** Set for a read-only transaction: the instant that all of its reads see. */
   readonly snapshotAtMicros: number | undefined;
   readonly startedAtMs: number;
@@ -30,7 +35,11 @@ const rememberedMs = 600_000;
 const mostRemembered = 20_000;
 
 export type Transactions = {
-  begin(snapshotAtMicros?: number): Transaction;
+  /** @param retried the id of the transaction whose age this one inherits; ignored if unknown */
+  begin(snapshotAtMicros?: number, retried?: string): Transaction;
+  /** The priority of a commit without a transaction: younger than all that have begun. */
+  nextPriority(): Priority;
+  isLive(transaction: Transaction): boolean;
   /**
    * @throws RpcError the outcome of a transaction that was refused; INVALID_ARGUMENT for one that
    * is over or unknown
@@ -113,11 +122,17 @@ export function createTransactions({
       else entry.cancelExpiry = watchExpiry(transaction);
     });
 
+  const nextPriority = (age = serial): Priority => ({ age, serial: serial++ });
+
   return {
-    begin(snapshotAtMicros) {
+    nextPriority: () => nextPriority(),
+    isLive: ({ id }) => live.get(id) !== undefined,
+    begin(snapshotAtMicros, retried = '') {
       const nowMs = time.nowMs();
+      const priority = nextPriority(ageIn(prefix, retried));
       const transaction: Transaction = {
-        id: `${prefix}-${serial++}`,
+        id: transactionId(prefix, priority),
+        priority,
         snapshotAtMicros,
         startedAtMs: nowMs,
         usedAtMs: nowMs,

@@ -110,6 +110,7 @@ export const knownMembers = {
     'host',
     'ports',
     'strict',
+    'production',
     'accounts',
     'appEngineUrl',
     'dataDir',

@@ -1,0 +1,28 @@
+import { RpcError, status } from '../core/grpc.ts';
+import type { Change } from './documents.ts';
+import type { StoredDocument } from './values.ts';
+import { type CommitPlan, targetOf, type Write } from './writes.ts';
+
+/** The documents that a commit needs to itself, by name, with what it would make of them. */
+export type WriteLocks = ReadonlyMap<string, Change>;
+
+/**
+ * Preconditions are checked under the locks, so a commit needs them even if a precondition fails
+ * now. An invalid commit needs none.
+ */
+export function writeLocksOf(
+  writes: readonly Write[],
+  plan: (writes: readonly Write[]) => CommitPlan,
+  read: (name: string) => StoredDocument | undefined,
+): WriteLocks {
+  let changes: WriteLocks = new Map();
+  try {
+    changes = plan(writes).changes;
+  } catch (error) {
+    if (!(error instanceof RpcError)) throw error;
+    if (error.code === status.INVALID_ARGUMENT) return changes;
+  }
+  const unchanged = (name: string): Change => ({ name, before: read(name), after: read(name) });
+  const names = writes.filter(({ operation }) => operation !== undefined).map(targetOf);
+  return new Map(names.map((name) => [name, changes.get(name) ?? unchanged(name)]));
+}
