@@ -61,7 +61,7 @@ export type EmulatorOptions = {
    * from other websites are rejected.
    */
   readonly allowedHosts?: readonly string[];
-  readonly pubsub?: Omit<PubsubOptions, keyof CallParts | 'identity'>;
+  readonly pubsub?: Omit<PubsubOptions, keyof CallParts | 'identity' | 'production'>;
   readonly firestore?: Omit<FirestoreOptions, keyof CallParts | 'strict' | 'production'>;
   readonly tasks?: Omit<TasksOptions, keyof CallParts | 'identity' | 'appEngineUrl'>;
 };
@@ -102,7 +102,7 @@ export async function startEmulator<T extends Time = Time>(
   const identity = createIdentity(time);
   const parts = { time, faults, journal };
   const createServices = () => ({
-    pubsub: createPubsubEmulator({ ...options.pubsub, ...parts, identity }),
+    pubsub: createPubsubEmulator({ ...options.pubsub, ...parts, identity, production }),
     firestore: createFirestoreEmulator({ ...options.firestore, ...parts, strict, production }),
     tasks: createTasksEmulator({ ...options.tasks, ...parts, identity, appEngineUrl }),
   });

@@ -3,6 +3,7 @@ import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { integerOf } from '../../src/emulator/firestore/values.ts';
 import { startEmulator } from '../../src/emulator/server.ts';
+import { hangMs } from '../support/until.ts';
 import { barrier } from './barrier.ts';
 import {
   codeOf,
@@ -23,7 +24,7 @@ const timedOut = { code: 10, details: expect.stringContaining('Too much contenti
 const none: Buffer = Buffer.alloc(0);
 
 const waiting = (count: number) =>
-  expect.poll(() => firestore.waitingCommits(), { interval: 1, timeout: 10_000 }).toBe(count);
+  expect.poll(() => firestore.waitingCommits(), { interval: 1, timeout: hangMs }).toBe(count);
 
 function callsOf(raw: RawFirestore, database: string) {
   const parent = `${database}/documents`;

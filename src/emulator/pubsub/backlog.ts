@@ -125,6 +125,7 @@ export function createBacklog(parts: BacklogParts): Backlog {
     const { messageId } = item.message;
     history.note(how, messageId, name);
     leases.end(lease);
+    if (how === 'expired') lease.consumer.expired?.();
     items.failed(item);
     const { deadLetterPolicy, retryPolicy } = settings();
     const isDead =

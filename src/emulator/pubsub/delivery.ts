@@ -17,6 +17,8 @@ export type Consumer = {
   deliver(deliveries: readonly Delivery[]): void;
   /** A lease of this consumer is over, by ack, nack or deadline. */
   settled(bytes: number): void;
+  /** A lease of this consumer has reached its deadline. */
+  expired?(): void;
 };
 
 export type Consumers = {

@@ -5,12 +5,14 @@ import {
   type Registry,
   readProtos,
   serviceOf,
+  type UnaryHandler,
   unary,
 } from '../core/grpc.ts';
 import { type Binding, iamMethods, tasksAndIamProtos } from '../core/iam.ts';
 import { createIdentity, type Identity } from '../core/oidc.ts';
 import type { Part } from '../core/paging.ts';
 import { createRest } from '../rest/rest.ts';
+import { createAdminQuota } from './admin-quota.ts';
 import type { BacklogMessage, Flow } from './backlog.ts';
 import type { StaleAnswer } from './exactly-once.ts';
 import type { HistoryEvent, MessageUsage } from './history.ts';
@@ -78,17 +80,21 @@ export type PubsubOptions = CallParts & {
   readonly exactlyOnce?: StaleAnswer;
   /** Signs push tokens and recognises publishers' tokens. By default, a new identity is created. */
   readonly identity?: Identity;
+  /** Applies push back-off, slow start and the administrator quota as the service does. */
+  readonly production?: boolean;
 };
 
 /** google.pubsub.v1.Publisher, Subscriber and SchemaService, and google.iam.v1.IAMPolicy. */
 export function createPubsubEmulator({
   ordering = 'batch',
   exactlyOnce = 'faithful',
+  production = false,
   ...options
 }: PubsubOptions): PubsubEmulator {
   const parts = { ...options, identity: options.identity ?? createIdentity(options.time) };
   const state = createState({
     ...parts,
+    production,
     keyBatch: ordering === 'strict' ? 1 : Number.POSITIVE_INFINITY,
   });
   const { subscriptions } = state;
@@ -98,11 +104,18 @@ export function createPubsubEmulator({
     found.checkPull();
     return found;
   };
+  const quota = production ? createAdminQuota(parts.time) : undefined;
+  const charged =
+    (name: string, method: UnaryHandler<object, unknown>): UnaryHandler<object, unknown> =>
+    (request, call) => {
+      quota?.charge(name, request);
+      return method(request, call);
+    };
   const served = (service: string, methods: object) =>
     Object.fromEntries(
       Object.entries(methods).map(([name, method]) => [
         name,
-        unary(`${service}.${name}`, parts, method),
+        unary(`${service}.${name}`, parts, charged(name, method)),
       ]),
     );
 
@@ -156,7 +169,10 @@ export function createPubsubEmulator({
     endStreams() {
       for (const { endCalls } of subscriptions.values()) endCalls(streamsEnded);
     },
-    reset: state.reset,
+    reset() {
+      state.reset();
+      quota?.reset();
+    },
   };
   return emulator;
 }

@@ -31,7 +31,11 @@ export type PubsubState = {
   close(): void;
 };
 
-export type StateParts = CallParts & { readonly identity: Identity; readonly keyBatch: number };
+export type StateParts = CallParts & {
+  readonly identity: Identity;
+  readonly keyBatch: number;
+  readonly production: boolean;
+};
 
 /** Reads back what the journal holds. */
 export function createState(parts: StateParts): PubsubState {

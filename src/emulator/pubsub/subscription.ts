@@ -57,6 +57,7 @@ export type SubscriptionParts = {
   readonly headStart: HeadStart;
   readonly serials: Serials;
   readonly identity: Identity;
+  readonly production: boolean;
   readonly keyBatch: number;
   readonly publishDead: (topic: string, item: Item, attributes: Record<string, string>) => boolean;
   readonly topicRetention: (topic: string) => Duration | null;

@@ -1,27 +1,33 @@
 import { expect, test } from 'vitest';
 import { manualTime } from '../../../src/emulator/core/time.ts';
-import { pushPace } from '../../../src/emulator/pubsub/push-pace.ts';
+import { lenientPace, type PushPace } from '../../../src/emulator/pubsub/push-pace.ts';
+
+const isPaused = (pace: PushPace) => pace.room(0) === 0;
 
 /** A pace after so many nacks in a row, each as soon as the pause allows, and when it was woken. */
 async function paced(nacks: number) {
   const time = manualTime(0);
   const wokenAtMs: number[] = [];
-  const pace = pushPace(time, () => wokenAtMs.push(time.nowMs()));
+  const pace = lenientPace(
+    time,
+    () => wokenAtMs.push(time.nowMs()),
+    () => false,
+  );
   for (let nack = 0; nack < nacks; nack++) {
-    while (pace.isPaused()) await time.advance(100);
-    pace.nacked();
+    while (isPaused(pace)) await time.advance(100);
+    pace.nacked(false);
   }
   return { time, pace, wokenAtMs };
 }
 
 test('nine nacks in a row pause nothing, the tenth 100 ms', async () => {
-  expect((await paced(9)).pace.isPaused()).toBe(false);
+  expect(isPaused((await paced(9)).pace)).toBe(false);
   const { time, pace, wokenAtMs } = await paced(10);
-  expect(pace.isPaused()).toBe(true);
+  expect(isPaused(pace)).toBe(true);
   await time.advance(99);
-  expect(pace.isPaused()).toBe(true);
+  expect(isPaused(pace)).toBe(true);
   await time.advance(1);
-  expect(pace.isPaused()).toBe(false);
+  expect(isPaused(pace)).toBe(false);
   expect(wokenAtMs).toEqual([100]);
 });
 
@@ -36,10 +42,10 @@ test('each nack after a pause doubles it, up to a minute', async () => {
 
 test('nacks of what was under way when the pause began do not lengthen it, and an ack ends the row', async () => {
   const { time, pace, wokenAtMs } = await paced(10);
-  for (let nack = 0; nack < 50; nack++) pace.nacked();
+  for (let nack = 0; nack < 50; nack++) pace.nacked(false);
   await time.advance(100);
   expect(wokenAtMs).toEqual([100]);
-  pace.acked();
-  for (let nack = 0; nack < 9; nack++) pace.nacked();
-  expect(pace.isPaused()).toBe(false);
+  pace.acked(0);
+  for (let nack = 0; nack < 9; nack++) pace.nacked(false);
+  expect(isPaused(pace)).toBe(false);
 });

@@ -1,0 +1,79 @@
+import { errorWithInfo } from '../core/error-info.ts';
+import { type RpcError, status } from '../core/grpc.ts';
+import type { Time } from '../core/time.ts';
+
+/** Production's quota of administrator operations (`docs/internals/facts.md` A.12). */
+export type AdminQuota = {
+  /** @throws RpcError RESOURCE_EXHAUSTED if the call counts and its project has no quota left */
+  charge(method: string, request: object): void;
+  reset(): void;
+};
+
+const operationsPerMinute = 6_000;
+const minuteMs = 60_000;
+
+/** Every other method is an administrator operation. */
+const messageMethods = new Set([
+  'Publish',
+  'Pull',
+  'StreamingPull',
+  'Acknowledge',
+  'ModifyAckDeadline',
+]);
+
+/** The first that is set names the request's own resource; a later one may be in another project. */
+const resourceFields = [
+  'parent',
+  'project',
+  'name',
+  'resource',
+  'subscription',
+  'snapshot',
+  'topic',
+];
+
+/** A project's minute begins with its first operation after the previous minute has ended. */
+export function createAdminQuota(time: Time): AdminQuota {
+  const minutes = new Map<string, { readonly endsAtMs: number; readonly used: number }>();
+  return {
+    charge(method, request) {
+      const project = messageMethods.has(method) ? undefined : projectOf(request);
+      if (project === undefined) return;
+      const nowMs = time.nowMs();
+      const last = minutes.get(project);
+      const { endsAtMs, used } =
+        last && nowMs < last.endsAtMs ? last : { endsAtMs: nowMs + minuteMs, used: 0 };
+      if (used >= operationsPerMinute) throw exhausted(project);
+      minutes.set(project, { endsAtMs, used: used + 1 });
+    },
+    reset: () => minutes.clear(),
+  };
+}
+
+/** `undefined` for a malformed name, which the method rejects. */
+function projectOf(request: object): string | undefined {
+  for (const field of resourceFields) {
+    const value: string | { readonly name: string } | null | undefined = Reflect.get(
+      request,
+      field,
+    );
+    const name = typeof value === 'string' ? value : value?.name;
+    if (name) return /^projects\/[^/]{1,255}(?=\/|$)/.exec(name)?.[0];
+  }
+  return undefined;
+}
+
+const exhausted = (project: string): RpcError =>
+  errorWithInfo(
+    status.RESOURCE_EXHAUSTED,
+    `Quota exceeded: ${project} may make ${operationsPerMinute} administrator operations per minute (pubsub.googleapis.com/administrator).`,
+    {
+      reason: 'RATE_LIMIT_EXCEEDED',
+      domain: 'googleapis.com',
+      metadata: {
+        service: 'pubsub.googleapis.com',
+        quota_metric: 'pubsub.googleapis.com/administrator',
+        consumer: project,
+      },
+    },
+  );
