@@ -4,7 +4,6 @@ import { manualTime } from '../../src/emulator/core/time.ts';
 import { integerOf } from '../../src/emulator/firestore/values.ts';
 import { startEmulator } from '../../src/emulator/server.ts';
 import { hangMs } from '../support/until.ts';
-import { barrier } from './barrier.ts';
 import {
   codeOf,
   firestoreDefinition,
@@ -297,19 +296,24 @@ describe('Firestore locks in production mode', () => {
   );
 
   test(
-    "two of the client's transactions that read and then write one document take three runs",
+    "of two of the client's transactions on one document, the older runs once and the younger twice",
     withFirestore(target, async (db) => {
-      const bothHaveRead = barrier(2);
-      let runs = 0;
-      const increment = () =>
+      const runs: string[] = [];
+      const increment = (name: string, afterRead: () => Promise<void>) =>
         db.runTransaction(async (transaction) => {
-          runs += 1;
+          runs.push(name);
           const n = (await transaction.get(db.doc('c/a'))).get('n') ?? 0;
-          await bothHaveRead();
+          await afterRead();
           transaction.set(db.doc('c/a'), { n: n + 1 });
         });
-      await Promise.all([increment(), increment()]);
-      expect([runs, (await db.doc('c/a').get()).get('n')]).toEqual([3, 2]);
+      let younger: Promise<void> | undefined;
+      await increment('older', () => {
+        younger ??= increment('younger', async () => {});
+        return waiting(1);
+      });
+      await younger;
+      expect(runs).toEqual(['older', 'younger', 'younger']);
+      expect((await db.doc('c/a').get()).get('n')).toBe(2);
     }),
   );
 });
