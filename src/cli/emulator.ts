@@ -8,10 +8,10 @@ import type { AccountDefinition } from '../emulator/iam/accounts.ts';
 import { modeVariables } from '../emulator/mode.ts';
 import type { Emulator, EmulatorOptions } from '../emulator/server.ts';
 import { type Environment, trimAndUnquote } from '../shared/core/options.ts';
+import { quoted } from '../shared/core/quoted.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { readJsonArgument } from './command-line/json-argument.ts';
-import { quoted } from './command-line/quoted.ts';
 import { returnMemoryWhenIdle } from './idle-memory.ts';
 
 type Variables = Readonly<Record<string, string>>;

@@ -3,7 +3,7 @@ import {
   type PostgresAddress,
   publicUrlOf,
 } from '../../runtime/config/decide-database.ts';
-import { quoted } from './quoted.ts';
+import { quoted } from '../../shared/core/quoted.ts';
 
 /**
  * What a printed command needs beyond the variables of the shell, to reach the same data as the

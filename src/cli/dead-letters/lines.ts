@@ -1,13 +1,13 @@
 import type { TopicCheck } from '../../runtime/admin/dead-letter-topics.ts';
 import { failureLine, withoutDetails } from '../../shared/core/errors.ts';
 import type { Message } from '../../shared/core/message.ts';
+import { quoted } from '../../shared/core/quoted.ts';
 import { reasonSentence } from '../../shared/dead-letters/explanations.ts';
 import { shortIdOf } from '../../shared/dead-letters/group-key.ts';
 import type { DeadLetterGroup, DeadLetterGroups } from '../../shared/dead-letters/groups.ts';
 import type { DeadLetterRow } from '../../shared/dead-letters/inspection.ts';
 import { evidenceOf } from '../../shared/redrive/parse.ts';
 import type { Count } from '../../shared/store/inspection.ts';
-import { quoted } from '../command-line/quoted.ts';
 import { ageText, row } from '../redrive/table.ts';
 
 const countText = ({ count, isMore }: Count): string => `${count}${isMore ? '+' : ''}`;

@@ -1,4 +1,5 @@
 import type { Failure } from '../../shared/core/errors.ts';
+import { gcloudIn } from '../../shared/core/gcloud.ts';
 import type { QueueState, Recurrence } from '../../shared/core/ports.ts';
 import type { Delayed } from '../../shared/delay/client.ts';
 import type { Repaired } from '../../shared/delay/repair.ts';
@@ -149,9 +150,8 @@ export function lineOfStoppedQueue({
   readonly queue: string;
   readonly state: QueueState;
 }): string {
-  const [, project, , location, , name] = queue.split('/');
-  const resume = `gcloud tasks queues resume ${name} --location=${location} --project=${project}`;
-  const fix = state === 'paused' && location !== 'local' ? `: ${resume}` : '';
+  const resume = gcloudIn().resumeQueue(queue);
+  const fix = state === 'paused' && !queue.includes('/locations/local/') ? `: ${resume}` : '';
   return printable(
     `warning: the queue ${queue} is ${state}, so the message is not published until the queue runs${fix}`,
   );

@@ -1,6 +1,6 @@
 import type { Problem, SafeAction } from '../../shared/core/diagnosis.ts';
+import { quoted } from '../../shared/core/quoted.ts';
 import { type Location, located } from '../command-line/location.ts';
-import { quoted } from '../command-line/quoted.ts';
 import type { Commands } from './facts.ts';
 import { queueFixesFor } from './fixes.ts';
 

@@ -1,10 +1,10 @@
 import type { Problem } from '../../shared/core/diagnosis.ts';
 import { failureLine } from '../../shared/core/errors.ts';
+import { quoted } from '../../shared/core/quoted.ts';
 import { importWarning, reasonSentence } from '../../shared/dead-letters/explanations.ts';
 import type { DeadLetterGroup } from '../../shared/dead-letters/groups.ts';
 import { describeUnowned } from '../../shared/diagnosis/describe-unowned.ts';
 import { titles } from '../../shared/diagnosis/titles.ts';
-import { quoted } from '../command-line/quoted.ts';
 import { commandOfGroup } from '../dead-letters/command-of-group.ts';
 import { lettersText } from '../dead-letters/lines.ts';
 import {

@@ -1,7 +1,7 @@
+import { withoutSecrets } from '../../shared/core/gcloud.ts';
 import { fullSubscriptionName, fullTopicName } from '../../shared/core/message.ts';
 import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
 import type { Binding, TaskState } from '../../shared/google/admin.ts';
-import { quoted } from '../command-line/quoted.ts';
 import type { Finding, FoundSubscription, Outcome, Place, Subscription, Told } from './facts.ts';
 import { fixesFor } from './fixes.ts';
 
@@ -137,8 +137,6 @@ export function decidePush(
     expected.account || push.account || 'ACCOUNT',
     expected.audience || push.audience,
   ];
-  // The query of an endpoint may hold a secret.
-  const shown = (url: string) => url.replace(/\?.*/s, '?QUERY');
   const differs = (member: 'account' | 'audience') =>
     expected[member] !== '' && expected[member] !== push[member];
   const tokenFaults = [
@@ -149,7 +147,7 @@ export function decidePush(
       : []),
     ...(differs('audience')
       ? [
-          `its tokens are for ${shown(push.audience)}, and PUSH_AUDIENCE is ${audience}, so the service rejects every push`,
+          `its tokens are for ${withoutSecrets(push.audience)}, and PUSH_AUDIENCE is ${audience}, so the service rejects every push`,
         ]
       : []),
   ];
@@ -161,14 +159,14 @@ export function decidePush(
       ? ['it pushes unwrapped bodies without metadata, so keys and sequence numbers are lost']
       : []),
   ];
-  const flags = [
-    `--push-auth-service-account=${quoted(account)}`,
-    `--push-auth-token-audience=${quoted(shown(audience))}`,
-  ];
-  const command = fixesFor(place).changePush(name, shown(push.endpoint), ...flags);
+  const command = fixesFor(place).replacePush(name, {
+    url: push.endpoint,
+    token: { account, audience },
+    isUnwrapped: push.isUnwrapped,
+  });
   if (faults.length > 0)
     return { findings: [{ level: 'error', what, why: faults.join('; '), command }] };
-  return { checked: [{ what, found: `to ${shown(push.endpoint)} as ${push.account}` }] };
+  return { checked: [{ what, found: `to ${withoutSecrets(push.endpoint)} as ${push.account}` }] };
 }
 
 /**

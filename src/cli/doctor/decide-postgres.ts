@@ -1,5 +1,5 @@
+import { quoted } from '../../shared/core/quoted.ts';
 import type { DatabaseHealth } from '../../shared/store/inspection.ts';
-import { quoted } from '../command-line/quoted.ts';
 import {
   type Finding,
   merged,

@@ -1,6 +1,6 @@
 import { shortName } from '../../shared/core/names.ts';
+import { quoted } from '../../shared/core/quoted.ts';
 import { checkFifoSubscription, checkSubscription } from '../../shared/transports/subscription.ts';
-import { quoted } from '../command-line/quoted.ts';
 import { type Shell, toolkitCommand } from './action-commands.ts';
 import { decideAttention } from './decide-attention.ts';
 import { decideFields } from './decide-fields.ts';
@@ -138,7 +138,7 @@ export function servicesOf({ services, place }: Pick<Facts, 'services' | 'place'
         };
       case 'missing':
         return {
-          why: `project ${place.projectId} has no database ${place.database}; its location cannot be changed later`,
+          why: `project ${place.projectId} has no database ${place.database}; choose a LOCATION near your services, since it cannot be changed later`,
           command: fixes.createDatabase(),
         };
     }

@@ -1,7 +1,7 @@
 import type { Problem, Subject } from '../../shared/core/diagnosis.ts';
 import { type Failure, failureLine, withoutDetails } from '../../shared/core/errors.ts';
 import { shortName } from '../../shared/core/names.ts';
-import { quoted } from '../command-line/quoted.ts';
+import { quoted } from '../../shared/core/quoted.ts';
 import type { Commands } from './facts.ts';
 
 export const instant = (atMs: number): string =>

@@ -86,6 +86,7 @@ export type FoundSubscription = {
     readonly account: string;
     readonly audience: string;
     readonly dropsAttributes: boolean;
+    readonly isUnwrapped?: boolean;
   };
 };
 

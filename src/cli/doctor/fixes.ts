@@ -1,12 +1,12 @@
+import { type DeadLetterPolicy, gcloudIn, loginCommand } from '../../shared/core/gcloud.ts';
+import { quoted } from '../../shared/core/quoted.ts';
 import {
-  createIndexArguments,
   noExpiry,
   safeQueue,
   safeRetries,
   safeSubscription,
 } from '../../shared/google/safe-resources.ts';
 import { emulatorFlags } from '../command-line/definitions.ts';
-import { quoted } from '../command-line/quoted.ts';
 import type { Place, ServiceName } from './facts.ts';
 
 /** Each service's port flag, emulator variable and Google Cloud API name. */
@@ -34,24 +34,17 @@ const members = (fields: object): string => JSON.stringify(fields).slice(1, -1);
 /** A JavaScript string literal. */
 const js = (text: string): string => JSON.stringify(text);
 
-const gcloudIn =
-  (projectId: string) =>
-  (...args: readonly string[]) =>
-    ['gcloud', ...args, `--project=${quoted(projectId)}`].join(' ');
-
-/** A call of the Pub/Sub client for an emulator, and otherwise `gcloud` with the arguments. */
-const pubsubIn =
-  (projectId: string, emulator: string | undefined) =>
-  (call: string, ...args: readonly string[]) =>
-    emulator === undefined
-      ? gcloudIn(projectId)('pubsub', ...args)
-      : `node -e ${quoted(`const { PubSub } = require("@google-cloud/pubsub"); new PubSub().${call}`)}`;
+/** A call of the Pub/Sub client for an emulator, and otherwise the `gcloud` command. */
+const pubsubAt = (emulator: string | undefined) => (call: string, command: string) =>
+  emulator === undefined
+    ? command
+    : `node -e ${quoted(`const { PubSub } = require("@google-cloud/pubsub"); new PubSub().${call}`)}`;
 
 /** The command that seeks a subscription to the time in the variable BACKUP_TIME. */
 export const seekCommandFor = (projectId: string, emulator: string | undefined) => (name: string) =>
-  pubsubIn(projectId, emulator)(
+  pubsubAt(emulator)(
     `subscription(${js(name)}).seek(new Date(process.env.BACKUP_TIME))`,
-    ...['subscriptions seek', quoted(name), '--time="$BACKUP_TIME"'],
+    gcloudIn(projectId).seekToBackup(name),
   );
 
 /**
@@ -60,107 +53,66 @@ export const seekCommandFor = (projectId: string, emulator: string | undefined) 
  * environment variables.
  */
 export function fixesFor(place: Place) {
-  const { projectId, emulators } = place;
+  const { projectId, emulators, database } = place;
   const gcloud = gcloudIn(projectId);
-  const pubsub = pubsubIn(projectId, emulators.pubsub);
-
-  const fieldArguments = (collection: string, field: string) => [
-    quoted(field),
-    `--collection-group=${quoted(collection)}`,
-    `--database=${quoted(place.database)}`,
-  ];
+  const pubsub = pubsubAt(emulators.pubsub);
 
   return {
-    createTopic: (name: string) =>
-      pubsub(`createTopic(${js(name)})`, 'topics create', quoted(name)),
+    createTopic: (name: string) => pubsub(`createTopic(${js(name)})`, gcloud.createTopic(name)),
 
     createSubscription(name: string, topic: string, isForDeadLetters = false) {
       const { fields, flags } = safeSubscription(isForDeadLetters, minimumBackOffSeconds);
       return pubsub(
         `topic(${js(topic)}).createSubscription(${js(name)}, { ${members(fields)} })`,
-        ...['subscriptions create', quoted(name), `--topic=${quoted(topic)}`, flags],
+        gcloud.createSubscription(name, topic, flags),
       );
     },
 
     removeExpiry: (name: string) =>
       pubsub(
         `subscription(${js(name)}).setMetadata({ ${members(noExpiry.fields)} })`,
-        'subscriptions update',
-        quoted(name),
-        noExpiry.flags,
+        gcloud.updateSubscription(name, noExpiry.flags),
       ),
 
     deleteSubscription: (name: string) =>
-      pubsub(`subscription(${js(name)}).delete()`, 'subscriptions delete', quoted(name)),
+      pubsub(`subscription(${js(name)}).delete()`, gcloud.deleteSubscription(name)),
 
     /** Sets the retry policy, and the dead-letter policy if `deadLetters` is given. */
-    changeSubscription(
-      name: string,
-      deadLetters?: { readonly topic: string; readonly attempts: number },
-    ) {
-      const [fields, flags] = [[members(retries.fields)], [retries.flags]];
-      if (deadLetters) {
-        const { topic, attempts } = deadLetters;
+    changeSubscription(name: string, deadLetters?: DeadLetterPolicy) {
+      const fields = [members(retries.fields)];
+      if (deadLetters)
         fields.push(
-          `deadLetterPolicy: { deadLetterTopic: ${js(topic)}, maxDeliveryAttempts: ${attempts} }`,
+          `deadLetterPolicy: { deadLetterTopic: ${js(deadLetters.topic)}, maxDeliveryAttempts: ${deadLetters.attempts} }`,
         );
-        flags.push(`--dead-letter-topic=${quoted(topic)}`, `--max-delivery-attempts=${attempts}`);
-      }
       return pubsub(
         `subscription(${js(name)}).setMetadata({ ${fields.join(', ')} })`,
-        'subscriptions update',
-        quoted(name),
-        ...flags,
+        gcloud.updateSubscription(name, retries.flags, deadLetters),
       );
     },
 
     keepDeadLetters: (name: string) =>
       pubsub(
         `subscription(${js(name)}).setMetadata({ deadLetterPolicy: null })`,
-        ...['subscriptions update', quoted(name), '--clear-dead-letter-policy'],
+        gcloud.clearDeadLetterPolicy(name),
       ),
 
     ...queueFixesFor(projectId, emulators.tasks),
 
     createIndex: (collection: string, fields: readonly string[]) =>
-      gcloud(createIndexArguments(quoted(place.database), { table: quoted(collection), fields })),
+      gcloud.createIndex(database, collection, fields),
 
-    enableTtl: (collection: string, field: string) =>
-      gcloud('firestore fields ttls update', ...fieldArguments(collection, field), '--enable-ttl'),
+    enableTtl: (collection: string, field: string) => gcloud.enableTtl(database, collection, field),
 
-    /** With no orders, it exempts the field from indexing. */
     indexField: (collection: string, field: string, orders: readonly string[]) =>
-      gcloud(
-        ...['firestore indexes fields update', ...fieldArguments(collection, field)],
-        ...(orders.length === 0
-          ? ['--disable-indexes']
-          : orders.map((order) => `--index=order=${order.toLowerCase()}`)),
-      ),
+      gcloud.indexField(database, collection, field, orders),
 
-    /** @param on a full resource name or the email of a service account; by default the project */
-    grant(role: string, account: string, on = '') {
-      const binding = `--member=${quoted(`serviceAccount:${account}`)} --role=roles/${role}`;
-      const [, kind = ''] = /\/(topics|subscriptions|queues)\/[^/]+$/.exec(on) ?? [];
-      if (on === '')
-        return `gcloud projects add-iam-policy-binding ${quoted(projectId)} ${binding}`;
-      const group =
-        kind === '' ? 'iam service-accounts' : `${kind === 'queues' ? 'tasks' : 'pubsub'} ${kind}`;
-      return gcloud(group, 'add-iam-policy-binding', quoted(on), binding);
-    },
+    grant: gcloud.grant,
 
-    changePush: (name: string, endpoint: string, ...flags: readonly string[]) =>
-      gcloud(
-        'pubsub subscriptions update',
-        quoted(name),
-        `--push-endpoint=${quoted(endpoint)}`,
-        ...flags,
-      ),
+    replacePush: gcloud.replacePush,
 
-    showPolicy: (kind: 'topics' | 'subscriptions', name: string) =>
-      gcloud('pubsub', kind, 'get-iam-policy', quoted(name)),
+    showPolicy: gcloud.showPolicy,
 
-    showReleaseLog: () =>
-      gcloud('logging read', quoted('jsonPayload.message=~"released|refused"'), '--freshness=10m'),
+    showReleaseLog: () => gcloud.readRecentLog('jsonPayload.message=~"released|refused"'),
 
     restartWithIndexes() {
       // The index file has no collection prefix; without the file the emulator requires no index.
@@ -171,25 +123,24 @@ export function fixesFor(place: Place) {
       return `curl -sS -X POST ${quoted(`http://${emulators.firestore}/shutdown`)} && ${startEmulator(place)}${file}`;
     },
 
-    createDatabase: () =>
-      gcloud(`firestore databases create --database=${quoted(place.database)} --location=nam5`),
+    createDatabase: () => gcloud.createDatabase(database),
 
     startEmulator: () => startEmulator(place),
 
-    enable: (service: ServiceName) => gcloud(`services enable ${names[service].api}`),
+    enable: (service: ServiceName) => gcloud.enableService(names[service].api),
 
     /** Assumes the service's default port. */
     useEmulator: (service: ServiceName) =>
       `export ${names[service].variable}=127.0.0.1:${emulatorFlags[names[service].flag].default}`,
 
-    login: () => 'gcloud auth application-default login',
+    login: () => loginCommand,
   };
 }
 
 export function queueFixesFor(projectId: string, emulator: string | undefined) {
   const gcloud = gcloudIn(projectId);
-  const tasks = (call: string, ...args: readonly string[]) => {
-    if (emulator === undefined) return gcloud('tasks', ...args);
+  const tasks = (call: string, command: string) => {
+    if (emulator === undefined) return command;
     const client = `cloudTasksClient(${js(projectId)}, ${js(emulator)})`;
     return `node --input-type=module -e ${quoted(`import { cloudTasksClient } from "pubsub-toolkit/tasks"; await ${client}.${call}`)}`;
   };
@@ -198,14 +149,13 @@ export function queueFixesFor(projectId: string, emulator: string | undefined) {
     createQueue: (name: string) =>
       tasks(
         `createQueue({ parent: ${js(name.slice(0, name.indexOf('/queues/')))}, queue: { name: ${js(name)}, ${members(safeQueue.fields)} } })`,
-        ...['queues create', quoted(name), safeQueue.flags],
+        gcloud.createQueue(name, safeQueue.flags),
       ),
 
-    removeAttemptLimit: (name: string) =>
-      gcloud('tasks queues update', quoted(name), safeQueue.flags),
+    removeAttemptLimit: (name: string) => gcloud.updateQueue(name, safeQueue.flags),
 
     resumeQueue: (name: string) =>
-      tasks(`resumeQueue({ name: ${js(name)} })`, 'queues resume', quoted(name)),
+      tasks(`resumeQueue({ name: ${js(name)} })`, gcloud.resumeQueue(name)),
   };
 }
 

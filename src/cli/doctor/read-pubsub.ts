@@ -18,6 +18,7 @@ export async function readSubscription(
       endpoint,
       account: oidcToken?.serviceAccountEmail ?? '',
       audience: oidcToken?.audience || endpoint,
+      isUnwrapped: Boolean(noWrapper),
       dropsAttributes: Boolean(noWrapper && !noWrapper.writeMetadata),
     };
     return {

@@ -1,5 +1,6 @@
 import { invalid, ToolkitError, textOf } from '../../shared/core/errors.ts';
-import { grantCommand, textWithGrant } from '../../shared/core/grants.ts';
+import { gcloudIn } from '../../shared/core/gcloud.ts';
+import { textWithGrant } from '../../shared/core/grants.ts';
 import { fullTopicName } from '../../shared/core/message.ts';
 import { shortName, topicName } from '../../shared/core/names.ts';
 import type { TaskEndpoint } from '../../shared/core/ports.ts';
@@ -30,8 +31,11 @@ export type KnownSubscription = {
   readonly push?: PushConfig | undefined;
 };
 
-/** `isAnonymous`: bodies come without wrapper and metadata. */
-export type PushConfig = TaskEndpoint & { readonly isAnonymous: boolean };
+/** `isUnwrapped`: bodies come without a wrapper. `isAnonymous`: and without metadata. */
+export type PushConfig = TaskEndpoint & {
+  readonly isUnwrapped: boolean;
+  readonly isAnonymous: boolean;
+};
 
 function pushConfigIn({ pushConfig }: SubscriptionMetadata): PushConfig | undefined {
   const { pushEndpoint: url, oidcToken, noWrapper } = pushConfig ?? {};
@@ -39,16 +43,18 @@ function pushConfigIn({ pushConfig }: SubscriptionMetadata): PushConfig | undefi
   const account = oidcToken?.serviceAccountEmail;
   // The default audience is the endpoint.
   const token = account ? { account, audience: oidcToken.audience || url } : undefined;
-  return { url, token, isAnonymous: Boolean(noWrapper && !noWrapper.writeMetadata) };
+  const isUnwrapped = Boolean(noWrapper);
+  return { url, token, isUnwrapped, isAnonymous: isUnwrapped && !noWrapper?.writeMetadata };
 }
 
 /**
  * For a receiver. `create` gives the endpoint of a missing subscription; without it none is
- * created. `isQuiet`: its absence was reported before.
+ * created. `suggested`: the endpoint in the warning that it is missing; without it, that warning
+ * was logged before.
  */
 type ForPush = {
   readonly create: (() => Promise<TaskEndpoint>) | undefined;
-  readonly isQuiet: boolean;
+  readonly suggested?: TaskEndpoint;
 };
 
 /** @throws INVALID_SETTINGS */
@@ -74,6 +80,7 @@ export function createResources(
   { broker, tasks, log, emulator }: Omit<Ports<unknown>, 'store'>,
 ) {
   const deadLetters = fullTopicName(deadLetterTopic ?? defaultDeadLetterTopic, projectId);
+  const gcloud = gcloudIn(projectId);
   const createdSubscriptions = new Set<string>();
   let hasWarnedOfViewer = false;
   const topics = new Map<string, Promise<void>>();
@@ -120,11 +127,7 @@ export function createResources(
     name: string,
     command: string,
     orElse = ', and so does connect with create: true',
-  ) =>
-    new ToolkitError(
-      'NOT_FOUND',
-      `${name} does not exist. \`gcloud ${command} --project=${projectId}\` creates it${orElse}`,
-    );
+  ) => new ToolkitError('NOT_FOUND', `${name} does not exist. \`${command}\` creates it${orElse}`);
 
   /** Resolves once the topic is known to exist. @throws NOT_FOUND, SERVICE_UNAVAILABLE */
   const topic = (given: string): Promise<void> => {
@@ -136,7 +139,7 @@ export function createResources(
       const found = await read(`topic ${given}`, () => broker.getTopic(name));
       if (schemaSettingsOf(found)) topicsWithSchema.add(name);
       if (found !== 'missing') return;
-      if (!mayCreate) throw missing(`topic ${given}`, `pubsub topics create ${shortName(name)}`);
+      if (!mayCreate) throw missing(`topic ${given}`, gcloud.createTopic(name));
       await created(`topic ${given}`, broker.createTopic(name));
     };
     const checking = check();
@@ -189,18 +192,28 @@ export function createResources(
         const wanted = of ?? shortName(name);
         const fullTopic = fullTopicName(wanted, projectId);
         const { fields, flags } = safeSubscription(fullTopic === deadLetters);
-        const command = `pubsub subscriptions create ${shortName(name)} --topic=${of === undefined ? 'TOPIC' : shortName(of)} ${flags}`;
+        const topicOrUnknown = of ?? 'TOPIC';
         if (forPush && !(mayCreate && forPush.create)) {
-          const flags = `${pushDeadline.flags} --push-endpoint=URL --push-auth-service-account=ACCOUNT --project=${projectId}`;
-          const fix = isLocal ? 'the topic option of receive' : `\`gcloud ${command} ${flags}\``;
+          const { suggested } = forPush;
+          const command = gcloud.createSubscription(
+            name,
+            topicOrUnknown,
+            `${flags} ${pushDeadline.flags}`,
+            suggested,
+          );
+          const fix = isLocal ? 'the topic option of receive' : `\`${command}\``;
           // A function's trigger has a subscription under a generated name.
-          log[platform.isFunction || forPush.isQuiet ? 'debug' : 'warn'](
+          log[platform.isFunction || !suggested ? 'debug' : 'warn'](
             { subscription: name },
             `the subscription does not exist, so it is not checked, and keys are kept for 31 days; unless an Eventarc trigger delivers the messages, ${fix} creates it`,
           );
           return undefined;
         }
-        if (!mayCreate) throw missing(`subscription ${name}`, command);
+        if (!mayCreate)
+          throw missing(
+            `subscription ${name}`,
+            gcloud.createSubscription(name, topicOrUnknown, flags),
+          );
         const push = forPush?.create && {
           ...pushDeadline.fields,
           pushConfig: pushConfigOf(await forPush.create()),
@@ -217,7 +230,7 @@ export function createResources(
       }
       if (found === 'denied' && !hasWarnedOfViewer) {
         hasWarnedOfViewer = true;
-        const fix = `\`${grantCommand('pubsub.viewer', projectId)}\` grants the permission`;
+        const fix = `\`${gcloud.grant('pubsub.viewer')}\` grants the permission`;
         log.warn(
           { subscription: name },
           `this account may not read the subscription, so it is not checked, and keys are kept for 31 days; ${fix}`,
@@ -243,25 +256,23 @@ export function createResources(
 
     /** @throws NOT_FOUND, INVALID_SETTINGS */
     async queue(name: string): Promise<void> {
-      const [, parent = '', location = '', id = ''] =
-        /^(projects\/[^/]+\/locations\/([^/]+))\/queues\/([^/]+)$/.exec(name) ?? [];
-      if (id === '')
+      const [, parent] = /^(projects\/[^/]+\/locations\/[^/]+)\/queues\/[^/]+$/.exec(name) ?? [];
+      if (parent === undefined)
         throw invalid(
           `the queue is ${JSON.stringify(name)}; it must be a full name, projects/P/locations/L/queues/Q`,
         );
       // An account that may only create tasks cannot read the queue.
       const found = await tasks.getQueue(name).catch(codeOf);
-      const options = `${id} --location=${location} ${safeQueue.flags}`;
       const maxAttempts = attemptLimitOf(found);
       if (maxAttempts !== undefined && !isLocal) {
-        const fix = `\`gcloud tasks queues update ${options} --project=${projectId}\` removes the limit`;
+        const fix = `\`${gcloud.updateQueue(name, safeQueue.flags)}\` removes the limit`;
         log.warn(
           { queue: name, maxAttempts },
           `the queue drops a delayed message once its attempts are used up; ${fix}`,
         );
       }
       if (found !== grpcCode.notFound) return;
-      if (!mayCreate) throw missing(`queue ${name}`, `tasks queues create ${options}`, '');
+      if (!mayCreate) throw missing(`queue ${name}`, gcloud.createQueue(name, safeQueue.flags), '');
       await created(`queue ${name}`, tasks.createQueue(parent, name), 'cloudtasks.queueAdmin');
     },
   };

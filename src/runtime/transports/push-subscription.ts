@@ -1,4 +1,5 @@
 import { invalid } from '../../shared/core/errors.ts';
+import { gcloudIn, type PushSettings } from '../../shared/core/gcloud.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import type { CallerToken, TaskEndpoint } from '../../shared/core/ports.ts';
 import { pushDeadline } from '../../shared/google/safe-resources.ts';
@@ -46,20 +47,30 @@ export async function openPushSubscription<Transaction>(
     : endpoint === undefined
       ? undefined
       : async () => ({ url: endpoint, token });
+  const gcloud = gcloudIn(config.projectId);
+  /** The subscription's push configuration, as the options of the receiver describe it. */
+  const wanted = (push?: PushConfig): PushSettings => ({
+    ...push,
+    url: push && !endpointMismatchOf(push, endpoint) ? push.url : (endpoint ?? 'URL'),
+    token: token ?? (push ? push.token : { account: 'ACCOUNT', audience: '' }),
+  });
 
   const checked = async (
     found: KnownSubscription | undefined,
   ): Promise<KnownSubscription | undefined> => {
     if (!found) return undefined;
+    const replacePush = `\`${gcloud.replacePush(name, wanted(found.push))}\``;
     if (found.push?.isAnonymous)
       throw invalid(
-        `subscription ${name} pushes bodies without message ids and attributes, so neither duplicates nor streams can be recognised; \`gcloud pubsub subscriptions update ${name} --push-endpoint=URL --push-no-wrapper --push-no-wrapper-write-metadata\` adds them`,
+        `subscription ${name} pushes bodies without message ids and attributes, so neither duplicates nor streams can be recognised; ${replacePush} adds them`,
       );
     const replacement = config.isLocal && found.push?.url.endsWith(localPath) ? create : undefined;
     const mismatches = replacement
       ? []
       : [mismatchOf(found.push, token), endpointMismatchOf(found.push, endpoint)];
-    for (const mismatch of mismatches) if (mismatch) log.warn({ subscription: name }, mismatch);
+    const fix = config.isLocal ? '' : `; ${replacePush} changes the subscription`;
+    for (const mismatch of mismatches)
+      if (mismatch) log.warn({ subscription: name }, `${mismatch}${fix}`);
     if (servesItself && found.push && !replacement)
       log.info(
         { subscription: name, endpoint: routeOf(found.push.url) },
@@ -72,7 +83,7 @@ export async function openPushSubscription<Transaction>(
     )
       log.warn(
         { subscription: name, ackDeadlineSeconds: found.facts.ackDeadlineSeconds },
-        `Pub/Sub ends a push at the ack deadline, and its handler may then lose the CPU; \`gcloud pubsub subscriptions update ${name} ${pushDeadline.flags}\` raises it`,
+        `Pub/Sub ends a push at the ack deadline, and its handler may then lose the CPU; \`${gcloud.updateSubscription(name, pushDeadline.flags)}\` raises it`,
       );
     if (!replacement || !found.push || resources.hasCreated(name)) return found;
     const own = await replacement();
@@ -80,7 +91,7 @@ export async function openPushSubscription<Transaction>(
     return { ...found, push: { ...found.push, ...own } };
   };
   const known = await resources
-    .subscription(name, topic, () => storeTimeOf(context), { create, isQuiet: false })
+    .subscription(name, topic, () => storeTimeOf(context), { create, suggested: wanted() })
     .then(checked)
     .catch(async (error: unknown) => {
       await close();
@@ -113,7 +124,7 @@ export async function openPushSubscription<Transaction>(
         (!lookUp || atMs - lookUp.atMs >= lookUpEveryMs || (isNamed && !lookUp.isNamed))
       ) {
         const found = resources
-          .subscription(name, topic, undefined, { create: undefined, isQuiet: true })
+          .subscription(name, topic, undefined, { create: undefined })
           .then(checked);
         lookUp = { atMs, isNamed, found };
         found.catch(() => (lookUp = undefined));

@@ -1,10 +1,10 @@
-import { shortName } from '../core/names.ts';
+import { gcloudIn } from '../core/gcloud.ts';
 import type { UnownedWork } from './decide-unowned.ts';
 
 /** A consumer name is an arbitrary user string. */
 const shown = (name: string): string => JSON.stringify(name).replace(/[\p{C}\p{Zl}\p{Zp}]/gu, '?');
 
-/** Stored names are not trusted to be safe in a shell. */
+/** A stored name may be empty or malformed. */
 const word = (name: string, placeholder: string): string =>
   /^[A-Za-z][\w.:~+%/-]*$/.test(name) ? name : placeholder;
 
@@ -27,11 +27,13 @@ export function describeUnowned(work: UnownedWork): {
       summary: `The subscription ${shown(subscription)} was deleted and ${shown(successor)} has not taken over, so ${lost}`,
       advice: `Check that the service of ${shown(successor)} is running, and grant its account roles/pubsub.viewer on the project, so that it can see the deletion.`,
     };
-  const isLocal = topic.startsWith(`projects/${project}/`);
-  const flags = `--topic=${word(isLocal ? shortName(topic) : topic, 'TOPIC')} --message-filter=attributes:never_set --project=${word(project, 'PROJECT')}`;
   return {
     summary: `The subscription ${shown(subscription)} was deleted, so ${lost}`,
     advice: `Create it again with a filter that matches nothing, and ${subscribe} until this work is done. Then delete it.`,
-    command: `gcloud pubsub subscriptions create ${word(subscription, 'NAME')} ${flags}`,
+    command: gcloudIn(word(project, 'PROJECT')).createSubscription(
+      word(subscription, 'NAME'),
+      word(topic, 'TOPIC'),
+      '--message-filter=attributes:never_set',
+    ),
   };
 }

@@ -1,6 +1,6 @@
 import type { Firestore } from '@google-cloud/firestore';
+import { gcloudIn } from '../core/gcloud.ts';
 import { codeOf, grpcCode } from '../google/grpc.ts';
-import { createIndexArguments } from '../google/safe-resources.ts';
 import type { IndexDefinition } from '../store/inspection.ts';
 import type { SetupFault } from '../store/store.ts';
 import { storeError } from './errors.ts';
@@ -21,11 +21,11 @@ export async function checkFirestoreSetup(
   prefix: string,
   projectId: string,
 ): Promise<SetupFault[]> {
-  const database = `'${db.databaseId}'`;
+  const gcloud = gcloudIn(projectId);
   const faultsOf = async ({ table, fields }: IndexDefinition): Promise<SetupFault[]> => {
     const index = { table: `${prefix}${table}`, fields };
     if (await hasIndex(db, index)) return [];
-    const command = `gcloud ${createIndexArguments(database, index)} --project=${projectId}`;
+    const command = gcloud.createIndex(db.databaseId, index.table, fields);
     const what = `an index of ${index.table} is missing`;
     return [{ what, command, stopsRelay: table === 'ptk-outbox' }];
   };
@@ -33,7 +33,7 @@ export async function checkFirestoreSetup(
     return (await Promise.all(neededIndexes.map(faultsOf))).flat();
   } catch (error) {
     if (codeOf(error) !== grpcCode.notFound) throw storeError(error);
-    const command = `gcloud firestore databases create --database=${database} --location=LOCATION --project=${projectId}`;
+    const command = gcloud.createDatabase(db.databaseId);
     return [{ what: `the database ${db.databaseId} is missing`, command, stopsRelay: true }];
   }
 }

@@ -1,4 +1,5 @@
 import { invalid, textOf } from '../core/errors.ts';
+import { loginCommand } from '../core/gcloud.ts';
 import { cloudScope } from './admin.ts';
 
 /** The account that a command runs as on Google Cloud. */
@@ -22,9 +23,7 @@ export async function findIdentity(impersonated: string | undefined): Promise<Id
   const { GoogleAuth, Impersonated } = await import('google-auth-library');
   const auth = new GoogleAuth({ scopes: [cloudScope] });
   const own = await auth.getClient().catch((error: unknown) => {
-    throw invalid(
-      `no credentials for Google Cloud: run gcloud auth application-default login (${textOf(error)})`,
-    );
+    throw invalid(`no credentials for Google Cloud: run ${loginCommand} (${textOf(error)})`);
   });
   const client =
     impersonated === undefined
@@ -37,7 +36,7 @@ export async function findIdentity(impersonated: string | undefined): Promise<Id
   await client.getAccessToken().catch((error: unknown) => {
     const fix =
       impersonated === undefined
-        ? 'run gcloud auth application-default login'
+        ? `run ${loginCommand}`
         : `you need roles/iam.serviceAccountTokenCreator on ${impersonated}`;
     throw invalid(`no access token for Google Cloud: ${fix} (${textOf(error)})`);
   });

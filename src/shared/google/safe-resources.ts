@@ -98,16 +98,3 @@ export function attemptLimitOf(response: unknown): number | undefined {
   const maxAttempts: unknown = Object(response)[0]?.retryConfig?.maxAttempts;
   return typeof maxAttempts === 'number' && maxAttempts > 0 ? maxAttempts : undefined;
 }
-
-/**
- * The arguments of `gcloud` that create an index. `database` and `table` must be quoted for the
- * shell.
- */
-export const createIndexArguments = (
-  database: string,
-  { table, fields }: { readonly table: string; readonly fields: readonly string[] },
-): string =>
-  [
-    `firestore indexes composite create --database=${database} --collection-group=${table} --query-scope=collection`,
-    ...fields.map((field) => `--field-config=field-path=${field},order=ascending`),
-  ].join(' ');

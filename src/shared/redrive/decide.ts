@@ -1,3 +1,4 @@
+import { gcloudIn } from '../core/gcloud.ts';
 import { shortName } from '../core/names.ts';
 import type { SubscriptionSetup } from './subscription.ts';
 
@@ -36,7 +37,7 @@ export const warningOfHiding = ({
 }: SubscriptionSetup): string | undefined =>
   maxBackOffSeconds === undefined
     ? undefined
-    : `${shortName(name)} has a retry policy, which hides a letter for up to ${maxBackOffSeconds} s after it was looked at, so more may be waiting. \`gcloud pubsub subscriptions update ${name} --clear-retry-policy\` removes the policy`;
+    : `${shortName(name)} has a retry policy, which hides a letter for up to ${maxBackOffSeconds} s after it was looked at, so more may be waiting. \`${gcloudIn().clearRetryPolicy(name)}\` removes the policy`;
 
 /**
  * The subscriptions of dead-letter topics: the given ones, and those that a dead-letter policy

@@ -275,8 +275,8 @@ describe('doctor', () => {
   });
 
   test.each([
-    ['paused', `gcloud tasks queues resume ${queue} --project=shop`],
-    ['missing', `gcloud tasks queues create ${queue} ${queueFlags} --project=shop`],
+    ['paused', 'gcloud tasks queues resume q --location=l --project=shop'],
+    ['missing', `gcloud tasks queues create q --location=l ${queueFlags} --project=shop`],
   ] as const)('a queue that is %s', (queueState, command) => {
     const stopped = withProblems([{ queue }, inStream], {
       cause: 'queue-stopped',
@@ -500,11 +500,11 @@ describe('settings that are wrong', () => {
 test('a subscription that expires and a queue with an attempt limit are reported on Google Cloud only', () => {
   const limits = {
     subscriptions: [{ name: 'billing', found: { value: { ...found({}), expires: true } } }],
-    attemptLimits: [{ queue: 'q', maxAttempts: 100 }],
+    attemptLimits: [{ queue: 'projects/shop/locations/l/queues/q', maxAttempts: 100 }],
   };
   expect(commands(limits)).toEqual([
     'gcloud pubsub subscriptions update billing --expiration-period=never --project=shop',
-    `gcloud tasks queues update q ${queueFlags} --project=shop`,
+    `gcloud tasks queues update q --location=l ${queueFlags} --project=shop`,
   ]);
   expect(
     commands({ ...limits, place: { ...cloud, emulators: { pubsub: '127.0.0.1:8085' } } }),

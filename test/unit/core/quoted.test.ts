@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { expect, test } from 'vitest';
-import { quoted } from '../../../src/cli/command-line/quoted.ts';
+import { quoted } from '../../../src/shared/core/quoted.ts';
 
 test.each([
   ['order-17', 'order-17'],

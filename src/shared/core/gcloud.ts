@@ -1,0 +1,170 @@
+// Every `gcloud` command that an error, a warning or `doctor` suggests. Names are quoted for the
+// shell here. A word in capitals is a setting that is unknown, and that the user fills in. `flags`
+// are constants of `google/safe-resources.ts`, and are not quoted.
+
+import type { CallerToken } from './ports.ts';
+import { quoted } from './quoted.ts';
+
+/**
+ * A whole push configuration: `gcloud` replaces it as one, so a part that a command omits is
+ * removed from the subscription.
+ */
+export type PushSettings = {
+  readonly url: string;
+  readonly token?: CallerToken | undefined;
+  /** Bodies come without a wrapper. The command then always asks for their metadata. */
+  readonly isUnwrapped?: boolean | undefined;
+};
+
+export type DeadLetterPolicy = { readonly topic: string; readonly attempts: number };
+
+export const loginCommand = 'gcloud auth application-default login';
+
+/** The query and the user information of a URL may hold a secret. */
+export const withoutSecrets = (url: string): string =>
+  url.replace(/\?.*/s, '?QUERY').replace(/^(\w+:\/\/)[^/]*@/, '$1CREDENTIALS@');
+
+const flag = (name: string, value: string | number): string => `--${name}=${quoted(String(value))}`;
+
+function pushFlags({ url, token, isUnwrapped }: PushSettings): string[] {
+  // The default audience is the endpoint.
+  const audience = token && token.audience !== url ? token.audience : '';
+  return [
+    flag('push-endpoint', withoutSecrets(url)),
+    ...(token ? [flag('push-auth-service-account', token.account)] : []),
+    ...(audience ? [flag('push-auth-token-audience', withoutSecrets(audience))] : []),
+    ...(isUnwrapped ? ['--push-no-wrapper', '--push-no-wrapper-write-metadata'] : []),
+  ];
+}
+
+const resourceName = /^projects\/([^/]+)\/(?:locations\/([^/]+)\/)?\w+\/([^/]+)$/;
+
+/** The commands for a project. A full resource name selects its own project. */
+export function gcloudIn(projectId = 'PROJECT') {
+  const inProject = (project: string, ...words: readonly string[]) =>
+    ['gcloud', ...words, flag('project', project)].join(' ');
+  const gcloud = (...words: readonly string[]) => inProject(projectId, ...words);
+
+  const partsOf = (name: string) => {
+    const [, project = projectId, location = 'LOCATION', id = name] = resourceName.exec(name) ?? [];
+    return { project, location, id };
+  };
+  const pubsub = (command: string, name: string, ...flags: readonly string[]) => {
+    const { project, id } = partsOf(name);
+    return inProject(project, 'pubsub', command, quoted(id), ...flags);
+  };
+  /** Without a location, `gcloud` asks App Engine for one, and fails if there is no application. */
+  const queues = (verb: string, name: string, ...flags: readonly string[]) => {
+    const { project, location, id } = partsOf(name);
+    return inProject(
+      project,
+      'tasks queues',
+      verb,
+      quoted(id),
+      flag('location', location),
+      ...flags,
+    );
+  };
+  /** `gcloud` looks for a short topic name in the project of the subscription. */
+  const topicFlag = (name: string, topic: string, subscription: string) => {
+    const { project, id } = partsOf(topic);
+    const isSameProject = project === partsOf(subscription).project;
+    return flag(name, isSameProject ? id : `projects/${project}/topics/${id}`);
+  };
+  const updateSubscription = (name: string, ...flags: readonly string[]) =>
+    pubsub('subscriptions update', name, ...flags);
+  const field = (database: string, collection: string, name: string) => [
+    quoted(name),
+    flag('collection-group', collection),
+    flag('database', database),
+  ];
+
+  return {
+    createTopic: (name: string) => pubsub('topics create', name),
+
+    createSubscription: (name: string, topic: string, flags: string, push?: PushSettings) =>
+      pubsub(
+        'subscriptions create',
+        name,
+        topicFlag('topic', topic, name),
+        flags,
+        ...(push ? pushFlags(push) : []),
+      ),
+
+    updateSubscription: (name: string, flags: string, deadLetters?: DeadLetterPolicy) =>
+      updateSubscription(
+        name,
+        flags,
+        ...(deadLetters
+          ? [
+              topicFlag('dead-letter-topic', deadLetters.topic, name),
+              flag('max-delivery-attempts', deadLetters.attempts),
+            ]
+          : []),
+      ),
+
+    replacePush: (name: string, push: PushSettings) => updateSubscription(name, ...pushFlags(push)),
+
+    clearRetryPolicy: (name: string) => updateSubscription(name, '--clear-retry-policy'),
+
+    clearDeadLetterPolicy: (name: string) => updateSubscription(name, '--clear-dead-letter-policy'),
+
+    deleteSubscription: (name: string) => pubsub('subscriptions delete', name),
+
+    /** To the time in the shell variable BACKUP_TIME. */
+    seekToBackup: (name: string) => pubsub('subscriptions seek', name, '--time="$BACKUP_TIME"'),
+
+    showPolicy: (kind: 'topics' | 'subscriptions', name: string) =>
+      pubsub(`${kind} get-iam-policy`, name),
+
+    createQueue: (name: string, flags: string) => queues('create', name, flags),
+
+    updateQueue: (name: string, flags: string) => queues('update', name, flags),
+
+    resumeQueue: (name: string) => queues('resume', name),
+
+    /** The location is permanent and sets the price, so it is left to the user. */
+    createDatabase: (database: string) =>
+      gcloud('firestore databases create', flag('database', database), '--location=LOCATION'),
+
+    createIndex: (database: string, collection: string, fields: readonly string[]) =>
+      gcloud(
+        'firestore indexes composite create',
+        flag('database', database),
+        flag('collection-group', collection),
+        '--query-scope=collection',
+        ...fields.map((name) => flag('field-config', `field-path=${name},order=ascending`)),
+      ),
+
+    enableTtl: (database: string, collection: string, name: string) =>
+      gcloud('firestore fields ttls update', ...field(database, collection, name), '--enable-ttl'),
+
+    /** With no orders, it exempts the field from indexing. */
+    indexField: (database: string, collection: string, name: string, orders: readonly string[]) =>
+      gcloud(
+        'firestore indexes fields update',
+        ...field(database, collection, name),
+        ...(orders.length === 0
+          ? ['--disable-indexes']
+          : orders.map((order) => flag('index', `order=${order.toLowerCase()}`))),
+      ),
+
+    /** @param on a full resource name or the email of a service account; by default the project */
+    grant(role: string, account = 'ACCOUNT', on = ''): string {
+      const verb = 'add-iam-policy-binding';
+      const binding = [flag('member', `serviceAccount:${account}`), flag('role', `roles/${role}`)];
+      const [, kind] = /\/(topics|subscriptions|queues)\/[^/]+$/.exec(on) ?? [];
+      if (kind === 'queues') return queues(verb, on, ...binding);
+      if (kind) return pubsub(`${kind} ${verb}`, on, ...binding);
+      // Once a policy has a condition, as Terraform's has, a script must say that it wants none.
+      binding.unshift('--condition=None');
+      return on === ''
+        ? ['gcloud projects', verb, quoted(projectId), ...binding].join(' ')
+        : gcloud('iam service-accounts', verb, quoted(on), ...binding);
+    },
+
+    enableService: (api: string) => gcloud('services enable', quoted(api)),
+
+    readRecentLog: (filter: string) => gcloud('logging read', quoted(filter), '--freshness=10m'),
+  };
+}
