@@ -20,7 +20,7 @@ type InterfaceConfig = {
  *
  * - a read in an aborted transaction fails at once, not after seconds
  * - a query returns no duplicates when its stream breaks
- * - a connection that stops responding is detected after 15 s, not after 15 minutes
+ * - a connection that stops responding is detected after 35 s, not after 15 minutes
  *
  * @param own your settings, which take precedence
  * @example

@@ -1,11 +1,11 @@
 /**
  * gRPC keepalive settings for Google's clients: `new PubSub({ projectId, ...keepalive })`. They
- * replace an unresponsive connection after 15 s instead of about 15 minutes. If a server reports
+ * replace an unresponsive connection after 35 s instead of about 15 minutes. If a server reports
  * too many pings, the client halves their frequency.
  */
 export const keepalive: Readonly<Record<`grpc.${string}`, number>> = {
-  // With 30 s a message would wait for 35 s on a connection that died.
-  'grpc.keepalive_time_ms': 10_000,
+  // Google's front ends may close a connection that pings more often.
+  'grpc.keepalive_time_ms': 30_000,
   'grpc.keepalive_timeout_ms': 5_000,
 };
 
@@ -33,11 +33,13 @@ export const withoutChannelz: typeof keepalive = { 'grpc.enable_channelz': 0 };
 /**
  * Settings for a client of an emulator. Older clients look for credentials, at the metadata server
  * too, only to learn their universe domain. And gRPC would wait up to two minutes before it
- * connects to an emulator that has restarted.
+ * connects to an emulator that has restarted. Google's emulators close a connection that pings more
+ * often than every five minutes.
  */
 export const forEmulator = {
   clientOptions: { universeDomain: 'googleapis.com' },
   'grpc.max_reconnect_backoff_ms': 1_000,
+  'grpc.keepalive_time_ms': 360_000,
 };
 
 const connectMs = 5_000;
