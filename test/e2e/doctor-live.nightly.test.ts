@@ -44,7 +44,7 @@ const planted: Readonly<Record<string, Planted>> = {
   },
   'no grant to publish': {
     serviceLacks: ['pubsub.publisher', 'orders'],
-    fails: ['topics', /^topic orders.*topics\/orders .*pubsub\.publisher/],
+    fails: ['topics', /^topic orders.*policy-binding orders .*pubsub\.publisher/],
   },
   'no grant to publish dead letters': {
     serviceLacks: ['pubsub.publisher', 'letters'],
@@ -234,9 +234,15 @@ describe('--live names by its cause, and leaves nothing behind:', () => {
 
 const main = join(import.meta.dirname, '../../dist/src/cli/main.js');
 
-function start(args: readonly string[], env: Readonly<Record<string, string>>) {
+function start(
+  args: readonly string[],
+  env: Readonly<Record<string, string>>,
+  ...nodeFlags: readonly string[]
+) {
   const lines: string[] = [];
-  const running = startNode({ args: [main, ...args], env }, (line) => lines.push(line));
+  const running = startNode({ args: [...nodeFlags, main, ...args], env }, (line) =>
+    lines.push(line),
+  );
   onTestFinished(() => void running.child.kill('SIGKILL'));
   const passes = (step: string) =>
     vi.waitUntil(() => lines.some((line) => new RegExp(`^ok +${step} `).test(line)), hangMs);
@@ -343,41 +349,51 @@ test('the next run cleans up after one that was killed, also its temporary topic
   expect(await leftovers()).toEqual([]);
 });
 
-test('over TLS it takes the output of Terraform from standard input, and impersonates the account of the service', async () => {
-  const { emulator, variables, leftovers } = await deploy(onTestFinished);
-  const front = await startCloudFront(emulator, { projectId });
-  onTestFinished(front.close);
-  const args = [
-    'doctor',
-    '--live',
-    '--terraform',
-    '-',
-    '--impersonate-service-account',
-    account('shop'),
-  ];
-  const subscriptions = {
-    value: { billing: subscription('billing'), shipping: subscription('shipping') },
-  };
-  const runAs = async (env: Readonly<Record<string, string>>) => {
-    const { child, lines } = start(args, env);
-    child.stdin?.end(JSON.stringify({ environment: { value: variables }, subscriptions }));
-    return [(await once(child, 'close'))[0], lines.join('\n')];
-  };
-  expect(await runAs(await front.account('guest@example.com', []))).toEqual([
-    2,
-    expect.stringContaining('iam.serviceAccountTokenCreator'),
-  ]);
-  const operator = await front.account('operator@example.com', [
-    { role: 'roles/iam.serviceAccountTokenCreator', on: accountResource('shop') },
-  ]);
-  expect(await runAs(operator)).toEqual([
-    0,
-    expect.stringMatching(
-      /as shop@.*ok +TTL.*ok +push.*serviceAccountUser granted.*ok +delay.*ok +cleanup/s,
-    ),
-  ]);
-  expect(new Set(front.calls.map((call) => `${call.account} ${call.refusal}`))).toEqual(
-    new Set([`${account('shop')} undefined`]),
-  );
-  expect(await leftovers()).toEqual([]);
-});
+const oldestClients = `import { registerHooks } from 'node:module';
+registerHooks({ resolve: (name, context, next) =>
+  next(name.replace(/^@google-cloud\\/(pubsub|firestore|tasks)$/, '$1-oldest'), context) });`;
+
+test.each([
+  ['newest', []],
+  ['oldest', [`--import=data:text/javascript,${encodeURIComponent(oldestClients)}`]],
+])(
+  'over TLS it takes the output of Terraform from standard input, and impersonates the account of the service, with the %s clients',
+  async (_, nodeFlags) => {
+    const { emulator, variables, leftovers } = await deploy(onTestFinished);
+    const front = await startCloudFront(emulator, { projectId });
+    onTestFinished(front.close);
+    const args = [
+      'doctor',
+      '--live',
+      '--terraform',
+      '-',
+      '--impersonate-service-account',
+      account('shop'),
+    ];
+    const subscriptions = {
+      value: { billing: subscription('billing'), shipping: subscription('shipping') },
+    };
+    const runAs = async (env: Readonly<Record<string, string>>) => {
+      const { child, lines } = start(args, env, ...nodeFlags);
+      child.stdin?.end(JSON.stringify({ environment: { value: variables }, subscriptions }));
+      return [(await once(child, 'close'))[0], lines.join('\n')];
+    };
+    expect(await runAs(await front.account('guest@example.com', []))).toEqual([
+      2,
+      expect.stringContaining('iam.serviceAccountTokenCreator'),
+    ]);
+    const operator = await front.account('operator@example.com', [
+      { role: 'roles/iam.serviceAccountTokenCreator', on: accountResource('shop') },
+    ]);
+    expect(await runAs(operator)).toEqual([
+      0,
+      expect.stringMatching(
+        /as shop@.*ok +TTL.*ok +push.*serviceAccountUser granted.*ok +delay.*ok +cleanup/s,
+      ),
+    ]);
+    expect(new Set(front.calls.map((call) => `${call.account} ${call.refusal}`))).toEqual(
+      new Set([`${account('shop')} undefined`]),
+    );
+    expect(await leftovers()).toEqual([]);
+  },
+);

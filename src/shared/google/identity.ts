@@ -25,10 +25,20 @@ export async function findIdentity(impersonated: string | undefined): Promise<Id
   const own = await auth.getClient().catch((error: unknown) => {
     throw invalid(`no credentials for Google Cloud: run ${loginCommand} (${textOf(error)})`);
   });
+  /**
+   * Version 9 of the library returns a plain object, and later ones `Headers`. Each of Google's
+   * clients expects the form of its own version, so the result has both.
+   */
+  class ForEveryClient extends Impersonated {
+    override async getRequestHeaders(url?: string) {
+      const headers = new Headers(await super.getRequestHeaders(url));
+      return Object.assign(headers, Object.fromEntries(headers));
+    }
+  }
   const client =
     impersonated === undefined
       ? own
-      : new Impersonated({
+      : new ForEveryClient({
           sourceClient: own,
           targetPrincipal: impersonated,
           targetScopes: [cloudScope],
