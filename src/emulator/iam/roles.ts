@@ -7,7 +7,7 @@ const actAs = ['iam.serviceAccounts.actAs'];
 
 const pubsubViewer = [
   ...['topics', 'subscriptions', 'snapshots'].flatMap((kind) => of(`pubsub.${kind}`, 'get list')),
-  ...of('pubsub.schemas', 'get list validate'),
+  ...of('pubsub.schemas', 'get list listRevisions validate'),
   ...readProject,
 ];
 const pubsubEditor = [
@@ -15,29 +15,31 @@ const pubsubEditor = [
   ...of('pubsub.topics', 'create update delete publish attachSubscription detachSubscription'),
   ...of('pubsub.subscriptions', 'create update delete consume'),
   ...of('pubsub.snapshots', 'create update delete seek'),
-  ...of('pubsub.schemas', 'create commit rollback delete attach listRevisions'),
+  ...of('pubsub.schemas', 'create commit rollback delete attach'),
 ];
 const pubsubPolicies = ['topics', 'subscriptions', 'snapshots', 'schemas'].flatMap((kind) =>
   of(`pubsub.${kind}`, 'getIamPolicy setIamPolicy'),
 );
 
+/** Google has renamed `datastore.indexes` to `datastore.schemas`. The emulator's calls still ask for the former. */
+const onIndexes = (verbs: string): string[] => [
+  ...of('datastore.schemas', verbs),
+  ...of('datastore.indexes', verbs),
+];
+
 const datastoreReads = [
-  ...of('datastore.databases', 'get getMetadata'),
+  ...of('datastore.databases', 'get getMetadata list'),
   ...of('datastore.entities', 'get list'),
-  'datastore.indexes.list',
+  ...onIndexes('list'),
   ...readApp,
   ...readProject,
 ];
-const datastoreViewer = [...datastoreReads, 'datastore.databases.list', 'datastore.indexes.get'];
+const datastoreViewer = [...datastoreReads, ...onIndexes('get')];
 const datastoreUser = [
   ...datastoreReads,
   ...of('datastore.entities', 'allocateIds create update delete'),
 ];
-const indexAdmin = [
-  ...of('datastore.indexes', 'get list create update delete'),
-  ...readApp,
-  ...readProject,
-];
+const indexAdmin = [...onIndexes('get list create update delete'), ...readApp, ...readProject];
 
 const tasksViewer = [
   ...of('cloudtasks.queues', 'get list'),
@@ -85,7 +87,7 @@ const predefined = {
   'datastore.owner': [
     ...datastoreUser,
     ...indexAdmin,
-    ...of('datastore.databases', 'list create update delete'),
+    ...of('datastore.databases', 'create update delete'),
   ],
   'cloudtasks.enqueuer': [...of('cloudtasks.tasks', 'create fullView'), ...readProject],
   'cloudtasks.taskDeleter': ['cloudtasks.tasks.delete', ...readProject],
