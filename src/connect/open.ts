@@ -101,7 +101,15 @@ export async function loadConnect(
     const { database } = options;
     const log = options.log ?? ownLog(config);
     const tracing = options.trace === false ? undefined : otelTracing(config.projectId);
-    const runtime = openRuntime(config, { ...options, log, tracing, emulator, pubsub, firestore });
+    const runtime = openRuntime(config, {
+      ...options,
+      log,
+      tracing,
+      emulator,
+      pubsub,
+      firestore,
+      loadSchemaValidators: () => import('../emulator/pubsub/schemas/validator.ts'),
+    });
     runtime.joinSettling();
     if (emulator) databasesOf(emulator).set(config.projectId, database);
     // The store is that of `database`, or else Firestore's, which is the default of `Transaction`.

@@ -26,7 +26,10 @@ import type { EmbeddedEmulator, Ports } from './context/ports.ts';
 import { probe } from './context/readiness.ts';
 import { createRuntime } from './runtime.ts';
 
-export type RuntimeDependencies = Pick<Ports<unknown>, 'log' | 'meter' | 'tracing' | 'emulator'> & {
+export type RuntimeDependencies = Pick<
+  Ports<unknown>,
+  'log' | 'meter' | 'tracing' | 'emulator' | 'loadSchemaValidators'
+> & {
   /** Clients that the caller closes. */
   readonly pubsub?: PubSub | undefined;
   readonly firestore?: (() => FirestoreClient) | undefined;

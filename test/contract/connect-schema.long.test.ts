@@ -121,7 +121,7 @@ test('without the permission it warns once, and a delayed message that is refuse
   const { ptk, publish, until, values, warnings } = await withSchema({}, quick, {
     sweepEveryMs: 1_000,
   });
-  vi.spyOn(await ptk.pubsub.getSchemaClient(), 'validateMessage').mockRejectedValue(
+  vi.spyOn(await ptk.pubsub.getSchemaClient(), 'listSchemaRevisions').mockRejectedValue(
     Object.assign(new Error('denied'), { code: 7 }),
   );
   await publish(1, { delayMs: 1 });
@@ -130,6 +130,33 @@ test('without the permission it warns once, and a delayed message that is refuse
   await until(2);
   expect(values()).toEqual([1, 3]);
   expect(warnings(/roles\/pubsub.viewer/)).toHaveLength(1);
+});
+
+test('the schema is read once for any number of valid messages, and five times a minute for invalid ones', async () => {
+  const { ptk, commit } = await withSchema();
+  const client = await ptk.pubsub.getSchemaClient();
+  const reads = vi.spyOn(client, 'listSchemaRevisions');
+  const validations = vi.spyOn(client, 'validateMessage');
+  for (const value of [1, 2, 3]) await commit(reading(value));
+  expect(reads).toHaveBeenCalledOnce();
+  for (const value of 'abcdefghijkl')
+    await expect(commit(reading(value))).rejects.toMatchObject(refused);
+  // A slow run may reach a second minute.
+  expect(reads.mock.calls.length).toBeLessThanOrEqual(10);
+  expect(validations).not.toHaveBeenCalled();
+});
+
+test('a revision that cannot be read rejects nothing, and is warned about once', async () => {
+  const { ptk, commit, warnings } = await withSchema();
+  const revisions = [
+    { revisionId: 'b', type: 'AVRO', definition: definitionOf() },
+    { revisionId: 'a', type: 'AVRO', definition: '{"type":"of-a-later-version"}' },
+  ];
+  vi.spyOn(await ptk.pubsub.getSchemaClient(), 'listSchemaRevisions').mockResolvedValue([
+    revisions,
+  ] as never);
+  for (const value of [1, 'two']) await commit(reading(value));
+  expect(warnings(/cannot read the schema/)).toHaveLength(1);
 });
 
 test('a topic without a schema costs no call', async () => {

@@ -105,6 +105,9 @@ describe('imports', () => {
         // The one file that may touch private members of the Pub/Sub client. It loads no package.
         if (layer === 'transport' && target === 'src/shared/google/pubsub-internals.ts')
           return true;
+        // Publishers check messages with the emulator's validators, once a topic has a schema.
+        if (layer === 'connect' && target === 'src/emulator/pubsub/schemas/validator.ts')
+          return isDeferred;
         const ways = [
           other,
           ...(typeOnly ? ([`type ${other}`] as const) : []),

@@ -143,6 +143,7 @@ export function createRuntimeContext<Transaction>(config: Config, ports: Ports<T
       }),
     ),
     readTerraformStore: ports.readTerraformStore,
+    loadSchemaValidators: ports.loadSchemaValidators,
     ownWrites,
     /** Whether this program is known to run due work: it has CPU, or `tick` is called. */
     dueWork: { isRun: config.platform.cpu === 'requests' || !config.platform.isThrottled },

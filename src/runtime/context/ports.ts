@@ -1,5 +1,5 @@
 import type { Log, Meter, System } from '../../shared/core/ports.ts';
-import type { Broker } from '../../shared/google/broker.ts';
+import type { Broker, SchemaRevision } from '../../shared/google/broker.ts';
 import type { TaskQueues } from '../../shared/google/task-queues.ts';
 import type { RedisStore } from '../../shared/redis/store.ts';
 import type { KeyStore, Store } from '../../shared/store/store.ts';
@@ -17,6 +17,8 @@ export type Ports<Transaction> = {
   readonly redis?: (() => Promise<RedisStore>) | undefined;
   readonly broker: Broker;
   readonly tasks: TaskQueues;
+  /** Without it no message is checked against a schema before it is published. */
+  readonly loadSchemaValidators?: () => Promise<SchemaValidators>;
   readonly system: System;
   readonly log: Log;
   readonly meter?: Meter | undefined;
@@ -25,6 +27,14 @@ export type Ports<Transaction> = {
   readonly emulator?: EmbeddedEmulator | undefined;
   /** Closes the clients, after the runtime's last call. */
   readonly close?: () => Promise<void>;
+};
+
+export type SchemaValidators = {
+  /**
+   * @returns a function that says why data does not fit, or `undefined` if it may fit
+   * @throws for a definition that cannot be read
+   */
+  validatorOf(revision: SchemaRevision): (encoding: string, data: Uint8Array) => string | undefined;
 };
 
 /** Which tasks of an emulator a release server takes. */

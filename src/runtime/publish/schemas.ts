@@ -5,27 +5,33 @@ import { type SchemaRevision, schemaSettingsOf } from '../../shared/google/broke
 import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
 import { allowedRevisions, type Unnumbered } from '../../shared/outbox/decide.ts';
 import type { RuntimeContext } from '../context/context.ts';
+import type { SchemaValidators } from '../context/ports.ts';
 
 /**
- * The calls count towards the project's quota of administrator operations, which a busy publisher
- * must not use up.
+ * How often rejected messages may have a topic's schema read again. The calls count towards the
+ * project's quota of administrator operations.
  */
-const callsPerMinute = 1_200;
-const messagesAtOnce = 20;
-/** An oversized request fails with the same status as data that does not match the schema. */
-const maxBytes = 1_000_000;
+const readsPerMinute = 5;
 /** A transaction may be waiting. */
 const answerMs = 6_000;
 const pauseMs = { denied: 300_000, failed: 10_000 };
 
-/** The revisions that a topic accepts, newest first; none if it has no schema. */
-type Accepted = { readonly encoding: string; readonly revisions: readonly SchemaRevision[] };
+/** Why data fits none of the revisions that a topic accepts, if so. */
+type FaultOf = (data: Uint8Array) => string | undefined;
+const acceptsAll: FaultOf = () => undefined;
+
+type TopicState = {
+  faultOf?: Promise<FaultOf> | undefined;
+  pausedUntilMs: number;
+  minute: { readonly endMs: number; reads: number };
+};
 
 export type SchemaCheck = ReturnType<typeof createSchemaCheck>;
 
 /**
- * Asks Pub/Sub whether messages fit their topic's schema, for those that are stored before they are
- * published. A message that cannot be checked passes: the topic still decides when it is published.
+ * Checks in this process whether messages fit their topic's schema, for those that are stored before
+ * they are published. A message that cannot be checked passes: the topic still decides when it is
+ * published.
  *
  * @returns the error of each message that does not fit. All must be of one topic, which
  * `resources.topic` has looked up.
@@ -33,101 +39,92 @@ export type SchemaCheck = ReturnType<typeof createSchemaCheck>;
 export function createSchemaCheck<Transaction>({
   broker,
   resources,
-  system,
+  loadSchemaValidators,
+  system: { clock },
   log,
 }: RuntimeContext<Transaction>) {
-  const { clock } = system;
-  const accepted = new Map<string, Promise<Accepted>>();
-  const pausedUntilMs = new Map<string, number>();
+  const states = new Map<string, TopicState>();
   const warned = new Set<string>();
-  let minute = { endMs: 0, calls: 0 };
 
-  const ask = async <T>(call: () => Promise<T>): Promise<T> => {
-    if (clock.monotonicMs() >= minute.endMs)
-      minute = { endMs: clock.monotonicMs() + 60_000, calls: 0 };
-    if (minute.calls >= callsPerMinute)
-      throw new Error(`a process makes at most ${callsPerMinute} such calls a minute`);
-    minute.calls += 1;
-    return withTimeout(clock, answerMs, 'the schema service', call(), 'SERVICE_UNAVAILABLE');
-  };
-
-  const lookUp = async (topic: string): Promise<Accepted> => {
-    const { schemas } = broker;
-    const settings = schemaSettingsOf(await ask(() => broker.getTopic(topic)));
-    if (!settings || !schemas) return { encoding: '', revisions: [] };
-    return {
-      encoding: settings.encoding,
-      revisions: allowedRevisions(await ask(() => schemas.revisions(settings.schema)), settings),
-    };
-  };
-
-  /** The newest revision's error, if every revision rejects the data. */
-  const faultOf = async ({ encoding, revisions }: Accepted, data: Uint8Array): Promise<unknown> => {
-    let fault: unknown;
-    for (const revision of revisions) {
-      try {
-        await ask(async () => broker.schemas?.validate(revision, encoding, data));
-        return undefined;
-      } catch (error) {
-        if (codeOf(error) !== grpcCode.invalidArgument) throw error;
-        fault ??= error;
-      }
-    }
-    return fault;
-  };
-
-  /**
-   * The topic or its schema may have changed, so a rejection counts only after a look-up that began
-   * during this check.
-   */
-  const refusalOf = async (
-    topic: string,
-    data: Uint8Array,
-    old: Promise<Accepted> | undefined,
-  ): Promise<ToolkitError | undefined> => {
-    const known = accepted.get(topic) ?? lookUp(topic);
-    accepted.set(topic, known);
-    const fault = await faultOf(await known, data);
-    if (fault === undefined) return undefined;
-    if (known !== old)
-      return new ToolkitError(
-        'REFUSED',
-        `topic ${topic} rejects the message: ${textOf(fault)}`,
-        fault,
-      );
-    if (accepted.get(topic) === old) accepted.delete(topic);
-    return refusalOf(topic, data, old);
-  };
-
-  const pause = (topic: string, error: unknown): undefined => {
-    const why = codeOf(error) === grpcCode.permissionDenied ? 'denied' : 'failed';
-    accepted.delete(topic);
-    pausedUntilMs.set(topic, clock.monotonicMs() + pauseMs[why]);
+  const warnOnce = (topic: string, why: string, reason: string): void => {
     if (warned.has(`${topic} ${why}`)) return;
     warned.add(`${topic} ${why}`);
     const effect =
       "messages are stored without a check against their topic's schema, so an invalid message fails only after publish has returned";
-    log.warn({ topic }, `${effect}: ${textWithGrant(error, 'pubsub.viewer')}`);
+    log.warn({ topic }, `${effect}: ${reason}`);
   };
 
+  const ask = <T>(call: Promise<T>): Promise<T> =>
+    withTimeout(clock, answerMs, 'the schema service', call, 'SERVICE_UNAVAILABLE');
+
+  /** @param revisions newest first; the newest gives the reason */
+  const compile = (
+    topic: string,
+    { validatorOf }: SchemaValidators,
+    revisions: readonly SchemaRevision[],
+    encoding: string,
+  ): FaultOf => {
+    try {
+      const [newest, ...older] = revisions.map(validatorOf);
+      return (data) => {
+        const fault = newest?.(encoding, data);
+        return fault && older.every((one) => one(encoding, data)) ? fault : undefined;
+      };
+    } catch (error) {
+      // Any message may fit the revision that cannot be read.
+      warnOnce(topic, 'unreadable', `the toolkit cannot read the schema (${textOf(error)})`);
+      return acceptsAll;
+    }
+  };
+
+  const read = async (topic: string): Promise<FaultOf> => {
+    if (!broker.schemaRevisions || !loadSchemaValidators) return acceptsAll;
+    const settings = schemaSettingsOf(await ask(broker.getTopic(topic)));
+    if (!settings) return acceptsAll;
+    const revisions = allowedRevisions(
+      await ask(broker.schemaRevisions(settings.schema)),
+      settings,
+    );
+    return compile(topic, await loadSchemaValidators(), revisions, settings.encoding);
+  };
+
+  const readInto = (state: TopicState, topic: string): Promise<FaultOf> => {
+    const nowMs = clock.monotonicMs();
+    if (nowMs >= state.minute.endMs) state.minute = { endMs: nowMs + 60_000, reads: 0 };
+    state.minute.reads += 1;
+    state.faultOf = read(topic).catch((error: unknown) => {
+      const why = codeOf(error) === grpcCode.permissionDenied ? 'denied' : 'failed';
+      state.faultOf = undefined;
+      state.pausedUntilMs = clock.monotonicMs() + pauseMs[why];
+      warnOnce(topic, why, textWithGrant(error, 'pubsub.viewer'));
+      return acceptsAll;
+    });
+    return state.faultOf;
+  };
+
+  const refusalsBy = (faultOf: FaultOf, group: readonly Unnumbered[]) =>
+    new Map(
+      group.flatMap((one) => {
+        const fault = faultOf(one.message.data);
+        if (fault === undefined) return [];
+        const text = `topic ${one.topic} rejects the message, which violates its schema: ${fault}`;
+        return [[one, new ToolkitError('REFUSED', text)] as const];
+      }),
+    );
+
   return async (group: readonly Unnumbered[]): Promise<ReadonlyMap<Unnumbered, ToolkitError>> => {
-    const refusals = new Map<Unnumbered, ToolkitError>();
     const topic = group[0]?.topic;
-    if (topic === undefined || !resources.hasSchema(topic)) return refusals;
-    const old = accepted.get(topic);
-    const check = async (one: Unnumbered) => {
-      if (one.message.data.length > maxBytes) return;
-      const refusal = await refusalOf(topic, one.message.data, old).catch((error: unknown) =>
-        pause(topic, error),
-      );
-      if (refusal) refusals.set(one, refusal);
-    };
-    for (
-      let from = 0;
-      from < group.length && clock.monotonicMs() >= (pausedUntilMs.get(topic) ?? 0);
-      from += messagesAtOnce
-    )
-      await Promise.all(group.slice(from, from + messagesAtOnce).map(check));
-    return refusals;
+    if (topic === undefined || !resources.hasSchema(topic)) return new Map();
+    const state = states.get(topic) ?? { pausedUntilMs: 0, minute: { endMs: 0, reads: 0 } };
+    states.set(topic, state);
+    if (clock.monotonicMs() < state.pausedUntilMs) return new Map();
+    const old = state.faultOf;
+    const refusals = refusalsBy(await (old ?? readInto(state, topic)), group);
+    if (!old || refusals.size === 0) return refusals;
+    // The topic or its schema may have changed since it was read.
+    const mayRead =
+      state.minute.reads < readsPerMinute || clock.monotonicMs() >= state.minute.endMs;
+    const fresh = state.faultOf === old && mayRead ? readInto(state, topic) : state.faultOf;
+    return refusalsBy((await fresh) ?? acceptsAll, [...refusals.keys()]);
   };
 }

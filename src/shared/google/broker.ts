@@ -41,13 +41,8 @@ export interface Broker {
   readonly publisher: Publisher;
   getTopic(name: string): Promise<unknown>;
   createTopic(name: string): Promise<unknown>;
-  /** Without it no message is checked against a schema before it is published. */
-  readonly schemas?: {
-    /** Newest first. */
-    revisions(schema: string): Promise<readonly SchemaRevision[]>;
-    /** Fails with INVALID_ARGUMENT for data that do not fit. */
-    validate(revision: SchemaRevision, encoding: string, data: Uint8Array): Promise<unknown>;
-  };
+  /** Newest first. Without it no message is checked against a schema before it is published. */
+  schemaRevisions?(schema: string): Promise<readonly SchemaRevision[]>;
   subscription(name: string): ReadSubscription;
   createSubscription(topic: string, name: string, settings: SubscriptionSettings): Promise<unknown>;
   setPushEndpoint?(name: string, endpoint: TaskEndpoint): Promise<unknown>;
@@ -97,23 +92,10 @@ export function pubsubBroker({
     publisher: rest ? restPublisher(rest, projectId, byClient) : byClient,
     getTopic: async (name) => (await client()).topic(name).getMetadata(),
     createTopic: async (name) => (await client()).createTopic(name),
-    schemas: {
-      async revisions(name) {
-        const [revisions] = await (await (await client()).getSchemaClient()).listSchemaRevisions({
-          name,
-          view: 'FULL',
-        });
-        return revisions as SchemaRevision[];
-      },
-      async validate({ type, definition }, encoding, message) {
-        const request = {
-          parent: `projects/${projectId}`,
-          schema: { type, definition },
-          encoding: encoding as 'JSON' | 'BINARY',
-          message,
-        };
-        return (await (await client()).getSchemaClient()).validateMessage(request);
-      },
+    async schemaRevisions(name) {
+      const schemas = await (await client()).getSchemaClient();
+      const [revisions] = await schemas.listSchemaRevisions({ name, view: 'FULL' });
+      return revisions as SchemaRevision[];
     },
     subscription: (name) =>
       // A URL would change % and + in a name.

@@ -1,6 +1,6 @@
 import { createRequire } from 'node:module';
 import type { Type, types } from 'avsc';
-import { isObject, type Language, misfit } from './language.ts';
+import { doubting, isObject, type Language, Misfit, Uncertain } from './language.ts';
 
 /**
  * avsc reads definitions and single values, and compares revisions. Records, unions and collections
@@ -20,7 +20,12 @@ export const avro: Language<Type> = {
       typeHook,
     });
   },
-  checkJson: (type, text) => checkJson(type, JSON.parse(text), 'message'),
+  // Avro's own writers spell these numbers with or without quotes.
+  checkJson: (type, text) =>
+    doubting(
+      () => /[:,[]\s*"?(NaN|-?Infinity)"?\s*[,\]}]/.test(text),
+      () => checkJson(type, JSON.parse(text), 'message'),
+    ),
   checkBinary,
   checkRevision(before, next) {
     next.createResolver(before);
@@ -35,7 +40,7 @@ const wideLong = {
   fromBuffer: (bytes: Buffer) => Number(bytes.readBigInt64LE()),
   toBuffer: (value: number) => Buffer.from(BigInt64Array.of(BigInt(value)).buffer),
   fromJSON(value: unknown) {
-    if (!isLong(value)) throw misfit('the value', value, 'a long');
+    if (!isLong(value)) throw new Misfit('the value', value, 'a long');
     return value;
   },
   toJSON: Number,
@@ -52,8 +57,7 @@ const isMap = (type: Type): type is types.MapType => type.typeName === 'map';
 function checkJson(type: Type, value: unknown, path: string): void {
   if (isUnion(type)) checkBranch(type, value, path);
   else if (isRecord(type) && isObject(value)) {
-    for (const field of type.fields)
-      checkJson(field.type, value[field.name], `${path}.${field.name}`);
+    for (const field of type.fields) checkField(field, value[field.name], `${path}.${field.name}`);
   } else if (isArray(type) && Array.isArray(value)) {
     for (const [index, item] of value.entries())
       checkJson(type.itemsType, item, `${path}[${index}]`);
@@ -61,7 +65,13 @@ function checkJson(type: Type, value: unknown, path: string): void {
     for (const [key, item] of Object.entries(value))
       checkJson(type.valuesType, item, `${path}.${key}`);
   } else if (isRecord(type) || !isSingleValue(type, value))
-    throw misfit(path, value, `of type ${type.branchName}`);
+    throw new Misfit(path, value, `of type ${type.branchName}`);
+}
+
+function checkField(field: types.Field, value: unknown, path: string): void {
+  const check = () => checkJson(field.type, value, path);
+  if (value === undefined) doubting(() => field.defaultValue() !== undefined, check);
+  else check();
 }
 
 function isSingleValue(type: Type, value: unknown): boolean {
@@ -82,7 +92,11 @@ function checkBranch(
     const forms = branches.map(({ branchName }) =>
       branchName === 'null' ? 'null' : `{"${branchName}": VALUE}`,
     );
-    throw misfit(path, value, forms.join(' or '));
+    const error = new Misfit(path, value, forms.join(' or '));
+    const lacksNamespace = branches.some(({ branchName }) =>
+      branchName?.endsWith(`.${named?.[0]}`),
+    );
+    throw lacksNamespace ? new Uncertain(error.message) : error;
   }
   checkJson(branch, named?.[1], path);
 }
@@ -135,5 +149,5 @@ function checkBinary(root: Type, data: Buffer): void {
     else single(type);
   };
   read(root);
-  if (at < data.length) throw new Error(`${data.length - at} bytes are left over`);
+  if (at < data.length) throw new Uncertain(`${data.length - at} bytes are left over`);
 }

@@ -1,7 +1,6 @@
-import { isUtf8 } from 'node:buffer';
 import { invalidArgument } from '../../core/grpc.ts';
 import { avro } from './avro.ts';
-import type { Language } from './language.ts';
+import { checkMessage, type Language } from './language.ts';
 import { protocolBuffers } from './protobuf.ts';
 
 export type Definition = { readonly type: string; readonly definition: string };
@@ -68,11 +67,7 @@ function reasonsOf<Parsed>(language: Language<Parsed>) {
     revision: (before: Definition, next: Definition) =>
       thrownBy(() => language.checkRevision(parsed(before), parsed(next))),
     message: (schema: Definition, encoding: string, data: Buffer) =>
-      thrownBy(() =>
-        encoding === 'JSON'
-          ? language.checkJson(parsed(schema), textIn(data))
-          : language.checkBinary(parsed(schema), data),
-      ),
+      thrownBy(() => checkMessage(language, parsed(schema), encoding, data)),
   };
 }
 
@@ -86,11 +81,6 @@ function reasonsFor({ type }: Definition) {
   if (!reasons)
     throw invalidArgument(`the schema type is ${type}; it must be AVRO or PROTOCOL_BUFFER`);
   return reasons;
-}
-
-function textIn(data: Buffer): string {
-  if (!isUtf8(data)) throw new Error('the data is not UTF-8');
-  return data.toString();
 }
 
 function thrownBy(check: () => unknown): string | undefined {

@@ -1,3 +1,5 @@
+import { isUtf8 } from 'node:buffer';
+
 /** A language of schemas. Each function throws an Error that says what is wrong. */
 export type Language<Parsed> = {
   parse(definition: string): Parsed;
@@ -9,7 +11,33 @@ export type Language<Parsed> = {
 export const isObject = (value: unknown): value is Readonly<Record<string, unknown>> =>
   typeof value === 'object' && value !== null && !Array.isArray(value);
 
-export const misfit = (path: string, value: unknown, wanted: string): Error =>
-  new Error(
-    `${path} is ${JSON.stringify(value)?.slice(0, 100) ?? 'missing'}; it must be ${wanted}`,
-  );
+export function checkMessage<Parsed>(
+  language: Language<Parsed>,
+  schema: Parsed,
+  encoding: string,
+  data: Buffer,
+): void {
+  if (encoding !== 'JSON') language.checkBinary(schema, data);
+  else if (isUtf8(data)) language.checkJson(schema, data.toString());
+  else throw new Error('the data is not UTF-8');
+}
+
+export class Misfit extends Error {
+  readonly withoutValue: string;
+  constructor(path: string, value: unknown, wanted: string) {
+    super(`${path} is ${JSON.stringify(value)?.slice(0, 100) ?? 'missing'}; it must be ${wanted}`);
+    this.withoutValue = value === undefined ? this.message : `${path} must be ${wanted}`;
+  }
+}
+
+/** A fault that some parsers of the language accept, and so Pub/Sub may too. */
+export class Uncertain extends Error {}
+
+/** Runs a check whose failure is uncertain if `isInDoubt` says so. */
+export function doubting(isInDoubt: (error: Error) => boolean, check: () => unknown): void {
+  try {
+    check();
+  } catch (error) {
+    throw error instanceof Error && isInDoubt(error) ? new Uncertain(error.message) : error;
+  }
+}

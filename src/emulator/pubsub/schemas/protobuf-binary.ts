@@ -1,5 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import protobuf from 'protobufjs';
+import { Uncertain } from './language.ts';
 
 /** A field of a message, or the key or the value of a map. */
 type Slot = Pick<protobuf.Field, 'name' | 'type' | 'resolvedType' | 'repeated'>;
@@ -51,7 +52,8 @@ function checkSized(slot: Slot, bytes: Uint8Array): void {
       bytes,
     );
   } else if (resolvedType instanceof protobuf.Type) checkBinary(resolvedType, bytes);
-  else if (type === 'string' && !isUtf8(bytes)) throw new Error(`field ${name} is not UTF-8`);
+  // Only proto3 requires UTF-8.
+  else if (type === 'string' && !isUtf8(bytes)) throw new Uncertain(`field ${name} is not UTF-8`);
   else if (repeated && wireOf(slot) !== wire.sized) {
     for (const packed = protobuf.Reader.create(bytes); packed.pos < packed.len; )
       packed.skipType(wireOf(slot));

@@ -1,7 +1,11 @@
 import protobuf from 'protobufjs';
 import { messageIn, parseExactly } from '../../core/proto-json.ts';
-import type { Language } from './language.ts';
+import { doubting, type Language } from './language.ts';
 import { checkBinary } from './protobuf-binary.ts';
+
+const isOfExtension = /the unknown field "\[/;
+/** Some parsers take `"1e3"` and `"1.0"` for whole numbers. */
+const quotedFraction = /"-?\d*(\.\d*|(\.\d*)?[eE][+-]?\d+)"/;
 
 /**
  * protobufjs reads definitions and the wire. Its conversions take nearly anything, so messages are
@@ -21,7 +25,12 @@ export const protocolBuffers: Language<protobuf.Type> = {
     checkNumbers(type);
     return type;
   },
-  checkJson: (type, text) => void messageIn(type, 'message', parseExactly(text)),
+  checkJson: (type, text) =>
+    doubting(
+      ({ message }) =>
+        isOfExtension.test(message) || (/number/.test(message) && quotedFraction.test(text)),
+      () => messageIn(type, 'message', parseExactly(text)),
+    ),
   checkBinary,
   checkRevision: (before, next) => checkRevision(before, next, new Set()),
 };
