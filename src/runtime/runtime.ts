@@ -161,7 +161,11 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     delivery: 'pull' | 'push',
   ) => {
     subscriptions.add(running);
-    const unregister = registration.handles({ ...running, consumer, delivery });
+    let unregister = registration.handles({ ...running, consumer, delivery });
+    void running.knownLater?.then((known) => {
+      if (subscriptions.has(running))
+        unregister = registration.handles({ ...running, known, consumer, delivery });
+    });
     return {
       pause: running.controls.pause,
       resume: running.controls.resume,

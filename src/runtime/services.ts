@@ -15,6 +15,7 @@ import { expireEveryMs, expirySource } from './background/expiry.ts';
 import { consumerNameWarning } from './config/settings.ts';
 import type { Consumer, ConsumerConfig, FifoConfig, Sink } from './consume/layers.ts';
 import { type DeadLetterContext, deadLettersOf } from './context/dead-letters.ts';
+import { lookUpPauseMs } from './context/decide-look-ups.ts';
 import { recordReleaseDatabase } from './delays/release-database.ts';
 import type { Runtime } from './runtime.ts';
 
@@ -225,26 +226,33 @@ const isFinalToo =
 function topicsOf({
   config,
   broker,
+  system: { clock },
   log,
 }: Shared): (subscription: string) => Promise<string | undefined> {
   const known = new Map<string, Promise<string | undefined>>();
+  /** When to repeat a look-up that has failed. */
+  const againAtMs = new Map<string, number>();
   const read = async (subscription: string) => {
     try {
       const [{ topic }] = await broker.subscription(subscription).getMetadata();
       if (topic === config.delays.finalTopic) log.warn({ subscription, topic }, isFinalToo);
       return topic ?? undefined;
     } catch (error) {
-      const reason = textOf(error);
-      log.warn(
-        { subscription, reason },
+      log[againAtMs.has(subscription) ? 'debug' : 'warn'](
+        { subscription, reason: textOf(error) },
         'could not read the subscription, so it is unknown whether a message is already on its target topic',
       );
-      if (codeOf(error) !== grpcCode.permissionDenied) known.delete(subscription);
+      if (codeOf(error) !== grpcCode.permissionDenied)
+        againAtMs.set(subscription, clock.monotonicMs() + lookUpPauseMs.shortest);
       return undefined;
     }
   };
   return async (subscription) => {
     if (subscription === '') return undefined;
+    if (clock.monotonicMs() >= (againAtMs.get(subscription) ?? Number.POSITIVE_INFINITY)) {
+      againAtMs.set(subscription, Number.POSITIVE_INFINITY);
+      known.delete(subscription);
+    }
     const topic = known.get(subscription) ?? read(subscription);
     known.set(subscription, topic);
     return topic;

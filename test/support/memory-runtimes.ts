@@ -38,6 +38,10 @@ export function virtualService({
   duringCreation = undefined as (() => Promise<unknown>) | undefined,
   route = (pulls: number) => pulls - 1,
   random = (): number => 0.5,
+  /** Replaces settings of every subscription. */
+  metadata = {} as object,
+  /** The filter of every subscription. */
+  accepts = (_attributes: OutgoingMessage['attributes']): boolean => true,
 } = {}) {
   const time = virtualTime(Date.UTC(2026, 0, 1));
   const documents = createDocuments(time.nowMs);
@@ -51,6 +55,15 @@ export function virtualService({
   };
   const warnings: string[] = [];
   const nacked: (string | undefined)[] = [];
+  /** While `failure` is set, look-ups fail with that gRPC status, or never answer. */
+  const lookUps = { names: [] as string[], failure: undefined as number | 'hang' | undefined };
+  const lookUp = async <T>(name: string, answer: () => T): Promise<T> => {
+    const { failure: code } = lookUps;
+    lookUps.names.push(name.replace(/.*\//, ''));
+    if (code === 'hang') return new Promise(() => {});
+    if (code !== undefined) throw Object.assign(new Error(`${code} refused`), { code });
+    return answer();
+  };
   let ids = 0;
   let isCreated = duringCreation === undefined;
   const createSubscription = async () => {
@@ -65,6 +78,7 @@ export function virtualService({
     id: string | undefined,
     { data, attributes, orderingKey }: OutgoingMessage,
   ) => {
+    if (!accepts(attributes)) return;
     let deliveries = 0;
     const emit = () =>
       void pullOf(topic)?.emit('message', {
@@ -158,26 +172,27 @@ export function virtualService({
     };
     const subscription = (name: string) => ({
       name,
-      async getMetadata() {
-        if (!isCreated) throw Object.assign(new Error('5 NOT_FOUND'), { code: 5 });
-        const topic = `projects/shop/topics/${name.replace(/.*\//, '')}`;
-        const retryPolicy = hasDeadLetterPolicy ? { minimumBackoff: { seconds: 1 } } : {};
-        return [{ topic, retryPolicy, enableMessageOrdering: ordering }];
-      },
+      getMetadata: () =>
+        lookUp(name, () => {
+          if (!isCreated) throw Object.assign(new Error('5 NOT_FOUND'), { code: 5 });
+          const topic = `projects/shop/topics/${name.replace(/.*\//, '')}`;
+          const retryPolicy = hasDeadLetterPolicy ? { minimumBackoff: { seconds: 1 } } : {};
+          return [{ topic, retryPolicy, enableMessageOrdering: ordering, ...metadata }];
+        }),
     });
     const schedule = () => pause(callMs);
     const runtime = createRuntime(config, {
       store: async () => firestoreStore(firestore, clock),
       broker: {
         publisher: { publish },
-        getTopic: async () => ({}),
+        getTopic: (name: string) => lookUp(name, () => ({})),
         createSubscription,
         subscription,
         pull,
       } as never,
       tasks: {
         schedulerFor: () => ({ schedule }),
-        getQueue: async () => ({}),
+        getQueue: (name: string) => lookUp(name, () => ({})),
         load: async () => {},
       } as never,
       system,
@@ -213,6 +228,7 @@ export function virtualService({
     startFifoFunction,
     advance,
     warnings,
+    lookUps,
     /** The key of each message that was nacked. */
     nacked,
     /** Publishes past the toolkit. */

@@ -22,8 +22,8 @@ export type SubscriptionHealth = {
   readonly ok: boolean;
   /**
    * `stalled` and `hung`: every slot has a slow or a hung handler (`docs/handlers.md`). `gone`: the
-   * subscription was deleted. `refused`: Pub/Sub does not let this account pull it. `disconnected`:
-   * Pub/Sub cannot be reached.
+   * subscription was deleted. `refused`: Pub/Sub does not let this account pull it, or a late
+   * look-up found incompatible settings. `disconnected`: Pub/Sub cannot be reached.
    */
   readonly state: 'running' | 'paused' | 'stalled' | 'hung' | 'gone' | 'refused' | 'disconnected';
   readonly paused: boolean;

@@ -12,6 +12,11 @@ import type { RuntimeContext } from '../context/context.ts';
 import type { KnownSubscription } from '../context/resources.ts';
 import type { ConsumerConfig, FifoConfig } from './layers.ts';
 
+type Reception = {
+  readonly isPushed?: boolean | undefined;
+  readonly isUnread?: (() => boolean) | undefined;
+};
+
 /** Assumed for a subscription that may not be read. */
 const longestRetentionSeconds = 2_678_400;
 
@@ -52,7 +57,7 @@ export async function streamRulesOf<Transaction>(
   name: string,
   known: KnownSubscription | undefined,
   { name: consumer, fifo, mode, retry }: ConsumerConfig,
-  isPushed = false,
+  reception: Reception = {},
 ): Promise<FifoConfig | undefined> {
   if (!fifo) return undefined;
   const { config, resources } = context;
@@ -63,7 +68,7 @@ export async function streamRulesOf<Transaction>(
     known,
     { name: consumer, mode },
     fifo,
-    isPushed,
+    reception,
   );
   const { membership } = receives;
   return {
@@ -119,7 +124,7 @@ async function subscriptionPartsOf<Transaction>(
   known: KnownSubscription | undefined,
   { name: consumer, mode }: Pick<ConsumerConfig, 'name' | 'mode'>,
   fifo: FifoConfig,
-  isPushed: boolean,
+  { isPushed, isUnread }: Reception,
 ): Promise<SubscriptionParts> {
   const { config, resources, system, log } = context;
   const { storeTimeoutMs } = readOptions(fifoOptions, fifo.options, config.tuning);
@@ -164,6 +169,7 @@ async function subscriptionPartsOf<Transaction>(
   return {
     // Protection: a new subscription joins existing streams.
     joins: fifo.startAt === undefined,
+    ...(!known && isUnread && { isUnread }),
     hasFilter: filter !== '',
     topic,
     filter,

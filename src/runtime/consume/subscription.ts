@@ -72,6 +72,8 @@ export type RunningSubscription = {
   readonly mode: ConsumerConfig['mode'];
   /** `undefined` if the subscription may not be read. */
   readonly known?: KnownSubscription | undefined;
+  /** Resolves if its settings are read only after the start. */
+  readonly knownLater?: Promise<KnownSubscription>;
   readonly controls: Controls;
   readonly fifoOptions: FifoConfig['options'];
   readonly startAt?: FifoConfig['startAt'] | undefined;
@@ -109,6 +111,8 @@ export type SubscriptionConsumerParts<Transaction> = {
   /** After this signal aborts, no more messages are accepted. */
   readonly closing: AbortSignal;
   readonly write: Send<Transaction>;
+  /** Whether the subscription is unknown only because its look-up was unavailable. */
+  readonly isUnread?: () => boolean;
 };
 
 type TransportRules = {
@@ -162,7 +166,10 @@ export async function openSubscriptionConsumer<Transaction>(
     context.system.clock,
     given.isPushed,
   );
-  const rules = await streamRulesOf(context, name, known, consumer, given.isPushed);
+  const rules = await streamRulesOf(context, name, known, consumer, {
+    isPushed: given.isPushed,
+    isUnread: parts.isUnread,
+  });
   const owner = { consumer: consumer.name, subscription: shortName(name) };
   const retry = consumer.retry ?? given.defaultPolicy;
   const waits = createRetries(context, {

@@ -16,6 +16,7 @@ import {
 } from '../../shared/google/safe-resources.ts';
 import { factsOf, type SubscriptionFacts } from '../../shared/transports/subscription.ts';
 import type { Config } from '../config/config.ts';
+import { createLookUps } from './look-ups.ts';
 import type { Ports } from './ports.ts';
 
 /** The settings of a subscription that this account may read. */
@@ -73,11 +74,12 @@ export const defaultDeadLetterTopic = 'dead-letters';
 /**
  * Checks topics, subscriptions and queues when they are first named, and creates them if it may.
  * Otherwise a missing resource is an error: a message that is numbered or scheduled for it would
- * wait forever. An account that may not read them continues without the check.
+ * wait forever. An account that may not read them continues without the check, and so does every
+ * account while look-ups are unavailable.
  */
 export function createResources(
   { projectId, mayCreate, isLocal, deadLetterTopic, platform }: Config,
-  { broker, tasks, log, emulator }: Omit<Ports<unknown>, 'store'>,
+  { broker, tasks, system, log, emulator }: Omit<Ports<unknown>, 'store'>,
 ) {
   const deadLetters = fullTopicName(deadLetterTopic ?? defaultDeadLetterTopic, projectId);
   const gcloud = gcloudIn(projectId);
@@ -85,31 +87,15 @@ export function createResources(
   let hasWarnedOfViewer = false;
   const topics = new Map<string, Promise<void>>();
   const topicsWithSchema = new Set<string>();
+  // What must be created cannot be used before the answer has come.
+  const lookUps = createLookUps({ system, log }, mayCreate);
+  /** The checks of the topics and queues that are used unchecked. */
+  const postponed = new Map<string, () => Promise<unknown>>();
 
-  /**
-   * The service's response, `missing`, or `denied` if this account lacks the permission.
-   * @throws SERVICE_UNAVAILABLE
-   */
-  const read = async <T>(
-    name: string,
-    ask: () => Promise<T>,
-  ): Promise<T | 'missing' | 'denied'> => {
-    try {
-      return await ask();
-    } catch (error) {
-      if (codeOf(error) === grpcCode.notFound) return 'missing';
-      if (codeOf(error) !== grpcCode.permissionDenied)
-        throw new ToolkitError(
-          'SERVICE_UNAVAILABLE',
-          `${name} cannot be looked up: ${textOf(error)}`,
-          error,
-        );
-      log.debug({ name }, 'check skipped: this account may not read the resource');
-      return 'denied';
-    }
-  };
+  const metadataOf = (name: string) => async () =>
+    (await broker.subscription(name).getMetadata())[0];
   const readSubscription = (name: string) =>
-    read(`subscription ${name}`, async () => (await broker.subscription(name).getMetadata())[0]);
+    lookUps.required(`subscription ${name}`, metadataOf(name));
   const created = (
     name: string,
     creating: Promise<unknown>,
@@ -129,23 +115,61 @@ export function createResources(
     orElse = ', and so does connect with create: true',
   ) => new ToolkitError('NOT_FOUND', `${name} does not exist. \`${command}\` creates it${orElse}`);
 
-  /** Resolves once the topic is known to exist. @throws NOT_FOUND, SERVICE_UNAVAILABLE */
-  const topic = (given: string): Promise<void> => {
-    checkTopicName(given);
-    const name = fullTopicName(given, projectId);
-    const known = topics.get(name);
-    if (known !== undefined) return known;
-    const check = async () => {
-      const found = await read(`topic ${given}`, () => broker.getTopic(name));
+  /** No message waits for these checks. */
+  const repeatPostponed = (): void => {
+    for (const [name, check] of postponed) {
+      if (lookUps.isPaused(name)) continue;
+      postponed.delete(name);
+      check().catch((error: unknown) =>
+        log.error({ reason: textOf(error) }, `${name} failed its check`),
+      );
+    }
+  };
+
+  const checkTopic = async (given: string, name: string): Promise<void> => {
+    const label = `topic ${given}`;
+    try {
+      const found = await lookUps.optional(label, () => broker.getTopic(name));
+      if (found === 'unavailable') postponed.set(label, () => checkTopic(given, name));
       if (schemaSettingsOf(found)) topicsWithSchema.add(name);
       if (found !== 'missing') return;
-      if (!mayCreate) throw missing(`topic ${given}`, gcloud.createTopic(name));
-      await created(`topic ${given}`, broker.createTopic(name));
-    };
-    const checking = check();
+      if (!mayCreate) throw missing(label, gcloud.createTopic(name));
+      await created(label, broker.createTopic(name));
+    } catch (error) {
+      topics.delete(name);
+      throw error;
+    }
+  };
+
+  /**
+   * Resolves once the topic is known to exist, or cannot be checked.
+   * @throws NOT_FOUND, SERVICE_UNAVAILABLE
+   */
+  const topic = (given: string): Promise<void> => {
+    checkTopicName(given);
+    if (postponed.size > 0) repeatPostponed();
+    const name = fullTopicName(given, projectId);
+    const checking = topics.get(name) ?? checkTopic(given, name);
     topics.set(name, checking);
-    checking.catch(() => topics.delete(name));
     return checking;
+  };
+
+  const checkQueue = async (name: string, parent: string): Promise<void> => {
+    const label = `queue ${name}`;
+    // An account that may only create tasks cannot read the queue.
+    const found = await lookUps.optional(label, () => tasks.getQueue(name)).catch(() => undefined);
+    if (found === 'unavailable') postponed.set(label, () => checkQueue(name, parent));
+    const maxAttempts = attemptLimitOf(found);
+    if (maxAttempts !== undefined && !isLocal) {
+      const fix = `\`${gcloud.updateQueue(name, safeQueue.flags)}\` removes the limit`;
+      log.warn(
+        { queue: name, maxAttempts },
+        `the queue drops a delayed message once its attempts are used up; ${fix}`,
+      );
+    }
+    if (found !== 'missing') return;
+    if (!mayCreate) throw missing(label, gcloud.createQueue(name, safeQueue.flags), '');
+    await created(label, tasks.createQueue(parent, name), 'cloudtasks.queueAdmin');
   };
 
   return {
@@ -179,21 +203,30 @@ export function createResources(
       return typeof found === 'string' ? undefined : pushConfigIn(found);
     },
 
-    /** @param of the topic that it must belong to @throws NOT_FOUND, INVALID_SETTINGS */
+    /**
+     * @param of the topic that it must belong to
+     * @returns `unavailable` if the caller must ask again later
+     * @throws NOT_FOUND, INVALID_SETTINGS; SERVICE_UNAVAILABLE if it might have to be created,
+     * because a topic drops the messages that are published before then
+     */
     async subscription(
       name: string,
       of: string | undefined,
       readClock?: () => Promise<number>,
       forPush?: ForPush,
-    ): Promise<KnownSubscription | undefined> {
+    ): Promise<KnownSubscription | undefined | 'unavailable'> {
       let absentMs = 0;
-      let found = await readSubscription(name);
+      const wouldCreate = mayCreate && (!forPush || forPush.create !== undefined);
+      let found = await (wouldCreate
+        ? readSubscription(name)
+        : lookUps.optional(`subscription ${name}`, metadataOf(name)));
+      if (found === 'unavailable') return found;
       if (found === 'missing') {
         const wanted = of ?? shortName(name);
         const fullTopic = fullTopicName(wanted, projectId);
         const { fields, flags } = safeSubscription(fullTopic === deadLetters);
         const topicOrUnknown = of ?? 'TOPIC';
-        if (forPush && !(mayCreate && forPush.create)) {
+        if (forPush && !wouldCreate) {
           const { suggested } = forPush;
           const command = gcloud.createSubscription(
             name,
@@ -261,19 +294,7 @@ export function createResources(
         throw invalid(
           `the queue is ${JSON.stringify(name)}; it must be a full name, projects/P/locations/L/queues/Q`,
         );
-      // An account that may only create tasks cannot read the queue.
-      const found = await tasks.getQueue(name).catch(codeOf);
-      const maxAttempts = attemptLimitOf(found);
-      if (maxAttempts !== undefined && !isLocal) {
-        const fix = `\`${gcloud.updateQueue(name, safeQueue.flags)}\` removes the limit`;
-        log.warn(
-          { queue: name, maxAttempts },
-          `the queue drops a delayed message once its attempts are used up; ${fix}`,
-        );
-      }
-      if (found !== grpcCode.notFound) return;
-      if (!mayCreate) throw missing(`queue ${name}`, gcloud.createQueue(name, safeQueue.flags), '');
-      await created(`queue ${name}`, tasks.createQueue(parent, name), 'cloudtasks.queueAdmin');
+      await checkQueue(name, parent);
     },
   };
 }

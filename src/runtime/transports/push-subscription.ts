@@ -1,13 +1,18 @@
 import { invalid } from '../../shared/core/errors.ts';
 import { gcloudIn, type PushSettings } from '../../shared/core/gcloud.ts';
 import { lazy } from '../../shared/core/lazy.ts';
+import { shortName } from '../../shared/core/names.ts';
 import type { CallerToken, TaskEndpoint } from '../../shared/core/ports.ts';
+import { waitAtMost } from '../../shared/core/time.ts';
 import { pushDeadline } from '../../shared/google/safe-resources.ts';
 import { storeTimeOf } from '../consume/subscription-streams.ts';
 import type { RuntimeContext } from '../context/context.ts';
+import { isOfTrigger, lookUpPauseMs } from '../context/decide-look-ups.ts';
 import type { HttpHandler } from '../context/http.ts';
 import { serveOnLoopback } from '../context/loopback-server.ts';
 import type { KnownSubscription, PushConfig } from '../context/resources.ts';
+
+type Found = KnownSubscription | undefined | 'unavailable';
 
 type PushedSubscription = {
   readonly name: string;
@@ -23,6 +28,8 @@ type PushedSubscription = {
 const localPath = '/ptk-local-push';
 /** A push endpoint changes rarely. */
 const lookUpEveryMs = 60_000;
+/** How long pushes wait for a look-up after the last one was unavailable. */
+const outagePatienceMs = 1_000;
 
 /**
  * Checks the subscription that pushes to a receiver. A missing subscription is not an error:
@@ -55,10 +62,8 @@ export async function openPushSubscription<Transaction>(
     token: token ?? (push ? push.token : { account: 'ACCOUNT', audience: '' }),
   });
 
-  const checked = async (
-    found: KnownSubscription | undefined,
-  ): Promise<KnownSubscription | undefined> => {
-    if (!found) return undefined;
+  const checked = async (found: Found): Promise<Found> => {
+    if (!found || found === 'unavailable') return found;
     const replacePush = `\`${gcloud.replacePush(name, wanted(found.push))}\``;
     if (found.push?.isAnonymous)
       throw invalid(
@@ -90,7 +95,7 @@ export async function openPushSubscription<Transaction>(
     await broker.setPushEndpoint?.(name, own);
     return { ...found, push: { ...found.push, ...own } };
   };
-  const known = await resources
+  const atStart = await resources
     .subscription(name, topic, () => storeTimeOf(context), { create, suggested: wanted() })
     .then(checked)
     .catch(async (error: unknown) => {
@@ -98,49 +103,87 @@ export async function openPushSubscription<Transaction>(
       throw error;
     });
 
+  const { clock } = system;
+  const known = atStart === 'unavailable' ? undefined : atStart;
   let seen = {
     push: known?.push,
-    atMs: known?.push ? system.clock.monotonicMs() : Number.NEGATIVE_INFINITY,
+    atMs: known?.push ? clock.monotonicMs() : Number.NEGATIVE_INFINITY,
   };
+  let isUnread = atStart === 'unavailable';
+  let isUnavailable = isUnread;
+  let wasNamed = false;
+  let refusal: { readonly error: unknown } | undefined;
   let lookUp:
-    | {
-        readonly atMs: number;
-        readonly isNamed: boolean;
-        readonly found: Promise<KnownSubscription | undefined>;
-      }
+    | { readonly atMs: number; readonly isNamed: boolean; readonly ended: Promise<unknown> }
     | undefined;
   let late: KnownSubscription | undefined;
+  const knownLater = Promise.withResolvers<KnownSubscription>();
+
+  const lookAgain = async (): Promise<void> => {
+    try {
+      const found = await resources
+        .subscription(name, topic, undefined, { create: undefined })
+        .then(checked);
+      isUnavailable = found === 'unavailable';
+      if (found === 'unavailable' || late) return;
+      refusal = undefined;
+      late = found;
+      if (found?.push) seen = { push: found.push, atMs: clock.monotonicMs() };
+      if (found) knownLater.resolve(found);
+      else isUnread = false;
+    } catch (error) {
+      refusal = { error };
+    }
+  };
+  const isDue = (isNamed: boolean): boolean => {
+    if (!lookUp || (isNamed && !lookUp.isNamed)) return true;
+    const everyMs = isUnavailable || refusal ? lookUpPauseMs.shortest : lookUpEveryMs;
+    return clock.monotonicMs() - lookUp.atMs >= everyMs;
+  };
+
   return {
     known,
+    knownLater: knownLater.promise,
     /**
-     * The subscription, if it has been created since the start. It is looked up once a minute.
+     * True if the look-up at the start was unavailable, until a later one finds that there are no
+     * settings to read.
+     */
+    isUnread: () => isUnread,
+    /**
+     * Whether a push from this short name may be meant for another handler, and only the look-up
+     * that is unavailable could tell.
+     */
+    mayBeMisrouted: (from: string): boolean =>
+      isUnread && from !== '' && from !== shortName(name) && !isOfTrigger(from),
+    /**
+     * The subscription, if it has been created or become readable since the start. It is looked up
+     * once a minute, and sooner after a failure.
      * @param isNamed a push has come from it; the first time, it is then looked up at once
      * @throws INVALID_SETTINGS, SERVICE_UNAVAILABLE
      */
     async appeared(isNamed = false): Promise<KnownSubscription | undefined> {
-      const atMs = system.clock.monotonicMs();
-      if (
-        !late &&
-        (!lookUp || atMs - lookUp.atMs >= lookUpEveryMs || (isNamed && !lookUp.isNamed))
-      ) {
-        const found = resources
-          .subscription(name, topic, undefined, { create: undefined })
-          .then(checked);
-        lookUp = { atMs, isNamed, found };
-        found.catch(() => (lookUp = undefined));
+      wasNamed ||= isNamed;
+      if (!late && isDue(isNamed)) {
+        const ended = isUnavailable
+          ? waitAtMost(clock, outagePatienceMs, lookAgain())
+          : lookAgain();
+        lookUp = { atMs: clock.monotonicMs(), isNamed, ended };
       }
-      late ??= await lookUp?.found;
+      await lookUp?.ended;
+      if (refusal && !late) throw refusal.error;
       return late;
     },
     close,
     /** Where a Cloud Task reaches this receiver. */
     async endpoint(): Promise<TaskEndpoint | undefined> {
       if (endpoint !== undefined) return { url: endpoint, token: token ?? known?.push?.token };
-      if (system.clock.monotonicMs() - seen.atMs >= lookUpEveryMs) {
-        const push = await resources
-          .pushConfig(name)
-          .catch((error: unknown) => seen.push ?? Promise.reject(error));
-        seen = { push, atMs: system.clock.monotonicMs() };
+      if (clock.monotonicMs() - seen.atMs >= lookUpEveryMs) {
+        const push = await resources.pushConfig(name).catch((error: unknown) => {
+          // Stored work of a subscription that may exist must not be left without its wake-up.
+          if (!seen.push && (isUnread || wasNamed)) throw error;
+          return seen.push;
+        });
+        seen = { push, atMs: clock.monotonicMs() };
       }
       return seen.push && endpointOf(seen.push);
     },

@@ -95,8 +95,9 @@ export async function receive<Transaction>(
     delays: parts.delays,
     timers,
   });
+  const { isUnread, knownLater } = subscription;
   const open = (known: typeof subscription.known) =>
-    openPushDelivery(context, config, { ...parts, controls, slots, wakes }, known);
+    openPushDelivery(context, config, { ...parts, controls, slots, wakes, isUnread }, known);
   const first = await open(subscription.known).catch(async (error: unknown) => {
     timers?.stop();
     await subscription.close();
@@ -165,6 +166,8 @@ export async function receive<Transaction>(
       return refused(
         `this endpoint receives ${shortName(name)}; give each subscription its own path and its own receive call`,
       );
+    if (!current.known && subscription.mayBeMisrouted(from))
+      return { status: 503, text: 'the subscription cannot be looked up yet' };
     return take(read.message, share);
   };
   opened.resolve((call) => {
@@ -199,10 +202,12 @@ export async function receive<Transaction>(
   const transport = { pause, resume: slots.resume, fault: () => undefined };
   return {
     ...first.described,
+    knownLater,
     listener: httpHandlerOf(async (call) => (await checkCaller(call)) ?? answer(call), failing),
     wake,
     check: wakes.check,
     async event(event, eventContext) {
+      if (isUnread()) await refresh(false);
       // The Functions Framework passes the body of a request that is not a CloudEvent.
       const wakeUp =
         Object(event).ptkWake === undefined ? undefined : wakeUpOf(JSON.stringify(event));

@@ -1,6 +1,11 @@
 import type { DueSource } from '../../shared/scheduling/due-source.ts';
 import { settleSources } from '../../shared/scheduling/request-driver.ts';
-import { pullOptions, startSharedPull } from '../../shared/transports/pull.ts';
+import {
+  type PullRules,
+  pullOptions,
+  type SharedPull,
+  startSharedPull,
+} from '../../shared/transports/pull.ts';
 import { startSubscriptionSources } from '../background/subscription-sources.ts';
 import { createControls, noControls } from '../consume/controls.ts';
 import { alarmOf, defaultPolicyOf } from '../consume/retries.ts';
@@ -8,14 +13,19 @@ import {
   openSubscriptionConsumer,
   type RunningSubscription,
   type SubscriptionConfig,
+  type SubscriptionConsumer,
   type SubscriptionConsumerParts,
 } from '../consume/subscription.ts';
 import { storeTimeOf } from '../consume/subscription-streams.ts';
 import { sweepingInPull } from '../consume/sweeps.ts';
 import type { RuntimeContext } from '../context/context.ts';
+import type { KnownSubscription } from '../context/resources.ts';
+import { watchLateSettings } from './late-settings.ts';
 
 /**
- * Pulls the messages of a subscription into a consumer, and runs what is due later by timers.
+ * Pulls the messages of a subscription into a consumer, and runs what is due later by timers. If
+ * the subscription cannot be looked up at first, the consumer is replaced once it can, under the
+ * same pull.
  * @throws NOT_FOUND, INVALID_SETTINGS
  */
 export async function subscribe<Transaction>(
@@ -27,16 +37,28 @@ export async function subscribe<Transaction>(
   const controls = createControls(context, name, config.perSecond);
   const { broker, resources, log, meter } = context;
   const { closing } = parts;
-  const known = await resources.subscription(name, topic, () => storeTimeOf(context));
-  const rules = {
-    known,
-    controls,
-    isOrdered: (): boolean => pull.isOrdered(),
-    isHandingOver: () => controls.isPaused() || controls.isClosing(),
-    defaultPolicy: defaultPolicyOf(context, known),
-  };
-  const consuming = await openSubscriptionConsumer(context, config, parts, rules);
-  const { described, deliver: handle, sweep, deadLetters } = consuming;
+  const found = await resources.subscription(name, topic, () => storeTimeOf(context));
+  let isUnread = found === 'unavailable';
+  const open = (known: KnownSubscription | undefined) =>
+    openSubscriptionConsumer(
+      context,
+      config,
+      { ...parts, isUnread: () => isUnread },
+      {
+        known,
+        controls,
+        isOrdered: (): boolean => pull.isOrdered(),
+        isHandingOver: () => controls.isPaused() || controls.isClosing(),
+        defaultPolicy: defaultPolicyOf(context, known),
+      },
+    );
+  let consuming = await open(found === 'unavailable' ? undefined : found);
+  const { described } = consuming;
+  const {
+    deliver: handle,
+    sweep,
+    deadLetters,
+  } = isUnread ? delegatingTo(() => consuming) : consuming;
   const client = await broker.pull(name);
   // Protection: a subscription does not start after close.
   if (closing.aborted)
@@ -44,25 +66,66 @@ export async function subscribe<Transaction>(
   // An advance of manual time waits for each ack, a thousand times in a week of redeliveries.
   const ackDelayMs = context.emulator?.time.waitFor ? 1 : undefined;
   // The rate of a batch handler counts calls, so it must not limit the deliveries that fill them.
-  const pullRules = {
-    ordering: known?.facts.ordering ?? 'unknown',
+  const pullRules: PullRules = {
+    ordering: described.known?.facts.ordering ?? 'unknown',
     pace: batch ? undefined : controls.pace,
     ackDelayMs,
-    handsOver: consuming.handsOver,
-  } as const;
+    handsOver: (message) => consuming.handsOver(message),
+  };
   // No await may follow: grpc-js leaks a stream that is cancelled a few microtasks after its start.
-  const pull = startSharedPull({ ...client, handle, deadLetters, log, meter, options }, pullRules);
+  const pull: SharedPull = startSharedPull(
+    { ...client, handle, deadLetters, log, meter, options },
+    pullRules,
+  );
   const { slots } = pull;
-  const sources = startSubscriptionSources(context, consuming, {
-    inRequest: (pass) => pass(slots),
-    timers: { scope: slots, alarm: alarmOf(context, controls.unlessPaused) },
-    startSweeps: pull.startSweeps,
-    // During a pause or close there is no slot, and `run` only hands the message over.
-    listenerOf: ({ begin, run, expect }) => ({
-      expect,
-      offer: (id) => (slots.mayBegin() ? begin : run)(id, slots),
-    }),
-  });
+  const startSweeps = withOneTimer(pull);
+  const startSources = () =>
+    startSubscriptionSources(context, consuming, {
+      inRequest: (pass) => pass(slots),
+      timers: { scope: slots, alarm: alarmOf(context, controls.unlessPaused) },
+      startSweeps,
+      // During a pause or close there is no slot, and `run` only hands the message over.
+      listenerOf: ({ begin, run, expect }) => ({
+        expect,
+        offer: (id) => (slots.mayBegin() ? begin : run)(id, slots),
+      }),
+    });
+  let sources = startSources();
+
+  const knownLater = Promise.withResolvers<KnownSubscription>();
+  let incompatible: ReturnType<SharedPull['fault']>;
+  const ownControls = controls.of(
+    { ...pull, fault: () => incompatible ?? pull.fault() },
+    consuming.slotLimits,
+    () => consuming.shadowCounts(),
+  );
+  const stopWatch = isUnread
+    ? watchLateSettings(context, config, {
+        async adopt(known) {
+          const next = await open(known);
+          if (controls.isClosing()) return;
+          const [old, oldSources] = [consuming, sources];
+          consuming = next;
+          sources = startSources();
+          // The predecessors of its early messages will arrive at the new consumer.
+          old.flush();
+          knownLater.resolve(known);
+          await oldSources.stop();
+        },
+        onDenied() {
+          isUnread = false;
+        },
+        onIncompatible(reason) {
+          incompatible = { state: 'refused', reason };
+          log.error(
+            { reason },
+            'subscription paused: correct its settings, and restart the process',
+          );
+          ownControls.pause();
+        },
+      })
+    : undefined;
+
   const runDue = (isLeftOut?: (source: DueSource) => boolean) =>
     controls.unlessPaused(
       sources.list().then((all) => settleSources(all.filter((source) => !isLeftOut?.(source)))),
@@ -70,14 +133,15 @@ export async function subscribe<Transaction>(
   return {
     ...described,
     ...(sweep && { sweep: sweepingInPull(context, pull, sweep) }),
-    controls: controls.of(pull, consuming.slotLimits, consuming.shadowCounts),
+    knownLater: knownLater.promise,
+    controls: ownControls,
     // Timers run retried dead letters, of which there may be too many for one request to wait for.
     tick: () => runDue(sources.isOfDeadLetters).then(() => []),
     work: {
       calls: controls.admission.calls,
       isIdle: pull.isIdle,
       isPaused: pull.isPaused,
-      flush: consuming.flush,
+      flush: () => consuming.flush(),
       runDue,
     },
     async close(atMostMs = Number.POSITIVE_INFINITY) {
@@ -85,8 +149,38 @@ export async function subscribe<Transaction>(
         atMostMs,
         options.closeTimeoutMs ?? pullOptions.closeTimeoutMs.default,
       );
-      await Promise.all([controls.close(timeoutMs), sources.stop(), pull.close({ timeoutMs })]);
+      await Promise.all([
+        controls.close(timeoutMs),
+        sources.stop(),
+        pull.close({ timeoutMs }),
+        stopWatch?.(),
+      ]);
       await controls.recorded();
     },
+  };
+}
+
+/** What a pull keeps of its consumer, for one that may be replaced. */
+function delegatingTo(
+  current: () => SubscriptionConsumer,
+): Pick<SubscriptionConsumer, 'deliver' | 'sweep' | 'deadLetters'> {
+  const { sweep, deadLetters } = current();
+  return {
+    deliver: (message, context) => current().deliver(message, context),
+    sweep: sweep && ((...call) => (current().sweep ?? sweep)(...call)),
+    deadLetters: {
+      ...deadLetters,
+      publish: (...letter) => current().deadLetters.publish(...letter),
+    },
+  };
+}
+
+/** A pull has one timer for sweeps, so a later call only replaces the sweep that it runs. */
+function withOneTimer(pull: SharedPull): SharedPull['startSweeps'] {
+  let current: Parameters<SharedPull['startSweeps']>[0] | undefined;
+  return (sweep) => {
+    const isFirst = current === undefined;
+    current = sweep;
+    if (isFirst) pull.startSweeps((...call) => (current ?? sweep)(...call));
   };
 }

@@ -199,6 +199,8 @@ export type Handover = {
 export type SubscriptionParts = {
   /** Whether it joins running streams, rather than wait for the messages from before it existed. */
   readonly joins: boolean;
+  /** While true, no join begins: a join skips messages for good, and the topic will soon be known. */
+  readonly isUnread?: () => boolean;
   readonly hasFilter: boolean;
   /** The full name of the subscription's topic; empty if the subscription cannot be read. */
   readonly topic?: string;

@@ -75,6 +75,7 @@ export function createPassOver(
     existedMs: number,
   ): boolean =>
     subscription.joins &&
+    !subscription.isUnread?.() &&
     Math.max(epoch, recent.at(-1)?.originMs ?? 0) <= existedMs &&
     round === 0 &&
     // A resume does not move the cursor, but it clears the attempts of a message that has arrived.

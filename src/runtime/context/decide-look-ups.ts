@@ -1,0 +1,24 @@
+import { exponentialBackOff } from '../../shared/core/back-off.ts';
+import { errorCodeOf } from '../../shared/core/errors.ts';
+import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
+
+/** CANCELLED, UNKNOWN, DEADLINE_EXCEEDED, RESOURCE_EXHAUSTED, ABORTED, INTERNAL and UNAVAILABLE. */
+const passingCodes: readonly unknown[] = [1, 2, 4, 8, 10, 13, 14];
+
+/** `unavailable`: a quota or an outage. `failed`: a fault that waiting does not end. */
+export function decideLookUpError(error: unknown): 'missing' | 'denied' | 'unavailable' | 'failed' {
+  const code = codeOf(error);
+  if (code === grpcCode.notFound) return 'missing';
+  if (code === grpcCode.permissionDenied) return 'denied';
+  const isTimeout = errorCodeOf(error) === 'SERVICE_UNAVAILABLE';
+  return isTimeout || passingCodes.includes(code) ? 'unavailable' : 'failed';
+}
+
+/** The longest pause is the period of Pub/Sub's quota. */
+export const lookUpPauseMs = { shortest: 5_000, longest: 60_000 } as const;
+
+export const pauseAfterMs = (failures: number): number =>
+  exponentialBackOff(failures - 1, lookUpPauseMs.shortest, lookUpPauseMs.longest);
+
+/** Whether Eventarc or Cloud Functions named a subscription, by its short name. */
+export const isOfTrigger = (subscription: string): boolean => /^(eventarc|gcf)-/.test(subscription);
