@@ -4,6 +4,10 @@ import { savedJson } from '../../emulator/saved-json.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { UsageError } from './failure.ts';
 
+/** @param path `-` for standard input */
+export const readFileArgument = (path: string): Promise<Uint8Array> =>
+  path === '-' ? buffer(process.stdin) : readFile(path);
+
 /**
  * Reads the JSON file that a flag names, however it was saved.
  * @param path `-` for standard input
@@ -11,7 +15,7 @@ import { UsageError } from './failure.ts';
  */
 export async function readJsonArgument(flag: string, path: string): Promise<unknown> {
   try {
-    return savedJson(await (path === '-' ? buffer(process.stdin) : readFile(path)));
+    return savedJson(await readFileArgument(path));
   } catch (error) {
     const source = path === '-' ? 'standard input' : path;
     throw new UsageError(`${flag}: ${source} cannot be read as JSON: ${textOf(error)}`);

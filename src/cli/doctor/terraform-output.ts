@@ -1,6 +1,6 @@
-import { readFile } from 'node:fs/promises';
-import { text } from 'node:stream/consumers';
+import { savedJson } from '../../emulator/saved-json.ts';
 import { invalid, textOf } from '../../shared/core/errors.ts';
+import { readFileArgument } from '../command-line/json-argument.ts';
 import { type Feature, features } from './decide-scope.ts';
 
 type Variables = Readonly<Record<string, string>>;
@@ -30,10 +30,10 @@ const fullNames = (values: readonly unknown[]): string[] =>
  * The variables in the JSON of `terraform output -json`, with or without the name of an output.
  * @throws INVALID_SETTINGS, which never quotes the JSON: it holds sensitive outputs too
  */
-export function parseTerraformOutput(json: string): TerraformOutput {
+export function parseTerraformOutput(file: Uint8Array): TerraformOutput {
   let outputs: Record<string, { readonly value?: unknown } | null>;
   try {
-    outputs = Object(JSON.parse(json));
+    outputs = Object(savedJson(file));
   } catch {
     throw invalid('--terraform is not JSON; pass the output of `terraform output -json`');
   }
@@ -64,10 +64,10 @@ export function parseTerraformOutput(json: string): TerraformOutput {
 
 /** @param path `-` for standard input @throws INVALID_SETTINGS */
 export async function readTerraformOutput(path: string): Promise<TerraformOutput> {
-  const json = await (path === '-' ? text(process.stdin) : readFile(path, 'utf8')).catch(
+  const file = await readFileArgument(path).catch(
     (error: unknown) => {
       throw invalid(`--terraform cannot be read: ${textOf(error)}`);
     },
   );
-  return parseTerraformOutput(json);
+  return parseTerraformOutput(file);
 }
