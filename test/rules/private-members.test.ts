@@ -8,6 +8,7 @@ const owners = {
     '_commit',
     '_committed',
     '_ops',
+    '_prevTransactionId',
     '_settings',
     '_transactionIdPromise',
     '_writeBatch',

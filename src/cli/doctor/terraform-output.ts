@@ -64,10 +64,8 @@ export function parseTerraformOutput(file: Uint8Array): TerraformOutput {
 
 /** @param path `-` for standard input @throws INVALID_SETTINGS */
 export async function readTerraformOutput(path: string): Promise<TerraformOutput> {
-  const file = await readFileArgument(path).catch(
-    (error: unknown) => {
-      throw invalid(`--terraform cannot be read: ${textOf(error)}`);
-    },
-  );
+  const file = await readFileArgument(path).catch((error: unknown) => {
+    throw invalid(`--terraform cannot be read: ${textOf(error)}`);
+  });
   return parseTerraformOutput(file);
 }

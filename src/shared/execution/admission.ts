@@ -75,7 +75,9 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
   const recordingRate = perSecond === undefined ? undefined : createRate(clock, perSecond);
   const refusals = new Set<() => void>();
   const transactions = new Set<Slot>();
-  const turns = createTurns(clock);
+  /** Only a consumer with transactions has them. */
+  let ownTurns: ReturnType<typeof createTurns> | undefined;
+  const turns = () => (ownTurns ??= createTurns(clock));
   let reservedAtMs: number[] = [];
   let state: 'open' | 'paused' | 'flushing' | 'closed' = 'open';
   let cancelRollback = () => {};
@@ -115,7 +117,7 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
 
   const waitForTurn = (slot: Slot, isRepeated: boolean) =>
     waitIn((grant) => {
-      const leave = turns.acquire((turn) => {
+      const leave = turns().acquire((turn) => {
         slot.turn = turn;
         grant();
       }, isRepeated);
@@ -126,7 +128,7 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
   const endTurn = (slot: Slot, hasConflicted: boolean) => {
     const { turn } = slot;
     slot.turn = undefined;
-    if (turn) turns.end(turn, hasConflicted);
+    if (turn) turns().end(turn, hasConflicted);
   };
 
   /** @returns a function that calls `release` now, unless the timer already has */
@@ -203,7 +205,7 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
       if (!(await waitIn((grant) => pool.acquire(refusals, grant)))) return notStarted;
       releases.push(pool.release);
     }
-    if (takesTurns && !isQueued) takesTurns.turn = turns.enter();
+    if (takesTurns && !isQueued) takesTurns.turn = turns().enter();
     else if (takesTurns && !(await waitForTurn(takesTurns, false))) return notStarted;
     const record = (hold: Hold) => {
       hold.phase = undefined;
@@ -240,7 +242,7 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
     ): Phase | undefined {
       // This is rare, so the write that makes the handler's crash count costs little.
       if (isolation.exclusive) return 'waiting';
-      if (isBatched || rate || turns.isLimited() || (pool && runsOnce))
+      if (isBatched || rate || ownTurns?.isLimited() || (pool && runsOnce))
         return runsOnce ? 'waiting' : 'queued';
       if (!pool) return undefined;
       const nowMs = clock.monotonicMs();
@@ -278,7 +280,7 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
       if (isTransactional) transactions.add(slot);
       if (!pool && holds.every(({ phase, lease }) => !phase && !lease.isOver())) {
         releases.push(occupy());
-        if (takesTurns) slot.turn = turns.enter();
+        if (takesTurns) slot.turn = turns().enter();
         return slot;
       }
       const granted = (refusal: Outcome | undefined) => {

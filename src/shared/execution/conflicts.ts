@@ -4,10 +4,10 @@ import type { Slot } from './admission.ts';
 import {
   type ContentionCount,
   conflictPauseMs,
-  conflictTries,
   contentionCountMs,
   contentionWarningGapMs,
   isContentionLasting,
+  mostConflicts,
 } from './decide-contention.ts';
 
 /**
@@ -47,7 +47,7 @@ export function createConflictRetries({ consumer, system, log }: LayerParts) {
       note(result === 'contended', slot.hasWaitedForTurn);
       if (result !== 'contended') return result;
       slot.conflicted();
-      if (tries === conflictTries) return result;
+      if (tries === mostConflicts) return result;
       await slot.waitToRepeat(jittered(system, conflictPauseMs(tries)));
     }
   };

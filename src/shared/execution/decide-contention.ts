@@ -1,7 +1,7 @@
 import { exponentialBackOff } from '../core/back-off.ts';
 
 /** After this many conflicts in a row the message is nacked, without using an attempt. */
-export const conflictTries = 8;
+export const mostConflicts = 8;
 
 /** The first pause is short, because two copies of one message also conflict. */
 export const conflictPauseMs = (conflicts: number): number =>

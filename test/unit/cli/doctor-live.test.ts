@@ -89,7 +89,9 @@ describe('the output of Terraform', () => {
     [{ environment: { value: variables } }],
     [{ environment: ofFunctions, connect_environment: { value: variables } }],
   ])('%j has the variables', (output) =>
-    expect(parseTerraformOutput(Buffer.from(`\uFEFF${JSON.stringify(output)}`, 'utf16le'))).toEqual({ variables, subscriptions: [] }),
+    expect(parseTerraformOutput(Buffer.from(`\uFEFF${JSON.stringify(output)}`, 'utf16le'))).toEqual(
+      { variables, subscriptions: [] },
+    ),
   );
 
   test.each([
@@ -102,5 +104,7 @@ describe('the output of Terraform', () => {
       JSON.stringify({ a: { value: variables }, b: { value: variables } }),
       /several services \(a, b\)/,
     ],
-  ])('%s is refused', (json, message) => expect(() => parseTerraformOutput(Buffer.from(json))).toThrow(message));
+  ])('%s is refused', (json, message) =>
+    expect(() => parseTerraformOutput(Buffer.from(json))).toThrow(message),
+  );
 });

@@ -38,7 +38,7 @@ function consumer() {
     seen[result === 'committed' ? 'commits' : 'nacks'] += 1;
     return result;
   };
-  /** Handles a backlog, 50 messages at a time. @returns how long that took */
+  /** Handles a backlog, 50 messages at a time. @returns how many transactions fit in a row in that time */
   const drain = async (count: number, documentOf: (n: number) => unknown) => {
     const sinceMs = system.clock.monotonicMs();
     let [next, endedAtMs] = [0, sinceMs];
@@ -49,17 +49,17 @@ function consumer() {
     let isDone = false;
     void Promise.all(Array.from({ length: 50 }, worker)).then(() => (isDone = true));
     while (!isDone) await system.time.advance(50);
-    return endedAtMs - sinceMs;
+    return (endedAtMs - sinceMs) / 50;
   };
   return { system, admission, executor, warn, seen, handle, drain };
 }
 
 test('messages for one hot document take turns, and lasting contention gets one warning', async () => {
   const { seen, warn, drain } = consumer();
-  const tookMs = await drain(500, () => 'hot');
+  const rounds = await drain(500, () => 'hot');
   expect(seen).toMatchObject({ commits: 500, nacks: 0 });
   expect(seen.runs).toBeLessThan(600);
-  expect(tookMs).toBeLessThan(500 * 50 * 1.1);
+  expect(rounds).toBeLessThan(500 * 1.1);
   expect(warn).toHaveBeenCalledExactlyOnceWith(
     expect.objectContaining({ consumer: 'c' }),
     expect.stringContaining('spread the writes'),
@@ -68,9 +68,9 @@ test('messages for one hot document take turns, and lasting contention gets one 
 
 test('rare conflicts neither slow other messages nor cause a warning', async () => {
   const { seen, warn, drain } = consumer();
-  const tookMs = await drain(12_000, (n) => (n % 500 < 2 ? 'shared' : n));
+  const rounds = await drain(12_000, (n) => (n % 500 < 2 ? 'shared' : n));
   expect(seen.runs).toBeGreaterThan(seen.commits);
-  expect(tookMs).toBeLessThan((12_000 / 50) * 50 * 1.1);
+  expect(rounds).toBeLessThan((12_000 / 50) * 1.1);
   expect(warn).not.toHaveBeenCalled();
 });
 
