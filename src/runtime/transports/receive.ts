@@ -202,6 +202,9 @@ export async function receive<Transaction>(
   const transport = { pause, resume: slots.resume, fault: () => undefined };
   return {
     ...first.described,
+    get known() {
+      return current.known;
+    },
     knownLater,
     listener: httpHandlerOf(async (call) => (await checkCaller(call)) ?? answer(call), failing),
     wake,

@@ -133,6 +133,9 @@ export async function subscribe<Transaction>(
   return {
     ...described,
     ...(sweep && { sweep: sweepingInPull(context, pull, sweep) }),
+    get known() {
+      return consuming.described.known;
+    },
     knownLater: knownLater.promise,
     controls: ownControls,
     // Timers run retried dead letters, of which there may be too many for one request to wait for.
