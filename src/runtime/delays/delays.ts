@@ -188,7 +188,9 @@ export function createRuntimeDelays<Transaction>(
   const checkRelease = lazy(async () => (storesTasks ? undefined : checkReleaseDatabase(context)));
   let isClosed = false;
   const recordRelease = lazy(async () =>
-    config.delays.isOnAppEngine && !storesTasks ? recordReleaseDatabase(context) : undefined,
+    config.registers && config.delays.isOnAppEngine && !storesTasks
+      ? recordReleaseDatabase(context)
+      : undefined,
   );
   const release: HttpHandler = httpHandlerOf(
     async (call) => {
