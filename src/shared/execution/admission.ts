@@ -240,10 +240,9 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
       isBatched: boolean,
       pool: Semaphore | undefined,
     ): Phase | undefined {
-      // This is rare, so the write that makes the handler's crash count costs little.
-      if (isolation.exclusive) return 'waiting';
-      if (isBatched || rate || ownTurns?.isLimited() || (pool && runsOnce))
-        return runsOnce ? 'waiting' : 'queued';
+      // These are rare, so the write that makes the handler's crash count costs little.
+      if (isolation.exclusive || ownTurns?.isLimited()) return 'waiting';
+      if (isBatched || rate || (pool && runsOnce)) return runsOnce ? 'waiting' : 'queued';
       if (!pool) return undefined;
       const nowMs = clock.monotonicMs();
       reservedAtMs = reservedAtMs.filter((atMs) => nowMs - atMs < reservationMs);

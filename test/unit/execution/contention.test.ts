@@ -104,10 +104,7 @@ test('a slow transaction holds up others for five seconds', async () => {
 
 test('a message that waits for its turn has not started, and a close ends the wait', async () => {
   const { admission, executor, handle } = await limited();
-  expect([executor.phaseOfClaim(false), executor.phaseOfClaim(true)]).toEqual([
-    'queued',
-    'waiting',
-  ]);
+  expect(executor.phaseOfClaim(false)).toBe('waiting');
   const waiting = handle('other');
   admission.close(60_000);
   expect(await waiting).toBe('deferred');
