@@ -1,8 +1,9 @@
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { configOf } from '../../src/runtime/config/config.ts';
 import { openRuntime } from '../../src/runtime/open.ts';
 import { loadFirestore } from '../../src/shared/firestore/open.ts';
 import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';
+import { forEmulator } from '../../src/shared/google/grpc.ts';
 import { openRedis } from '../../src/shared/redis/open.ts';
 import { redisRecordStore } from '../../src/shared/redis/records.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
@@ -10,16 +11,14 @@ import { patientSystem, stretchSystemTimeouts } from '../support/patient-system.
 import { newKeyPrefix, newProjectId } from '../support/unique-names.ts';
 import { behindNetworks, isAnsweredAgain, url } from './silent-connections.ts';
 
-// These clients talk to an emulator, which they would ping only after minutes.
-vi.mock('../../src/shared/google/grpc.ts', async (original) => {
-  const grpc = await original<typeof import('../../src/shared/google/grpc.ts')>();
-  return { ...grpc, forEmulator: { ...grpc.forEmulator, 'grpc.keepalive_time_ms': 1_000 } };
-});
-
 const ways = await behindNetworks(['redis', 'cluster', 'firestore', 'pubsub']);
 
 /** Takes 16 s: the timeouts of these clients run on real timers that a test cannot set. */
 test('the clients of deployables replace a silent connection', async () => {
+  // These clients talk to an emulator, which they would ping only after minutes.
+  const settings = { ...forEmulator };
+  Object.assign(forEmulator, { 'grpc.keepalive_time_ms': 1_000 });
+  onTestFinished(() => void Object.assign(forEmulator, settings));
   const projectId = newProjectId();
   const config = configOf('redrive', {
     GOOGLE_CLOUD_PROJECT: projectId,
