@@ -130,7 +130,12 @@ test.each([
     projectId,
     log,
   });
-  onTestFinished(() => ptk.close().finally(single.stop));
+  onTestFinished(async () => {
+    await ptk.close();
+    // The pool outlives PgBouncer, whose end cuts its idle connections.
+    pool.on('error', () => {});
+    await single.stop();
+  });
   const received: string[] = [];
   await ptk.subscribe('replies', ({ key }) => void received.push(String(key)), {
     topic: 'replies',
