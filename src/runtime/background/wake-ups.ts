@@ -32,6 +32,7 @@ export function createWakeUps<Transaction>(
 ) {
   const { config, resources, log } = context;
   const { queues, release, hasQueue } = config.delays;
+  const hasFallback = 'url' in release || config.isLocal;
   const created = new BoundedCache<number, Promise<boolean>>(1_000);
   // On an emulator this process stands in for App Engine, once it has opened its delays.
   const open = lazy<unknown>(() =>
@@ -62,7 +63,7 @@ export function createWakeUps<Transaction>(
   /** @returns false if there is nothing to call */
   const create = async (scheduledForMs: number, ...salt: string[]): Promise<boolean> => {
     const callTo = await endpoint();
-    if (!callTo && !('url' in release) && !config.isLocal) return false;
+    if (!callTo && !hasFallback) return false;
     const [{ scheduler }] = await Promise.all([delays.services(), open()]);
     const name = ['wake', scheduler.ledgerLocation, subscription, callTo?.url, scheduledForMs];
     const id = hash(JSON.stringify([...name, ...salt]));
@@ -95,6 +96,8 @@ export function createWakeUps<Transaction>(
   };
 
   return {
+    /** Whether a task can reach a receiver without an endpoint, through the release service. */
+    hasFallback,
     nowMs: storeNowMs,
     /** Call it after the work is stored. @throws SERVICE_UNAVAILABLE, REFUSED, NOT_FOUND */
     async at(dueAtMs: number): Promise<void> {

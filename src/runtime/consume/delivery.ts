@@ -8,7 +8,7 @@ import {
 } from '../../shared/core/delivery.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { attribute, hasDueTime, logIdsOf, type Message } from '../../shared/core/message.ts';
-import { defaultBackOff, type RetryPolicy } from '../../shared/core/retry-policy.ts';
+import type { RetryPolicy } from '../../shared/core/retry-policy.ts';
 import { deadLetterRetryPolicy } from '../../shared/dead-letters/decide.ts';
 import type { KeyLayerOptions } from '../../shared/dedup/dedup.ts';
 import type { SubscriptionFacts } from '../../shared/transports/subscription.ts';
@@ -16,7 +16,7 @@ import type { RuntimeContext } from '../context/context.ts';
 import { type DeadLetterRoute, noTopic } from '../context/dead-letters.ts';
 import { waitUntilDue } from './early-messages.ts';
 import type { IsExpiring } from './retention.ts';
-import type { createRetries } from './retries.ts';
+import { backOffOf, type createRetries } from './retries.ts';
 
 type DeliveryParts = {
   readonly layers: VerdictHandler;
@@ -93,19 +93,21 @@ export function createDelivery(
 /**
  * The attempt limits that come from a subscription, and from the source of a delivery.
  * @param retry the option
+ * @param keyAttempts `dedup.maxAttempts`
  */
 export function limitsOf(
   facts: SubscriptionFacts | undefined,
   retry: RetryPolicy | undefined,
+  keyAttempts: number,
   isExpiring: IsExpiring,
 ): Pick<KeyLayerOptions, 'storedRetry' | 'finalPolicyOf'> {
-  const { maxDeliveryAttempts: attempts, retryPolicy } = facts ?? {};
-  const backOff = retryPolicy
-    ? { minMs: retryPolicy.minimumSeconds * 1_000, maxMs: retryPolicy.maximumSeconds * 1_000 }
-    : defaultBackOff;
+  const attempts = facts?.maxDeliveryAttempts;
   const givesUp = (detail: string) => ({ attempts: 1, onExhausted: 'deadLetter', detail }) as const;
   return {
-    storedRetry: retry || attempts === undefined ? undefined : { ...backOff, attempts },
+    storedRetry:
+      retry || attempts === undefined
+        ? undefined
+        : { ...backOffOf(facts), attempts: Math.min(attempts, keyAttempts || attempts) },
     finalPolicyOf(message: Message, { original, agedFromMs }: DeliveryContext) {
       if (original) return deadLetterRetryPolicy;
       if (retry) return undefined;

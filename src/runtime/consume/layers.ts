@@ -43,6 +43,7 @@ export type FifoConfig = Partial<
     | 'startAt'
     | 'backOffMs'
     | 'owns'
+    | 'parksBackOffs'
     | 'receives'
     | 'wake'
     | 'onHolds'

@@ -1,4 +1,4 @@
-import { ack, type Verdict, waitOf } from '../../shared/core/delivery.ts';
+import { ack, isRunningDuplicate, type Verdict, waitOf } from '../../shared/core/delivery.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import { attribute, logIdsOf, type Message } from '../../shared/core/message.ts';
@@ -21,6 +21,7 @@ import {
   removeWait,
 } from '../../shared/retries/record.ts';
 import type { Alarm } from '../../shared/scheduling/leased-runner.ts';
+import type { SubscriptionFacts } from '../../shared/transports/subscription.ts';
 import { takesProductionPaths } from '../config/emulation.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { KnownSubscription } from '../context/resources.ts';
@@ -42,6 +43,8 @@ type RetryRules = Pick<Expiry, 'isExpiring' | 'mayExpire'> & {
    */
   readonly isTransactional: boolean;
   readonly isPushed: boolean;
+  /** Whether a duplicate of a running message is stored instead of nacked. */
+  readonly storesDuplicates: boolean;
   /** The subscription's own options; others come from the environment or are defaults. */
   readonly dedup?: Partial<Options<typeof dedupOptions>>;
 };
@@ -66,6 +69,13 @@ export function defaultPolicyOf(
     known !== undefined && !known.facts.retryPolicy && known.deadLetterTopic === undefined;
   // Protection: a subscription without a policy gets a back-off.
   return hasNoPolicy && !retriesAtOnce(context, known) ? defaultBackOff : undefined;
+}
+
+/** The subscription's own back-off, for a message that is stored and so no longer follows it. */
+export function backOffOf(facts: SubscriptionFacts | undefined): RetryPolicy {
+  if (!facts?.retryPolicy) return defaultBackOff;
+  const { minimumSeconds, maximumSeconds } = facts.retryPolicy;
+  return { attempts: 0, minMs: minimumSeconds * 1_000, maxMs: maximumSeconds * 1_000 };
 }
 
 const timeouts = { storeTimeoutMs: storeTimeout('STORE_TIMEOUT_MS') };
@@ -185,6 +195,8 @@ export function createRetries<Transaction>(
       const lacksQueue = hasQueue(message) && !place;
       if (waitOf(verdict) || place?.last)
         return lacksQueue ? warnOfNoDatabase().then(() => verdict) : store(message, verdict, place);
+      if (rules.storesDuplicates && isRunningDuplicate(verdict) && !lacksQueue)
+        return store(message, verdict, place);
       // A failed message is also stored if Pub/Sub might delete it instead of redelivering it.
       if (!isFailure(verdict) || !mayExpire(message) || isExpiring(message, !isInStream(message)))
         return verdict;

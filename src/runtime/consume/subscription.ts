@@ -126,6 +126,11 @@ type TransportRules = {
   /** Applies without the option `retry`. */
   readonly defaultPolicy: RetryPolicy | undefined;
   readonly isPushed?: boolean;
+  /**
+   * Whether failed messages and duplicates of running messages are stored and acked, because a nack
+   * would slow the whole subscription.
+   */
+  readonly storesInsteadOfNack?: boolean;
   /** Whether the transport has stopped, and leaves its streams to other workers. */
   isHandingOver(): boolean;
   /** Set if other workers do not watch the stored timers. @returns whether a worker will be called */
@@ -147,7 +152,7 @@ export async function openSubscriptionConsumer<Transaction>(
 ) {
   const { resources } = context;
   const { name, consumer, batch, timeoutMs, deliverEarly } = config;
-  const { known, controls } = given;
+  const { known, controls, storesInsteadOfNack = false } = given;
   if (known)
     context.forwarding.subscribed(
       fullSubscriptionName(name, context.config.projectId),
@@ -157,6 +162,7 @@ export async function openSubscriptionConsumer<Transaction>(
     consumer: consumer.name,
     policyTopic: known?.deadLetterTopic,
     mode: consumer.mode,
+    keepsPolicyTopic: storesInsteadOfNack && consumer.retry === undefined,
   });
   if (route.topic !== undefined) await resources.topic(route.topic);
   const dedup = { ...lifetimesFor(known), ...consumer.dedup };
@@ -178,6 +184,7 @@ export async function openSubscriptionConsumer<Transaction>(
     isExpiring,
     mayExpire,
     isPushed: given.isPushed ?? false,
+    storesDuplicates: storesInsteadOfNack,
     isTransactional: consumer.mode === 'inbox',
     hasAttemptLimit: consumer.retry !== undefined,
     dedup,
@@ -209,6 +216,7 @@ export async function openSubscriptionConsumer<Transaction>(
     ...rules,
     extensionMs: maxExtensionMs,
     wake: waits.wake,
+    parksBackOffs: storesInsteadOfNack,
     onHolds,
     handover,
     isExpiring: (message: Message) => isExpiring(message, true),
@@ -242,7 +250,8 @@ export async function openSubscriptionConsumer<Transaction>(
     trace: context.tracing.processing(name, batch !== undefined),
     track: context.forwarding.handling,
   });
-  const limits = limitsOf(known?.facts, consumer.retry, isExpiring);
+  const { leaseMs, maxAttempts } = readOptions(dedupOptions, dedup, context.config.tuning);
+  const limits = limitsOf(known?.facts, consumer.retry, maxAttempts, isExpiring);
   const keyed = await keyLayerOf(
     { ...context, meter: shadow?.meter ?? context.meter },
     resolved,
@@ -264,7 +273,6 @@ export async function openSubscriptionConsumer<Transaction>(
     ? await openStreams()
     : withLazyStreams(context, keyed.keys.deliver, openStreams);
   await warnIfKeyStoreChanged(context, consumer, resources.hasCreated(name));
-  const { leaseMs } = readOptions(dedupOptions, dedup, context.config.tuning);
   const retryParts = await retryPartsOf(context, consumer.mode === 'inbox');
   const delivery = createDelivery(context, {
     layers,

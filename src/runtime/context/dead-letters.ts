@@ -1,9 +1,10 @@
 import { logDeadLetter } from '../../shared/core/dead-letter-log.ts';
-import { deadLetterWith } from '../../shared/core/delivery.ts';
+import { type DeadLetter, deadLetterWith } from '../../shared/core/delivery.ts';
 import { isPermissionDenied } from '../../shared/core/denials.ts';
 import { ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import {
+  attribute,
   fullTopicName,
   keyOrIdOf,
   type Message,
@@ -56,6 +57,11 @@ type DeadLetterSource = {
   readonly consumer?: string;
   /** The topic of the subscription's dead-letter policy. */
   readonly policyTopic?: string | undefined;
+  /**
+   * Whether the toolkit applies that policy in Pub/Sub's place. A message that has used up its
+   * attempts then goes to the policy's topic, even if another topic is configured.
+   */
+  readonly keepsPolicyTopic?: boolean;
   /** How the consumer deduplicates; absent for an operator's command. */
   readonly mode?: 'lease' | 'inbox' | 'off';
 };
@@ -84,7 +90,7 @@ export type DeadLetterContext = Pick<
  */
 export function deadLettersOf(
   context: DeadLetterContext,
-  { consumer = '', policyTopic, mode }: DeadLetterSource = {},
+  { consumer = '', policyTopic, keepsPolicyTopic, mode }: DeadLetterSource = {},
 ): DeadLetterRoute {
   const { config, publisher, log, meter } = context;
   const { clock } = context.system;
@@ -109,10 +115,10 @@ export function deadLettersOf(
   });
   const markOf = (message: Message) =>
     copyMarkOf(deadLetterIdOf(ownerOf(message), message), message.subscription);
-  const kept = {
-    keepMs,
-    topic: target === undefined ? '' : fullTopicName(target, config.projectId),
-  };
+  const targetOf = ({ attributes }: Message, { reason }: DeadLetter) =>
+    keepsPolicyTopic && reason === 'attempts' && !(attribute.stream in attributes)
+      ? (policyTopic ?? target)
+      : target;
   // The topic and subscriptions of a dead-letter policy are assumed to exist.
   const toCreate =
     config.mayCreate && (target === config.deadLetterTopic || topic === undefined)
@@ -124,6 +130,8 @@ export function deadLettersOf(
   const route: DeadLetters = {
     async publish(message, verdict) {
       const count = () => meter.record('ptk.dead_letters', { consumer, reason: verdict.reason });
+      const to = targetOf(message, verdict);
+      const kept = { keepMs, topic: to === undefined ? '' : fullTopicName(to, config.projectId) };
       let isStored = await stores();
       try {
         const parts = isStored && (await deadLetterPartsOf(context, isTransactional));
@@ -141,11 +149,20 @@ export function deadLettersOf(
         );
       try {
         await create();
-        if (target !== undefined)
-          await deadLetterCopies(publisher, target, isStored ? markOf : () => undefined).publish(
+        const copyTo = (name: string) =>
+          deadLetterCopies(publisher, name, isStored ? markOf : undefined).publish(
             message,
             verdict,
           );
+        if (to !== undefined)
+          await copyTo(to).catch((error: unknown) => {
+            if (to === target || target === undefined || !isPermissionDenied(error)) throw error;
+            log.warn(
+              { topic: target, reason: textOf(error) },
+              "dead letter published to the configured topic: this account may not use the topic of the subscription's dead-letter policy",
+            );
+            return copyTo(target);
+          });
         else if (!isStored) await rejectedDeadLetters(log).publish(message, verdict);
       } catch (error) {
         // The user did not ask for a copy in the default topic, so the permission is probably not

@@ -1,23 +1,37 @@
-import { lazyContext, nack, type VerdictHandler } from '../../shared/core/delivery.ts';
+import {
+  isRunningDuplicate,
+  lazyContext,
+  nack,
+  type VerdictHandler,
+} from '../../shared/core/delivery.ts';
 import { isPermissionDenied } from '../../shared/core/denials.ts';
 import { errorCodeOf, textOf } from '../../shared/core/errors.ts';
 import type { Message } from '../../shared/core/message.ts';
+import { isFailure } from '../../shared/core/retry-policy.ts';
 import { captureScope } from '../../shared/execution/executor.ts';
 import { answerPush } from '../../shared/transports/push.ts';
 import { needsCheck } from '../../shared/wake/decide.ts';
 import { createRequestPasses, type PassParts } from '../background/request-passes.ts';
 import type { createControls } from '../consume/controls.ts';
-import { defaultPolicyOf } from '../consume/retries.ts';
+import { backOffOf, defaultPolicyOf } from '../consume/retries.ts';
 import {
   openSubscriptionConsumer,
   type SubscriptionConfig,
   type SubscriptionConsumerParts,
 } from '../consume/subscription.ts';
+import { retriesAtOnce } from '../consume/subscription-streams.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { KnownSubscription } from '../context/resources.ts';
+import { missingForStoredRetries } from './decide-push-retries.ts';
 
 type PushDeliveryParts<Transaction> = SubscriptionConsumerParts<Transaction> &
-  PassParts & { readonly controls: ReturnType<typeof createControls> };
+  PassParts & {
+    readonly controls: ReturnType<typeof createControls>;
+    /** Whether a task could call the receiver, given its subscription's settings. */
+    readonly hasEndpoint: (known: KnownSubscription | undefined) => boolean;
+    /** Called with the fix for each nack that a stored retry would have avoided. */
+    readonly onAvoidableNack: (fix: string) => void;
+  };
 
 /**
  * The layers of a receiver, based on its subscription's known settings.
@@ -38,6 +52,16 @@ export async function openPushDelivery<Transaction>(
     ...consumer.fifo,
     options: { holdMs: 0, ...consumer.fifo.options },
   };
+  const { hasQueue } = context.config.delays;
+  const fix = missingForStoredRetries({
+    isFunction: false,
+    hasDatabase: context.config.hasDatabase || consumer.mode === 'inbox',
+    hasTimers: context.config.platform.cpu === 'always',
+    hasQueue,
+    hasEndpoint: parts.hasEndpoint(known),
+    hasPolicy: known !== undefined || consumer.retry !== undefined,
+  });
+  const storesInsteadOfNack = fix === undefined && !retriesAtOnce(context, known);
   const consuming = await openSubscriptionConsumer(
     context,
     { ...config, consumer: { ...consumer, fifo } },
@@ -47,12 +71,17 @@ export async function openPushDelivery<Transaction>(
       controls,
       isPushed: true,
       // Pushes continue during a pause, and only a task can call another instance.
-      isHandingOver: () => controls.isClosing() && context.config.delays.hasQueue,
+      isHandingOver: () => controls.isClosing() && hasQueue,
       wakeOthers: wakes.anyInstance,
       // Pub/Sub pushes one message of an ordering key at a time.
       isOrdered: () => known?.facts.ordering ?? true,
       // Without a queue, Pub/Sub's own back-off is more punctual than a stored retry.
-      defaultPolicy: context.config.delays.hasQueue ? defaultPolicyOf(context, known) : undefined,
+      defaultPolicy: storesInsteadOfNack
+        ? backOffOf(known?.facts)
+        : hasQueue
+          ? defaultPolicyOf(context, known)
+          : undefined,
+      storesInsteadOfNack,
     },
   );
   const { deliver, deadLetters } = consuming;
@@ -60,6 +89,7 @@ export async function openPushDelivery<Transaction>(
   /** A delivery is acked only after a wake-up is scheduled for the work that it leaves. */
   const handle: VerdictHandler = async (message, given) => {
     const verdict = await deliver(message, given);
+    if (fix && (isFailure(verdict) || isRunningDuplicate(verdict))) parts.onAvoidableNack(fix);
     if (!needsCheck(verdict) || !(context.config.hasDatabase || (await storeSetup.exists())))
       return verdict;
     try {

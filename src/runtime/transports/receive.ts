@@ -24,7 +24,7 @@ import type { RuntimeDelays } from '../delays/delays.ts';
 import type { Callers, createCallers } from './caller-auth.ts';
 import { readPush } from './push-calls.ts';
 import { openPushDelivery } from './push-delivery.ts';
-import { openPushSubscription } from './push-subscription.ts';
+import { endpointOf, openPushSubscription } from './push-subscription.ts';
 
 export type ReceiverConfig = SubscriptionConfig & {
   readonly token?: Callers | undefined;
@@ -48,6 +48,8 @@ export type RunningReceiver = RunningSubscription & {
 };
 
 const notNow: HttpReply = { status: 429, text: 'the receiver is busy, paused or closing' };
+/** Cloud Tasks answers 429 and 503 by slowing the whole queue, which delayed messages share. */
+const wakeLater: HttpReply = { status: 409, text: 'the receiver is paused or closing' };
 
 /**
  * Handles the pushed messages of a subscription. All work happens within requests, and later work
@@ -96,8 +98,22 @@ export async function receive<Transaction>(
     timers,
   });
   const { isUnread, knownLater } = subscription;
+  const hasEndpoint = (known: typeof subscription.known) =>
+    endpoint !== undefined ||
+    (known?.push && endpointOf(known.push)) !== undefined ||
+    wakes.hasFallback;
+  let hasWarned = context.config.takesShortcuts;
+  const onAvoidableNack = (fix: string) => {
+    if (!hasWarned)
+      log.warn(
+        { subscription: name },
+        `a push was nacked, and Pub/Sub slows the whole subscription for each nack; to store retries instead, ${fix}`,
+      );
+    hasWarned = true;
+  };
+  const own = { controls, slots, wakes, isUnread, hasEndpoint, onAvoidableNack };
   const open = (known: typeof subscription.known) =>
-    openPushDelivery(context, config, { ...parts, controls, slots, wakes, isUnread }, known);
+    openPushDelivery(context, config, { ...parts, ...own }, known);
   const first = await open(subscription.known).catch(async (error: unknown) => {
     timers?.stop();
     await subscription.close();
@@ -141,7 +157,7 @@ export async function receive<Transaction>(
 
   const wake = async (wakeUp: WakeUp | undefined): Promise<HttpReply> => {
     // Protection: a closing receiver leaves a wake-up to another instance.
-    if (slots.isPaused() || slots.isClosing()) return notNow;
+    if (slots.isPaused() || slots.isClosing()) return wakeLater;
     context.registration.touch();
     await refresh(false);
     await current.passes.wake(wakeUp).finally(parts.beforeAnswer);

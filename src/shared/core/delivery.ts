@@ -147,6 +147,12 @@ const nackAtOnce = each<NackReason>((reason) => branded({ kind: 'nack', reason }
  */
 export const nack = (reason: NackReason, retryAfterMs?: number): Verdict =>
   retryAfterMs === undefined ? nackAtOnce(reason) : branded({ kind: 'nack', reason, retryAfterMs });
+/** The nack of a delivery whose key, or place in its stream, another run holds. */
+export const nackRunningDuplicate = (retryAfterMs?: number): Verdict =>
+  branded(
+    Object.defineProperty({ ...nack('inProgress', retryAfterMs) }, 'isDuplicate', { value: true }),
+  );
+export const isRunningDuplicate = (verdict: Verdict): boolean => 'isDuplicate' in verdict;
 /**
  * A nack that prevents every delivery of the message from running until the wait ends. A transport
  * that cannot store the message holds it for as long as possible.

@@ -1,4 +1,4 @@
-import type { Context } from '../core/delivery.ts';
+import { type Context, nackRunningDuplicate } from '../core/delivery.ts';
 import type { Clock } from '../core/ports.ts';
 import { notStarted, outcomeOf } from '../execution/decide.ts';
 import type { Outcome } from '../execution/job.ts';
@@ -47,7 +47,9 @@ export async function joinRun(
     !isSameNumber(claim.seqRef, delivery.claim.seqRef)
   )
     return undefined;
-  const { verdict } = (await waitForRun(clock, delivery.context, first.outcome)) ?? notStarted;
+  const ended = await waitForRun(clock, delivery.context, first.outcome);
+  if (!ended) return outcomeOf(nackRunningDuplicate());
+  const { verdict } = ended;
   // The stream counted the first run as an attempt when this delivery took over.
   if (verdict.reason === 'failed' && delivery.context.attempt !== undefined) return notStarted;
   // Protection: a duplicate is not acked if the run that it joined failed.

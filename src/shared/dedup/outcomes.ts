@@ -3,6 +3,7 @@ import {
   type DeliveryContext,
   deadLetter,
   nack,
+  nackRunningDuplicate,
   nackWithWait,
   type Telemetry,
   type Verdict,
@@ -120,7 +121,7 @@ export function verdictOfRefusal(
       return nack('leaseLost');
     case 'busy':
       parts.telemetry.count('ptk.dedup.in_progress');
-      return nack('inProgress', outcome.retryAfterMs);
+      return nackRunningDuplicate(outcome.retryAfterMs);
     case 'waiting':
       return nackWithWait(outcome.wait);
     case 'duplicate':

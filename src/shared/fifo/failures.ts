@@ -208,8 +208,11 @@ export function createFailures(layer: FifoLayer) {
     // Protection: a requested wait is not an attempt in a stream.
     const change =
       outcome.kind === 'failed' ? (held: Cursor) => failed(held, failure) : withLeaseReleased;
+    const parkedMs =
+      outcome.kind === 'failed' && layer.parksBackOffs ? layer.backOffMs?.(attempt) : undefined;
+    const wait = waitOf(verdict) ?? (parkedMs === undefined ? undefined : waitFor(parkedMs));
     // Protection: a stream stops at a message that waits.
-    if (kind !== 'block' && verdict.kind === 'nack') return stops(verdict, change);
+    if (kind !== 'block' && verdict.kind === 'nack') return stops(verdict, change, wait);
     if (isRestore) return blockForRestore(item, restore);
     const bury = () => deadLetters.publish(item.message, verdict as DeadLetter);
     const end = await (kind === 'block'

@@ -1,6 +1,13 @@
 import { BoundedCache } from '../core/bounded-cache.ts';
 import type { Context, DeadLetter, Handler, Verdict, VerdictHandler } from '../core/delivery.ts';
-import { ack, nack, nackWithWait, neverThrowing, telemetry } from '../core/delivery.ts';
+import {
+  ack,
+  nack,
+  nackRunningDuplicate,
+  nackWithWait,
+  neverThrowing,
+  telemetry,
+} from '../core/delivery.ts';
 import { errorCodeOf } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
 import { memoized } from '../core/lazy.ts';
@@ -400,8 +407,9 @@ export function createFifoHandler(
           return await drained(taken);
         case 'early':
           return nack('early', earlyRetryMs(taken.delta));
-        case 'busy':
         case 'own':
+          return nackRunningDuplicate(taken.retryAfterMs);
+        case 'busy':
         case 'backOff':
           return nack('inProgress', taken.retryAfterMs);
         case 'waiting':

@@ -166,6 +166,8 @@ export type FifoParts = LayerParts & {
 export type RuntimeFifoParts = FifoParts & {
   readonly handover?: Handover | undefined;
   readonly database?: OwnDatabase | undefined;
+  /** Whether a failed message is acked and parked for its back-off, instead of being nacked. */
+  readonly parksBackOffs?: boolean | undefined;
   /** The pull's `maxExtensionMs`. */
   readonly extensionMs?: number;
 };
@@ -296,7 +298,10 @@ export type FifoLayer = Options<typeof fifoOptions> &
     | 'onNewEpoch'
     | 'gaps'
   > &
-  Pick<RuntimeFifoParts, 'backOffMs' | 'database' | 'owns' | 'receives' | 'retry' | 'wake'> &
+  Pick<
+    RuntimeFifoParts,
+    'backOffMs' | 'database' | 'owns' | 'parksBackOffs' | 'receives' | 'retry' | 'wake'
+  > &
   Required<Pick<FifoParts, 'early' | 'onPoison' | 'startAt'>> & {
     readonly clock: Clock;
     readonly telemetry: Telemetry;

@@ -1,4 +1,4 @@
-import { nack, type Verdict, verdictOfError } from '../core/delivery.ts';
+import { nack, nackRunningDuplicate, type Verdict, verdictOfError } from '../core/delivery.ts';
 import { errorCodeOf, textOf } from '../core/errors.ts';
 import { Lease } from '../core/lease.ts';
 import { attribute, type Message } from '../core/message.ts';
@@ -311,7 +311,7 @@ export function createDrain(layer: FifoLayer, take: TakeTurn, run: RunStream): D
         taking,
         1,
       );
-      if (decision.kind === 'own') return nack('inProgress', decision.retryAfterMs);
+      if (decision.kind === 'own') return nackRunningDuplicate(decision.retryAfterMs);
       if (parked && decision.kind === 'backOff') {
         // The guard's redelivery then runs the parked message, sooner than a sweep would.
         if (isShortBackOff(decision.retryAfterMs))
