@@ -1,5 +1,5 @@
 import { openDeployable } from '../src/runtime/deployable.ts';
-import { fifoService } from '../src/runtime/services.ts';
+import { fifoService } from '../src/runtime/sink-services.ts';
 import type { Environment } from '../src/shared/core/options.ts';
 import { type HttpFunction, httpFunction } from './http.ts';
 import { loadSink } from './sink.ts';

@@ -3,7 +3,7 @@ import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { withoutSecret } from '../src/runtime/config/settings.ts';
 import type { Runtime } from '../src/runtime/runtime.ts';
-import type { LoadedSink } from '../src/runtime/services.ts';
+import type { LoadedSink } from '../src/runtime/sink-services.ts';
 import { anySignal, type Context, type Handler } from '../src/shared/core/delivery.ts';
 import { invalid, ToolkitError, textOf } from '../src/shared/core/errors.ts';
 import { forwarded } from '../src/shared/core/forwarded-messages.ts';

@@ -65,9 +65,23 @@ export const grants: readonly Grant[] = [
   {
     at: 'modules/subscription google_pubsub_subscription_iam_member.viewer',
     member: `\${each.value}`,
-    who: 'delay; dedup and fifo where `settings` hold SUBSCRIPTION',
+    who: 'dedup, fifo, delay',
     which: '(its own)',
-    why: 'delay reads the topic name to prevent loops; the others check retention and deadlines',
+    why: 'delay reads the topic name to prevent loops; the others read its policies, retention and push endpoint',
+  },
+  {
+    at: '. google_cloud_tasks_queue_iam_member.retries',
+    member: `\${google_service_account.deployable[each.key].member}`,
+    who: 'dedup, fifo, with stored retries',
+    which: '(its own)',
+    why: 'to create the tasks that wake it for a retry',
+  },
+  {
+    at: '. google_service_account_iam_member.retries',
+    member: `\${google_service_account.deployable[each.key].member}`,
+    who: 'dedup, fifo, with stored retries',
+    which: '(its invoker)',
+    why: 'those tasks carry a token of that account',
   },
   {
     at: '. google_project_iam_member.datastore_user',

@@ -2,12 +2,8 @@ import { configOfOptions, toolkitOf } from '../src/connect/toolkit.ts';
 import { configOf } from '../src/runtime/config/config.ts';
 import { createTaskCalls } from '../src/runtime/delays/task-calls.ts';
 import { createRuntime } from '../src/runtime/runtime.ts';
-import {
-  dedupService,
-  delayService,
-  fifoService,
-  releaseService,
-} from '../src/runtime/services.ts';
+import { delayService, releaseService } from '../src/runtime/services.ts';
+import { dedupService, fifoService } from '../src/runtime/sink-services.ts';
 import { deadLetter } from '../src/shared/core/delivery.ts';
 import { ToolkitError } from '../src/shared/core/errors.ts';
 import { firestoreStore } from '../src/shared/firestore/store.ts';

@@ -27,7 +27,7 @@ locals {
 
 # `/relay` of the delay function creates the tasks that dead publishers left: only its account may add tasks to the queues.
 locals {
-  scheduled = { dedup = [], fifo = ["sweep", "relay"], delay = local.uses_handler ? ["relay"] : [] }
+  scheduled = { dedup = contains(local.retrying, "dedup") ? ["sweep"] : [], fifo = ["sweep", "relay"], delay = local.uses_handler ? ["relay"] : [] }
 }
 
 module "subscription" {
@@ -50,10 +50,10 @@ module "subscription" {
     for who, account in google_service_account.deployable : who => account.member
     if who == each.key || (each.key == "delay" && who == "release" && local.uses_handler)
   }
-  viewers = contains(local.checked, each.key) ? { (each.key) = google_service_account.deployable[each.key].member } : {}
+  viewers = { (each.key) = google_service_account.deployable[each.key].member }
   labels  = var.labels
 
-  depends_on = [module.services, module.topic]
+  depends_on = [module.services, module.topic, google_service_account_iam_member.retries]
 }
 
 module "function" {
@@ -84,6 +84,7 @@ module "function" {
   # A function connects before it takes a request, and is not deployed where it may not.
   depends_on = [
     module.services,
+    google_cloud_tasks_queue_iam_member.retries,
     google_project_iam_member.datastore_user,
     google_pubsub_topic_iam_member.publisher,
     google_secret_manager_secret_iam_member.reader,

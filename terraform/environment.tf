@@ -48,11 +48,12 @@ locals {
   own_environment = {
     dedup = merge(
       local.dedup_environment,
+      local.retry_environment.dedup,
       { CONSUMER = "${var.name_prefix}-dedup", SINK = local.sinks.dedup, STORE = local.store },
       local.uses_cache ? { REDIS_CA_FILE = local.ca_file } : {},
       local.uses_cache && !var.cache.two_tier ? {} : local.state_environment,
     )
-    fifo = merge(local.dedup_environment, local.state_environment, { CONSUMER = "${var.name_prefix}-fifo", SINK = local.sinks.fifo })
+    fifo = merge(local.dedup_environment, local.retry_environment.fifo, local.state_environment, { CONSUMER = "${var.name_prefix}-fifo", SINK = local.sinks.fifo })
     delay = merge(
       local.state_environment,
       local.delay_environment,

@@ -17,12 +17,6 @@ locals {
     for who, account in google_service_account.deployable :
     { for topic in toset(compact(local.publishes[who])) : "${who} ${topic}" => { topic = topic, member = account.member } }
   ]...)
-
-  # The delay function asks which topic its subscription is of; the others read it where they are to check it.
-  checked = setunion(
-    var.features.delay ? ["delay"] : [],
-    [for name in local.functions : name if lookup(var.settings[name], "SUBSCRIPTION", "") != ""],
-  )
 }
 
 resource "google_pubsub_topic_iam_member" "publisher" {

@@ -27,9 +27,9 @@ locals {
     local.uses_cache ? ["compute.googleapis.com", "secretmanager.googleapis.com", "vpcaccess.googleapis.com"] : [],
     local.uses_cache && var.dedup_backend == "redis" ? ["redis.googleapis.com"] : [],
     local.uses_cache && var.dedup_backend == "valkey" ? ["memorystore.googleapis.com", "networkconnectivity.googleapis.com", "serviceconsumermanagement.googleapis.com"] : [],
-    var.features.delay ? ["cloudtasks.googleapis.com"] : [],
+    var.features.delay || length(local.retrying) > 0 ? ["cloudtasks.googleapis.com"] : [],
     local.uses_app_engine ? ["appengine.googleapis.com"] : [],
-    var.features.fifo || local.uses_handler ? ["cloudscheduler.googleapis.com"] : [],
+    var.features.fifo || local.uses_handler || length(local.retrying) > 0 ? ["cloudscheduler.googleapis.com"] : [],
     var.features.observability ? ["logging.googleapis.com", "monitoring.googleapis.com"] : [],
   )
 }
@@ -69,9 +69,9 @@ module "sources" {
 locals {
   definitions = jsondecode(file("${path.module}/firestore.indexes.json"))
 
-  # Dedup alone touches three collections, unless its handler sends through the outbox.
+  # Dedup alone touches only these collections, unless its handler sends through the outbox.
   needs_all   = var.features.fifo || var.features.delay || lookup(var.settings.dedup, "DEDUP_MODE", "lease") == "inbox"
-  collections = local.needs_all ? distinct(local.definitions.fieldOverrides[*].collectionGroup) : ["ptk-dedup", "ptk-duplicates", "ptk-services"]
+  collections = local.needs_all ? distinct(local.definitions.fieldOverrides[*].collectionGroup) : ["ptk-dedup", "ptk-duplicates", "ptk-services", "ptk-retries", "ptk-dead-letters", "ptk-payloads"]
 }
 
 module "firestore" {

@@ -52,12 +52,13 @@ variable "enable_apis" {
 # --- what -------------------------------------------------------------------
 
 variable "features" {
-  description = "Features to deploy. The default is deduplication on Firestore, with alerts."
+  description = "Features to deploy. The default is deduplication on Firestore, with alerts. `stored_retries` gives dedup and fifo a queue, so that they store failed messages instead of nacking them. It is on by default, except with enable_apis = false and no release service."
   type = object({
-    dedup         = optional(bool, true)
-    delay         = optional(bool, false)
-    fifo          = optional(bool, false)
-    observability = optional(bool, true)
+    dedup          = optional(bool, true)
+    delay          = optional(bool, false)
+    fifo           = optional(bool, false)
+    observability  = optional(bool, true)
+    stored_retries = optional(bool)
   })
   default = {}
 }

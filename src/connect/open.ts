@@ -2,6 +2,7 @@ import { PubSub } from '@google-cloud/pubsub';
 import type { Emulator } from '../emulator/server.ts';
 import type { Config } from '../runtime/config/config.ts';
 import { lineLog, terminalLog } from '../runtime/context/log.ts';
+import { otelTracing } from '../runtime/context/otel-tracing.ts';
 import { databasesOf } from '../runtime/local/emulator-databases.ts';
 import { databaseOf, findProject, openRuntime } from '../runtime/open.ts';
 import type { Runtime } from '../runtime/runtime.ts';
@@ -14,7 +15,6 @@ import { checkCredentials } from '../shared/google/credentials.ts';
 import { publishingClient } from '../shared/google/pubsub-internals.ts';
 import type { ConnectOptions, FirestoreTransaction, Toolkit } from './api.ts';
 import { checkedConnect } from './options.ts';
-import { otelTracing } from './otel-tracing.ts';
 import { configOfOptions, toolkitOf } from './toolkit.ts';
 
 /** Starts an emulator if requested, detects the project, and connects. */

@@ -4,6 +4,7 @@ import { configOf } from './config/config.ts';
 import { explicitPostgresOf } from './config/decide-database.ts';
 import type { Deployable } from './config/settings.ts';
 import { lineLog } from './context/log.ts';
+import { otelTracing } from './context/otel-tracing.ts';
 import { type OpenRuntime, openRuntime, postgresOf } from './open.ts';
 
 /**
@@ -28,6 +29,8 @@ export async function openDeployable(
     log,
     database,
     meter: otelMeter(),
+    tracing: otelTracing(config.projectId),
     restIn: deployable === 'dedup' ? environment : undefined,
+    lookUpRestIn: deployable === 'fifo' ? environment : undefined,
   });
 }

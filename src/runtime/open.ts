@@ -43,6 +43,8 @@ export type RuntimeDependencies = Pick<
    * time.
    */
   readonly restIn?: Environment | undefined;
+  /** The same for the look-up of a subscription alone. */
+  readonly lookUpRestIn?: Environment | undefined;
 };
 
 export type OpenRuntime = ReturnType<typeof openRuntime>;
@@ -166,6 +168,7 @@ export function openRuntime(config: Config, given: RuntimeDependencies) {
     projectId,
     client: pubsub,
     rest: restIn && restOf('pubsub', restIn),
+    lookUpRest: given.lookUpRestIn && restOf('pubsub', given.lookUpRestIn),
     system: machine,
   });
   closers.push(tasks.close, broker.close);

@@ -1,6 +1,6 @@
 import { failOwnCall, ToolkitError } from '../shared/core/errors.ts';
 import { shortName } from '../shared/core/names.ts';
-import { inCallersScope, type UserHandler } from '../shared/execution/executor.ts';
+import type { UserHandler } from '../shared/execution/executor.ts';
 import { pullOptions } from '../shared/transports/pull.ts';
 import { deadLetterCommandsOf } from './admin/dead-letter-commands.ts';
 import { createOperations } from './admin/operations.ts';
@@ -8,9 +8,7 @@ import { createRetryNow } from './admin/retry-now.ts';
 import { createBackground } from './background/background.ts';
 import { tick, workHandlerOf } from './background/tick.ts';
 import type { Config } from './config/config.ts';
-import { executorOf } from './consume/handler.ts';
 import { healthOf } from './consume/health.ts';
-import { type ConsumerConfig, createConsumer, keyLayerOf, type Sink } from './consume/layers.ts';
 import type {
   RunningSubscription,
   SubscriptionConfig,
@@ -42,7 +40,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
   const { store, records, registration, system, log } = context;
   const contextOf = ({ name }: SubscriptionConfig) => ({
     ...context,
-    log: withFields(context.log, { subscription: shortName(name) }),
+    log: name === '' ? log : withFields(log, { subscription: shortName(name) }),
   });
   const receivers = new Set<RunningReceiver>();
   const delays = createRuntimeDelays(context, async (wakeUp) =>
@@ -178,6 +176,22 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     };
   };
 
+  const startReceiver = async (subscription: ReceiverConfig, handler: UserHandler) => {
+    const running = await receive(contextOf(subscription), subscription, {
+      ...partsOf(handler),
+      callers,
+      delays,
+      shared: config.preset.hasTicks ? background.sources : async () => [],
+      // Protection: a request waits for what its handler sent.
+      beforeAnswer: () => Promise.all(runningHooks).then(commits.ended),
+    });
+    receivers.add(running);
+    context.dueWork.isRun = true;
+    const controls = added(running, subscription, 'push');
+    await platform.receives(subscription);
+    return { running, controls };
+  };
+
   const runTick = () =>
     whileOpen(() => {
       context.dueWork.isRun = true;
@@ -226,13 +240,6 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     },
     tick: runTick,
     work: workHandlerOf(context, callers.checkWork, runTick),
-    /** Wraps a sink in the layers, for a caller that provides the transport. */
-    async consumer(consumer: ConsumerConfig, handler: Sink) {
-      const executor = await executorOf(context, consumer, { handler, write: publishing.send });
-      return inCallersScope(
-        await createConsumer(context, consumer, await keyLayerOf(context, consumer, executor)),
-      );
-    },
     /** Pulls a subscription until it is closed. */
     subscribe: (subscription: SubscriptionConfig, handler: UserHandler) =>
       whileOpen(async () => {
@@ -244,21 +251,13 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     /** Handles the pushes of a subscription until it is closed. */
     receive: (subscription: ReceiverConfig, handler: UserHandler) =>
       whileOpen(async () => {
-        const running = await receive(contextOf(subscription), subscription, {
-          ...partsOf(handler),
-          callers,
-          delays,
-          shared: background.sources,
-          // Protection: a request waits for what its handler sent.
-          beforeAnswer: () => Promise.all(runningHooks).then(commits.ended),
-        });
-        receivers.add(running);
-        context.dueWork.isRun = true;
+        const { running, controls } = await startReceiver(subscription, handler);
         const { listener, event } = running;
-        const controls = added(running, subscription, 'push');
-        await platform.receives(subscription);
         return { ...controls, listener, fetch: listener.fetch, event };
       }),
+    /** The same for a deployed function, which has its own server and is never closed. */
+    openReceiver: async (subscription: ReceiverConfig, handler: UserHandler) =>
+      (await startReceiver(subscription, handler)).running,
     /**
      * Ends the subscriptions, then the calls in flight, then flushes and ends the background work,
      * then the clients.

@@ -9,7 +9,6 @@ import {
 } from '@opentelemetry/sdk-trace-base';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { checkOut } from '../../examples/traced.ts';
-import { otelTracing } from '../../src/connect/otel-tracing.ts';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import {
   type Delivered,
@@ -19,6 +18,7 @@ import {
   type SubscribeOptions,
   type Toolkit,
 } from '../../src/entry/index.ts';
+import { otelTracing } from '../../src/runtime/context/otel-tracing.ts';
 import { createExecutor } from '../../src/shared/execution/executor.ts';
 import { pubsubSettings } from '../../src/shared/google/broker.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';

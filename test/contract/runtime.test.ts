@@ -2,7 +2,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { configOf, type Overrides } from '../../src/runtime/config/config.ts';
 import type { Program } from '../../src/runtime/config/settings.ts';
 import { createRuntime } from '../../src/runtime/runtime.ts';
-import { dedupService, fifoService } from '../../src/runtime/services.ts';
+import { dedupService, fifoService } from '../../src/runtime/sink-services.ts';
 import { parkedFor } from '../../src/shared/fifo/store.ts';
 import { firestoreStore } from '../../src/shared/firestore/store.ts';
 import type { Store } from '../../src/shared/store/store.ts';

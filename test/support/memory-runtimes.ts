@@ -6,7 +6,7 @@ import { configOfOptions, toolkitOf } from '../../src/connect/toolkit.ts';
 import { type Config, configOf } from '../../src/runtime/config/config.ts';
 import type { Sink } from '../../src/runtime/consume/layers.ts';
 import { createRuntime } from '../../src/runtime/runtime.ts';
-import { fifoService } from '../../src/runtime/services.ts';
+import { fifoService } from '../../src/runtime/sink-services.ts';
 import type { OutgoingMessage } from '../../src/shared/core/message.ts';
 import type { Clock, Meter, Publisher } from '../../src/shared/core/ports.ts';
 import { firestoreStore } from '../../src/shared/firestore/store.ts';

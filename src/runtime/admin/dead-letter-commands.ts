@@ -108,7 +108,11 @@ function createRetrier<Transaction>(
     consumer,
     message,
   }: DeadLetterRecord): Promise<{ kind: ServiceKind; consumer: string }> => {
-    const registered = registrationOf(await registry(), message?.source ?? '');
+    const { subscriptions } = await registry();
+    const registered =
+      registrationOf({ subscriptions }, message?.source ?? '') ??
+      // A function without `SUBSCRIPTION` is registered without a name.
+      subscriptions.find((one) => one.name === '' && one.consumer === consumer);
     // Only a service that runs stored retries lists its subscriptions in its consumer's record.
     if (!registered)
       return {
@@ -116,7 +120,7 @@ function createRetrier<Transaction>(
         consumer,
       };
     const kind = !registered.storesDeadLetters
-      ? 'other'
+      ? 'republished'
       : registered.status === 'down'
         ? 'stopped'
         : 'stores';
@@ -137,9 +141,10 @@ function createRetrier<Transaction>(
 
   return {
     async ownerOf(letter) {
-      const { kind, consumer } = isRunByService(letter, 'other')
-        ? { kind: 'other' as const, ...letter }
-        : await serviceOf(letter);
+      const { kind, consumer } =
+        letter.consumer === '' && isRunByService(letter, 'other')
+          ? { kind: 'other' as const, ...letter }
+          : await serviceOf(letter);
       if (!isRunByService(letter, kind)) return undefined;
       const source = letter.message?.source ?? '';
       return {

@@ -1,4 +1,5 @@
 import { textOf } from '../../shared/core/errors.ts';
+import { lazy } from '../../shared/core/lazy.ts';
 import { withStoreClock } from '../../shared/core/time.ts';
 import { deadLetterRetries } from '../../shared/dead-letters/retries.ts';
 import type { WaitParts } from '../../shared/retries/parts.ts';
@@ -29,9 +30,10 @@ export function startSubscriptionSources<Transaction>(
   consuming: SubscriptionConsumer,
   transport: Transport,
 ) {
-  const { waits, sweep, described, membership, deadLetterRetries: letters } = consuming;
+  const { waits, sweep, described, membership } = consuming;
   const { sources, add, stop } = startSources([]);
-  const system = withStoreClock(context.store.current()?.retries ?? {}, context.system);
+  const { clock } = context.system;
+  const storeSystem = () => withStoreClock(context.store.current()?.retries ?? {}, context.system);
   const deadLetters = new Set<DueSource>();
   const sourceOf = (records: LeasedRecords) => createLeasedRunner(records, transport).source;
   const addDeadLetters = (records: LeasedRecords): void => {
@@ -43,13 +45,18 @@ export function startSubscriptionSources<Transaction>(
   const addOthers = async (parts: WaitParts): Promise<void> => {
     if (!membership) return;
     await membership.register();
+    const letters = await consuming.deadLetterRetries();
     for (const subscription of [...membership.replaces(), ...membership.siblings()]) {
       const owner = { ...parts.owner, subscription };
       const retries = storedRetries({ ...parts, ...consuming.storedRetries, owner });
       add(sourceOf(takenOver(retries, subscription, membership)));
       if (letters)
         addDeadLetters(
-          takenOver(deadLetterRetries({ ...letters, system, owner }), subscription, membership),
+          takenOver(
+            deadLetterRetries({ ...letters, system: storeSystem(), owner }),
+            subscription,
+            membership,
+          ),
         );
     }
   };
@@ -59,7 +66,7 @@ export function startSubscriptionSources<Transaction>(
   const startOthers = (parts: WaitParts): void => {
     addingOthers = addOthers(parts).catch((error: unknown) => {
       context.log.debug({ reason: textOf(error) }, 'other subscriptions of the consumer not read');
-      if (!isStopped) cancelRepeat = system.clock.after(registerAgainMs, () => startOthers(parts));
+      if (!isStopped) cancelRepeat = clock.after(registerAgainMs, () => startOthers(parts));
     });
   };
 
@@ -72,14 +79,19 @@ export function startSubscriptionSources<Transaction>(
     startOthers(parts);
     return transport.listenerOf(own);
   });
-  // Protection: a pass runs retried dead letters.
-  if (letters) addDeadLetters(deadLetterRetries({ ...letters, system }));
+  const addOwnDeadLetters = lazy(async () => {
+    const letters = await consuming.deadLetterRetries();
+    // Protection: a pass runs retried dead letters.
+    if (letters) addDeadLetters(deadLetterRetries({ ...letters, system: storeSystem() }));
+  });
+  // Their parts are open already, so this cannot fail.
+  if (!context.config.preset.opensOnDemand) void addOwnDeadLetters();
   // Protection: a subscription sweeps its parked messages.
   if (sweep) add(parkedSource(context, described.consumer, sweep, transport));
 
   return {
     async list(): Promise<readonly DueSource[]> {
-      await waits.open();
+      await Promise.all([waits.open(), addOwnDeadLetters()]);
       await addingOthers;
       return sources;
     },

@@ -31,8 +31,8 @@ export function createWakeUps<Transaction>(
   { subscription, endpoint, delays, timers }: WakeParts,
 ) {
   const { config, resources, log } = context;
-  const { queues, release, hasQueue } = config.delays;
-  const hasFallback = 'url' in release || config.isLocal;
+  const { queues, hasQueue } = config.wakeUps;
+  const hasFallback = 'url' in config.delays.release || config.isLocal;
   const created = new BoundedCache<number, Promise<boolean>>(1_000);
   // On an emulator this process stands in for App Engine, once it has opened its delays.
   const open = lazy<unknown>(() =>

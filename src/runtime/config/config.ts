@@ -39,14 +39,26 @@ const functionPreset = {
    */
   hasTimers: false,
   /**
+   * Whether its receivers can count on `tick`, and run the relay in their wake-ups. A function
+   * stores a retry only if a task follows, and has a schedule of its own for the relay.
+   */
+  hasTicks: false,
+  /**
+   * Whether a receiver leaves the store and the Pub/Sub client unopened until a message needs them,
+   * which shortens a cold start.
+   */
+  opensOnDemand: true,
+  /**
+   * Whether several subscriptions may push to one receiver. A message then keeps the name of its
+   * own subscription, which is part of its default key.
+   */
+  sharesEndpoint: true,
+  /**
    * Whether it needs no setup on an emulator: it creates topics, subscriptions and a queue, and
    * releases delayed messages itself.
    */
   setsUpEmulator: false,
-  /**
-   * Whether dead letters are records in the store. A pushed function has no process that could run
-   * their retries.
-   */
+  /** Whether dead letters are records in the store. */
   recordsDeadLetters: false,
   /**
    * What happens to a dead letter without a record and a topic: it is logged and acked, or stays
@@ -87,6 +99,9 @@ export const presets = {
     checksStores: false,
     writesProbes: false,
     hasTimers: true,
+    hasTicks: true,
+    opensOnDemand: false,
+    sharesEndpoint: false,
     setsUpEmulator: true,
     recordsDeadLetters: true,
     withoutDeadLetterTopic: 'keep',
@@ -118,6 +133,7 @@ const dedup = [
   ...deployable,
   ...keys,
   'ERROR_DETAILS' as const,
+  'TASK_QUEUES' as const,
   ...all.filter((name) => /^(CONSUMER|SUBSCRIPTION|SINK|DEDUP_)/.test(name)),
 ];
 /** It also releases what `connect` has delayed, and any process can retry such a dead letter. */
@@ -130,9 +146,9 @@ const release = {
 export const programs: Readonly<
   Record<Program, { readonly preset: Preset; readonly variables: readonly SettingName[] }>
 > = {
-  dedup: { preset: presets.function, variables: dedup },
+  dedup: { preset: presets.withStoredDeadLetters, variables: dedup },
   fifo: {
-    preset: presets.function,
+    preset: presets.withStoredDeadLetters,
     variables: [...dedup, ...all.filter((name) => name.startsWith('FIFO_'))],
   },
   delay: {
@@ -235,7 +251,10 @@ export function configOf(program: Program, environment: Environment, overrides: 
   const emulation = emulationOf(environment, preset.setsUpEmulator);
   const { emulators, isEmulated, isLocal, takesShortcuts } = emulation;
   const full = (topic: string) => fullTopicName(topic, projectId);
-  const queues = overrides.queues?.length ? overrides.queues : listOf(settings.TASK_QUEUES);
+  const given = overrides.queues?.length ? overrides.queues : listOf(settings.TASK_QUEUES);
+  // The queues of these functions only wake them, and take no delayed message.
+  const hasSink = program === 'dedup' || program === 'fifo';
+  const queues = hasSink ? [] : given;
   const release: ReleaseTarget = RELEASE_URL
     ? { url: RELEASE_URL, account: settings.RELEASE_ACCOUNT }
     : { service: settings.RELEASE_SERVICE || undefined };
@@ -254,6 +273,10 @@ export function configOf(program: Program, environment: Environment, overrides: 
   const checksRelease = !preset.isDeployedRelease && !takesShortcuts && !environment.GAE_SERVICE;
   const named = overrides.store ?? (overrides.redis ? 'redis' : settings.STORE);
   const keyStore = named === 'firestore' || named === 'postgres' ? 'database' : named;
+  const lacksDatabase =
+    program === 'dedup' && !isPostgres && (keyStore === 'redis' || settings.DEDUP_MODE === 'off');
+  const taskQueues =
+    queues.length === 0 && isLocal ? [`projects/${projectId}/locations/local/queues/ptk`] : queues;
   return {
     preset,
     settings,
@@ -276,14 +299,19 @@ export function configOf(program: Program, environment: Environment, overrides: 
       Boolean(overrides.firestore) ||
       overrides.store === 'firestore' ||
       overrides.store === 'two-tier' ||
-      (!overrides.redis && typeof overrides.store !== 'object'),
+      (!overrides.redis && typeof overrides.store !== 'object' && !lacksDatabase),
+    /** It is known to have none, so it does not look for one. */
+    lacksDatabase,
     deadLetterTopic: overrides.deadLetterTopic ?? (settings.DEAD_LETTER_TOPIC || undefined),
     deadLetters: {
       /**
        * Whether they are always stored. With keys outside the database, `storesDeadLetters` of the
        * context decides.
        */
-      records: preset.recordsDeadLetters && (keyStore === 'database' || keyStore === 'two-tier'),
+      records:
+        preset.recordsDeadLetters &&
+        !lacksDatabase &&
+        (keyStore === 'database' || keyStore === 'two-tier'),
       keepMs: (overrides.deadLetterRetentionDays ?? 90) * 86_400_000,
     },
     /** Whether a stored failure has the message and stack of its error. */
@@ -303,11 +331,15 @@ export function configOf(program: Program, environment: Environment, overrides: 
         ? `http://${emulators.tasks ?? emulators.pubsub}/oauth2/v3/certs`
         : undefined,
     },
+    /** The queues of the tasks that wake a receiver. */
+    wakeUps: hasSink
+      ? {
+          queues: given,
+          hasQueue: given.length > 0 && settings.SUBSCRIPTION !== '' && !lacksDatabase,
+        }
+      : { queues: taskQueues, hasQueue },
     delays: {
-      queues:
-        queues.length === 0 && isLocal
-          ? [`projects/${projectId}/locations/local/queues/ptk`]
-          : queues,
+      queues: taskQueues,
       /** The queues set by a variable or an option. */
       namedQueues: queues,
       /** Whether it can create Cloud Tasks for its own messages. */

@@ -97,9 +97,18 @@ export const settings = {
     default: 'plain',
     oneOf: ['plain', 'quoted'],
   },
+  SINK_TIMEOUT_MS: {
+    about:
+      'How long the sink may take before its attempt fails: a whole number of ms from 1 to 3600000.',
+    pattern: /^([1-9]\d{0,5}|[12]\d{6}|3[0-5]\d{5}|3600000)$/,
+  },
+  SINK_RATE_PER_SECOND: {
+    about: 'How many sink calls each instance starts per second at most: from 0.01 to 10000.',
+    pattern: /^(10000|[1-9]\d{0,3}(\.\d+)?|0\.0?[1-9]\d*)$/,
+  },
   SUBSCRIPTION: {
     about:
-      'The subscription that pushes to this function. `dedup` and `fifo` check its timing settings against the lease and key retention.',
+      'The subscription that pushes to this function. `dedup` and `fifo` check its settings, and follow its back-off, attempt limit and retention.',
   },
   STORE: {
     about:
@@ -168,8 +177,7 @@ export const settings = {
   },
   FIFO_START_AT: {
     about:
-      'The sequence number at which the consumer starts a stream that it has not seen before, or `first-seen`.',
-    default: '1',
+      'The sequence number at which the consumer starts a stream that it has not seen before, or `first-seen`. If unset, it starts at 1, and with `SUBSCRIPTION` joins streams that are older than the subscription.',
     hasKind: true,
     pattern: /^([1-9]\d{0,14}|first-seen)$/,
   },
@@ -193,7 +201,7 @@ export const settings = {
   REDIS_CA_FILE: { about: "The PEM file of the CA that signed the Redis server's certificate." },
   TASK_QUEUES: {
     about:
-      'Full names of the queues that hold delayed messages, comma-separated: `projects/P/locations/L/queues/Q`.',
+      'Full names of the queues that hold delayed messages and wake a push service for its retries, comma-separated: `projects/P/locations/L/queues/Q`. `dedup` and `fifo` use them only for retries, and need `SUBSCRIPTION` too.',
     requiredBy: ['delay', 'appengine', 'release'],
     isList: true,
     pattern: new RegExp(`^${queue}(,${queue})*$`),

@@ -12,6 +12,7 @@ import {
 } from '../../shared/execution/executor.ts';
 import type { Sender } from '../../shared/execution/sends.ts';
 import { createOutbox } from '../../shared/outbox/outbox.ts';
+import { withoutSequence } from '../../shared/redrive/restore.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { copyOf, type Published, toDelivered } from '../context/message.ts';
 import type { Prepared } from '../context/prepare.ts';
@@ -69,14 +70,17 @@ export type InputRules = {
  */
 export const inputBy =
   (
-    { system }: Pick<RuntimeContext, 'system'>,
+    { system, config }: Pick<RuntimeContext, 'system' | 'config'>,
     { schema, deliverEarly }: InputRules,
     onRun?: (message: Message) => void,
   ): NonNullable<ExecutorOptions['prepare']> =>
-  ({ message, key }) => {
+  ({ message, key, context }) => {
     const refusal = !deliverEarly && hasDueTime(message) && refusalIfEarly(system.clock, message);
     if (refusal) return refusal;
     onRun?.(message);
-    const input = toDelivered(copyOf(message), key);
+    // A sink may forward a retried dead letter, and the next consumer has passed its sequence number.
+    const isUnnumbered = config.preset.ownsEnvironment && context.original !== undefined;
+    const { attributes } = isUnnumbered ? withoutSequence(message) : message;
+    const input = toDelivered(copyOf(isUnnumbered ? { ...message, attributes } : message), key);
     return schema ? withValue(schema, input) : input;
   };

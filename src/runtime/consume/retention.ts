@@ -2,7 +2,6 @@ import type { Message } from '../../shared/core/message.ts';
 import type { Clock } from '../../shared/core/ports.ts';
 import {
   isNearExpiry,
-  likelyRetention,
   type Retention,
   shortestRetention,
 } from '../../shared/dead-letters/decide.ts';
@@ -25,11 +24,21 @@ export type Expiry = {
   forgetRetention(): void;
 };
 
-/** @param facts `undefined` if the subscription is not found under its name, or may not be read */
+/** For a function that would drop a dead letter: Pub/Sub keeps the message for longer. */
+export const noExpiry: Expiry = {
+  isExpiring: () => false,
+  mayExpire: () => false,
+  forgetRetention() {},
+};
+
+/**
+ * @param facts `undefined` if the subscription is not found under its name, or may not be read
+ * @param guess the retention to assume in that case; `undefined` for none
+ */
 export function messageExpiryOf(
   facts: SubscriptionFacts | undefined,
   clock: Pick<Clock, 'nowMs'>,
-  isPushed = false,
+  guess: (ageMs: number, message: Message) => Retention | undefined,
 ): Expiry {
   const { minimumSeconds = 0, maximumSeconds = 0 } = facts?.retryPolicy ?? {};
   let known: Retention | undefined = facts && {
@@ -38,10 +47,12 @@ export function messageExpiryOf(
     maxBackOffMs: maximumSeconds * 1_000,
   };
   return {
-    isExpiring({ publishTimeMs }, hasFailed) {
+    isExpiring(message, hasFailed) {
+      const { publishTimeMs } = message;
       if (publishTimeMs === undefined) return false;
       const ageMs = clock.nowMs() - publishTimeMs;
-      return isNearExpiry(known ?? likelyRetention(ageMs, isPushed), ageMs, hasFailed);
+      const retention = known ?? guess(ageMs, message);
+      return retention !== undefined && isNearExpiry(retention, ageMs, hasFailed);
     },
     // Deliveries are counted only under a dead-letter policy, which a stored message would escape.
     mayExpire: ({ publishTimeMs, deliveryAttempt }) =>

@@ -45,6 +45,8 @@ type RetryRules = Pick<Expiry, 'isExpiring' | 'mayExpire'> & {
   readonly isPushed: boolean;
   /** Whether a duplicate of a running message is stored instead of nacked. */
   readonly storesDuplicates: boolean;
+  /** Whether every retry is left to Pub/Sub. What is stored already still runs. */
+  readonly storesNothing: boolean;
   /** The subscription's own options; others come from the environment or are defaults. */
   readonly dedup?: Partial<Options<typeof dedupOptions>>;
 };
@@ -106,12 +108,12 @@ export function createRetries<Transaction>(
   context: RuntimeContext<Transaction>,
   rules: RetryRules,
 ) {
-  const { owner, isOrdered, isPushed, isExpiring, mayExpire, dedup } = rules;
+  const { owner, isOrdered, isPushed, isExpiring, mayExpire, dedup, storesNothing } = rules;
   const { config, system, log, meter, storeSetup } = context;
   let hasDatabase = config.hasDatabase || rules.isTransactional;
   // A queue costs each ordered message a read. A program with Redis alone must not come to depend
   // on the database for that, unless it asks for retries.
-  const storesQueues = hasDatabase || rules.hasAttemptLimit;
+  const storesQueues = !storesNothing && (hasDatabase || rules.hasAttemptLimit);
   let start: Start | undefined;
   let listener: RetryListener | undefined;
 
@@ -168,7 +170,7 @@ export function createRetries<Transaction>(
       ...route,
       async publish(message, verdict) {
         await route.publish(message, verdict);
-        const parts = mayExpire(message) && (await open());
+        const parts = !storesNothing && mayExpire(message) && (await open());
         if (parts) await removeWait(parts, message);
       },
     }),
@@ -192,6 +194,7 @@ export function createRetries<Transaction>(
       verdict: Verdict,
       place: QueuePosition | undefined,
     ): Promise<Verdict> {
+      if (storesNothing) return verdict;
       const lacksQueue = hasQueue(message) && !place;
       if (waitOf(verdict) || place?.last)
         return lacksQueue ? warnOfNoDatabase().then(() => verdict) : store(message, verdict, place);
@@ -226,7 +229,7 @@ export function createRetries<Transaction>(
     },
     start(onOpen: Start): void {
       start = onOpen;
-      if (hasDatabase) void this.open();
+      if (hasDatabase && !config.preset.opensOnDemand) void this.open();
     },
     /**
      * Like `open`, for a program with Redis that has found its database. A second check could fail,

@@ -59,7 +59,7 @@ export async function streamRulesOf<Transaction>(
   { name: consumer, fifo, mode, retry }: ConsumerConfig,
   reception: Reception = {},
 ): Promise<FifoConfig | undefined> {
-  if (!fifo) return undefined;
+  if (!fifo || name === '') return fifo;
   const { config, resources } = context;
   const policy = retry?.attempts ? undefined : known?.facts.retryPolicy;
   const receives = await subscriptionPartsOf(
@@ -71,7 +71,7 @@ export async function streamRulesOf<Transaction>(
     reception,
   );
   const { membership } = receives;
-  return {
+  const rules: FifoConfig = {
     ...fifo,
     ...(policy && {
       backOffMs: (attempts) =>
@@ -86,6 +86,11 @@ export async function streamRulesOf<Transaction>(
     }),
     ...(retriesAtOnce(context, known) && { backOffMs: undefined }),
     receives,
+  };
+  // One sink handles the messages of every subscription that pushes to a function.
+  if (config.preset.sharesEndpoint) return rules;
+  return {
+    ...rules,
     /**
      * A subscription that replaces a deleted one, on the same topic and under the same consumer
      * name, takes over what that one parked.
@@ -140,7 +145,9 @@ async function subscriptionPartsOf<Transaction>(
   const readClock = async () => (await (await streams()).readClock?.()) ?? 0;
   const history: SubscriptionParts['history'] = async (...call) =>
     (await (await streams()).history?.(...call)) ?? [];
-  const { topic = '', filter = '', absentMs = 0 } = known ?? {};
+  const { topic = '', absentMs = 0 } = known ?? {};
+  // Another subscription may push to a function what this filter excludes.
+  const filter = known && !config.preset.sharesEndpoint ? known.filter : '';
   if (!parseFilter(filter))
     log.warn(
       { subscription: name },

@@ -1,11 +1,13 @@
 import type { BatchLimits } from '../../shared/batch/options.ts';
 import { invalid } from '../../shared/core/errors.ts';
+import { lazy } from '../../shared/core/lazy.ts';
 import { attribute, fullSubscriptionName, type Message } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { type Options, readOptions } from '../../shared/core/options.ts';
 import type { SweepPlaces } from '../../shared/core/ports.ts';
 import type { RetryPolicy } from '../../shared/core/retry-policy.ts';
 import { waitFor } from '../../shared/core/wait.ts';
+import { likelyRetention, likelyRetentionOfFunction } from '../../shared/dead-letters/decide.ts';
 import { dedupOptions } from '../../shared/dedup/options.ts';
 import type { Admission } from '../../shared/execution/admission.ts';
 import type { UserHandler } from '../../shared/execution/executor.ts';
@@ -17,12 +19,14 @@ import type { Pass } from '../../shared/scheduling/request-driver.ts';
 import { pullOptions } from '../../shared/transports/pull.ts';
 import { queueKeyOf } from '../../shared/transports/pull-ordering.ts';
 import {
+  checkFifoSubscription,
   checkStreamAttempts,
   checkSubscription,
   type SubscriptionFacts,
 } from '../../shared/transports/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { deadLettersOf, retryPartsOf } from '../context/dead-letters.ts';
+import { mayBeOfTrigger } from '../context/decide-look-ups.ts';
 import type { KnownSubscription } from '../context/resources.ts';
 import type { Controls, createControls } from './controls.ts';
 import { createDelivery, limitsOf } from './delivery.ts';
@@ -31,7 +35,7 @@ import { type Hooks, hooksOf } from './hooks.ts';
 import { warnIfKeyStoreChanged } from './key-store-check.ts';
 import { type ConsumerConfig, createConsumer, type FifoConfig, keyLayerOf } from './layers.ts';
 import { withLazyStreams } from './lazy-streams.ts';
-import { messageExpiryOf } from './retention.ts';
+import { messageExpiryOf, noExpiry } from './retention.ts';
 import { createRetries } from './retries.ts';
 import { createShadow } from './shadow.ts';
 import { streamRulesOf } from './subscription-streams.ts';
@@ -131,6 +135,8 @@ type TransportRules = {
    * would slow the whole subscription.
    */
   readonly storesInsteadOfNack?: boolean;
+  /** Nothing would run a stored retry or a stream's timer, so every retry is left to Pub/Sub. */
+  readonly storesNothing?: boolean;
   /** Whether the transport has stopped, and leaves its streams to other workers. */
   isHandingOver(): boolean;
   /** Set if other workers do not watch the stored timers. @returns whether a worker will be called */
@@ -152,7 +158,8 @@ export async function openSubscriptionConsumer<Transaction>(
 ) {
   const { resources } = context;
   const { name, consumer, batch, timeoutMs, deliverEarly } = config;
-  const { known, controls, storesInsteadOfNack = false } = given;
+  const { known, controls, storesInsteadOfNack = false, storesNothing = false } = given;
+  const { opensOnDemand, sharesEndpoint } = context.config.preset;
   if (known)
     context.forwarding.subscribed(
       fullSubscriptionName(name, context.config.projectId),
@@ -164,14 +171,16 @@ export async function openSubscriptionConsumer<Transaction>(
     mode: consumer.mode,
     keepsPolicyTopic: storesInsteadOfNack && consumer.retry === undefined,
   });
-  if (route.topic !== undefined) await resources.topic(route.topic);
+  if (route.topic !== undefined && !opensOnDemand) await resources.topic(route.topic);
   const dedup = { ...lifetimesFor(known), ...consumer.dedup };
-  if (known) checkFits(context, name, known.facts, dedup);
-  const { isExpiring, mayExpire, forgetRetention } = messageExpiryOf(
-    known?.facts,
-    context.system.clock,
-    given.isPushed,
-  );
+  if (known) checkFits(context, name, known.facts, { ...consumer, dedup });
+  const { isExpiring, mayExpire, forgetRetention } = route.drops
+    ? noExpiry
+    : messageExpiryOf(known?.facts, context.system.clock, (ageMs, { subscription }) =>
+        sharesEndpoint
+          ? likelyRetentionOfFunction(ageMs, mayBeOfTrigger(subscription))
+          : likelyRetention(ageMs, given.isPushed ?? false),
+      );
   const rules = await streamRulesOf(context, name, known, consumer, {
     isPushed: given.isPushed,
     isUnread: parts.isUnread,
@@ -185,6 +194,7 @@ export async function openSubscriptionConsumer<Transaction>(
     mayExpire,
     isPushed: given.isPushed ?? false,
     storesDuplicates: storesInsteadOfNack,
+    storesNothing,
     isTransactional: consumer.mode === 'inbox',
     hasAttemptLimit: consumer.retry !== undefined,
     dedup,
@@ -215,7 +225,7 @@ export async function openSubscriptionConsumer<Transaction>(
   const fifo = rules && {
     ...rules,
     extensionMs: maxExtensionMs,
-    wake: waits.wake,
+    wake: storesNothing ? undefined : waits.wake,
     parksBackOffs: storesInsteadOfNack,
     onHolds,
     handover,
@@ -235,7 +245,7 @@ export async function openSubscriptionConsumer<Transaction>(
     dedup,
     fifo,
     retry,
-    retryNow,
+    ...(!storesNothing && { retryNow }),
     ...(shadow && { keys: shadow.keys }),
   };
 
@@ -265,15 +275,17 @@ export async function openSubscriptionConsumer<Transaction>(
   if (keyed.batches) controls.batches.add(keyed.batches);
   const openStreams = async () => {
     const opened = await createConsumer(context, resolved, keyed, deadLetters);
-    await onDatabase();
+    if (!opensOnDemand) await onDatabase();
     return opened;
   };
   const hasDatabase = context.config.hasDatabase || consumer.mode === 'inbox';
-  const layers = hasDatabase
-    ? await openStreams()
-    : withLazyStreams(context, keyed.keys.deliver, openStreams);
+  const layers =
+    hasDatabase || !fifo
+      ? await openStreams()
+      : withLazyStreams(context, keyed.keys.deliver, openStreams);
   await warnIfKeyStoreChanged(context, consumer, resources.hasCreated(name));
-  const retryParts = await retryPartsOf(context, consumer.mode === 'inbox');
+  const retryParts = lazy(() => retryPartsOf(context, consumer.mode === 'inbox'));
+  if (!opensOnDemand) await retryParts();
   const delivery = createDelivery(context, {
     layers,
     retries: waits,
@@ -315,12 +327,11 @@ export async function openSubscriptionConsumer<Transaction>(
      * The same for dead letters whose retry was requested; `undefined` if dead letters are not
      * stored.
      */
-    deadLetterRetries: retryParts && {
-      ...retryParts,
-      owner,
-      handle: layers,
-      leaseMs,
-      onDeadLetter: hooks.onDeadLetter,
+    async deadLetterRetries() {
+      const opened = await retryParts();
+      return (
+        opened && { ...opened, owner, handle: layers, leaseMs, onDeadLetter: hooks.onDeadLetter }
+      );
     },
     /** Hands over a batch that is not full, and parks the early messages of streams. */
     flush(): void {
@@ -358,10 +369,16 @@ function checkFits(
   { log, config }: Pick<RuntimeContext, 'log' | 'config'>,
   name: string,
   facts: SubscriptionFacts,
-  rules: typeof defaults,
+  { mode, dedup, fifo }: ConsumerConfig & { readonly dedup: typeof defaults },
 ): void {
-  const ofStreams = checkStreamAttempts(facts, { early: 'park', leaseMs: rules.leaseMs });
-  const findings = [...checkSubscription(facts, rules), ...ofStreams];
+  // Only a function sets `early`, and without stored retries it relies on the subscription.
+  const ofStreams = fifo?.early
+    ? checkFifoSubscription(facts, { early: fifo.early, leaseMs: fifo.options?.leaseMs ?? 0 })
+    : checkStreamAttempts(facts, { early: 'park', leaseMs: dedup.leaseMs });
+  const findings = [
+    ...(mode === 'off' ? [] : checkSubscription(facts, dedup)),
+    ...(fifo ? ofStreams : []),
+  ];
   const refused = findings.flatMap(({ level, text }) => (level === 'refuse' ? [text] : []));
   if (refused.length > 0)
     throw invalid(`subscription ${name} has incompatible settings: ${refused.join('; and ')}`);

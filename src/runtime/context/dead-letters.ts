@@ -50,6 +50,8 @@ export type DeadLetterRoute = DeadLetters & {
    * parked, or in its task.
    */
   refuses(): Promise<boolean>;
+  /** Whether a dead letter would only be logged. */
+  readonly drops: boolean;
 };
 
 type DeadLetterSource = {
@@ -182,6 +184,7 @@ export function deadLettersOf(
     ...(hasRecords ? markingRecords(context, consumer, isTransactional, route) : route),
     topic,
     refuses,
+    drops: target === undefined && !needsStore && config.lacksDatabase,
   };
 }
 

@@ -1,5 +1,6 @@
 import { exponentialBackOff } from '../../shared/core/back-off.ts';
 import { errorCodeOf } from '../../shared/core/errors.ts';
+import { shortName } from '../../shared/core/names.ts';
 import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
 
 /** CANCELLED, UNKNOWN, DEADLINE_EXCEEDED, RESOURCE_EXHAUSTED, ABORTED, INTERNAL and UNAVAILABLE. */
@@ -22,3 +23,7 @@ export const pauseAfterMs = (failures: number): number =>
 
 /** Whether Eventarc or Cloud Functions named a subscription, by its short name. */
 export const isOfTrigger = (subscription: string): boolean => /^(eventarc|gcf)-/.test(subscription);
+
+/** The same for the subscription that a push names, if it names any. */
+export const mayBeOfTrigger = (subscription: string): boolean =>
+  subscription === '' || isOfTrigger(shortName(subscription));

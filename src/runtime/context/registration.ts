@@ -155,7 +155,7 @@ export function createRegistration(
         startAt: typeof fifo?.startAt === 'number' ? fifo.startAt : null,
         gapTimeoutMs,
         keys: consumer.mode === 'lease' ? leaseKeys : 'database',
-        storesDeadLetters: config.preset.recordsDeadLetters,
+        storesDeadLetters: config.preset.hasTicks || config.wakeUps.hasQueue,
       };
       return add({ subscription });
     },

@@ -53,7 +53,7 @@ function pushConfigIn({ pushConfig }: SubscriptionMetadata): PushConfig | undefi
  * created. `suggested`: the endpoint in the warning that it is missing; without it, that warning
  * was logged before.
  */
-type ForPush = {
+export type ForPush = {
   readonly create: (() => Promise<TaskEndpoint>) | undefined;
   readonly suggested?: TaskEndpoint;
 };
@@ -78,13 +78,15 @@ export const defaultDeadLetterTopic = 'dead-letters';
  * account while look-ups are unavailable.
  */
 export function createResources(
-  { projectId, mayCreate, isLocal, deadLetterTopic, platform }: Config,
+  { projectId, mayCreate, isLocal, deadLetterTopic, platform, preset }: Config,
   { broker, tasks, system, log, emulator }: Omit<Ports<unknown>, 'store'>,
 ) {
   const deadLetters = fullTopicName(deadLetterTopic ?? defaultDeadLetterTopic, projectId);
   const gcloud = gcloudIn(projectId);
   const createdSubscriptions = new Set<string>();
   let hasWarnedOfViewer = false;
+  // A function takes the lifetime of its keys from a variable.
+  const unchecked = `so it is not checked${preset.ownsEnvironment ? '' : ', and keys are kept for 31 days'}`;
   const topics = new Map<string, Promise<void>>();
   const topicsWithSchema = new Set<string>();
   // What must be created cannot be used before the answer has come.
@@ -238,7 +240,7 @@ export function createResources(
           // A function's trigger has a subscription under a generated name.
           log[platform.isFunction || !suggested ? 'debug' : 'warn'](
             { subscription: name },
-            `the subscription does not exist, so it is not checked, and keys are kept for 31 days; unless an Eventarc trigger delivers the messages, ${fix} creates it`,
+            `the subscription does not exist, ${unchecked}; unless an Eventarc trigger delivers the messages, ${fix} creates it`,
           );
           return undefined;
         }
@@ -266,7 +268,7 @@ export function createResources(
         const fix = `\`${gcloud.grant('pubsub.viewer')}\` grants the permission`;
         log.warn(
           { subscription: name },
-          `this account may not read the subscription, so it is not checked, and keys are kept for 31 days; ${fix}`,
+          `this account may not read the subscription, ${unchecked}; ${fix}`,
         );
       }
       if (typeof found === 'string') return undefined;

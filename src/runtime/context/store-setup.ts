@@ -30,7 +30,7 @@ export function createStoreSetup(
 ) {
   let isThere = false;
   const found = Promise.withResolvers<void>();
-  let absentUntilMs = Number.NEGATIVE_INFINITY;
+  let absentUntilMs = config.lacksDatabase ? Number.POSITIVE_INFINITY : Number.NEGATIVE_INFINITY;
   let stopsRelay: readonly SetupFault[] = [];
   const inTime = <T>(work: Promise<T>) =>
     probe(config.settings, system.clock, 'the database', work);

@@ -22,7 +22,7 @@ export function missingForStoredRetries(facts: PushRetryFacts): string | undefin
       : "give connect a database, for example with store: 'two-tier'";
   if (!hasTimers && !hasQueue)
     return isFunction
-      ? 'set RETRY_QUEUE and SUBSCRIPTION'
+      ? 'set TASK_QUEUES and SUBSCRIPTION (in Terraform, features.stored_retries = true)'
       : "pass queues to connect, or set TASK_QUEUES; or pass cpu: 'always' if the process always has CPU";
   if (!hasPolicy)
     return isFunction

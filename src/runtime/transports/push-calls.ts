@@ -1,9 +1,12 @@
 import { invalid } from '../../shared/core/errors.ts';
 import type { Message } from '../../shared/core/message.ts';
 import { type BodyAllowance, maxPushBytes } from '../../shared/transports/bodies.ts';
-import { messageOf } from '../../shared/transports/push.ts';
+import { messageOf, type PushRequest } from '../../shared/transports/push.ts';
 import { type WakeUp, wakeUpOf } from '../../shared/wake/decide.ts';
 import { type HttpCall, type HttpReply, textOfBody } from '../context/http.ts';
+
+/** Replaces `messageOf` for a receiver that answers invalid pushes itself. */
+export type MessageReader = (request: PushRequest) => Promise<Message | HttpReply>;
 
 /**
  * Parses a request to a receiver, or returns an error response if its body cannot be read.
@@ -13,6 +16,7 @@ import { type HttpCall, type HttpReply, textOfBody } from '../context/http.ts';
 export async function readPush(
   call: HttpCall,
   allowance: BodyAllowance,
+  readMessage?: MessageReader,
 ): Promise<{ readonly message: Message } | { readonly wakeUp: WakeUp } | HttpReply> {
   const bytes = (await call.readBody?.(maxPushBytes, allowance)) ?? call.rawBody;
   if (bytes && 'status' in bytes) return bytes;
@@ -25,6 +29,10 @@ export async function readPush(
     headers['x-cloudtasks-taskname'] !== undefined &&
     wakeUpOf(textOfBody(body ?? bytes));
   if (wakeUp) return { wakeUp };
+  if (readMessage) {
+    const message = await readMessage({ headers, body, rawBody: bytes });
+    return 'status' in message ? message : { message };
+  }
   const isWrapped =
     typeof body === 'string'
       ? body.includes('"messageId"')

@@ -52,10 +52,14 @@ export async function openPushDelivery<Transaction>(
     ...consumer.fifo,
     options: { holdMs: 0, ...consumer.fifo.options },
   };
-  const { hasQueue } = context.config.delays;
+  const { hasQueue } = context.config.wakeUps;
+  const { ownsEnvironment, hasTicks } = context.config.preset;
   const fix = missingForStoredRetries({
-    isFunction: false,
-    hasDatabase: context.config.hasDatabase || consumer.mode === 'inbox',
+    isFunction: ownsEnvironment,
+    hasDatabase:
+      consumer.mode === 'off'
+        ? fifo !== undefined
+        : context.config.hasDatabase || consumer.mode === 'inbox',
     hasTimers: context.config.platform.cpu === 'always',
     hasQueue,
     hasEndpoint: parts.hasEndpoint(known),
@@ -78,10 +82,11 @@ export async function openPushDelivery<Transaction>(
       // Without a queue, Pub/Sub's own back-off is more punctual than a stored retry.
       defaultPolicy: storesInsteadOfNack
         ? backOffOf(known?.facts)
-        : hasQueue
+        : hasQueue && hasTicks
           ? defaultPolicyOf(context, known)
           : undefined,
       storesInsteadOfNack,
+      storesNothing: !hasTicks && !storesInsteadOfNack,
     },
   );
   const { deliver, deadLetters } = consuming;
@@ -90,7 +95,11 @@ export async function openPushDelivery<Transaction>(
   const handle: VerdictHandler = async (message, given) => {
     const verdict = await deliver(message, given);
     if (fix && (isFailure(verdict) || isRunningDuplicate(verdict))) parts.onAvoidableNack(fix);
-    if (!needsCheck(verdict) || !(context.config.hasDatabase || (await storeSetup.exists())))
+    if (
+      !hasTicks ||
+      !needsCheck(verdict) ||
+      !(context.config.hasDatabase || (await storeSetup.exists()))
+    )
       return verdict;
     try {
       await wakes.check();

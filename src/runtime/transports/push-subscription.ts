@@ -10,11 +10,14 @@ import type { RuntimeContext } from '../context/context.ts';
 import { isOfTrigger, lookUpPauseMs } from '../context/decide-look-ups.ts';
 import type { HttpHandler } from '../context/http.ts';
 import { serveOnLoopback } from '../context/loopback-server.ts';
-import type { KnownSubscription, PushConfig } from '../context/resources.ts';
+import type { ForPush, KnownSubscription, PushConfig } from '../context/resources.ts';
 
 type Found = KnownSubscription | undefined | 'unavailable';
 
+type ReadClock = () => Promise<number>;
+
 type PushedSubscription = {
+  /** Empty for a function without `SUBSCRIPTION`. */
   readonly name: string;
   readonly topic: string | undefined;
   readonly endpoint: string | undefined;
@@ -65,7 +68,7 @@ export async function openPushSubscription<Transaction>(
   const checked = async (found: Found): Promise<Found> => {
     if (!found || found === 'unavailable') return found;
     const replacePush = `\`${gcloud.replacePush(name, wanted(found.push))}\``;
-    if (found.push?.isAnonymous)
+    if (found.push?.isAnonymous && !config.preset.sharesEndpoint)
       throw invalid(
         `subscription ${name} pushes bodies without message ids and attributes, so neither duplicates nor streams can be recognised; ${replacePush} adds them`,
       );
@@ -95,8 +98,9 @@ export async function openPushSubscription<Transaction>(
     await broker.setPushEndpoint?.(name, own);
     return { ...found, push: { ...found.push, ...own } };
   };
-  const atStart = await resources
-    .subscription(name, topic, () => storeTimeOf(context), { create, suggested: wanted() })
+  const lookUpNow = async (...how: [ReadClock | undefined, ForPush]): Promise<Found> =>
+    name === '' ? undefined : resources.subscription(name, topic, ...how);
+  const atStart = await lookUpNow(() => storeTimeOf(context), { create, suggested: wanted() })
     .then(checked)
     .catch(async (error: unknown) => {
       await close();
@@ -121,9 +125,7 @@ export async function openPushSubscription<Transaction>(
 
   const lookAgain = async (): Promise<void> => {
     try {
-      const found = await resources
-        .subscription(name, topic, undefined, { create: undefined })
-        .then(checked);
+      const found = await lookUpNow(undefined, { create: undefined }).then(checked);
       isUnavailable = found === 'unavailable';
       if (found === 'unavailable' || late) return;
       refusal = undefined;

@@ -3,6 +3,7 @@ import { lazy } from '../../shared/core/lazy.ts';
 import { fullSubscriptionName, type Message } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { requestRunMs } from '../../shared/core/time.ts';
+import type { Sweep } from '../../shared/fifo/sweep.ts';
 import { type BodyShare, createBodyBudget } from '../../shared/transports/body-budget.ts';
 import { pullOptions } from '../../shared/transports/pull.ts';
 import { messageOfEvent } from '../../shared/transports/push.ts';
@@ -22,13 +23,14 @@ import type { RuntimeContext } from '../context/context.ts';
 import { type HttpCall, type HttpHandler, type HttpReply, httpHandlerOf } from '../context/http.ts';
 import type { RuntimeDelays } from '../delays/delays.ts';
 import type { Callers, createCallers } from './caller-auth.ts';
-import { readPush } from './push-calls.ts';
+import { type MessageReader, readPush } from './push-calls.ts';
 import { openPushDelivery } from './push-delivery.ts';
 import { endpointOf, openPushSubscription } from './push-subscription.ts';
 
 export type ReceiverConfig = SubscriptionConfig & {
   readonly token?: Callers | undefined;
   readonly endpoint?: string | undefined;
+  readonly readMessage?: MessageReader;
 };
 
 type ReceiverParts<Transaction> = SubscriptionConsumerParts<Transaction> & {
@@ -41,6 +43,10 @@ type ReceiverParts<Transaction> = SubscriptionConsumerParts<Transaction> & {
 
 export type RunningReceiver = RunningSubscription & {
   readonly listener: HttpHandler;
+  /** Like `listener`, for a server that has checked the caller and read the body. */
+  answer(call: HttpCall): Promise<HttpReply>;
+  /** Runs the parked messages of all streams, without a concurrency slot. */
+  sweepAll(): Promise<Sweep>;
   event(event: unknown, context?: unknown): Promise<void>;
   wake(wakeUp: WakeUp): Promise<HttpReply>;
   /** Schedules a pass to look for unfinished work soon. */
@@ -69,6 +75,7 @@ export async function receive<Transaction>(
   } = config.pull;
   const { log, system } = context;
   const { token, check: checkCaller } = parts.callers.ofReceiver(config.token);
+  const { sharesEndpoint } = context.config.preset;
   const ownName = fullSubscriptionName(name, context.config.projectId);
   // The server of an emulator's subscription listens before the layers are open.
   const opened = Promise.withResolvers<(call: HttpCall) => Promise<HttpReply>>();
@@ -139,7 +146,7 @@ export async function receive<Transaction>(
         current.forgetRetention();
       // Parked messages and dead letters belong to the name that `receive` was given, whatever
       // Eventarc calls its subscription.
-      const message = { ...pushed, subscription: ownName };
+      const message = sharesEndpoint ? pushed : { ...pushed, subscription: ownName };
       let result = notNow;
       await inPlace(async () => {
         // From here on, `concurrency` limits the memory.
@@ -170,13 +177,14 @@ export async function receive<Transaction>(
   };
 
   const answerWithin = async (call: HttpCall, share: BodyShare): Promise<HttpReply> => {
-    const read = await readPush(call, share).catch((error: unknown) =>
+    const read = await readPush(call, share, config.readMessage).catch((error: unknown) =>
       errorCodeOf(error) === 'MALFORMED_MESSAGE' ? refused(textOf(error)) : Promise.reject(error),
     );
     if ('status' in read) return read;
     if ('wakeUp' in read) return wake(read.wakeUp);
     const from = shortName(read.message.subscription);
     await refresh(from === shortName(name));
+    if (sharesEndpoint) return take(read.message, share);
     // The handler of the other subscription would never see a message that is acked here.
     if (current.known?.push && from !== '' && from !== shortName(name))
       return refused(
@@ -223,6 +231,12 @@ export async function receive<Transaction>(
     },
     knownLater,
     listener: httpHandlerOf(async (call) => (await checkCaller(call)) ?? answer(call), failing),
+    answer: (call) =>
+      answer(call).catch((error: unknown) => {
+        log.warn({ reason: textOf(error) }, failing.logText);
+        return { status: 503, text: failing.answerText };
+      }),
+    sweepAll: async () => (await current.sweep?.()) ?? noSweep,
     wake,
     check: wakes.check,
     async event(event, eventContext) {

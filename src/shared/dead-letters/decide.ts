@@ -143,9 +143,9 @@ const reasonsOfCommands: readonly Reason[] = ['skipped', 'beforeStart', 'oldEpoc
 
 /**
  * What is known of the service that receives a dead letter's subscription. `stores`: it runs stored
- * retries. `stopped`: it did, and is gone.
+ * retries. `stopped`: it did, and is gone. `republished`: it is a function that runs none.
  */
-export type ServiceKind = 'stores' | 'stopped' | 'other';
+export type ServiceKind = 'stores' | 'stopped' | 'republished' | 'other';
 
 /**
  * Whether a retry is left to the service. Otherwise the message is published again, which every
@@ -156,6 +156,7 @@ export function isRunByService(
   service: ServiceKind,
 ): boolean {
   const { imported, reason, stream, detail } = record;
+  if (service === 'republished') return false;
   if (!imported) return service !== 'other' || !reasonsOfCommands.includes(reason);
   // A stored retry runs outside its stream, which would keep waiting for the sequence number.
   const isAwaited = stream !== '' && !consumesSequence(reason);
@@ -304,6 +305,18 @@ export const likelyRetention = (ageMs: number, isPushed: boolean): Retention => 
   ...shortestRetention,
   retentionMs: isPushed && ageMs <= dayMs ? dayMs : 7 * dayMs,
 });
+
+/**
+ * The same for a function, which cannot store a retry in case the guess is wrong: the shortest
+ * common retention that the message's age allows. Pub/Sub keeps no message for over 31 days.
+ */
+export function likelyRetentionOfFunction(
+  ageMs: number,
+  mayBeOfEventarc: boolean,
+): Retention | undefined {
+  const days = (mayBeOfEventarc ? [1, 7, 31] : [7, 31]).find((one) => ageMs <= one * dayMs);
+  return days === undefined ? undefined : { ...shortestRetention, retentionMs: days * dayMs };
+}
 
 /** Covers a late redelivery, and clocks that differ. */
 const slackShare = 1 / 100;

@@ -70,6 +70,8 @@ type PubsubBrokerParts = {
   readonly client: () => Promise<PubSub>;
   /** Publishes and reads subscriptions without the client, where that is possible. */
   readonly rest?: Rest | undefined;
+  /** Only reads subscriptions that way. */
+  readonly lookUpRest?: Rest | undefined;
   /** The real clock, even if an emulator simulates time. */
   readonly system: System;
 };
@@ -78,6 +80,7 @@ export function pubsubBroker({
   projectId,
   client,
   rest,
+  lookUpRest = rest,
   system,
 }: PubsubBrokerParts): Broker & { close(): Promise<void> } {
   const pulls = createPullConnections();
@@ -99,8 +102,8 @@ export function pubsubBroker({
     },
     subscription: (name) =>
       // A URL would change % and + in a name.
-      rest && !/[%+]/.test(name)
-        ? restSubscription(rest, name)
+      lookUpRest && !/[%+]/.test(name)
+        ? restSubscription(lookUpRest, name)
         : { name, getMetadata: async () => (await client()).subscription(name).getMetadata() },
     createSubscription: async (topic, name, settings) =>
       (await client()).createSubscription(topic, name, settings),

@@ -61,7 +61,24 @@ const statusOfVerdict = (verdict: Verdict): number => {
 export function createPush(parts: PushParts): (request: PushRequest) => Promise<PushAnswer> {
   checkParts('createPush', parts, { deadLetters: 'deadLetters', log: 'log' });
   checkHandler('createPush', parts.handle);
-  const { log, strays, system, subscription } = parts;
+  const read = createPushReader(parts);
+  return async (request) => {
+    const message = await read(request);
+    // The signal never aborts. If the platform times out the request, the redelivered message joins
+    // this run.
+    return 'status' in message ? message : answerPush(parts, message, lazyContext(newSignal));
+  };
+}
+
+/** Parses push requests, and answers those that hold no message. It never rejects. */
+export function createPushReader({
+  log,
+  strays,
+  system,
+  subscription,
+}: Omit<PushParts, 'handle' | 'deadLetters'>): (
+  request: PushRequest,
+) => Promise<Message | PushAnswer> {
   const unsaid = { subscription, newId: system && (() => unnamed + system.randomId()) };
   let hasReportedIds = false;
   const reportIds = ({ messageId }: Message) => {
@@ -73,10 +90,10 @@ export function createPush(parts: PushParts): (request: PushRequest) => Promise<
     );
   };
   return async (request) => {
-    let message: Message;
     try {
-      message = messageOf(request, unsaid);
+      const message = messageOf(request, unsaid);
       reportIds(message);
+      return message;
     } catch (error) {
       const detail = textOf(error);
       log.error({ reason: detail }, 'push request rejected');
@@ -98,9 +115,6 @@ export function createPush(parts: PushParts): (request: PushRequest) => Promise<
         return { status: 500 };
       }
     }
-    // The signal never aborts. If the platform times out the request, the redelivered message joins
-    // this run.
-    return answerPush(parts, message, lazyContext(newSignal));
   };
 }
 

@@ -28,7 +28,7 @@ const ofReleases = [
 ];
 /** Where each deployable writes records that Firestore itself is to remove. */
 const endingCollections: Readonly<Record<Deployable, readonly string[]>> = {
-  dedup: ['ptk-dedup', 'ptk-duplicates', 'ptk-services'],
+  dedup: ['ptk-dedup', 'ptk-duplicates', 'ptk-services', 'ptk-dead-letters', 'ptk-payloads'],
   fifo: ['ptk-dedup', 'ptk-duplicates', 'ptk-outbox', 'ptk-services'],
   delay: ['ptk-delays', 'ptk-payloads', 'ptk-lateness', 'ptk-services'],
   appengine: ofReleases,

@@ -120,8 +120,9 @@ describe('a dead letter', () => {
     ],
     ['console', 'Redis and a read-only database', redis, undefined, 'refused', 'read-only'],
     ['fifoCommand', 'nothing, on an emulator', emulated, undefined, 'stored'],
-    ['fifo', 'a topic', { DEAD_LETTER_TOPIC: 'named' }, undefined, 'named'],
-    ['fifo', 'nothing, on an emulator', emulated, undefined, 'logged'],
+    ['fifo', 'a topic', { DEAD_LETTER_TOPIC: 'named' }, undefined, 'named, stored'],
+    ['fifo', 'nothing, on an emulator', emulated, undefined, 'stored'],
+    ['dedup', 'Redis alone', redis, undefined, 'logged'],
   ])(
     'of %s with %s',
     async (program, _, variables, policyTopic, expected, database = undefined) => {

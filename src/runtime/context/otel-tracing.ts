@@ -14,16 +14,16 @@ import {
   type Tracer,
   trace,
 } from '@opentelemetry/api';
-import { type Tracing, withTraceContext } from '../runtime/context/tracing.ts';
-import { keptFailureOf } from '../shared/core/errors.ts';
-import { type Message, type OutgoingMessage, positionOf } from '../shared/core/message.ts';
-import { shortName } from '../shared/core/names.ts';
+import { keptFailureOf } from '../../shared/core/errors.ts';
+import { type Message, type OutgoingMessage, positionOf } from '../../shared/core/message.ts';
+import { shortName } from '../../shared/core/names.ts';
 import {
   parseTraceparent,
   type TraceContext,
   traceContextIn,
   withoutContextsOf,
-} from '../shared/core/trace-context.ts';
+} from '../../shared/core/trace-context.ts';
+import { type Tracing, withTraceContext } from './tracing.ts';
 
 const scope = 'pubsub-toolkit';
 
