@@ -3,6 +3,7 @@ import type { Deployable } from '../src/runtime/config/settings.ts';
 import type { Runtime } from '../src/runtime/runtime.ts';
 import type { PushService } from '../src/runtime/services.ts';
 import { lazy } from '../src/shared/core/lazy.ts';
+import { shortName } from '../src/shared/core/names.ts';
 import type { Environment } from '../src/shared/core/options.ts';
 import { envelopeOf } from '../src/shared/transports/push.ts';
 import type { Handle } from './billing.ts';
@@ -40,6 +41,7 @@ const instanceOf = <Service>(
 
 const dedupVariables = (setup: Setup, subscription: string): Environment => ({
   ...billingEnvironment(setup),
+  ...(!setup.wakesFunctions && { TASK_QUEUES: '' }),
   SUBSCRIPTION: subscription,
   SINK: 'module:./billing.js',
   DEDUP_MODE: setup.transaction ? 'inbox' : 'lease',
@@ -105,3 +107,7 @@ export const pushEndpoint = (
     answer(acks.has(status) ? 'ack' : 'nack', reasonFor(message.messageId));
   },
 });
+
+/** The URL of the function that a subscription pushes to. */
+export const endpointOf = (subscription: string): string =>
+  `https://${shortName(subscription)}.invalid`;

@@ -62,6 +62,8 @@ export type Deployment = {
   readonly releasedBy: 'connect' | 'appengine';
   /** Which processes of the app relay. With `none` only the schedule of the fifo function does. */
   readonly relays: 'one' | 'all' | 'none';
+  /** The dedup and fifo functions have a queue, and store their retries. */
+  readonly wakesFunctions?: boolean;
 };
 
 /** How the shop is set up. */
@@ -140,7 +142,7 @@ export const startMs = Date.UTC(2026, 0, 1);
 export const minute = 60_000;
 const places = 3;
 
-export function planOf(seed: number): Plan {
+export function planOf(seed: number, isMixed = false): Plan {
   const plan = eventsOf(seed);
   const dice = createDice(seed, 'deployment', { spared: new Set(), struck: [] });
   const { store, isCompact, hasFirstRelease } = plan.setup;
@@ -157,9 +159,12 @@ export function planOf(seed: number): Plan {
       : dice.isBelow(0.15)
         ? 'all'
         : 'one';
+  // A function's revisions do not share traffic, and earlier versions take no wake-ups.
+  const wakesFunctions =
+    billedBy === 'functions' && !hasFirstRelease && !isMixed && dice.isBelow(0.5);
   const deployed: Plan = {
     ...plan,
-    setup: { ...plan.setup, billedBy, releasedBy, splitsPlain, relays },
+    setup: { ...plan.setup, billedBy, releasedBy, splitsPlain, relays, wakesFunctions },
   };
   return relays === 'none' ? withoutOwnDelays(deployed) : deployed;
 }

@@ -5,6 +5,7 @@ import { connectOn, releaseRouteOf, subscribeBilling } from './connect.ts';
 import {
   dedupFunction,
   delayFunction,
+  endpointOf,
   fifoFunction,
   pushEndpoint,
   releaseApp,
@@ -22,7 +23,9 @@ export type Program = {
   /** Publishes to `orders`, outside a transaction. */
   publish(message: Outgoing): Promise<unknown>;
   readonly release: Releaser['answer'];
-  /** Posts to a path of the fifo function, where one runs here. */
+  /** Takes a task for the URL of a function, where one runs here. */
+  readonly wake?: (url: string) => Releaser['answer'];
+  /** Posts to a path of the dedup and fifo functions, where they run here. */
   readonly post?: (path: string) => Promise<unknown>;
   /**
    * How many timers its subscriptions keep while it is idle: one each for sweeps, stored retries
@@ -74,7 +77,14 @@ export function startProgram({
   }
   const fifo = fifoFunction(host, setup, handle);
   broker.attach(subscriptions.billing, pushEndpoint(host, fifo));
-  if (setup.splitsPlain)
-    broker.attach(subscriptions.plain, pushEndpoint(host, dedupFunction(host, setup, handle)));
-  return { ...app, subscriberTimers: 0, post: async (path) => (await fifo()).commands?.[path]?.() };
+  const dedup = setup.splitsPlain ? dedupFunction(host, setup, handle) : undefined;
+  if (dedup) broker.attach(subscriptions.plain, pushEndpoint(host, dedup));
+  const scheduled = dedup && setup.wakesFunctions ? [fifo, dedup] : [fifo];
+  return {
+    ...app,
+    subscriberTimers: 0,
+    wake: (url) => async (call) =>
+      (await (dedup && url === endpointOf(subscriptions.plain) ? dedup : fifo)()).push(call),
+    post: (path) => Promise.all(scheduled.map(async (one) => (await one()).commands?.[path]?.())),
+  };
 }

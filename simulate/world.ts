@@ -7,6 +7,7 @@ import type { Counter, Entry } from '../src/shared/outbox/decide.ts';
 import { billingOn } from './billing.ts';
 import { createBroker } from './broker.ts';
 import { startCallers } from './callers.ts';
+import { endpointOf } from './functions.ts';
 import { createLetters, type Letters } from './letters.ts';
 import { isCurrent } from './library.ts';
 import type { Machine } from './machine.ts';
@@ -117,7 +118,11 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
       return topic === topics.dead ? messages.map(bury) : broker.publisher.publish(topic, messages);
     },
   };
-  const releasers = () => programs.map(({ machine, release }) => ({ machine, answer: release }));
+  const releasers = (_: unknown, url: string | undefined) =>
+    programs.map(({ machine, release, wake }) => ({
+      machine,
+      answer: (url && wake?.(url)) || release,
+    }));
   const queue = createQueue({
     pausedUntilMs: startMs + (plan.queuePausedMs ?? 0),
     time,
@@ -151,7 +156,12 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   for (const name of billingSubscriptions(plan.setup)) {
     const filter = (attributes: object) =>
       attribute.stream in attributes === (name === subscriptions.billing);
-    broker.subscribe({ ...billing, name, ...(splitsPlain && { filter }) });
+    broker.subscribe({
+      ...billing,
+      name,
+      pushEndpoint: endpointOf(name),
+      ...(splitsPlain && { filter }),
+    });
   }
   broker.subscribe({
     topic: topics.delayed,
@@ -172,6 +182,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     'handlers at work': seen.busyUntilMs.filter((untilMs) => untilMs > sinceMs()).length,
     tasks: queue.waiting(),
     'parked messages': all('ptk-parked').length,
+    'stored retries of functions': plan.setup.wakesFunctions ? all('ptk-retries').length : 0,
     'marks of tasks': all('ptk-untasked').length,
     'messages in the outbox': all<Entry>('ptk-outbox').filter(({ state }) => state === 'pending')
       .length,

@@ -1,0 +1,40 @@
+import { expect, test } from 'vitest';
+import { missingForStoredRetries } from '../../../src/runtime/transports/decide-push-retries.ts';
+import { likelyRetentionOfFunction } from '../../../src/shared/dead-letters/decide.ts';
+
+const complete = {
+  isFunction: false,
+  hasDatabase: true,
+  hasTimers: false,
+  hasQueue: true,
+  hasEndpoint: true,
+  hasPolicy: true,
+};
+
+test.each([{}, { hasTimers: true, hasQueue: false, hasEndpoint: false }])(
+  'retries are stored with %j',
+  (facts) => expect(missingForStoredRetries({ ...complete, ...facts })).toBeUndefined(),
+);
+
+test.each([
+  [{ hasDatabase: false }, "store: 'two-tier'", 'set STORE'],
+  [{ hasQueue: false }, 'pass queues', 'TASK_QUEUES and SUBSCRIPTION'],
+  [{ hasPolicy: false }, 'or pass the retry option', 'pubsub.viewer on SUBSCRIPTION'],
+  [{ hasEndpoint: false }, 'the endpoint option', 'a push subscription'],
+])('%j has a fix for receive, and one for a function', (facts, ofReceive, ofFunction) => {
+  expect(missingForStoredRetries({ ...complete, ...facts })).toContain(ofReceive);
+  expect(missingForStoredRetries({ ...complete, ...facts, isFunction: true })).toContain(
+    ofFunction,
+  );
+});
+
+const dayMs = 86_400_000;
+test.each([
+  [0.5, true, 1],
+  [0.5, false, 7],
+  [2, true, 7],
+  [8, false, 31],
+  [32, false, undefined],
+])('a function takes a message of %d days (trigger: %s) to be kept for %s', (age, is, days) => {
+  expect(likelyRetentionOfFunction(age * dayMs, is)?.retentionMs).toBe(days && days * dayMs);
+});
