@@ -45,10 +45,10 @@ export async function fifoService<Transaction>(
   runtime: Runtime<Transaction>,
   sink: LoadedSink,
 ): Promise<PushService> {
+  const consumer = { ...consumerOf(runtime, sink), fifo: streamRulesOf(runtime) };
   // Opens the store first: its probe has a time limit, and the look-up of the subscription has a
   // longer one.
   const pass = await runtime.relayOnce();
-  const consumer = { ...consumerOf(runtime, sink), fifo: streamRulesOf(runtime) };
   const service = await sinkService(runtime, consumer, sink);
   const relay: typeof pass = (how) => pass(how).finally(runtime.registration.renewed);
   // Protection: the fifo function runs the relay on a schedule.

@@ -228,15 +228,17 @@ describe('functions/dedup', () => {
     ).toEqual(['lost', 'next']);
   });
 
-  test('a sink that refuses ends the message with an error in the log', async () => {
+  test('a message that the sink rejects is stored as a dead letter, and logged', async () => {
     reset();
     answers = [422];
     expect(await post(dedup.url, pushBody({ 'ptk-key': 'refused' }, 'x', 'm9'))).toBe(204);
     await expect
       .poll(() => dedup.log)
       .toContainEqual(
-        expect.objectContaining({ severity: 'ERROR', messageId: 'm9', reason: 'refused' }),
+        expect.objectContaining({ message: 'dead letter', messageId: 'm9', reason: 'refused' }),
       );
+    const { size } = await db.collection('ptk-dead-letters').where('key', '==', 'refused').get();
+    expect(size).toBe(1);
   });
 });
 
