@@ -108,7 +108,7 @@ export async function loadConnect(
       emulator,
       pubsub,
       firestore,
-      loadSchemaValidators: () => import('../emulator/pubsub/schemas/validator.ts'),
+      loadSchemaValidators: () => import('../shared/schemas/validator.ts'),
     });
     runtime.joinSettling();
     if (emulator) databasesOf(emulator).set(config.projectId, database);

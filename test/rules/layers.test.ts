@@ -17,6 +17,7 @@ const layers = {
   backend:
     /^src\/(shared\/((firestore|postgres|redis|google)\/|(calendar|otel|packages)\.ts)|documents\/)/,
   transport: /^src\/(shared\/transports|express)\//,
+  schemas: /^src\/shared\/schemas\//,
   entry: /^src\/entry\//,
   connect: /^src\/connect\//,
   emulator: /^src\/emulator\//,
@@ -40,9 +41,10 @@ const allowed: Readonly<Record<Layer, readonly (Layer | `${'type' | 'late'} ${La
   feature: ['core', 'feature'],
   backend: ['core', 'feature', 'backend'],
   transport: ['core', 'feature', 'transport'],
+  schemas: ['core', 'schemas'],
   entry: [...library, 'type runtime', 'connect', 'console', 'emulator'],
-  connect: [...library, 'runtime', 'type emulator', 'connect', 'late console'],
-  emulator: ['emulator', 'type core'],
+  connect: [...library, 'runtime', 'type emulator', 'connect', 'late console', 'late schemas'],
+  emulator: ['emulator', 'type core', 'schemas'],
   testing: [...library, 'runtime', 'connect', 'console', 'emulator', 'testing'],
   runtime: [...library, 'runtime'],
   deployable: [...library, 'runtime', 'deployable'],
@@ -105,9 +107,6 @@ describe('imports', () => {
         // The one file that may touch private members of the Pub/Sub client. It loads no package.
         if (layer === 'transport' && target === 'src/shared/google/pubsub-internals.ts')
           return true;
-        // Publishers check messages with the emulator's validators, once a topic has a schema.
-        if (layer === 'connect' && target === 'src/emulator/pubsub/schemas/validator.ts')
-          return isDeferred;
         const ways = [
           other,
           ...(typeOnly ? ([`type ${other}`] as const) : []),
@@ -162,11 +161,10 @@ describe('imports', () => {
     expect(filesOf('entry').filter(own)).toEqual([]);
   });
 
-  test('the emulator shares the clock’s type with the library, and nothing else', () => {
+  test('the emulator shares only the clock’s type and the schema validators with the library', () => {
     expect(
-      offences(
-        'emulator',
-        ({ target }) => target.startsWith('src/shared/') && target !== 'src/shared/core/ports.ts',
+      offences('emulator', ({ target }) =>
+        /^src\/shared\/(?!schemas\/|core\/ports\.ts$)/.test(target),
       ),
     ).toEqual([]);
   });

@@ -2,19 +2,19 @@ import { invalidArgument } from '../core/grpc.ts';
 import type { Time } from '../core/time.ts';
 import { checkName, checkProject, type Paging, page, projectOf, taken } from './names.ts';
 import {
+  checkCompatible,
+  checkDefinition,
+  checkEncoding,
+  type Definition,
+  firstFitting,
+} from './schema-definition.ts';
+import {
   type Revision,
   revisionOf,
   type Schema,
   withoutRevision,
   withRevision,
 } from './schema-revisions.ts';
-import {
-  checkCompatible,
-  checkDefinition,
-  checkEncoding,
-  type Definition,
-  firstFitting,
-} from './schemas/definition.ts';
 import type { PubsubState } from './state.ts';
 
 type Named = { readonly name: string };

@@ -2,7 +2,7 @@ import { hash } from 'node:crypto';
 import { invalidArgument, RpcError, status } from '../core/grpc.ts';
 import { type Timestamp, timestampOf } from './messages.ts';
 import { missing } from './names.ts';
-import type { Definition } from './schemas/definition.ts';
+import type { Definition } from './schema-definition.ts';
 
 /** A schema revision in its wire format. */
 export type Revision = Definition & {

@@ -1,8 +1,8 @@
 import { invalidArgument, notFound } from '../core/grpc.ts';
 import type { MessageContent } from './messages.ts';
+import { checkEncoding, firstFitting } from './schema-definition.ts';
 import { revisionOf, revisionsBetween } from './schema-revisions.ts';
 import type { Schemas } from './schema-store.ts';
-import { checkEncoding, firstFitting } from './schemas/definition.ts';
 
 /** A topic's schema settings in their wire format. */
 export type SchemaSettings = {

@@ -1,6 +1,12 @@
 import protobuf, { type Type } from 'protobufjs';
+import {
+  type Fields,
+  fieldOf,
+  MappingError,
+  messageIn,
+  valueIn,
+} from '../../shared/schemas/proto-json.ts';
 import { invalidArgument } from '../core/grpc.ts';
-import { type Fields, fieldOf, messageIn, valueIn } from '../core/proto-json.ts';
 import type { Route } from './routes.ts';
 
 /** Parameters that every API of Google's takes, and that are no part of a request. */
@@ -14,7 +20,15 @@ export type Given = {
 };
 
 /** The request that body, query and path make together. @throws INVALID_ARGUMENT */
-export function requestOf(type: Type, route: Route, { body, query, named }: Given): Fields {
+export function requestOf(type: Type, route: Route, given: Given): Fields {
+  try {
+    return combine(type, route, given);
+  } catch (error) {
+    throw error instanceof MappingError ? invalidArgument(error.message) : error;
+  }
+}
+
+function combine(type: Type, route: Route, { body, query, named }: Given): Fields {
   const request =
     route.body === undefined
       ? {}

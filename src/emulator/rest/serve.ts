@@ -1,6 +1,7 @@
 import { EventEmitter } from 'node:events';
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import grpc from '@grpc/grpc-js';
+import { parseExactly } from '../../shared/schemas/proto-json.ts';
 import { detailsAsJson } from '../core/error-info.ts';
 import {
   invalidArgument,
@@ -13,7 +14,6 @@ import {
 } from '../core/grpc.ts';
 import { readJsonBody } from '../core/json-body.ts';
 import type { Identity } from '../core/oidc.ts';
-import { parseExactly } from '../core/proto-json.ts';
 import { requestOf } from './request.ts';
 import { findRoute, type Route, routesOf } from './routes.ts';
 import { jsonOf } from './to-json.ts';

@@ -1,5 +1,6 @@
 import { createRequire } from 'node:module';
-import type { Type, types } from 'avsc';
+import type { Schema, Type, types } from 'avsc';
+import { tryParseJson } from '../core/json.ts';
 import { doubting, isObject, type Language, Misfit, Uncertain } from './language.ts';
 
 /**
@@ -14,7 +15,7 @@ export const avro: Language<Type> = {
     const long = avsc.types.LongType.__with(wideLong);
     const typeHook = (schema: unknown) =>
       (isObject(schema) ? schema.type : schema) === 'long' ? long : undefined;
-    return avsc.Type.forSchema(JSON.parse(definition), {
+    return avsc.Type.forSchema(jsonOf('it', definition) as Schema, {
       noAnonymousTypes: true,
       wrapUnions: true,
       typeHook,
@@ -24,7 +25,7 @@ export const avro: Language<Type> = {
   checkJson: (type, text) =>
     doubting(
       () => /[:,[]\s*"?(NaN|-?Infinity)"?\s*[,\]}]/.test(text),
-      () => checkJson(type, JSON.parse(text), 'message'),
+      () => checkJson(type, jsonOf('the data', text), 'message'),
     ),
   checkBinary,
   checkRevision(before, next) {
@@ -32,6 +33,12 @@ export const avro: Language<Type> = {
     before.createResolver(next);
   },
 };
+
+function jsonOf(what: string, text: string): unknown {
+  const value = tryParseJson(text);
+  if (value === undefined) throw new SyntaxError(`${what} is not JSON`);
+  return value;
+}
 
 const isLong = (value: unknown) => Number.isInteger(value) && Math.abs(Number(value)) <= 2 ** 63;
 

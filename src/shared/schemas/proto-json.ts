@@ -1,11 +1,13 @@
 /**
- * Parses protobuf's JSON mapping as strictly as Google's services do, for REST requests and for
- * messages on a topic with a schema. Each function throws INVALID_ARGUMENT, naming the field but
- * never its value.
+ * Parses protobuf's JSON mapping as strictly as Google's services do, for the emulator's REST
+ * requests and for messages on a topic with a schema.
  */
 
 import protobuf, { type Field, type Type } from 'protobufjs';
-import { invalidArgument } from './grpc.ts';
+import { isNestedDeeper, maxJsonLevels } from '../core/json.ts';
+
+/** JSON that does not fit its message type. It names the field but never its value. */
+export class MappingError extends Error {}
 
 export type Fields = Record<string, unknown>;
 
@@ -18,7 +20,7 @@ const maxDepth = 100;
  */
 export function messageIn(type: Type, path: string, json: unknown, depth = 0): Fields {
   if (depth > maxDepth)
-    throw invalidArgument(`the body is nested deeper than ${maxDepth} messages`);
+    throw new MappingError(`the body is nested deeper than ${maxDepth} messages`);
   if (type.fullName.startsWith('.google.protobuf.')) {
     const known = wellKnownIn(type, path, json, depth);
     if (known) return known;
@@ -40,13 +42,13 @@ function fieldsIn(type: Type, path: string, json: unknown, depth: number): Field
       Object.hasOwn(message, other),
     );
     if (conflicting)
-      throw invalidArgument(`${at} is set beside ${conflicting}; only one of them may be`);
+      throw new MappingError(`${at} is set beside ${conflicting}; only one of them may be`);
     message[field.name] = fieldIn(field, at, value, depth);
   }
   const missing = type.fieldsArray.find(
     ({ name, required }) => required && !Object.hasOwn(message, name),
   );
-  if (missing) throw invalidArgument(`the required field ${path}.${missing.name} is missing`);
+  if (missing) throw new MappingError(`the required field ${path}.${missing.name} is missing`);
   return message;
 }
 
@@ -60,7 +62,7 @@ export function fieldOf(type: Type, name: string, where: string): Field {
     (one) => spelled.includes(one.name) || jsonName(one) === name,
   );
   if (!field)
-    throw invalidArgument(
+    throw new MappingError(
       `${where} has the unknown field "${name}"; expected one of ${Object.keys(type.fields).join(', ')}`,
     );
   return field.resolve();
@@ -75,7 +77,7 @@ function fieldIn(field: Field, path: string, json: unknown, depth: number): unkn
       ]),
     );
   if (!field.repeated) return valueIn(field, path, json, depth);
-  if (!Array.isArray(json)) throw invalidArgument(`${path} is not an array`);
+  if (!Array.isArray(json)) throw new MappingError(`${path} is not an array`);
   return json.map((one, index) => valueIn(field, `${path}[${index}]`, one, depth));
 }
 
@@ -104,7 +106,7 @@ export function valueIn(
           matched(path, text, /^(NaN|-?Infinity|-?\d+(\.\d+)?([eE][+-]?\d+)?)$/, 'a number')[0],
         );
   if (type === 'float' && Number.isFinite(number) && !Number.isFinite(Math.fround(number)))
-    throw invalidArgument(`${path} is too large for a float`);
+    throw new MappingError(`${path} is too large for a float`);
   return number;
 }
 
@@ -112,19 +114,19 @@ function enumIn({ values }: protobuf.Enum, path: string, text: string): number |
   if (Object.hasOwn(values, text)) return values[text];
   // Unknown numbers are valid: a newer definition may name them.
   if (/^-?\d{1,9}$/.test(text)) return Number(text);
-  throw invalidArgument(`${path} must be one of ${Object.keys(values).join(', ')}`);
+  throw new MappingError(`${path} must be one of ${Object.keys(values).join(', ')}`);
 }
 
 function integerIn(type: string, path: string, json: unknown): number | string {
   const bits = type.endsWith('64') ? 64n : 32n;
-  const least = /^(uint|fixed)/.test(type) ? 0n : -(2n ** (bits - 1n));
-  const most = least + 2n ** bits - 1n;
+  const least = /^(uint|fixed)/.test(type) ? 0n : -(1n << (bits - 1n));
+  const most = least + (1n << bits) - 1n;
   const value =
     typeof json !== 'object' && /^-?\d{1,20}$/.test(String(json))
       ? BigInt(String(json))
       : undefined;
   if (value === undefined || value < least || value > most)
-    throw invalidArgument(`${path} must be a whole number from ${least} to ${most}`);
+    throw new MappingError(`${path} must be a whole number from ${least} to ${most}`);
   return bits === 64n ? String(value) : Number(value);
 }
 
@@ -189,30 +191,30 @@ function instantIn(path: string, text: string): Fields {
   const atMs = Date.parse(`${local}${zone}`);
   // `Date` would roll 30 February over into March.
   if (Number.isNaN(atMs) || !new Date(`${local}Z`).toISOString().startsWith(local))
-    throw invalidArgument(`${path} is not a valid date or time`);
+    throw new MappingError(`${path} is not a valid date or time`);
   return { seconds: atMs / 1_000, nanos: nanosOf(fraction) };
 }
 
 function matched(path: string, text: string, form: RegExp, wanted: string): RegExpExecArray {
   const found = form.exec(text);
-  if (!found) throw invalidArgument(`${path} must be ${wanted}`);
+  if (!found) throw new MappingError(`${path} must be ${wanted}`);
   return found;
 }
 
 function objectIn(path: string, json: unknown): Fields {
   if (typeof json !== 'object' || json === null || Array.isArray(json))
-    throw invalidArgument(`${path} is not a JSON object`);
+    throw new MappingError(`${path} is not a JSON object`);
   return json as Fields;
 }
 
 /** Rejects lone surrogates, which encoding would replace with another character. */
 function stringIn(path: string, json: unknown): string {
   if (typeof json !== 'string')
-    throw invalidArgument(
+    throw new MappingError(
       `${path} holds ${json === null ? 'null' : `a ${typeof json}`}; it must be a string`,
     );
   if (!json.isWellFormed())
-    throw invalidArgument(`${path} holds a string that is not valid Unicode`);
+    throw new MappingError(`${path} holds a string that is not valid Unicode`);
   return json;
 }
 
@@ -220,17 +222,22 @@ function stringIn(path: string, json: unknown): string {
 function bytesIn(path: string, json: unknown): Buffer {
   const text = stringIn(path, json);
   if (!/^[A-Za-z0-9+/_-]*={0,2}$/.test(text) || text.replace(/=+$/, '').length % 4 === 1)
-    throw invalidArgument(`${path} is not valid base64`);
+    throw new MappingError(`${path} is not valid base64`);
   return Buffer.from(text, 'base64');
 }
 
 /**
  * Like `JSON.parse`, but an integer that a double would round becomes a bigint.
- * @throws SyntaxError
+ * @throws SyntaxError, MappingError
  */
-export const parseExactly = (text: string): unknown =>
-  JSON.parse(text, (_, value: unknown, { source = '' }: { readonly source?: string } = {}) =>
-    typeof value === 'number' && !Number.isSafeInteger(value) && /^-?\d{16,20}$/.test(source)
-      ? BigInt(source)
-      : value,
+export function parseExactly(text: string): unknown {
+  if (isNestedDeeper(text, maxJsonLevels))
+    throw new MappingError(`it is nested deeper than ${maxJsonLevels} levels`);
+  return JSON.parse(
+    text,
+    (_, value: unknown, { source = '' }: { readonly source?: string } = {}) =>
+      typeof value === 'number' && !Number.isSafeInteger(value) && /^-?\d{16,20}$/.test(source)
+        ? BigInt(source)
+        : value,
   );
+}

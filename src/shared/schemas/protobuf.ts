@@ -1,6 +1,6 @@
 import protobuf from 'protobufjs';
-import { messageIn, parseExactly } from '../../core/proto-json.ts';
 import { doubting, type Language } from './language.ts';
+import { messageIn, parseExactly } from './proto-json.ts';
 import { checkBinary } from './protobuf-binary.ts';
 
 const isOfExtension = /the unknown field "\[/;

@@ -1,4 +1,5 @@
 import { isUtf8 } from 'node:buffer';
+import { isNestedDeeper, maxJsonLevels } from '../core/json.ts';
 
 /** A language of schemas. Each function throws an Error that says what is wrong. */
 export type Language<Parsed> = {
@@ -17,9 +18,15 @@ export function checkMessage<Parsed>(
   encoding: string,
   data: Buffer,
 ): void {
-  if (encoding !== 'JSON') language.checkBinary(schema, data);
-  else if (isUtf8(data)) language.checkJson(schema, data.toString());
-  else throw new Error('the data is not UTF-8');
+  if (encoding !== 'JSON') {
+    language.checkBinary(schema, data);
+    return;
+  }
+  if (!isUtf8(data)) throw new Error('the data is not UTF-8');
+  const text = data.toString();
+  if (isNestedDeeper(text, maxJsonLevels))
+    throw new Uncertain(`the data is nested deeper than ${maxJsonLevels} levels`);
+  language.checkJson(schema, text);
 }
 
 export class Misfit extends Error {

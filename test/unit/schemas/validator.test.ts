@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { validatorOf } from '../../../src/emulator/pubsub/schemas/validator.ts';
+import { maxJsonLevels } from '../../../src/shared/core/json.ts';
+import { validatorOf } from '../../../src/shared/schemas/validator.ts';
 
 const inner = { type: 'record', name: 'Inner', namespace: 'shop', fields: [] };
 const avro = (...fields: object[]) => ({
@@ -63,6 +64,15 @@ test.each([
 ])('data that the topic may accept passes: %s', (_, schema, data) => {
   expect(faultOf(schema, data)).toBeUndefined();
 });
+
+test.each([int, proto('int32 n = 1;')])(
+  'JSON that is nested too deeply to parse is left to the topic: $type',
+  (schema) => {
+    // Parsing would find that the brackets never close.
+    expect(faultOf(schema, '['.repeat(maxJsonLevels))).toBe('the data is not JSON');
+    expect(faultOf(schema, '['.repeat(maxJsonLevels + 1))).toBeUndefined();
+  },
+);
 
 test.each([
   { type: 'AVRO', definition: '{"type":"unknown"}' },

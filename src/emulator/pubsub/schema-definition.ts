@@ -1,7 +1,7 @@
-import { invalidArgument } from '../../core/grpc.ts';
-import { avro } from './avro.ts';
-import { checkMessage, type Language } from './language.ts';
-import { protocolBuffers } from './protobuf.ts';
+import { avro } from '../../shared/schemas/avro.ts';
+import { checkMessage, type Language } from '../../shared/schemas/language.ts';
+import { protocolBuffers } from '../../shared/schemas/protobuf.ts';
+import { invalidArgument } from '../core/grpc.ts';
 
 export type Definition = { readonly type: string; readonly definition: string };
 
