@@ -25,9 +25,7 @@ export async function runRelay(
     await pubsub();
     if (once) {
       const pass = await (await relayOnce())({ signal: new AbortController().signal });
-      const { done, failed } = config.delays.releasesByTimer
-        ? await (await delays.storedSource()).runDue()
-        : { done: 0, failed: 0 };
+      const { done, failed } = await (await delays.storedSource()).runDue();
       report({ ...pass, published: pass.published + done, failed: pass.failed + failed });
       return pass.failed + failed + (pass.tasks?.failed ?? 0) > 0 ? 1 : 0;
     }

@@ -346,11 +346,6 @@ export function configOf(program: Program, environment: Environment, overrides: 
       hasQueue,
       /** Whether a delayed message waits in the database, for a timer or a tick. */
       storesTasks: (preset.hasTimers || isPostgres) && !hasQueue,
-      /**
-       * Whether timers release such messages. Firestore bills the queries, so there a process with
-       * a queue leaves them to its ticks and to the processes that store them.
-       */
-      releasesByTimer: isPostgres || !hasQueue,
       /** These get no new tasks, but their old tasks are still released. */
       drainingQueues: listOf(settings.DRAINING_QUEUES),
       finalTopic: FINAL_TOPIC && full(FINAL_TOPIC),

@@ -41,7 +41,7 @@ export function createRuntimeDelays<Transaction>(
   wake: TaskCallsParts['wake'],
 ) {
   const { config, tasks, resources, registration, system, log, meter } = context;
-  const { drainingQueues, finalTopic, targets, storesTasks, releasesByTimer } = config.delays;
+  const { drainingQueues, finalTopic, targets, storesTasks } = config.delays;
   const queues = storesTasks ? [storedQueueOf(config.projectId)] : config.delays.queues;
   const releasedQueues = [...queues, ...drainingQueues];
 
@@ -212,14 +212,13 @@ export function createRuntimeDelays<Transaction>(
     release,
     missingTasks,
     /**
-     * Publishes the due messages that wait in the database. A pass does so even if a queue has
-     * since been configured.
+     * Publishes the due messages that wait in the database, also in a process with a queue: they
+     * may be from before it had one, or from a program that has ended.
      */
     async storedSource(): Promise<DueSource> {
-      const timers = releasesByTimer ? { alarm: alarmOf(context, (work) => work) } : undefined;
       const source = (await storedTasks()).sourceOf(
         async (task) => (await ownCalls()).release(task),
-        timers,
+        alarmOf(context, (work) => work),
       );
       return storesTasks ? source : { ...source, nextDueAtMs: async () => undefined };
     },

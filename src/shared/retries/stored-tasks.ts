@@ -63,10 +63,7 @@ export function createStoredTasks(given: Omit<WaitParts, 'owner' | 'checkEveryMs
   };
 
   /** Dispatches due tasks. A task that fails backs off. */
-  const sourceOf = (
-    release: Release,
-    timers: { readonly alarm: Alarm | undefined } | undefined,
-  ): DueSource => {
+  const sourceOf = (release: Release, alarm: Alarm | undefined): DueSource => {
     const handle = async (
       { messageId: id, data }: Message,
       { failures = 0, checkOnly = false },
@@ -104,7 +101,7 @@ export function createStoredTasks(given: Omit<WaitParts, 'owner' | 'checkEveryMs
       { ...records, name: 'the release of delayed messages', countOf },
       {
         inRequest: (pass) => pass({ ...scope, mayBegin: requestTimeLimit(clock) }),
-        timers: timers && { ...timers, scope },
+        timers: { alarm, scope },
       },
     );
     const start = () => {
