@@ -5,9 +5,11 @@ import { invalid } from '../shared/core/errors.ts';
 import { typeNameOf } from '../shared/core/message-limits.ts';
 import {
   accountName,
+  idRule,
   queueName,
   releaseServiceName,
   releaseUrl,
+  subscriptionName,
   topicName,
 } from '../shared/core/names.ts';
 import { nearestName } from '../shared/core/nearest-name.ts';
@@ -40,10 +42,8 @@ import { retryRule } from './retry-option.ts';
 const hint = (names: readonly string[], text: string): Hints =>
   Object.fromEntries(names.map((name) => [name, text]));
 
-const topic = is.matching(
-  topicName,
-  'a topic name: 3 to 255 letters, digits or -._~+%, the first a letter',
-);
+const topic = is.matching(topicName, `a topic name: ${idRule}`);
+const subscriptionRule = is.matching(subscriptionName, `a subscription name: ${idRule}`);
 const account = is.matching(accountName, 'the email address of a service account');
 const name = is.matching(/./s, 'a string that is not empty');
 
@@ -186,7 +186,7 @@ export function checkedSubscribe(
   call: 'subscribe' | 'receive' = 'subscribe',
   warn?: Warn,
 ): AnySubscribeOptions {
-  checkValue(call, 'the subscription', subscription, name);
+  checkValue(call, 'the subscription', subscription, subscriptionRule);
   const hints = {
     ...connectOptionHints,
     ...adoptionHints,

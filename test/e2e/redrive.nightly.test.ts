@@ -166,25 +166,26 @@ test.each<[string[], RegExp]>([
     ['--subscription=', '--as', 'keep-old'],
     /^--subscription is empty; name the dead-letter subscription, or omit the flag$/,
   ],
-  [['--subscription', 'x'], /^--as is missing; it must be accept-new or keep-old$/],
-  [['--subscription', 'x', '--as', 'new'], /^--as is "new"; it must be accept-new or keep-old$/],
+  [['--subscription', 'x', '--list'], /^--subscription is "x"; a subscription name has 3 to 255 /],
+  [['--subscription', 'dead'], /^--as is missing; it must be accept-new or keep-old$/],
+  [['--subscription', 'dead', '--as', 'new'], /^--as is "new"; it must be accept-new or keep-old$/],
   [
-    ['--subscription', 'x', '--as', 'keep-old', '--limit', '0'],
+    ['--subscription', 'dead', '--as', 'keep-old', '--limit', '0'],
     /^--limit is "0"; it must be a whole number from 1 to 999999999$/,
   ],
   [
-    ['--subscription', 'x', '--as', 'keep-old', '--topic', 'a b'],
+    ['--subscription', 'dead', '--as', 'keep-old', '--topic', 'a b'],
     /^--topic is "a b", which is not a valid topic name$/,
   ],
   [
-    ['--subscription', 'x', '--as', 'keep-old', '--store', 'sql'],
+    ['--subscription', 'dead', '--as', 'keep-old', '--store', 'sql'],
     /^STORE is "sql"; it must be one of firestore, redis, two-tier, postgres$/,
   ],
   [
-    ['--subscription', 'x', '--as', 'keep-old', '--store', 'redis'],
+    ['--subscription', 'dead', '--as', 'keep-old', '--store', 'redis'],
     /^REDIS_URL is not set; STORE=redis needs it$/,
   ],
-  [['--subscription', 'x', '--as', 'keep-old', '--all'], /^unknown option '--all'/],
+  [['--subscription', 'dead', '--as', 'keep-old', '--all'], /^unknown option '--all'/],
 ])('redrive %j is refused with one sentence', async (args, sentence) => {
   await expect(asked(...args)).rejects.toThrow(sentence);
 });

@@ -15,6 +15,7 @@ import type { GroupRange } from '../../shared/dead-letters/inspection.ts';
 import type { Queries } from '../../shared/store/inspection.ts';
 import { UsageError } from '../command-line/failure.ts';
 import type { Invocation } from '../command-line/invocation.ts';
+import { checkSubscriptionFlag } from '../command-line/subscription-flag.ts';
 import { commandConfig, withRuntime } from '../command-line/with-runtime.ts';
 import { withHeader } from '../redrive/command.ts';
 import { checkedLimit } from '../redrive/input.ts';
@@ -237,10 +238,7 @@ function summaryOf(
 }
 
 const importing: Runner = ({ flags: { subscription: given, json } }, { print, say }) => {
-  if (given === '')
-    throw new UsageError(
-      '--subscription is empty; name the dead-letter subscription, or omit the flag',
-    );
+  checkSubscriptionFlag(given);
   return async (runtime) => {
     const name = given ?? (await defaultDeadLetterSubscription(runtime));
     const run = await prepareImport(runtime, name);

@@ -4,6 +4,7 @@ import type { DeadLetterInfo } from '../../shared/redrive/parse.ts';
 import type { Reason } from '../../shared/redrive/reasons.ts';
 import { UsageError } from '../command-line/failure.ts';
 import type { Invocation } from '../command-line/invocation.ts';
+import { checkSubscriptionFlag } from '../command-line/subscription-flag.ts';
 
 export type RedriveCommand = {
   /** Undefined: that of the project's dead-letter topic. */
@@ -33,10 +34,7 @@ export type Choice = {
 /** Validates the flags; throws an error that names the invalid flag and the allowed values. */
 export function redriveCommandOf({ flags }: Invocation<'redrive'>): RedriveCommand {
   const { subscription, topic, list, store, consumer } = flags;
-  if (subscription === '')
-    throw new UsageError(
-      '--subscription is empty; name the dead-letter subscription, or omit the flag',
-    );
+  checkSubscriptionFlag(subscription);
   if (list && flags.as !== undefined)
     throw new UsageError(
       '--list changes nothing and cannot be combined with --as; --dry-run shows what --as would do',

@@ -6,11 +6,17 @@ import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
 /** CANCELLED, UNKNOWN, DEADLINE_EXCEEDED, RESOURCE_EXHAUSTED, ABORTED, INTERNAL and UNAVAILABLE. */
 const passingCodes: readonly unknown[] = [1, 2, 4, 8, 10, 13, 14];
 
-/** `unavailable`: a quota or an outage. `failed`: a fault that waiting does not end. */
-export function decideLookUpError(error: unknown): 'missing' | 'denied' | 'unavailable' | 'failed' {
+/**
+ * `unavailable`: a quota or an outage. `invalid`: the service rejects the name. `failed`: another
+ * fault that waiting does not end.
+ */
+export function decideLookUpError(
+  error: unknown,
+): 'missing' | 'denied' | 'unavailable' | 'invalid' | 'failed' {
   const code = codeOf(error);
   if (code === grpcCode.notFound) return 'missing';
   if (code === grpcCode.permissionDenied) return 'denied';
+  if (code === grpcCode.invalidArgument) return 'invalid';
   const isTimeout = errorCodeOf(error) === 'SERVICE_UNAVAILABLE';
   return isTimeout || passingCodes.includes(code) ? 'unavailable' : 'failed';
 }

@@ -1,4 +1,5 @@
 import { ToolkitError, textOf } from '../../shared/core/errors.ts';
+import { idRule } from '../../shared/core/names.ts';
 import { withTimeout } from '../../shared/core/time.ts';
 import { decideLookUpError, pauseAfterMs } from './decide-look-ups.ts';
 import type { Ports } from './ports.ts';
@@ -15,6 +16,13 @@ type Answer<T> = T | 'missing' | 'denied';
 
 const notLookedUp = (name: string, error: unknown) =>
   new ToolkitError('SERVICE_UNAVAILABLE', `${name} cannot be looked up: ${textOf(error)}`, error);
+
+const invalidName = (name: string, error: unknown) =>
+  new ToolkitError(
+    'INVALID_SETTINGS',
+    `${name} cannot be looked up: ${textOf(error)}; check the project ID, and that the name has ${idRule}, and does not start with goog`,
+    error,
+  );
 
 /**
  * Reads resources with administrative calls, which share a small quota. After a look-up has failed
@@ -44,6 +52,7 @@ export function createLookUps(
         : withTimeout(clock, answerMs, 'the service', ask(), 'SERVICE_UNAVAILABLE'));
     } catch (error) {
       const outcome = decideLookUpError(error);
+      if (outcome === 'invalid') throw invalidName(name, error);
       if (outcome === 'failed') throw notLookedUp(name, error);
       if (outcome === 'unavailable') {
         // Look-ups that fail together count once.
@@ -68,7 +77,7 @@ export function createLookUps(
   return {
     isPaused,
 
-    /** For a caller that needs the answer. @throws SERVICE_UNAVAILABLE */
+    /** For a caller that needs the answer. @throws INVALID_SETTINGS, SERVICE_UNAVAILABLE */
     async required<T>(name: string, ask: () => Promise<T>): Promise<Answer<T>> {
       const answer = await attempt(name, ask);
       if (answer === 'unavailable') throw notLookedUp(name, outages.get(name)?.error);
@@ -77,7 +86,7 @@ export function createLookUps(
 
     /**
      * For a caller that continues without the answer. It warns once for each outage.
-     * @throws SERVICE_UNAVAILABLE for a fault that waiting does not end
+     * @throws INVALID_SETTINGS; SERVICE_UNAVAILABLE for a fault that waiting does not end
      */
     async optional<T>(name: string, ask: () => Promise<T>): Promise<Answer<T> | 'unavailable'> {
       const answer = await attempt(name, ask);

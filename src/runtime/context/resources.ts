@@ -106,7 +106,7 @@ export function createResources(
     creating.catch((error: unknown) => {
       if (codeOf(error) !== grpcCode.alreadyExists)
         throw new ToolkitError(
-          'SERVICE_UNAVAILABLE',
+          codeOf(error) === grpcCode.invalidArgument ? 'INVALID_SETTINGS' : 'SERVICE_UNAVAILABLE',
           `${name} cannot be created: ${textWithGrant(error, role)}`,
           error,
         );

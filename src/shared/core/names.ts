@@ -1,6 +1,12 @@
+/** The last part of the name of a topic or subscription. */
+const idPattern = String.raw`[A-Za-z][\w.~+%-]{2,254}`;
+export const idRule = '3 to 255 letters, digits or -._~+%, the first a letter';
+
 /** A short or full topic name, as the source of a pattern. */
-export const topicPattern = String.raw`(projects\/[^/,]+\/topics\/)?[A-Za-z][\w.~+%-]{2,254}`;
+export const topicPattern = String.raw`(projects\/[^/,]+\/topics\/)?${idPattern}`;
 export const topicName = new RegExp(`^${topicPattern}$`);
+/** A short or full subscription name. */
+export const subscriptionName = new RegExp(`^(projects/[^/]+/subscriptions/)?${idPattern}$`);
 
 /** A full queue name, as the source of a pattern. */
 export const queuePattern = String.raw`projects\/[^/,]+\/locations\/[^/,]+\/queues\/[A-Za-z0-9-]+`;

@@ -1,0 +1,12 @@
+import { idRule, subscriptionName } from '../../shared/core/names.ts';
+import { UsageError } from './failure.ts';
+
+/** The optional name of a dead-letter subscription. @throws UsageError */
+export function checkSubscriptionFlag(given: string | undefined): void {
+  if (given === '')
+    throw new UsageError(
+      '--subscription is empty; name the dead-letter subscription, or omit the flag',
+    );
+  if (given !== undefined && !subscriptionName.test(given))
+    throw new UsageError(`--subscription is "${given}"; a subscription name has ${idRule}`);
+}
