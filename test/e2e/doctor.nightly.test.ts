@@ -195,7 +195,7 @@ test('it tells people in short lines, and without a project that it could not ru
         /^project ptk-doctor \(emulator\), (Firestore database \(default\)|Postgres database postgres:.*, schema \w+)$/,
       ),
       'error  topic nowhere: it does not exist, but FINAL_TOPIC is where delayed messages go when they are due',
-      `    node -e 'const { PubSub } = require("@google-cloud/pubsub"); new PubSub().createTopic("nowhere")'`,
+      expect.stringMatching(/^ {4}node -e '.*; new PubSub\(\)\.createTopic\("nowhere"\)'$/),
     ],
   ]);
   expect(homeless).toMatchObject({ code: 2, stderr: '' });

@@ -1,3 +1,4 @@
+import { createRequire } from 'node:module';
 import { type DeadLetterPolicy, gcloudIn, loginCommand } from '../../shared/core/gcloud.ts';
 import { quoted } from '../../shared/core/quoted.ts';
 import {
@@ -34,11 +35,14 @@ const members = (fields: object): string => JSON.stringify(fields).slice(1, -1);
 /** A JavaScript string literal. */
 const js = (text: string): string => JSON.stringify(text);
 
+/** With pnpm or `npx`, the client cannot be found by its name from the user's folder. */
+const pubsubPath = () => createRequire(import.meta.url).resolve('@google-cloud/pubsub');
+
 /** A call of the Pub/Sub client for an emulator, and otherwise the `gcloud` command. */
 const pubsubAt = (emulator: string | undefined) => (call: string, command: string) =>
   emulator === undefined
     ? command
-    : `node -e ${quoted(`const { PubSub } = require("@google-cloud/pubsub"); new PubSub().${call}`)}`;
+    : `node -e ${quoted(`const { PubSub } = require(${js(pubsubPath())}); new PubSub().${call}`)}`;
 
 /** The command that seeks a subscription to the time in the variable BACKUP_TIME. */
 export const seekCommandFor = (projectId: string, emulator: string | undefined) => (name: string) =>
