@@ -18,6 +18,7 @@ export const sections: Readonly<Record<string, readonly string[]>> = {
   Integrations: [
     'docs/postgres',
     'docs/serverless',
+    'docs/reference/frameworks',
     'docs/existing-topics',
     'docs/other-languages',
     'docs/tracing',

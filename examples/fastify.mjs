@@ -1,0 +1,18 @@
+import Fastify from 'fastify';
+import { connect } from 'pubsub-toolkit';
+
+const ptk = await connect();
+const ship = (message) => console.log('shipped', message.key, message.data.length);
+const shipping = await ptk.receive('shipping', ship, { topic: 'orders' });
+
+const app = Fastify();
+// `onRequest` runs before Fastify reads the body, so the route's own handler is never called.
+const mount = (path, listener) => {
+  const onRequest = (request, reply) => listener(request.raw, reply.hijack().raw);
+  app.post(path, { onRequest }, () => {});
+};
+mount('/pubsub', shipping.listener);
+mount('/tasks/release', ptk.release); // delayed messages
+mount('/work', ptk.work); // Cloud Scheduler, every minute
+await app.listen({ port: Number(process.env.PORT), host: process.env.HOST ?? '0.0.0.0' });
+process.once('SIGTERM', () => Promise.all([ptk.close(), app.close()]));

@@ -1,0 +1,46 @@
+import { copyFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, inject, test } from 'vitest';
+import { freshProject, installMs } from './fresh-project.ts';
+import { root } from './installed.ts';
+import { startPushedService } from './pushed-service.ts';
+
+const { folder, install, remove } = freshProject();
+const script = 'server.mjs';
+
+beforeAll(async () => {
+  await install(inject('archive'), 'fastify@5.12.10');
+  copyFileSync(join(root, 'examples/fastify.mjs'), join(folder, script));
+}, installMs);
+afterAll(remove, installMs);
+
+const typed = (type: string) => ({ attributes: { 'content-type': type } });
+/** In an unwrapped push the attributes are headers, so they choose Fastify's body parser. */
+const messages = [
+  { key: 'json', data: Buffer.from('{ "total": 20 }'), ...typed('application/json') },
+  { key: 'broken-json', data: Buffer.from('{'), ...typed('application/json') },
+  { key: 'invalid-type', data: Buffer.from('a'), ...typed('order') },
+  { key: 'binary', data: Buffer.from([0, 255, 254]) },
+  { key: 'empty', data: Buffer.alloc(0) },
+  { key: 'large', data: Buffer.alloc(9_000_000, 255) },
+];
+
+test.each([
+  ['wrapped', false],
+  ['unwrapped', true],
+])('the server of the manual receives %s pushes of any type and size', async (_, isUnwrapped) => {
+  const { ptk, lines } = await startPushedService({ folder, script, isUnwrapped });
+  for (const message of messages) await ptk.publish('orders', message);
+  await expect
+    .poll(() => lines.toSorted())
+    .toEqual(messages.map(({ key, data }) => `shipped ${key} ${data.length}`).toSorted());
+});
+
+test('the server of the manual acks a push, and answers a tick', async () => {
+  const { url } = await startPushedService({ folder, script });
+  const post = (path: string, body: string) => fetch(url + path, { method: 'POST', body });
+  const push = JSON.stringify({ message: { messageId: '1', data: btoa('a') } });
+  expect((await post('/pubsub', push)).status).toBe(204);
+  expect((await post('/pubsub', '{')).status).toBe(400);
+  expect(await (await post('/work', '')).json()).toMatchObject({ published: 0 });
+});

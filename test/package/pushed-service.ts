@@ -1,0 +1,44 @@
+import { onTestFinished } from 'vitest';
+import { freePort, run, untilAnswers } from '../../demo/processes.ts';
+import { startEmulator } from '../../src/entry/emulator.ts';
+import { connect } from '../../src/entry/index.ts';
+
+type Service = {
+  readonly folder: string;
+  readonly script: string;
+  readonly args?: readonly string[];
+  readonly env?: Readonly<Record<string, string>>;
+  readonly isUnwrapped?: boolean;
+};
+
+/**
+ * Starts a server for one test, and an emulator whose subscription `shipping` pushes the topic
+ * `orders` to the server's path `/pubsub`.
+ */
+export async function startPushedService({ folder, env, isUnwrapped, ...program }: Service) {
+  const emulator = await startEmulator();
+  onTestFinished(emulator.close);
+  const ptk = await connect({ projectId: 'shop', emulator, relay: false });
+  onTestFinished(ptk.close);
+  const PORT = String(await freePort());
+  const url = `http://127.0.0.1:${PORT}`;
+  const [topic] = await ptk.pubsub.createTopic('orders');
+  await topic.createSubscription('shipping', {
+    ackDeadlineSeconds: 60,
+    pushConfig: {
+      pushEndpoint: `${url}/pubsub`,
+      ...(isUnwrapped && { noWrapper: { writeMetadata: true } }),
+    },
+  });
+  const lines: string[] = [];
+  const server = await run({
+    ...program,
+    name: 'the server',
+    cwd: folder,
+    env: { ...emulator.env, GOOGLE_CLOUD_PROJECT: 'shop', HOST: '127.0.0.1', PORT, ...env },
+    untilReady: () => untilAnswers(`${url}/pubsub`),
+    onLine: (line) => void lines.push(line),
+  });
+  onTestFinished(server.kill);
+  return { ptk, emulator, url, lines };
+}
