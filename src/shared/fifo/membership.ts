@@ -117,7 +117,13 @@ export function createMembership(parts: MembershipParts) {
       if (isSame) return gone.length === 0 ? undefined : [...kept, replacing(before, gone)];
       const beganMs = await parts.readClock();
       const replaces = before?.topic === topic ? before.replaces : undefined;
-      const times = { absentMs: isLate ? 0 : absentMs, beganMs, existedMs: beganMs };
+      // A pull without a topic could not read this same subscription. A receiver may have started
+      // before the subscription existed.
+      const wasUnread =
+        before?.topic === '' && pushAgainMs === undefined && absentMs <= before.absentMs;
+      const times = wasUnread
+        ? { absentMs: before.absentMs, beganMs: before.beganMs, existedMs: before.existedMs }
+        : { absentMs: isLate ? 0 : absentMs, beganMs, existedMs: beganMs };
       return [
         ...kept.map((one) => notReplacing(one, subscription.name)),
         replacing({ ...subscription, ...times, ...(replaces && { replaces }) }, [

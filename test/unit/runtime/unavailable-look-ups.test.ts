@@ -202,3 +202,32 @@ describe('receive', () => {
     expect(countOf('orders')).toBe(2);
   });
 });
+
+test('a stream waits for a late message that was published while look-ups failed', async () => {
+  const minuteMs = 60_000;
+  let held: Record<string, string> | undefined;
+  const service = virtualService({
+    accepts(attributes) {
+      if (attributes['ptk-key'] !== 'a' || held) return true;
+      held = attributes;
+      return false;
+    },
+  });
+  const { settled, advance, lookUps } = service;
+  lookUps.failure = 8;
+  const { ptk } = service.start();
+  const got: string[] = [];
+  await settled(ptk.subscribe('orders', (message) => void got.push(message.text())));
+  await advance(5 * minuteMs);
+  await settled(ptk.publish('orders', { key: 'a', text: 'a', stream: 's' }));
+  await advance(minuteMs);
+  lookUps.failure = undefined;
+  await advance(2 * minuteMs);
+  await settled(ptk.publish('orders', { key: 'b', text: 'b', stream: 's' }));
+  await advance(30 * minuteMs);
+  await service.deliver('orders', [
+    { data: Buffer.from('a'), attributes: held ?? {}, orderingKey: '' },
+  ]);
+  await advance(minuteMs);
+  expect(got).toEqual(['a', 'b']);
+});
