@@ -147,7 +147,7 @@ const shopProtections: readonly Protection[] = [
   },
   {
     name: 'the fifo function runs the relay on a schedule',
-    bug: rewrite("{ '/relay': $_, ...$others }", '{ ...$others }'),
+    bug: rewrite("{ ...$others, '/relay': $_ }", '{ ...$others }'),
   },
   { name: 'a process creates missing tasks even if it uses no delays', bug: emptyBody },
   { name: 'a subscription sweeps its parked messages', bug: force(false) },

@@ -21,7 +21,7 @@ export const retriesProtections: readonly Protection[] = [
   {
     name: 'a stream stops at a message that waits',
     bug: rewrite(
-      '$_($verdict, $_)',
+      '$_($verdict, $_, $_)',
       "$verdict.wait ? { kind: 'passes', verdict: { kind: 'ack', reason: 'parked' }, blocked: null } : $0",
     ),
   },

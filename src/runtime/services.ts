@@ -85,7 +85,6 @@ function pushService<Transaction>(
   handle: VerdictHandler,
 ): PushService {
   const { system, log, isReady } = runtime;
-  // Protection: a function publishes its dead letters to the configured topic.
   const deadLetters = deadLettersOf(runtime, { consumer: runtime.config.settings.CONSUMER });
   const strays = deadLetters.topic === undefined ? undefined : deadLetters;
   const push = createPush({

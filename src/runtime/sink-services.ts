@@ -70,7 +70,6 @@ async function sinkService<Transaction>(
   const name = SUBSCRIPTION && fullSubscriptionName(SUBSCRIPTION, config.projectId);
   // Every message will need the client, and the first one would wait for it under its lease.
   if (sinkTopicOf(runtime)) await runtime.broker.load();
-  // Protection: a function publishes its dead letters to the configured topic.
   const deadLetters = deadLettersOf(runtime, { consumer: consumer.name });
   const strays = deadLetters.topic === undefined ? undefined : deadLetters;
   const receiver = await runtime.openReceiver(

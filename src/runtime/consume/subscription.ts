@@ -165,6 +165,7 @@ export async function openSubscriptionConsumer<Transaction>(
       fullSubscriptionName(name, context.config.projectId),
       known.topic,
     );
+  // Protection: a function publishes its dead letters to the configured topic.
   const route = deadLettersOf(context, {
     consumer: consumer.name,
     policyTopic: known?.deadLetterTopic,

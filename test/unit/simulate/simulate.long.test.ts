@@ -86,7 +86,7 @@ test('the runs that break a promise without one of the protections break none wi
 test('processes of 0.1.0 and of today share the messages of a run, and break no promise', async () => {
   const ranOld = new Set<boolean>();
   for (const plan of seeds(1, 80)
-    .map(planOf)
+    .map((seed) => planOf(seed))
     .filter(({ setup }) => setup.hasFirstRelease)) {
     const outcome = await simulate(plan);
     expect(promises.flatMap(({ check }) => check(outcome).broken)).toEqual([]);
@@ -97,7 +97,7 @@ test('processes of 0.1.0 and of today share the messages of a run, and break no 
 
 test('each program runs, under the preset of connect or of functions, and some runs mix the two', async () => {
   const deployments = new Set<string>();
-  for (const plan of seeds(1, 40).map(planOf)) {
+  for (const plan of seeds(1, 40).map((seed) => planOf(seed))) {
     if (plan.setup.hasFirstRelease) continue;
     const { story } = await simulate(plan, true);
     const lines = story.join('\n');
