@@ -63,7 +63,10 @@ export type ErrorCode = keyof typeof errorCodes;
  */
 export class ToolkitError extends Error {
   readonly code: ErrorCode;
-  /** For IN_PROGRESS: the time until the other attempt's lease expires. */
+  /**
+   * How long to wait before the next attempt. For IN_PROGRESS: until the other attempt's lease
+   * expires.
+   */
   readonly retryAfterMs?: number;
   /**
    * From `ptk.transaction`. `true`: the transaction is committed, `result` is what its function

@@ -96,7 +96,7 @@ function classifyError(
     trustsErrorCodes || isToolkitError(error)
       ? verdictOfError(error, failure)
       : verdictOfFailure(failure);
-  if (trustsErrorCodes || verdict.kind === 'deadLetter')
+  if (verdict.kind === 'deadLetter' || (trustsErrorCodes && verdict.reason !== 'failed'))
     return { ...outcomeOf(verdict), job, thrown };
   const wait = isToolkitError(error) ? waitIfLong(Object(error).retryAfterMs) : undefined;
   if (wait && verdict.reason !== 'failed')
