@@ -91,6 +91,12 @@ export const settings = {
     requiredBy: ['dedup', 'fifo'],
     hasKind: true,
   },
+  SINK_AUDIENCE: {
+    about:
+      "If set, an `https://` sink gets an OIDC token of the function's service account for this audience. For Cloud Run, use the service's `run.app` URL without a path.",
+    // Google's library puts it into a query string without encoding it.
+    pattern: /^[\w.~:/@-]+$/,
+  },
   SINK_IDEMPOTENCY_KEY: {
     about:
       'The format of the `Idempotency-Key` header for an `https://` sink: the bare key (`plain`), or a quoted string as in the IETF draft (`quoted`).',
@@ -332,6 +338,10 @@ export function readSettings(program: Program, environment: Environment): Settin
   };
   if (values.FIFO_ON_POISON === 'divert') needs('FIFO_ON_POISON', 'FIFO_LANE_TOPIC');
   if (values.DELAY_MODE === 'handler-less') needs('DELAY_MODE', 'RELEASE_ACCOUNT');
+  if (values.SINK_AUDIENCE && /^(topic|module):/.test(values.SINK ?? ''))
+    throw invalid(
+      `SINK_AUDIENCE needs an https:// sink, and SINK is "${withoutSecret(values.SINK ?? '')}"; remove SINK_AUDIENCE, or change SINK`,
+    );
   if (values.RELEASE_URL) needs('RELEASE_URL', 'RELEASE_ACCOUNT');
   if (
     values.DELAY_MODE === 'handler-less' &&

@@ -153,8 +153,13 @@ export function gcloudIn(projectId = 'PROJECT') {
     grant(role: string, account = 'ACCOUNT', on = ''): string {
       const verb = 'add-iam-policy-binding';
       const binding = [flag('member', `serviceAccount:${account}`), flag('role', `roles/${role}`)];
-      const [, kind] = /\/(topics|subscriptions|queues)\/[^/]+$/.exec(on) ?? [];
+      const [, kind] = /\/(topics|subscriptions|queues|services)\/[^/]+$/.exec(on) ?? [];
       if (kind === 'queues') return queues(verb, on, ...binding);
+      if (kind === 'services') {
+        const { project, location, id } = partsOf(on);
+        const region = flag('region', location);
+        return inProject(project, 'run services', verb, quoted(id), region, ...binding);
+      }
       if (kind) return pubsub(`${kind} ${verb}`, on, ...binding);
       // Once a policy has a condition, as Terraform's has, a script must say that it wants none.
       binding.unshift('--condition=None');

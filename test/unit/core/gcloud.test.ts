@@ -67,6 +67,10 @@ test.each([
     `iam service-accounts add-iam-policy-binding s@b.c --condition=None ${binding} --project=shop`,
   ],
   ['projects/shop/topics/t', `pubsub topics add-iam-policy-binding t ${binding} --project=shop`],
+  [
+    'projects/other/locations/europe-west1/services/s',
+    `run services add-iam-policy-binding s --region=europe-west1 ${binding} --project=other`,
+  ],
 ])('a grant on "%s" asks for no condition wherever a policy can have one', (on, expected) => {
   expect(gcloud.grant('r', 'a@b.c', on)).toBe(`gcloud ${expected}`);
 });

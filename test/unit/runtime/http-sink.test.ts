@@ -110,6 +110,41 @@ describe('an HTTP sink', () => {
     });
   });
 
+  test.each([401, 403])(
+    'that answers %d without a token is told how to send one',
+    async (status) => {
+      await expect(post(status)).rejects.toThrow(/needs SINK_AUDIENCE, and roles\/run\.invoker/);
+      expect(seen[0]?.headers).not.toHaveProperty('authorization');
+    },
+  );
+
+  test('that always answers 503 with Retry-After is not called early, and runs out of attempts', async () => {
+    const system = manualSystem();
+    answer = { status: 503, headers: { 'retry-after': '120' } };
+    const store = memoryRecordStore<DedupRecord>(system.clock);
+    const options = { maxAttempts: 2 };
+    const dedup = createDedup({ consumer: 'c', store, system, log: silentLog, options });
+    const handle = dedup(await createSink(url, { publish: async () => [] }, '.'));
+    const deliver = () => handle(testMessage(), context);
+
+    expect(await deliver()).toMatchObject({ reason: 'failed', wait: { forMs: 120_000 } });
+    await system.time.advance(119_000);
+    expect([(await deliver()).kind, seen.length]).toEqual(['nack', 1]);
+    await system.time.advance(1_000);
+    expect([(await deliver()).kind, seen.length]).toEqual(['nack', 2]);
+    await system.time.advance(120_000);
+    expect(await deliver()).toMatchObject({ kind: 'deadLetter', reason: 'attempts' });
+    expect(seen).toHaveLength(2);
+  });
+
+  test('that asks for a short delay gets a longer one with each attempt', async () => {
+    answer = { status: 429, headers: { 'retry-after': '2' } };
+    const sink = await createSink(url, { publish: async () => [] }, '.');
+    const delayAt = (attempt: number) =>
+      sink(testMessage(), { ...context, attempt }).catch(({ retryAfterMs }) => retryAfterMs);
+    expect(await Promise.all([1, 3, 8].map(delayAt))).toEqual([2_000, 4_000, 128_000]);
+  });
+
   test('that sends elsewhere is not followed, and has not handled it', async () => {
     await expect(post(307, { location: '/other' })).rejects.toMatchObject({
       code: 'SERVICE_UNAVAILABLE',

@@ -51,6 +51,7 @@ describe('readSettings', () => {
       DATABASE_SCHEMA: '',
       COLLECTION_PREFIX: '',
       DEAD_LETTER_TOPIC: '',
+      SINK_AUDIENCE: '',
       SINK_IDEMPOTENCY_KEY: 'plain',
       SUBSCRIPTION: '',
       STORE: 'firestore',
@@ -278,6 +279,14 @@ describe('readSettings', () => {
     expect(refusal('dedup', { ...dedup, REDIS_URL: url })).toMatch(
       /^REDIS_URL is "…@h", which has an invalid format/,
     );
+  });
+
+  test.each([
+    ['topic:out', 'https://a.run.app', /^SINK_AUDIENCE needs an https:\/\/ sink/],
+    ['module:./sink.js', 'https://a.run.app', /^SINK_AUDIENCE needs an https:\/\/ sink/],
+    ['https://a.run.app', 'https://a.run.app/?a=1&b=2', /^SINK_AUDIENCE is .* invalid format/],
+  ])('SINK=%s with SINK_AUDIENCE=%s is rejected', (SINK, SINK_AUDIENCE, reason) => {
+    expect(refusal('dedup', { ...dedup, SINK, SINK_AUDIENCE })).toMatch(reason);
   });
 
   test('a lane needs its topic', () => {

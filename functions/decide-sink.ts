@@ -1,0 +1,48 @@
+import { backOffAfter, defaultBackOff } from '../src/shared/core/retry-policy.ts';
+
+/**
+ * 4xx statuses that concern the caller, the address or the timing, not the message. 409 means that
+ * the first attempt with this idempotency key is still running, or that the resource is temporarily
+ * in use.
+ */
+const retryableStatuses: readonly number[] = [401, 403, 404, 408, 409, 421, 423, 425, 429];
+
+/** Whether a sink's response rejects the message permanently. */
+export const isRefusal = (status: number, headers: Headers): boolean =>
+  status >= 400 &&
+  status < 500 &&
+  !retryableStatuses.includes(status) &&
+  !headers.has('retry-after');
+
+/** A whole stream waits behind its message, so one response must not stop it for days. */
+const longestDelayMs = 3_600_000;
+
+/**
+ * The delay that a response's `Retry-After` asks for; `undefined` if it asks for none or is
+ * invalid. The delay may replace the ordinary back-off, so it grows with the attempts too: a sink
+ * that always asks for two seconds must not be called every two seconds for days.
+ */
+export function retryDelayOf(headers: Headers, attempt: number, nowMs: number): number | undefined {
+  const value = headers.get('retry-after') ?? '';
+  // A server and its proxy may both set the header.
+  const [, seconds] = /^(\d+(?:\.\d+)?)(?:\s*,|$)/.exec(value) ?? [];
+  // A date is by the sink's clock, which may differ from this one.
+  const askedMs = seconds
+    ? Number(seconds) * 1_000
+    : instantOf(value) - (instantOf(headers.get('date') ?? '') || nowMs);
+  if (!(askedMs > 0)) return undefined;
+  const backOffMs = backOffAfter(defaultBackOff, attempt, 0);
+  return Math.ceil(Math.min(Math.max(askedMs, backOffMs), longestDelayMs));
+}
+
+/**
+ * Parses the three forms of an HTTP date, and RFC 3339; NaN for anything else. `Date.parse` alone
+ * finds a date in almost any text with a number, and takes one without a zone as local time.
+ */
+function instantOf(text: string): number {
+  const [date, zone] =
+    /^[\w ,-]+[ T]\d\d:\d\d:\d\d(?:\.\d+| \d{4})?( ?(?:GMT|UTC|Z|[+-]\d\d:?\d\d))?(?=,|$)/.exec(
+      text,
+    ) ?? [];
+  return date === undefined ? Number.NaN : Date.parse(zone ? date : `${date} GMT`);
+}
