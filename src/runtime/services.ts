@@ -1,6 +1,7 @@
 import type { VerdictHandler } from '../shared/core/delivery.ts';
 import { textOf } from '../shared/core/errors.ts';
 import { fullSubscriptionName } from '../shared/core/message.ts';
+import { delayConsumer } from '../shared/core/names.ts';
 import { createDelay } from '../shared/delay/on-message.ts';
 import { createLateness } from '../shared/delay/status.ts';
 import { codeOf, grpcCode } from '../shared/google/grpc.ts';
@@ -85,7 +86,11 @@ function pushService<Transaction>(
   handle: VerdictHandler,
 ): PushService {
   const { system, log, isReady } = runtime;
-  const deadLetters = deadLettersOf(runtime, { consumer: runtime.config.settings.CONSUMER });
+  const deadLetters = deadLettersOf(runtime, {
+    consumer: delayConsumer,
+    mode: 'off',
+    mayBeReadOnly: true,
+  });
   const strays = deadLetters.topic === undefined ? undefined : deadLetters;
   const push = createPush({
     handle,

@@ -67,6 +67,7 @@ test.each([
   [{}, 'other', true],
   [{ reason: 'skipped' }, 'stopped', true],
   [{ reason: 'skipped' }, 'other', false],
+  [{ consumer: 'ptk-delay' }, 'other', false],
   [{ imported: true, stream: 's' }, 'stores', true],
   [{ imported: true }, 'stopped', false],
   [{ imported: true, reason: 'deliveries', stream: 's' }, 'stores', false],

@@ -152,7 +152,7 @@ export const programs: Readonly<
     variables: [...dedup, ...all.filter((name) => name.startsWith('FIFO_'))],
   },
   delay: {
-    preset: presets.function,
+    preset: presets.withStoredDeadLetters,
     variables: [
       ...deployable,
       ...tasks,

@@ -66,6 +66,8 @@ type DeadLetterSource = {
   readonly keepsPolicyTopic?: boolean;
   /** How the consumer deduplicates; absent for an operator's command. */
   readonly mode?: 'lease' | 'inbox' | 'off';
+  /** Whether the program may run with an account that can only read the database. */
+  readonly mayBeReadOnly?: boolean;
 };
 
 export type DeadLetterContext = Pick<
@@ -92,7 +94,7 @@ export type DeadLetterContext = Pick<
  */
 export function deadLettersOf(
   context: DeadLetterContext,
-  { consumer = '', policyTopic, keepsPolicyTopic, mode }: DeadLetterSource = {},
+  { consumer = '', policyTopic, keepsPolicyTopic, mode, mayBeReadOnly }: DeadLetterSource = {},
 ): DeadLetterRoute {
   const { config, publisher, log, meter } = context;
   const { clock } = context.system;
@@ -106,7 +108,8 @@ export function deadLettersOf(
    * read it.
    */
   const isOptional =
-    !config.deadLetters.records && !(isTransactional && config.preset.recordsDeadLetters);
+    mayBeReadOnly ||
+    (!config.deadLetters.records && !(isTransactional && config.preset.recordsDeadLetters));
   let deniedUntilMs = 0;
   const stores = async () =>
     !isOptional ||
@@ -142,6 +145,7 @@ export function deadLettersOf(
           count();
       } catch (error) {
         if (!isOptional || !isPermissionDenied(error)) throw error;
+        log.warn({ reason: textOf(error) }, 'dead letters are not stored in the database');
         deniedUntilMs = clock.monotonicMs() + absentMs;
         isStored = false;
       }

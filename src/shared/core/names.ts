@@ -43,3 +43,6 @@ export const grpcNames = [
   'DATA_LOSS',
   'UNAUTHENTICATED',
 ];
+
+/** The consumer of the delay function's dedup records and dead letters (**wire**). */
+export const delayConsumer = 'ptk-delay';

@@ -2,6 +2,7 @@ import { exponentialBackOff } from '../core/back-off.ts';
 import type { DeadLetter, Verdict } from '../core/delivery.ts';
 import type { Failure } from '../core/errors.ts';
 import { attribute, fingerprintOf, hash, keyOrIdOf, type Message } from '../core/message.ts';
+import { delayConsumer } from '../core/names.ts';
 import type { Stored } from '../core/ports.ts';
 import { firstRev } from '../core/records.ts';
 import { endOfWait } from '../core/wait.ts';
@@ -152,11 +153,12 @@ export type ServiceKind = 'stores' | 'stopped' | 'republished' | 'other';
  * service can receive.
  */
 export function isRunByService(
-  record: Pick<DeadLetterRecord, 'imported' | 'reason' | 'stream' | 'detail'>,
+  record: Pick<DeadLetterRecord, 'consumer' | 'imported' | 'reason' | 'stream' | 'detail'>,
   service: ServiceKind,
 ): boolean {
-  const { imported, reason, stream, detail } = record;
-  if (service === 'republished') return false;
+  const { consumer, imported, reason, stream, detail } = record;
+  // The delay function runs no stored work, and must check the due time and target again.
+  if (service === 'republished' || consumer === delayConsumer) return false;
   if (!imported) return service !== 'other' || !reasonsOfCommands.includes(reason);
   // A stored retry runs outside its stream, which would keep waiting for the sequence number.
   const isAwaited = stream !== '' && !consumesSequence(reason);

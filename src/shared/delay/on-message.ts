@@ -17,6 +17,7 @@ import {
   senderOf,
 } from '../core/message.ts';
 import { refuseUnpublishable } from '../core/message-limits.ts';
+import { delayConsumer } from '../core/names.ts';
 import type { PayloadStore, RecordStore, Scheduler } from '../core/ports.ts';
 import { pause } from '../core/time.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
@@ -111,7 +112,7 @@ export function createDelay(parts: DelayParts): VerdictHandler {
   const once =
     parts.store &&
     createIdempotent({
-      consumer: 'ptk-delay',
+      consumer: delayConsumer,
       store: parts.store,
       system,
       log,

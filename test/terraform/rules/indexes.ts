@@ -19,20 +19,14 @@ const signature = (
   fields: readonly (readonly [path: string, order: string])[],
 ): string => `${collection}: ${fields.map(([path, order]) => `${path} ${order}`).join(', ')}`;
 
-const ofReleases = [
-  'ptk-delays',
-  'ptk-payloads',
-  'ptk-lateness',
-  'ptk-dead-letters',
-  'ptk-services',
-];
+const ofDelays = ['ptk-delays', 'ptk-payloads', 'ptk-lateness', 'ptk-dead-letters', 'ptk-services'];
 /** Where each deployable writes records that Firestore itself is to remove. */
 const endingCollections: Readonly<Record<Deployable, readonly string[]>> = {
   dedup: ['ptk-dedup', 'ptk-duplicates', 'ptk-services', 'ptk-dead-letters', 'ptk-payloads'],
   fifo: ['ptk-dedup', 'ptk-duplicates', 'ptk-outbox', 'ptk-services'],
-  delay: ['ptk-delays', 'ptk-payloads', 'ptk-lateness', 'ptk-services'],
-  appengine: ofReleases,
-  release: ofReleases,
+  delay: ofDelays,
+  appengine: ofDelays,
+  release: ofDelays,
 };
 
 /** What a `firestore.indexes.json` lacks, whatever of it a deployment takes. */
