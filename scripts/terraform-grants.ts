@@ -42,6 +42,13 @@ export const grants: readonly Grant[] = [
     why: 'to pass messages on',
   },
   {
+    at: '. google_cloud_run_v2_service_iam_member.sink',
+    member: deployable,
+    who: 'dedup, fifo',
+    which: 'in `sink_services`',
+    why: 'to call a private sink',
+  },
+  {
     at: 'modules/subscription google_pubsub_topic_iam_member.dead_letter_publisher',
     member: `\${each.value}`,
     who: 'each deployable',

@@ -88,6 +88,7 @@ module "function" {
     google_project_iam_member.datastore_user,
     google_pubsub_topic_iam_member.publisher,
     google_secret_manager_secret_iam_member.reader,
+    google_cloud_run_v2_service_iam_member.sink,
   ]
 }
 

@@ -91,7 +91,7 @@ locals {
     { GOOGLE_CLOUD_PROJECT = var.project_id, PROBE_TOPIC = local.probe_topic },
   ) : null
 
-  environment = { for name in local.functions : name => merge(local.common_environment[name], local.own_environment[name], var.settings[name]) }
+  environment = { for name in local.functions : name => merge(local.common_environment[name], local.own_environment[name], lookup(local.sink_environment, name, {}), var.settings[name]) }
 
   # The variables that the CLI needs to find a function's state.
   commands_environment = {

@@ -96,6 +96,11 @@ resource "terraform_data" "rules" {
     }
 
     precondition {
+      condition     = length(local.tokens_without_sink) == 0
+      error_message = "${join(" and ", local.tokens_without_sink)} can be set only for dedup or fifo, with that feature enabled and an https:// URL in sinks. Set the feature and its sink, or remove the entry."
+    }
+
+    precondition {
       condition     = !local.inbox_needs_store
       error_message = "settings.dedup.DEDUP_MODE is inbox, whose effect and record commit in one transaction: set dedup_backend to firestore."
     }

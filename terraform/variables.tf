@@ -95,6 +95,17 @@ variable "sinks" {
   }
 }
 
+variable "sink_services" {
+  description = "The existing Cloud Run service behind the `https://` sink of `dedup` or `fifo`, by short or full name: `{ dedup = \"orders\" }`. The function gets roles/run.invoker on it, and sends an OIDC token."
+  type        = map(string)
+  default     = {}
+
+  validation {
+    condition     = alltrue([for service in values(var.sink_services) : can(regex("^(projects/[^/]+/locations/[^/]+/services/)?[a-z]([a-z0-9-]{0,61}[a-z0-9])?$", service))])
+    error_message = "Each value in sink_services must be NAME, for a service in project_id and region, or projects/PROJECT/locations/REGION/services/NAME."
+  }
+}
+
 variable "subscription" {
   description = "Settings of the functions' push subscriptions. A message is dead-lettered after `max_delivery_attempts`; the fifo subscription uses `fifo.max_delivery_attempts`. `retain_acked_messages` also keeps acked messages for `retention_seconds`, for a seek after the database is restored."
   type = object({

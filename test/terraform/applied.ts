@@ -27,7 +27,7 @@ export async function applied(
   { edits = [], container }: Options = {},
 ): Promise<Applied> {
   const workspace = copyOf(treeOfRepository, edits);
-  const stage = await startStage({ projectId, seed: 1, container });
+  const stage = await startStage({ projectId, seed: 1, container, existing: one.existing ?? [] });
   const close = () => stage.close().finally(workspace.remove);
   const withVariables = (variables: Case['variables']) =>
     deploymentOf(

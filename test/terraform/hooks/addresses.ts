@@ -1,4 +1,5 @@
 import type { Identity } from '../../../src/emulator/core/oidc.ts';
+import { type Metadata, startIdTokenMetadata } from '../../support/id-token-metadata.ts';
 import type { Cloud } from '../provider/cloud.ts';
 import type { Hooks } from '../provider/hooks.ts';
 import { grantsIn } from './accounts.ts';
@@ -11,6 +12,8 @@ export type Addresses = {
   readonly fronts: ReadonlyMap<string, Front>;
   /** Tells a service's front where it listens. */
   serve(service: string, port: number): void;
+  /** The variables with which a process gets OIDC tokens of this account, which the fronts accept. */
+  metadataFor(email: string): Promise<Metadata['env']>;
   /**
    * The same value with each URL of Cloud Run replaced by that of its front on loopback. The
    * service need not exist yet.
@@ -23,6 +26,7 @@ export function createAddresses(identity: Identity): Addresses {
   const starting = new Map<string, Promise<unknown>>();
   const fronts = new Map<string, Front>();
   const ports = new Map<string, number>();
+  const metadata: Metadata[] = [];
   const open = (service: string, cloud: Cloud) => {
     const mayInvoke = (email: string) =>
       grantsIn(cloud.all()).some(
@@ -39,6 +43,11 @@ export function createAddresses(identity: Identity): Addresses {
   return {
     fronts,
     serve: (service, port) => void ports.set(service, port),
+    async metadataFor(email) {
+      const server = await startIdTokenMetadata((audience) => identity.token({ audience, email }));
+      metadata.push(server);
+      return server.env;
+    },
     async local(value, cloud) {
       const json = JSON.stringify(value);
       await Promise.all([...json.matchAll(runUrl)].map(([, service = '']) => open(service, cloud)));
@@ -46,7 +55,8 @@ export function createAddresses(identity: Identity): Addresses {
         json.replaceAll(runUrl, (_, service: string) => fronts.get(service)?.url ?? ''),
       );
     },
-    close: async () => void (await Promise.all([...fronts.values()].map((front) => front.close()))),
+    close: async () =>
+      void (await Promise.all([...fronts.values(), ...metadata].map((one) => one.close()))),
   };
 }
 

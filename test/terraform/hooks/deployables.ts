@@ -90,6 +90,10 @@ export function createDeployables({
       objectsOf(values.service_config)[0]?.service_account_email,
       cloud,
     );
+    const [service] = objectsOf(values.service_config);
+    const metadata =
+      texts(service?.environment_variables).SINK_AUDIENCE &&
+      (await addresses.metadataFor(text(service?.service_account_email)));
     const starting = () =>
       run({
         name: text(values.name),
@@ -101,6 +105,7 @@ export function createDeployables({
           FUNCTION_TARGET: entryPoint,
           PORT: String(port),
           ...ofTest,
+          ...metadata,
         },
         untilReady: () => untilAnswers(`http://127.0.0.1:${port}`),
         onLine: lines(text(values.name)),

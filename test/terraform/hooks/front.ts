@@ -70,6 +70,8 @@ export async function startFront({ identity, mayInvoke, target }: FrontParts): P
         headers: headersOf(request),
         body: request.method === 'GET' ? null : Uint8Array.from(await bodyOf(request)),
       });
+      const retryAfter = passed.headers.get('retry-after');
+      if (retryAfter !== null) answer.setHeader('retry-after', retryAfter);
       answer.writeHead(passed.status).end(Buffer.from(await passed.arrayBuffer()));
     } catch {
       answer.writeHead(503).end();

@@ -23,6 +23,8 @@ export type Stage = {
   /** For clients in this process: `PUBSUB_EMULATOR_HOST` and the others. */
   readonly env: Readonly<Record<string, string>>;
   readonly fronts: Addresses['fronts'];
+  /** Puts a server of the test behind the front of a Cloud Run service. */
+  readonly serve: Addresses['serve'];
   /**
    * The variables of a process that has an output's variables and runs as an account, or else as
    * the owner.
@@ -81,6 +83,7 @@ export async function startStage({
     emulator,
     env: emulator.env,
     fronts: addresses.fronts,
+    serve: addresses.serve,
     log,
     environment: async (output, account) => ({
       ...(await addresses.local(output as Record<string, string>, cloud)),
