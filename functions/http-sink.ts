@@ -8,7 +8,14 @@ import { accountOfToken, idTokens } from '../src/shared/google/id-tokens.ts';
 import { envelopeOf } from '../src/shared/transports/push.ts';
 import { isRefusal, retryDelayOf } from './decide-sink.ts';
 
-const sinkTimeoutMs = 60_000;
+export type HttpSinkSettings = {
+  /** The audience of the OIDC token; without one, no token is sent. */
+  readonly audience?: string;
+  /** Whether the executor limits each call, by `SINK_TIMEOUT_MS`. */
+  readonly hasTimeout?: boolean;
+};
+
+const defaultTimeoutMs = 60_000;
 
 const loopback = new Set(['localhost', '127.0.0.1', '[::1]']);
 
@@ -40,10 +47,13 @@ function accessAdvice(audience: string, authorization: string | undefined): stri
  * Posts the original push envelope. A 2xx means processed. A 4xx that concerns the message and has
  * no `Retry-After` rejects the message permanently. Any other response is a failed attempt, even
  * with `Retry-After`, so that the attempt limits end the retries.
- * @param audience of the OIDC token; empty for none
  * @throws INVALID_SETTINGS
  */
-export function httpSink(sink: string, isQuoted: boolean, audience: string): Handler {
+export function httpSink(
+  sink: string,
+  isQuoted: boolean,
+  { audience = '', hasTimeout }: HttpSinkSettings,
+): Handler {
   const url = URL.canParse(sink) ? new URL(sink) : undefined;
   if (!url || url.username || url.password)
     throw invalid(
@@ -53,7 +63,9 @@ export function httpSink(sink: string, isQuoted: boolean, audience: string): Han
     throw invalid(`SINK is "${withoutSecret(sink)}"; http:// is allowed for loopback only`);
   const authorize = audience === '' ? undefined : idTokens(audience, system.clock);
   return async (message, context) => {
-    const signal = anySignal(context.signal, AbortSignal.timeout(sinkTimeoutMs));
+    const signal = hasTimeout
+      ? context.signal
+      : anySignal(context.signal, AbortSignal.timeout(defaultTimeoutMs));
     const authorization = await authorize?.();
     const response = await fetch(url, {
       method: 'POST',

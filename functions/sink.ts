@@ -11,19 +11,23 @@ import { dedupKeyOf } from '../src/shared/core/message.ts';
 import { topicName } from '../src/shared/core/names.ts';
 import type { Publisher } from '../src/shared/core/ports.ts';
 import type { Reconcile } from '../src/shared/dedup/run.ts';
-import { httpSink } from './http-sink.ts';
+import { type HttpSinkSettings, httpSink } from './http-sink.ts';
 
 /** Loads the sink configured by the function's environment variables. @throws INVALID_SETTINGS */
 export async function loadSink(
   { config, publisher }: Pick<Runtime, 'config' | 'publisher'>,
   folder: string,
 ): Promise<LoadedSink> {
-  const { SINK, SINK_AUDIENCE, SINK_IDEMPOTENCY_KEY, DEDUP_MODE } = config.settings;
+  const { SINK, SINK_AUDIENCE, SINK_IDEMPOTENCY_KEY, SINK_TIMEOUT_MS, DEDUP_MODE } =
+    config.settings;
   if (DEDUP_MODE === 'inbox' && !SINK.startsWith('module:'))
     throw invalid(
       `SINK is "${withoutSecret(SINK)}"; DEDUP_MODE=inbox needs a module, whose writes join the transaction`,
     );
-  const handle = await createSink(SINK, publisher, folder, SINK_IDEMPOTENCY_KEY, SINK_AUDIENCE);
+  const handle = await createSink(SINK, publisher, folder, SINK_IDEMPOTENCY_KEY, {
+    audience: SINK_AUDIENCE,
+    hasTimeout: SINK_TIMEOUT_MS !== '',
+  });
   return {
     handle,
     reconcile:
@@ -37,7 +41,6 @@ export async function loadSink(
  * Creates the handler that `SINK` names.
  * @param folder the deployable's folder, against which module paths are resolved
  * @param keyForm the setting `SINK_IDEMPOTENCY_KEY`
- * @param audience the setting `SINK_AUDIENCE`
  * @throws INVALID_SETTINGS
  */
 export async function createSink<C extends Context>(
@@ -45,12 +48,11 @@ export async function createSink<C extends Context>(
   publisher: Publisher,
   folder: string,
   keyForm = 'plain',
-  audience = '',
+  http: HttpSinkSettings = {},
 ): Promise<Handler<C>> {
   const [, scheme = '', target = ''] = /^([a-z]+):(.+)$/s.exec(sink) ?? [];
   if (scheme === 'topic' && topicName.test(target)) return topicSink(publisher, target);
-  if (scheme === 'https' || scheme === 'http')
-    return httpSink(sink, keyForm === 'quoted', audience);
+  if (scheme === 'https' || scheme === 'http') return httpSink(sink, keyForm === 'quoted', http);
   if (scheme === 'module') return moduleSink(target, folder);
   throw invalid(
     `SINK is "${withoutSecret(sink)}"; it must be topic:NAME, https://… or module:./path.js`,

@@ -1,8 +1,18 @@
 import { createServer, type IncomingMessage } from 'node:http';
 import { parseItem } from 'structured-headers';
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import {
+  afterAll,
+  beforeAll,
+  beforeEach,
+  describe,
+  expect,
+  onTestFinished,
+  test,
+  vi,
+} from 'vitest';
 import { freePort } from '../../../demo/processes.ts';
-import { createSink } from '../../../functions/sink.ts';
+import { createSink, loadSink } from '../../../functions/sink.ts';
+import { configOf } from '../../../src/runtime/config/config.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
@@ -169,6 +179,21 @@ describe('an HTTP sink', () => {
       code: 'SERVICE_UNAVAILABLE',
       cause: expect.anything(),
     });
+  });
+
+  test('is limited to a minute only without SINK_TIMEOUT_MS', async () => {
+    answer = { status: 200, headers: {} };
+    const timeout = vi.spyOn(AbortSignal, 'timeout').mockReturnValue(AbortSignal.abort());
+    onTestFinished(() => timeout.mockRestore());
+    const callWith = async (variables: object) => {
+      const required = { GOOGLE_CLOUD_PROJECT: 'p', CONSUMER: 'c', SINK: url };
+      const config = configOf('dedup', { ...required, ...variables });
+      const { handle } = await loadSink({ config, publisher: {} as never }, '.');
+      return handle(testMessage(), context as never);
+    };
+    await expect(callWith({})).rejects.toThrow('gave no answer');
+    await expect(callWith({ SINK_TIMEOUT_MS: '120000' })).resolves.toBeUndefined();
+    expect(timeout.mock.calls).toEqual([[60_000]]);
   });
 
   test('is left alone once the run must stop', async () => {
