@@ -78,8 +78,13 @@ export function neededAtStart(deployed: Deployed): readonly Need[] {
     ({ variable }) => variable !== callers && !madeLater.includes(variable),
   );
   const queues = told.filter(({ type }) => type === 'google_cloud_tasks_queue');
+  // The tasks of dedup and fifo call their own push endpoint.
   const callsAppEngine =
-    queues.length > 0 && environment.DELAY_MODE !== 'handler-less' && !environment.RELEASE_URL;
+    kind !== 'dedup' &&
+    kind !== 'fifo' &&
+    queues.length > 0 &&
+    environment.DELAY_MODE !== 'handler-less' &&
+    !environment.RELEASE_URL;
   return [
     ...neededFor(deployed, told),
     ...secrets.map((on) => ({ role: 'roles/secretmanager.secretAccessor', on })),
