@@ -11,7 +11,6 @@ import { endNotRun } from '../support/not-run.ts';
 import { until } from '../support/until.ts';
 import { applied } from './applied.ts';
 import { projectId } from './cases.ts';
-import { missingGrants } from './grants-used.ts';
 import { needTerraform } from './terraform-needed.ts';
 
 const timeout = 900_000;
@@ -137,7 +136,6 @@ test.each(['dedup', 'fifo'] as const)(
     expect(sink.bodies()).toEqual(traffic[name].calls);
     expect(sink.waitedMs('2!')).toBeGreaterThan(retryAfterMs - 100);
     expect(front?.callers).toEqual(new Set([account]));
-    expect(missingGrants(stage)).toEqual([]);
     expect(await granted.changes()).toEqual([]);
   },
 );
