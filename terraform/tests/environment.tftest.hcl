@@ -109,8 +109,8 @@ run "settings_of_the_user_are_passed_on" {
   }
 
   assert {
-    condition     = local.checked == toset(["delay", "fifo"])
-    error_message = "viewers: ${join(", ", local.checked)}"
+    condition     = output.environment.dedup.SUBSCRIPTION == "ptk-dedup" && output.environment.dedup.TASK_QUEUES == google_cloud_tasks_queue.retries["dedup"].id
+    error_message = "environment: ${jsonencode(output.environment.dedup)}"
   }
 }
 

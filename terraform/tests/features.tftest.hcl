@@ -183,3 +183,29 @@ run "regions_that_app_engine_calls_otherwise" {
     error_message = "App Engine in ${local.app_engine_location}, queues in ${local.queue_region}"
   }
 }
+
+run "retries_are_stored_by_default" {
+  command = plan
+
+  variables {
+    features = { fifo = true }
+  }
+
+  assert {
+    condition     = join(",", keys(google_cloud_tasks_queue.retries)) == "dedup,fifo" && join(",", local.scheduled.dedup) == "sweep"
+    error_message = "queues: ${join(", ", keys(google_cloud_tasks_queue.retries))}"
+  }
+}
+
+run "retries_need_no_api_that_may_be_disabled" {
+  command = plan
+
+  variables {
+    enable_apis = false
+  }
+
+  assert {
+    condition     = length(google_cloud_tasks_queue.retries) == 0 && length(local.scheduled.dedup) == 0
+    error_message = "queues: ${join(", ", keys(google_cloud_tasks_queue.retries))}"
+  }
+}

@@ -263,7 +263,9 @@ export function createResources(
         createdSubscriptions.add(name);
         found = await readSubscription(name);
       }
-      if (found === 'denied' && !hasWarnedOfViewer) {
+      // A function starts before its subscription and the grant on it, and looks again at a push.
+      const isEarly = preset.sharesEndpoint && forPush?.suggested !== undefined;
+      if (found === 'denied' && !hasWarnedOfViewer && !isEarly) {
         hasWarnedOfViewer = true;
         const fix = `\`${gcloud.grant('pubsub.viewer')}\` grants the permission`;
         log.warn(
