@@ -7,6 +7,7 @@ import { startDedup } from './dedup.ts';
 import { startDelay } from './delay.ts';
 import { startFifo } from './fifo.ts';
 import type { HttpFunction } from './http.ts';
+import { withProbes } from './probes.ts';
 import { startRelease } from './release.ts';
 
 const targets: Readonly<
@@ -31,7 +32,7 @@ try {
     );
   preferBundledClients(import.meta.dirname);
   keepBodyBytes();
-  http(target, await start(process.env, import.meta.dirname));
+  http(target, withProbes(target, process.env, await start(process.env, import.meta.dirname)));
 } catch (error) {
   console.error(`${target || 'the function'} does not start: ${textOf(error)}`);
   process.exit(1);

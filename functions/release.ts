@@ -19,11 +19,13 @@ export async function startRelease(environment: Environment): Promise<HttpFuncti
     throw invalid(
       'RELEASE_URL is not set; the release function needs its own URL to check the tokens of tasks',
     );
-  const verify = oidcVerifier({
-    audience,
-    account: settings.RELEASE_ACCOUNT,
-    certsUrl: delays.certsUrl,
-  });
+  const verify = delays.trustsPlatform
+    ? 'platform'
+    : oidcVerifier({
+        audience,
+        account: settings.RELEASE_ACCOUNT,
+        certsUrl: delays.certsUrl,
+      });
   const { flush, isReady, warmUp: _, ...parts } = await releaseService(runtime);
   process.once('SIGTERM', () => void flush());
   const release = httpHandlerOf(createTaskCalls({ ...parts, verify }), {

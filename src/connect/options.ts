@@ -82,6 +82,7 @@ const connectShape: Shape<ConnectOptions> = {
     service: is.matching(releaseServiceName, 'the name of an App Engine service'),
     url: is.matching(releaseUrl, 'a URL such as https://shop.example.com, without a query'),
     account,
+    token: is.oneOf('platform'),
   }),
   create: is.boolean,
   relay: is.boolean,

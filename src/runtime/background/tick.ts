@@ -1,4 +1,5 @@
 import { allEnded, type Pass } from '../../shared/scheduling/request-driver.ts';
+import { answerProbeAt } from '../../shared/transports/route-probes.ts';
 import type { RunningSubscription } from '../consume/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { type CallerCheck, type HttpHandler, httpHandlerOf } from '../context/http.ts';
@@ -52,6 +53,7 @@ export const workHandlerOf = (
 ): HttpHandler =>
   httpHandlerOf(
     async (call) =>
+      answerProbeAt(call.headers, { kind: 'work' }) ??
       (await checkCaller(call)) ?? {
         status: 200,
         type: 'application/json',

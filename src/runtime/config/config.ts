@@ -11,6 +11,7 @@ import {
   type Program,
   readSettings,
   type SettingName,
+  type Settings,
   settings as table,
 } from './settings.ts';
 
@@ -139,7 +140,7 @@ const dedup = [
 /** It also releases what `connect` has delayed, and any process can retry such a dead letter. */
 const release = {
   preset: presets.withStoredDeadLetters,
-  variables: [...deployable, ...keys, ...tasks, 'DRAINING_QUEUES'],
+  variables: [...deployable, ...keys, ...tasks, 'DRAINING_QUEUES', 'RELEASE_TOKEN'],
 } as const;
 
 /** The preset of each program, and the variables that have an effect on it. */
@@ -192,6 +193,7 @@ export const programs: Readonly<
       ...location,
       ...tasks,
       'DRAINING_QUEUES',
+      'RELEASE_TOKEN',
       'DEAD_LETTER_TOPIC',
       'LOG_LEVEL',
       'ERROR_DETAILS',
@@ -227,7 +229,7 @@ export type Overrides = {
   readonly streamRetentionDays?: number | undefined;
   readonly errorDetails?: boolean | undefined;
   readonly queues?: readonly string[] | undefined;
-  readonly release?: ReleaseTarget | undefined;
+  readonly release?: (ReleaseTarget & { readonly token?: 'platform' | undefined }) | undefined;
   readonly create?: boolean | undefined;
   readonly relay?: boolean | undefined;
   readonly registers?: boolean | undefined;
@@ -245,7 +247,7 @@ export function configOf(program: Program, environment: Environment, overrides: 
     program,
     Object.fromEntries(variables.map((name) => [name, environment[name]])),
   );
-  const { GOOGLE_CLOUD_PROJECT: projectId, FINAL_TOPIC, RELEASE_URL } = settings;
+  const { GOOGLE_CLOUD_PROJECT: projectId, FINAL_TOPIC } = settings;
   const { PUSH_AUDIENCE: audience, PUSH_ACCOUNT: account } = settings;
   const { numbering = 'outbox' } = overrides;
   const emulation = emulationOf(environment, preset.setsUpEmulator);
@@ -255,9 +257,7 @@ export function configOf(program: Program, environment: Environment, overrides: 
   // The queues of these functions only wake them, and take no delayed message.
   const hasSink = program === 'dedup' || program === 'fifo';
   const queues = hasSink ? [] : given;
-  const release: ReleaseTarget = RELEASE_URL
-    ? { url: RELEASE_URL, account: settings.RELEASE_ACCOUNT }
-    : { service: settings.RELEASE_SERVICE || undefined };
+  const { release, releaseToken } = releaseOf(settings, overrides);
   // `connect` takes its database from its options alone.
   const postgres =
     overrides.postgres ??
@@ -350,7 +350,16 @@ export function configOf(program: Program, environment: Environment, overrides: 
       drainingQueues: listOf(settings.DRAINING_QUEUES),
       finalTopic: FINAL_TOPIC && full(FINAL_TOPIC),
       targets: preset.allowsAnyTarget ? ('any' as const) : listOf(settings.TARGET_TOPICS).map(full),
-      release: overrides.release ?? release,
+      release,
+      releaseToken,
+      /**
+       * Whether the release service leaves the check of tokens to the platform. Our App Engine app
+       * is public, and shares its Terraform settings with the release function.
+       */
+      trustsPlatform:
+        releaseToken === 'platform' &&
+        ('url' in release || settings.DRAINING_RELEASE_URL !== '') &&
+        !environment.GAE_SERVICE,
       /**
        * Whether it creates the tasks that publishers did not create: never on Google Cloud for an
        * emulator's data, nor in a `connect` without queues.
@@ -377,6 +386,17 @@ export function configOf(program: Program, environment: Environment, overrides: 
           : undefined,
     },
   };
+}
+
+/** An option with only `token` keeps the target of the variables. */
+function releaseOf(settings: Settings, { release: given }: Overrides) {
+  const { token, ...target } = given ?? {};
+  const ofVariables = settings.RELEASE_URL
+    ? { url: settings.RELEASE_URL, account: settings.RELEASE_ACCOUNT }
+    : { service: settings.RELEASE_SERVICE || undefined };
+  const isNamed = given && (!token || Object.values(target).some(Boolean));
+  const release: ReleaseTarget = isNamed ? target : ofVariables;
+  return { release, releaseToken: token ?? settings.RELEASE_TOKEN };
 }
 
 /**

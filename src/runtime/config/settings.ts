@@ -248,6 +248,12 @@ export const settings = {
       'The email address of the service account that tasks authenticate as, with `RELEASE_URL` or `DELAY_MODE=handler-less`.',
     pattern: accountName,
   },
+  RELEASE_TOKEN: {
+    about:
+      'Whether a release service at `RELEASE_URL` verifies the token of each task (`verify`), or accepts every caller that the platform admits (`platform`). Use `platform` only if the service allows no unauthenticated calls.',
+    default: 'verify',
+    oneOf: ['verify', 'platform'],
+  },
   PUSH_AUDIENCE: {
     about: 'Audience of the OIDC tokens that `receive` and `work` accept, with `PUSH_ACCOUNT`.',
     pattern: /^\S+$/,

@@ -3,7 +3,7 @@ import { invalid, ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import { hash } from '../../shared/core/message.ts';
 import { readOptions } from '../../shared/core/options.ts';
-import type { Scheduler } from '../../shared/core/ports.ts';
+import type { Log, Scheduler } from '../../shared/core/ports.ts';
 import { withStoreTimeouts } from '../../shared/core/time.ts';
 import { createDelays } from '../../shared/delay/client.ts';
 import type { ReleaseParts } from '../../shared/delay/dispatch.ts';
@@ -109,7 +109,7 @@ export function createRuntimeDelays<Transaction>(
       },
       wake,
       queues: releasedQueues,
-      verify: verifierOf(config),
+      verify: verifierOf(config, log),
       log,
       meter,
     };
@@ -291,10 +291,16 @@ function releaseTargetOf(
  * Authenticates callers of the release service: by token at a URL, and by task headers on App
  * Engine or its emulator.
  */
-function verifierOf({
-  delays: { release, isOnAppEngine, certsUrl },
-  isLocal,
-}: Config): TaskCallsParts['verify'] {
+function verifierOf(
+  { delays: { release, isOnAppEngine, certsUrl, releaseToken, trustsPlatform }, isLocal }: Config,
+  log: Log,
+): TaskCallsParts['verify'] {
+  if (trustsPlatform) return 'platform';
+  if (releaseToken === 'platform' && !isLocal)
+    log.warn(
+      {},
+      "the release token setting 'platform' has no effect: it needs RELEASE_URL or release.url, and a release service outside App Engine",
+    );
   if ('url' in release)
     return oidcVerifier({ audience: release.url, account: release.account, certsUrl });
   if (isLocal || isOnAppEngine) return undefined;

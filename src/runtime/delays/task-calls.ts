@@ -3,6 +3,8 @@ import { shortName } from '../../shared/core/names.ts';
 import type { Log, Meter } from '../../shared/core/ports.ts';
 import type { DispatchedTask, Released } from '../../shared/delay/dispatch.ts';
 import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
+import { lacksSignature, unsignedTokenText } from '../../shared/google/oidc.ts';
+import { answerProbe, answerProbeAt } from '../../shared/transports/route-probes.ts';
 import { type WakeUp, wakeUpOf } from '../../shared/wake/decide.ts';
 import { bearerTokenOf, type HttpCall, type HttpReply, textOfBody } from '../context/http.ts';
 
@@ -16,10 +18,10 @@ export type TaskCallsParts = {
   /** Full names of the accepted queues. Tasks from other queues are rejected. */
   readonly queues: readonly string[];
   /**
-   * Verifies a task's OIDC token and rejects if it is invalid. If absent, only App Engine's own
-   * header authenticates a request.
+   * Verifies a task's OIDC token and rejects if it is invalid. With `platform`, the platform has
+   * authenticated the caller. If absent, only App Engine's own header authenticates a request.
    */
-  readonly verify?: ((token: string) => Promise<void>) | undefined;
+  readonly verify?: ((token: string) => Promise<void>) | 'platform' | undefined;
   readonly log: Log;
   readonly meter?: Meter | undefined;
 };
@@ -32,6 +34,16 @@ const alertAfterAttempts = 10;
 
 /** Larger than any task. */
 const maxBodyBytes = 2_000_000;
+
+const platformFix = "set RELEASE_TOKEN=platform, or pass release: { token: 'platform' } to connect";
+
+/** For each reason to refuse a request: its label in logs and metrics, and the answer to a probe. */
+const refusals = {
+  header: { reason: 'header', answer: 'tokenRejected' },
+  token: { reason: 'token', answer: 'tokenRejected' },
+  signature: { reason: 'token', answer: 'unsignedToken' },
+  queue: { reason: 'queue', answer: 'unknownQueue' },
+} as const;
 
 /** The header prefix depends on the task's target type. */
 const headersOf = ({ headers }: HttpCall, kind: 'appengine' | 'cloudtasks') => {
@@ -61,18 +73,30 @@ export function createTaskCalls({
   const busy = verify ? 409 : 429;
   const names = new Set(queues.map(shortName));
 
-  /** The task's headers, or the reason for refusing the request. */
-  const authenticate = async (call: HttpCall) => {
-    const token = bearerTokenOf(call);
-    const headers = headersOf(call, verify && token ? 'cloudtasks' : 'appengine');
-    if (headers.queue === undefined) return 'header';
-    if (verify && !token) return 'token';
+  const checkToken = async (token: string | undefined) => {
+    if (typeof verify !== 'function') return undefined;
+    if (!token) return 'token';
+    if (lacksSignature(token)) {
+      log.warn({}, unsignedTokenText(platformFix));
+      return 'signature';
+    }
     try {
-      await verify?.(token ?? '');
+      await verify(token);
+      return undefined;
     } catch (error) {
       log.warn({ reason: textOf(error) }, 'token rejected');
       return 'token';
     }
+  };
+
+  /** The task's headers, or the reason for refusing the request. */
+  const authenticate = async (call: HttpCall) => {
+    const token = bearerTokenOf(call);
+    const isHttpTask = verify === 'platform' || (verify && token);
+    const headers = headersOf(call, isHttpTask ? 'cloudtasks' : 'appengine');
+    if (headers.queue === undefined) return 'header';
+    const refusal = await checkToken(token);
+    if (refusal) return refusal;
     if (names.has(headers.queue)) return headers;
     // External requests never get this far, so a real message is waiting in a queue that is no
     // longer configured.
@@ -96,10 +120,15 @@ export function createTaskCalls({
   return async (call) => {
     const headers = await authenticate(call);
     if (typeof headers === 'string') {
-      meter?.record('ptk.delay.forged', { reason: headers });
-      log.info({ reason: headers }, 'request rejected: not a task from a configured queue');
+      const { reason, answer } = refusals[headers];
+      const probed = answerProbe(call.headers, answer);
+      if (probed) return probed;
+      meter?.record('ptk.delay.forged', { reason });
+      log.info({ reason }, 'request rejected: not a task from a configured queue');
       return { status: 403, text: 'only tasks from the configured queues may release messages' };
     }
+    const probed = answerProbeAt(call.headers, { kind: 'release' });
+    if (probed) return probed;
     const bytes = await call.readBody?.(maxBodyBytes);
     if (bytes && 'status' in bytes) return bytes;
     const body = textOfBody(bytes ?? call.body);

@@ -8,6 +8,7 @@ import { type BodyShare, createBodyBudget } from '../../shared/transports/body-b
 import { pullOptions } from '../../shared/transports/pull.ts';
 import { messageOfEvent } from '../../shared/transports/push.ts';
 import { createPushSlots } from '../../shared/transports/push-slots.ts';
+import { answerProbeAt } from '../../shared/transports/route-probes.ts';
 import { type WakeUp, wakeUpOf } from '../../shared/wake/decide.ts';
 import type { SharedWork } from '../background/request-passes.ts';
 import { startWakeTimers } from '../background/wake-timers.ts';
@@ -177,6 +178,8 @@ export async function receive<Transaction>(
   };
 
   const answerWithin = async (call: HttpCall, share: BodyShare): Promise<HttpReply> => {
+    const probed = answerProbeAt(call.headers, { kind: 'receive', subscription: name });
+    if (probed) return probed;
     const read = await readPush(call, share, config.readMessage).catch((error: unknown) =>
       errorCodeOf(error) === 'MALFORMED_MESSAGE' ? refused(textOf(error)) : Promise.reject(error),
     );

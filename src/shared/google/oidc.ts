@@ -18,6 +18,17 @@ type OidcParts = {
 const issuers = ['https://accounts.google.com', 'accounts.google.com'];
 
 /**
+ * Whether a token ends without a signature, or with the placeholder that Cloud Run leaves. Anybody
+ * can send such a token, so this proves nothing about the caller.
+ */
+export const lacksSignature = (token: string): boolean =>
+  /^[\w-]+\.[\w-]+\.(SIGNATURE_REMOVED_BY_GOOGLE)?$/.test(token);
+
+/** The log line for such a token. @param fix how to leave the check to the platform */
+export const unsignedTokenText = (fix: string): string =>
+  `request rejected: its token has no signature, which Cloud Run may remove after verifying it. Only if the service allows no unauthenticated calls, ${fix}`;
+
+/**
  * Verifies OIDC tokens from Cloud Tasks and Pub/Sub: Google's signature, expiry, audience and
  * service account.
  * @returns a function that rejects with the reason if a token is invalid

@@ -1,0 +1,20 @@
+import { type Environment, trimAndUnquote } from '../src/shared/core/options.ts';
+import { answerProbeAt } from '../src/shared/transports/route-probes.ts';
+import type { HttpFunction } from './http.ts';
+
+/**
+ * Answers the probes of `doctor --live`. They use PUT, which the functions up to 0.3.0 reject: they
+ * would turn the body of a POST into a dead letter.
+ */
+export function withProbes(
+  kind: string,
+  environment: Environment,
+  next: HttpFunction,
+): HttpFunction {
+  const route = { kind, subscription: trimAndUnquote(environment.SUBSCRIPTION ?? '') };
+  return async (request, response) => {
+    const reply = request.method === 'PUT' && answerProbeAt(request.headers, route);
+    if (reply) response.status(reply.status).end();
+    else await next(request, response);
+  };
+}
