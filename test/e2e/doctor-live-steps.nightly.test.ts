@@ -74,6 +74,8 @@ if (onFirestore) {
     expect(steps.filter(({ status }) => status !== 'ok').map(({ name }) => name)).toEqual([
       'dead-letter grants',
       'release database',
+      'push URLs',
+      'schedules',
     ]);
     expect(steps.map(({ name }) => name)).toEqual(expect.arrayContaining(probes));
     expect(calls).toContain('/tasks/release');

@@ -136,9 +136,30 @@ const planted: Readonly<Record<string, Planted>> = {
         .on('request', (_, response) => response.writeHead(404).end()),
     fails: ['delay', /returns 404: RELEASE_URL is wrong/],
   },
+  'a release URL that completes every task': {
+    plant: async ({ server }) =>
+      void server.removeAllListeners('request').on('request', (_, response) => response.end()),
+    fails: ['delay', /completed the task without publishing/],
+  },
+  'a platform that rejects the tasks': {
+    plant: async ({ server }) =>
+      void server
+        .removeAllListeners('request')
+        .on('request', (_, response) => response.writeHead(403).end()),
+    fails: [
+      'delay',
+      /platform rejects the token \(403\).*--member=serviceAccount:tasks@\S+ --role=roles\/run\.invoker/,
+    ],
+  },
+  'a release on App Engine with other queues': {
+    isOnAppEngine: true,
+    serviceHas: [{ role: 'roles/appengine.appViewer' }],
+    releaseVariables: { TASK_QUEUES: `${queue}-other` },
+    fails: ['delay', /accepts no tasks from \S+later: add the queue/],
+  },
   'a release that expects another account': {
     releaseVariables: { RELEASE_ACCOUNT: account('other') },
-    fails: ['delay', /rejects the task \(403\).*RELEASE_ACCOUNT=tasks@/],
+    fails: ['delay', /rejects its token.*RELEASE_ACCOUNT=tasks@/],
   },
   'a wrong release account': {
     variables: { RELEASE_ACCOUNT: account('other') },
@@ -146,7 +167,7 @@ const planted: Readonly<Record<string, Planted>> = {
   },
   'a release that expects another audience': {
     releaseVariables: { RELEASE_URL: 'https://release.example.com' },
-    fails: ['delay', /rejects the task \(403\).*audience RELEASE_URL=http:/],
+    fails: ['delay', /rejects its token.*audience RELEASE_URL=http:/],
   },
   'a release that gives up on the probe topic, and makes a later task': {
     releaseLacks: ['pubsub.publisher', 'shop-probe'],
@@ -263,7 +284,10 @@ test('it passes through a release on App Engine, and with a dead-letter policy t
     .subscription('billing')
     .iam.setPolicy({ bindings: [{ role: 'roles/pubsub.subscriber', members: [agent] }] });
   const { code, steps } = await doctor();
-  expect([code, steps.filter(({ status }) => status !== 'ok')]).toEqual([0, []]);
+  expect([code, steps.filter(({ status }) => status !== 'ok').map(({ name }) => name)]).toEqual([
+    0,
+    ['push URLs', 'schedules'],
+  ]);
   expect(calls).toContain('/tasks/release');
 });
 

@@ -2,7 +2,8 @@ import { expect, test } from 'vitest';
 import { nonEmpty, ourFiles, textOf } from './source.ts';
 
 test('only core/gcloud.ts builds gcloud commands', () => {
-  const command = /(?<!\* )gcloud (auth|firestore|iam|logging|projects|pubsub|services|tasks|\$\{)/;
+  const command =
+    /(?<!\* )gcloud (auth|firestore|iam|logging|projects|pubsub|run|scheduler|services|tasks|\$\{)/;
   expect(ourFiles('src').filter((path) => command.test(textOf(path)))).toEqual([
     'src/shared/core/gcloud.ts',
   ]);

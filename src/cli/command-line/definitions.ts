@@ -562,7 +562,7 @@ export const commands = {
     about: 'finds problems, and prints the command that fixes each',
     flags: doctorFlags,
     notes: `Without --live it changes nothing. It finds subscriptions, queues and dead-letter topics from what running services have registered; SUBSCRIPTION, TASK_QUEUES, DEAD_LETTER_TOPIC and the other variables override that. What it cannot read is listed as not checked. ${reached(...database)}
-With --live it also sends its own messages through the probe topic, the database and the queue, and cleans up afterwards. It never calls your handlers.
+With --live it also sends its own messages through the probe topic, the database and the queue, probes the push and release URLs, checks the Cloud Scheduler jobs, and cleans up afterwards. It never calls your handlers.
 Exit code 0: no problem in what was checked; 1: a problem was found; 2: it could not run, could check nothing, or was interrupted.`,
     examples: [
       ['pubsub-toolkit doctor', 'check every service of the project'],

@@ -62,6 +62,9 @@ export async function told<T>(
 
 const [permissionDenied, unauthenticated] = [7, 16];
 
+/** Whether an error says that an API is not enabled in the project. */
+export const isDisabledApi = (text: string): boolean => /has not been used|is disabled/.test(text);
+
 export async function reachOf(
   name: ServiceName,
   place: Asking,
@@ -79,8 +82,7 @@ export async function reachOf(
     if (status === unauthenticated || text.includes('default credentials'))
       return { value: 'stranger' };
     // Whoever refuses one question may answer others.
-    if (status === permissionDenied)
-      return { value: /has not been used|is disabled/.test(text) ? 'disabled' : 'answers' };
+    if (status === permissionDenied) return { value: isDisabledApi(text) ? 'disabled' : 'answers' };
     const address = emulators[name];
     return address === undefined
       ? { unchecked: text }

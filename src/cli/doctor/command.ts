@@ -87,6 +87,7 @@ export async function runDoctor(
       environment,
       scope,
       subscriptions,
+      functionSubscriptions: subscription.length > 0 ? [] : (output?.functionSubscriptions ?? []),
       postgres,
       location,
       print,

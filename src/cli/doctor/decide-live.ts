@@ -2,6 +2,7 @@ import { withoutSecrets } from '../../shared/core/gcloud.ts';
 import { fullSubscriptionName, fullTopicName } from '../../shared/core/message.ts';
 import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
 import type { Binding, TaskState } from '../../shared/google/admin.ts';
+import { httpStatusOf, isSettled, platformRefusalOf, releaseRefusalOf } from './decide-routes.ts';
 import type { Finding, FoundSubscription, Outcome, Place, Subscription, Told } from './facts.ts';
 import { fixesFor } from './fixes.ts';
 
@@ -210,9 +211,6 @@ export function decideProbeTopic(
   return undefined;
 }
 
-/** A cold start may fail an attempt or two. */
-const attemptsBeforeFailure = 3;
-
 export type Releasing = {
   readonly release: ReleaseTarget;
   readonly queue: string;
@@ -220,6 +218,8 @@ export type Releasing = {
   readonly isOwnTopic: boolean;
   /** Whether the release has written to the probe's ledger entry. */
   readonly hasClaimed: boolean;
+  /** The HTTP status that it gave to a probe, after it had refused the task. */
+  readonly refusal?: number | undefined;
 };
 
 const nameOf = (release: ReleaseTarget) =>
@@ -273,27 +273,25 @@ export const decideGivenUp = (place: Place, probe: Releasing): Outcome =>
     ? unpublished(place, probe, 'it reached DELAY_MAX_ATTEMPTS')
     : untouched(place, probe, 'it gave up');
 
+/** The task has succeeded, and its message is still waiting. */
+export const decideEnded = (probe: Releasing): Outcome =>
+  failed(
+    probe,
+    'it completed the task without publishing the message: another route answers POST /tasks/release, or the release reads another database',
+    'export RELEASE_URL=URL-OF-THE-RELEASE',
+  );
+
 /**
  * Why the release does not publish the delayed probe; `undefined` while its task may still succeed.
  */
 export function decideRelease(
   place: Place,
-  { dispatchCount = 0, lastAttempt }: TaskState,
+  task: TaskState,
   probe: Releasing,
 ): Outcome | undefined {
-  const { code = 0, message = '' } = lastAttempt?.responseStatus ?? {};
-  // Cloud Tasks reports the HTTP status in the message, and as the nearest gRPC code.
-  const status = Number(
-    /status code (\d{3})/i.exec(message)?.[1] ?? { 5: 404, 7: 403, 16: 401, 13: 500 }[code] ?? 0,
-  );
-  const isFinal = status >= 400 && status < 500 && status !== 409 && status !== 429;
-  if (
-    code === 0 ||
-    status === 409 ||
-    status === 429 ||
-    (!isFinal && dispatchCount < attemptsBeforeFailure)
-  )
-    return undefined;
+  const status = httpStatusOf(task);
+  if (!isSettled(task) || status === 409 || status === 429) return undefined;
+  const message = task.lastAttempt?.responseStatus?.message ?? '';
   const { release, queue, hasClaimed } = probe;
   const fixes = fixesFor(place);
   const isUrl = 'url' in release;
@@ -302,15 +300,23 @@ export function decideRelease(
     ? ['RELEASE_URL', 'export RELEASE_URL=URL-OF-THE-RELEASE']
     : ['RELEASE_SERVICE', 'export RELEASE_SERVICE=SERVICE'];
   if (hasClaimed) return unpublished(place, probe, message);
+  const known = releaseRefusalOf(place, release, queue, probe.refusal);
+  if (known) return fault(known.why, known.command);
   if (status === 401 || status === 403) {
     const token = isUrl
       ? `RELEASE_ACCOUNT=${release.account}, the audience RELEASE_URL=${release.url}, and `
       : '';
-    const invoker = isUrl ? '; behind Cloud Run that account also needs roles/run.invoker' : '';
-    return fault(
-      `it rejects the task (${status}). It must have ${token}${queue} in TASK_QUEUES${invoker}`,
-      fixes.showReleaseLog(),
-    );
+    const needs = `${token}${queue} in TASK_QUEUES`;
+    if (!isUrl)
+      return fault(
+        `it rejects the task (${status}). It must have ${needs}`,
+        fixes.showReleaseLog(),
+      );
+    const { why, command } = platformRefusalOf(place, status, {
+      url: release.url,
+      token: { account: release.account, audience: release.url },
+    });
+    return fault(`${why}. A release up to 0.3.0 answers the same unless it has ${needs}`, command);
   }
   if (status === 500) return untouched(place, probe, 'it returns 500');
   if (status > 500 && place.postgres)

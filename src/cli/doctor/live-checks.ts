@@ -15,6 +15,7 @@ import {
 } from './decide.ts';
 import { checkedIndexes, soundQueue } from './decide-checked.ts';
 import { decideFields } from './decide-fields.ts';
+import { decideJobs, wantedJobsOf } from './decide-jobs.ts';
 import {
   decideForwarding,
   decideGrants,
@@ -23,6 +24,7 @@ import {
   type Permission,
 } from './decide-live.ts';
 import { decidePostgres } from './decide-postgres.ts';
+import type { PushRoute } from './decide-routes.ts';
 import {
   type Fields,
   type Finding,
@@ -226,6 +228,16 @@ export async function checkPushes(
     return decideGrants(live, `account ${email}`, email, needed, held);
   });
   return merged([...outcomes, ...(await Promise.all(grants))]);
+}
+
+export async function checkJobs(
+  { place, readJobs }: Live,
+  routes: readonly PushRoute[],
+): Promise<Outcome> {
+  const wanted = wantedJobsOf(routes);
+  if (wanted.length === 0) return skipped('schedules', 'no push service that needs one was found');
+  if (!readJobs) return skipped('schedules', 'an emulator has no Cloud Scheduler');
+  return decideJobs(place, wanted, await told(place, readJobs));
 }
 
 export const noQueues = 'TASK_QUEUES is not set';

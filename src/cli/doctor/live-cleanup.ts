@@ -19,7 +19,9 @@ const longestAttemptMs = 660_000;
 
 const unlessGone = (deleting: Promise<unknown>) =>
   deleting.catch((error: unknown) => {
-    if (statusOf(error) !== grpcCode.notFound) throw error;
+    // A completed task gives FAILED_PRECONDITION for a while.
+    const status = statusOf(error);
+    if (status !== grpcCode.notFound && status !== grpcCode.failedPrecondition) throw error;
   });
 
 /**
@@ -79,6 +81,16 @@ async function untilIdle({ place, admin }: Live, { queue, id }: TaskName): Promi
   }
 }
 
+/** Deletes the tasks that have probed URLs, and their temporary queue. It may be repeated. */
+export async function removeRouteProbes({ admin }: Live, names: readonly string[] = []) {
+  const queues = names.filter((name) => !name.includes('/tasks/'));
+  const tasks = names.filter((name) => !queues.some((queue) => name.startsWith(queue)));
+  await Promise.all([
+    ...queues.map((queue) => unlessGone(admin.deleteQueue(queue))),
+    ...tasks.map((task) => unlessGone(admin.deleteTask(task))),
+  ]);
+}
+
 /**
  * Deletes the tasks, documents and temporary resources of a run. It may be repeated.
  * @returns whether nothing is left, which is not so while the release may still be working on its
@@ -106,6 +118,7 @@ export async function cleanUp(live: Live, store: ProbeStore, run: ProbeRun): Pro
     }),
     run.hasOwnTopic && deleteTopic(),
     run.ownQueue !== '' && unlessGone(admin.deleteQueue(run.ownQueue)),
+    removeRouteProbes(live, run.routeResources),
   ]);
   for (const result of [...ended, ...deleted])
     if (result.status === 'rejected') throw result.reason;

@@ -23,4 +23,13 @@ export type Live = {
   readonly runtime: OpenRuntime;
   readonly pubsub: PubSub;
   readonly admin: CloudAdmin;
+  /** Absent on an emulator, which has no Cloud Scheduler. */
+  readonly readJobs: CloudAdmin['jobs'] | undefined;
 };
+
+/** The account of a person, whose email is unknown. */
+export const unknownAccount = 'ACCOUNT';
+
+/** Who needs a role that only `doctor` uses. */
+export const memberOf = ({ account }: Live): string =>
+  account === unknownAccount ? 'user:EMAIL' : account;

@@ -34,7 +34,8 @@ export function createLock(store: ProbeStore, run: ProbeRun, onLost: () => void)
   const renewLater = () => {
     cancel = system.clock.after(renewEveryMs, () => {
       // After a failure the next renewal tries again.
-      writing = renew()
+      writing = writing
+        .then(renew)
         .catch(() => {})
         .then(() => held && renewLater());
     });
@@ -71,6 +72,19 @@ export function createLock(store: ProbeStore, run: ProbeRun, onLost: () => void)
       const taking = take();
       writing = taking.catch(() => {});
       return taking;
+    },
+    /** Replaces the entry of this run, if it holds the lock. Call it before creating more. */
+    update(changed: ProbeRun): Promise<void> {
+      const updating = writing.then(async () => {
+        if (!held) return;
+        const { record, version } = held;
+        const runs = record.runs.map((one) => (one.name === run.name ? changed : one));
+        if (await write({ ...record, rev: record.rev + 1, runs }, version)) return;
+        onLost();
+        throw new Error('another doctor --live has taken over');
+      });
+      writing = updating.catch(() => {});
+      return updating;
     },
     /** The runs to clean up after, this one last; none unless it holds the lock. */
     async runs(): Promise<readonly ProbeRun[]> {

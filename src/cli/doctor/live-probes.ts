@@ -11,12 +11,14 @@ import { createEntryTask, taskNamesOf } from '../../shared/delay/entries.ts';
 import { ledgerKeyOf } from '../../shared/delay/ledger.ts';
 import type { ProbeRun } from '../../shared/store/probes.ts';
 import { told } from './ask.ts';
-import { decideGivenUp, decideRelease } from './decide-live.ts';
+import { decideEnded, decideGivenUp, decideRelease } from './decide-live.ts';
+import { httpStatusOf, isRefusal } from './decide-routes.ts';
 import type { Outcome } from './facts.ts';
 import type { Live } from './live-context.ts';
 import { namesOf } from './live-names.ts';
+import type { RouteProbes } from './live-routes.ts';
 import type { Until } from './live-steps.ts';
-import { followUpsOf } from './live-tasks.ts';
+import { followUpsOf, readTask } from './live-tasks.ts';
 
 const delayMs = 1_000;
 /** How long a running worker has to release a stored probe. */
@@ -35,6 +37,7 @@ export function createProbes(
   run: ProbeRun,
   topic: string,
   clients: Pick<RuntimeDependencies, 'authClient'>,
+  routes: RouteProbes,
 ) {
   const { place, environment, settings, admin } = live;
   const names = namesOf(run);
@@ -272,22 +275,26 @@ export function createProbes(
           return ok('delay', `${by} published a delayed message ${lateMs} ms after its due time`);
         }
         if (record.state === 'fired') return undefined;
-        const state = await told(place, () => admin.task(task));
-        if (
-          'unchecked' in state &&
-          !(followUp && 'value' in (await told(place, () => admin.task(followUp))))
-        )
-          return undefined;
+        const state = await readTask(live, task);
+        if ('unchecked' in state) return undefined;
+        const later = state.value || !followUp ? undefined : await readTask(live, followUp);
+        if (later && 'unchecked' in later) return undefined;
         // Read after the task, so that it shows what the failed attempt wrote. A claimed entry
         // never becomes pending again.
-        const { state: now } = (await entryOf(names.delayed)).record;
+        const latest = await entryOf(names.delayed);
+        const { state: now } = latest.record;
         const releasing = { ...probe, hasClaimed: now === 'releasing' };
-        return (
-          now !== 'fired' &&
-          ('value' in state
-            ? decideRelease(place, state.value, releasing)
-            : decideGivenUp(place, releasing))
-        );
+        if (now === 'fired') return undefined;
+        if (later?.value) return decideGivenUp(place, releasing);
+        if (!state.value)
+          return now === 'pending' && latest.task === task && decideEnded(releasing);
+        // A release up to 0.2.0 would keep an unknown task, so only one that refuses tasks gets a
+        // probe, which asks for the reason.
+        const refusal =
+          now === 'pending' && isRefusal(httpStatusOf(state.value))
+            ? await routes.askRelease(until, config.delays.release, first.queue)
+            : undefined;
+        return decideRelease(place, state.value, { ...releasing, refusal });
       });
     },
 

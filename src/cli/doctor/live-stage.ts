@@ -12,11 +12,12 @@ import { decideProbeTopic } from './decide-live.ts';
 import { merged, type Outcome } from './facts.ts';
 import { fixesFor } from './fixes.ts';
 import { checkPubsubGrants } from './live-checks.ts';
-import { cleanUp, purge } from './live-cleanup.ts';
+import { cleanUp, purge, removeRouteProbes } from './live-cleanup.ts';
 import type { Live } from './live-context.ts';
 import { createLock } from './live-lock.ts';
 import { namesOf } from './live-names.ts';
 import { createProbes } from './live-probes.ts';
+import { createRouteProbes } from './live-routes.ts';
 import type { Until } from './live-steps.ts';
 import { readSubscription, readTopic } from './read-pubsub.ts';
 
@@ -59,7 +60,10 @@ export async function createStage(
   };
   const subscription = shortName(topic);
   const lock = createLock(store, run, onLost);
-  const probes = createProbes(live, run, topic, clients);
+  const routes = createRouteProbes(live, name, (routeResources) =>
+    lock.update({ ...run, routeResources }),
+  );
+  const probes = createProbes(live, run, topic, clients, routes);
   /** What was refused was not created, and its deletion would be refused too. */
   let toClean = { ...run, hasOwnTopic: false, ownQueue: '' };
   let isPulling = false;
@@ -131,6 +135,7 @@ export async function createStage(
 
   return {
     probes,
+    routes,
     /** Whether delayed probes have a queue, or need none. */
     hasQueue: () => storesTasks || settings.TASK_QUEUES !== '' || toClean.ownQueue !== '',
 
@@ -157,8 +162,14 @@ export async function createStage(
     },
 
     async cleanUp(): Promise<Outcome> {
-      await Promise.all([probes.close(), creating]);
+      const [routeResources] = await Promise.all([routes.close(), probes.close(), creating]);
+      toClean = { ...toClean, routeResources };
       const runs = await lock.runs();
+      // A deployment without a database has no lock.
+      if (runs.length === 0 && routeResources.length > 0) {
+        await removeRouteProbes(live, routeResources);
+        return { checked: [{ what: 'cleanup', found: 'the tasks are removed' }] };
+      }
       if (runs.length === 0)
         return { notChecked: [{ what: 'cleanup', why: 'this run has nothing to remove' }] };
       const left: ProbeRun[] = [];

@@ -1,6 +1,17 @@
 import type { TaskName } from '../../shared/core/ports.ts';
 import type { DelayRecord } from '../../shared/delay/ledger.ts';
 import { ledgerTaskId, taskQueueOf } from '../../shared/delay/tasks.ts';
+import type { TaskState } from '../../shared/google/admin.ts';
+import { grpcCode } from '../../shared/google/grpc.ts';
+import { told } from './ask.ts';
+import type { Live } from './live-context.ts';
+
+/** The value is `undefined` once the task has ended. */
+export const readTask = ({ place, admin }: Live, task: string) =>
+  told<TaskState | undefined>(place, () => admin.task(task), [
+    [grpcCode.notFound, undefined],
+    [grpcCode.failedPrecondition, undefined],
+  ]);
 
 /** The least time between two of these tasks. */
 const intervalMs = 60_000;

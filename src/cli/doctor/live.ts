@@ -1,6 +1,7 @@
 import { configOf } from '../../runtime/config/config.ts';
 import { findProject, openRuntime } from '../../runtime/open.ts';
 import { invalid, ToolkitError, textOf } from '../../shared/core/errors.ts';
+import { lazy } from '../../shared/core/lazy.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { type Environment, trimAndUnquote } from '../../shared/core/options.ts';
 import { system, waitAtMost } from '../../shared/core/time.ts';
@@ -19,12 +20,13 @@ import type { Scope } from './decide-scope.ts';
 import { type Index, merged, type Outcome, type Subscription } from './facts.ts';
 import { exitCodeOf, locatedOutcome, summaryLines } from './lines.ts';
 import * as checks from './live-checks.ts';
-import type { Live } from './live-context.ts';
+import { type Live, unknownAccount } from './live-context.ts';
 import { createStage } from './live-stage.ts';
 import { createSteps, stepLines } from './live-steps.ts';
 import { fieldsOf, indexesOf } from './read-indexes.ts';
 import type { PostgresTarget } from './read-postgres.ts';
 import { readSubscription } from './read-pubsub.ts';
+import { readRoutes } from './read-routes.ts';
 import { soundSettings } from './sound-settings.ts';
 
 export type LiveCall = {
@@ -32,12 +34,15 @@ export type LiveCall = {
   readonly environment: Environment;
   readonly scope: Scope;
   readonly subscriptions: readonly string[];
+  /** Only their URLs and schedules are checked: the service has no grants on them. */
+  readonly functionSubscriptions: readonly string[];
   readonly postgres: PostgresTarget | undefined;
   readonly location: Location;
   readonly print: (line: string) => void;
   readonly say: (step: string) => void;
 };
 
+type Stage = Awaited<ReturnType<typeof createStage>>;
 type Run = ReturnType<typeof createSteps>['run'];
 
 const signals = ['SIGINT', 'SIGTERM'] as const;
@@ -53,6 +58,7 @@ export async function runLive({
   environment: given,
   scope,
   subscriptions,
+  functionSubscriptions,
   postgres,
   location,
   print,
@@ -94,10 +100,12 @@ export async function runLive({
     settings,
     environment,
     scope,
-    account: identity?.email ?? 'ACCOUNT',
+    account: identity?.email ?? unknownAccount,
     runtime,
     pubsub: await runtime.pubsub(),
     admin,
+    // A service needs no role on Cloud Scheduler, so its jobs are read without impersonation.
+    readJobs: isLocal ? undefined : cloudAdmin(place).jobs,
   };
 
   const stop = new AbortController();
@@ -138,7 +146,9 @@ export async function runLive({
       const names = subscriptions.map((name) => nameIn(name, place));
       const obstacles = await check(live, run, flags.topic, names);
       try {
-        await probe(stage, run, scope, obstacles);
+        const setUpFailure = await probe(stage, run, scope, obstacles);
+        const pushed = [...names, ...functionSubscriptions.map((name) => nameIn(name, place))];
+        await checkRoutes(live, stage, run, pushed, setUpFailure || obstacles.tasks);
       } finally {
         await run('cleanup', stage.cleanUp, false);
       }
@@ -230,10 +240,10 @@ async function reachServices({ place, scope, runtime, pubsub }: Live, run: Run):
 }
 
 /**
- * Why probes cannot be sent: all of them, those that query, and the delayed ones. A cause is
- * reported once, by its own step.
+ * Why probes cannot be sent: all of them, those that query, the delayed ones, and those of URLs. A
+ * cause is reported once, by its own step.
  */
-type Obstacles = { readonly [Kind in 'all' | 'queries' | 'delays']: string | false };
+type Obstacles = { readonly [Kind in 'all' | 'queries' | 'delays' | 'tasks']: string | false };
 
 /** Runs a step, or lists it with the reason why it is left out. */
 const runUnless =
@@ -278,7 +288,7 @@ async function check(
   });
   await run('topics', () => checks.checkTopics(live, topics, subscriptions));
   await run('dead-letter grants', () => checks.checkForwarding(live, subscriptions));
-  await run('push', () => checks.checkPushes(live, subscriptions));
+  const hasPushes = await run('push', () => checks.checkPushes(live, subscriptions));
   const { storesTasks } = runtime.config.delays;
   const hasQueues = storesTasks || (await run('queues', () => checks.checkQueues(live)));
   const hasRelease =
@@ -289,15 +299,17 @@ async function check(
     delays:
       (!hasQueues && 'the step "queues" failed') ||
       (!hasRelease && 'the step "release database" failed'),
+    tasks: (!hasQueues && 'the step "queues" failed') || (!hasPushes && 'the step "push" failed'),
   };
 }
 
+/** @returns why no further probe can be sent */
 async function probe(
-  { probes, setUp, hasQueue }: Awaited<ReturnType<typeof createStage>>,
+  { probes, setUp, hasQueue }: Stage,
   run: Run,
   { without, usesRedis }: Scope,
   obstacles: Obstacles,
-): Promise<void> {
+): Promise<string | false> {
   const unless = runUnless(run);
   if (usesRedis) await run('Redis', () => redisOf({ usesRedis }));
   const isSetUp = await unless(obstacles.all, 'probe setup', setUp);
@@ -313,4 +325,20 @@ async function probe(
     probes.cancel,
   );
   await unless(without.deadLetters || all || obstacles.queries, 'dead letter', probes.deadLetter);
+  return !without.database && all;
+}
+
+/** Checks what calls the services from outside: pushes and schedules. */
+async function checkRoutes(
+  live: Live,
+  { routes }: Stage,
+  run: Run,
+  subscriptions: readonly string[],
+  obstacle: string | false,
+): Promise<void> {
+  const read = lazy(() => readRoutes(live, subscriptions));
+  await runUnless(run)(obstacle, 'push URLs', async (until) =>
+    routes.probePushes(until, await read()),
+  );
+  await run('schedules', async () => checks.checkJobs(live, (await read()).routes));
 }

@@ -9,6 +9,8 @@ export type TerraformOutput = {
   readonly variables: Variables;
   /** The full names in the output of that name. */
   readonly subscriptions: readonly string[];
+  /** With the variables of one output, the subscriptions of the root module's functions. */
+  readonly functionSubscriptions?: readonly string[];
   /**
    * For a root module without a release: its features, and the subscription of the function whose
    * variables these are.
@@ -45,7 +47,14 @@ export function parseTerraformOutput(file: Uint8Array): TerraformOutput {
     isVariables(output?.value) ? [[name, output.value] as const] : [],
   );
   const [first] = maps;
-  if (first && maps.length === 1) return { variables: first[1], subscriptions: [] };
+  if (first && maps.length === 1) {
+    const functionSubscriptions = fullNames(features.map((feature) => byKey[feature]));
+    return {
+      variables: first[1],
+      subscriptions: [],
+      ...(functionSubscriptions.length > 0 && { functionSubscriptions }),
+    };
+  }
   const byFunction = Object(outputs.environment?.value ?? outputs);
   const deployed = features.filter((feature) => isVariables(byFunction[feature]));
   const [own] = deployed;

@@ -37,6 +37,19 @@ function pushFlags({ url, token, isUnwrapped }: PushSettings): string[] {
   ];
 }
 
+const memberOf = (account: string): string =>
+  account.startsWith('user:') ? account : `serviceAccount:${account}`;
+
+/** A Cloud Scheduler job that posts to a URL with an OIDC token. */
+export type JobTarget = { readonly url: string; readonly token: CallerToken };
+
+const jobFlags = ({ url, token }: JobTarget): string[] => [
+  flag('uri', withoutSecrets(url)),
+  '--http-method=POST',
+  flag('oidc-service-account-email', token.account),
+  flag('oidc-token-audience', withoutSecrets(token.audience)),
+];
+
 const resourceName = /^projects\/([^/]+)\/(?:locations\/([^/]+)\/)?\w+\/([^/]+)$/;
 
 /** The commands for a project. A full resource name selects its own project. */
@@ -54,17 +67,13 @@ export function gcloudIn(projectId = 'PROJECT') {
     return inProject(project, 'pubsub', command, quoted(id), ...flags);
   };
   /** Without a location, `gcloud` asks App Engine for one, and fails if there is no application. */
-  const queues = (verb: string, name: string, ...flags: readonly string[]) => {
-    const { project, location, id } = partsOf(name);
-    return inProject(
-      project,
-      'tasks queues',
-      verb,
-      quoted(id),
-      flag('location', location),
-      ...flags,
-    );
-  };
+  const regional =
+    (group: string) =>
+    (verb: string, name: string, ...flags: readonly string[]) => {
+      const { project, location, id } = partsOf(name);
+      return inProject(project, group, verb, quoted(id), flag('location', location), ...flags);
+    };
+  const [queues, jobs] = [regional('tasks queues'), regional('scheduler jobs')];
   /** `gcloud` looks for a short topic name in the project of the subscription. */
   const topicFlag = (name: string, topic: string, subscription: string) => {
     const { project, id } = partsOf(topic);
@@ -123,6 +132,35 @@ export function gcloudIn(projectId = 'PROJECT') {
 
     resumeQueue: (name: string) => queues('resume', name),
 
+    /** A job that runs every minute. */
+    createJob: (name: string, target: JobTarget) =>
+      jobs('create http', name, flag('schedule', '* * * * *'), ...jobFlags(target)),
+
+    updateJob: (name: string, target: JobTarget) => jobs('update http', name, ...jobFlags(target)),
+
+    resumeJob: (name: string) => jobs('resume', name),
+
+    runJob: (name: string) => jobs('run', name),
+
+    /** Lets an account call a Cloud Run service or function. */
+    grantInvoker: (account: string, service = 'SERVICE', region = 'REGION') =>
+      gcloud(
+        'run services add-iam-policy-binding',
+        quoted(service),
+        flag('region', region),
+        flag('member', memberOf(account)),
+        '--role=roles/run.invoker',
+      ),
+
+    /** Keeps the service's other variables. */
+    setVariables: (assignments: string, service = 'SERVICE', region = 'REGION') =>
+      gcloud(
+        'run services update',
+        quoted(service),
+        flag('region', region),
+        flag('update-env-vars', assignments),
+      ),
+
     /** The location is permanent and sets the price, so it is left to the user. */
     createDatabase: (database: string) =>
       gcloud('firestore databases create', flag('database', database), '--location=LOCATION'),
@@ -149,10 +187,13 @@ export function gcloudIn(projectId = 'PROJECT') {
           : orders.map((order) => flag('index', `order=${order.toLowerCase()}`))),
       ),
 
-    /** @param on a full resource name or the email of a service account; by default the project */
+    /**
+     * @param account the email of a service account, or a member such as `user:EMAIL`
+     * @param on a full resource name or the email of a service account; by default the project
+     */
     grant(role: string, account = 'ACCOUNT', on = ''): string {
       const verb = 'add-iam-policy-binding';
-      const binding = [flag('member', `serviceAccount:${account}`), flag('role', `roles/${role}`)];
+      const binding = [flag('member', memberOf(account)), flag('role', `roles/${role}`)];
       const [, kind] = /\/(topics|subscriptions|queues|services)\/[^/]+$/.exec(on) ?? [];
       if (kind === 'queues') return queues(verb, on, ...binding);
       if (kind === 'services') {

@@ -26,6 +26,20 @@ export type TaskState = {
   };
 };
 
+/** A Cloud Scheduler job. */
+export type Job = {
+  readonly name: string;
+  readonly state?: string;
+  readonly httpTarget?: {
+    readonly uri?: string;
+    readonly httpMethod?: string;
+    readonly oidcToken?: { readonly serviceAccountEmail?: string; readonly audience?: string };
+  };
+  readonly lastAttemptTime?: string;
+  /** Of the last attempt, as a gRPC code. It is absent after a success, and -1 before the first. */
+  readonly status?: { readonly code?: number };
+};
+
 type CloudAdminParts = {
   readonly projectId: string;
   readonly database: string;
@@ -79,29 +93,33 @@ export function cloudAdmin({
     service('cloudtasks', emulators.tasks),
   ];
   const [iam, projects] = [service('iam', emulators.pubsub), service('cloudresourcemanager')];
+  const scheduler = service('cloudscheduler');
   const name = `projects/${projectId}/databases/${database}`;
   const headers = { 'x-goog-request-params': `name=${encodeURIComponent(name)}` };
 
-  const list = async <Item>(
-    member: 'indexes' | 'fields',
-    collection: string,
-    query: Record<string, string> = {},
+  const allPages = async <Item>(
+    ask: typeof iam,
+    member: 'indexes' | 'fields' | 'locations' | 'jobs',
+    { query, ...call }: Omit<RestCall, 'retryOn'>,
   ): Promise<Item[]> => {
     const items: Item[] = [];
     let pageToken = '';
     do {
-      const page = await firestore<
-        { [Member in typeof member]?: Item[] } & { nextPageToken?: string }
-      >({
-        path: `${name}/collectionGroups/${collection}/${member}`,
+      const page = await ask<{ [Member in typeof member]?: Item[] } & { nextPageToken?: string }>({
+        ...call,
         query: { ...query, ...(pageToken && { pageToken }) },
-        headers,
       });
       items.push(...(page[member] ?? []));
       pageToken = page.nextPageToken ?? '';
     } while (pageToken !== '');
     return items;
   };
+  const list = <Item>(member: 'indexes' | 'fields', collection: string, query = {}) =>
+    allPages<Item>(firestore, member, {
+      path: `${name}/collectionGroups/${collection}/${member}`,
+      query,
+      headers,
+    });
 
   const granted = async (
     ask: typeof iam,
@@ -147,6 +165,25 @@ export function cloudAdmin({
         })
       ).bindings ?? [],
     task: (task: string) => tasks<TaskState>({ version: 'v2', path: task }),
+    /** @param task in the JSON form of the REST API */
+    createTask: (queue: string, task: object) =>
+      tasks({ version: 'v2', path: `${queue}/tasks`, body: { task } }),
+    deleteTask: (task: string) => tasks({ version: 'v2', path: task, method: 'DELETE' }),
+    createQueue: (queue: string, retryConfig: object) =>
+      tasks({
+        version: 'v2',
+        path: queue.slice(0, queue.lastIndexOf('/')),
+        body: { name: queue, retryConfig },
+      }),
+    /** The project's Cloud Scheduler jobs in every region. Google Cloud only. */
+    async jobs(): Promise<Job[]> {
+      const path = `projects/${projectId}/locations`;
+      const regions = await allPages<{ locationId: string }>(scheduler, 'locations', { path });
+      const inRegions = regions.map(({ locationId }) =>
+        allPages<Job>(scheduler, 'jobs', { path: `${path}/${locationId}/jobs` }),
+      );
+      return (await Promise.all(inRegions)).flat();
+    },
     deleteQueue: (queue: string) => tasks({ version: 'v2', path: queue, method: 'DELETE' }),
   };
 }

@@ -10,6 +10,8 @@ export type ProbeRun = {
   readonly hasOwnTopic: boolean;
   /** The full name of a queue that it may have created on an emulator, or empty. */
   readonly ownQueue: string;
+  /** The full names of the tasks, and of a temporary queue, with which it may have probed URLs. */
+  readonly routeResources?: readonly string[];
 };
 
 /** Lets one run probe at a time (**wire**). `runs` lists those that have not been cleaned up. */

@@ -10,9 +10,11 @@ import tls from 'node:tls';
 import { status } from '../../../src/emulator/core/grpc.ts';
 import type { Grant } from '../../../src/emulator/iam/grants.ts';
 import type { Emulator } from '../../../src/emulator/server.ts';
+import type { Job } from '../../../src/shared/google/admin.ts';
 import { makeCertificate } from './certificate.ts';
 import { createGrpcForwarder, forwardRest } from './forward.ts';
 import { metadataOf } from './metadata.ts';
+import { schedulerAnswerOf } from './scheduler.ts';
 import { createTokens } from './tokens.ts';
 
 export type FrontOptions = {
@@ -23,6 +25,8 @@ export type FrontOptions = {
    * `expireTokens`.
    */
   readonly tokenSeconds?: number;
+  /** The jobs of Cloud Scheduler, which the emulator lacks. */
+  readonly jobs?: () => readonly Job[];
 };
 
 /** A call that has reached the front. */
@@ -93,7 +97,7 @@ const ignore = () => {};
  */
 export async function startCloudFront(
   emulator: Emulator,
-  { projectId, tokenSeconds = 3_599 }: FrontOptions,
+  { projectId, tokenSeconds = 3_599, jobs = () => [] }: FrontOptions,
 ): Promise<CloudFront> {
   const folder = await mkdtemp(join(tmpdir(), 'ptk-front-'));
   const { file, ...credentials } = await makeCertificate(folder);
@@ -183,6 +187,14 @@ export async function startCloudFront(
         expireTime: new Date(emulator.time.nowMs() + tokenSeconds * 1_000).toISOString(),
       });
     }
+    if (headers.host === 'cloudscheduler.googleapis.com')
+      return answer(
+        ...schedulerAnswerOf(
+          url ?? '',
+          grantsOf.get(tokens.accountOf(headers.authorization)?.email),
+          jobs(),
+        ),
+      );
     const outcome = admit('rest', headers.host, url, headers);
     if (typeof outcome === 'string') return forwardRest(request, response, outcome);
     const { code, httpStatus, message } = outcome;

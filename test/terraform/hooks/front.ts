@@ -18,6 +18,8 @@ export type FrontParts = {
   readonly mayInvoke: (email: string) => boolean;
   /** Where the service listens. */
   readonly target: () => string;
+  /** Whether the service gets tokens without their signatures, as it may on Cloud Run. */
+  readonly removesSignatures?: boolean;
 };
 
 const issuers = ['https://accounts.google.com'];
@@ -34,7 +36,12 @@ const notPassedOn = new Set([
  * What stands in front of a service on Cloud Run that takes no anonymous calls: a request goes
  * through with a token of Google's, made for this URL, of an account that may invoke the service.
  */
-export async function startFront({ identity, mayInvoke, target }: FrontParts): Promise<Front> {
+export async function startFront({
+  identity,
+  mayInvoke,
+  target,
+  removesSignatures,
+}: FrontParts): Promise<Front> {
   const counts = new Map<string, number>();
   const callers = new Set<string>();
   const verifier = new OAuth2Client();
@@ -65,6 +72,11 @@ export async function startFront({ identity, mayInvoke, target }: FrontParts): P
         answer.writeHead(403).end(reason);
         return;
       }
+      if (removesSignatures)
+        request.headers.authorization = String(request.headers.authorization).replace(
+          /[^.]+$/,
+          'SIGNATURE_REMOVED_BY_GOOGLE',
+        );
       const passed = await fetch(target() + request.url, {
         method: request.method ?? 'POST',
         headers: headersOf(request),

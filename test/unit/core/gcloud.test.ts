@@ -97,6 +97,12 @@ test('a shell passes every name on unchanged', () => {
     createQueue: own.createQueue(`projects/p/locations/${name}/queues/${name}`, '--x'),
     updateQueue: own.updateQueue(name, '--x'),
     resumeQueue: own.resumeQueue(name),
+    createJob: own.createJob(name, { url: name, token: { account: name, audience: name } }),
+    updateJob: own.updateJob(name, { url, token }),
+    resumeJob: own.resumeJob(name),
+    runJob: own.runJob(name),
+    grantInvoker: own.grantInvoker(name, name, name),
+    setVariables: own.setVariables(name, name, name),
     createDatabase: own.createDatabase(name),
     createIndex: own.createIndex(name, name, [name]),
     enableTtl: own.enableTtl(name, name, name),
@@ -108,5 +114,7 @@ test('a shell passes every name on unchanged', () => {
   const script = ['gcloud() { printf "%s\\0" "$@"; }', ...Object.values(commands)].join('\n');
   const words = execFileSync('bash', ['-c', script], { encoding: 'utf8' }).split('\0');
   expect(words.filter((word) => word.includes(name)).length).toBeGreaterThan(40);
-  expect(words.filter((word) => !/^[\w=:,./-]*$/.test(word.replace(name, '')))).toEqual([]);
+  expect(
+    words.filter((word) => !/^([\w=:,./@-]*|--schedule=[* ]+)$/.test(word.replace(name, ''))),
+  ).toEqual([]);
 });

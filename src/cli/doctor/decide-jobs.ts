@@ -1,0 +1,147 @@
+import { gcloudIn, type JobTarget, withoutSecrets } from '../../shared/core/gcloud.ts';
+import { grpcNames, shortName } from '../../shared/core/names.ts';
+import type { Job } from '../../shared/google/admin.ts';
+import { isDisabledApi } from './ask.ts';
+import { cloudRunOf, type PushRoute, showLogOf } from './decide-routes.ts';
+import { merged, type Outcome, type Place, type Told } from './facts.ts';
+
+/** A Cloud Scheduler job that a push service needs. */
+export type WantedJob = JobTarget & {
+  /** The last part of its path, and of the name that Terraform gives it. */
+  readonly command: string;
+  /** The accounts of the service's push subscriptions. */
+  readonly accounts: readonly string[];
+};
+
+/** As the Terraform modules schedule them. */
+const commands = { receive: ['work'], fifo: ['sweep', 'relay'], delay: ['relay'], dedup: [] };
+
+const originOf = (url = '') => URL.parse(url)?.origin;
+
+/** A Cloud Run service has two host names, of which only one shows its region. */
+function isSameService(url: string, other = ''): boolean {
+  const [[service, region], [otherService, otherRegion]] = [cloudRunOf(url), cloudRunOf(other)];
+  return (
+    originOf(url) === originOf(other) ||
+    (service !== undefined && service === otherService && !region !== !otherRegion)
+  );
+}
+
+export function wantedJobsOf(routes: readonly PushRoute[]): WantedJob[] {
+  const all = routes.flatMap(({ kind, url, token, isScheduled }) =>
+    (isScheduled ? commands[kind] : []).map((command) => ({
+      command,
+      url: `${originOf(url)}/${command}`,
+      token,
+    })),
+  );
+  return [...Map.groupBy(all, ({ url }) => url).values()].flatMap((same) =>
+    same.slice(0, 1).map((one) => ({ ...one, accounts: same.map(({ token }) => token.account) })),
+  );
+}
+
+/**
+ * The jobs that call the service's host, by their path or by Terraform's name for them: `work` may
+ * be mounted at any path.
+ */
+function jobsFor({ url, command, accounts }: WantedJob, jobs: readonly Job[]): Job[] {
+  const named = jobs.filter(
+    ({ name, httpTarget }) =>
+      name.endsWith(`-${command}`) ||
+      URL.parse(httpTarget?.uri ?? '')?.pathname.endsWith(`/${command}`),
+  );
+  const atHost = named.filter(({ httpTarget }) => isSameService(url, httpTarget?.uri));
+  if (atHost.length > 0) return atHost;
+  // A job with a wrong host is found by its name, which Terraform derives like the invoker's.
+  return named.filter(({ name }) =>
+    accounts.some((account) => shortName(name) === account.replace(/-invoker@.*/, `-${command}`)),
+  );
+}
+
+function decideJob(place: Place, wanted: WantedJob, job: Job): Outcome {
+  const gcloud = gcloudIn(place.projectId);
+  const {
+    name,
+    state = 'ENABLED',
+    httpTarget: { uri = '', httpMethod = 'POST', oidcToken } = {},
+  } = job;
+  const what = `job ${shortName(name)}`;
+  const fault = (why: string, command: string): Outcome => ({
+    findings: [{ level: 'error', what, why, command }],
+  });
+  const isAtPath = wanted.command === 'work' || URL.parse(uri)?.pathname === `/${wanted.command}`;
+  const url = isSameService(wanted.url, uri) && isAtPath ? uri : wanted.url;
+  const update = gcloud.updateJob(name, { url, token: wanted.token });
+  const shown = withoutSecrets(uri);
+  if (url !== uri) return fault(`it calls ${shown || 'no URL'} instead of ${url}`, update);
+  if (httpMethod !== 'POST')
+    return fault(`it uses ${httpMethod}, and only POST is answered`, update);
+  if (!oidcToken?.serviceAccountEmail) return fault('it sends no OIDC token', update);
+  if (state === 'PAUSED') return fault('it is paused', gcloud.resumeJob(name));
+  if (state !== 'ENABLED') return fault(`its state is ${state}`, update);
+  const code = job.status?.code ?? 0;
+  if (!job.lastAttemptTime || code < 0)
+    return {
+      notChecked: [
+        { what, why: 'it has not finished an attempt yet', command: gcloud.runJob(name) },
+      ],
+    };
+  if (code === 0)
+    return {
+      checked: [{ what, found: `it called ${shown} successfully at ${job.lastAttemptTime}` }],
+    };
+  const status = grpcNames[code] ?? code;
+  const failed = `its last attempt failed with ${status}`;
+  const { serviceAccountEmail: account, audience = uri } = oidcToken;
+  if (status === 'NOT_FOUND')
+    return fault(
+      `${failed}: the service has no route at ${shown}, or its ingress setting blocks the request`,
+      gcloud.updateJob(name, { url: 'URL', token: { account, audience } }),
+    );
+  if (status !== 'PERMISSION_DENIED' && status !== 'UNAUTHENTICATED')
+    return fault(`${failed}; the service's log says why`, showLogOf(place, uri));
+  if (account !== wanted.token.account || audience !== wanted.token.audience)
+    return fault(
+      `${failed}: its token has another account or audience than that of pushes`,
+      update,
+    );
+  return fault(
+    `${failed}: ${account} needs roles/run.invoker, or the service rejects the token and logs why`,
+    gcloud.grantInvoker(account, ...cloudRunOf(uri)),
+  );
+}
+
+export function decideJobs(
+  place: Place,
+  wanted: readonly WantedJob[],
+  found: Told<readonly Job[]>,
+): Outcome {
+  const gcloud = gcloudIn(place.projectId);
+  const isDisabled = 'unchecked' in found && isDisabledApi(found.unchecked);
+  if ('unchecked' in found && !isDisabled) {
+    const why = `Cloud Scheduler's jobs cannot be listed, which requires roles/cloudscheduler.viewer for your own account (${found.unchecked})`;
+    const command = gcloud.grant('cloudscheduler.viewer', 'user:EMAIL');
+    return { notChecked: [{ what: 'schedules', why, command }] };
+  }
+  const outcomes = wanted.map((one): Outcome => {
+    const jobs = jobsFor(one, 'value' in found ? found.value : []);
+    const outcomes = jobs.map((job) => decideJob(place, one, job));
+    // One working job is enough.
+    if (jobs.length > 0) return outcomes.find(({ checked }) => checked) ?? merged(outcomes);
+    const [service = 'SERVICE', region = 'LOCATION'] = cloudRunOf(one.url);
+    const name = `projects/${place.projectId}/locations/${region}/jobs/${service}-${one.command}`;
+    const enable = isDisabled ? `${gcloud.enableService('cloudscheduler.googleapis.com')} && ` : '';
+    const missing = {
+      what: `schedule of ${one.url}`,
+      command: enable + gcloud.createJob(name, one),
+    };
+    const why =
+      'no Cloud Scheduler job calls it, so work that a crash or a lost task leaves is not finished';
+    if (one.command !== 'work') return { findings: [{ ...missing, level: 'error', why }] };
+    // Doctor cannot tell whether one of these applies.
+    const unless =
+      "unless the service has cpu: 'always', or something else calls ptk.work or ptk.tick";
+    return { notChecked: [{ ...missing, why: `${why}, ${unless}` }] };
+  });
+  return merged(outcomes);
+}

@@ -1,0 +1,197 @@
+import { textOf } from '../../shared/core/errors.ts';
+import { gcloudIn } from '../../shared/core/gcloud.ts';
+import { shortName } from '../../shared/core/names.ts';
+import { pause, system } from '../../shared/core/time.ts';
+import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
+import { grpcCode } from '../../shared/google/grpc.ts';
+import { oidcFieldsOf } from '../../shared/google/safe-resources.ts';
+import { mostProbeAttempts, probeIdOf } from '../../shared/transports/route-probes.ts';
+import { wakeBodyOf } from '../../shared/wake/decide.ts';
+import { isDisabledApi, statusOf, told } from './ask.ts';
+import {
+  cloudRunOf,
+  decidePushProbe,
+  httpStatusOf,
+  isSettled,
+  type ProbeResult,
+  type PushRoute,
+} from './decide-routes.ts';
+import { merged, type Outcome } from './facts.ts';
+import { type Live, memberOf } from './live-context.ts';
+import type { Until } from './live-steps.ts';
+import { readTask } from './live-tasks.ts';
+import type { Routes } from './read-routes.ts';
+
+export type RouteProbes = ReturnType<typeof createRouteProbes>;
+
+const taskRoles = {
+  'cloudtasks.tasks.create': 'cloudtasks.enqueuer',
+  'cloudtasks.tasks.get': 'cloudtasks.viewer',
+  'cloudtasks.tasks.delete': 'cloudtasks.taskDeleter',
+};
+
+/** The request of a probe, which every version of the route's code ignores or rejects. */
+function requestOf({ kind, subscription, url, token }: PushRoute) {
+  const request = { url, ...oidcFieldsOf({ url, token }) };
+  // A function up to 0.3.0 would turn a POST into a dead letter.
+  if (kind !== 'receive') return { ...request, httpMethod: 'PUT' };
+  // A receiver of 0.3.0 takes this for a wake-up, and runs only what is due anyway.
+  const body = wakeBodyOf({ subscription: shortName(subscription), atMs: 0 });
+  const headers = { 'Content-Type': 'application/json' };
+  return { ...request, httpMethod: 'POST', headers, body: Buffer.from(body).toString('base64') };
+}
+
+/**
+ * Calls the URLs of a deployment with Cloud Tasks, which carry the same tokens as real requests. No
+ * topic or subscription is involved.
+ * @param list records the names of tasks and queues before they exist, for a later run's cleanup
+ */
+export function createRouteProbes(
+  live: Live,
+  run: string,
+  list: (names: readonly string[]) => Promise<void>,
+) {
+  const { place, runtime, admin } = live;
+  const { clock } = system;
+  const gcloud = gcloudIn(place.projectId);
+  const member = memberOf(live);
+  const created = new Set<string>();
+  const creating: Promise<unknown>[] = [];
+  let isClosed = false;
+
+  const create = <T>(name: string, call: () => Promise<T>): Promise<T | undefined> => {
+    if (isClosed) return Promise.reject(new Error('the run is over'));
+    created.add(name);
+    const work = async () => {
+      await list([...created]);
+      return call().catch((error: unknown) => {
+        // A repeated call finds what its first attempt has created.
+        if (statusOf(error) === grpcCode.alreadyExists) return undefined;
+        // What was refused does not exist, and its deletion may be refused too.
+        if (statusOf(error) === grpcCode.permissionDenied) created.delete(name);
+        throw error;
+      });
+    };
+    const done = work();
+    creating.push(done);
+    return done;
+  };
+
+  /** Gives up before the step does, so that one silent URL does not hide the others' results. */
+  const resultOf = (until: Until, task: string, deadlineMs: number): Promise<ProbeResult> =>
+    until('a probe has had no response', async () => {
+      const state = await readTask(live, task);
+      if ('value' in state && !state.value) return 'completed';
+      const known = 'value' in state ? state.value : undefined;
+      if (known && isSettled(known)) return known;
+      if (clock.monotonicMs() < deadlineMs) return undefined;
+      if ('unchecked' in state) throw new Error(state.unchecked);
+      if (!known?.dispatchCount && !known?.lastAttempt) return 'waiting';
+      return httpStatusOf(known) === 0 ? 'silent' : known;
+    });
+
+  /** A new queue may refuse tasks for a minute. @returns false if it still does at the deadline */
+  const createTask = async (queue: string, task: object, deadlineMs: number): Promise<boolean> => {
+    for (; !isClosed && clock.monotonicMs() < deadlineMs; await pause(clock, 1_000))
+      try {
+        await admin.createTask(queue, task);
+        return true;
+      } catch (error) {
+        const status = statusOf(error);
+        const isMissing = status === grpcCode.notFound || status === grpcCode.failedPrecondition;
+        if (!isMissing || !created.has(queue)) throw error;
+      }
+    return false;
+  };
+
+  const unchecked = (why: string, command: string): Outcome => ({
+    notChecked: [{ what: 'push URLs', why, command }],
+  });
+
+  /** The service's first queue, or else a temporary one. */
+  const openQueue = async (routes: readonly PushRoute[]): Promise<string | Outcome> => {
+    const [own] = runtime.config.delays.namedQueues;
+    if (own !== undefined) {
+      const held = await told(place, () => admin.queuePermissions(own, Object.keys(taskRoles)));
+      const lacking = Object.entries(taskRoles).filter(
+        ([permission]) => 'value' in held && !held.value.includes(permission),
+      );
+      if (lacking.length === 0) return own;
+      return unchecked(
+        `a probe is a task, and this account lacks ${lacking.map(([, role]) => `roles/${role}`).join(' and ')} on ${own}`,
+        lacking.map(([, role]) => gcloud.grant(role, member, own)).join(' && '),
+      );
+    }
+    const [region = 'us-central1'] = routes.flatMap(({ url }) => cloudRunOf(url)[1] ?? []);
+    const queue = `projects/${place.projectId}/locations/${region}/queues/${run}-urls`;
+    try {
+      const retries = { maxAttempts: mostProbeAttempts, minBackoff: '1s' };
+      await create(queue, () => admin.createQueue(queue, retries));
+      return queue;
+    } catch (error) {
+      const why = `without TASK_QUEUES a probe needs a temporary queue, which requires the Cloud Tasks API and roles/cloudtasks.admin (${textOf(error)})`;
+      return unchecked(
+        why,
+        isDisabledApi(textOf(error))
+          ? gcloud.enableService('cloudtasks.googleapis.com')
+          : gcloud.grant('cloudtasks.admin', member),
+      );
+    }
+  };
+
+  return {
+    async probePushes(until: Until, { routes, notChecked }: Routes): Promise<Outcome> {
+      const skipped = (why: string) => ({ notChecked: [{ what: 'push URLs', why }] });
+      if (routes.length === 0)
+        return notChecked.length > 0
+          ? { notChecked }
+          : skipped('no subscription that was read pushes');
+      if (runtime.config.lacksTasksEmulator) return skipped('CLOUD_TASKS_EMULATOR_HOST is not set');
+      // `place.timeoutMs` is half of the step's time.
+      const deadlineMs = clock.monotonicMs() + 1.5 * place.timeoutMs;
+      const queue = await openQueue(routes);
+      if (typeof queue !== 'string') return merged([queue, { notChecked }]);
+      const outcomes = routes.map(async (route): Promise<Outcome> => {
+        const name = `${queue}/tasks/${probeIdOf(run, route)}`;
+        try {
+          const task = { name, httpRequest: requestOf(route) };
+          if ((await create(name, () => createTask(queue, task, deadlineMs))) === false)
+            return decidePushProbe(place, route, 'waiting');
+        } catch (error) {
+          if (!/actAs/.test(textOf(error))) throw error;
+          const { account } = route.token;
+          const why = `a probe carries a token of ${account}, on which this account lacks roles/iam.serviceAccountUser`;
+          const command = gcloud.grant('iam.serviceAccountUser', member, account);
+          return { notChecked: [{ what: `push URL of ${route.subscription}`, why, command }] };
+        }
+        return decidePushProbe(place, route, await resultOf(until, name, deadlineMs));
+      });
+      return merged([...(await Promise.all(outcomes)), { notChecked }]);
+    },
+
+    /**
+     * Asks a release why it refuses tasks.
+     * @returns the HTTP status of its response, if it gives one that is not a success
+     */
+    async askRelease(until: Until, release: ReleaseTarget, queue: string) {
+      const id = probeIdOf(run, { kind: 'release' });
+      const name = `${queue}/tasks/${id}`;
+      // Should it accept this task after all, 0.3.0 sees a wake-up, and earlier versions see a
+      // later format, which they leave in the queue.
+      const body = Buffer.from(JSON.stringify({ ptkWake: 1, subscription: run, v: 2 }));
+      const scheduler = runtime.tasks.schedulerFor(release);
+      await create(name, () =>
+        scheduler.schedule({ queue, id, scheduledForMs: clock.nowMs(), body }),
+      );
+      const result = await resultOf(until, name, clock.monotonicMs() + place.timeoutMs);
+      return typeof result === 'string' ? undefined : httpStatusOf(result);
+    },
+
+    /** Waits for the calls in flight. @returns the names of what it may have created */
+    async close(): Promise<readonly string[]> {
+      isClosed = true;
+      await Promise.allSettled(creating);
+      return [...created];
+    },
+  };
+}

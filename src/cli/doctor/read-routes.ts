@@ -1,0 +1,44 @@
+import { gcloudIn } from '../../shared/core/gcloud.ts';
+import { fullSubscriptionName } from '../../shared/core/message.ts';
+import { told } from './ask.ts';
+import { type PushRoute, routeOf } from './decide-routes.ts';
+import type { Unchecked } from './facts.ts';
+import { type Live, memberOf } from './live-context.ts';
+import { readSubscription } from './read-pubsub.ts';
+
+export type Routes = {
+  readonly routes: readonly PushRoute[];
+  /** The subscriptions that push, or may push, and get no probe. */
+  readonly notChecked: readonly Unchecked[];
+};
+
+/** Finds out what is behind the endpoint of each push subscription. */
+export async function readRoutes(live: Live, names: readonly string[]): Promise<Routes> {
+  const { place, settings, scope, runtime, pubsub } = live;
+  const subscriptions = await Promise.all(
+    [...new Set(names)].map((name) => readSubscription(pubsub, name, place)),
+  );
+  const registry =
+    scope.without.database || names.length === 0 ? undefined : await told(place, runtime.registry);
+  const registered = registry && 'value' in registry ? registry.value.subscriptions : [];
+  // Only the variables of the delay function, or of a service that shares its queues, can tell.
+  const hasRelease =
+    settings.DELAY_MODE === 'handler' &&
+    settings.TASK_QUEUES !== '' &&
+    !(scope.isFunctions && scope.keepsKeys);
+  const read = subscriptions.flatMap<PushRoute | Unchecked>(({ name, found }) => {
+    const what = `push URL of ${name}`;
+    if ('unchecked' in found) {
+      const resource = fullSubscriptionName(name, place.projectId);
+      const command = gcloudIn(place.projectId).grant('pubsub.viewer', memberOf(live), resource);
+      return { what, why: `the subscription cannot be read: ${found.unchecked}`, command };
+    }
+    if (!found.value?.push) return [];
+    const route = routeOf({ name, push: found.value.push, registered, hasRelease });
+    return typeof route === 'string' ? { what, why: route } : route;
+  });
+  return {
+    routes: read.filter((one) => 'kind' in one),
+    notChecked: read.filter((one) => 'why' in one),
+  };
+}

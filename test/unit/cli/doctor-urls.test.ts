@@ -1,0 +1,156 @@
+import { describe, expect, test } from 'vitest';
+import { decideJobs, wantedJobsOf } from '../../../src/cli/doctor/decide-jobs.ts';
+import {
+  decidePushProbe,
+  type ProbeResult,
+  type PushRoute,
+  routeOf,
+} from '../../../src/cli/doctor/decide-routes.ts';
+import type { Outcome, Place } from '../../../src/cli/doctor/facts.ts';
+import { parseTerraformOutput } from '../../../src/cli/doctor/terraform-output.ts';
+import type { Job } from '../../../src/shared/google/admin.ts';
+import type { RegisteredSubscription } from '../../../src/shared/services/registry.ts';
+
+const place: Place = { projectId: 'p', database: 'd', prefix: '', emulators: {}, folder: '/' };
+const origin = 'https://shop-123.europe-west1.run.app';
+const token = { account: 'shop-invoker@p.iam.gserviceaccount.com', audience: origin };
+const route: PushRoute = {
+  kind: 'receive',
+  subscription: 'shipping',
+  url: `${origin}/pubsub?key=secret`,
+  token,
+  isUnwrapped: false,
+  knowsProbes: true,
+  isScheduled: true,
+};
+
+const linesOf = ({ findings = [], notChecked = [], checked = [] }: Outcome) =>
+  [
+    ...findings.map(({ why, command }) => `failed: ${why} ${command}`),
+    ...notChecked.map(({ why, command }) => `not checked: ${why} ${command}`),
+    ...checked.map(({ found }) => `ok: ${found}`),
+  ].join('\n');
+
+describe('what is behind a push URL', () => {
+  const push = { endpoint: origin, ...token, dropsAttributes: false };
+  const registration = (program: string, version = '0.3.0', delivery = 'push') =>
+    ({ name: 'a-fifo', delivery, version, service: { program } }) as RegisteredSubscription;
+  const of = (registered: RegisteredSubscription[], more = {}) =>
+    routeOf({ name: 'a-fifo', push: { ...push, ...more }, registered, hasRelease: true });
+
+  test('is known from the registry, or from the names of the root module', () => {
+    const ofModule = { account: 'a-fifo-invoker@p.iam.gserviceaccount.com' };
+    expect([
+      of([registration('connect')], ofModule),
+      of([registration('dedup', '0.10.0')]),
+      of([], ofModule),
+    ]).toMatchObject([
+      { kind: 'receive', knowsProbes: false },
+      { kind: 'dedup', knowsProbes: true },
+      { kind: 'fifo', knowsProbes: false },
+    ]);
+  });
+
+  test('gets no probe otherwise, nor behind Eventarc', () => {
+    expect(of([])).toMatch(/no receiver/);
+    expect(of([registration('connect', '0.3.0', 'pull')])).toMatch(/no receiver/);
+    expect(
+      of([registration('connect')], { endpoint: `${origin}?__GCP_CloudEventsMode=x` }),
+    ).toMatch(/Eventarc/);
+  });
+});
+
+const failedWith = (message: string) => ({ lastAttempt: { responseStatus: { code: 9, message } } });
+const answered = (status: number) =>
+  failedWith(`FAILED_PRECONDITION(9): HTTP status code ${status}`);
+
+test.each<[Partial<PushRoute>, ProbeResult, RegExp]>([
+  [{}, 'waiting', /^not checked: .*--timeout 300/],
+  [{}, answered(418), /^ok: /],
+  [{}, 'completed', /^failed: .*acked without being handled/],
+  [{ knowsProbes: false }, 'completed', /^not checked: .*up to 0\.3\.0/],
+  [{ knowsProbes: false, kind: 'dedup' }, 'completed', /^failed: /],
+  [{ knowsProbes: false, kind: 'dedup' }, answered(405), /^not checked: .*up to 0\.3\.0/],
+  [{ knowsProbes: false }, answered(405), /^failed: .*no such route/],
+  [
+    {},
+    answered(401),
+    /audience.* gcloud run services add-iam-policy-binding shop --region=europe-west1 /,
+  ],
+  [{ knowsProbes: false }, answered(403), /A receiver of 0\.3\.0 answers the same/],
+  [{}, answered(503), /^failed: .*returns 503.*service_name="shop"/],
+  [{}, failedWith('connection refused'), /^failed: .*cannot be reached \(connection refused\)/],
+])('the probe of %j with the result %j gives %s, and no secret', (given, result, line) => {
+  const lines = linesOf(decidePushProbe(place, { ...route, ...given }, result));
+  expect(lines).toMatch(line);
+  expect(lines).not.toContain('secret');
+});
+
+describe('the schedule', () => {
+  const oidcToken = { serviceAccountEmail: token.account, audience: origin };
+  const httpTarget = { uri: `${origin}/work`, httpMethod: 'POST', oidcToken };
+  const job: Job = {
+    name: 'projects/p/locations/europe-west1/jobs/shop-work',
+    state: 'ENABLED',
+    httpTarget,
+    lastAttemptTime: '2026-01-01T00:00:00Z',
+  };
+  const calling = (more: object) => ({ httpTarget: { ...httpTarget, ...more } });
+  const check = (jobs: readonly Job[], routes = [route, { ...route, subscription: 'other' }]) =>
+    linesOf(decideJobs(place, wantedJobsOf(routes), { value: jobs }));
+
+  test.each<[Partial<Job>, RegExp]>([
+    [{}, /^ok: [^\n]*$/],
+    [calling({ uri: `${origin}/tick` }), /^ok: /],
+    [calling({ uri: 'https://shop-abcdefghij-ew.a.run.app/work' }), /^ok: /],
+    [{ state: 'PAUSED' }, /^failed: .*jobs resume shop-work --location=europe-west1 --project=p$/],
+    [{ state: 'UPDATE_FAILED' }, /^failed: its state/],
+    [
+      calling({ uri: 'https://old.example.com/work' }),
+      /^failed: .*update http shop-work .*--uri=https:\/\/shop-123\S+\/work /,
+    ],
+    [calling({ httpMethod: 'GET' }), /^failed: it uses GET/],
+    [
+      calling({ oidcToken: undefined }),
+      /^failed: it sends no OIDC token.*--oidc-service-account-email=shop-invoker@/,
+    ],
+    [{ status: { code: -1 } }, /^not checked: .*jobs run shop-work/],
+    [{ status: { code: 7 } }, /^failed: .*PERMISSION_DENIED.*run\.invoker/],
+    [
+      { status: { code: 16 }, ...calling({ oidcToken: { ...oidcToken, audience: 'x' } }) },
+      /^failed: .*another account or audience/,
+    ],
+    [{ status: { code: 5 } }, /^failed: .*no route/],
+    [{ status: { code: 14 } }, /^failed: .*UNAVAILABLE.*logging read/],
+    [
+      { name: 'report', ...calling({ uri: `${origin}/report` }) },
+      /^not checked: no Cloud Scheduler job.*create http shop-work/,
+    ],
+  ])('with %j gives %s', (change, line) => expect(check([{ ...job, ...change }])).toMatch(line));
+
+  test('of the fifo function needs both of its jobs', () => {
+    const sweep = { ...job, name: 'sweep', ...calling({ uri: `${origin}/sweep` }) };
+    expect(check([sweep], [{ ...route, kind: 'fifo' }])).toMatch(
+      /^failed: .*create http shop-relay.*\nok: .*sweep/,
+    );
+  });
+
+  test('is missing if the API is disabled', () => {
+    const found = { unchecked: 'Cloud Scheduler API has not been used in project 1' };
+    expect(linesOf(decideJobs(place, wantedJobsOf([{ ...route, kind: 'delay' }]), found))).toMatch(
+      /^failed: .*services enable cloudscheduler.* && .*create http/,
+    );
+  });
+});
+
+test("the functions' subscriptions are read beside connect_environment", () => {
+  const delay = 'projects/p/subscriptions/a-delay';
+  const output = {
+    connect_environment: { value: { GOOGLE_CLOUD_PROJECT: 'p' } },
+    subscriptions: { value: { delay } },
+  };
+  expect(parseTerraformOutput(Buffer.from(JSON.stringify(output)))).toMatchObject({
+    subscriptions: [],
+    functionSubscriptions: [delay],
+  });
+});
