@@ -31,11 +31,11 @@ const grants: readonly Grant[] = [
 ];
 
 /**
- * The strict emulator behind TLS, with the topics `orders` and `shipped`, a queue, and the
+ * The emulator in production mode behind TLS, with the topics `orders` and `shipped`, a queue, and the
  * variables of a service that may use them.
  */
 export async function startShopCloud(faults: FaultPlan = { seed: 1, rules: [] }) {
-  const emulator = await startEmulator({ strict: true, faults });
+  const emulator = await startEmulator({ production: true, faults });
   const front = await startCloudFront(emulator, { projectId });
   const pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address });
   const tasks = cloudTasksClient(projectId, emulator.tasks.address);

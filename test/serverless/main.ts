@@ -15,6 +15,7 @@ const result = await runServerless({
   wake: values.tick ? 'tick' : 'tasks',
   endEvery: 100,
   ...(values.verbose && {
+    onProgress: (effects: number) => console.error(new Date().toISOString(), `${effects} effects`),
     onLine: (line: string, instance: number) => console.error(instance, line),
   }),
 });

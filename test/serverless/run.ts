@@ -12,6 +12,7 @@ export type ServerlessOptions = {
   readonly wake: 'tasks' | 'tick';
   /** An instance is ended after about so many effects. */
   readonly endEvery: number;
+  readonly onProgress?: (effects: number) => void;
   readonly onLine?: (line: string, instance: number) => void;
 };
 
@@ -27,10 +28,11 @@ const publishers = 4;
 const stuckMs = 240_000;
 
 /**
- * Runs a service on the freezing host, under the strict emulator and over TLS, and ends its
+ * Runs a service on the freezing host, in production mode and over TLS, and ends its
  * instances at random.
  */
-export async function runServerless({ messages, seed, wake, endEvery, onLine }: ServerlessOptions) {
+export async function runServerless(options: ServerlessOptions) {
+  const { messages, seed, wake, endEvery, onLine, onProgress } = options;
   const random = seededRandom(seed);
   const cloud = await startShopCloud({ seed, rules });
   const { emulator } = cloud;
@@ -99,7 +101,10 @@ export async function runServerless({ messages, seed, wake, endEvery, onLine }: 
   let progress = { count: 0, atMs: Date.now() };
   const isOver = () => {
     const count = effects().length;
-    if (count > progress.count) progress = { count, atMs: Date.now() };
+    if (count > progress.count) {
+      progress = { count, atMs: Date.now() };
+      onProgress?.(count);
+    }
     if (count >= (ends + 1) * endEvery && count < messages)
       void host.endRandom(ends++ % 2 === 0 ? 'SIGKILL' : 'SIGTERM');
     if (Date.now() - progress.atMs > stuckMs) return true;
