@@ -17,7 +17,7 @@ const texts = {
   dedup: /^(CONSUMER|SINK_\w+|SUBSCRIPTION|ERROR_DETAILS|LOG_LEVEL|PROBE_TIMEOUT_MS|DEDUP_\w+)$/,
   fifo: /^(CONSUMER|SINK_\w+|SUBSCRIPTION|ERROR_DETAILS|LOG_LEVEL|PROBE_TIMEOUT_MS|DEDUP_\w+|FIFO_\w+)$/,
   delay: /^(DELAY_LEDGER|LOG_LEVEL|PROBE_TIMEOUT_MS)$/,
-  release: /^(LOG_LEVEL|PROBE_TIMEOUT_MS)$/,
+  release: /^(RELEASE_TOKEN|LOG_LEVEL|PROBE_TIMEOUT_MS)$/,
 } as const;
 
 export type Configured = keyof typeof texts;

@@ -14,7 +14,12 @@ export type WantedJob = JobTarget & {
 };
 
 /** As the Terraform modules schedule them. */
-const commands = { receive: ['work'], fifo: ['sweep', 'relay'], delay: ['relay'], dedup: [] };
+const commands = {
+  receive: ['work'],
+  fifo: ['sweep', 'relay'],
+  delay: ['relay'],
+  dedup: ['sweep'],
+};
 
 const originOf = (url = '') => URL.parse(url)?.origin;
 

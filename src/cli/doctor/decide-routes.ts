@@ -20,7 +20,7 @@ export type PushRoute = Endpoint & {
   readonly isUnwrapped: boolean;
   /** Whether its registered version answers probes. */
   readonly knowsProbes: boolean;
-  /** False for a delay function that has no background work, or may have none. */
+  /** False for a function that has no background work, or may have none. */
   readonly isScheduled: boolean;
 };
 
@@ -64,7 +64,9 @@ export function routeOf({ name, push, registered, hasRelease }: RouteFacts): Pus
     token: { account, audience },
     isUnwrapped: push.isUnwrapped ?? false,
     knowsProbes: isAfter030(own?.version ?? ''),
-    isScheduled: kind !== 'delay' || hasRelease,
+    // A dedup function stores dead letters and retries only if it has a queue.
+    isScheduled:
+      kind === 'dedup' ? own?.storesDeadLetters === true : kind !== 'delay' || hasRelease,
   };
 }
 

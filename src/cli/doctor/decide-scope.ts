@@ -25,6 +25,13 @@ export type Scope = {
 
 /** As `local.collections` in terraform/main.tf. */
 const dedupCollections = ['ptk-dedup', 'ptk-duplicates', 'ptk-services'];
+/** A dedup function with a queue stores retries and dead letters too. */
+const retryingCollections = [
+  ...dedupCollections,
+  'ptk-retries',
+  'ptk-dead-letters',
+  'ptk-payloads',
+];
 
 /**
  * The function that the root module gave these variables, by the names that it chooses.
@@ -41,7 +48,8 @@ function functionOf(environment: Environment): Feature | undefined {
     DELAY_MODE,
   } = environment;
   const named = features.find((feature) => DEAD_LETTER_TOPIC.endsWith(`-${feature}-dead-letter`));
-  if (TASK_QUEUES) return named === 'delay' && DELAY_MODE ? named : undefined;
+  // A function with a sink has a queue only for its retries.
+  if (TASK_QUEUES && !SINK) return named === 'delay' && DELAY_MODE ? named : undefined;
   if (named === 'fifo' && SINK) return named;
   const isDedup = STORE && (named === 'dedup' || CONSUMER.endsWith('-dedup'));
   return isDedup && !Object.keys(environment).some((name) => name.startsWith('FIFO_'))
@@ -63,6 +71,7 @@ export function scopeOf(environment: Environment, deployed?: readonly Feature[])
   ].map((value) => trimAndUnquote(value ?? ''));
   const has = (feature: Feature) => present?.includes(feature) ?? true;
   const isKeysOnly = !has('fifo') && !has('delay') && mode !== 'inbox';
+  const ofDedup = environment.TASK_QUEUES ? retryingCollections : dedupCollections;
   const subject = deployed
     ? `the deployment has only ${deployed.join(' and ')}`
     : `the variables are those of the ${own} function`;
@@ -72,7 +81,7 @@ export function scopeOf(environment: Environment, deployed?: readonly Feature[])
     isFunctions: present !== undefined,
     usesRedis: store === 'redis' || store === 'two-tier',
     keepsKeys: own !== 'delay',
-    collections: isKeysOnly ? dedupCollections : 'all',
+    collections: isKeysOnly ? ofDedup : 'all',
     without: {
       database: unless(!(isKeysOnly && store === 'redis'), ', with keys in Redis and no database'),
       // The indexes of streams and the outbox come with every feature but dedup.
@@ -81,6 +90,9 @@ export function scopeOf(environment: Environment, deployed?: readonly Feature[])
       deadLetters: unless(!isKeysOnly, ', whose dead letters go to a topic'),
       release:
         unless(has('delay')) ||
+        (own !== undefined &&
+          own !== 'delay' &&
+          `not applicable: the variables are those of the ${own} function`) ||
         unless(
           present === undefined || delayMode !== 'handler-less',
           ', with tasks that call no release service',

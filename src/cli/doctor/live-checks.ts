@@ -246,7 +246,11 @@ export async function checkQueues(live: Live): Promise<Outcome> {
   const { place, account, runtime, admin } = live;
   const { queues } = runtime.config.delays;
   if (queues.length === 0) return skipped('queues', noQueues);
-  const needed = ['cloudtasks.tasks.create', 'cloudtasks.tasks.delete'] as const;
+  // The dedup and fifo functions never delete a task.
+  const needed: readonly Permission[] =
+    live.scope.isFunctions && live.scope.keepsKeys
+      ? ['cloudtasks.tasks.create']
+      : ['cloudtasks.tasks.create', 'cloudtasks.tasks.delete'];
   const settingsOf = (queue: string, response: unknown): Outcome => {
     const state = String(Object(response)[0]?.state).toLowerCase();
     const maxAttempts = attemptLimitOf(response);

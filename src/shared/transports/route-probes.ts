@@ -54,6 +54,7 @@ export function answerProbe(headers: PushHeaders, answer: ProbeAnswer) {
 export function answerProbeAt(headers: PushHeaders, { kind, subscription }: Route) {
   const probe = probeIn(headers);
   if (!probe) return undefined;
-  const isOwn = probe.kind === kind && (!subscription || probe.digest === digestOf(subscription));
+  const isOwn =
+    probe.kind === kind && (subscription === undefined || probe.digest === digestOf(subscription));
   return answerProbe(headers, isOwn ? 'reached' : 'otherRoute');
 }

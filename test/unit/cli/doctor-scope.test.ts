@@ -18,11 +18,14 @@ test.each([
     { CONSUMER: 'billing', SINK: 'topic:out', STORE: 'redis' },
   ],
   ['a function with settings of streams', { ...dedup, FIFO_EARLY: 'nack' }],
-  ['a function with queues', { ...dedup, TASK_QUEUES: 'projects/shop/locations/local/queues/ptk' }],
   ['dedup with an inbox', { ...dedup, DEDUP_MODE: 'inbox' }],
 ])('%s needs every index', (_, environment) =>
   expect(scopeOf(environment).collections).toBe('all'),
 );
+
+test('a dedup function with a queue needs the indexes of retries', () => {
+  expect(scopeOf({ ...dedup, TASK_QUEUES: 'q' }).collections).toContain('ptk-retries');
+});
 
 test('two tiers need the database', () => {
   const scope = scopeOf({ ...dedup, STORE: 'two-tier' }, ['dedup']);

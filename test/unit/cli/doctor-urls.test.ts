@@ -6,6 +6,7 @@ import {
   type PushRoute,
   routeOf,
 } from '../../../src/cli/doctor/decide-routes.ts';
+import { scopeOf } from '../../../src/cli/doctor/decide-scope.ts';
 import type { Outcome, Place } from '../../../src/cli/doctor/facts.ts';
 import { parseTerraformOutput } from '../../../src/cli/doctor/terraform-output.ts';
 import type { Job } from '../../../src/shared/google/admin.ts';
@@ -141,6 +142,15 @@ describe('the schedule', () => {
       /^failed: .*services enable cloudscheduler.* && .*create http/,
     );
   });
+});
+
+test("a function's queue for retries does not make it a service with a release", () => {
+  const fifo = { SINK: 'topic:out', DEAD_LETTER_TOPIC: 'a-fifo-dead-letter', TASK_QUEUES: 'q' };
+  for (const deployed of [undefined, ['fifo', 'delay'] as const])
+    expect(scopeOf(fifo, deployed)).toMatchObject({
+      isFunctions: true,
+      without: { release: expect.stringContaining('not applicable') },
+    });
 });
 
 test("the functions' subscriptions are read beside connect_environment", () => {

@@ -76,6 +76,7 @@ describe('readSettings', () => {
       DRAINING_QUEUES: '',
       DELAY_LEDGER: 'all',
       DELAY_MODE: 'handler',
+      RELEASE_TOKEN: 'verify',
       RELEASE_URL: '',
       DRAINING_RELEASE_URL: '',
       PROBE_TOPIC: '',
