@@ -128,11 +128,19 @@ export type ConnectOptions<Transaction = FirestoreTransaction> = Hooks & {
   readonly queues?: readonly string[] | undefined;
   /**
    * The release service, which Cloud Tasks calls when a delayed message is due. Set either
-   * `service`, or both `url` and `account`. With `token: 'platform'`, `ptk.release` and `ptk.work`
-   * accept every caller that the platform admits; `url` and `account` may then come from variables.
+   * `service`, or both `url` and `account`. With only `token`, the variables name it.
    * @default the `RELEASE_*` variables, or the default App Engine service
    */
-  readonly release?: (ReleaseTarget & { readonly token?: 'platform' | undefined }) | undefined;
+  readonly release?:
+    | (ReleaseTarget & {
+        /**
+         * `platform` declares that the platform already authenticates the callers of `ptk.release`
+         * and `ptk.work`, which then verify no token.
+         * @default `RELEASE_TOKEN`
+         */
+        readonly token?: 'platform' | undefined;
+      })
+    | undefined;
   /**
    * Creates missing topics, subscriptions and queues, and migrates the Postgres schema.
    * @default `true` on an emulator, otherwise `false`
