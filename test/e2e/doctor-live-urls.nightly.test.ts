@@ -175,7 +175,7 @@ test.concurrent.for<[string, Given, Record<string, string>, RegExp]>([
     'it may not act as the push account',
     {
       serviceLacks: ['iam.serviceAccountUser', account('push')],
-      serviceHas: [{ role: 'roles/cloudtasks.admin' }],
+      serviceHas: [{ role: 'roles/cloudtasks.admin' }, { role: 'roles/appengine.appViewer' }],
     },
     withoutQueue,
     /add-iam-policy-binding push@.*iam\.serviceAccountUser/,
