@@ -59,7 +59,7 @@ async function serveAgentGrants({ cloud, env }: Stage): Promise<void> {
 }
 
 test.each([
-  { name: 'dedup', own: 'dedup', inputs: {}, passed: [...onDatabase, 'once'] },
+  { name: 'dedup', own: 'dedup', inputs: {}, passed: [...onDatabase, 'once', 'dead letter'] },
   { name: 'dedup on Redis', own: 'dedup', inputs: { dedup_backend: 'redis' }, passed: [] },
   {
     name: 'fifo',

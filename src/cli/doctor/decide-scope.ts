@@ -87,7 +87,10 @@ export function scopeOf(environment: Environment, deployed?: readonly Feature[])
       // The indexes of streams and the outbox come with every feature but dedup.
       streams: unless(has('fifo') || has('delay')),
       outbox: unless(!isKeysOnly),
-      deadLetters: unless(!isKeysOnly, ', whose dead letters go to a topic'),
+      deadLetters: unless(
+        !isKeysOnly || ofDedup === retryingCollections,
+        ', without a queue for the retries of dead letters',
+      ),
       release:
         unless(has('delay')) ||
         (own !== undefined &&
