@@ -45,6 +45,7 @@ const deployables = [
     entry: 'functions/index.ts',
     bundle: 'index.mjs',
     uses: [
+      '@google-cloud/cloud-sql-connector',
       '@google-cloud/firestore',
       '@google-cloud/functions-framework',
       '@google-cloud/pubsub',
@@ -65,6 +66,7 @@ const deployables = [
     entry: 'appengine/main.ts',
     bundle: 'app.mjs',
     uses: [
+      '@google-cloud/cloud-sql-connector',
       '@google-cloud/firestore',
       '@google-cloud/pubsub',
       '@google-cloud/tasks',

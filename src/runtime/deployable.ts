@@ -1,11 +1,11 @@
 import type { Environment } from '../shared/core/options.ts';
 import { otelMeter } from '../shared/otel.ts';
 import { configOf } from './config/config.ts';
-import { explicitPostgresOf } from './config/decide-database.ts';
 import type { Deployable } from './config/settings.ts';
 import { lineLog } from './context/log.ts';
 import { otelTracing } from './context/otel-tracing.ts';
-import { type OpenRuntime, openRuntime, postgresOf } from './open.ts';
+import { deployedPostgres } from './deployed-postgres.ts';
+import { type OpenRuntime, openRuntime } from './open.ts';
 
 /**
  * The runtime of a function or of the App Engine app: it logs to standard output, and reports to
@@ -16,8 +16,7 @@ export async function openDeployable(
   deployable: Deployable,
   environment: Environment,
 ): Promise<OpenRuntime> {
-  const address = explicitPostgresOf(environment);
-  const database = address && (await postgresOf(address));
+  const database = await deployedPostgres(deployable, environment);
   const config = configOf(deployable, environment, { database });
   const log = lineLog(
     (line) => process.stdout.write(line),

@@ -121,7 +121,8 @@ const all = Object.keys(table) as SettingName[];
 const location = ['GOOGLE_CLOUD_PROJECT', 'FIRESTORE_DATABASE', 'COLLECTION_PREFIX'] as const;
 const postgresLocation = ['DATABASE_URL', 'DATABASE_SCHEMA'] as const;
 const command = [...location, ...postgresLocation, 'PROBE_TIMEOUT_MS'] as const;
-const deployable = [...command, 'DEAD_LETTER_TOPIC', 'LOG_LEVEL'] as const;
+const cloudSql = ['DATABASE_URL_SECRET', 'CLOUD_SQL_INSTANCE', 'CLOUD_SQL_IP_TYPE'] as const;
+const deployable = [...command, ...cloudSql, 'DEAD_LETTER_TOPIC', 'LOG_LEVEL'] as const;
 const keys = ['STORE', 'REDIS_URL', 'REDIS_CLUSTER', 'REDIS_CA_FILE'] as const;
 const tasks = [
   'TASK_QUEUES',

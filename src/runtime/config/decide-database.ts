@@ -3,7 +3,7 @@ import { type Environment, trimAndUnquote } from '../../shared/core/options.ts';
 import { defaultSchema } from '../../shared/postgres/decide.ts';
 import { schemaName, schemaNameRule } from '../../shared/postgres/options.ts';
 import { isPostgresUrl, mayMisplacePassword, urlFault } from '../../shared/postgres/url.ts';
-import { withoutSecret } from './settings.ts';
+import { type Settings, withoutSecret } from './settings.ts';
 
 /** `--database-url` and `--database-schema`. */
 export type DatabaseFlags = {
@@ -122,6 +122,29 @@ export const explicitPostgresOf = (environment: Environment): PostgresAddress | 
   storeOf(environment) === 'postgres'
     ? postgresAddressOf(environment, {}, 'STORE=postgres')
     : undefined;
+
+/** Rejects a deployable's Postgres variables that would have no effect. @throws INVALID_SETTINGS */
+export function checkPostgresSettings(settings: Settings): void {
+  const unused = (['DATABASE_URL_SECRET', 'CLOUD_SQL_INSTANCE'] as const).find(
+    (name) => settings[name] !== '' && settings.STORE !== 'postgres',
+  );
+  if (unused)
+    throw invalid(
+      `${unused} is set and STORE is ${settings.STORE}: set STORE=postgres, or unset it`,
+    );
+  if (settings.DATABASE_URL_SECRET !== '' && settings.DATABASE_URL !== '')
+    throw invalid('both DATABASE_URL and DATABASE_URL_SECRET are set: unset one of them');
+  if (settings.CLOUD_SQL_IP_TYPE === 'private' && settings.CLOUD_SQL_INSTANCE === '')
+    throw invalid('CLOUD_SQL_INSTANCE is not set; CLOUD_SQL_IP_TYPE=private needs it');
+}
+
+/** @param content of the version that `DATABASE_URL_SECRET` names @throws INVALID_SETTINGS */
+export function urlInSecret(content: string): string {
+  const url = trimAndUnquote(content);
+  const fault = urlFault(url);
+  if (fault) throw invalid(`the content of DATABASE_URL_SECRET ${fault}`);
+  return url;
+}
 
 /**
  * The URL without its password and its parameters, which may hold secrets too; `undefined` if it

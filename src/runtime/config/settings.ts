@@ -71,6 +71,22 @@ export const settings = {
       'The URL of the Postgres database, which may include a user and password. A deployable uses it only with `STORE=postgres`.',
     isShared: true,
   },
+  DATABASE_URL_SECRET: {
+    about:
+      'The Secret Manager version that holds the URL, in place of `DATABASE_URL`: `projects/PROJECT/secrets/NAME/versions/VERSION`. A deployable reads it at startup.',
+    pattern: /^projects\/[\w.:-]+\/secrets\/[\w-]+\/versions\/[\w-]+$/,
+  },
+  CLOUD_SQL_INSTANCE: {
+    about:
+      "The connection name of a Cloud SQL instance: `PROJECT:REGION:INSTANCE`. A deployable then uses Google's connector, which replaces the host, port and TLS parameters of the URL.",
+    pattern: /^([a-z\d.-]+:)?[a-z][a-z\d-]*:[a-z]+-[a-z]+\d+:[a-z][a-z\d-]*$/,
+  },
+  CLOUD_SQL_IP_TYPE: {
+    about:
+      'Which IP address of `CLOUD_SQL_INSTANCE` to use. `private` needs access to its network.',
+    default: 'public',
+    oneOf: ['public', 'private'],
+  },
   DATABASE_SCHEMA: {
     about: "The Postgres schema of the toolkit's tables; `pubsub_toolkit` if unset.",
     isShared: true,

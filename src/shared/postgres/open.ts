@@ -3,7 +3,10 @@ import { invalid } from '../core/errors.ts';
 import type { Database } from '../store/database.ts';
 import { postgres } from './database.ts';
 import type { PostgresOptions } from './options.ts';
-import { connectionFault, urlFault } from './url.ts';
+import { connectionFault, urlFault, withoutTls } from './url.ts';
+
+/** Opens encrypted sockets to the server, in place of the host and port of the URL. */
+export type Tunnel = Required<Pick<ClientConfig, 'stream'>>;
 
 /**
  * Postgres at a URL, for the programs that are configured by variables. Each store has its own
@@ -13,12 +16,14 @@ import { connectionFault, urlFault } from './url.ts';
 export async function postgresAt(
   url: string,
   options?: PostgresOptions,
+  tunnel?: Tunnel,
 ): Promise<Database<PoolClient>> {
   const { default: pg } = await importPg();
   return {
     openStore(parts) {
       const pool = new pg.Pool({
-        connectionString: url,
+        connectionString: tunnel ? withoutTls(url) : url,
+        ...tunnel,
         allowExitOnIdle: true,
         Client: explainingClient(pg.Client, url),
       }).on('error', () => {});

@@ -136,3 +136,13 @@ export function connectionFault(
     return 'the server requires a password, and the URL has none: write postgres://USER:PASSWORD@HOST:5432/DATABASE, or set PGPASSWORD';
   return isRejected ? `${textOf(error)}. ${passwordAdvice(url)}` : undefined;
 }
+
+/**
+ * The URL for a connection that is encrypted already. `pg` prefers the URL's parameters to its
+ * options, and the server behind such a tunnel refuses a second TLS handshake.
+ */
+export function withoutTls(url: string): string {
+  const [, address = url, query = ''] = /^([^?]*)\?(.*)$/s.exec(url) ?? [];
+  const kept = query.split('&').filter((one) => one !== '' && !/^(ssl|uselibpqcompat)/.test(one));
+  return `${address}?${[...kept, 'sslmode=disable'].join('&')}`;
+}
