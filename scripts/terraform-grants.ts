@@ -70,6 +70,12 @@ export const grants: readonly Grant[] = [
     why: 'to ack what it forwarded',
   },
   {
+    at: '. google_service_account_iam_member.push_tokens',
+    ...pubsubAgent,
+    which: 'PREFIX-FUNCTION-invoker',
+    why: 'to sign the tokens of pushes; an agent that is created on request, or before April 2021, may not by default',
+  },
+  {
     at: 'modules/subscription google_pubsub_subscription_iam_member.viewer',
     member: `\${each.value}`,
     who: 'dedup, fifo, delay',
@@ -84,6 +90,13 @@ export const grants: readonly Grant[] = [
     why: 'to create the tasks that wake it for a retry',
   },
   {
+    at: '. google_cloud_tasks_queue_iam_member.retries_viewer',
+    member: deployable,
+    who: 'dedup, fifo, with stored retries',
+    which: '(its own)',
+    why: 'to check that it exists and never drops a task',
+  },
+  {
     at: '. google_service_account_iam_member.retries',
     member: `\${google_service_account.deployable[each.key].member}`,
     who: 'dedup, fifo, with stored retries',
@@ -96,6 +109,20 @@ export const grants: readonly Grant[] = [
     who: 'each deployable that keeps something in Firestore',
     which: 'with a condition that limits it to the database',
     why: 'keys, cursors, ledger, outbox; Firestore has no narrower scope',
+  },
+  {
+    at: 'modules/postgres google_project_iam_member.client',
+    member: `\${each.value}`,
+    who: 'each deployable that keeps something in Postgres',
+    which: 'of the instance, with a condition that limits it to that instance',
+    why: 'to connect to Cloud SQL',
+  },
+  {
+    at: 'modules/postgres google_secret_manager_secret_iam_member.reader',
+    member: `\${each.value}`,
+    who: 'each deployable that keeps something in Postgres',
+    which: '(only `postgres.secret`)',
+    why: 'to read the URL of the database',
   },
   {
     at: '. google_secret_manager_secret_iam_member.reader',
@@ -198,8 +225,23 @@ export const libraryGrants: readonly Grant[] = [
   {
     at: 'modules/library google_project_iam_member.datastore_user',
     ...service,
+    who: 'NAME-service, without `postgres`',
     which: 'with a condition that limits it to the database',
     why: 'keys, streams, outbox, delayed messages, dead letters',
+  },
+  {
+    at: 'modules/postgres google_project_iam_member.client',
+    member: `\${each.value}`,
+    who: 'NAME-service, with `postgres`',
+    which: 'of the instance, with a condition that limits it to that instance',
+    why: 'to connect to Cloud SQL',
+  },
+  {
+    at: 'modules/postgres google_secret_manager_secret_iam_member.reader',
+    member: `\${each.value}`,
+    who: 'NAME-service, with `postgres`',
+    which: '(only `postgres.secret`)',
+    why: 'to read the URL of the database',
   },
   {
     at: 'modules/library google_pubsub_topic_iam_member.publisher',
@@ -212,6 +254,12 @@ export const libraryGrants: readonly Grant[] = [
     ...service,
     which: '(the same ones)',
     why: 'to check that it exists before a message is numbered or delayed for it, and to learn its schema',
+  },
+  {
+    at: 'modules/library google_pubsub_schema_iam_member.viewer',
+    ...service,
+    which: 'in `schemas`',
+    why: 'to read its revisions, and check a message before it is stored',
   },
   {
     at: 'modules/subscription google_pubsub_subscription_iam_member.subscriber',
@@ -266,7 +314,7 @@ export const libraryGrants: readonly Grant[] = [
     at: 'modules/library google_service_account_iam_member.push_tokens',
     ...pubsubAgent,
     which: 'NAME-invoker, if a subscription pushes',
-    why: 'to sign the tokens of pushes; projects from before April 2021 do not allow that by default',
+    why: 'to sign the tokens of pushes; an agent that is created on request, or before April 2021, may not by default',
   },
   {
     at: 'modules/library google_pubsub_topic_iam_member.dead_letter_agent',

@@ -72,6 +72,7 @@ const kinds: Readonly<Record<string, string>> = {
   google_cloud_run_v2_service_iam_member: 'Cloud Run service',
   google_cloud_tasks_queue_iam_member: 'queue',
   google_project_iam_member: 'project',
+  google_pubsub_schema_iam_member: 'schema',
   google_pubsub_subscription_iam_member: 'subscription',
   google_pubsub_topic_iam_member: 'topic',
   google_secret_manager_secret_iam_member: 'secrets',

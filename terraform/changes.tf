@@ -27,7 +27,8 @@ locals {
     "settings.dedup.DEDUP_KEY"    = { lost = local.anew.keys, value = var.features.dedup ? lookup(var.settings.dedup, "DEDUP_KEY", "") : null }
     "settings.fifo.CONSUMER"      = { lost = local.anew.state, value = var.features.fifo ? lookup(var.settings.fifo, "CONSUMER", "") : null }
     "settings.fifo.DEDUP_KEY"     = { lost = local.anew.keys, value = var.features.fifo ? lookup(var.settings.fifo, "DEDUP_KEY", "") : null }
-    "firestore.name"              = { lost = local.anew.state, value = local.uses_firestore ? var.firestore.name : null }
+    "postgres"                    = { lost = local.anew.state, value = local.uses_postgres ? "schema ${var.postgres.schema} on ${var.postgres.connection_name}" : null }
+    "firestore.name"              = { lost = local.anew.state, value = local.uses_postgres ? "none, because postgres is set" : local.uses_firestore ? var.firestore.name : null }
     "firestore.collection_prefix" = { lost = local.anew.state, value = local.uses_firestore ? var.firestore.collection_prefix : null }
     "firestore.location"          = { lost = local.anew.state, value = local.uses_firestore && var.firestore.create ? coalesce(var.firestore.location, var.region) : null }
     # Where a destroy leaves the database, whoever manages it may change.

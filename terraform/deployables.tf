@@ -53,7 +53,7 @@ module "subscription" {
   viewers = { (each.key) = google_service_account.deployable[each.key].member }
   labels  = var.labels
 
-  depends_on = [module.services, module.topic, google_service_account_iam_member.retries]
+  depends_on = [module.services, module.topic, google_service_account_iam_member.push_tokens, google_service_account_iam_member.retries]
 }
 
 module "function" {
@@ -79,12 +79,13 @@ module "function" {
 
   secret_environment = { for name, secret in local.secrets[each.key] : "REDIS_URL" => secret if name == "url" }
   secret_files       = { for name, secret in local.secrets[each.key] : local.ca_file => secret if name == "ca" }
-  vpc_connector      = length(local.secrets[each.key]) > 0 ? module.cache[0].vpc_connector : null
+  vpc_connector      = length(local.secrets[each.key]) > 0 ? module.cache[0].vpc_connector : local.postgres_connector
 
   # A function connects before it takes a request, and is not deployed where it may not.
   depends_on = [
     module.services,
     google_cloud_tasks_queue_iam_member.retries,
+    google_cloud_tasks_queue_iam_member.retries_viewer,
     google_project_iam_member.datastore_user,
     google_pubsub_topic_iam_member.publisher,
     google_secret_manager_secret_iam_member.reader,
@@ -149,6 +150,7 @@ module "delay" {
     max_instances  = var.app_engine.max_instances
     max_requests   = local.releases_per_instance
     runtime        = var.runtime
+    vpc_connector  = local.postgres_connector
     bucket         = module.sources.bucket
     object         = try(module.sources.objects["appengine"], "missing")
 
@@ -175,6 +177,7 @@ module "release_function" {
   concurrency     = local.release_concurrency
   max_instances   = var.functions.max_instances
   ingress         = var.functions.ingress
+  vpc_connector   = local.postgres_connector
   source_code     = local.function_code
   labels          = var.labels
 

@@ -3,10 +3,18 @@
 locals {
   database = one(module.firestore[*].database)
 
-  state_environment = local.uses_firestore ? {
+  firestore_environment = local.uses_firestore ? {
     FIRESTORE_DATABASE = local.database
     COLLECTION_PREFIX  = var.firestore.collection_prefix
   } : {}
+  postgres_environment = local.uses_postgres ? {
+    STORE               = "postgres"
+    DATABASE_SCHEMA     = var.postgres.schema
+    DATABASE_URL_SECRET = "${module.postgres[0].secret}/versions/${var.postgres.secret_version}"
+    CLOUD_SQL_INSTANCE  = var.postgres.connection_name
+    CLOUD_SQL_IP_TYPE   = local.postgres_connector == null ? "public" : "private"
+  } : {}
+  state_environment = merge(local.firestore_environment, local.postgres_environment)
 
   # A key outlives every delivery of its message: those of its subscription, and then those of a dead letter that is published again.
   # A task lives for 31 days, and the last copy that it publishes finds the key, too.
@@ -96,7 +104,7 @@ locals {
   # The variables that the CLI needs to find a function's state.
   commands_environment = {
     for name, environment in local.environment : name => {
-      for variable in ["GOOGLE_CLOUD_PROJECT", "STORE", "FIRESTORE_DATABASE", "COLLECTION_PREFIX", "CONSUMER", "DEDUP_KEY"] :
+      for variable in ["GOOGLE_CLOUD_PROJECT", "STORE", "FIRESTORE_DATABASE", "COLLECTION_PREFIX", "DATABASE_SCHEMA", "CONSUMER", "DEDUP_KEY"] :
       variable => environment[variable] if lookup(environment, variable, "") != ""
     }
   }

@@ -30,12 +30,18 @@ resource "google_pubsub_topic_iam_member" "publisher" {
   depends_on = [module.topic]
 }
 
+# An agent that is created on request has no role on the project, so it could not sign the tokens of pushes.
+resource "google_service_account_iam_member" "push_tokens" {
+  for_each = local.functions
+
+  service_account_id = "projects/${var.project_id}/serviceAccounts/${module.function[each.key].invoker}"
+  role               = "roles/iam.serviceAccountTokenCreator"
+  member             = local.pubsub_agent
+}
+
 # Firestore has nothing finer than the project, so a condition names the one database.
 resource "google_project_iam_member" "datastore_user" {
-  for_each = setsubtract(
-    setunion(local.functions, local.uses_handler ? ["release"] : []),
-    local.uses_cache && !var.cache.two_tier ? ["dedup"] : [],
-  )
+  for_each = local.uses_firestore ? local.database_users : []
 
   project = var.project_id
   role    = "roles/datastore.user"

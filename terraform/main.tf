@@ -3,7 +3,7 @@ data "google_project" "this" {
 }
 
 locals {
-  pubsub_agent = "serviceAccount:service-${data.google_project.this.number}@gcp-sa-pubsub.iam.gserviceaccount.com"
+  pubsub_agent = module.services.pubsub_agent
 
   functions             = toset([for name in ["dedup", "fifo", "delay"] : name if var.features[name]])
   has_release           = var.features.delay
@@ -12,7 +12,14 @@ locals {
   uses_app_engine       = contains(local.releases, "app_engine")
   uses_release_function = contains(local.releases, "function")
   uses_cache            = var.features.dedup && var.dedup_backend != "firestore"
-  uses_firestore        = var.features.fifo || var.features.delay || (var.features.dedup && (!local.uses_cache || var.cache.two_tier))
+
+  # The deployables that keep state in the database.
+  database_users = setsubtract(
+    setunion(local.functions, local.uses_handler ? ["release"] : []),
+    local.uses_cache && !var.cache.two_tier ? ["dedup"] : [],
+  )
+  uses_postgres  = var.postgres != null
+  uses_firestore = length(local.database_users) > 0 && !local.uses_postgres
 }
 
 # --- APIs -------------------------------------------------------------------
@@ -21,9 +28,10 @@ locals {
   apis = concat(
     [
       "artifactregistry.googleapis.com", "cloudbuild.googleapis.com", "cloudfunctions.googleapis.com", "iam.googleapis.com",
-      "pubsub.googleapis.com", "run.googleapis.com", "storage.googleapis.com",
+      "pubsub.googleapis.com", "run.googleapis.com", "storage.googleapis.com", "workloadidentity.googleapis.com",
     ],
     local.uses_firestore ? ["firestore.googleapis.com"] : [],
+    local.uses_postgres ? ["secretmanager.googleapis.com", "sqladmin.googleapis.com"] : [],
     local.uses_cache ? ["compute.googleapis.com", "secretmanager.googleapis.com", "vpcaccess.googleapis.com"] : [],
     local.uses_cache && var.dedup_backend == "redis" ? ["redis.googleapis.com"] : [],
     local.uses_cache && var.dedup_backend == "valkey" ? ["memorystore.googleapis.com", "networkconnectivity.googleapis.com", "serviceconsumermanagement.googleapis.com"] : [],
@@ -37,8 +45,9 @@ locals {
 module "services" {
   source = "./modules/services"
 
-  project_id = var.project_id
-  services   = var.enable_apis ? local.apis : []
+  project_id     = var.project_id
+  project_number = data.google_project.this.number
+  services       = var.enable_apis ? local.apis : []
 }
 
 # --- code -------------------------------------------------------------------
@@ -92,7 +101,22 @@ module "firestore" {
   depends_on = [module.services]
 }
 
+module "postgres" {
+  source = "./modules/postgres"
+  count  = local.uses_postgres ? 1 : 0
+
+  project_id      = var.project_id
+  name            = var.name_prefix
+  connection_name = var.postgres.connection_name
+  secret          = var.postgres.secret
+  members         = { for who in local.database_users : who => google_service_account.deployable[who].member }
+
+  depends_on = [module.services]
+}
+
 locals {
+  postgres_connector = try(var.postgres.vpc_connector, null)
+
   # A precondition rejects a version that belongs to the other engine.
   cache_version = try(startswith(var.cache.version, "${upper(var.dedup_backend)}_"), false) ? var.cache.version : null
 }

@@ -68,6 +68,7 @@ output "release" {
     account           = google_service_account.deployable["release"].email
     database          = local.database
     collection_prefix = var.firestore.collection_prefix
+    postgres          = local.uses_postgres ? { connection_name = var.postgres.connection_name, schema = var.postgres.schema } : null
   }
 }
 

@@ -50,6 +50,17 @@ resource "google_cloud_tasks_queue_iam_member" "retries" {
   member   = google_service_account.deployable[each.key].member
 }
 
+# The function checks that its queue exists and never drops a task.
+resource "google_cloud_tasks_queue_iam_member" "retries_viewer" {
+  for_each = local.retrying
+
+  project  = var.project_id
+  location = google_cloud_tasks_queue.retries[each.key].location
+  name     = google_cloud_tasks_queue.retries[each.key].name
+  role     = "roles/cloudtasks.viewer"
+  member   = google_service_account.deployable[each.key].member
+}
+
 # A task calls the function with the token of its subscription.
 resource "google_service_account_iam_member" "retries" {
   for_each = local.retrying

@@ -39,6 +39,9 @@ locals {
   missing_archives  = [for component, path in local.needed_archives : "source_archives.${component}: there is no file ${path}" if !fileexists(path)]
   inbox_needs_store = lookup(var.settings.dedup, "DEDUP_MODE", "lease") == "inbox" && local.uses_cache
 
+  sets_firestore    = !var.firestore.create || var.firestore.name != "pubsub-toolkit" || var.firestore.location != null || var.firestore.delete_on_destroy || var.firestore.collection_prefix != ""
+  connector_regions = toset([var.region, local.uses_app_engine ? local.app_engine_region : var.region])
+
   on_delayed = [for name in ["final", "fifo"] : "topics.${name}" if local.topics.delayed != null && local.topics[name] == local.topics.delayed]
 
   # What keys may take of a node of Valkey, by its type.
@@ -102,7 +105,27 @@ resource "terraform_data" "rules" {
 
     precondition {
       condition     = !local.inbox_needs_store
-      error_message = "settings.dedup.DEDUP_MODE is inbox, whose effect and record commit in one transaction: set dedup_backend to firestore."
+      error_message = "settings.dedup.DEDUP_MODE is inbox, whose effect and record commit in one transaction: remove dedup_backend, so that keys are stored in the database."
+    }
+
+    precondition {
+      condition     = !local.uses_postgres || !local.sets_firestore
+      error_message = "Both postgres and firestore are set, and a deployment has one database: remove one of them. On Postgres, postgres.schema takes the place of firestore.collection_prefix."
+    }
+
+    precondition {
+      condition     = !local.uses_postgres || !local.uses_cache || !var.cache.two_tier
+      error_message = "cache.two_tier puts the cache in front of Firestore, and postgres is set: remove cache.two_tier to keep keys only in the cache, or also dedup_backend to keep them in Postgres."
+    }
+
+    precondition {
+      condition     = !local.uses_postgres || length(local.database_users) > 0
+      error_message = "postgres is set, but no enabled feature uses a database: remove dedup_backend to keep keys in Postgres, or remove postgres."
+    }
+
+    precondition {
+      condition     = local.postgres_connector == null || try(local.connector_regions == toset([split("/", local.postgres_connector)[3]]), false)
+      error_message = "A VPC connector serves only its own region, and the deployables run in ${join(" and ", local.connector_regions)}: set postgres.vpc_connector to a connector in region. If App Engine is elsewhere, set delay.release to function."
     }
 
     precondition {

@@ -150,13 +150,13 @@ variable "subscription" {
 # --- dedup ------------------------------------------------------------------
 
 variable "dedup_backend" {
-  description = "Store for deduplication keys: `firestore`, `redis` or `valkey`. The last two create a Memorystore instance."
+  description = "Store for deduplication keys: `firestore` (the database, which is Postgres if `postgres` is set), `redis` or `valkey`. The last two create a Memorystore instance."
   type        = string
   default     = "firestore"
 
   validation {
     condition     = contains(["firestore", "redis", "valkey"], var.dedup_backend)
-    error_message = "dedup_backend must be firestore, redis or valkey."
+    error_message = "dedup_backend must be firestore, redis or valkey. For keys in Postgres, omit it and set postgres."
   }
 }
 
@@ -407,6 +407,43 @@ variable "firestore" {
   validation {
     condition     = can(regex("^[A-Za-z0-9_-]{0,64}$", var.firestore.collection_prefix))
     error_message = "firestore.collection_prefix must have 0-64 letters, digits, underscores and hyphens."
+  }
+}
+
+variable "postgres" {
+  description = "An existing Cloud SQL for PostgreSQL database, in place of Firestore. Requires `connection_name` (PROJECT:REGION:INSTANCE) and `secret`, the short or full name of the Secret Manager secret that holds the URL. With `vpc_connector`, the deployables use the instance's private IP address. Run `pubsub-toolkit migrate` before you apply."
+  type = object({
+    connection_name = string
+    secret          = string
+    secret_version  = optional(string, "latest")
+    schema          = optional(string, "pubsub_toolkit")
+    vpc_connector   = optional(string)
+  })
+  default = null
+
+  validation {
+    condition     = var.postgres == null || can(regex("^([a-z0-9.-]+:)?[a-z][a-z0-9-]*:[a-z]+-[a-z]+[0-9]+:[a-z][a-z0-9-]*$", var.postgres.connection_name))
+    error_message = "postgres.connection_name must be PROJECT:REGION:INSTANCE, as printed by gcloud sql instances describe INSTANCE --format='value(connectionName)'."
+  }
+
+  validation {
+    condition     = var.postgres == null || can(regex("^(projects/[^/]+/secrets/)?[A-Za-z0-9_-]{1,255}$", var.postgres.secret))
+    error_message = "postgres.secret must name the Secret Manager secret that holds the URL: NAME or projects/PROJECT/secrets/NAME. Put a version in postgres.secret_version."
+  }
+
+  validation {
+    condition     = var.postgres == null || can(regex("^[A-Za-z0-9_-]{1,63}$", var.postgres.secret_version))
+    error_message = "postgres.secret_version must be latest, a number or an alias, and not a full name."
+  }
+
+  validation {
+    condition     = var.postgres == null || (can(regex("^[a-z_][a-z0-9_]{0,62}$", var.postgres.schema)) && !can(regex("^(pg_|public$|information_schema$)", var.postgres.schema)))
+    error_message = "postgres.schema must have 1-63 lower-case letters, digits and underscores, and not start with a digit or pg_. The toolkit needs its own schema, so public and information_schema are not allowed."
+  }
+
+  validation {
+    condition     = try(var.postgres.vpc_connector, null) == null || can(regex("^projects/[^/]+/locations/[^/]+/connectors/[^/]+$", var.postgres.vpc_connector))
+    error_message = "postgres.vpc_connector must be projects/PROJECT/locations/REGION/connectors/NAME. Omit it to use the instance's public IP address."
   }
 }
 

@@ -53,6 +53,43 @@ run "wrong_forms" {
   expect_failures = [var.topics, var.subscriptions, var.service_account, var.endpoint, var.schedule, var.queues, var.firestore]
 }
 
+run "exactly_once_with_push" {
+  command = plan
+
+  module {
+    source = "./modules/library"
+  }
+
+  variables {
+    name          = "shop"
+    queues        = { count = 0 }
+    endpoint      = { cloud_run = "shop" }
+    subscriptions = { shipping = { topic = "orders", push_path = "/pubsub", exactly_once = true } }
+    schemas       = ["orders@1a2b3c4d"]
+  }
+
+  expect_failures = [var.subscriptions, var.schemas]
+}
+
+run "schemas_in_two_projects" {
+  command = plan
+
+  module {
+    source = "./modules/library"
+  }
+
+  variables {
+    name    = "shop"
+    queues  = { count = 0 }
+    schemas = ["orders", "projects/my-project-1/schemas/orders", "projects/other/schemas/invoices"]
+  }
+
+  assert {
+    condition     = [for grant in google_pubsub_schema_iam_member.viewer : "${grant.project} ${grant.schema}"] == ["my-project-1 orders", "other invoices"]
+    error_message = "Each schema needs one grant, in its own project."
+  }
+}
+
 run "a_url_for_a_path" {
   command = plan
 

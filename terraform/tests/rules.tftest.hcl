@@ -450,3 +450,14 @@ run "function_without_room_for_large_messages" {
 
   expect_failures = [check.function_memory]
 }
+
+run "stored_retries_without_a_database" {
+  command = plan
+
+  variables {
+    features      = { stored_retries = true }
+    dedup_backend = "redis"
+  }
+
+  expect_failures = [check.stored_retries]
+}

@@ -143,6 +143,13 @@ resource "google_app_engine_standard_app_version" "release" {
     }
   }
 
+  dynamic "vpc_access_connector" {
+    for_each = var.app_engine.vpc_connector == null ? [] : [var.app_engine.vpc_connector]
+    content {
+      name = vpc_access_connector.value
+    }
+  }
+
   automatic_scaling {
     max_concurrent_requests = var.app_engine.max_requests
 

@@ -34,6 +34,7 @@ variable "app_engine" {
     max_instances  = number
     max_requests   = optional(number, 10)
     runtime        = string
+    vpc_connector  = optional(string)
     bucket         = string
     object         = string
 

@@ -26,7 +26,25 @@ resource "google_pubsub_topic_iam_member" "viewer" {
   depends_on = [module.topic]
 }
 
+resource "google_pubsub_schema_iam_member" "viewer" {
+  for_each = toset([for schema in var.schemas : startswith(schema, "projects/") ? schema : "projects/${var.project_id}/schemas/${schema}"])
+
+  project = split("/", each.key)[1]
+  schema  = split("/", each.key)[3]
+  role    = "roles/pubsub.viewer"
+  member  = local.member
+
+  depends_on = [module.services]
+}
+
+moved {
+  from = google_project_iam_member.datastore_user
+  to   = google_project_iam_member.datastore_user[0]
+}
+
 resource "google_project_iam_member" "datastore_user" {
+  count = local.uses_postgres ? 0 : 1
+
   project = var.project_id
   role    = "roles/datastore.user"
   member  = local.member

@@ -3,13 +3,15 @@ data "google_project" "this" {
 }
 
 locals {
-  pubsub_agent = "serviceAccount:service-${data.google_project.this.number}@gcp-sa-pubsub.iam.gserviceaccount.com"
+  pubsub_agent = module.services.pubsub_agent
 
   pushed       = [for name, one in var.subscriptions : name if one.push_path != null]
   has_endpoint = var.endpoint != null
   has_queues   = var.release == null && var.queues.count > 0
   has_schedule = local.has_endpoint && var.schedule.enabled
   cloud_run    = try(var.endpoint.cloud_run, null)
+
+  uses_postgres = var.postgres != null
 
   # Cloud Run's deterministic URL is known before the service exists, so the service can be given it.
   url = (
@@ -21,9 +23,11 @@ locals {
 module "services" {
   source = "../services"
 
-  project_id = var.project_id
+  project_id     = var.project_id
+  project_number = data.google_project.this.number
   services = !var.enable_apis ? [] : concat(
-    ["firestore.googleapis.com", "iam.googleapis.com", "pubsub.googleapis.com"],
+    ["iam.googleapis.com", "pubsub.googleapis.com", "workloadidentity.googleapis.com"],
+    local.uses_postgres ? ["secretmanager.googleapis.com", "sqladmin.googleapis.com"] : ["firestore.googleapis.com"],
     local.has_queues || var.release != null ? ["cloudtasks.googleapis.com"] : [],
     local.has_schedule ? ["cloudscheduler.googleapis.com"] : [],
     local.cloud_run == null ? [] : ["run.googleapis.com"],
@@ -65,19 +69,33 @@ locals {
   definitions = jsondecode(file("${path.module}/../../firestore.indexes.json"))
 }
 
+# With Postgres it creates nothing. A count would change the addresses that users import to.
 module "firestore" {
   source = "../firestore"
 
   project_id        = var.project_id
-  create            = var.firestore.create
+  create            = var.firestore.create && !local.uses_postgres
   name              = var.firestore.name
   location          = coalesce(var.firestore.location, var.region)
   delete_on_destroy = var.firestore.delete_on_destroy
   collection_prefix = var.firestore.collection_prefix
   definitions = {
-    indexes        = [for index in local.definitions.indexes : index if var.firestore.indexes]
-    fieldOverrides = [for override in local.definitions.fieldOverrides : override if var.firestore.indexes]
+    indexes        = [for index in local.definitions.indexes : index if var.firestore.indexes && !local.uses_postgres]
+    fieldOverrides = [for override in local.definitions.fieldOverrides : override if var.firestore.indexes && !local.uses_postgres]
   }
+
+  depends_on = [module.services]
+}
+
+module "postgres" {
+  source = "../postgres"
+  count  = local.uses_postgres ? 1 : 0
+
+  project_id      = var.project_id
+  name            = var.name
+  connection_name = var.postgres.connection_name
+  secret          = var.postgres.secret
+  members         = { service = local.member }
 
   depends_on = [module.services]
 }
@@ -118,6 +136,7 @@ module "subscription" {
   push                    = each.value.push_path == null ? null : { endpoint = "${local.url}${each.value.push_path}", account = local.invoker, audience = local.url }
   filter                  = each.value.filter
   ordering                = each.value.ordering
+  exactly_once            = each.value.exactly_once
   ack_deadline_seconds    = each.value.ack_deadline_seconds
   retention_seconds       = each.value.retention_seconds
   retain_acked_messages   = each.value.retain_acked_messages

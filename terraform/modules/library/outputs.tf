@@ -11,10 +11,10 @@ locals {
   environment = merge(
     {
       GOOGLE_CLOUD_PROJECT = var.project_id
-      FIRESTORE_DATABASE   = module.firestore.database
       DEAD_LETTER_TOPIC    = local.topic_ids[local.dead_letter]
       PROBE_TOPIC          = local.topic_ids[local.probe]
     },
+    local.uses_postgres ? tomap({ STORE = "postgres", DATABASE_SCHEMA = var.postgres.schema }) : tomap({ FIRESTORE_DATABASE = module.firestore.database }),
     var.firestore.collection_prefix == "" ? {} : { COLLECTION_PREFIX = var.firestore.collection_prefix },
     local.has_endpoint ? { PUSH_AUDIENCE = local.url, PUSH_ACCOUNT = local.invoker } : {},
     local.has_queues ? local.own_release : {},
@@ -23,16 +23,18 @@ locals {
 }
 
 output "environment" {
-  description = "Environment variables that fully configure `connect()`. Resources that use this output wait for the subscriptions and grants."
+  description = "Environment variables that configure `connect()`; on Postgres, also pass it `database`. Resources that use this output wait for the subscriptions and grants."
   value       = tomap(local.environment)
 
   depends_on = [
     module.own_subscription,
+    module.postgres,
     module.subscription,
     google_cloud_tasks_queue_iam_member.deleter,
     google_cloud_tasks_queue_iam_member.viewer,
     google_project_iam_member.app_engine_viewer,
     google_project_iam_member.datastore_user,
+    google_pubsub_schema_iam_member.viewer,
     google_pubsub_topic_iam_member.publisher,
     google_pubsub_topic_iam_member.release,
     google_pubsub_topic_iam_member.viewer,
@@ -73,6 +75,11 @@ output "dead_letter_subscription" {
 }
 
 output "shared_firestore" {
-  description = "The value of `firestore` for another service that shares this database and its collections."
-  value       = { create = false, indexes = false, name = module.firestore.database, collection_prefix = var.firestore.collection_prefix }
+  description = "The value of `firestore` for another service that shares this database and its collections. Null on Postgres."
+  value       = local.uses_postgres ? null : { create = false, indexes = false, name = module.firestore.database, collection_prefix = var.firestore.collection_prefix }
+}
+
+output "postgres" {
+  description = "For the service's Cloud SQL volume and `DATABASE_URL`: `connection_name`, the full name of `secret`, `secret_version` and `schema`. Resources that use it wait for the grants. Null on Firestore."
+  value       = local.uses_postgres ? merge(var.postgres, { secret = module.postgres[0].secret }) : null
 }

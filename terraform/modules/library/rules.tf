@@ -6,6 +6,10 @@ locals {
   paths_in_use   = [for name in local.pushed : name if contains(local.own_paths, var.subscriptions[name].push_path)]
   shared_paths   = [for path, names in { for name in local.pushed : var.subscriptions[name].push_path => name... } : "${join(" and ", names)} push to ${path}" if length(names) > 1]
   queue_defaults = { count = 1, draining = 0, generation = 1, max_dispatches_per_second = 500, max_concurrent_dispatches = 100 }
+
+  sets_firestore   = !var.firestore.create || var.firestore.name != "pubsub-toolkit" || var.firestore.location != null || var.firestore.delete_on_destroy || var.firestore.collection_prefix != ""
+  own_postgres     = local.uses_postgres ? "schema ${var.postgres.schema} on ${var.postgres.connection_name}" : "Firestore"
+  release_postgres = try("schema ${var.release.postgres.schema} on ${var.release.postgres.connection_name}", "Firestore")
 }
 
 resource "terraform_data" "rules" {
@@ -17,7 +21,7 @@ resource "terraform_data" "rules" {
 
     precondition {
       condition     = local.has_endpoint || !local.has_queues
-      error_message = "A delayed message needs a release that Cloud Tasks can reach, and there is no endpoint. Set endpoint to where the service mounts ptk.release; or set release to the output release of the root module; or, if the service delays nothing, set queues = { count = 0 }."
+      error_message = "A delayed message needs a release that Cloud Tasks can reach, and there is no endpoint. Set endpoint to where the service mounts ptk.release; or set release to the output release of the root module; or set queues = { count = 0 }, so that a worker releases delayed messages from the database."
     }
 
     precondition {
@@ -31,8 +35,18 @@ resource "terraform_data" "rules" {
     }
 
     precondition {
-      condition     = var.release == null || try(var.release.database == var.firestore.name && var.release.collection_prefix == var.firestore.collection_prefix && !var.firestore.indexes, false)
-      error_message = "The release publishes only what its own database holds: set firestore = { create = false, indexes = false, name = \"${try(var.release.database, "")}\", collection_prefix = \"${try(var.release.collection_prefix, "")}\" }."
+      condition     = !local.uses_postgres || !local.sets_firestore
+      error_message = "Both postgres and firestore are set, and a service has one database: remove one of them. On Postgres, postgres.schema takes the place of firestore.collection_prefix."
+    }
+
+    precondition {
+      condition     = var.release == null || local.release_postgres == local.own_postgres
+      error_message = "The release publishes only what its own database holds. It uses ${local.release_postgres}, and this service uses ${local.own_postgres}: give both modules the same postgres, or neither."
+    }
+
+    precondition {
+      condition     = var.release == null || local.uses_postgres || local.release_postgres != "Firestore" || try(var.release.database == var.firestore.name && var.release.collection_prefix == var.firestore.collection_prefix && !var.firestore.indexes, false)
+      error_message = "The release publishes only what its own database holds: set firestore = { create = false, indexes = false, name = \"${try(coalesce(var.release.database), "")}\", collection_prefix = \"${try(var.release.collection_prefix, "")}\" }."
     }
 
     precondition {
@@ -70,7 +84,8 @@ locals {
     {
       "project_id"                  = { lost = local.lost.state, value = var.project_id }
       "name"                        = { lost = "its queues and dead letters are replaced by empty ones", value = var.name }
-      "firestore.name"              = { lost = local.lost.state, value = var.firestore.name }
+      "postgres"                    = { lost = local.lost.state, value = local.own_postgres }
+      "firestore.name"              = { lost = local.lost.state, value = local.uses_postgres ? "none, because postgres is set" : var.firestore.name }
       "firestore.collection_prefix" = { lost = local.lost.state, value = var.firestore.collection_prefix }
       "firestore.location"          = { lost = local.lost.state, value = coalesce(var.firestore.location, var.region) }
       "firestore.create"            = { lost = "with delete_on_destroy the database would be deleted; to keep it, apply delete_on_destroy = false first", value = tostring(var.firestore.create) }
@@ -86,6 +101,7 @@ locals {
     },
   )
   lasting_inputs = setsubtract(keys(local.lasting), concat(
+    local.uses_postgres ? ["firestore.collection_prefix", "firestore.location"] : ["postgres"],
     var.firestore.create ? [] : ["firestore.location"],
     var.firestore.create && !var.firestore.delete_on_destroy ? ["firestore.create"] : [],
     local.has_queues && local.has_endpoint ? [] : ["region", "endpoint", "queues.generation"],

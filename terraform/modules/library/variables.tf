@@ -73,13 +73,26 @@ variable "topics" {
   }
 }
 
+variable "schemas" {
+  description = "The schemas of existing topics that the service publishes to, by short or full name. The service may read them, so that `publish` rejects an invalid message before it is stored."
+  type        = set(string)
+  default     = []
+  nullable    = false
+
+  validation {
+    condition     = alltrue([for schema in var.schemas : can(regex("^(projects/[^/]+/schemas/)?[A-Za-z][A-Za-z0-9._~+%-]{2,254}$", schema))])
+    error_message = "Each value in schemas must be NAME or projects/PROJECT/schemas/NAME, without a revision."
+  }
+}
+
 variable "subscriptions" {
-  description = "Subscriptions to create, by name. `push_path`: where `receive` is mounted; null for `subscribe`, which pulls. `ordering`: Pub/Sub's ordering keys; streams do not need it. `retain_acked_messages`: also keep acked messages for `retention_seconds`, for a seek after the database is restored. `max_delivery_attempts`: Pub/Sub's own dead-letter policy; 0 leaves attempts to the library."
+  description = "Subscriptions to create, by name. `push_path`: where `receive` is mounted; null for `subscribe`, which pulls. `ordering`: Pub/Sub's ordering keys; streams do not need it. `exactly_once`: Pub/Sub's exactly-once delivery, for pull subscriptions. `retain_acked_messages`: also keep acked messages for `retention_seconds`, for a seek after the database is restored. `max_delivery_attempts`: Pub/Sub's own dead-letter policy; 0 leaves attempts to the library."
   type = map(object({
     topic                   = string
     push_path               = optional(string)
     filter                  = optional(string)
     ordering                = optional(bool, false)
+    exactly_once            = optional(bool, false)
     ack_deadline_seconds    = optional(number, 60)
     retention_seconds       = optional(number, 604800)
     retain_acked_messages   = optional(bool, false)
@@ -103,6 +116,11 @@ variable "subscriptions" {
   validation {
     condition     = alltrue([for one in values(var.subscriptions) : one.push_path == null || can(regex("^/[^\\s#]*$", one.push_path))])
     error_message = "Each push_path in subscriptions must be a path, such as /pubsub; the host comes from endpoint."
+  }
+
+  validation {
+    condition     = alltrue([for one in values(var.subscriptions) : !one.exactly_once || one.push_path == null])
+    error_message = "Pub/Sub offers exactly_once only for pull subscriptions: remove push_path and use subscribe, or remove exactly_once, since receive deduplicates without it."
   }
 
   validation {
@@ -207,7 +225,7 @@ variable "schedule" {
 # --- later ------------------------------------------------------------------
 
 variable "queues" {
-  description = "Cloud Tasks queues for delayed messages and for waking push subscriptions. Their tasks call `ptk.release` at /tasks/release of the `endpoint`. `count`: 0 for a service that delays nothing; each queue dispatches 500 tasks a second at most. `draining`: further queues that get no new tasks. A new `generation` gives new names, since the name of a deleted queue stays taken for days."
+  description = "Cloud Tasks queues for delayed messages and for waking push subscriptions. Their tasks call `ptk.release` at /tasks/release of the `endpoint`. `count`: 0 for a worker that delays nothing or releases delayed messages itself; each queue dispatches 500 tasks a second at most. `draining`: further queues that get no new tasks. A new `generation` gives new names, since the name of a deleted queue stays taken for days."
   type = object({
     count                     = optional(number, 1)
     draining                  = optional(number, 0)
@@ -240,7 +258,7 @@ variable "queues" {
 }
 
 variable "release" {
-  description = "The output `release` of the root module, to use its queues and its release in place of `queues` and `ptk.release`. That is how a service without an `endpoint` delays messages."
+  description = "The output `release` of the root module, to use its queues and its release in place of `queues` and `ptk.release`. That is how a service without an `endpoint` uses Cloud Tasks."
   type = object({
     kind              = string
     queues            = list(string)
@@ -250,6 +268,7 @@ variable "release" {
     account           = string
     database          = string
     collection_prefix = string
+    postgres          = optional(object({ connection_name = string, schema = string }))
   })
   default = null
 }
@@ -287,6 +306,37 @@ variable "firestore" {
   validation {
     condition     = var.firestore.create ? var.firestore.indexes : var.firestore.location == null && !var.firestore.delete_on_destroy
     error_message = "firestore.indexes = false is for an existing database (create = false); location and delete_on_destroy are for one that is created."
+  }
+}
+
+variable "postgres" {
+  description = "An existing Cloud SQL for PostgreSQL database, in place of Firestore. Requires `connection_name` (PROJECT:REGION:INSTANCE) and `secret`, the short or full name of the Secret Manager secret that holds the URL. The service may connect to the instance and read the secret."
+  type = object({
+    connection_name = string
+    secret          = string
+    secret_version  = optional(string, "latest")
+    schema          = optional(string, "pubsub_toolkit")
+  })
+  default = null
+
+  validation {
+    condition     = var.postgres == null || can(regex("^([a-z0-9.-]+:)?[a-z][a-z0-9-]*:[a-z]+-[a-z]+[0-9]+:[a-z][a-z0-9-]*$", var.postgres.connection_name))
+    error_message = "postgres.connection_name must be PROJECT:REGION:INSTANCE, as printed by gcloud sql instances describe INSTANCE --format='value(connectionName)'."
+  }
+
+  validation {
+    condition     = var.postgres == null || can(regex("^(projects/[^/]+/secrets/)?[A-Za-z0-9_-]{1,255}$", var.postgres.secret))
+    error_message = "postgres.secret must name the Secret Manager secret that holds the URL: NAME or projects/PROJECT/secrets/NAME. Put a version in postgres.secret_version."
+  }
+
+  validation {
+    condition     = var.postgres == null || can(regex("^[A-Za-z0-9_-]{1,63}$", var.postgres.secret_version))
+    error_message = "postgres.secret_version must be latest, a number or an alias, and not a full name."
+  }
+
+  validation {
+    condition     = var.postgres == null || (can(regex("^[a-z_][a-z0-9_]{0,62}$", var.postgres.schema)) && !can(regex("^(pg_|public$|information_schema$)", var.postgres.schema)))
+    error_message = "postgres.schema must have 1-63 lower-case letters, digits and underscores, and not start with a digit or pg_. The toolkit needs its own schema, so public and information_schema are not allowed."
   }
 }
 

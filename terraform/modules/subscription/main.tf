@@ -14,6 +14,8 @@ resource "google_pubsub_subscription" "this" {
   enable_message_ordering    = var.ordering
   labels                     = var.labels
 
+  enable_exactly_once_delivery = var.exactly_once
+
   dynamic "push_config" {
     for_each = var.push == null ? [] : [var.push]
     content {

@@ -40,6 +40,12 @@ variable "ordering" {
   default     = false
 }
 
+variable "exactly_once" {
+  description = "Whether Pub/Sub's exactly-once delivery is enabled. Only for a pull subscription."
+  type        = bool
+  default     = false
+}
+
 variable "own_dead_letters" {
   description = "Whether to create a dead-letter topic and subscription for this subscription alone."
   type        = bool

@@ -12,8 +12,8 @@ import { delayOptions } from '../../../src/shared/delay/options.ts';
 import { fifoOptions } from '../../../src/shared/fifo/options.ts';
 import { outboxOptions } from '../../../src/shared/outbox/options.ts';
 
-/** Terraform deploys no Redis Cluster and no Postgres. */
-const notDeployed = ['REDIS_CLUSTER', 'DATABASE_URL', 'DATABASE_SCHEMA'];
+/** Terraform deploys no Redis Cluster, and names the secret in place of the URL of Postgres. */
+const notDeployed = ['REDIS_CLUSTER', 'DATABASE_URL'];
 
 const configurations = await readConfigurations();
 const all = [...configurations.values()];
@@ -58,6 +58,7 @@ describe('Terraform', () => {
         'functions',
         'library',
         'observability',
+        'postgres',
         'services',
         'sources',
         'subscription',
