@@ -39,6 +39,8 @@ const releases = {
 
 type Libraries = { '0.1.0': Released; '0.3.0': Library };
 
+export const commitOf = (version: keyof Libraries): string => releases[version].commit;
+
 const root = dirname(import.meta.dirname);
 
 /**

@@ -18,7 +18,7 @@ export type Applied = {
 type Options = Pick<StageOptions, 'container'> & { readonly edits?: readonly Edit[] };
 
 /**
- * Applies a case to a strict emulator and starts its deployables, each as its own account.
+ * Applies a case to the emulator and starts its deployables, each as its own account.
  * @throws Error with what Terraform refused
  */
 export async function applied(
@@ -27,7 +27,13 @@ export async function applied(
   { edits = [], container }: Options = {},
 ): Promise<Applied> {
   const workspace = copyOf(treeOfRepository, edits);
-  const stage = await startStage({ projectId, seed: 1, container, existing: one.existing ?? [] });
+  const stage = await startStage({
+    projectId,
+    seed: 1,
+    container,
+    existing: one.existing ?? [],
+    cloudSql: one.cloudSql,
+  });
   const close = () => stage.close().finally(workspace.remove);
   const withVariables = (variables: Case['variables']) =>
     deploymentOf(

@@ -1,7 +1,8 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { everyApi } from './provider/apis.ts';
-import type { Resource } from './provider/cloud.ts';
+import { agentType, type Resource } from './provider/cloud.ts';
+import { projectNumber } from './provider/server.ts';
 
 /** One deployment: a root module and what it is told. */
 export type Case = {
@@ -11,6 +12,8 @@ export type Case = {
   readonly variables: Readonly<Record<string, unknown>>;
   /** What the project held before. */
   readonly existing?: readonly Resource[];
+  /** The kind of address of the Cloud SQL instance that its traffic needs. */
+  readonly cloudSql?: 'PRIMARY' | 'PRIVATE';
 };
 
 export const projectId = 'my-project-1';
@@ -19,16 +22,33 @@ const existing = (type: string, values: Resource['values']): Resource => ({
   type,
   values: { project: projectId, ...values },
 });
+/** A project in which Google has already created the Pub/Sub service agent. */
+export const pubsubAgent: Resource = {
+  type: agentType,
+  values: {
+    parent: `projects/${projectNumber}/locations/global/serviceProducers/pubsub.googleapis.com`,
+  },
+};
 /** For what does not enable them itself. */
-export const enabledApis: readonly Resource[] = everyApi.map((service) =>
-  existing('google_project_service', { service }),
-);
+export const enabledApis: readonly Resource[] = [
+  ...everyApi.map((service) => existing('google_project_service', { service })),
+  pubsubAgent,
+];
+
+/** The input `postgres` for the instance and the secret of `hooks/cloud-sql.ts`. */
+export const existingPostgres = {
+  connection_name: `${projectId}:europe-west1:main`,
+  secret: 'database-url',
+};
+export const existingSecret = existing('google_secret_manager_secret', {
+  secret_id: existingPostgres.secret,
+});
 
 /** The root with what changes most, and every example. */
 export function casesOf(root: string): readonly Case[] {
   const project = { project_id: projectId };
   // One that an example does not have is ignored.
-  const exampleVariables = { ...project, alert_email: 'on-call@example.com' };
+  const exampleVariables = { ...project, ...existingPostgres, alert_email: 'on-call@example.com' };
   const examples = existsSync(join(root, 'examples'))
     ? readdirSync(join(root, 'examples'), { withFileTypes: true })
     : [];
@@ -36,6 +56,12 @@ export function casesOf(root: string): readonly Case[] {
     { name: 'defaults', folder: '.', variables: project },
     everyFeatureCase,
     redisCase,
+    postgresCase,
+    {
+      ...postgresCase,
+      name: 'postgres, with keys in redis',
+      variables: { ...postgresCase.variables, dedup_backend: 'redis' },
+    },
     handlerLessCase,
     releaseFunctionCase,
     switchingCase('function'),
@@ -48,6 +74,7 @@ export function casesOf(root: string): readonly Case[] {
         name: `examples/${name}`,
         folder: `examples/${name}`,
         variables: exampleVariables,
+        existing: [existingSecret],
       })),
   ];
 }
@@ -64,6 +91,22 @@ export const redisCase: Case = {
   name: 'redis',
   folder: '.',
   variables: { project_id: projectId, dedup_backend: 'redis' },
+};
+
+/** Carries traffic too: every feature, on an instance that has only a private address. */
+export const postgresCase: Case = {
+  name: 'postgres',
+  folder: '.',
+  variables: {
+    project_id: projectId,
+    features: everyFeature,
+    postgres: {
+      ...existingPostgres,
+      vpc_connector: `projects/${projectId}/locations/europe-west1/connectors/to-sql`,
+    },
+  },
+  existing: [existingSecret],
+  cloudSql: 'PRIVATE',
 };
 
 /** Carries traffic too: the release as a function, with the longest names. */

@@ -19,10 +19,11 @@ const notExercised: Readonly<Record<string, (grant: AppliedGrant) => boolean>> =
     role === 'roles/secretmanager.secretAccessor',
 };
 
-type Used = Pick<Stage, 'cloud' | 'emulator' | 'fronts'>;
+type Used = Pick<Stage, 'cloud' | 'cloudSql' | 'emulator' | 'fronts'>;
 
-function isUsed(grant: AppliedGrant, { emulator, fronts }: Used): boolean {
+function isUsed(grant: AppliedGrant, { cloudSql, emulator, fronts }: Used): boolean {
   const { account, role, on } = grant;
+  if (role === 'roles/cloudsql.client') return cloudSql?.used.has(`${account} ${role}`) ?? false;
   if (role === 'roles/run.invoker')
     return fronts.get(on.replace(/^.*\//, ''))?.callers.has(account) ?? false;
   return (
@@ -47,8 +48,25 @@ export const unusedGrants = (stage: Used): readonly string[] =>
     )
     .map(({ account, role, on }) => `${account} has not used ${role} on ${on}`);
 
+/**
+ * A function starts before its subscription, which needs its URL. So its first look-up fails, and
+ * `unusedGrants` shows whether it looks again.
+ */
+const isGrantedAfterStart = (cloud: Stage['cloud'], account: string, resource: string) =>
+  /-(dedup|fifo)@/.test(account) &&
+  grantsIn(cloud.all('google_pubsub_subscription_iam_member')).some(
+    (grant) => grant.account === account && grant.on === resource,
+  );
+
 /** The permissions that a call lacked, also where the program went on without them. */
-export const missingGrants = ({ emulator }: Pick<Stage, 'emulator'>): readonly string[] =>
+export const missingGrants = ({
+  cloud,
+  emulator,
+}: Pick<Stage, 'cloud' | 'emulator'>): readonly string[] =>
   emulator
     .permissionsDenied()
+    .filter(
+      ({ account, permission, resource }) =>
+        permission !== 'pubsub.subscriptions.get' || !isGrantedAfterStart(cloud, account, resource),
+    )
     .map(({ account, permission, resource }) => `${account} lacks ${permission} on ${resource}`);

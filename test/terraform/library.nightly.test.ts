@@ -1,6 +1,8 @@
-import { expect, test } from 'vitest';
+import { PubSub } from '@google-cloud/pubsub';
+import { expect, onTestFinished, test } from 'vitest';
+import { openToolkit } from '../../src/connect/open.ts';
 import type { Applied } from './applied.ts';
-import { projectId } from './cases.ts';
+import { existingSecret, projectId } from './cases.ts';
 import { missingGrants, unusedGrants } from './grants-used.ts';
 import {
   appliedExample,
@@ -70,6 +72,80 @@ test('a worker that takes no requests delays its messages through the release fu
   stage.emulator.faults.replace([]);
   expect(await skippedByDoctor(env, '--topic=jobs', '--subscription=jobs')).toEqual([]);
   expect(unusedGrants(stage).filter((unused) => /worker|jobs/.test(unused))).toEqual([]);
+});
+
+test('a push service and the release function share an existing Postgres, and nothing uses Firestore', {
+  timeout,
+}, async () => {
+  const deployed = await appliedExample('postgres', [], {
+    existing: [existingSecret],
+    cloudSql: 'PRIMARY',
+  });
+  const { stage, outputs, deployment } = deployed;
+  await trafficOfShop(deployed, await stage.environment(outputs.environment));
+  expect(await stage.fire('shop-work')).toMatchObject({ status: 200 });
+  expect(missingGrants(stage)).toEqual([]);
+  expect(unusedGrants(stage).filter((unused) => unused.includes('cloudsql'))).toEqual([]);
+  expect(JSON.stringify(stage.cloud.all())).not.toMatch(/firestore|datastore/i);
+  expect(JSON.stringify(await deployment.state())).not.toContain(stage.cloudSql?.postgres.password);
+});
+
+test('a worker pulls with exactly-once delivery', { timeout }, async () => {
+  const { stage, outputs } = await appliedExample('library-worker', [
+    { file: 'examples/library-worker/main.tf', from: 'ordering = true', to: 'exactly_once = true' },
+  ]);
+  const env = await stage.environment(outputs.environment, outputs.service_account);
+  const worker = await startWorker(env, 'jobs', 'jobs');
+  await place(stage, worker.url);
+  await expectHandled(stage, 'worker', 'jobs', () => worker.lines);
+  expect(
+    stage.emulator.pubsub.subscriptions().find(({ name }) => name.endsWith('/jobs')),
+  ).toMatchObject({ enableExactlyOnceDelivery: true });
+});
+
+test('with the grant of schemas, an invalid message is rejected before its transaction commits', {
+  timeout,
+}, async () => {
+  const file = 'examples/library/main.tf';
+  const invoices = { project: projectId, name: 'invoices' };
+  const from = '  queues        = { count = 0 }';
+  const deployed = await appliedExample(
+    'library',
+    [
+      {
+        file,
+        from,
+        to: `${from}\ntopics = { invoices = { create = false } }\nschemas = ["invoices"]`,
+      },
+    ],
+    {
+      existing: ['google_pubsub_topic', 'google_pubsub_schema'].map((type) => ({
+        type,
+        values: invoices,
+      })),
+    },
+  );
+  const apiEndpoint = deployed.stage.emulator.pubsub.address;
+  const pubsub = new PubSub({ projectId, apiEndpoint, emulatorMode: true });
+  onTestFinished(() => pubsub.close());
+  const schema = await pubsub.createSchema(
+    'invoices',
+    'AVRO',
+    JSON.stringify({ type: 'record', name: 'Invoice', fields: [{ name: 'total', type: 'int' }] }),
+  );
+  await pubsub.createTopic({
+    name: 'invoices',
+    schemaSettings: { schema: await schema.getName(), encoding: 'JSON' },
+  });
+  const ptk = await openToolkit({ relay: false }, await environmentOf(deployed, 'billing'));
+  onTestFinished(ptk.close);
+  const publish = (total: unknown) =>
+    ptk.transaction((transaction) =>
+      ptk.publish('invoices', { key: 'invoice-17', json: { total } }, { transaction }),
+    );
+  await expect(publish('many')).rejects.toThrow('violates its schema');
+  await publish(20);
+  expect(missingGrants(deployed.stage)).toEqual([]);
 });
 
 test('a missing grant that the service survives is found, and so is one that it does not need', {

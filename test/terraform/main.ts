@@ -1,7 +1,13 @@
 import { parseArgs } from 'node:util';
 import build from '../support/build.ts';
 import { seed as defaultSeed, seedOf } from '../support/seed.ts';
-import { casesOf, everyFeatureCase, redisCase, releaseFunctionCase } from './cases.ts';
+import {
+  casesOf,
+  everyFeatureCase,
+  postgresCase,
+  redisCase,
+  releaseFunctionCase,
+} from './cases.ts';
 import { plantedFaults } from './planted.ts';
 import { findTerraform } from './terraform.ts';
 import { failed, type Lived, type Tier, together } from './tiers/check.ts';
@@ -39,7 +45,7 @@ if (terraform) {
     await tierC(
       terraform,
       treeOfRepository,
-      [everyFeatureCase, releaseFunctionCase, redisCase],
+      [everyFeatureCase, releaseFunctionCase, redisCase, postgresCase],
       seed,
       say,
     ),

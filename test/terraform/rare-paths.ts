@@ -1,24 +1,22 @@
 import { PubSub } from '@google-cloud/pubsub';
-import type { Toolkit } from '../../src/connect/api.ts';
 import { openToolkit } from '../../src/connect/open.ts';
 import { system } from '../../src/entry/index.ts';
 import { attribute } from '../../src/shared/core/message.ts';
-import { firestoreStreamStore } from '../../src/shared/firestore/streams.ts';
 import { cloudTasksScheduler } from '../../src/shared/google/tasks.ts';
 import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
 import { createSequencer } from '../../src/shared/outbox/sequencer.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { until } from '../support/until.ts';
 import { text } from './provider/values.ts';
-import type { TrafficEnv } from './traffic.ts';
+import { openStreams, type TrafficEnv } from './traffic.ts';
 
 /**
  * A publisher numbers a message for each topic and fails to publish it, so only the relay of the
  * fifo function can.
  */
-async function leaveToRelay({ firestore }: Toolkit, topics: readonly string[]): Promise<void> {
+async function leaveToRelay(env: TrafficEnv, topics: readonly string[]): Promise<void> {
   const publisher = { publish: () => Promise.reject(new Error('the publisher dies')) };
-  const streams = firestoreStreamStore(firestore, system.clock);
+  const { streams, close } = openStreams(env);
   const sequencer = createSequencer({
     streams,
     publisher,
@@ -36,6 +34,7 @@ async function leaveToRelay({ firestore }: Toolkit, topics: readonly string[]): 
     });
   await Promise.allSettled(topics.map(leave));
   await sequencer.flush();
+  await close();
 }
 
 /**
@@ -55,7 +54,8 @@ export async function rarePaths({ projectId, outputs, stage }: TrafficEnv): Prom
   const { delay: letters = '' } = outputs.dead_letter_subscriptions as Record<string, string>;
   const pubsub = new PubSub({ projectId, apiEndpoint: broker.address, emulatorMode: true });
   const queues = cloudTasksClient(projectId, tasks.address);
-  const ptk = await openToolkit({ create: false, relay: false }, environment);
+  const database = stage.cloudSql?.postgres.database;
+  const ptk = await openToolkit({ relay: false, ...(database && { database }) }, environment);
   const delay = (key: string, delayMs: number) =>
     pubsub.topic(delayed).publishMessage({
       data: Buffer.from(key),
@@ -78,7 +78,7 @@ export async function rarePaths({ projectId, outputs, stage }: TrafficEnv): Prom
       () => broker.backlog(watch.name) === 2 && tasks.pending().length === 0,
     );
     if (fifo) {
-      await leaveToRelay(ptk, [delayed, fifo]);
+      await leaveToRelay({ projectId, outputs, stage }, [delayed, fifo]);
       const relay = stage.cloud
         .all('google_cloud_scheduler_job')
         .find(({ values }) => text(values.name).endsWith('-fifo-relay'));

@@ -1,6 +1,12 @@
 import { expect, test } from 'vitest';
 import { seed } from '../support/seed.ts';
-import { type Case, everyFeatureCase, redisCase, releaseFunctionCase } from './cases.ts';
+import {
+  type Case,
+  everyFeatureCase,
+  postgresCase,
+  redisCase,
+  releaseFunctionCase,
+} from './cases.ts';
 import { needTerraform } from './terraform-needed.ts';
 import { failed } from './tiers/check.ts';
 import { treeOfRepository } from './tiers/tier-b.ts';
@@ -26,3 +32,4 @@ function testTraffic(one: Case, { resourcesAbove }: { readonly resourcesAbove: n
 testTraffic(everyFeatureCase, { resourcesAbove: 100 });
 testTraffic(redisCase, { resourcesAbove: 40 });
 testTraffic(releaseFunctionCase, { resourcesAbove: 100 });
+testTraffic(postgresCase, { resourcesAbove: 80 });

@@ -8,6 +8,8 @@ import { attribute } from '../../src/shared/core/message.ts';
 import { system } from '../../src/shared/core/time.ts';
 import { firestoreStreamStore } from '../../src/shared/firestore/streams.ts';
 import { pubsubPublisher } from '../../src/shared/google/pubsub.ts';
+import type { StreamStore } from '../../src/shared/outbox/store.ts';
+import { silentLog } from '../../src/testing/doubles.ts';
 import { until } from '../support/until.ts';
 import type { Stage } from './hooks/stage.ts';
 import { text, type Value } from './provider/values.ts';
@@ -18,6 +20,18 @@ export type TrafficEnv = {
   readonly outputs: Readonly<Record<string, unknown>>;
   readonly stage: Stage;
 };
+
+/** The stream store of a publisher that uses the deployment's database. */
+export function openStreams({ projectId, outputs, stage }: TrafficEnv): {
+  readonly streams: StreamStore<unknown>;
+  close(): Promise<void>;
+} {
+  if (stage.cloudSql) return stage.cloudSql.postgres.database.openStore({ system, log: silentLog });
+  const databaseId = text(outputs.firestore_database as Value) || '(default)';
+  const host = stage.emulator.firestore.address;
+  const db = new Firestore({ projectId, databaseId, host, ssl: false });
+  return { streams: firestoreStreamStore(db, system.clock), close: () => db.terminate() };
+}
 
 const chaos = 0.5;
 /**
@@ -51,7 +65,7 @@ const timeoutMs = 300_000;
  * @throws Error that says what was lost, doubled, out of order or early
  */
 export async function traffic({ projectId, outputs, stage }: TrafficEnv): Promise<number> {
-  const { pubsub: broker, firestore, tasks, faults: plan } = stage.emulator;
+  const { pubsub: broker, tasks, faults: plan } = stage.emulator;
   const {
     final = '',
     delayed,
@@ -59,8 +73,7 @@ export async function traffic({ projectId, outputs, stage }: TrafficEnv): Promis
     fifo_out: fifoOut,
   } = outputs.topics as Record<string, string>;
   const pubsub = new PubSub({ projectId, apiEndpoint: broker.address, emulatorMode: true });
-  const databaseId = text(outputs.firestore_database as Value) || '(default)';
-  const db = new Firestore({ projectId, databaseId, host: firestore.address, ssl: false });
+  const store = openStreams({ projectId, outputs, stage });
   // Without the fifo function nobody relays what a publisher left in its outbox.
   const deliveries = readDeliveries(1, chaos, seededRandom(plan.seed)).map((delivery) => ({
     ...delivery,
@@ -103,7 +116,7 @@ export async function traffic({ projectId, outputs, stage }: TrafficEnv): Promis
   };
   plan.replace(faultsOf(pushing));
   try {
-    await publishAll(deliveries, pubsubPublisher(pubsub), firestoreStreamStore(db, system.clock), {
+    await publishAll(deliveries, pubsubPublisher(pubsub), store.streams, {
       final,
       delayed: delayed ?? final,
       plain: final,
@@ -129,7 +142,7 @@ export async function traffic({ projectId, outputs, stage }: TrafficEnv): Promis
   } finally {
     plan.replace([]);
     for (const { name } of behind) await pubsub.subscription(name).delete();
-    await Promise.all([pubsub.close(), db.terminate()]);
+    await Promise.all([pubsub.close(), store.close()]);
   }
 }
 

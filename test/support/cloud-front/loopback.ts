@@ -10,6 +10,12 @@ import net from 'node:net';
 const frontPort = Number(process.env.CLOUD_FRONT_PORT);
 if (!(frontPort > 0)) throw new Error('CLOUD_FRONT_PORT is not set');
 
+/** Cloud SQL's connector always calls port 3307. */
+const localPorts: Readonly<Record<number, number>> = {
+  443: frontPort,
+  3307: Number(process.env.CLOUD_FRONT_SQL_PORT ?? frontPort),
+};
+
 const loopback = { address: '127.0.0.1', family: 4 };
 const isServed = (host: string) =>
   host === loopback.address || host === 'localhost' || /\.googleapis\.com\.?$/.test(host);
@@ -66,7 +72,7 @@ Object.assign(net.Socket.prototype, {
       process.nextTick(() => this.destroy(refusal(path ?? `${host}:${port}`)));
       return this;
     }
-    const target = { ...options, host: loopback.address, port: isToFront ? frontPort : port };
+    const target = { ...options, host: loopback.address, port: localPorts[Number(port)] ?? port };
     return Reflect.apply(connect, this, [target, all.find((one) => typeof one === 'function')]);
   },
 });

@@ -23,6 +23,8 @@ const resourceOf: Readonly<Record<string, (values: Values) => string>> = {
   google_cloud_tasks_queue_iam_member: (values) =>
     `${inLocation(values)}/queues/${text(values.name)}`,
   google_project_iam_member: conditionedOn,
+  google_pubsub_schema_iam_member: (values) =>
+    `${inProject(values)}/schemas/${text(values.schema)}`,
   google_pubsub_subscription_iam_member: (values) =>
     `${inProject(values)}/subscriptions/${text(values.subscription)}`,
   google_pubsub_topic_iam_member: (values) => `${inProject(values)}/topics/${text(values.topic)}`,

@@ -14,6 +14,7 @@ import type { Hook, Hooks } from '../provider/hooks.ts';
 import { objectsOf, text, type Values } from '../provider/values.ts';
 import type { Accounts } from './accounts.ts';
 import type { Addresses } from './addresses.ts';
+import type { CloudSql } from './cloud-sql.ts';
 import { codeIn, needGrants } from './starting.ts';
 
 const framework = join(
@@ -24,6 +25,7 @@ const framework = join(
 export type DeployablesParts = {
   readonly accounts: Accounts;
   readonly addresses: Addresses;
+  readonly cloudSql?: CloudSql | undefined;
   /** The program that stands in for the image of a Cloud Run service. */
   readonly container?: Pick<ProcessPlan, 'script' | 'args'> | undefined;
   /** Where the emulator calls App Engine. */
@@ -59,6 +61,7 @@ export function inTurn(): <T>(begin: () => Promise<T>) => Promise<T> {
 export function createDeployables({
   accounts,
   addresses,
+  cloudSql,
   container,
   appEnginePort,
   onLog,
@@ -71,6 +74,12 @@ export function createDeployables({
     ...(await accounts.envOf(String(email), cloud)),
     PROBE_TIMEOUT_MS: '50000',
   });
+  /** Without the stand-ins, a deployable on Postgres would call Google. */
+  const deployedAs = async (email: unknown, variables: unknown, cloud: Cloud) => {
+    if (texts(variables).STORE !== 'postgres') return runningAs(email, cloud);
+    if (!cloudSql) throw new Error('the stage has no Cloud SQL instance');
+    return { ...(await runningAs(email, cloud)), ...(await cloudSql.envOf(String(email))) };
+  };
   const lines = (resource: string) => (line: string) => {
     if (line.startsWith('{')) onLog?.(JSON.parse(line), resource);
   };
@@ -86,11 +95,12 @@ export function createDeployables({
       `${text(stored?.bucket)}/${text(stored?.object)}`,
       'functions-framework',
     );
-    const ofTest = await runningAs(
-      objectsOf(values.service_config)[0]?.service_account_email,
+    const [service] = objectsOf(values.service_config);
+    const ofTest = await deployedAs(
+      service?.service_account_email,
+      service?.environment_variables,
       cloud,
     );
-    const [service] = objectsOf(values.service_config);
     const metadata =
       texts(service?.environment_variables).SINK_AUDIENCE &&
       (await addresses.metadataFor(text(service?.service_account_email)));
@@ -118,10 +128,15 @@ export function createDeployables({
       throw new Error(`the stage has no program for the Cloud Run service ${text(values.name)}`);
     const port = await freePort();
     const [template] = objectsOf(values.template);
-    const given = objectsOf(objectsOf(template?.containers)[0]?.env).map(({ name, value }) => [
-      text(name),
-      text(value),
-    ]);
+    const given = objectsOf(objectsOf(template?.containers)[0]?.env).map(
+      ({ name, value, value_source }) => {
+        const [secret] = objectsOf(objectsOf(value_source)[0]?.secret_key_ref);
+        return [
+          text(name),
+          secret ? cloudSql?.secretVariable(secret, template ?? {}) : text(value),
+        ];
+      },
+    );
     const env = {
       ...Object.fromEntries(given),
       PORT: String(port),
@@ -162,7 +177,7 @@ export function createDeployables({
       GAE_SERVICE: text(values.service),
       PORT: String(appEnginePort),
     };
-    const ofTest = await runningAs(values.service_account, cloud);
+    const ofTest = await deployedAs(values.service_account, values.env_variables, cloud);
     const starting = () =>
       run({
         name: text(values.service),

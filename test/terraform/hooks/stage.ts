@@ -5,6 +5,7 @@ import { type Provider, startProvider } from '../provider/server.ts';
 import { createAccounts } from './accounts.ts';
 import { type Addresses, createAddresses, withLocalAddresses } from './addresses.ts';
 import { connectClients } from './clients.ts';
+import { type CloudSql, type IpType, startCloudSql } from './cloud-sql.ts';
 import { createDeployables, type DeployablesParts } from './deployables.ts';
 import { firestoreHooks } from './firestore.ts';
 import { pubsubHooks } from './pubsub.ts';
@@ -13,13 +14,14 @@ import { fireJob } from './scheduler.ts';
 import { tasksHooks } from './tasks.ts';
 
 /**
- * Where Terraform's resources are real: a strict emulator, and the deployables that it starts on
+ * Where Terraform's resources are real: an emulator in production mode, and the deployables that it starts on
  * it, each as its own account.
  */
 export type Stage = {
   readonly provider: Provider;
   readonly cloud: Cloud;
   readonly emulator: Emulator;
+  readonly cloudSql: CloudSql | undefined;
   /** For clients in this process: `PUBSUB_EMULATOR_HOST` and the others. */
   readonly env: Readonly<Record<string, string>>;
   readonly fronts: Addresses['fronts'];
@@ -43,6 +45,8 @@ export type StageOptions = {
   readonly seed: number;
   readonly existing?: readonly Resource[];
   readonly container?: DeployablesParts['container'];
+  /** Starts the instance of `existingPostgres`, with this kind of address. */
+  readonly cloudSql?: IpType | undefined;
 };
 
 export async function startStage({
@@ -50,12 +54,13 @@ export async function startStage({
   seed,
   existing = [],
   container,
+  cloudSql: ipType,
 }: StageOptions): Promise<Stage> {
   const appEnginePort = await freePort();
   const emulator = await startEmulator({
     appEngineUrl: `http://127.0.0.1:${appEnginePort}`,
     faults: { seed, rules: [] },
-    strict: true,
+    production: true,
   });
   const clients = connectClients(emulator, projectId);
   const log: (Readonly<Record<string, unknown>> & { readonly resource: string })[] = [];
@@ -63,7 +68,15 @@ export async function startStage({
     void log.push({ ...entry, resource });
   const accounts = createAccounts(emulator);
   const addresses = createAddresses(emulator.identity);
-  const deployables = createDeployables({ accounts, addresses, container, appEnginePort, onLog });
+  const cloudSql = ipType && (await startCloudSql(emulator, (): Cloud => cloud, ipType));
+  const deployables = createDeployables({
+    accounts,
+    addresses,
+    cloudSql,
+    container,
+    appEnginePort,
+    onLog,
+  });
   const redis = createRedisServers();
   const hooks = withLocalAddresses({ ...pubsubHooks(clients), ...deployables.hooks }, addresses);
   const provider = await startProvider({
@@ -81,6 +94,7 @@ export async function startStage({
     provider,
     cloud,
     emulator,
+    cloudSql,
     env: emulator.env,
     fronts: addresses.fronts,
     serve: addresses.serve,
@@ -97,6 +111,7 @@ export async function startStage({
       await deployables.stop();
       await addresses.close();
       await redis.stop();
+      await cloudSql?.close();
       await provider.close();
       await clients.close();
       await emulator.close();

@@ -1,5 +1,7 @@
 import { createServer, type RequestListener } from 'node:http';
-import { connect, deadLetter, type Message } from '../../../src/entry/index.ts';
+import pg from 'pg';
+import { connect, deadLetter, type Message, type Toolkit } from '../../../src/entry/index.ts';
+import { postgres } from '../../../src/entry/postgres.ts';
 
 /**
  * A user's service, which knows only Terraform's `environment` and its own names:
@@ -7,9 +9,12 @@ import { connect, deadLetter, type Message } from '../../../src/entry/index.ts';
  * and publishes a set of messages on `POST /place`.
  */
 const [how, subscription = '', topic = ''] = process.argv.slice(2);
-// That is the default on Google Cloud. On an emulator connect would otherwise try to create what
-// Terraform has forgotten.
-const ptk = await connect({ create: false });
+const { DATABASE_URL: connectionString, DATABASE_SCHEMA: schema } = process.env;
+const pool = connectionString && new pg.Pool({ connectionString }).on('error', () => {});
+// The service only passes transactions on, so their type does not matter.
+const ptk = pool
+  ? ((await connect({ database: postgres(pool, { schema }) })) as unknown as Toolkit)
+  : await connect();
 
 function handle(message: Message, { attempt }: { readonly attempt: number }) {
   const { name, dueMs = 0 } = JSON.parse(message.data.toString());

@@ -3,7 +3,7 @@ import { expect, onTestFinished } from 'vitest';
 import { freePort, run, untilAnswers } from '../../../demo/processes.ts';
 import { runCommand } from '../../support/command.ts';
 import { type Applied, applied } from '../applied.ts';
-import { projectId } from '../cases.ts';
+import { type Case, existingPostgres, projectId } from '../cases.ts';
 import type { Stage } from '../hooks/stage.ts';
 import { needTerraform } from '../terraform-needed.ts';
 import type { Edit } from '../workspace.ts';
@@ -14,8 +14,13 @@ type Line = Readonly<Record<string, unknown>>;
 const script = join(import.meta.dirname, 'service.ts');
 
 /** Applies an example until the test ends. `service.ts` is the image of its Cloud Run service. */
-export async function appliedExample(name: string, edits: readonly Edit[] = []): Promise<Applied> {
-  const example = { name, folder: `examples/${name}`, variables: { project_id: projectId } };
+export async function appliedExample(
+  name: string,
+  edits: readonly Edit[] = [],
+  more: Partial<Case> = {},
+): Promise<Applied> {
+  const variables = { project_id: projectId, ...existingPostgres };
+  const example = { name, folder: `examples/${name}`, variables, ...more };
   const deployed = await applied(needTerraform(), example, {
     edits,
     container: { script, args: ['push', 'shipping', 'orders'] },

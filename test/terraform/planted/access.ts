@@ -6,6 +6,19 @@ const subscriptionModule = 'modules/subscription/main.tf';
 /** Who may do what, and since when. */
 export const accessFaults: readonly Planted[] = [
   {
+    kind: 'pushes whose tokens the service agent may not sign',
+    tree: 'terraform',
+    edits: [
+      {
+        file: 'grants.tf',
+        from: '"roles/iam.serviceAccountTokenCreator"',
+        to: '"roles/iam.serviceAccountViewer"',
+      },
+    ],
+    tier: 'B',
+    says: /created before service-\S+ has roles\/iam\.serviceAccountTokenCreator on ptk-dedup-invoker@/,
+  },
+  {
     kind: 'tasks of an account that may not publish to a target',
     tree: 'handlerLess',
     edits: [

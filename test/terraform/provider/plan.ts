@@ -45,6 +45,7 @@ const replacing: Readonly<Record<string, readonly string[]>> = {
   google_network_connectivity_service_connection_policy: ['service_class', 'network'],
   google_monitoring_notification_channel: ['project'],
   google_vpc_access_connector: ['*'],
+  google_workload_identity_service_agent: ['parent'],
 };
 const naming = ['name', 'project', 'location'];
 
@@ -55,6 +56,7 @@ const naming = ['name', 'project', 'location'];
 const defaults: Readonly<Record<string, Readonly<Record<string, Value>>>> = {
   google_pubsub_subscription: { message_retention_duration: '604800s' },
   google_cloud_scheduler_job: { time_zone: 'Etc/UTC', attempt_deadline: '180s' },
+  google_cloud_run_v2_service: { deletion_protection: true },
   google_firestore_database: { deletion_policy: 'ABANDON' },
   google_firestore_field: { database: '(default)' },
   google_firestore_index: { database: '(default)', query_scope: 'COLLECTION' },

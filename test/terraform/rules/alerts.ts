@@ -3,7 +3,7 @@ import { readSettings } from '../../../src/runtime/config/settings.ts';
 import { lineLog } from '../../../src/runtime/context/log.ts';
 import { textOf as errorText } from '../../../src/shared/core/errors.ts';
 import { invocationOf } from '../../support/invocation.ts';
-import { deployedIn, isRelease } from './deployables.ts';
+import { delayQueuesIn, deployedIn, isRelease } from './deployables.ts';
 import { alignersOf, type Comparison, comparisonsIn, metrics, monitored } from './metrics.ts';
 import { blockOf, type Fields, type Rule, textOf, type World } from './world.ts';
 
@@ -280,7 +280,7 @@ export const alertRules: readonly Rule[] = [
       const isLogged = deployedIn(world).some(isRelease);
       const failing = (queue: Fields) =>
         `queue_id = "${textOf(queue.name)}" AND metric.type = "cloudtasks.googleapis.com/queue/task_attempt_count"`;
-      return world.all('google_cloud_tasks_queue').flatMap(({ address, values }) => [
+      return delayQueuesIn(world).flatMap(({ address, values }) => [
         ...Object.entries(queueAlerts)
           .filter(([, isTold]) => !watched.some((filter) => isTold(filter, values)))
           .map(([what]) => `${address}: no alert tells that it ${what}`),

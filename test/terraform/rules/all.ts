@@ -4,6 +4,7 @@ import { apiRules } from './apis.ts';
 import { cacheRules } from './cache.ts';
 import { deadLetterRules } from './dead-letters.ts';
 import { environmentRules } from './environment.ts';
+import { firstApplyRules } from './first-apply.ts';
 import { grantRules } from './grants.ts';
 import { identityRules } from './identities.ts';
 import { type Definitions, indexRules } from './indexes.ts';
@@ -29,6 +30,7 @@ export const rules: readonly Rule[] = [
   ...storeRules,
   ...cacheRules,
   ...apiRules,
+  ...firstApplyRules,
   ...alertRules,
   ...paceRules,
   ...memoryRules,

@@ -97,7 +97,7 @@ export const isRelease = ({ kind }: Deployed): boolean =>
 
 /** Whether a deployable keeps anything in Firestore. */
 export const usesFirestore = ({ kind, environment }: Deployed): boolean =>
-  kind !== 'dedup' || environment.STORE !== 'redis';
+  environment.STORE !== 'postgres' && (kind !== 'dedup' || environment.STORE !== 'redis');
 
 /** The subscriptions that push to a deployable. */
 export const pushedTo = (world: World, { uri }: Deployed) =>
@@ -105,3 +105,13 @@ export const pushedTo = (world: World, { uri }: Deployed) =>
     const endpoint = textOf(blockOf(values, 'push_config')?.push_endpoint);
     return uri !== '' && (endpoint === uri || endpoint.startsWith(`${uri}/`));
   });
+
+/** The queues whose tasks hold messages. Those of dedup and fifo only wake them, as the sweep does. */
+export function delayQueuesIn(world: World): readonly Applied[] {
+  const waking = deployedIn(world)
+    .filter(({ kind }) => kind === 'dedup' || kind === 'fifo')
+    .map(({ environment }) => environment.TASK_QUEUES);
+  return world
+    .all('google_cloud_tasks_queue')
+    .filter(({ values }) => !waking.includes(textOf(values.id)));
+}

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { rules } from './all.ts';
+import { grantRules } from './grants.ts';
 import { type Changes, findingsWith, soundResources, worldWith } from './sound-world.ts';
 import { createWorld } from './world.ts';
 
@@ -81,7 +81,7 @@ test('a function waits for its grants, but for those on what is made after it', 
           ? { ...resource, waitedFor }
           : resource,
       );
-    return rules.flatMap((rule) => rule.findings(createWorld(resources)));
+    return grantRules.flatMap((rule) => rule.findings(createWorld(resources)));
   };
   expect(Object.keys(soundResources)).toEqual(expect.arrayContaining(needed));
   expect(found(needed)).toEqual([]);

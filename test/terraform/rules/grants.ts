@@ -71,6 +71,16 @@ function neededFor({ environment }: Deployed, told: readonly Told[]): readonly N
   }));
 }
 
+function neededForPostgres({ environment }: Deployed): readonly Need[] {
+  const { CLOUD_SQL_INSTANCE: instance, DATABASE_URL_SECRET: version = '' } = environment;
+  if (!instance) return [];
+  const [project, , name] = instance.split(':');
+  return [
+    { role: 'roles/cloudsql.client', on: `projects/${project}/instances/${name}` },
+    { role: 'roles/secretmanager.secretAccessor', on: version.replace(/\/versions\/.*/, '') },
+  ];
+}
+
 /** What a deployable uses as it starts, or when the first message comes. */
 export function neededAtStart(deployed: Deployed): readonly Need[] {
   const { kind, environment, secrets } = deployed;
@@ -87,6 +97,7 @@ export function neededAtStart(deployed: Deployed): readonly Need[] {
     !environment.RELEASE_URL;
   return [
     ...neededFor(deployed, told),
+    ...neededForPostgres(deployed),
     ...secrets.map((on) => ({ role: 'roles/secretmanager.secretAccessor', on })),
     // The function also takes away what was replaced.
     ...(kind === 'delay'

@@ -5,7 +5,7 @@ import { blockOf, hasWaitedFor, type Rule, textOf } from './world.ts';
 /** Have something finer than the project, so a grant on the project is too much. */
 const finer = /^roles\/(pubsub|storage|cloudtasks|run|secretmanager|iam|cloudfunctions)\./;
 /** Have nothing finer, and a condition that names the one resource. */
-const conditioned = /^roles\/datastore\./;
+const conditioned = /^roles\/(datastore|cloudsql)\./;
 /**
  * Buckets that a service makes when it first needs them, so that nothing can be granted on them
  * before.

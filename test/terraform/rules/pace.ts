@@ -1,4 +1,4 @@
-import { type Deployed, deployedIn, isRelease } from './deployables.ts';
+import { type Deployed, delayQueuesIn, deployedIn, isRelease } from './deployables.ts';
 import { blockOf, type Rule } from './world.ts';
 
 const sum = (numbers: readonly number[]): number =>
@@ -20,7 +20,7 @@ export const paceRules: readonly Rule[] = [
   {
     name: 'queues dispatch no more at a time than the release takes',
     findings: (world) => {
-      const queues = world.all('google_cloud_tasks_queue');
+      const queues = delayQueuesIn(world);
       const dispatched = sum(
         queues.map(({ values }) =>
           Number(blockOf(values, 'rate_limits')?.max_concurrent_dispatches),

@@ -1,5 +1,5 @@
-import { deployedIn } from './deployables.ts';
-import { blockOf, type Rule, secondsOf, textOf } from './world.ts';
+import { type Deployed, deployedIn } from './deployables.ts';
+import { type Applied, blockOf, type Rule, secondsOf, textOf } from './world.ts';
 
 /** App Engine calls two regions by other names than the rest of the cloud. */
 const aliases: Readonly<Record<string, string>> = {
@@ -8,6 +8,34 @@ const aliases: Readonly<Record<string, string>> = {
 };
 
 export const storeRules: readonly Rule[] = [
+  {
+    name: 'a deployment on Postgres has its APIs and a route to the instance, and nothing of Firestore',
+    findings(world) {
+      const onPostgres = deployedIn(world).filter(
+        ({ environment }) => environment.CLOUD_SQL_INSTANCE,
+      );
+      if (onPostgres.length === 0) return [];
+      const apis = world.there('google_project_service').map(({ values }) => values.service);
+      const ofFirestore = ({ type, values }: Applied) =>
+        /firestore|datastore/.test(`${type} ${textOf(values.role)} ${textOf(values.service)}`);
+      const lacksRoute = ({ environment, values }: Deployed) =>
+        environment.CLOUD_SQL_IP_TYPE === 'private' &&
+        !blockOf(values, 'vpc_access_connector') &&
+        !blockOf(values, 'service_config')?.vpc_connector;
+      return [
+        ...['secretmanager.googleapis.com', 'sqladmin.googleapis.com']
+          .filter((api) => !apis.includes(api))
+          .map((api) => `nobody enables ${api}`),
+        ...onPostgres
+          .filter(lacksRoute)
+          .map(({ address }) => `${address}: it has no VPC connector`),
+        ...world
+          .all()
+          .filter(ofFirestore)
+          .map(({ address }) => `${address}: it is for Firestore`),
+      ];
+    },
+  },
   {
     name: 'queues are in the region of App Engine',
     findings: (world) =>

@@ -4,6 +4,7 @@ import { missingGrants, unusedGrants } from '../grants-used.ts';
 import { startStage } from '../hooks/stage.ts';
 import { text } from '../provider/values.ts';
 import { rarePaths } from '../rare-paths.ts';
+import { storedRetries } from '../stored-retries.ts';
 import { traffic } from '../traffic.ts';
 import { copyOf } from '../workspace.ts';
 import { type Check, type Lived, lineOf, type Say, together } from './check.ts';
@@ -43,7 +44,12 @@ async function live(binary: string, tree: string, one: Case, seed: number): Prom
     }
   };
   const workspace = copyOf(tree);
-  const stage = await startStage({ projectId, seed });
+  const stage = await startStage({
+    projectId,
+    seed,
+    existing: one.existing ?? [],
+    cloudSql: one.cloudSql,
+  });
   try {
     const deployment = deploymentOf(binary, workspace.root, one, stage.provider);
     const refused = [...(await deployment.init()), ...(await deployment.apply())];
@@ -52,7 +58,16 @@ async function live(binary: string, tree: string, one: Case, seed: number): Prom
     let messagesThrough = 0;
     let changes: readonly string[] = [];
     if (refused.length === 0) {
-      const { outputs } = await deployment.state();
+      const state = await deployment.state();
+      const { outputs } = state;
+      const password = stage.cloudSql?.postgres.password;
+      if (password)
+        checks.push(
+          check(
+            'the password of the database is in neither the state nor the log',
+            JSON.stringify([state, stage.log]).includes(password) ? ['it is there'] : [],
+          ),
+        );
       changes = await deployment.changes();
       checks.push(
         check('what is there is what Terraform has', changes),
@@ -65,6 +80,9 @@ async function live(binary: string, tree: string, one: Case, seed: number): Prom
         ),
         await attempt('replaced, recurring and unreadable tasks are handled', () =>
           rarePaths({ projectId, outputs, stage }).then(() => []),
+        ),
+        await attempt('a failed message is stored, and retried by a task', () =>
+          storedRetries({ projectId, outputs, stage }).then(() => []),
         ),
         await attempt('every schedule is answered', async () => {
           const jobs = stage.cloud
