@@ -3,7 +3,7 @@ data "google_project" "this" {
 }
 
 locals {
-  pubsub_agent = module.services.pubsub_agent
+  pubsub_agent = "serviceAccount:service-${data.google_project.this.number}@gcp-sa-pubsub.iam.gserviceaccount.com"
 
   functions             = toset([for name in ["dedup", "fifo", "delay"] : name if var.features[name]])
   has_release           = var.features.delay
@@ -28,7 +28,7 @@ locals {
   apis = concat(
     [
       "artifactregistry.googleapis.com", "cloudbuild.googleapis.com", "cloudfunctions.googleapis.com", "iam.googleapis.com",
-      "pubsub.googleapis.com", "run.googleapis.com", "storage.googleapis.com", "workloadidentity.googleapis.com",
+      "pubsub.googleapis.com", "run.googleapis.com", "storage.googleapis.com",
     ],
     local.uses_firestore ? ["firestore.googleapis.com"] : [],
     local.uses_postgres ? ["secretmanager.googleapis.com", "sqladmin.googleapis.com"] : [],
@@ -45,9 +45,8 @@ locals {
 module "services" {
   source = "./modules/services"
 
-  project_id     = var.project_id
-  project_number = data.google_project.this.number
-  services       = var.enable_apis ? local.apis : []
+  project_id = var.project_id
+  services   = var.enable_apis ? local.apis : []
 }
 
 # --- code -------------------------------------------------------------------

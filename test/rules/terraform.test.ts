@@ -39,7 +39,6 @@ const makers = {
   google_service_account: 'iam.serviceAccountAdmin',
   google_storage: 'storage.admin',
   google_vpc_access: 'vpcaccess.admin',
-  google_workload_identity: 'workloadidentity.admin',
 };
 /** To run something as an account, and to have App Engine build. */
 const besides = ['iam.serviceAccountUser', 'cloudbuild.builds.editor'];

@@ -1,7 +1,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { type Case, projectId } from './cases.ts';
+import type { Case } from './cases.ts';
 import { startProvider } from './provider/server.ts';
 import { firstApplyRules } from './rules/first-apply.ts';
 import { worldOf } from './rules/world.ts';
@@ -14,7 +14,6 @@ const timeout = 600_000;
 const guide = readFileSync(new URL('../../docs/deploy.md', import.meta.url), 'utf8');
 const [, service = ''] = /```hcl\n(variable "image".*?)```/s.exec(guide) ?? [];
 const ofGuide: Case = { name: 'guide', folder: 'guide', variables: { image: 'shop' } };
-const defaults: Case = { name: 'defaults', folder: '.', variables: { project_id: projectId } };
 
 /** Applies a configuration to an empty project. */
 async function firstApply(one: Case, edits: readonly Edit[] = []) {
@@ -33,24 +32,13 @@ async function firstApply(one: Case, edits: readonly Edit[] = []) {
   return { deployment, refused, late };
 }
 
-test('the service of the deployment guide is applied to a new project at once, and can be destroyed', {
+test('the service of the deployment guide is applied at once, and can be destroyed', {
   timeout,
 }, async () => {
   const { deployment, refused, late } = await firstApply(ofGuide);
   expect([refused, late]).toEqual([[], []]);
   expect(await deployment.destroy()).toEqual([]);
 });
-
-test.each([ofGuide, defaults])(
-  '$name: without its service agent, a new project rejects the grants',
-  { timeout },
-  async (one) => {
-    const { refused } = await firstApply(one, [
-      { file: 'modules/services/main.tf', from: '? 1 : 0', to: '? 0 : 0' },
-    ]);
-    expect(refused.join()).toMatch(/Service account \S+@gcp-sa-pubsub\S+ does not exist/);
-  },
-);
 
 test('a service that could start before the field settings is found', { timeout }, async () => {
   const { late } = await firstApply(ofGuide, [

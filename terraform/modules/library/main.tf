@@ -3,7 +3,7 @@ data "google_project" "this" {
 }
 
 locals {
-  pubsub_agent = module.services.pubsub_agent
+  pubsub_agent = "serviceAccount:service-${data.google_project.this.number}@gcp-sa-pubsub.iam.gserviceaccount.com"
 
   pushed       = [for name, one in var.subscriptions : name if one.push_path != null]
   has_endpoint = var.endpoint != null
@@ -23,10 +23,9 @@ locals {
 module "services" {
   source = "../services"
 
-  project_id     = var.project_id
-  project_number = data.google_project.this.number
+  project_id = var.project_id
   services = !var.enable_apis ? [] : concat(
-    ["iam.googleapis.com", "pubsub.googleapis.com", "workloadidentity.googleapis.com"],
+    ["iam.googleapis.com", "pubsub.googleapis.com"],
     local.uses_postgres ? ["secretmanager.googleapis.com", "sqladmin.googleapis.com"] : ["firestore.googleapis.com"],
     local.has_queues || var.release != null ? ["cloudtasks.googleapis.com"] : [],
     local.has_schedule ? ["cloudscheduler.googleapis.com"] : [],

@@ -16,7 +16,7 @@ export const accessFaults: readonly Planted[] = [
       },
     ],
     tier: 'B',
-    says: /created before service-\S+ has roles\/iam\.serviceAccountTokenCreator on ptk-dedup-invoker@/,
+    says: /created before the agent has roles\/iam\.serviceAccountTokenCreator on ptk-dedup-invoker@/,
   },
   {
     kind: 'tasks of an account that may not publish to a target',

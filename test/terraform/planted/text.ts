@@ -99,7 +99,7 @@ export const textFaults: readonly Planted[] = [
   {
     kind: 'a provider without an end to its versions',
     tree: 'terraform',
-    edits: [{ file: 'versions.tf', from: '">= 7.28.0, < 9.0.0"', to: '">= 7.28.0"' }],
+    edits: [{ file: 'versions.tf', from: '">= 7.0.0, < 9.0.0"', to: '">= 7.0.0"' }],
     tier: 'A',
     says: /the version of google has no end/,
   },

@@ -26,7 +26,6 @@ const needed: Readonly<Record<string, readonly string[]>> = {
   google_service_networking_: ['servicenetworking'],
   google_storage_: ['storage'],
   google_vpc_access_: ['vpcaccess', 'compute'],
-  google_workload_identity_: ['workloadidentity'],
 };
 
 export const apisOf = (type: string): readonly string[] =>

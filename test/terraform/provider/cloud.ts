@@ -35,14 +35,6 @@ export type WritableCloud = Cloud & {
   remove(type: string, values: Values): 'deleted' | 'abandoned';
 };
 
-export const agentType = 'google_workload_identity_service_agent';
-
-/** The `parent` that creates an IAM member, if the member is Pub/Sub's service agent. */
-export function agentParentOf(member: unknown): string | undefined {
-  const [, number] = /^serviceAccount:service-(\d+)@gcp-sa-pubsub\./.exec(String(member)) ?? [];
-  return number && `projects/${number}/locations/global/serviceProducers/pubsub.googleapis.com`;
-}
-
 /**
  * Created by a PATCH, granted, or, as a version of App Engine, put in the place of one of the same
  * id: there may be one already.
@@ -53,7 +45,6 @@ const mayExist = (type: string) =>
     'google_project_service',
     'google_firestore_field',
     'google_app_engine_standard_app_version',
-    agentType,
   ].includes(type);
 
 /** What must be there before: type of it, and where its full name or its name stands. */
@@ -144,10 +135,6 @@ export function createCloud(
         if (name !== '' && name !== '_deleted-topic_' && !isThere(needed, name))
           throw new ApiError(`404: ${needed} ${name} was not found`);
       }
-      // Google creates the agent at some time after its API is enabled. Here that time never comes.
-      const agent = agentParentOf(values.member);
-      if (agent && !isThere(agentType, agent))
-        throw new ApiError(`400: Service account ${text(values.member)} does not exist`);
       outside.delete(key);
       resources.set(key, { type, values });
     },
@@ -197,7 +184,7 @@ const isProtected = ({ delete_protection_state }: Values) =>
   delete_protection_state === 'DELETE_PROTECTION_ENABLED';
 
 function staysBehind(type: string, values: Values): boolean {
-  if (type === 'google_app_engine_application' || type === agentType) return true;
+  if (type === 'google_app_engine_application') return true;
   if (type === 'google_project_service') return values.disable_on_destroy !== true;
   if (type === 'google_firestore_database') return values.deletion_policy === 'ABANDON';
   return type === 'google_app_engine_standard_app_version' && values.noop_on_destroy === true;

@@ -163,7 +163,6 @@ const byType: Readonly<Record<string, Made>> = {
     return { id, name: id, email, member: `serviceAccount:${email}`, unique_id: serial(email) };
   },
   google_project_service: named('{project}/{service}'),
-  google_workload_identity_service_agent: named('{parent}'),
   google_project_iam_custom_role: named('projects/{project}/roles/{role_id}', alsoName),
   google_secret_manager_secret: named('projects/{project}/secrets/{secret_id}', alsoName),
   google_secret_manager_secret_version: named('{secret}/versions/1', (values) => ({

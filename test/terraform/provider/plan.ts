@@ -45,7 +45,6 @@ const replacing: Readonly<Record<string, readonly string[]>> = {
   google_network_connectivity_service_connection_policy: ['service_class', 'network'],
   google_monitoring_notification_channel: ['project'],
   google_vpc_access_connector: ['*'],
-  google_workload_identity_service_agent: ['parent'],
 };
 const naming = ['name', 'project', 'location'];
 

@@ -51,7 +51,7 @@ export type Schema = {
   readonly resources: ReadonlyMap<string, Block>;
 };
 
-/** What hashicorp/google 7.28 takes and gives, as far as this project may use it. */
+/** What hashicorp/google 7.0 takes and gives, as far as this project may use it. */
 export const googleSchema: Schema = readSchema(
   JSON.parse(readFileSync(new URL('./google-schema.json', import.meta.url), 'utf8')),
 );
