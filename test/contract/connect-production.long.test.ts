@@ -1,9 +1,10 @@
 import type { Transaction } from '@google-cloud/firestore';
 import { expect, test, vi } from 'vitest';
+import { deadLetter } from '../../src/entry/index.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { connections } from '../support/connected.ts';
 
-const { connectedAnew, tasks } = connections({ production: true });
+const { connectedAnew, waitingKeys, tasks } = connections({ production: true });
 
 test('nothing is created, and no caller is trusted, unless the program says so', async () => {
   const ptk = await connectedAnew();
@@ -44,4 +45,17 @@ test('a burst of messages for one document commits with few repeated runs', asyn
   );
   await expect.poll(async () => (await revenue.get()).get('total'), { interval: 100 }).toBe(50);
   expect(runs).toBeLessThan(150);
+});
+
+test("a dead letter is published although the service rejects 31 days of retention, as Google's emulator does", async () => {
+  const warn = vi.fn();
+  const ptk = await connectedAnew({ create: true, log: { ...silentLog, warn } });
+  await ptk.subscribe('orders', () => deadLetter('refused'));
+  const rejection = new Error('3 INVALID_ARGUMENT: message_retention_duration out of bounds');
+  const create = vi.spyOn(ptk.pubsub, 'createSubscription');
+  create.mockRejectedValueOnce(Object.assign(rejection, { code: 3 }));
+  await ptk.publish('orders', { key: 'a', text: '' });
+  await expect.poll(() => waitingKeys('dead-letters').length).toBeGreaterThan(0);
+  expect(create.mock.calls[1]?.[2]).not.toHaveProperty('messageRetentionDuration');
+  expect(warn).toHaveBeenCalledWith(expect.anything(), expect.stringContaining('7 days'));
 });

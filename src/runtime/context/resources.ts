@@ -11,6 +11,7 @@ import {
   attemptLimitOf,
   pushConfigOf,
   pushDeadline,
+  type SubscriptionSettings,
   safeQueue,
   safeSubscription,
 } from '../../shared/google/safe-resources.ts';
@@ -110,6 +111,20 @@ export function createResources(
           `${name} cannot be created: ${textWithGrant(error, role)}`,
           error,
         );
+    });
+  /** Google's Pub/Sub emulator rejects the 31 days for which dead letters are retained. */
+  const createSubscription = (topic: string, name: string, settings: SubscriptionSettings) =>
+    broker.createSubscription(topic, name, settings).catch((error: unknown) => {
+      const { messageRetentionDuration, ...others } = settings;
+      const isTooLong =
+        codeOf(error) === grpcCode.invalidArgument &&
+        textOf(error).includes('message_retention_duration');
+      if (!messageRetentionDuration || !isTooLong) throw error;
+      log.warn(
+        { subscription: name },
+        "the service rejects a retention of 31 days, as Google's emulator does, so this subscription gets the default of 7 days",
+      );
+      return broker.createSubscription(topic, name, others);
     });
   const missing = (
     name: string,
@@ -258,7 +273,7 @@ export function createResources(
         const settings = { ...fields, ...push };
         // In manual time a back-off would not end by itself.
         if (emulator && 'advance' in emulator.time) delete settings.retryPolicy;
-        const creating = broker.createSubscription(fullTopic, name, settings).then(() => true);
+        const creating = createSubscription(fullTopic, name, settings).then(() => true);
         if (await created(`subscription ${name}`, creating)) absentMs = beforeMs;
         createdSubscriptions.add(name);
         found = await readSubscription(name);
