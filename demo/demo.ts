@@ -245,6 +245,7 @@ function readFlags(flags: Invocation<'demo'>['flags']) {
     chaos: number('chaos', 0, 1, false),
     rounds: number('rounds', 1, 1_000, true),
     keep: values.keep,
+    production: Boolean(values.production),
     without: values.without,
     store: values.store,
   };

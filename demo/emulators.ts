@@ -1,5 +1,6 @@
 import { fileURLToPath } from 'node:url';
 import type { FaultRule } from '../src/emulator/core/faults.ts';
+import { modeVariables } from '../src/emulator/mode.ts';
 import { startGoogleEmulator } from './google-emulators.ts';
 import { type Running, run } from './processes.ts';
 
@@ -22,6 +23,8 @@ export type EmulatorsOptions = {
   readonly settings: Readonly<Record<string, string>>;
   /** Google's own for Pub/Sub and Firestore; of Cloud Tasks there is none. */
   readonly official: boolean;
+  /** The emulator's production mode, in which the deployables take their production paths. */
+  readonly production: boolean;
 };
 
 const command = fileURLToPath(new URL('../src/cli/main.js', import.meta.url));
@@ -43,6 +46,7 @@ export async function startEmulators({
       PUBSUB_EMULATOR_HOST: pubsub,
       FIRESTORE_EMULATOR_HOST: firestore,
       CLOUD_TASKS_EMULATOR_HOST: tasks,
+      ...modeVariables(options.production),
     },
     async setFaults(rules) {
       await ask('/faults', { method: 'PUT', body: JSON.stringify(rules) });
@@ -55,7 +59,12 @@ export async function startEmulators({
   };
 }
 
-async function startEmbedded({ seed, appEngineUrl, settings }: Omit<EmulatorsOptions, 'official'>) {
+async function startEmbedded({
+  seed,
+  appEngineUrl,
+  settings,
+  production,
+}: Omit<EmulatorsOptions, 'official'>) {
   let addresses: Readonly<Record<string, string>> = {};
   const running = await run({
     name: 'emulator',
@@ -68,6 +77,7 @@ async function startEmbedded({ seed, appEngineUrl, settings }: Omit<EmulatorsOpt
       '--tasks-port=0',
       `--seed=${seed}`,
       `--app-engine-url=${appEngineUrl}`,
+      ...(production ? ['--production'] : []),
     ],
     env: settings,
     untilReady: async (firstLine) => {

@@ -20,6 +20,7 @@ export type StackOptions = {
   readonly store: string | undefined;
   /** On Google's emulators of Pub/Sub and Firestore. */
   readonly official: boolean;
+  readonly production: boolean;
   readonly onLog: (entry: Record<string, unknown>) => void;
 };
 
@@ -84,6 +85,7 @@ export async function startStack({
   without,
   store,
   official,
+  production,
   onLog,
 }: StackOptions): Promise<Stack> {
   const [appEnginePort, dedupPort, delayPort, fifoPort] = await Promise.all([
@@ -103,6 +105,7 @@ export async function startStack({
   const emulators = await startEmulators({
     seed,
     official,
+    production,
     settings,
     appEngineUrl: `http://127.0.0.1:${appEnginePort}`,
   });

@@ -699,6 +699,10 @@ Exit code 0: done; 1: a stream was not resumed or a task was not recreated, so r
         about: 'the database; a Postgres server is started for the run',
         choices: ['firestore', 'postgres'],
       },
+      production: {
+        type: 'boolean',
+        about: "use the emulator's production mode, with lock waits and push back-off",
+      },
     },
     notes: `Exit code 0 if every webhook was handled exactly once, in order and on time. EMULATORS=official runs it on Google's Pub/Sub and Firestore emulators, if they are installed.`,
     examples: [
