@@ -77,12 +77,34 @@ const onBothDatabases = (tier: Tier | undefined, name: string, globalSetup: read
 ];
 
 /**
+ * The examples, on each target of `test/examples/example.ts` and with both ends of the supported
+ * client versions. CI runs them only in production mode, with the newest clients.
+ */
+function exampleProjects(files: readonly string[], isNightly: boolean) {
+  const withClients = (clients: string, exampleTargets: readonly string[]) =>
+    project(clients === 'newest' ? 'examples' : 'examples-oldest', files, {
+      globalSetup: isNightly ? [build, postgres, google] : [build],
+      provide: { clients, exampleTargets },
+      alias:
+        clients === 'oldest'
+          ? [{ find: /^@google-cloud\/(pubsub|firestore|tasks)$/, replacement: '$1-oldest' }]
+          : [],
+    });
+  return isNightly
+    ? [
+        withClients('newest', ['default', 'production', 'google']),
+        withClients('oldest', ['production', 'google']),
+      ]
+    : [withClients('newest', ['production'])];
+}
+
+/**
  * With `EMULATORS=official`: the tests that can run on Google's emulators. The other files of
  * `test/e2e` are about our own command.
  */
 function officialProjects() {
   const portable =
-    /^test\/e2e\/(bad-input|crash|delay|examples|functions|sigterm)\.(long\.|nightly\.)?test\.ts$/;
+    /^test\/e2e\/(bad-input|crash|delay|functions|sigterm)\.(long\.|nightly\.)?test\.ts$/;
   const tooLarge = /^test\/contract\/(behaviour\/.*|console-size|under-faults)\.nightly\.test\.ts$/;
   const filesOf = (folder: string) =>
     testFiles(folder).filter((file) => !tooLarge.test(file) && runsOnFirestore(file));
@@ -100,8 +122,8 @@ function officialProjects() {
 /** Without a tier, as in `npx vitest run FILE`, files of every tier are found. */
 function isIn(tier: Tier | undefined, file: string, own = tierOf(file)): boolean {
   if (tier === undefined) return true;
-  // At night, files with random input run with a fresh seed, and the emulator's statements on
-  // Google's emulators too.
+  // At night, files with random input run with a fresh seed, and the emulator's statements and the
+  // examples on Google's emulators too.
   return own === tier || (tier === 'nightly' && (isSeeded(file) || usesGoogleEmulators(file)));
 }
 
@@ -128,6 +150,7 @@ function projects(tier: Tier | undefined) {
       last.filter((file) => isIn(tier, file)),
       { sequence: { groupOrder: 1 } },
     ),
+    ...exampleProjects(filesOf('examples'), tier === undefined || tier === 'nightly'),
     project('package', filesOf('package'), { globalSetup: [build, pack, postgres] }),
     ...onBothDatabases(tier, 'e2e', [
       build,

@@ -1,20 +1,16 @@
-import { execFile, spawnSync } from 'node:child_process';
-import { promisify } from 'node:util';
-import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
+import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { Toolkit } from '../../src/connect/api.ts';
 import { connect } from '../../src/connect/connect.ts';
 import { type Emulator, startEmulator } from '../../src/entry/emulator.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
-import { longAckDeadline } from '../support/backend.ts';
-import { startFunction } from '../support/deployables.ts';
 import { idVectors } from '../support/id-vectors.ts';
-import { endNotRun } from '../support/not-run.ts';
+import { runPython } from '../support/python.ts';
 
-// The programs of docs/other-languages.md, against a `connect` subscriber.
+// The protocol of docs/other-languages.md, against a `connect` subscriber. test/examples/ runs the
+// programs with bursts.
 
 const projectId = 'ptk-python';
 const stream = 'order_17/é.x';
-const hasPython = spawnSync('python3', ['--version']).status === 0;
 let emulator: Emulator;
 let ptk: Toolkit;
 let handled: { readonly text: string; readonly publishTimeMs: number | undefined }[];
@@ -22,15 +18,7 @@ let handled: { readonly text: string; readonly publishTimeMs: number | undefined
 const texts = () => handled.map(({ text }) => text);
 const environment = () => ({ ...emulator.env, GOOGLE_CLOUD_PROJECT: projectId });
 
-/** Runs Python in the folder of the examples, and returns the lines that it printed. */
-async function python(...args: string[]): Promise<string[]> {
-  if (!hasPython) endNotRun('python3 is not installed');
-  const { stdout } = await promisify(execFile)('python3', ['-B', ...args], {
-    cwd: new URL('../../examples/python/', import.meta.url),
-    env: { ...process.env, ...environment(), PYTHONUTF8: '1', no_proxy: '*' },
-  });
-  return stdout.trim().split('\n');
-}
+const python = (...args: string[]) => runPython(environment(), ...args);
 
 const publishInOrder = (topic: string, key: string, text: string) =>
   python(
@@ -54,13 +42,6 @@ beforeEach(async () => {
 afterEach(async () => {
   await ptk.close();
   await emulator.close();
-});
-
-test('a key that is published twice is handled once', async () => {
-  await python('keys.py');
-  await ptk.settled();
-  expect(emulator.pubsub.usage().publishes).toBe(2);
-  expect(texts()).toEqual(['paid']);
 });
 
 test('a stream is handled in order, and retries keep their sequence numbers', async () => {
@@ -114,25 +95,6 @@ test('Node replaces and cancels a message that Python delayed', async () => {
   await ptk.publish('orders', { key: 'call-19', text: 'y', delayMs: 3_600_000 });
   expect(await ptk.delays.get('orders/call-19')).toMatchObject({ state: 'pending', generation: 2 });
   expect(await ptk.delays.cancel('orders/call-19')).toBe('cancelled');
-});
-
-test('a message on the topic of the delay function reaches the subscriber when it is due', async () => {
-  const [queue = ''] = await python('-c', 'import rest; print(rest.emulator_queue())');
-  const delay = await startFunction('delay', {
-    ...environment(),
-    TASK_QUEUES: queue,
-    FINAL_TOPIC: 'orders',
-  });
-  onTestFinished(async () => void (await delay.kill()));
-  const [topic] = await ptk.pubsub.createTopic('delay');
-  await topic.createSubscription('delay', {
-    pushConfig: { pushEndpoint: delay.url },
-    ...longAckDeadline,
-  });
-  const dueAtMs = emulator.time.nowMs() + 5_000;
-  await python('delay_function.py');
-  await expect.poll(texts).toEqual(['call back']);
-  expect(handled[0]?.publishTimeMs).toBeGreaterThanOrEqual(dueAtMs);
 });
 
 test('ids.py reproduces the test vectors', async () => {

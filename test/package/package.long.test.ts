@@ -39,7 +39,7 @@ describe.each(tried)('installed beside the %s of Google’s clients that it allo
     const [, printed] =
       /It prints\n+```text\n([\s\S]*?)\n```/.exec(readFileSync(join(root, 'README.md'), 'utf8')) ??
       [];
-    // Only the lines of one stream have an order, which test/e2e/examples.nightly.test.ts checks.
+    // Only the lines of one stream have an order, which test/examples/ checks.
     expect(run(folder, 'quickstart.mjs').split('\n').sort()).toEqual(printed?.split('\n').sort());
   });
 

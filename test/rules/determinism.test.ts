@@ -40,8 +40,7 @@ const exceptions: Partial<Record<Rule, Readonly<Record<string, string>>>> = {
     'test/crash/emulator-process.ts': ownProcess,
     'test/e2e/console-http-access.nightly.test.ts':
       'google-auth-library reads its variables from process.env alone',
-    'test/e2e/examples.nightly.test.ts':
-      'the examples make their clients from the environment, as users do',
+    'test/examples/example.ts': 'the examples make their clients from the environment, as users do',
     'test/emulator/pubsub-wiring.nightly.test.ts':
       'how the client reads the variables is the subject',
     'test/package/programs/once.cjs': ownProcess,

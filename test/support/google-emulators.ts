@@ -1,6 +1,7 @@
 import type { TestProject } from 'vitest/node';
 import {
   findGoogleEmulators,
+  type GoogleService,
   type RunningGoogleEmulator,
   startGoogleEmulator,
 } from '../../demo/google-emulators.ts';
@@ -18,6 +19,9 @@ const isAsked = () =>
   process.env.EMULATORS === 'official' ||
   Boolean(process.env.CONFORMANCE);
 
+/** The projects of a run share them. */
+const shared: Partial<Record<GoogleService, Promise<RunningGoogleEmulator>>> = {};
+
 /**
  * Starts Google's emulators as referee where the machine has them, and says so where it has not.
  */
@@ -34,7 +38,8 @@ export default async function setup(project: TestProject): Promise<() => Promise
     const found = installed[service];
     if ('missing' in found)
       return console.log(`Google's ${service} emulator as referee: not run, ${found.missing}.`);
-    const emulator = await startGoogleEmulator(service, found);
+    shared[service] ??= startGoogleEmulator(service, found);
+    const emulator = await shared[service];
     running.push(emulator);
     project.provide(name, emulator.address);
   };

@@ -4,7 +4,6 @@
  */
 
 import dns from 'node:dns';
-import { registerHooks } from 'node:module';
 import { isIP } from 'node:net';
 
 const addressOf = (name: string): string => {
@@ -24,8 +23,4 @@ Object.assign(promises, {
 Object.assign(promises, { resolveTxt: async () => [] });
 Object.assign(promises.Resolver.prototype, { resolveTxt: async () => [] });
 
-if (process.env.CLIENTS === 'oldest')
-  registerHooks({
-    resolve: (specifier, context, next) =>
-      next(specifier.replace(/^@google-cloud\/(pubsub|firestore|tasks)$/, '$1-oldest'), context),
-  });
+if (process.env.CLIENTS === 'oldest') await import('./oldest-clients.ts');

@@ -25,9 +25,10 @@ export const isSeeded = (path: string): boolean => imports(path, 'test/support/s
 
 export const usesBrowser = (path: string): boolean => imports(path, 'test/support/browser.ts');
 
-/** Whether a file may compare our emulator with Google's. */
+/** Whether a file also runs on Google's emulators. */
 export const usesGoogleEmulators = (path: string): boolean =>
-  path.startsWith('test/emulator/') && imports(path, 'test/support/targets.ts');
+  path.startsWith('test/examples/') ||
+  (path.startsWith('test/emulator/') && imports(path, 'test/support/targets.ts'));
 
 /** Whether a file imports a module, directly or through other files of `test/`. */
 export function imports(path: string, module: string, seen = new Set<string>()): boolean {

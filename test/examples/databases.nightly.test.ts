@@ -1,0 +1,105 @@
+import { randomUUID } from 'node:crypto';
+import { DatabaseSync } from 'node:sqlite';
+import pg from 'pg';
+import { expect, inject, onTestFinished } from 'vitest';
+import { bookTransfers, requestTransfer, tables } from '../../examples/bank/bank.ts';
+import { sqlRecordStore } from '../../examples/sql-store.ts';
+import { postgres } from '../../src/entry/postgres.ts';
+import { defaultSchema } from '../../src/shared/postgres/decide.ts';
+import { migrationScript } from '../../src/shared/postgres/migration-sql.ts';
+import { textOf } from '../rules/source.ts';
+import { createSubscription } from '../support/connected.ts';
+import { burst, type Deployment, eventually, example, orders, publishTwice } from './example.ts';
+import { evaluating, startProgram, suffixes, withBurst } from './program.ts';
+
+/** A database of its own, because the examples use the default schema. */
+async function newDatabase(sql: string) {
+  const url = new URL(inject('postgresUrl'));
+  const server = new pg.Pool({ connectionString: url.href });
+  url.pathname = `example_${randomUUID().slice(0, 8)}`;
+  await server.query(`create database ${url.pathname.slice(1)}`);
+  await server.end();
+  const pool = new pg.Pool({ connectionString: url.href });
+  onTestFinished(() => pool.end());
+  await pool.query(sql);
+  const column = async (query: string) =>
+    (await pool.query({ text: query, rowMode: 'array' })).rows.flat().sort();
+  return { pool, column, variables: { DATABASE_URL: url.href } };
+}
+
+/** Starts the consumer example. Outside the default mode, its resources must exist already. */
+async function startConsumer(deployment: Deployment) {
+  const database = await newDatabase(
+    'create table orders (id text); create table ledger (event text)',
+  );
+  const ptk = await deployment.observer();
+  if (deployment.target !== 'default') {
+    await database.pool.query(migrationScript(defaultSchema));
+    await createSubscription(ptk, 'ledger', 'orders');
+  }
+  const consumer = startProgram(deployment, ['examples/postgres-consumer.mjs'], database.variables);
+  await eventually(() => consumer.printed).toContain('ready');
+  return { ...database, ptk, consumer };
+}
+
+example('postgres-consumer.mjs', 'each order is booked once', async (deployment) => {
+  const { ptk, consumer, column } = await startConsumer(deployment);
+  await publishTwice(ptk, 'orders', orders);
+  const keys = orders.map(({ key }) => key).sort();
+  await eventually(() => column('select event from ledger')).toEqual(keys);
+  await consumer.finish('SIGTERM');
+  expect(await column('select event from ledger')).toEqual(keys);
+});
+
+example(
+  'postgres-outbox.mjs',
+  'orders commit, and are published before it ends',
+  async (deployment) => {
+    const { ptk, consumer, column, variables } = await startConsumer(deployment);
+    // Otherwise the consumer's relay could publish them.
+    await consumer.finish('SIGTERM');
+    const keys = new Set<unknown>();
+    await ptk.subscribe('audit', ({ key }) => void keys.add(key), { topic: 'orders' });
+    const text = withBurst(textOf('examples/postgres-outbox.mjs'), /const client =.*^}/ms);
+    await startProgram(deployment, evaluating(text), variables).finish();
+    expect(await column('select id from orders')).toEqual(
+      suffixes.map((suffix) => `order-17${suffix}`).sort(),
+    );
+    const events = suffixes.map((suffix) => `order-17${suffix}/placed${suffix}`).sort();
+    await eventually(() => [...keys].sort()).toEqual(events);
+    startProgram(deployment, ['examples/postgres-consumer.mjs'], variables);
+    await eventually(() => column('select event from ledger')).toEqual(events);
+  },
+);
+
+example(
+  'bank/bank.ts',
+  'transfers that depend on each other are all booked',
+  async ({ connect }) => {
+    const { pool, column } = await newDatabase(
+      `${tables} insert into accounts values ('a', 100), ('b', 0)`,
+    );
+    const ptk = await connect({ database: postgres(pool), cpu: 'always' });
+    await bookTransfers(ptk);
+    // Each transfer is covered only by the previous one.
+    for (const n of burst) {
+      const [from, to] = n % 2 === 0 ? ['a', 'b'] : ['b', 'a'];
+      const transfer = { id: `transfer-${n}`, branch: 'north', from, to, cents: 100 };
+      await Promise.all([requestTransfer(ptk, transfer), requestTransfer(ptk, transfer)]);
+    }
+    await eventually(() => column('select state from transfers')).toEqual(
+      burst.map(() => 'booked'),
+    );
+    expect(await column("select id || ' ' || cents from accounts")).toEqual(['a 100', 'b 0']);
+  },
+);
+
+example('sql-store.ts', 'as the store of keys, it drops duplicates', async ({ connect }) => {
+  const db = new DatabaseSync(':memory:');
+  const ptk = await connect({ store: sqlRecordStore(db) });
+  const keys: unknown[] = [];
+  await ptk.subscribe('orders', ({ key }) => void keys.push(key));
+  await publishTwice(ptk, 'orders', orders);
+  await eventually(() => keys.toSorted()).toEqual(orders.map(({ key }) => key).sort());
+  expect(db.prepare('select key from records').all().length).toBeGreaterThanOrEqual(orders.length);
+});

@@ -1,0 +1,138 @@
+import { once } from 'node:events';
+import { createServer, type RequestListener } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { expect, inject, onTestFailed, onTestFinished, test, vi } from 'vitest';
+import { freePort } from '../../demo/processes.ts';
+import type { ConnectOptions, Toolkit } from '../../src/connect/api.ts';
+import { connect } from '../../src/connect/connect.ts';
+import { startEmulator } from '../../src/entry/emulator.ts';
+import { longProbe } from '../support/long-probe.ts';
+import { endNotRun } from '../support/not-run.ts';
+import { newProjectId } from '../support/unique-names.ts';
+
+/**
+ * `default` and `production` are the modes of our emulator. `google` is Google's Pub/Sub and
+ * Firestore emulators, on which the toolkit also takes its production paths.
+ */
+export type Target = 'default' | 'production' | 'google';
+
+declare module 'vitest' {
+  interface ProvidedContext {
+    exampleTargets: readonly Target[];
+    clients: 'newest' | 'oldest';
+  }
+}
+
+export type Deployment = Awaited<ReturnType<typeof deploy>>;
+
+export const burstSize = 50;
+export const burst = Array.from({ length: burstSize }, (_, n) => n);
+
+/** Google's Firestore emulator resolves each lock conflict by a timeout. */
+const timeout = 300_000;
+
+/** Polls a result of a burst. */
+export const eventually = <Value>(read: () => Value) =>
+  expect.poll(read, { interval: 200, timeout: 240_000 });
+
+/**
+ * Tests a file of `examples/` once on each target. `test/rules/examples.test.ts` requires such a
+ * call for every example.
+ */
+export function example(
+  file: string,
+  title: string,
+  run: (deployment: Deployment) => Promise<void>,
+): void {
+  for (const target of inject('exampleTargets'))
+    test(`${file} on ${target}: ${title}`, { timeout }, async () => run(await deploy(target)));
+}
+
+function googleVariables() {
+  const [pubsub, firestore] = [inject('googlePubsub'), inject('googleFirestore')];
+  if (!pubsub || !firestore)
+    endNotRun("needs Google's emulators, which the nightly tier starts if they are installed");
+  return { PUBSUB_EMULATOR_HOST: pubsub, FIRESTORE_EMULATOR_HOST: firestore };
+}
+
+/** An empty project. Whatever is opened in it is closed after the test. */
+async function deploy(target: Target) {
+  const google = target === 'google' && googleVariables();
+  const appEnginePort = String(await freePort());
+  const emulator = await startEmulator({
+    production: target !== 'default',
+    appEngineUrl: `http://127.0.0.1:${appEnginePort}`,
+  });
+  // The programs name the project `shop`, but all tests share Google's emulators.
+  const projectId = google ? newProjectId() : 'shop';
+  const env: Readonly<Record<string, string>> = {
+    ...emulator.env,
+    ...google,
+    ...longProbe,
+    GOOGLE_CLOUD_PROJECT: projectId,
+    METADATA_SERVER_DETECTION: 'none',
+  };
+  for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
+  onTestFinished(async () => {
+    await emulator.close();
+    vi.unstubAllEnvs();
+  });
+
+  const logged: string[] = [];
+  onTestFailed(() => console.log(logged.join('\n')));
+  const at = (level: string) => (fields: object, text: string) =>
+    void logged.push(`${level} ${text} ${JSON.stringify(fields)}`);
+  const log = { debug() {}, info: at('info'), warn: at('warn'), error: at('error') };
+
+  async function connected<Transaction = never>(options: ConnectOptions<Transaction> = {}) {
+    const ptk = await connect({ create: true, log, ...options } as ConnectOptions);
+    onTestFinished(() => ptk.close());
+    return ptk as unknown as [Transaction] extends [never] ? Toolkit : Toolkit<Transaction>;
+  }
+
+  return {
+    target,
+    projectId,
+    env,
+    /** On the target `google`, only its Cloud Tasks and its tokens are used. */
+    emulator,
+    appEnginePort,
+    /** Shown if the test fails. */
+    logged,
+    log,
+    /** A connection with `create: true`. */
+    connect: connected,
+    /** A connection that does none of the example's background work. */
+    observer: () => connected({ relay: false }),
+  };
+}
+
+/** Serves on loopback until the test ends. @returns the URL, without a trailing slash */
+export async function serve(listener: RequestListener): Promise<string> {
+  const server = createServer(listener).listen(0, '127.0.0.1');
+  onTestFinished(() => server.close().closeAllConnections());
+  await once(server, 'listening');
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+/** Publishes each message twice with Google's client, as a publisher that retries would. */
+export async function publishTwice(
+  { pubsub }: Pick<Toolkit, 'pubsub'>,
+  topic: string,
+  messages: readonly { readonly key: string; readonly json: object }[],
+): Promise<void> {
+  const publisher = pubsub.topic(topic);
+  await Promise.all(
+    messages
+      .flatMap((message) => [message, message])
+      .map(({ key, json }) => publisher.publishMessage({ json, attributes: { 'ptk-key': key } })),
+  );
+}
+
+export const orders = burst.map((n) => ({ key: `order-${n}`, json: { total: n } }));
+
+/** The documents of a collection, by id. */
+export const documentsOf = async ({ firestore }: Toolkit, collection: string) =>
+  Object.fromEntries(
+    (await firestore.collection(collection).get()).docs.map((doc) => [doc.id, doc.data()]),
+  );

@@ -1,0 +1,94 @@
+import { expect, inject, onTestFailed, onTestFinished } from 'vitest';
+import { root } from '../rules/source.ts';
+import { startNode } from '../support/node-process.ts';
+import { burst, type Deployment } from './example.ts';
+
+const oldestClients = new URL('../support/oldest-clients.ts', import.meta.url).href;
+
+/** The flags with which Node loads the clients under test. */
+export const clientFlags = () =>
+  inject('clients') === 'oldest' ? ['--import', oldestClients] : [];
+
+/** The arguments with which Node runs this text as a module. */
+export const evaluating = (text: string) => ['--input-type=module', '--eval', text];
+
+/** Starts a program on the built package. */
+export function startProgram(
+  { env, logged }: Pick<Deployment, 'env' | 'logged'>,
+  args: readonly string[],
+  variables: Readonly<Record<string, string>> = {},
+) {
+  const printed: string[] = [];
+  const { child, ended } = startNode(
+    { args: [...clientFlags(), ...args], env: { ...env, ...variables }, cwd: root },
+    (line) => void (line.startsWith('{"') ? logged : printed).push(line),
+  );
+  onTestFailed(() => console.log(printed.slice(-40).join('\n')));
+  onTestFinished(async () => {
+    child.kill('SIGKILL');
+    await ended;
+  });
+  return {
+    /** Its output, without the toolkit's log. */
+    printed,
+    /** Closes its input, sends the signal, expects the exit code 0, and returns its output. */
+    async finish(signal?: NodeJS.Signals) {
+      child.stdin?.end();
+      if (signal) child.kill(signal);
+      expect(await ended, printed.join('\n')).toEqual({ code: 0, signal: null });
+      return printed;
+    },
+  };
+}
+
+/** @throws Error if the text has no such part, so that no edit is lost when an example changes */
+export function replaced(text: string, part: string | RegExp, replacement: string): string {
+  const result = text.replace(part, () => replacement);
+  if (result === text) throw new Error(`the example does not contain ${part}`);
+  return result;
+}
+
+/** Moves a program from its own emulator to the deployment. */
+export const withCreate = (text: string, { projectId }: Deployment) =>
+  replaced(text, "projectId: 'shop', emulator: true", `projectId: '${projectId}', create: true`);
+
+/** In copy `n` of a program's code, the order 17 is `17-n`, and the step `paid` is `paid-n`. */
+const names = /\b(17|18|placed|paid|packed|sent|reminded)\b/g;
+
+/** With more at a time, a publish can reach the store timeout on a busy machine. */
+const publishers = 10;
+
+/**
+ * Makes a program publish a burst with its own code. Before it closes, it runs 50 copies of each
+ * part concurrently, and then waits until its input is closed. That replaces `ptk.settled()`, which
+ * Google's emulators do not support.
+ */
+export function withBurst(text: string, ...parts: readonly RegExp[]): string {
+  const copies = parts.flatMap((part) => {
+    const [code] = part.exec(text) ?? [];
+    if (!code) throw new Error(`the example does not contain ${part}`);
+    return burst.map((n) => `async () => {\n${code.replace(names, `$1-${n}`)}\n}`);
+  });
+  const added = `const copies = [${copies.join(',')}].values();
+await Promise.all(Array.from({ length: ${publishers} }, async () => {
+  for (const copy of copies) await copy();
+}));
+for await (const _ of process.stdin);
+`;
+  const [end = ''] = /^await ptk\.(?:settled|close)\(\);.*\n/m.exec(text) ?? [];
+  if (end === '') return text + added;
+  return replaced(text, end, end.includes('settled') ? added : added + end);
+}
+
+/** The suffixes of the names in the program's own code and in its copies. */
+export const suffixes = ['', ...burst.map((n) => `-${n}`)];
+
+/** Expects exactly these lines: those of each list in its order, and the lists in any order. */
+export function expectInterleaved(
+  lines: readonly string[],
+  lists: readonly (readonly string[])[],
+): void {
+  expect(lines.toSorted()).toEqual(lists.flat().sort());
+  for (const list of lists.filter(({ length }) => length > 1))
+    expect(lines.filter((line) => list.includes(line))).toEqual(list);
+}

@@ -1,0 +1,48 @@
+import { expect, test } from 'vitest';
+import { nonEmpty, ourFiles, textOf } from './source.ts';
+
+const ownEmulator = 'a test that starts its own emulator and sets its own number of messages';
+const noMessages = 'it handles no messages';
+const imported = 'other examples import it';
+const bankRun = '`npm run example:bank`, which runs bank/bank.ts under faults';
+
+/** The examples that get no burst, each with its reason. */
+const exempt: Readonly<Record<string, string>> = {
+  'bank/run.ts': bankRun,
+  'bank/worker.ts': bankRun,
+  'bank/workers.ts': bankRun,
+  'bundle.sh': noMessages,
+  'change-over/compose.yaml': noMessages,
+  'change-over/firebase.sh': noMessages,
+  'change-over/gcloud.sh': noMessages,
+  'emulator.test.ts': ownEmulator,
+  'postgres.test.mjs': ownEmulator,
+  'python/ids.py': imported,
+  'python/rest.py': imported,
+  'reminder.test.mjs': ownEmulator,
+  'setting.ts': imported,
+  'settled.test.mjs': ownEmulator,
+  'shop.test.ts': ownEmulator,
+  'sql-store.test.ts': noMessages,
+  'under-faults.test.mjs': ownEmulator,
+};
+
+const examples = ourFiles('examples').map((path) => path.slice('examples/'.length));
+const tested = nonEmpty(
+  ourFiles('test/examples')
+    .filter((path) => path.endsWith('.test.ts'))
+    .flatMap((path) => [...textOf(path).matchAll(/^example\(\s*'([^']+)'/gm)])
+    .map(([, file = '']) => file),
+);
+
+test('every example runs with a burst in test/examples/, or is exempt for a reason', () => {
+  expect([...new Set(tested), ...Object.keys(exempt)].sort()).toEqual(examples.toSorted());
+});
+
+test('every example of the documentation is in examples/', () => {
+  const shown = ourFiles()
+    .filter((path) => path.endsWith('.md'))
+    .flatMap((path) => [...textOf(path).matchAll(/^<!-- example: (\S+) -->$/gm)])
+    .map(([, path = '']) => path);
+  expect(nonEmpty(shown).filter((path) => !path.startsWith('examples/'))).toEqual([]);
+});
