@@ -50,7 +50,7 @@ test('a burst of messages for one document commits with few repeated runs', asyn
 test("a dead letter is published although the service rejects 31 days of retention, as Google's emulator does", async () => {
   const warn = vi.fn();
   const ptk = await connectedAnew({ create: true, log: { ...silentLog, warn } });
-  await ptk.subscribe('orders', () => deadLetter('refused'));
+  await ptk.subscribe('orders', () => deadLetter('refused', 'no customer'));
   const rejection = new Error('3 INVALID_ARGUMENT: message_retention_duration out of bounds');
   const create = vi.spyOn(ptk.pubsub, 'createSubscription');
   create.mockRejectedValueOnce(Object.assign(rejection, { code: 3 }));

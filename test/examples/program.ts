@@ -5,9 +5,11 @@ import { burst, type Deployment } from './example.ts';
 
 const oldestClients = new URL('../support/oldest-clients.ts', import.meta.url).href;
 
+/** On a busy machine, Google's client computes a negative wait before it extends deadlines. */
+const noTimerWarning = '--disable-warning=TimeoutNegativeWarning';
+
 /** The flags with which Node loads the clients under test. */
-export const clientFlags = () =>
-  inject('clients') === 'oldest' ? ['--import', oldestClients] : [];
+const clientFlags = () => (inject('clients') === 'oldest' ? ['--import', oldestClients] : []);
 
 /** The arguments with which Node runs this text as a module. */
 export const evaluating = (text: string) => ['--input-type=module', '--eval', text];
@@ -20,7 +22,7 @@ export function startProgram(
 ) {
   const printed: string[] = [];
   const { child, ended } = startNode(
-    { args: [...clientFlags(), ...args], env: { ...env, ...variables }, cwd: root },
+    { args: [noTimerWarning, ...clientFlags(), ...args], env: { ...env, ...variables }, cwd: root },
     (line) => void (line.startsWith('{"') ? logged : printed).push(line),
   );
   onTestFailed(() => console.log(printed.slice(-40).join('\n')));

@@ -19,7 +19,10 @@ test('programs and tests load the clients under test', async () => {
   const packages = { pubsub: 'PubSub', firestore: 'Firestore', tasks: 'CloudTasksClient' } as const;
   const loaded = {
     pubsub: [await import('@google-cloud/pubsub'), await import('pubsub-oldest')],
-    firestore: [await import('@google-cloud/firestore'), await import('firestore-oldest')],
+    firestore: [
+      await import('@google-cloud/firestore'),
+      await import('firestore-oldest' as string),
+    ],
     tasks: [await import('@google-cloud/tasks'), await import('tasks-oldest')],
   };
   const isOldest = inject('clients') === 'oldest';
