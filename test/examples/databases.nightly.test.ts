@@ -8,7 +8,6 @@ import { postgres } from '../../src/entry/postgres.ts';
 import { defaultSchema } from '../../src/shared/postgres/decide.ts';
 import { migrationScript } from '../../src/shared/postgres/migration-sql.ts';
 import { textOf } from '../rules/source.ts';
-import { createSubscription } from '../support/connected.ts';
 import { burst, type Deployment, eventually, example, orders, publishTwice } from './example.ts';
 import { evaluating, startProgram, suffixes, withBurst } from './program.ts';
 
@@ -35,7 +34,8 @@ async function startConsumer(deployment: Deployment) {
   const ptk = await deployment.observer();
   if (deployment.target !== 'default') {
     await database.pool.query(migrationScript(defaultSchema));
-    await createSubscription(ptk, 'ledger', 'orders');
+    await ptk.pubsub.createTopic('orders');
+    await ptk.pubsub.createSubscription('orders', 'ledger');
   }
   const consumer = startProgram(deployment, ['examples/postgres-consumer.mjs'], database.variables);
   await eventually(() => consumer.printed).toContain('ready');

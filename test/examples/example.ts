@@ -109,7 +109,8 @@ async function deploy(target: Target) {
 
 /** Serves on loopback until the test ends. @returns the URL, without a trailing slash */
 export async function serve(listener: RequestListener): Promise<string> {
-  const server = createServer(listener).listen(0, '127.0.0.1');
+  // On a busy machine, a request could meet a connection that is being closed as idle.
+  const server = createServer({ keepAliveTimeout: 0 }, listener).listen(0, '127.0.0.1');
   onTestFinished(() => server.close().closeAllConnections());
   await once(server, 'listening');
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;

@@ -27,8 +27,10 @@ example('cloud-run.mjs', 'orders are shipped once, some after two failures', asy
   });
   await untilAnswers(url);
   const placed = orders.map(({ key, json }) => [key, { ...json, flaky: json.total % 10 === 0 }]);
-  const put = async ([key, json]: (typeof placed)[number]) =>
-    (await fetch(`${url}/orders/${key}`, { method: 'PUT', body: JSON.stringify(json) })).status;
+  const put = async ([key, json]: (typeof placed)[number]) => {
+    const request = { method: 'PUT', headers: { connection: 'close' }, body: JSON.stringify(json) };
+    return (await fetch(`${url}/orders/${key}`, request)).status;
+  };
   for (const _ of [1, 2]) expect(await Promise.all(placed.map(put))).toEqual(placed.map(() => 204));
   await eventually(() => documentsOf(ptk, 'shipments')).toEqual(Object.fromEntries(placed));
   expect(await ptk.deadLetters.count()).toBe(0);
