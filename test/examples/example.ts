@@ -43,9 +43,12 @@ export function example(
   file: string,
   title: string,
   run: (deployment: Deployment) => Promise<void>,
+  { usesAppEngine = false } = {},
 ): void {
   for (const target of inject('exampleTargets'))
-    test(`${file} on ${target}: ${title}`, { timeout }, async () => run(await deploy(target)));
+    test(`${file} on ${target}: ${title}`, { timeout }, async () =>
+      run(await deploy(target, usesAppEngine)),
+    );
 }
 
 function googleVariables() {
@@ -56,12 +59,13 @@ function googleVariables() {
 }
 
 /** An empty project. Whatever is opened in it is closed after the test. */
-async function deploy(target: Target) {
+async function deploy(target: Target, usesAppEngine: boolean) {
   const google = target === 'google' && googleVariables();
   const appEnginePort = String(await freePort());
   const emulator = await startEmulator({
     production: target !== 'default',
-    appEngineUrl: `http://127.0.0.1:${appEnginePort}`,
+    // In the default mode, this URL would take the tasks that `connect` releases itself.
+    ...(usesAppEngine && { appEngineUrl: `http://127.0.0.1:${appEnginePort}` }),
   });
   // The programs name the project `shop`, but all tests share Google's emulators.
   const projectId = google ? newProjectId() : 'shop';

@@ -49,28 +49,33 @@ example('fifo.ts', 'steps are handled in order', async (deployment) => {
   await eventually(() => handled).toEqual(steps);
 });
 
-example('delay.ts', 'reminders reach the final topic, and none is early', async (deployment) => {
-  const { pubsub, publish } = await createOrders(deployment);
-  await Promise.all([pubsub.createTopic(finalTopic), createQueue(deployment, queue)]);
-  const appEngine = await startAppEngine({
-    ...deployment.env,
-    PORT: deployment.appEnginePort,
-    FINAL_TOPIC: finalTopic,
-    TASK_QUEUES: queue,
-  });
-  onTestFinished(() => appEngine.kill());
-  const due = await listenTo(pubsub, finalTopic);
-  onTestFinished(() => due.close());
-  const dueAt = new Date(Date.now() + 3_000);
-  const pull = await remindAt(dueAt.getTime());
-  onTestFinished(() => pull.close());
-  await Promise.all(keys.map((key) => publish(key, { 'ptk-deliver-at': dueAt.toISOString() })));
-  await eventually(() => due.messages.map(({ data }) => String(data)).sort()).toEqual([
-    'call back',
-    ...keys,
-  ]);
-  expect(due.messages.filter(({ received }) => received < dueAt.getTime())).toEqual([]);
-});
+example(
+  'delay.ts',
+  'reminders reach the final topic, and none is early',
+  async (deployment) => {
+    const { pubsub, publish } = await createOrders(deployment);
+    await Promise.all([pubsub.createTopic(finalTopic), createQueue(deployment, queue)]);
+    const appEngine = await startAppEngine({
+      ...deployment.env,
+      PORT: deployment.appEnginePort,
+      FINAL_TOPIC: finalTopic,
+      TASK_QUEUES: queue,
+    });
+    onTestFinished(() => appEngine.kill());
+    const due = await listenTo(pubsub, finalTopic);
+    onTestFinished(() => due.close());
+    const dueAt = new Date(Date.now() + 3_000);
+    const pull = await remindAt(dueAt.getTime());
+    onTestFinished(() => pull.close());
+    await Promise.all(keys.map((key) => publish(key, { 'ptk-deliver-at': dueAt.toISOString() })));
+    await eventually(() => due.messages.map(({ data }) => String(data)).sort()).toEqual([
+      'call back',
+      ...keys,
+    ]);
+    expect(due.messages.filter(({ received }) => received < dueAt.getTime())).toEqual([]);
+  },
+  { usesAppEngine: true },
+);
 
 example(
   'push.ts',
