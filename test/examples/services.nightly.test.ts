@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import { expect } from 'vitest';
 import { freePort, untilAnswers } from '../../demo/processes.ts';
 import { documentsOf, eventually, example, orders, publishTwice } from './example.ts';
-import { startProgram } from './program.ts';
+import { evaluating, startProgram } from './program.ts';
 import { createQueue, pushTo, token, withHeaders } from './pushes.ts';
 
 // test/e2e/serverless-examples.nightly.test.ts runs these over TLS, without CPU between requests.
@@ -66,5 +66,24 @@ example('firebase.mjs', 'events that arrive twice are shipped once', async (depl
     Object.fromEntries(orders.map(({ key, json }) => [key, json])),
   );
   // A second run would fail, because the handler creates its document.
+  expect(deployment.logged.filter((line) => line.includes('ALREADY_EXISTS'))).toEqual([]);
+});
+
+// test/package/next.nightly.test.ts builds this route with Next.js.
+example('next/app/pubsub/route.js', 'each order is shipped once', async (deployment) => {
+  const port = await freePort();
+  const endpoint = `http://127.0.0.1:${port}`;
+  const ptk = await deployment.observer();
+  await pushTo(deployment, ptk, { topic: 'orders', name: 'shipping', endpoint });
+  const server = `import { serve } from '@hono/node-server';
+    import { POST } from './examples/next/app/pubsub/route.js';
+    serve({ fetch: POST, port: ${port}, hostname: '127.0.0.1' });`;
+  const caller = { PUSH_AUDIENCE: token.audience, PUSH_ACCOUNT: token.account };
+  startProgram(deployment, evaluating(server), caller);
+  await untilAnswers(endpoint);
+  await publishTwice(ptk, 'orders', orders);
+  await eventually(() => documentsOf(ptk, 'shipments')).toEqual(
+    Object.fromEntries(orders.map(({ key, json }) => [key, json])),
+  );
   expect(deployment.logged.filter((line) => line.includes('ALREADY_EXISTS'))).toEqual([]);
 });

@@ -44,3 +44,13 @@ test('the server of the manual acks a push, and answers a tick', async () => {
   expect((await post('/pubsub', '{')).status).toBe(400);
   expect(await (await post('/work', '')).json()).toMatchObject({ published: 0 });
 });
+
+test('in production mode, the server of the manual ships each order of a burst once', async () => {
+  const { ptk, emulator, lines } = await startPushedService({ folder, script, production: true });
+  const orders = Array.from({ length: 50 }, (_, n) => ({ key: `order-${n}`, text: 'a' }));
+  for (const _ of [1, 2]) await ptk.publish('orders', orders);
+  await expect.poll(() => emulator.pubsub.backlog('projects/shop/subscriptions/shipping')).toBe(0);
+  await expect
+    .poll(() => lines.toSorted())
+    .toEqual(orders.map(({ key }) => `shipped ${key} 1`).sort());
+});

@@ -9,14 +9,27 @@ type Service = {
   readonly args?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
   readonly isUnwrapped?: boolean;
+  /** The emulator's production mode, in which pushes need a token. */
+  readonly production?: boolean;
+};
+
+const caller = {
+  PUSH_AUDIENCE: 'https://shop.example.com',
+  PUSH_ACCOUNT: 'push@shop.iam.gserviceaccount.com',
 };
 
 /**
  * Starts a server for one test, and an emulator whose subscription `shipping` pushes the topic
  * `orders` to the server's path `/pubsub`.
  */
-export async function startPushedService({ folder, env, isUnwrapped, ...program }: Service) {
-  const emulator = await startEmulator();
+export async function startPushedService({
+  folder,
+  env,
+  isUnwrapped,
+  production = false,
+  ...program
+}: Service) {
+  const emulator = await startEmulator({ production });
   onTestFinished(emulator.close);
   const ptk = await connect({ projectId: 'shop', emulator, relay: false });
   onTestFinished(ptk.close);
@@ -27,6 +40,9 @@ export async function startPushedService({ folder, env, isUnwrapped, ...program 
     ackDeadlineSeconds: 60,
     pushConfig: {
       pushEndpoint: `${url}/pubsub`,
+      ...(production && {
+        oidcToken: { serviceAccountEmail: caller.PUSH_ACCOUNT, audience: caller.PUSH_AUDIENCE },
+      }),
       ...(isUnwrapped && { noWrapper: { writeMetadata: true } }),
     },
   });
@@ -35,7 +51,14 @@ export async function startPushedService({ folder, env, isUnwrapped, ...program 
     ...program,
     name: 'the server',
     cwd: folder,
-    env: { ...emulator.env, GOOGLE_CLOUD_PROJECT: 'shop', HOST: '127.0.0.1', PORT, ...env },
+    env: {
+      ...emulator.env,
+      ...(production && caller),
+      GOOGLE_CLOUD_PROJECT: 'shop',
+      HOST: '127.0.0.1',
+      PORT,
+      ...env,
+    },
     untilReady: () => untilAnswers(`${url}/pubsub`),
     onLine: (line) => void lines.push(line),
   });

@@ -6,7 +6,7 @@ const noMessages = 'it handles no messages';
 const imported = 'other examples import it';
 const bankRun = '`npm run example:bank`, which runs bank/bank.ts under faults';
 
-/** The examples that get no burst, each with its reason. */
+/** The examples that get no burst there, each with its reason. */
 const exempt: Readonly<Record<string, string>> = {
   'bank/run.ts': bankRun,
   'bank/worker.ts': bankRun,
@@ -16,6 +16,8 @@ const exempt: Readonly<Record<string, string>> = {
   'change-over/firebase.sh': noMessages,
   'change-over/gcloud.sh': noMessages,
   'emulator.test.ts': ownEmulator,
+  'fastify.mjs': 'test/package/fastify.nightly.test.ts installs Fastify and sends the burst',
+  'next/app/toolkit.js': imported,
   'postgres.test.mjs': ownEmulator,
   'python/ids.py': imported,
   'python/rest.py': imported,
