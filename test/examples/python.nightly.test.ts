@@ -1,9 +1,19 @@
+import { json } from 'node:stream/consumers';
 import { expect, onTestFinished } from 'vitest';
-import { freePort } from '../../demo/processes.ts';
+import { freePort, runProgram, untilAnswers } from '../../demo/processes.ts';
 import type { ConnectOptions } from '../../src/connect/api.ts';
 import { startFunction, startReleaseFunction } from '../support/deployables.ts';
-import { runPython } from '../support/python.ts';
-import { burst, burstSize, type Deployment, eventually, example } from './example.ts';
+import { needPython, runPython } from '../support/python.ts';
+import {
+  burst,
+  burstSize,
+  type Deployment,
+  eventually,
+  example,
+  orders,
+  publishTwice,
+  serve,
+} from './example.ts';
 import { createQueue, pushTo, token } from './pushes.ts';
 
 /** Runs 50 concurrent copies of a program. In copy `n`, the order 17 is `17-n`. */
@@ -87,3 +97,34 @@ example('python/delay_function.py', 'each message arrives once it is due', async
   await eventually(keys).toEqual(numbered('call-18'));
   expect(handled.filter(({ atMs }) => atMs < dueAtMs)).toEqual([]);
 });
+
+example(
+  'python/sink.py',
+  'behind the dedup function, it gets each order once',
+  async (deployment) => {
+    needPython();
+    const totals: number[] = [];
+    const crm = await serve((request, response) => {
+      void json(request).then((order) => {
+        totals.push(Object(order).total);
+        response.writeHead(204).end();
+      });
+    });
+    const port = String(await freePort());
+    const url = `http://127.0.0.1:${port}/`;
+    const sink = await runProgram({
+      name: 'sink.py',
+      command: 'python3',
+      args: ['-B', 'examples/python/sink.py'],
+      env: { HOST: '127.0.0.1', PORT: port, CRM_URL: crm },
+      untilReady: () => untilAnswers(url),
+    });
+    onTestFinished(sink.kill);
+    const dedup = await startFunction('dedup', { ...deployment.env, CONSUMER: 'crm', SINK: url });
+    onTestFinished(dedup.kill);
+    const ptk = await deployment.observer();
+    await pushTo(deployment, ptk, { topic: 'orders', name: 'crm', endpoint: dedup.url });
+    await publishTwice(ptk, 'orders', orders);
+    await eventually(() => totals.toSorted((a, b) => a - b)).toEqual(burst);
+  },
+);
