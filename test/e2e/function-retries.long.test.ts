@@ -1,60 +1,8 @@
-import { describe, expect, onTestFinished, test } from 'vitest';
-import { freePort } from '../../demo/processes.ts';
-import type { Toolkit } from '../../src/connect/api.ts';
-import { connections } from '../support/connected.ts';
-import { post, pushBody, startFunction } from '../support/deployables.ts';
-import { served } from '../support/pushes.ts';
+import { describe, expect, test } from 'vitest';
+import { post, pushBody } from '../support/deployables.ts';
+import { type Answer, sinkFunctions } from '../support/sink-functions.ts';
 
-const { connectedAnew, environment, emulator, waitingKeys } = connections({ production: true });
-
-type Pushed = { readonly message: { readonly attributes: Readonly<Record<string, string>> } };
-type Answer = (key: string, earlier: number) => number | Promise<number>;
-
-/** A function with a push subscription, a queue and an HTTP sink, as Terraform deploys it. */
-async function deployed(
-  name: 'dedup' | 'fifo',
-  answer: Answer,
-  variables: Record<string, string> = {},
-  beforeSubscription?: (ptk: Toolkit) => Promise<unknown>,
-) {
-  const calls: Readonly<Record<string, string>>[] = [];
-  const keys = () => calls.map((attributes) => attributes['ptk-key']);
-  const sink = await served(async (request, response) => {
-    const { message }: Pushed = JSON.parse(Buffer.concat(await request.toArray()).toString());
-    const key = message.attributes['ptk-key'] ?? '';
-    const earlier = keys().filter((one) => one === key).length;
-    calls.push(message.attributes);
-    response.writeHead(await answer(key, earlier)).end();
-  });
-  const ptk = await connectedAnew({ create: true });
-  const location = `projects/${ptk.projectId}/locations/here`;
-  const queue = `${location}/queues/retries`;
-  await post(`http://${emulator().tasks.address}/v2/${location}/queues`, { name: queue });
-  for (const topic of ['orders', 'dead']) await ptk.pubsub.createTopic(topic);
-  await ptk.pubsub.createSubscription('dead', 'dead');
-  await beforeSubscription?.(ptk);
-  const port = await freePort();
-  await ptk.pubsub.createSubscription('orders', 'billing', {
-    pushConfig: { pushEndpoint: `http://127.0.0.1:${port}/` },
-    ackDeadlineSeconds: 60,
-    retryPolicy: { minimumBackoff: { nanos: 1e8 }, maximumBackoff: { nanos: 2e8 } },
-  });
-  const running = await startFunction(name, {
-    ...environment(),
-    PORT: String(port),
-    CONSUMER: 'billing',
-    SINK: sink,
-    SUBSCRIPTION: 'billing',
-    TASK_QUEUES: queue,
-    DEAD_LETTER_TOPIC: 'dead',
-    ...variables,
-  });
-  onTestFinished(() => running.kill());
-  const logged = (text: string) =>
-    running.log.filter(({ message }) => String(message).startsWith(text));
-  const sweep = async () => (await fetch(`${running.url}/sweep`, { method: 'POST' })).json();
-  return { ptk, running, calls, keys, logged, sweep };
-}
+const { deployed, waitingKeys } = sinkFunctions();
 
 describe.each(['dedup', 'fifo'] as const)('the %s function', (name) => {
   test('stores a failed or timed-out message and a dead letter, and runs them again', async () => {

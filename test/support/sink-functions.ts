@@ -1,0 +1,70 @@
+import { onTestFinished } from 'vitest';
+import { freePort } from '../../demo/processes.ts';
+import type { Toolkit } from '../../src/connect/api.ts';
+import { connections } from './connected.ts';
+import { onPostgres } from './database-under-test.ts';
+import { post, startFunction } from './deployables.ts';
+import { served } from './pushes.ts';
+
+type Pushed = { readonly message: { readonly attributes: Readonly<Record<string, string>> } };
+/** The sink's status for a key, given how often it has been called with that key before. */
+export type Answer = (key: string, earlier: number) => number | Promise<number>;
+type SubscriptionPlan = {
+  readonly beforeSubscription?: (ptk: Toolkit) => Promise<unknown>;
+  readonly ackDeadlineSeconds?: number;
+};
+
+/** An emulator in production mode for the tests of a file, each of which deploys a function. */
+export function sinkFunctions() {
+  const shared = connections({ production: true });
+  const { connectedAnew, environment, emulator } = shared;
+
+  /** A function with a push subscription, a queue and an HTTP sink, as Terraform deploys it. */
+  async function deployed(
+    name: 'dedup' | 'fifo',
+    answer: Answer,
+    variables: Record<string, string> = {},
+    { beforeSubscription, ackDeadlineSeconds = 60 }: SubscriptionPlan = {},
+  ) {
+    const calls: Readonly<Record<string, string>>[] = [];
+    const keys = () => calls.map((attributes) => attributes['ptk-key']);
+    const sink = await served(async (request, response) => {
+      const { message }: Pushed = JSON.parse(Buffer.concat(await request.toArray()).toString());
+      const key = message.attributes['ptk-key'] ?? '';
+      const earlier = keys().filter((one) => one === key).length;
+      calls.push(message.attributes);
+      response.writeHead(await answer(key, earlier)).end();
+    });
+    const ptk = await connectedAnew({ create: true });
+    const location = `projects/${ptk.projectId}/locations/here`;
+    const queue = `${location}/queues/retries`;
+    await post(`http://${emulator().tasks.address}/v2/${location}/queues`, { name: queue });
+    for (const topic of ['orders', 'dead']) await ptk.pubsub.createTopic(topic);
+    await ptk.pubsub.createSubscription('dead', 'dead');
+    await beforeSubscription?.(ptk);
+    const port = await freePort();
+    await ptk.pubsub.createSubscription('orders', 'billing', {
+      pushConfig: { pushEndpoint: `http://127.0.0.1:${port}/` },
+      ackDeadlineSeconds,
+      retryPolicy: { minimumBackoff: { nanos: 1e8 }, maximumBackoff: { nanos: 2e8 } },
+    });
+    const running = await startFunction(name, {
+      ...environment(),
+      ...(onPostgres && { STORE: 'postgres' }),
+      PORT: String(port),
+      CONSUMER: 'billing',
+      SINK: sink,
+      SUBSCRIPTION: 'billing',
+      TASK_QUEUES: queue,
+      DEAD_LETTER_TOPIC: 'dead',
+      ...variables,
+    });
+    onTestFinished(() => running.kill());
+    const logged = (text: string) =>
+      running.log.filter(({ message }) => String(message).startsWith(text));
+    const sweep = async () => (await fetch(`${running.url}/sweep`, { method: 'POST' })).json();
+    return { ptk, running, calls, keys, logged, sweep };
+  }
+
+  return { ...shared, deployed };
+}
