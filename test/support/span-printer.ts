@@ -1,0 +1,18 @@
+import { context, trace } from '@opentelemetry/api';
+import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks';
+import { BasicTracerProvider, type SpanProcessor } from '@opentelemetry/sdk-trace-base';
+
+// Preloaded with `--import`, it prints each finished span as a line of JSON.
+
+const printer: SpanProcessor = {
+  onStart() {},
+  onEnd({ name, attributes, parentSpanContext }) {
+    const line = { span: name, attributes, parentId: parentSpanContext?.spanId };
+    process.stdout.write(`${JSON.stringify(line)}\n`);
+  },
+  async forceFlush() {},
+  async shutdown() {},
+};
+
+trace.setGlobalTracerProvider(new BasicTracerProvider({ spanProcessors: [printer] }));
+context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable());
