@@ -37,7 +37,7 @@ locals {
       value = local.uses_firestore && (!var.firestore.create || var.firestore.delete_on_destroy) ? tostring(var.firestore.create) : null
     }
   }
-  may_be_drained = concat(keys(local.lasting), [for input in keys(local.retentions) : "subscription.${input}"], ["features.dedup", "features.fifo", "features.delay", "delay.mode", "delay.release", "delay.target_topics", "queues"])
+  may_be_drained = concat(keys(local.lasting), [for input in keys(local.retentions) : "subscription.${input}"], ["features.dedup", "features.fifo", "features.delay", "features.stored_retries", "delay.mode", "delay.release", "delay.target_topics", "queues"])
 }
 
 # Keeps each value as it was first applied, or as `drained` last let it through.
@@ -149,6 +149,26 @@ resource "terraform_data" "delayed" {
     precondition {
       condition     = contains(var.drained, "queues") || length(local.lost_queues) == 0
       error_message = "${join(" and ", local.lost_queues)} would be deleted, including pending tasks. Move a queue from queues.count to queues.draining until it is empty, and keep generation and region unchanged. ${format(local.how_to_change, "queues")}"
+    }
+  }
+}
+
+# Without its queue and its sweep, nothing would run the retries that dedup has stored and acked. fifo keeps its sweep.
+data "google_cloudfunctions2_function" "dedup" {
+  count = var.features.dedup && !contains(local.retrying, "dedup") ? 1 : 0
+
+  project  = var.project_id
+  location = var.region
+  name     = basename(module.function["dedup"].id)
+}
+
+resource "terraform_data" "stored_retries" {
+  count = length(data.google_cloudfunctions2_function.dedup)
+
+  lifecycle {
+    precondition {
+      condition     = contains(var.drained, "features.stored_retries") || try(data.google_cloudfunctions2_function.dedup[0].service_config[0].environment_variables.TASK_QUEUES, "") == ""
+      error_message = "dedup stores its retries, and would no longer run them: check features.stored_retries, enable_apis and settings.dedup.DEDUP_MODE. Its retry queue is empty when none is stored. ${format(local.how_to_change, "features.stored_retries")}"
     }
   }
 }

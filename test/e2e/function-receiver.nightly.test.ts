@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { post, pushBody } from '../support/deployables.ts';
 import { sinkFunctions } from '../support/sink-functions.ts';
+import { storedIn } from '../support/stored-rows.ts';
 
 const { deployed } = sinkFunctions();
 
@@ -45,4 +46,41 @@ test('the fifo function joins a stream that is older than its subscription', asy
     ['b', 'c'].map((key) => ({ key, stream: 's', text: '' })),
   );
   await expect.poll(async () => (await sweep()) && keys(), { interval: 1_000 }).toEqual(['b', 'c']);
+});
+
+const pushedBy = (projectId: string, subscription: string) => ({
+  message: { messageId: '1', data: 'eA==' },
+  subscription: `projects/${projectId}/subscriptions/${subscription}`,
+});
+
+test("the copies of a message from two subscriptions are both retried, and so are the other's dead letters", async () => {
+  let status = 503;
+  const { ptk, running, calls, logged } = await deployed('dedup', () => status);
+  await ptk.pubsub.createSubscription('orders', 'other');
+  for (const name of ['billing', 'other'])
+    expect(await post(running.url, pushedBy(ptk.projectId, name))).toBe(204);
+  expect(await storedIn(ptk, 'retries').count()).toBe(2);
+  status = 422;
+  await expect.poll(() => logged('dead letter').length).toBe(2);
+  status = 200;
+  const before = calls.length;
+  expect(await ptk.deadLetters.retry({ subscription: 'other' })).toBe(1);
+  // It is republished, and so reaches every subscription of its topic.
+  await expect.poll(() => calls.length).toBeGreaterThan(before);
+});
+
+test('dedup keeps the order of an ordering key whose messages belong to a stream', async () => {
+  const answer = (key: string, earlier: number) => (key === 'n1' && earlier === 0 ? 503 : 200);
+  const { ptk, keys } = await deployed('dedup', answer, {}, { isOrdered: true });
+  const topic = ptk.pubsub.topic('orders', { messageOrdering: true });
+  for (const seq of ['1', '2']) {
+    const attributes = {
+      'ptk-key': `n${seq}`,
+      'ptk-stream': 's',
+      'ptk-seq': seq,
+      'ptk-epoch': '1',
+    };
+    await topic.publishMessage({ data: Buffer.from('x'), attributes, orderingKey: 's' });
+  }
+  await expect.poll(keys).toEqual(['n1', 'n1', 'n2']);
 });

@@ -12,6 +12,7 @@ export type Answer = (key: string, earlier: number) => number | Promise<number>;
 type SubscriptionPlan = {
   readonly beforeSubscription?: (ptk: Toolkit) => Promise<unknown>;
   readonly ackDeadlineSeconds?: number;
+  readonly isOrdered?: boolean;
 };
 
 /** An emulator in production mode for the tests of a file, each of which deploys a function. */
@@ -24,7 +25,7 @@ export function sinkFunctions() {
     name: 'dedup' | 'fifo',
     answer: Answer,
     variables: Record<string, string> = {},
-    { beforeSubscription, ackDeadlineSeconds = 60 }: SubscriptionPlan = {},
+    { beforeSubscription, ackDeadlineSeconds = 60, isOrdered = false }: SubscriptionPlan = {},
   ) {
     const calls: Readonly<Record<string, string>>[] = [];
     const keys = () => calls.map((attributes) => attributes['ptk-key']);
@@ -46,6 +47,7 @@ export function sinkFunctions() {
     await ptk.pubsub.createSubscription('orders', 'billing', {
       pushConfig: { pushEndpoint: `http://127.0.0.1:${port}/` },
       ackDeadlineSeconds,
+      enableMessageOrdering: isOrdered,
       retryPolicy: { minimumBackoff: { nanos: 1e8 }, maximumBackoff: { nanos: 2e8 } },
     });
     const running = await startFunction(name, {

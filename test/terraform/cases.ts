@@ -1,8 +1,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { everyApi } from './provider/apis.ts';
-import { agentType, type Resource } from './provider/cloud.ts';
-import { projectNumber } from './provider/server.ts';
+import type { Resource } from './provider/cloud.ts';
 
 /** One deployment: a root module and what it is told. */
 export type Case = {
@@ -22,17 +21,9 @@ const existing = (type: string, values: Resource['values']): Resource => ({
   type,
   values: { project: projectId, ...values },
 });
-/** A project in which Google has already created the Pub/Sub service agent. */
-export const pubsubAgent: Resource = {
-  type: agentType,
-  values: {
-    parent: `projects/${projectNumber}/locations/global/serviceProducers/pubsub.googleapis.com`,
-  },
-};
 /** For what does not enable them itself. */
 export const enabledApis: readonly Resource[] = [
   ...everyApi.map((service) => existing('google_project_service', { service })),
-  pubsubAgent,
 ];
 
 /** The input `postgres` for the instance and the secret of `hooks/cloud-sql.ts`. */

@@ -109,10 +109,12 @@ function createRetrier<Transaction>(
     message,
   }: DeadLetterRecord): Promise<{ kind: ServiceKind; consumer: string }> => {
     const { subscriptions } = await registry();
-    const registered =
-      registrationOf({ subscriptions }, message?.source ?? '') ??
-      // A function without `SUBSCRIPTION` is registered without a name.
-      subscriptions.find((one) => one.name === '' && one.consumer === consumer);
+    const registered = registrationOf({ subscriptions }, message?.source ?? '');
+    // A function runs only the retries of its `SUBSCRIPTION`, although others may push to it.
+    const isOfFunction = subscriptions.some(
+      (one) => one.consumer === consumer && ['dedup', 'fifo'].includes(one.service.program),
+    );
+    if (!registered && isOfFunction) return { kind: 'republished', consumer };
     // Only a service that runs stored retries lists its subscriptions in its consumer's record.
     if (!registered)
       return {

@@ -7,7 +7,7 @@ import {
   type VerdictHandler,
 } from '../../shared/core/delivery.ts';
 import { textOf } from '../../shared/core/errors.ts';
-import { attribute, hasDueTime, logIdsOf, type Message } from '../../shared/core/message.ts';
+import { hasDueTime, logIdsOf, type Message } from '../../shared/core/message.ts';
 import type { RetryPolicy } from '../../shared/core/retry-policy.ts';
 import { deadLetterRetryPolicy } from '../../shared/dead-letters/decide.ts';
 import type { KeyLayerOptions } from '../../shared/dedup/dedup.ts';
@@ -23,6 +23,7 @@ type DeliveryParts = {
   readonly retries: Pick<ReturnType<typeof createRetries>, 'placeOf' | 'keep'>;
   readonly deadLetters: DeadLetterRoute;
   readonly isExpiring: IsExpiring;
+  readonly isInStream: (message: Message) => boolean;
   readonly deliverEarly: boolean | undefined;
 };
 
@@ -40,7 +41,7 @@ const nearExpiry = (reason: string) =>
  */
 export function createDelivery(
   { system, log }: Pick<RuntimeContext, 'system' | 'log'>,
-  { layers, retries, deadLetters, isExpiring, deliverEarly }: DeliveryParts,
+  { layers, retries, deadLetters, isExpiring, isInStream, deliverEarly }: DeliveryParts,
 ) {
   const unlessUndeliverable = async (message: Message, verdict: Verdict): Promise<Verdict> => {
     if (verdict.kind !== 'deadLetter' || !(await deadLetters.refuses())) return verdict;
@@ -78,7 +79,7 @@ export function createDelivery(
     // another one.
     const isLost =
       verdict.kind === 'nack' &&
-      isExpiring(message, verdict.reason === 'failed' && !(attribute.stream in message.attributes));
+      isExpiring(message, verdict.reason === 'failed' && !isInStream(message));
     return unlessUndeliverable(
       message,
       isLost ? deadLetter('attempts', nearExpiry(verdict.reason)) : verdict,

@@ -1,7 +1,7 @@
 import { ack, isRunningDuplicate, type Verdict, waitOf } from '../../shared/core/delivery.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
-import { attribute, logIdsOf, type Message } from '../../shared/core/message.ts';
+import { logIdsOf, type Message } from '../../shared/core/message.ts';
 import { type Options, readOptions, storeTimeout } from '../../shared/core/options.ts';
 import type { DeadLetters } from '../../shared/core/ports.ts';
 import { defaultBackOff, isFailure, type RetryPolicy } from '../../shared/core/retry-policy.ts';
@@ -35,6 +35,13 @@ type RetryRules = Pick<Expiry, 'isExpiring' | 'mayExpire'> & {
    * them over one at a time.
    */
   readonly isOrdered: () => boolean;
+  /** Whether the consumer's own ordering layer takes a message. */
+  readonly isInStream: (message: Message) => boolean;
+  /**
+   * Whether Pub/Sub keeps the order of an ordering key, because its messages must also run while
+   * the store is down.
+   */
+  readonly nacksOrderedMessages: boolean;
   /** Whether the option `retry` is set. */
   readonly hasAttemptLimit: boolean;
   /**
@@ -108,12 +115,14 @@ export function createRetries<Transaction>(
   context: RuntimeContext<Transaction>,
   rules: RetryRules,
 ) {
-  const { owner, isOrdered, isPushed, isExpiring, mayExpire, dedup, storesNothing } = rules;
+  const { owner, isOrdered, isPushed, isExpiring, mayExpire, dedup, storesNothing, isInStream } =
+    rules;
   const { config, system, log, meter, storeSetup } = context;
   let hasDatabase = config.hasDatabase || rules.isTransactional;
   // A queue costs each ordered message a read. A program with Redis alone must not come to depend
   // on the database for that, unless it asks for retries.
-  const storesQueues = !storesNothing && (hasDatabase || rules.hasAttemptLimit);
+  const storesQueues =
+    !storesNothing && !rules.nacksOrderedMessages && (hasDatabase || rules.hasAttemptLimit);
   let start: Start | undefined;
   let listener: RetryListener | undefined;
 
@@ -194,7 +203,7 @@ export function createRetries<Transaction>(
       verdict: Verdict,
       place: QueuePosition | undefined,
     ): Promise<Verdict> {
-      if (storesNothing) return verdict;
+      if (storesNothing || (rules.nacksOrderedMessages && hasQueue(message))) return verdict;
       const lacksQueue = hasQueue(message) && !place;
       if (waitOf(verdict) || place?.last)
         return lacksQueue ? warnOfNoDatabase().then(() => verdict) : store(message, verdict, place);
@@ -246,8 +255,6 @@ export function createRetries<Transaction>(
       ),
   };
 }
-
-const isInStream = ({ attributes }: Message): boolean => attributes[attribute.stream] !== undefined;
 
 /** An emulator in another process does not report that its clock was advanced. */
 const emulatorPollMs = 500;

@@ -177,6 +177,7 @@ async function subscriptionPartsOf<Transaction>(
     // Protection: a new subscription joins existing streams.
     joins: fifo.startAt === undefined,
     ...(!known && isUnread && { isUnread }),
+    keepsEarlierGaps: config.preset.sharesEndpoint,
     hasFilter: filter !== '',
     topic,
     filter,

@@ -159,18 +159,21 @@ export async function openSubscriptionConsumer<Transaction>(
   const { resources } = context;
   const { name, consumer, batch, timeoutMs, deliverEarly } = config;
   const { known, controls, storesInsteadOfNack = false, storesNothing = false } = given;
-  const { opensOnDemand, sharesEndpoint } = context.config.preset;
+  const { opensOnDemand, sharesEndpoint, ownsEnvironment } = context.config.preset;
   if (known)
     context.forwarding.subscribed(
       fullSubscriptionName(name, context.config.projectId),
       known.topic,
     );
+  const isInStream = ({ attributes }: Message) =>
+    consumer.fifo !== undefined && attribute.stream in attributes;
   // Protection: a function publishes its dead letters to the configured topic.
   const route = deadLettersOf(context, {
     consumer: consumer.name,
     policyTopic: known?.deadLetterTopic,
     mode: consumer.mode,
-    keepsPolicyTopic: storesInsteadOfNack && consumer.retry === undefined,
+    keepsPolicyTopic: (message) =>
+      storesInsteadOfNack && consumer.retry === undefined && !isInStream(message),
   });
   if (route.topic !== undefined && !opensOnDemand) await resources.topic(route.topic);
   const dedup = { ...lifetimesFor(known), ...consumer.dedup };
@@ -196,6 +199,9 @@ export async function openSubscriptionConsumer<Transaction>(
     isPushed: given.isPushed ?? false,
     storesDuplicates: storesInsteadOfNack,
     storesNothing,
+    isInStream,
+    nacksOrderedMessages:
+      ownsEnvironment && (consumer.lease?.onOutage === 'open' || consumer.lease?.shadow === true),
     isTransactional: consumer.mode === 'inbox',
     hasAttemptLimit: consumer.retry !== undefined,
     dedup,
@@ -270,7 +276,8 @@ export async function openSubscriptionConsumer<Transaction>(
     {
       ...limits,
       batch,
-      comparesInShadow: true,
+      // A function reports no counts of its own, and runs each copy at once.
+      comparesInShadow: !ownsEnvironment,
     },
   );
   if (keyed.batches) controls.batches.add(keyed.batches);
@@ -292,6 +299,7 @@ export async function openSubscriptionConsumer<Transaction>(
     retries: waits,
     deadLetters,
     isExpiring,
+    isInStream,
     deliverEarly,
   });
   return {

@@ -4,7 +4,6 @@ import { isPermissionDenied } from '../../shared/core/denials.ts';
 import { ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import {
-  attribute,
   fullTopicName,
   keyOrIdOf,
   type Message,
@@ -60,10 +59,10 @@ type DeadLetterSource = {
   /** The topic of the subscription's dead-letter policy. */
   readonly policyTopic?: string | undefined;
   /**
-   * Whether the toolkit applies that policy in Pub/Sub's place. A message that has used up its
-   * attempts then goes to the policy's topic, even if another topic is configured.
+   * Whether the toolkit applies that policy to a message in Pub/Sub's place. After its last
+   * attempt it then goes to the policy's topic, even if another topic is configured.
    */
-  readonly keepsPolicyTopic?: boolean;
+  readonly keepsPolicyTopic?: (message: Message) => boolean;
   /** How the consumer deduplicates; absent for an operator's command. */
   readonly mode?: 'lease' | 'inbox' | 'off';
   /** Whether the program may run with an account that can only read the database. */
@@ -120,10 +119,8 @@ export function deadLettersOf(
   });
   const markOf = (message: Message) =>
     copyMarkOf(deadLetterIdOf(ownerOf(message), message), message.subscription);
-  const targetOf = ({ attributes }: Message, { reason }: DeadLetter) =>
-    keepsPolicyTopic && reason === 'attempts' && !(attribute.stream in attributes)
-      ? (policyTopic ?? target)
-      : target;
+  const targetOf = (message: Message, { reason }: DeadLetter) =>
+    reason === 'attempts' && keepsPolicyTopic?.(message) ? (policyTopic ?? target) : target;
   // The topic and subscriptions of a dead-letter policy are assumed to exist.
   const toCreate =
     config.mayCreate && (target === config.deadLetterTopic || topic === undefined)

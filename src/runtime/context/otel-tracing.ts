@@ -89,10 +89,11 @@ export function otelTracing(projectId: string): Tracing {
       });
     },
 
-    processing: (subscription, isBatched) => (jobs, run) => {
+    processing: (name, isBatched) => (jobs, run) => {
       const tracer = registeredTracer();
       if (!tracer) return run();
       const [{ message, context }] = jobs;
+      const subscription = name || message.subscription;
       const links = isBatched
         ? jobs.flatMap((job) => linkTo(job.message, aboutReceived(job.message)))
         : linkTo(message);

@@ -181,7 +181,7 @@ export function createResources(
       const fix = `\`${gcloud.updateQueue(name, safeQueue.flags)}\` removes the limit`;
       log.warn(
         { queue: name, maxAttempts },
-        `the queue drops a delayed message once its attempts are used up; ${fix}`,
+        `the queue drops a task, and with it a delayed message or a wake-up, once its attempts are used up; ${fix}`,
       );
     }
     if (found !== 'missing') return;

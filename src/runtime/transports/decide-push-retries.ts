@@ -30,7 +30,7 @@ export function missingForStoredRetries(facts: PushRetryFacts): string | undefin
       : 'grant this account roles/pubsub.viewer on the subscription, or pass the retry option to receive';
   if (!hasTimers && !hasEndpoint)
     return isFunction
-      ? 'use a push subscription instead of an Eventarc trigger'
+      ? 'use a push subscription that no Eventarc trigger manages, and restart the function if its endpoint was set later'
       : 'pass the endpoint option to receive, or release: { url, account } to connect';
   return undefined;
 }

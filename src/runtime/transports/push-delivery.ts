@@ -95,6 +95,8 @@ export async function openPushDelivery<Transaction>(
   const handle: VerdictHandler = async (message, given) => {
     const verdict = await deliver(message, given);
     if (fix && (isFailure(verdict) || isRunningDuplicate(verdict))) parts.onAvoidableNack(fix);
+    else if (consumer.mode === 'off' && isFailure(verdict))
+      parts.onAvoidableNack('set DEDUP_MODE to another value than off');
     if (
       !hasTicks ||
       !needsCheck(verdict) ||

@@ -11,6 +11,7 @@ import {
   deadLetterWith,
   extendContext,
   nack,
+  nackRunningDuplicate,
   notHandled,
   telemetry,
   waitOf,
@@ -501,7 +502,7 @@ export function createKeyLayer(
     if (first && (delivery.turn || !more.comparesInShadow)) return claimAndRun(delivery);
     if (first)
       return waitForRun(system.clock, delivery.context, first.outcome).then((ended) =>
-        ended ? runOrJoin(delivery) : notStarted,
+        ended ? runOrJoin(delivery) : outcomeOf(nackRunningDuplicate()),
       );
     const outcome = claimAndRun(delivery).finally(() => runs.delete(delivery.documentId));
     runs.set(delivery.documentId, { delivery, outcome });

@@ -203,6 +203,11 @@ export type SubscriptionParts = {
   readonly joins: boolean;
   /** While true, no join begins: a join skips messages for good, and the topic will soon be known. */
   readonly isUnread?: () => boolean;
+  /**
+   * Whether a stream that waited before the subscription was registered keeps waiting. A function
+   * may have received from the same subscription for years without registering it.
+   */
+  readonly keepsEarlierGaps?: boolean;
   readonly hasFilter: boolean;
   /** The full name of the subscription's topic; empty if the subscription cannot be read. */
   readonly topic?: string;

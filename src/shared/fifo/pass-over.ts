@@ -8,6 +8,7 @@ import type { DatedEntry } from '../outbox/store.ts';
 import { type Cursor, cursorKeyOf, cursorOf, freshCursor, originOf, passedOver } from './cursor.ts';
 import { streamLeaseRemainingMs } from './decide.ts';
 import {
+  creationLagMs,
   creationWaitMs,
   decideMissing,
   decideWithoutEntry,
@@ -232,6 +233,9 @@ export function createPassOver(
       return 'expected';
     const reach = await reachOf(place, cursor, waitingMs, publisher);
     if (!reach.joins && !hasFilter) return 'expected';
+    // The margin covers the clock of the process that parked the message.
+    const waitedBefore = parked && parked.parkedAtMs < reach.existedMs - creationLagMs;
+    if (subscription.keepsEarlierGaps && waitedBefore) return 'expected';
     const { next, fate } = await search({ ...place, seq }, from, reach, publisher);
     // The early message may be parked, and then looks no more.
     if (fate === 'undecided' && isJustCreated(reach))

@@ -78,3 +78,24 @@ describe.each([
     expect([handled.s, [...unacked]]).toEqual([upTo(3), []]);
   });
 });
+
+test('a function that is given its subscription joins new streams, and keeps waiting for an earlier gap', async () => {
+  const { startFifoFunction, settled, advance } = virtualService({ callMs: 2 });
+  const handled: unknown[] = [];
+  const start = (variables: Record<string, string>) =>
+    settled(startFifoFunction(variables, async ({ messageId }) => handled.push(messageId)));
+  const second = (stream: string) => {
+    const attributes = { 'ptk-stream': stream, 'ptk-seq': '2', 'ptk-epoch': '1' };
+    const message = { messageId: stream, data: btoa('x'), attributes };
+    return { headers: {}, body: { subscription: 'projects/shop/subscriptions/orders', message } };
+  };
+  await settled((await start({})).push(second('waiting')));
+  await advance(60_000);
+  const upgraded = await start({ SUBSCRIPTION: 'orders' });
+  await settled(upgraded.push(second('new')));
+  for (const _ of upTo(12)) {
+    await advance(600_000);
+    await settled(Promise.resolve(upgraded.commands?.['/sweep']?.()));
+  }
+  expect(handled).toEqual(['new']);
+});
