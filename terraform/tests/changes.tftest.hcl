@@ -52,6 +52,21 @@ run "a_subscription_that_keeps_messages_for_longer" {
   expect_failures = [terraform_data.retained]
 }
 
+run "retries_that_dedup_has_stored" {
+  command = plan
+
+  variables {
+    features = { delay = true, stored_retries = false }
+  }
+
+  override_data {
+    target = data.google_cloudfunctions2_function.dedup[0]
+    values = { service_config = [{ environment_variables = { TASK_QUEUES = "a queue" } }] }
+  }
+
+  expect_failures = [terraform_data.stored_retries]
+}
+
 run "another_source" {
   command = plan
 
