@@ -96,7 +96,8 @@ function metricFaults(comparisons: readonly Comparison[], aligner = ''): readonl
 function entriesOf(message: string): readonly Fields[] {
   const lines: string[] = [];
   const log = lineLog((line) => lines.push(line), 'debug');
-  for (const write of [log.debug, log.info, log.warn, log.error]) write({}, message);
+  const fields = message === 'handler failed' ? { attempt: 4 } : {};
+  for (const write of [log.debug, log.info, log.warn, log.error]) write(fields, message);
   return lines.map((line) => {
     const { severity, ...jsonPayload } = JSON.parse(line);
     return { severity, jsonPayload };

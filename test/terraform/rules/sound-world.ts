@@ -89,6 +89,11 @@ export const soundResources = {
     message_retention_duration: '2678400s',
     expiration_policy: never,
   },
+  'google_service_account_iam_member.push_tokens': {
+    service_account_id: `${project}/serviceAccounts/${account('invoker')}`,
+    role: 'roles/iam.serviceAccountTokenCreator',
+    member: agent,
+  },
   'google_pubsub_topic_iam_member.agent': { topic: 'dead', role: publisher, member: agent },
   'google_pubsub_topic_iam_member.dead': { topic: 'dead', role: publisher, member: worker },
   'google_pubsub_topic_iam_member.out': {
