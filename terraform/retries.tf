@@ -10,7 +10,7 @@ locals {
   retry_environment = {
     for name in ["dedup", "fifo"] : name => merge(
       { SUBSCRIPTION = "${var.name_prefix}-${name}" },
-      contains(local.retrying, name) ? { TASK_QUEUES = google_cloud_tasks_queue.retries[name].id } : {},
+      contains(local.retrying, name) ? { TASK_QUEUES = "projects/${var.project_id}/locations/${local.queue_region}/queues/${google_cloud_tasks_queue.retries[name].name}" } : {},
     )
   }
 }

@@ -109,7 +109,7 @@ run "settings_of_the_user_are_passed_on" {
   }
 
   assert {
-    condition     = output.environment.dedup.SUBSCRIPTION == "ptk-dedup" && output.environment.dedup.TASK_QUEUES == google_cloud_tasks_queue.retries["dedup"].id
+    condition     = output.environment.dedup.SUBSCRIPTION == "ptk-dedup" && output.environment.dedup.TASK_QUEUES == "projects/my-project-1/locations/europe-west1/queues/ptk-dedup-retries-1"
     error_message = "environment: ${jsonencode(output.environment.dedup)}"
   }
 }
@@ -183,7 +183,7 @@ run "dedup_alone_makes_nothing_for_other_collections" {
   }
 
   assert {
-    condition     = join(",", local.collections) == "ptk-dedup,ptk-duplicates,ptk-services"
+    condition     = join(",", local.collections) == "ptk-dedup,ptk-duplicates,ptk-services,ptk-retries,ptk-dead-letters,ptk-payloads"
     error_message = "collections: ${join(", ", local.collections)}"
   }
 }
