@@ -15,8 +15,9 @@ type Delivered = Pick<Message, 'messageId'> & Partial<Pick<Message, 'subscriptio
 
 /** Several subscriptions may push to a function, and their copies of a message share its id. */
 function deliveryOf(owner: RetryOwner, { messageId, subscription }: Delivered): string[] {
-  const isOwn = !subscription || shortName(subscription) === owner.subscription;
-  return isOwn ? [messageId] : [messageId, subscription];
+  // The owner of stored tasks has no subscription.
+  if (!subscription || owner.subscription === '') return [messageId];
+  return shortName(subscription) === owner.subscription ? [messageId] : [messageId, subscription];
 }
 
 /** The same for each redelivery of a message (**wire**). */
