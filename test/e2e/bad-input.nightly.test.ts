@@ -160,13 +160,13 @@ describe('a message that can never be handled', () => {
       .toContainEqual(expect.objectContaining({ messageId, message: 'acked', reason }));
   });
 
-  test('without a dead-letter topic it is rejected with an error in the log, and does not come again for ever', async () => {
+  test('without a dead-letter topic it is logged as a dead letter, and is not redelivered', async () => {
     expect(
       await post(urlOf('strict'), pushBody({ 'ptk-delay-ms': '-5' }, 'secret payload', 'bad-9')),
     ).toBe(204);
     const lines = () =>
       functions.strict?.log.filter(
-        ({ messageId, severity }) => messageId === 'bad-9' && severity === 'ERROR',
+        ({ messageId, message }) => messageId === 'bad-9' && message === 'dead letter',
       );
     await expect.poll(lines).toEqual([
       expect.objectContaining({
