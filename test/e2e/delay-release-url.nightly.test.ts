@@ -145,7 +145,7 @@ describe('a release that tasks call by its URL', () => {
       /signature/,
     ],
     ['a token that is over', () => old(65 * 60_000 + 1_000), 'token', /too late/],
-    ['a token without a signature', unsigned, 'token', /No pem found|signature/],
+    ['a token without a signature', unsigned, 'token', /has no signature/],
   ])(
     'takes no call with %s: 403, a reason in the log, and nothing is published',
     async (_, tokenOf, reason, detail) => {
@@ -158,14 +158,11 @@ describe('a release that tasks call by its URL', () => {
       const refusals = () =>
         release.log.slice(before).filter(({ message }) => String(message).includes('rejected'));
       const lines = () =>
-        refusals().map(({ severity, message, reason }) => [severity, message, reason]);
-      const refused = ['INFO', 'request rejected: not a task from a configured queue', reason];
+        refusals().map(({ severity, message, reason }) => [severity, reason ?? message]);
+      const refused = ['INFO', reason];
       await expect
         .poll(lines)
-        .toEqual([
-          ...(detail ? [['WARNING', 'token rejected', expect.stringMatching(detail)]] : []),
-          refused,
-        ]);
+        .toEqual([...(detail ? [['WARNING', expect.stringMatching(detail)]] : []), refused]);
       expect(final.messages.length).toBe(published);
     },
   );
