@@ -14,15 +14,25 @@ import { type Benchmark, type Figures, measureParts, median } from './measure/fi
 import { inTurn, ratioWithSpread } from './measure/rounds.ts';
 import { type Environment, inFramework, type ServerPlan } from './start/processes.ts';
 
-const targets = { receiveRatio: { atLeast: 0.8 }, dedupRatio: { atLeast: 0.8 } };
+const targets = Object.fromEntries(
+  ['receive', 'dedup', 'receiveBacklog', 'dedupBacklog'].map((name) => [
+    `${name}Ratio`,
+    { atLeast: 0.8 },
+  ]),
+);
 const instances = 2;
 const failingEvery = 20;
 const apiMs = 20;
-/** Long enough for several retries of each failing message. */
+/** Long enough for failing messages to be retried. */
 const roundMs = 15_000;
 /** The subscription's slow start and the compiler's warm-up do not count. */
 const warmUpMs = 3_000;
 const backlog = 500;
+/** Well below what the machine can handle. */
+const steadyPerSecond = 200;
+
+/** The default back-offs of the library module and of the root module. */
+const minimumSeconds = { receive: 1, dedup: 10 };
 
 const plans = {
   receive: (env: Environment): ServerPlan => ({
@@ -40,8 +50,11 @@ async function serve(listener: RequestListener) {
   return { url, stop: () => server.close().closeAllConnections() };
 }
 
-/** Healthy messages per second, on a new emulator in production mode with a constant backlog. */
-async function rateOf(side: keyof typeof plans, fails: boolean, hasQueue: boolean) {
+/** `hasBacklog`: messages are published as fast as they are handled, instead of at a steady rate. */
+type Load = { readonly side: keyof typeof plans; readonly hasBacklog: boolean };
+
+/** Healthy messages per second, on a new emulator in production mode. */
+async function rateOf({ side, hasBacklog }: Load, fails: boolean, hasQueue: boolean) {
   const emulator = await startOurs([], ['--production']);
   const stops: (() => unknown)[] = [emulator.stop];
   try {
@@ -70,7 +83,10 @@ async function rateOf(side: keyof typeof plans, fails: boolean, hasQueue: boolea
     await topic.createSubscription('billing', {
       pushConfig: { pushEndpoint: balancer.url },
       ackDeadlineSeconds: 60,
-      retryPolicy: { minimumBackoff: { seconds: 1 }, maximumBackoff: { seconds: 600 } },
+      retryPolicy: {
+        minimumBackoff: { seconds: minimumSeconds[side] },
+        maximumBackoff: { seconds: 600 },
+      },
     });
 
     const { args, env } = plans[side]({
@@ -99,15 +115,18 @@ async function rateOf(side: keyof typeof plans, fails: boolean, hasQueue: boolea
       const attributes = { 'ptk-key': `${isFailing ? 'failing' : 'order'}-${sent}` };
       return topic.publishMessage({ data: Buffer.from('x'), attributes });
     };
-    const keepBacklog = async (forMs: number) => {
+    const firstMs = performance.now();
+    const owed = () =>
+      hasBacklog
+        ? backlog - (sent - failing - handled)
+        : ((performance.now() - firstMs) * steadyPerSecond) / 1_000 - sent;
+    const publishFor = async (forMs: number) => {
       for (const untilMs = performance.now() + forMs; performance.now() < untilMs; await sleep(50))
-        await Promise.all(
-          Array.from({ length: Math.max(backlog - (sent - failing - handled), 0) }, publish),
-        );
+        await Promise.all(Array.from({ length: Math.max(owed(), 0) }, publish));
     };
-    await keepBacklog(warmUpMs);
+    await publishFor(warmUpMs);
     const [before, startMs] = [handled, performance.now()];
-    await keepBacklog(roundMs);
+    await publishFor(roundMs);
     return ((handled - before) * 1_000) / (performance.now() - startMs);
   } finally {
     for (const stop of stops.reverse()) await stop();
@@ -115,21 +134,26 @@ async function rateOf(side: keyof typeof plans, fails: boolean, hasQueue: boolea
 }
 
 const partOf =
-  (side: keyof typeof plans) =>
+  (name: string, load: Load) =>
   async (repeats: number): Promise<Figures> => {
-    const { healthy, stored, nacked } = await inTurn(`${side}, messages a second`, repeats, {
-      healthy: () => rateOf(side, false, true),
-      stored: () => rateOf(side, true, true),
-      nacked: () => rateOf(side, true, false),
+    const { healthy, stored, nacked } = await inTurn(`${name}, messages a second`, repeats, {
+      healthy: () => rateOf(load, false, true),
+      stored: () => rateOf(load, true, true),
+      nacked: () => rateOf(load, true, false),
     });
     return {
-      [`${side}PerSecond`]: median(healthy),
-      ...ratioWithSpread(`${side}Ratio`, stored, healthy),
-      ...ratioWithSpread(`${side}WithoutQueueRatio`, nacked, healthy),
+      [`${name}PerSecond`]: median(healthy),
+      ...ratioWithSpread(`${name}Ratio`, stored, healthy),
+      ...ratioWithSpread(`${name}WithoutQueueRatio`, nacked, healthy),
     };
   };
 
-const parts = { receive: partOf('receive'), dedup: partOf('dedup') };
+const parts = {
+  receive: partOf('receive', { side: 'receive', hasBacklog: false }),
+  dedup: partOf('dedup', { side: 'dedup', hasBacklog: false }),
+  receiveBacklog: partOf('receiveBacklog', { side: 'receive', hasBacklog: true }),
+  dedupBacklog: partOf('dedupBacklog', { side: 'dedup', hasBacklog: true }),
+};
 
 /**
  * The rate of healthy pushed messages while one in twenty keeps failing, relative to their rate
