@@ -122,13 +122,15 @@ test('what a destroy leaves is deployed to again as the README says', { timeout 
     expect(await first.apply()).toEqual([]);
     expect(await first.destroy()).toEqual([]);
     const refused = (await first.apply())
-      .map((error) => /409: .* already exists/.exec(error)?.[0])
+      .map((error) => /409: .* already exists|-retries-1 was deleted/.exec(error)?.[0])
       .sort();
     expect(refused).toEqual([
+      '-retries-1 was deleted',
+      '-retries-1 was deleted',
       '409: my-project-1 already exists',
       '409: projects/my-project-1/databases/pubsub-toolkit already exists',
     ]);
-    // A queue waits for the application, so its own refusal needs one that exists.
+    // A queue of delayed messages waits for the application, so its own refusal needs one that exists.
     const without = {
       ...features,
       firestore: { create: false },

@@ -10,7 +10,6 @@ import {
   existingSecret,
   handlerLessCase,
   projectId,
-  pubsubAgent,
   usedProjectCase,
 } from './cases.ts';
 import { startProvider } from './provider/server.ts';
@@ -34,7 +33,7 @@ async function upgraded(one: Case) {
   const today = copyOf(treeOfRepository);
   const { root, remove } = copyOf(treeOfRepository);
   const provider = await startProvider({
-    existing: [pubsubAgent, existingSecret, ...(one.existing ?? [])],
+    existing: [existingSecret, ...(one.existing ?? [])],
   });
   onTestFinished(() => provider.close().finally(remove).finally(today.remove));
   rmSync(root, { recursive: true });
