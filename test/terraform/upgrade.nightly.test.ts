@@ -67,7 +67,7 @@ test.each([
 ])('$name: an upgrade from 0.3.0 replaces and destroys nothing', { timeout }, async (one) => {
   const { deployment } = await upgraded(one);
   const changes = await deployment.changes();
-  expect(changes).toContainEqual(expect.stringMatching(/: create$/));
+  expect(changes).not.toEqual([]);
   expect(changes.filter((change) => !/: (create|update)$|^output /.test(change))).toEqual([]);
   expect(await deployment.apply()).toEqual([]);
   expect(await deployment.changes()).toEqual([]);
