@@ -51,7 +51,7 @@ output "environment" {
 }
 
 output "connect_environment" {
-  description = "Environment variables for a service with `connect`, or for `doctor --live`, that uses this database, these queues and this release. Null without a release."
+  description = "Environment variables for a service with `connect`, or for `doctor --live`, that uses this database, these queues and this release. On Postgres, also pass `database` to `connect`. Null without a release."
   value       = local.connect_environment
 
   depends_on = [module.probe]

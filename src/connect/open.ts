@@ -110,6 +110,11 @@ export async function loadConnect(
       firestore,
       loadSchemaValidators: () => import('../shared/schemas/validator.ts'),
     });
+    if (environment.STORE?.trim() === 'postgres' && config.database !== 'postgres')
+      log.warn(
+        {},
+        'STORE=postgres has no effect on connect, which uses Firestore; pass database: postgres(pool)',
+      );
     runtime.joinSettling();
     if (emulator) databasesOf(emulator).set(config.projectId, database);
     // The store is that of `database`, or else Firestore's, which is the default of `Transaction`.

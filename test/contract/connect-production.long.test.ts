@@ -1,10 +1,11 @@
 import type { Transaction } from '@google-cloud/firestore';
 import { expect, test, vi } from 'vitest';
+import { openToolkit } from '../../src/connect/open.ts';
 import { deadLetter } from '../../src/entry/index.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { connections } from '../support/connected.ts';
 
-const { connectedAnew, waitingKeys, tasks } = connections({ production: true });
+const { connectedAnew, emulator, waitingKeys, tasks } = connections({ production: true });
 
 test('nothing is created, and no caller is trusted, unless the program says so', async () => {
   const ptk = await connectedAnew();
@@ -58,4 +59,12 @@ test("a dead letter is published although the service rejects 31 days of retenti
   await expect.poll(() => waitingKeys('dead-letters').length).toBeGreaterThan(0);
   expect(create.mock.calls[1]?.[2]).not.toHaveProperty('messageRetentionDuration');
   expect(warn).toHaveBeenCalledWith(expect.anything(), expect.stringContaining('7 days'));
+});
+
+test('STORE=postgres without the database option gets a warning', async () => {
+  const warn = vi.fn();
+  const environment = { ...emulator().env, GOOGLE_CLOUD_PROJECT: 'shop', STORE: 'postgres' };
+  const ptk = await openToolkit({ log: { ...silentLog, warn } }, environment);
+  await ptk.close();
+  expect(warn).toHaveBeenCalledWith({}, expect.stringContaining('pass database'));
 });

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { post, pushBody } from '../support/deployables.ts';
+import { served } from '../support/pushes.ts';
 import { sinkFunctions } from '../support/sink-functions.ts';
 import { storedIn } from '../support/stored-rows.ts';
 
@@ -48,25 +49,45 @@ test('the fifo function joins a stream that is older than its subscription', asy
   await expect.poll(async () => (await sweep()) && keys(), { interval: 1_000 }).toEqual(['b', 'c']);
 });
 
-const pushedBy = (projectId: string, subscription: string) => ({
+const pushedBy = (subscription: string, more = {}) => ({
   message: { messageId: '1', data: 'eA==' },
-  subscription: `projects/${projectId}/subscriptions/${subscription}`,
+  subscription,
+  ...more,
 });
 
-test("the copies of a message from two subscriptions are both retried, and so are the other's dead letters", async () => {
-  let status = 503;
-  const { ptk, running, calls, logged } = await deployed('dedup', () => status);
+test('a function stores only the retries of its own subscription, and nacks those of others', async () => {
+  const { ptk, running, logged } = await deployed('dedup', () => 503);
+  const statuses = [];
+  for (const name of [
+    `projects/${ptk.projectId}/subscriptions/billing`,
+    `projects/${ptk.projectId}/subscriptions/other`,
+    'projects/another/subscriptions/billing',
+  ])
+    statuses.push(await post(running.url, pushedBy(name)));
+  expect([statuses, await storedIn(ptk, 'retries').count()]).toEqual([[204, 500, 500], 1]);
+  expect(logged('a push was nacked')).toMatchObject([
+    { message: expect.stringContaining('its own function') },
+  ]);
+});
+
+test('a retried dead letter of another subscription is published again', async () => {
+  const { ptk, running, calls } = await deployed('dedup', (_, earlier) => (earlier ? 200 : 422));
   await ptk.pubsub.createSubscription('orders', 'other');
-  for (const name of ['billing', 'other'])
-    expect(await post(running.url, pushedBy(ptk.projectId, name))).toBe(204);
-  expect(await storedIn(ptk, 'retries').count()).toBe(2);
-  status = 422;
-  await expect.poll(() => logged('dead letter').length).toBe(2);
-  status = 200;
-  const before = calls.length;
-  expect(await ptk.deadLetters.retry({ subscription: 'other' })).toBe(1);
-  // It is republished, and so reaches every subscription of its topic.
-  await expect.poll(() => calls.length).toBeGreaterThan(before);
+  await post(running.url, pushedBy(`projects/${ptk.projectId}/subscriptions/other`));
+  expect(await ptk.deadLetters.retry({})).toBe(1);
+  await expect.poll(() => calls.length).toBe(2);
+});
+
+test('without a queue, each delivery under a dead-letter policy reaches a sink that sends Retry-After', async () => {
+  let calls = 0;
+  const SINK = await served((_, response) => {
+    calls += 1;
+    response.writeHead(503, { 'retry-after': '600' }).end();
+  });
+  const { ptk, running } = await deployed('dedup', () => 200, { SINK, TASK_QUEUES: '' });
+  const own = `projects/${ptk.projectId}/subscriptions/billing`;
+  for (const deliveryAttempt of [1, 2]) await post(running.url, pushedBy(own, { deliveryAttempt }));
+  expect(calls).toBe(2);
 });
 
 test('dedup keeps the order of an ordering key whose messages belong to a stream', async () => {

@@ -276,6 +276,8 @@ export async function openSubscriptionConsumer<Transaction>(
     {
       ...limits,
       batch,
+      // Deliveries are counted only under a dead-letter policy.
+      ignoresRetryDelay: ({ deliveryAttempt }) => storesNothing && deliveryAttempt !== undefined,
       // A function reports no counts of its own, and runs each copy at once.
       comparesInShadow: !ownsEnvironment,
     },

@@ -140,10 +140,22 @@ export async function receive<Transaction>(
     if (!current.known && (await subscription.appeared(isNamed))) await reopen();
   };
 
+  /**
+   * The policies and ordering of a function's other subscriptions are unknown, so their messages are
+   * handled as if `SUBSCRIPTION` were not set, and Pub/Sub retries them.
+   */
+  const ofOthers = lazy(() => {
+    const fix = `give each subscription its own function; this one stores the retries of ${ownName}`;
+    const forOthers = { ...parts, ...own, onAvoidableNack: () => onAvoidableNack(fix) };
+    return openPushDelivery(context, { ...config, name: '' }, forOthers, undefined);
+  });
+
   const take = (pushed: Message, share?: BodyShare): Promise<HttpReply> =>
     slots.inRequest(async ({ inPlace, signal }) => {
       context.registration.touch();
-      if (pushed.subscription !== '' && shortName(pushed.subscription) !== shortName(name))
+      const from = pushed.subscription;
+      const isOther = sharesEndpoint && name !== '' && from !== '' && from !== ownName;
+      if (!sharesEndpoint && from !== '' && shortName(from) !== shortName(name))
         current.forgetRetention();
       // Parked messages and dead letters belong to the name that `receive` was given, whatever
       // Eventarc calls its subscription.
@@ -152,7 +164,7 @@ export async function receive<Transaction>(
       await inPlace(async () => {
         // From here on, `concurrency` limits the memory.
         share?.release();
-        result = await current.answer(message, signal);
+        result = await (isOther ? await ofOthers() : current).answer(message, signal);
       });
       // Parking needs no slot, and a rejected push would stall its stream for a back-off.
       const mayPark = current.handsOver(message);

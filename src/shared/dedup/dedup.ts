@@ -135,6 +135,11 @@ export type KeyLayerOptions = {
   readonly storeMeter?: Meter | undefined;
   /** Replaces `retry` for a stored retry, which its subscription's policies no longer reach. */
   readonly storedRetry?: RetryPolicy | undefined;
+  /**
+   * Whether the delay that a failed attempt asks for is left out of its record. Each early
+   * redelivery would use up a delivery attempt without a run.
+   */
+  readonly ignoresRetryDelay?: ((message: Message) => boolean) | undefined;
   /** Returns a policy if the source of a failed message allows no further attempt. */
   readonly finalPolicyOf?:
     | ((message: Message, context: DeliveryContext) => Policy | undefined)
@@ -377,7 +382,8 @@ export function createKeyLayer(
           : verdict,
     };
     const { failure } = outcome.thrown ?? {};
-    const wait = isInStream(context) ? undefined : waitOf(verdict);
+    const isIgnored = outcome.kind === 'failed' && more.ignoresRetryDelay?.(message);
+    const wait = isInStream(context) || isIgnored ? undefined : waitOf(verdict);
     if (!lease || isUnknown || (delivery.isOptimistic && !failure && !wait))
       return { value, state: 'dropped' };
     const givenUp = next?.kind === 'deadLetter' && policy?.onExhausted === 'leaveToBroker' && !wait;

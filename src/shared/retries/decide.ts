@@ -1,6 +1,5 @@
 import { type Verdict, waitOf } from '../core/delivery.ts';
 import { hash, type Message } from '../core/message.ts';
-import { shortName } from '../core/names.ts';
 import type { Stored } from '../core/ports.ts';
 import { backOffAfter, defaultBackOff, isFailure } from '../core/retry-policy.ts';
 import { endOfWait } from '../core/wait.ts';
@@ -11,24 +10,15 @@ import type { RetryRecord } from './store.ts';
 const digestOf = ({ consumer, subscription }: RetryOwner, ...parts: string[]): string =>
   hash(JSON.stringify([consumer, subscription, ...parts])).slice(0, 32);
 
-type Delivered = Pick<Message, 'messageId'> & Partial<Pick<Message, 'subscription'>>;
-
-/** Several subscriptions may push to a function, and their copies of a message share its id. */
-function deliveryOf(owner: RetryOwner, { messageId, subscription }: Delivered): string[] {
-  // The owner of stored tasks has no subscription.
-  if (!subscription || owner.subscription === '') return [messageId];
-  return shortName(subscription) === owner.subscription ? [messageId] : [messageId, subscription];
-}
-
 /** The same for each redelivery of a message (**wire**). */
-export const retryIdOf = (owner: RetryOwner, message: Delivered): string =>
-  digestOf(owner, 'message', ...deliveryOf(owner, message));
+export const retryIdOf = (owner: RetryOwner, { messageId }: Pick<Message, 'messageId'>): string =>
+  digestOf(owner, 'message', messageId);
 /**
  * The id of the copy of a message that waits in Pub/Sub (**wire**). It differs from `retryIdOf`,
  * whose record may be the only copy left.
  */
-export const copyIdOf = (owner: RetryOwner, message: Delivered): string =>
-  digestOf(owner, 'copy', ...deliveryOf(owner, message));
+export const copyIdOf = (owner: RetryOwner, { messageId }: Pick<Message, 'messageId'>): string =>
+  digestOf(owner, 'copy', messageId);
 /** The id of the timer of a stream (**wire**). */
 export const timerIdOf = (owner: RetryOwner, stream: string): string =>
   digestOf(owner, 'stream', stream);
