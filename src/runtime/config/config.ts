@@ -29,6 +29,11 @@ const functionPreset = {
    * only other programs use.
    */
   ownsEnvironment: true,
+  /**
+   * Whether it is a deployed function. Its advice then names variables instead of options, and it
+   * keeps the behaviour that existing deployments rely on.
+   */
+  isFunction: true,
   /** Whether a store must respond when it is opened. */
   checksStores: true,
   /**
@@ -97,6 +102,7 @@ export const presets = {
     // A pulled message can wait in memory for its predecessor, which saves parking it.
     defaults: { FIFO_HOLD_MS: '5000' },
     ownsEnvironment: false,
+    isFunction: false,
     checksStores: false,
     writesProbes: false,
     hasTimers: true,

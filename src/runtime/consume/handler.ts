@@ -79,7 +79,7 @@ export const inputBy =
     if (refusal) return refusal;
     onRun?.(message);
     // A sink may forward a retried dead letter, and the next consumer has passed its sequence number.
-    const isUnnumbered = config.preset.ownsEnvironment && context.original !== undefined;
+    const isUnnumbered = config.preset.isFunction && context.original !== undefined;
     const { attributes } = isUnnumbered ? withoutSequence(message) : message;
     const input = toDelivered(copyOf(isUnnumbered ? { ...message, attributes } : message), key);
     return schema ? withValue(schema, input) : input;

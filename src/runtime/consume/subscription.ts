@@ -159,7 +159,7 @@ export async function openSubscriptionConsumer<Transaction>(
   const { resources } = context;
   const { name, consumer, batch, timeoutMs, deliverEarly } = config;
   const { known, controls, storesInsteadOfNack = false, storesNothing = false } = given;
-  const { opensOnDemand, sharesEndpoint, ownsEnvironment } = context.config.preset;
+  const { opensOnDemand, sharesEndpoint, isFunction } = context.config.preset;
   if (known)
     context.forwarding.subscribed(
       fullSubscriptionName(name, context.config.projectId),
@@ -201,7 +201,7 @@ export async function openSubscriptionConsumer<Transaction>(
     storesNothing,
     isInStream,
     nacksOrderedMessages:
-      ownsEnvironment && (consumer.lease?.onOutage === 'open' || consumer.lease?.shadow === true),
+      isFunction && (consumer.lease?.onOutage === 'open' || consumer.lease?.shadow === true),
     isTransactional: consumer.mode === 'inbox',
     hasAttemptLimit: consumer.retry !== undefined,
     dedup,
@@ -279,7 +279,7 @@ export async function openSubscriptionConsumer<Transaction>(
       // Deliveries are counted only under a dead-letter policy.
       ignoresRetryDelay: ({ deliveryAttempt }) => storesNothing && deliveryAttempt !== undefined,
       // A function reports no counts of its own, and runs each copy at once.
-      comparesInShadow: !ownsEnvironment,
+      comparesInShadow: !isFunction,
     },
   );
   if (keyed.batches) controls.batches.add(keyed.batches);

@@ -87,7 +87,7 @@ export function createResources(
   const createdSubscriptions = new Set<string>();
   let hasWarnedOfViewer = false;
   // A function takes the lifetime of its keys from a variable.
-  const unchecked = `so it is not checked${preset.ownsEnvironment ? '' : ', and keys are kept for 31 days'}`;
+  const unchecked = `so it is not checked${preset.isFunction ? '' : ', and keys are kept for 31 days'}`;
   const topics = new Map<string, Promise<void>>();
   const topicsWithSchema = new Set<string>();
   // What must be created cannot be used before the answer has come.

@@ -53,9 +53,9 @@ export async function openPushDelivery<Transaction>(
     options: { holdMs: 0, ...consumer.fifo.options },
   };
   const { hasQueue } = context.config.wakeUps;
-  const { ownsEnvironment, hasTicks } = context.config.preset;
+  const { isFunction, hasTicks } = context.config.preset;
   const fix = missingForStoredRetries({
-    isFunction: ownsEnvironment,
+    isFunction,
     hasDatabase:
       consumer.mode === 'off'
         ? fifo !== undefined
