@@ -1,6 +1,7 @@
 import { textOf } from '../shared/core/errors.ts';
 import { fullSubscriptionName, type OutgoingMessage } from '../shared/core/message.ts';
 import { readOptions } from '../shared/core/options.ts';
+import { warnOnce } from '../shared/core/warn-once.ts';
 import { dedupOptions } from '../shared/dedup/options.ts';
 import type { Reconcile } from '../shared/dedup/run.ts';
 import type { UserHandler } from '../shared/execution/executor.ts';
@@ -97,7 +98,9 @@ async function sinkService<Transaction>(
     } catch (error) {
       if (config.wakeUps.hasQueue) throw error;
       // Without a queue it stores no retry, so its database may lack the indexes.
-      log.debug({ reason: textOf(error) }, 'stored retries not read');
+      warnOnce(log, 'stored retries not read; run pubsub-toolkit doctor', {
+        reason: textOf(error),
+      });
       return 0;
     }
   };

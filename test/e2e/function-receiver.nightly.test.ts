@@ -105,3 +105,27 @@ test('dedup keeps the order of an ordering key whose messages belong to a stream
   }
   await expect.poll(keys).toEqual(['n1', 'n1', 'n2']);
 });
+
+test('an instance that cannot read its subscription does not overtake a stored retry', async () => {
+  const answer = (key: string) => (key === 'first' ? 503 : 200);
+  const { ptk, running, keys, startInstance } = await deployed(
+    'dedup',
+    answer,
+    {},
+    { isOrdered: true },
+  );
+  const ordered = (key: string) => ({
+    message: { messageId: key, data: 'eA==', orderingKey: 'k', attributes: { 'ptk-key': key } },
+    subscription: `projects/${ptk.projectId}/subscriptions/billing`,
+  });
+  expect(await post(running.url, ordered('first'))).toBe(204);
+  await ptk.pubsub.subscription('billing').delete();
+  const second = await startInstance();
+  expect(await post(second.url, ordered('second'))).not.toBe(204);
+  expect(keys()).not.toContain('second');
+});
+
+test('the fifo function warns that it does not evaluate a filter', async () => {
+  const { logged } = await deployed('fifo', () => 200, {}, { filter: 'attributes.type = "a"' });
+  await expect.poll(() => logged('a function does not evaluate the filter')).toHaveLength(1);
+});

@@ -13,6 +13,7 @@ type SubscriptionPlan = {
   readonly beforeSubscription?: (ptk: Toolkit) => Promise<unknown>;
   readonly ackDeadlineSeconds?: number;
   readonly isOrdered?: boolean;
+  readonly filter?: string;
 };
 
 /** An emulator in production mode for the tests of a file, each of which deploys a function. */
@@ -25,8 +26,9 @@ export function sinkFunctions() {
     name: 'dedup' | 'fifo',
     answer: Answer,
     variables: Record<string, string> = {},
-    { beforeSubscription, ackDeadlineSeconds = 60, isOrdered = false }: SubscriptionPlan = {},
+    plan: SubscriptionPlan = {},
   ) {
+    const { beforeSubscription, ackDeadlineSeconds = 60, isOrdered = false, filter = '' } = plan;
     const calls: Readonly<Record<string, string>>[] = [];
     const keys = () => calls.map((attributes) => attributes['ptk-key']);
     const sink = await served(async (request, response) => {
@@ -47,25 +49,30 @@ export function sinkFunctions() {
     await ptk.pubsub.createSubscription('orders', 'billing', {
       pushConfig: { pushEndpoint: `http://127.0.0.1:${port}/` },
       ackDeadlineSeconds,
+      filter,
       enableMessageOrdering: isOrdered,
       retryPolicy: { minimumBackoff: { nanos: 1e8 }, maximumBackoff: { nanos: 2e8 } },
     });
-    const running = await startFunction(name, {
+    const settings = {
       ...environment(),
       ...(onPostgres && { STORE: 'postgres' }),
-      PORT: String(port),
       CONSUMER: 'billing',
       SINK: sink,
       SUBSCRIPTION: 'billing',
       TASK_QUEUES: queue,
       DEAD_LETTER_TOPIC: 'dead',
       ...variables,
-    });
-    onTestFinished(() => running.kill());
+    };
+    const startInstance = async (more = {}) => {
+      const instance = await startFunction(name, { ...settings, ...more });
+      onTestFinished(() => instance.kill());
+      return instance;
+    };
+    const running = await startInstance({ PORT: String(port) });
     const logged = (text: string) =>
       running.log.filter(({ message }) => String(message).startsWith(text));
     const sweep = async () => (await fetch(`${running.url}/sweep`, { method: 'POST' })).json();
-    return { ptk, running, calls, keys, logged, sweep };
+    return { ptk, running, calls, keys, logged, sweep, startInstance };
   }
 
   return { ...shared, deployed };

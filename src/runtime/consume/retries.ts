@@ -119,10 +119,12 @@ export function createRetries<Transaction>(
     rules;
   const { config, system, log, meter, storeSetup } = context;
   let hasDatabase = config.hasDatabase || rules.isTransactional;
+  // An instance that stores nothing, because it cannot read its subscription, may have peers that do.
+  const mayBeStored = !storesNothing || (config.wakeUps.hasQueue && owner.subscription !== '');
   // A queue costs each ordered message a read. A program with Redis alone must not come to depend
   // on the database for that, unless it asks for retries.
   const storesQueues =
-    !storesNothing && !rules.nacksOrderedMessages && (hasDatabase || rules.hasAttemptLimit);
+    mayBeStored && !rules.nacksOrderedMessages && (hasDatabase || rules.hasAttemptLimit);
   let start: Start | undefined;
   let listener: RetryListener | undefined;
 

@@ -148,6 +148,11 @@ async function subscriptionPartsOf<Transaction>(
   const { topic = '', absentMs = 0 } = known ?? {};
   // Another subscription may push to a function what this filter excludes.
   const filter = known && !config.preset.sharesEndpoint ? known.filter : '';
+  if (known?.filter && filter === '')
+    log.warn(
+      { subscription: name },
+      'a function does not evaluate the filter of its subscription, so a stream stops at a message that it excludes; remove the filter, or make it accept or exclude whole streams',
+    );
   if (!parseFilter(filter))
     log.warn(
       { subscription: name },
