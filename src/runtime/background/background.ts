@@ -8,6 +8,7 @@ import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
 import { createOutboxFlush } from '../../shared/outbox/flush.ts';
 import { withCurrentSources } from '../../shared/outbox/late-sources.ts';
 import { outboxOptions } from '../../shared/outbox/options.ts';
+import { convertRejected } from '../../shared/outbox/rejected.ts';
 import {
   createRelay,
   type RelayPass,
@@ -23,6 +24,7 @@ import type { RunningSubscription } from '../consume/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { OwnWrites } from '../context/own-writes.ts';
 import type { RuntimeDelays } from '../delays/delays.ts';
+import { keepRejectedOf } from '../publish/rejected.ts';
 import { expirySource } from './expiry.ts';
 import { streamExpirySource } from './stream-expiry.ts';
 
@@ -56,7 +58,15 @@ export function createBackground<Transaction>(
     const options = readOptions(outboxOptions, {}, tuning);
     const store = await context.store();
     const publisher = withCurrentSources(context.publisher, store, system);
-    return { streams: store.streams, leases: store.relayLeases, publisher, system, log, options };
+    return {
+      streams: store.streams,
+      leases: store.relayLeases,
+      publisher,
+      system,
+      log,
+      options,
+      keepRejected: keepRejectedOf(context),
+    };
   };
 
   /** Entries that a relay has claimed are not visible anywhere else until they are published. */
@@ -226,14 +236,15 @@ export function createBackground<Transaction>(
 
   /**
    * The operator's relay command, which has its own settings, time limit and report.
-   * @returns a function that makes one pass of the relay, creates missing tasks, and deletes
-   * expired rows
+   * @returns a function that makes one pass of the relay, creates missing tasks, deletes expired
+   * rows, and turns rejected entries that still have their bodies into dead letters
    */
   const relayOnce = async (tuning?: typeof config.tuning) => {
-    const relay = createRelay(await relayParts(tuning));
+    const parts = await relayParts(tuning);
+    const relay = createRelay(parts);
     return async (how?: { readonly signal?: AbortSignal }): Promise<BackgroundPass> => {
       const [pass, tasks] = await Promise.all([relay(how), createTasks(how?.signal)]);
-      await expiry.runDue();
+      await Promise.all([expiry.runDue(), convertRejected(parts, how?.signal)]);
       return { ...pass, ...(tasks.created + tasks.failed > 0 && { tasks }) };
     };
   };

@@ -21,6 +21,7 @@ import type { Outgoing, Published } from '../context/message.ts';
 import { type Prepared, prepareMessage, refuseSameId } from '../context/prepare.ts';
 import { checkTopicName } from '../context/resources.ts';
 import { createOrderingKeys } from './ordering-keys.ts';
+import { keepRejectedOf } from './rejected.ts';
 import { createSchemaCheck } from './schemas.ts';
 import { createStartOrder } from './start-order.ts';
 import { publishStepsOf, type Route } from './steps.ts';
@@ -58,6 +59,7 @@ export function createPublishing<Transaction>(
       system,
       log,
       mode,
+      keepRejected: keepRejectedOf(context),
       onLeft(entries) {
         leftCount += 1;
         context.ownWrites.left(entries, mode === 'compact');

@@ -49,7 +49,15 @@ const delay = [
   'options',
   'finalTopic',
 ] as const;
-const relay = ['streams', 'leases', 'publisher', 'system', 'log', 'options'] as const;
+const relay = [
+  'streams',
+  'leases',
+  'publisher',
+  'system',
+  'log',
+  'options',
+  'keepRejected',
+] as const;
 
 /**
  * The members that each call reads. `test/unit/core/ignored-members.test.ts` checks them against

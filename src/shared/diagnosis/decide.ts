@@ -526,7 +526,13 @@ function ofPublisher({ entry, delay, nowMs }: MessageFacts | StreamFacts): Findi
 
 function ofEntry(entry: EntryFacts, isReleased: boolean, nowMs: number): Finding | undefined {
   const { state, attempts, nextAttemptAtMs: dueAtMs = nowMs, writtenAtMs: sinceMs } = entry;
-  if (state === 'dead') return { cause: 'refused-by-topic', level: 'problem', sinceMs };
+  if (state === 'dead')
+    return {
+      cause: 'refused-by-topic',
+      level: 'problem',
+      sinceMs,
+      ...(entry.hasBody && { action: 'relay' }),
+    };
   if (state === 'pending') {
     const level = levelIf(attempts > 0 || nowMs - dueAtMs >= graceMs);
     return {

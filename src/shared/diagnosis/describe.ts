@@ -256,8 +256,10 @@ const texts: Readonly<
   ],
   'refused-by-topic': ({ action }, subject) => [
     `${subject} was refused by its topic and will never be delivered.`,
-    'Its body stays in the outbox. Check it against the schema of the topic, and publish it under a new key.',
-    action && 'Skip it to let the stream continue.',
+    action === 'relay'
+      ? 'Its body is still in the outbox. A relay pass makes it a dead letter, to retry or discard.'
+      : 'It became a dead letter of its publisher. Check it against the schema of the topic, and retry it, or publish it under a new key.',
+    action === 'skip' && 'Skip it to let the stream continue.',
   ],
   'dead-letter': (finding, subject) => [
     finding.deadLetter?.reason === 'conflict'

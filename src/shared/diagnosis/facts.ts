@@ -14,7 +14,10 @@ export type EntryFacts = Pick<
   EntryRow,
   'state' | 'attempts' | 'keepBody' | 'dueAtMs' | 'attributes' | 'nextAttemptAtMs' | 'writtenAtMs'
 > &
-  Partial<Pick<EntryRow, 'topic'>>;
+  Partial<Pick<EntryRow, 'topic'>> & {
+    /** Set for a rejected entry that has not become a dead letter yet. */
+    readonly hasBody?: true;
+  };
 
 export type DelayFacts = Pick<
   DelayRow,

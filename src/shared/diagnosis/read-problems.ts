@@ -219,7 +219,16 @@ async function readOutbox({ queries, cut, depth: { rows } }: Search): Promise<Pr
   const late = pending.rows.map(problemOf);
   if (pending.isMore && late.every(isProblem)) cut.add('unpublished');
   if (dead.isMore) cut.add('refused-by-topic');
-  return [...late, ...dead.rows.map(problemOf)];
+  const rejected = dead.rows.map((entry) => {
+    const { key, topic } = entry;
+    const diagnosis = diagnose({
+      of: 'message',
+      entry: { ...entry, hasBody: true },
+      nowMs: queries.nowMs(),
+    });
+    return { key, topic, diagnosis };
+  });
+  return [...late, ...rejected];
 }
 
 async function readDelays(reading: Search): Promise<Problem[]> {

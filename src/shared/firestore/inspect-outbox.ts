@@ -6,7 +6,7 @@ import type { EntryRow, LimitedRows, OutboxQueries } from '../store/inspection.t
 import { entryRowOf } from '../store/rows.ts';
 import { carriedDueAt, carriedIn, mayBeCarried } from './carried.ts';
 import { distinctDocuments, type Reader, rowsOf } from './inspect-reader.ts';
-import { entriesOfEpoch } from './streams.ts';
+import { entriesOfEpoch, rejectedEntries } from './streams.ts';
 
 /** Excludes `message` and the user's attributes. */
 export const entryFields = [
@@ -68,14 +68,7 @@ export function outboxQueries(reader: Reader): OutboxQueries {
         isMore: own.isMore || carried.isMore,
       };
     },
-    deadEntries(limit, after) {
-      const dead = entries
-        .where('state', '==', 'dead')
-        .orderBy('stream')
-        .orderBy('epoch')
-        .orderBy('seq');
-      return page([dead], ['stream', 'epoch', 'seq'], limit, after, entryRowOf);
-    },
+    deadEntries: (limit, after) => page([rejectedEntries(entries)], [], limit, after, entryRowOf),
     async entryAt({ stream, epoch, seq }) {
       const query = entriesOfEpoch(entries, stream, epoch).where('seq', '==', seq);
       const [row] = await first(query, 1, entryRowOf);

@@ -80,6 +80,8 @@ export const entriesOfEpoch = (outbox: Query, stream: string, epoch: number): Qu
     .where('state', 'in', ['pending', 'published', 'dead'])
     .where('epoch', '==', epoch);
 
+export const rejectedEntries = (outbox: Query): Query => outbox.where('nextAttemptAt', '==', null);
+
 /** With microseconds, which order the writes of one millisecond. */
 const preciseMs = ({ seconds, nanoseconds }: Timestamp): number =>
   seconds * 1_000 + nanoseconds / 1e6;
@@ -382,13 +384,20 @@ export function firestoreStreamStore(
     },
 
     async note({ id, version }, change) {
-      // A dead entry is no longer due: queries for due entries do not match null.
+      // Queries for due entries match only timestamps, and null finds the bodies of dead entries.
       const fields =
-        'state' in change ? { ...change, nextAttemptAt: null } : fieldsOf(change, clock, 'forever');
+        'state' in change
+          ? { ...change, nextAttemptAt: 'message' in change ? 'never' : null }
+          : fieldsOf(change, clock, 'forever');
       await unlessConflict(() => outbox.doc(id).update(fields, unchangedSince(db, version)));
     },
 
-    // Published entries have no such timestamp, and dead entries null.
+    async rejected(limit) {
+      const { docs } = await asked(() => rejectedEntries(outbox).limit(limit).get());
+      return entriesIn(docs).filter(({ entry }) => entry.state === 'dead' && isReadable(entry));
+    },
+
+    // Published and dead entries have no such timestamp.
     watch: watchingField(outbox, 'nextAttemptAt'),
   };
 }

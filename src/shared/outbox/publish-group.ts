@@ -9,6 +9,7 @@ import {
   publishTombstoneFor,
   requestsOf,
 } from './publishing.ts';
+import { endRejected, type KeepRejected } from './rejected.ts';
 import type { StreamStore } from './store.ts';
 
 type Parts = {
@@ -18,6 +19,7 @@ type Parts = {
   readonly log: Log;
   readonly handoffMs: number;
   readonly isDirect: boolean;
+  readonly keepRejected?: KeepRejected | undefined;
 };
 
 /**
@@ -85,7 +87,12 @@ const pendingAtOnce = 500;
  * the state `dead`. Never throws: the relay ends an entry that is still pending.
  * @param isCarried the counter carries their group, which is turned into pending entries first
  */
-export async function markDead(parts: Parts, refused: readonly Entry[], isCarried: boolean) {
+export async function markDead(
+  parts: Parts,
+  refused: readonly Entry[],
+  isCarried: boolean,
+  detailOf: (entry: Entry) => string,
+) {
   const { streams, log } = parts;
   const stream = refused[0]?.stream ?? '';
   try {
@@ -94,7 +101,7 @@ export async function markDead(parts: Parts, refused: readonly Entry[], isCarrie
       const { entry } = pending;
       if (!refused.some(({ epoch, seq }) => epoch === entry.epoch && seq === entry.seq)) continue;
       await publishTombstoneFor(parts, entry);
-      await streams.note(pending, { state: 'dead' });
+      await endRejected(parts, pending, detailOf(entry));
     }
   } catch (error) {
     log.warn({ stream, from: refused[0]?.seq, reason: textOf(error) }, 'left to the relay');

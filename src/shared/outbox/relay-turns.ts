@@ -20,6 +20,7 @@ import {
   publishTombstoneFor,
   requestsOf,
 } from './publishing.ts';
+import { endRejected, type KeepRejected } from './rejected.ts';
 import type { PendingEntry, StreamStore } from './store.ts';
 
 export type RelayParts = {
@@ -28,6 +29,8 @@ export type RelayParts = {
   readonly publisher: Publisher;
   readonly system: System;
   readonly log: Log;
+  /** Set by `connect`: rejected entries become dead letters. Otherwise they keep their bodies. */
+  readonly keepRejected?: KeepRejected | undefined;
   readonly options?: Partial<Options<typeof outboxOptions>>;
 };
 
@@ -386,7 +389,7 @@ async function noteFailure(
     return false;
   };
   if (isRefused && (await publishTombstoneFor(parts, entry).then(() => true, logFailure))) {
-    await streams.note(pending, { state: 'dead' });
+    await endRejected(parts, pending, textOf(error));
     turn.dead += 1;
     return 0;
   }

@@ -33,7 +33,7 @@ import { entryIdOf, type StreamStore } from './store.ts';
 
 export type SequencerParts<Transaction = unknown> = Pick<
   RelayParts,
-  'publisher' | 'log' | 'options'
+  'publisher' | 'log' | 'options' | 'keepRejected'
 > &
   DraftParts & {
     readonly streams: StreamStore<Transaction>;
@@ -171,7 +171,15 @@ export function createRuntimeSequencer<Transaction>(
     origin,
   });
   const streams = withStoreTimeouts(parts.streams, clock, storeTimeoutMs);
-  const publishing = { streams, publisher, clock, log, handoffMs, isDirect };
+  const publishing = {
+    streams,
+    publisher,
+    clock,
+    log,
+    handoffMs,
+    isDirect,
+    keepRejected: parts.keepRejected,
+  };
   const keepMs = stubTtlSeconds * 1000;
   const mark = createMarker(streams, keepMs);
   const limited = createLimiter(clock, streamsAtOnce, storeTimeoutMs);
@@ -211,7 +219,8 @@ export function createRuntimeSequencer<Transaction>(
     const dead = isDirect ? [] : fresh.filter(({ key }) => typeof outcomes.get(key) === 'object');
     // Do this before the calls settle: a consumer that receives the next message learns from the
     // entry that it need not wait.
-    if (dead.length > 0) await markDead(publishing, dead, isCarried);
+    if (dead.length > 0)
+      await markDead(publishing, dead, isCarried, ({ key }) => textOf(outcomes.get(key)));
     const isStillCarried = isCarried && dead.length === 0;
     const left = [
       ...old.filter(({ state }) => state === 'pending'),

@@ -217,8 +217,10 @@ export interface StreamStore<Transaction = unknown> {
    */
   note(
     pending: PendingEntry,
-    change: { state: 'dead' } | Pick<Entry, 'attempts' | 'nextAttemptAtMs'>,
+    change: { state: 'dead'; message?: null } | Pick<Entry, 'attempts' | 'nextAttemptAtMs'>,
   ): Promise<void>;
+  /** Dead entries that still have their bodies. */
+  rejected?(limit: number): Promise<readonly PendingEntry[]>;
   /**
    * Reports the earliest due time at or after `fromMs` among pending entries, immediately and on
    * each change; `undefined` if there is none. A store whose transactions may commit long after

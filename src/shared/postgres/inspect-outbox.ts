@@ -15,7 +15,14 @@ export function outboxQueries({ run, first, page }: Reader, tables: Tables): Out
       return page(outbox, due, { due_at: 'time' }, limit, after, entryRowOf);
     },
     deadEntries: (limit, after) =>
-      page(outbox, raw("t.state = 'dead'"), byPlace, limit, after, entryRowOf),
+      page(
+        outbox,
+        raw("t.state = 'dead' AND t.body IS NOT NULL"),
+        byPlace,
+        limit,
+        after,
+        entryRowOf,
+      ),
     async entryAt({ stream, epoch, seq }) {
       const found = outbox.found(
         (await run(entriesIn(tables, { stream, epoch, from: seq, to: seq }, 1, false)))[0],

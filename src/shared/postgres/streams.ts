@@ -233,6 +233,15 @@ export function postgresStreamStore(server: Server, tables: Tables): StreamStore
         : undefined;
     },
 
+    async rejected(limit) {
+      const rows = await run(sql`SELECT ${outbox.fields(true)} FROM ${outbox.name} t
+        WHERE t.state = 'dead' AND t.body IS NOT NULL LIMIT ${limit}`);
+      return rows
+        .flatMap((row) => outbox.found(row) ?? [])
+        .filter(({ record }) => isReadable(record))
+        .map(({ id, record, version }) => ({ id, entry: record as Entry, version }));
+    },
+
     async note(pending, change) {
       const changed = { ...pending, entry: { ...pending.entry, ...change } };
       await run(updating([changed], newVersion(), defaultLockTimeout));

@@ -83,7 +83,8 @@ export function createSendNext({ streams, publisher, system, log }: SendNextPart
     const pending = (await streams.pending(entry.stream, pendingLimit)).find(
       ({ id }) => id === entryIdOf(entry),
     );
-    if (pending) await streams.note(pending, { state: 'dead' });
+    // The message is still a dead letter.
+    if (pending) await streams.note(pending, { state: 'dead', message: null });
   };
 
   return async ({ message, stream, deadLetterId, topic }) => {

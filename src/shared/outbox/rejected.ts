@@ -1,0 +1,62 @@
+import { attribute, type Message } from '../core/message.ts';
+import type { PendingEntry, StreamStore } from './store.ts';
+
+/**
+ * Stores the message of an entry as a dead letter. It is safe to repeat.
+ * @throws STORE_UNAVAILABLE
+ */
+export type KeepRejected = (message: Message, detail: string) => Promise<void>;
+
+type RejectedParts = {
+  readonly streams: StreamStore;
+  /** Without it, the body stays in the outbox. */
+  readonly keepRejected?: KeepRejected | undefined;
+};
+
+/** A retry of the dead letter publishes it to `ptk-target`, under a new sequence number. */
+const letterOf = ({ id, entry: { topic, key, epoch, seq, message } }: PendingEntry): Message => ({
+  data: message?.data ?? new Uint8Array(),
+  attributes: { [attribute.key]: key, ...message?.attributes, [attribute.target]: topic },
+  orderingKey: message?.orderingKey ?? '',
+  messageId: `${id}~${epoch}~${seq}`,
+  publishTimeMs: undefined,
+  subscription: topic,
+  deliveryAttempt: undefined,
+});
+
+/**
+ * Ends an entry that its topic has rejected for good. The entry stays without its body, because on a
+ * topic that also rejects tombstones nothing else tells subscribers to skip its sequence number.
+ * @throws STORE_UNAVAILABLE
+ */
+export async function endRejected(
+  { streams, keepRejected }: RejectedParts,
+  pending: PendingEntry,
+  detail: string,
+): Promise<void> {
+  if (!keepRejected) return streams.note(pending, { state: 'dead' });
+  // Protection: a rejected entry keeps its body until its dead letter is stored.
+  await keepRejected(letterOf(pending), detail);
+  await streams.note(pending, { state: 'dead', message: null });
+}
+
+/** A body can have a megabyte. */
+const pageSize = 20;
+
+/**
+ * Does the same for entries that an earlier version or the low-level API has ended.
+ * @returns their number
+ */
+export async function convertRejected(parts: RejectedParts, signal?: AbortSignal): Promise<number> {
+  const seen = new Set<string>();
+  while (parts.keepRejected && !signal?.aborted) {
+    const page = (await parts.streams.rejected?.(pageSize)) ?? [];
+    const unseen = page.filter(({ id }) => !seen.has(id));
+    if (unseen.length === 0) break;
+    for (const pending of unseen) {
+      await endRejected(parts, pending, `topic ${pending.entry.topic} rejected the message`);
+      seen.add(pending.id);
+    }
+  }
+  return seen.size;
+}
