@@ -77,7 +77,7 @@ export type Broker = {
    */
   attach(subscription: string, receiver: Receiver): () => void;
   /** Has a subscription deliver everything again. */
-  seek(subscription: string): void;
+  seek(subscription: string, fromMs?: number): void;
   keyOf(stream: string, seq: number): string;
   waiting(): number;
   /** Whether a machine receives the messages of any subscription. */
@@ -236,10 +236,12 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
           return published.messageId;
         }),
     },
-    seek(name) {
-      tell(() => `an operator seeks ${basename(name)} to its beginning`);
+    seek(name, fromMs = 0) {
+      tell(() => `an operator seeks ${basename(name)} to ${fromMs || 'its beginning'}`);
       for (const subscription of subscriptions)
-        if (subscription.name === name) for (const published of log) take(subscription, published);
+        if (subscription.name === name)
+          for (const published of log)
+            if (published.publishTimeMs >= fromMs) take(subscription, published);
     },
     keyOf: (stream, seq) =>
       log

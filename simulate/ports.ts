@@ -83,6 +83,7 @@ export function hostOf(machine: Machine, services: Services, output: Log): Host 
         subscription: streamingPull(services.broker, name, machine, reasonFor),
         system,
       }),
+      seek: (name, atMs) => call(`a seek of ${name}`, () => services.broker.seek(name, atMs)),
       createTopic: notPermitted,
       createSubscription: (_, name) =>
         createSubscription

@@ -39,6 +39,8 @@ const runners: Runners = {
     (await import('./redrive/command.ts')).runRedrive(call, environment, print),
   fifo: async (call, { environment, print }) =>
     (await import('./fifo.ts')).runFifo(call, environment, print),
+  subscriptions: async (call, { environment, print }) =>
+    (await import('./subscriptions.ts')).runSubscriptions(call, environment, print),
   delay: async (call, { environment, print }) =>
     (await import('./delay/command.ts')).runDelay(call, environment, print),
   plan: async (call, { print }) => (await import('./plan/command.ts')).runPlan(call, print),

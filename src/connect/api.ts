@@ -554,6 +554,30 @@ export type Toolkit<Transaction = FirestoreTransaction> = {
     key: string,
     how?: { readonly attempts?: number | undefined },
   ): Promise<RetryNowResult>;
+  /**
+   * Commands for all workers of a subscription, stored in the database (`docs/operate.md`).
+   * @throws NOT_FOUND for an unknown subscription; INVALID_SETTINGS; STORE_UNAVAILABLE, after which
+   * the call is safe to repeat
+   */
+  readonly subscriptions: {
+    /** Stops all workers within ten seconds, also those that start later. */
+    pause(subscription: string): Promise<void>;
+    /** Ends a pause of all workers. */
+    resume(subscription: string): Promise<void>;
+    /**
+     * After a purge, an expiry or a recreated subscription: streams skip the missing messages that
+     * were published `before` a time (default: now), also streams that continue much later.
+     */
+    skipLost(
+      subscription: string,
+      how?: { readonly before?: Date | string | number | undefined },
+    ): Promise<void>;
+    /**
+     * Handles the messages `from` a time on again, once each and in order. Pub/Sub must retain them.
+     * It takes 15 seconds.
+     */
+    replay(subscription: string, how: { readonly from: Date | string | number }): Promise<void>;
+  };
   /** Inspects and unblocks ordered streams (`docs/in-order.md`). */
   readonly streams: {
     /** Lists the stalled streams of all subscriptions of this connection. */

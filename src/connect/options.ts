@@ -108,7 +108,7 @@ const subscribeShape: Shape<Omit<AnySubscribeOptions, 'token' | 'endpoint' | 'cl
   fifo: is.object({
     ...shapeOf(fifoOptions),
     onPoison: is.either(
-      is.oneOf('block', 'deadLetter'),
+      is.oneOf('block', 'retry', 'deadLetter'),
       is.rule('{ divert: { publisher, topic } }', (value) =>
         is.having('', 'publisher', 'topic').accepts(Object(value).divert),
       ),

@@ -32,6 +32,7 @@ import {
   transactionIn,
 } from './options.ts';
 import { retryPolicyOf } from './retry-option.ts';
+import { subscriptionCallsOf } from './subscriptions.ts';
 import { topicCallOf } from './topic.ts';
 
 /** @throws INVALID_SETTINGS */
@@ -138,6 +139,7 @@ export function toolkitOf<Transaction>(
     topic: topicCallOf(runtime, calls),
     delays: rejectingExtraOptions('delays.', withOwnCallErrors(delaysOf(runtime, warn)), warn),
     streams: rejectingExtraOptions('streams.', streamsOf(runtime, warn), warn),
+    subscriptions: rejectingExtraOptions('subscriptions.', subscriptionCallsOf(runtime)),
     deadLetters: rejectingExtraOptions('deadLetters.', deadLetterCallsOf(runtime)),
     health: async () => runtime.health(),
     release: runtime.delays.release,

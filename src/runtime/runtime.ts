@@ -5,6 +5,7 @@ import { pullOptions } from '../shared/transports/pull.ts';
 import { deadLetterCommandsOf } from './admin/dead-letter-commands.ts';
 import { createOperations } from './admin/operations.ts';
 import { createRetryNow } from './admin/retry-now.ts';
+import { createSubscriptionCommands } from './admin/subscription-commands.ts';
 import { createBackground } from './background/background.ts';
 import { tick, workHandlerOf } from './background/tick.ts';
 import type { Config } from './config/config.ts';
@@ -212,6 +213,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     delays,
     whileOpen,
     subscriptions: subscriptions as ReadonlySet<RunningSubscription>,
+    subscriptionCommands: createSubscriptionCommands(context, delays, subscriptions),
     relayOnce: background.relayOnce,
     createMissingTasks: background.createTasks,
     /** Waits for the calls in flight, and finishes what this process wrote. */

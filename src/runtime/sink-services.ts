@@ -146,6 +146,7 @@ function streamRulesOf({ config: { settings, tuning }, publisher }: Configured):
   const { FIFO_START_AT: startAt } = settings;
   const onPoison = {
     block: 'block',
+    retry: 'retry',
     'dead-letter': 'deadLetter',
     divert: { divert: { publisher, topic: settings.FIFO_LANE_TOPIC } },
   } as const;

@@ -1,6 +1,7 @@
 import { createControls } from '../../src/runtime/consume/controls.ts';
 import type { Handler } from '../../src/shared/core/delivery.ts';
 import { withoutDedup } from '../../src/shared/dedup/without-dedup.ts';
+import { followDirectives } from '../../src/shared/directives/follow.ts';
 import { createIsolation } from '../../src/shared/execution/admission.ts';
 import { createExecutor } from '../../src/shared/execution/executor.ts';
 import {
@@ -29,10 +30,10 @@ export function sharedPull(sink: Handler, { perSecond, ordering = false, ...give
     return stream as never;
   };
   const fake: FakeSubscription = extraStream();
+  const directives = followDirectives({ store: async () => undefined, system, log: silentLog });
   const made = createControls(
-    { system, log: silentLog, isolation: createIsolation() },
-    's',
-    perSecond,
+    { system, log: silentLog, isolation: createIsolation(), directives },
+    { name: 's', consumer: { name: 's' }, perSecond },
   );
   const guarded = withoutDedup(
     's',

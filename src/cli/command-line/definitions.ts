@@ -519,6 +519,36 @@ const fifoVerb = (
   };
 };
 
+const subscriptionFlags = {
+  before: {
+    type: 'string',
+    value: 'TIME',
+    about: 'the end of the loss, such as 2026-01-31T09:30:00Z (default: now)',
+  },
+  from: {
+    type: 'string',
+    value: 'TIME',
+    about: 'the time of the first message, such as 2026-01-31T09:30:00Z; required',
+  },
+  'dry-run': { type: 'boolean', about: 'check the command, and change nothing' },
+  ...databaseFlags,
+  json,
+} as const satisfies Flags;
+
+const subscriptionVerb = (
+  about: string,
+  own: readonly string[],
+  notes: string,
+  example: CommandDefinition['examples'][number],
+): CommandDefinition => ({
+  about,
+  operands: '<subscription>',
+  flags: pick(subscriptionFlags, ...own, ...databaseFlagNames, 'json'),
+  notes: `${notes} ${reached(...database)}\nExit code 0: done; 2: it could not run.`,
+  examples: [example],
+  activity: 'updating the database',
+});
+
 const deadLetterVerb = (
   about: string,
   own: readonly string[],
@@ -798,6 +828,41 @@ Exit code 0: done; 1: a stream was not resumed or a task was not recreated, so r
       ],
     ],
     activity: 'looking for dead letters',
+  },
+  subscriptions: {
+    about: 'pauses, resumes or replays a subscription for all its workers',
+    needsVerb: true,
+    flags: subscriptionFlags,
+    examples: [
+      ['pubsub-toolkit subscriptions pause crm', 'while a downstream service is down'],
+      ['pubsub-toolkit subscriptions resume crm', 'once it is back'],
+    ],
+    verbs: {
+      pause: subscriptionVerb(
+        'stops all workers within ten seconds, also those that start later',
+        [],
+        'Running handlers finish. Pub/Sub keeps the backlog for the retention of the subscription.',
+        ['pubsub-toolkit subscriptions pause crm', 'while a downstream service is down'],
+      ),
+      resume: subscriptionVerb(
+        'ends a pause of all workers',
+        [],
+        'A worker that its own program has paused stays paused.',
+        ['pubsub-toolkit subscriptions resume crm', 'once the service is back'],
+      ),
+      'skip-lost': subscriptionVerb(
+        'lets all streams continue past messages that the subscription has lost',
+        ['before', 'dry-run'],
+        'It also applies to streams that continue much later. A skipped message that still arrives becomes a dead letter. It is safe to interrupt and repeat.',
+        ['pubsub-toolkit subscriptions skip-lost crm', 'after a purge, expiry or recreation'],
+      ),
+      replay: subscriptionVerb(
+        'handles the messages from a time on again, once each and in order',
+        ['from', 'dry-run'],
+        'The topic or the subscription must retain acked messages. It seeks the subscription after 15 seconds; if it is interrupted before then, run it again. Each run is a new replay.',
+        ['pubsub-toolkit subscriptions replay crm --from 2026-01-31T09:30:00Z', 'after a bug fix'],
+      ),
+    },
   },
   fifo: {
     about: 'shows why an ordered stream is waiting, and unblocks it',

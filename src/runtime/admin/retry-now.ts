@@ -1,16 +1,13 @@
 import { invalid, textOf } from '../../shared/core/errors.ts';
 import { checkedKey } from '../../shared/core/message.ts';
-import { shortName } from '../../shared/core/names.ts';
 import { checkedOptions, is } from '../../shared/core/option-checks.ts';
-import type { RetryOwner } from '../../shared/dead-letters/store.ts';
 import type { RetryNowRequest, RetryNowResult } from '../../shared/retries/decide-now.ts';
 import { requestRetry } from '../../shared/retries/now.ts';
-import { createWakeUps } from '../background/wake-ups.ts';
 import { waitPartsOf } from '../consume/retries.ts';
 import type { RunningSubscription } from '../consume/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { RuntimeDelays } from '../delays/delays.ts';
-import { endpointOf } from '../transports/push-subscription.ts';
+import { wakeSubscription } from './wake-subscription.ts';
 
 const isName = (name: unknown) => typeof name === 'string' && name !== '';
 const shape = {
@@ -36,27 +33,7 @@ export function createRetryNow<Transaction>(
   delays: RuntimeDelays<Transaction>,
   subscriptions: ReadonlySet<RunningSubscription>,
 ): (request: RetryNowRequest) => Promise<RetryNowResult> {
-  const { resources, log } = context;
-
-  /**
-   * A pull watches the store. A push service has CPU only in a request, so it is sent a wake-up.
-   * @returns whether the retry starts at once
-   */
-  const wake = async ({ consumer, subscription }: RetryOwner): Promise<boolean> => {
-    const own = [...subscriptions].find(
-      (one) => one.consumer === consumer && shortName(one.name) === subscription,
-    );
-    if (own) return (await own.wakeNow?.()) ?? true;
-    const { delivery } =
-      (await context.registry()).subscriptions.find(
-        (one) => one.consumer === consumer && one.name === subscription,
-      ) ?? {};
-    if (delivery === 'pull') return true;
-    const push = await resources.pushConfig(subscription);
-    if (!push) return delivery === undefined;
-    const endpoint = async () => endpointOf(push);
-    return createWakeUps(context, { subscription, endpoint, delays, timers: undefined }).now();
-  };
+  const { log } = context;
 
   return async (given) => {
     const { consumer, key, attempts } = checkedOptions<Partial<RetryNowRequest>>(
@@ -82,8 +59,8 @@ export function createRetryNow<Transaction>(
     });
     if ('outcome' in owner) return owner;
     log.info({ ...owner, key }, 'retry requested by an operator');
-    const isWoken = await wake(owner).catch((error: unknown) =>
-      log.warn({ ...owner, reason: textOf(error) }, 'wake-up not created'),
+    const isWoken = await wakeSubscription(context, delays, subscriptions, owner).catch(
+      (error: unknown) => log.warn({ ...owner, reason: textOf(error) }, 'wake-up not created'),
     );
     return { outcome: 'requested', text: isWoken ? requested : atNextPass };
   };

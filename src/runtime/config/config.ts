@@ -180,6 +180,10 @@ export const programs: Readonly<
   },
   delayCommand: { preset: presets.function, variables: [...command, ...tasks] },
   restoredCommand: { preset: presets.function, variables: [...command, ...tasks] },
+  subscriptionsCommand: {
+    preset: { ...presets.function, writesProbes: false },
+    variables: [...command, ...tasks],
+  },
   // An operator's skip must not lose the message.
   fifoCommand: {
     preset: presets.withStoredDeadLetters,

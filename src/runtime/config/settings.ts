@@ -12,6 +12,7 @@ const commands = [
   'redrive',
   'relay',
   'fifoCommand',
+  'subscriptionsCommand',
   'statusCommand',
   'delayCommand',
   'restoredCommand',
@@ -25,6 +26,7 @@ export type Program = Deployable | (typeof commands)[number] | 'doctor' | 'conso
 const programNames: Partial<Record<Program, string>> = {
   statusCommand: 'this command',
   fifoCommand: 'the fifo command',
+  subscriptionsCommand: 'the subscriptions command',
   delayCommand: 'the delay command',
   restoredCommand: 'the restored command',
 };
@@ -182,9 +184,9 @@ export const settings = {
   },
   FIFO_ON_POISON: {
     about:
-      'After `FIFO_MAX_ATTEMPTS` failures, a message blocks its stream (`block`), is skipped as a dead letter (`dead-letter`), or diverts its stream to `FIFO_LANE_TOPIC` (`divert`).',
+      'After `FIFO_MAX_ATTEMPTS` failures, a message blocks its stream (`block`), blocks it and is retried slowly (`retry`), is skipped as a dead letter (`dead-letter`), or diverts its stream to `FIFO_LANE_TOPIC` (`divert`).',
     default: 'block',
-    oneOf: ['block', 'dead-letter', 'divert'],
+    oneOf: ['block', 'retry', 'dead-letter', 'divert'],
   },
   FIFO_LANE_TOPIC: {
     about:

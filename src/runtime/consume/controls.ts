@@ -3,6 +3,7 @@ import { shortName } from '../../shared/core/names.ts';
 import { waitAtMost } from '../../shared/core/time.ts';
 import { createAdmission } from '../../shared/execution/admission.ts';
 import { captureScope } from '../../shared/execution/executor.ts';
+import { createWorkerActivity } from '../../shared/services/activity.ts';
 import type { SharedPull } from '../../shared/transports/pull.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import {
@@ -28,12 +29,21 @@ export const noControls: Controls = { pause() {}, resume() {}, health: () => und
  */
 const stopMs = 500;
 
+type Subject = {
+  /** Empty for a function without `SUBSCRIPTION`, which goes by the name of its consumer. */
+  readonly name: string;
+  readonly consumer: { readonly name: string };
+  readonly perSecond?: number | undefined;
+};
+
+type Transport = Pick<SharedPull, 'pause' | 'resume' | 'fault'>;
+
 /** The rate, pause and health of one subscription. Call it in the async context of `subscribe`. */
 export function createControls(
-  { system, log, isolation }: Pick<RuntimeContext, 'system' | 'log' | 'isolation'>,
-  name: string,
-  perSecond: number | undefined,
+  context: Pick<RuntimeContext, 'system' | 'log' | 'isolation' | 'directives'>,
+  { name, consumer, perSecond }: Subject,
 ) {
+  const { system, log, isolation, directives } = context;
   const admission = createAdmission(system.clock, perSecond, isolation);
   const { rate, calls } = admission;
   const subscription = shortName(name);
@@ -42,12 +52,47 @@ export function createControls(
   let isPaused = false;
   let isClosing = false;
   let closeByMs = Number.POSITIVE_INFINITY;
+  let transport: Transport | undefined;
+  let stopFollowing = () => {};
+  const activity = createWorkerActivity(system.clock);
+  const scope = captureScope();
+  const directive = () => directives.of(subscription || consumer.name);
+  const isPausedForAll = () => directive().pausedMs !== undefined;
+
+  /** The worker runs only if neither its program nor an operator has paused it. */
+  const applyPause = (): void => {
+    const mustPause = activity.isPaused() || isPausedForAll();
+    if (mustPause === isPaused || isClosing) return;
+    isPaused = mustPause;
+    admission.setPaused(isPaused);
+    if (!isPaused) {
+      transport?.resume();
+      log.info({ subscription }, 'resumed');
+      return;
+    }
+    transport?.pause();
+    for (const { withdraw } of batches) withdraw();
+    for (const resolve of onPause) resolve(undefined);
+    log.info({ subscription }, isPausedForAll() ? 'paused for all workers' : 'paused');
+  };
 
   return {
     subscription,
     admission,
     batches,
-    scope: captureScope(),
+    scope,
+    activity,
+    /** What operators have ordered, as far as this process knows. */
+    directive,
+    isPausedForAll,
+    /**
+     * Follows the stored pause from now on, until `close`.
+     * @param isWatching by a listener, instead of the reads of requests
+     */
+    follow(isWatching: boolean): void {
+      stopFollowing = directives.onChange(() => scope.runInAsyncScope(applyPause), isWatching);
+      applyPause();
+    },
     isClosing: () => isClosing,
     isPaused: () => isPaused,
     pace: rate && { ...rate, running: () => calls.running.size },
@@ -68,6 +113,7 @@ export function createControls(
      */
     close(timeoutMs: number): void {
       isClosing = true;
+      stopFollowing();
       closeByMs = Math.min(closeByMs, system.clock.monotonicMs() + timeoutMs);
       admission.close(timeoutMs + stopMs, () => {
         for (const { flush } of batches) flush();
@@ -83,41 +129,38 @@ export function createControls(
       if (leftMs > 0 && admission.lateWrites.size > 0)
         await waitAtMost(system.clock, leftMs, Promise.all(admission.lateWrites));
     },
-    of: (
-      transport: Pick<SharedPull, 'pause' | 'resume' | 'fault'>,
-      limits: SlotLimits,
-      shadow: () => ShadowCounts | undefined,
-    ): Controls => ({
-      pause() {
-        if (isPaused || isClosing) return;
-        isPaused = true;
-        admission.setPaused(true);
-        transport.pause();
-        for (const { withdraw } of batches) withdraw();
-        for (const resolve of onPause) resolve(undefined);
-        log.info({ subscription }, 'paused');
-      },
-      resume() {
-        if (!isPaused || isClosing) return;
-        isPaused = false;
-        admission.setPaused(false);
-        transport.resume();
-        log.info({ subscription }, 'resumed');
-      },
-      health() {
-        if (isClosing) return undefined;
-        const [fault, counts] = [transport.fault(), shadow()];
-        const state = isPaused
-          ? ({ ok: true, state: 'paused' } as const)
-          : slotStateOf(calls, limits, system.clock.monotonicMs());
-        return {
-          name: subscription,
-          ...state,
-          paused: isPaused,
-          ...(fault && { ...fault, ok: false }),
-          ...(counts && { shadow: counts }),
-        };
-      },
-    }),
+    of(own: Transport, limits: SlotLimits, shadow: () => ShadowCounts | undefined): Controls {
+      transport = own;
+      if (isPaused) own.pause();
+      const setPaused = (value: boolean) => {
+        if (!isClosing) activity.setPaused(value);
+        applyPause();
+      };
+      return {
+        pause: () => setPaused(true),
+        resume() {
+          setPaused(false);
+          if (isPausedForAll())
+            log.warn(
+              { subscription },
+              'the subscription stays paused for all workers; ptk.subscriptions.resume ends that pause',
+            );
+        },
+        health() {
+          if (isClosing) return undefined;
+          const [fault, counts] = [own.fault(), shadow()];
+          const state = isPaused
+            ? ({ ok: true, state: 'paused' } as const)
+            : slotStateOf(calls, limits, system.clock.monotonicMs());
+          return {
+            name: subscription,
+            ...state,
+            paused: isPaused,
+            ...(fault && { ...fault, ok: false }),
+            ...(counts && { shadow: counts }),
+          };
+        },
+      };
+    },
   };
 }

@@ -5,12 +5,14 @@ import {
   nack,
   type Verdict,
   type VerdictHandler,
+  verdictOfError,
 } from '../../shared/core/delivery.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { hasDueTime, logIdsOf, type Message } from '../../shared/core/message.ts';
-import type { RetryPolicy } from '../../shared/core/retry-policy.ts';
+import { isFailure, type RetryPolicy } from '../../shared/core/retry-policy.ts';
 import { deadLetterRetryPolicy } from '../../shared/dead-letters/decide.ts';
 import type { KeyLayerOptions } from '../../shared/dedup/dedup.ts';
+import type { Directive } from '../../shared/directives/decide.ts';
 import type { SubscriptionFacts } from '../../shared/transports/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { type DeadLetterRoute, noTopic } from '../context/dead-letters.ts';
@@ -20,7 +22,10 @@ import { backOffOf, type createRetries } from './retries.ts';
 
 type DeliveryParts = {
   readonly layers: VerdictHandler;
-  readonly retries: Pick<ReturnType<typeof createRetries>, 'placeOf' | 'keep'>;
+  readonly retries: Pick<ReturnType<typeof createRetries>, 'placeOf' | 'keep' | 'hold'>;
+  /** Lets a replayed message run again. @returns a nack if it must be redelivered first */
+  readonly prepareReplay: (message: Message) => Promise<Verdict | undefined> | undefined;
+  readonly mustHold: (message: Message) => boolean;
   readonly deadLetters: DeadLetterRoute;
   readonly isExpiring: IsExpiring;
   readonly isInStream: (message: Message) => boolean;
@@ -40,8 +45,17 @@ const nearExpiry = (reason: string) =>
  * Takes a subscription's messages to its layers, and decides where those wait that are not done.
  */
 export function createDelivery(
-  { system, log }: Pick<RuntimeContext, 'system' | 'log'>,
-  { layers, retries, deadLetters, isExpiring, isInStream, deliverEarly }: DeliveryParts,
+  { system, log, directives }: Pick<RuntimeContext, 'system' | 'log' | 'directives'>,
+  {
+    layers,
+    retries,
+    prepareReplay,
+    mustHold,
+    deadLetters,
+    isExpiring,
+    isInStream,
+    deliverEarly,
+  }: DeliveryParts,
 ) {
   const unlessUndeliverable = async (message: Message, verdict: Verdict): Promise<Verdict> => {
     if (verdict.kind !== 'deadLetter' || !(await deadLetters.refuses())) return verdict;
@@ -55,18 +69,27 @@ export function createDelivery(
 
   const fromBroker: VerdictHandler = async (message, context) => {
     let verdict: Verdict;
+    void directives.check();
     try {
       const place = message.orderingKey === '' ? undefined : await retries.placeOf(message);
       // Protection: no delivery overtakes a stored message of its ordering key.
       const checkOnly = place?.last !== undefined;
+      const preparing = prepareReplay(message);
       const refusal =
-        !deliverEarly && hasDueTime(message)
+        (preparing && (await preparing)) ??
+        (!deliverEarly && hasDueTime(message)
           ? await waitUntilDue(system.clock, message, context)
-          : undefined;
+          : undefined);
       verdict =
         refusal ??
         (await layers(message, checkOnly ? extendContext(context, { checkOnly }) : context));
-      if (verdict.kind === 'nack') verdict = await retries.keep(message, verdict, place);
+      if (verdict.kind === 'nack')
+        // Protection: a pause uses no delivery attempts.
+        verdict = await (mustHold(message) && !isFailure(verdict) ? retries.hold : retries.keep)(
+          message,
+          verdict,
+          place,
+        );
     } catch (error) {
       log.warn(
         { ...logIdsOf(message), reason: textOf(error) },
@@ -86,8 +109,13 @@ export function createDelivery(
     );
   };
 
-  const fromStore: VerdictHandler = async (message, context) =>
-    unlessUndeliverable(message, await layers(message, context));
+  const fromStore: VerdictHandler = async (message, context) => {
+    const preparing = prepareReplay(message)?.catch(verdictOfError);
+    return unlessUndeliverable(
+      message,
+      (preparing && (await preparing)) ?? (await layers(message, context)),
+    );
+  };
   return { fromBroker, fromStore };
 }
 
@@ -101,6 +129,7 @@ export function limitsOf(
   retry: RetryPolicy | undefined,
   keyAttempts: number,
   isExpiring: IsExpiring,
+  directive: () => Directive,
 ): Pick<KeyLayerOptions, 'storedRetry' | 'finalPolicyOf'> {
   const attempts = facts?.maxDeliveryAttempts;
   const givesUp = (detail: string) => ({ attempts: 1, onExhausted: 'deadLetter', detail }) as const;
@@ -112,7 +141,12 @@ export function limitsOf(
     finalPolicyOf(message: Message, { original, agedFromMs }: DeliveryContext) {
       if (original) return deadLetterRetryPolicy;
       if (retry) return undefined;
-      if (isExpiring({ ...message, publishTimeMs: agedFromMs ?? message.publishTimeMs }, true))
+      // A stored message does not age during a pause.
+      const sinceMs =
+        agedFromMs === undefined
+          ? message.publishTimeMs
+          : Math.max(agedFromMs, directive().resumedMs ?? 0);
+      if (isExpiring({ ...message, publishTimeMs: sinceMs }, true))
         return givesUp(
           agedFromMs === undefined
             ? nearExpiry('failed')

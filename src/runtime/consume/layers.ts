@@ -44,6 +44,7 @@ export type FifoConfig = Partial<
     | 'backOffMs'
     | 'owns'
     | 'parksBackOffs'
+    | 'directive'
     | 'receives'
     | 'wake'
     | 'onHolds'

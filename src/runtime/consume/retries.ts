@@ -1,4 +1,10 @@
-import { ack, isRunningDuplicate, type Verdict, waitOf } from '../../shared/core/delivery.ts';
+import {
+  ack,
+  isRunningDuplicate,
+  nackWithWait,
+  type Verdict,
+  waitOf,
+} from '../../shared/core/delivery.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import { logIdsOf, type Message } from '../../shared/core/message.ts';
@@ -6,7 +12,7 @@ import { type Options, readOptions, storeTimeout } from '../../shared/core/optio
 import type { DeadLetters } from '../../shared/core/ports.ts';
 import { defaultBackOff, isFailure, type RetryPolicy } from '../../shared/core/retry-policy.ts';
 import { withStoreTimeouts } from '../../shared/core/time.ts';
-import type { Wait } from '../../shared/core/wait.ts';
+import { type Wait, waitFor } from '../../shared/core/wait.ts';
 import type { RetryOwner } from '../../shared/dead-letters/store.ts';
 import { dedupOptions } from '../../shared/dedup/options.ts';
 import { timedPayloads } from '../../shared/delay/payloads.ts';
@@ -54,6 +60,8 @@ type RetryRules = Pick<Expiry, 'isExpiring' | 'mayExpire'> & {
   readonly storesDuplicates: boolean;
   /** Whether every retry is left to Pub/Sub. What is stored already still runs. */
   readonly storesNothing: boolean;
+  /** Whether a pause for all workers may have left stored messages, whatever the other rules say. */
+  readonly wasPaused: () => boolean;
   /** The subscription's own options; others come from the environment or are defaults. */
   readonly dedup?: Partial<Options<typeof dedupOptions>>;
 };
@@ -191,7 +199,7 @@ export function createRetries<Transaction>(
      * @throws STORE_UNAVAILABLE
      */
     async placeOf(message: Message): Promise<QueuePosition | undefined> {
-      if (!hasQueue(message) || !storesQueues) return undefined;
+      if (!hasQueue(message) || !(storesQueues || rules.wasPaused())) return undefined;
       const queue = orderingQueueOf(owner, message.orderingKey);
       const parts = await open();
       return parts && { queue, last: (await parts.store.endOf(queue, 'last'))?.record };
@@ -205,7 +213,8 @@ export function createRetries<Transaction>(
       verdict: Verdict,
       place: QueuePosition | undefined,
     ): Promise<Verdict> {
-      if (storesNothing || (rules.nacksOrderedMessages && hasQueue(message))) return verdict;
+      const leavesToPubSub = storesNothing || (rules.nacksOrderedMessages && hasQueue(message));
+      if (leavesToPubSub && !(place?.last && rules.wasPaused())) return verdict;
       const lacksQueue = hasQueue(message) && !place;
       if (waitOf(verdict) || place?.last)
         return lacksQueue ? warnOfNoDatabase().then(() => verdict) : store(message, verdict, place);
@@ -220,6 +229,12 @@ export function createRetries<Transaction>(
       await store(message, verdict, undefined);
       return verdict;
     },
+    /**
+     * Stores a message that a pause keeps from running. It is due at once, or after its own wait.
+     * @throws STORE_UNAVAILABLE
+     */
+    hold: (message: Message, verdict: Verdict, place: QueuePosition | undefined) =>
+      store(message, waitOf(verdict) ? verdict : nackWithWait(waitFor(0)), place),
     /**
      * Sets the timer of a stream, also during a pause or close.
      * @returns whether the timer is stored

@@ -9,6 +9,7 @@ import type { RetryPolicy } from '../../shared/core/retry-policy.ts';
 import { waitFor } from '../../shared/core/wait.ts';
 import { likelyRetention, likelyRetentionOfFunction } from '../../shared/dead-letters/decide.ts';
 import { dedupOptions } from '../../shared/dedup/options.ts';
+import { wasPaused } from '../../shared/directives/decide.ts';
 import type { Admission } from '../../shared/execution/admission.ts';
 import type { UserHandler } from '../../shared/execution/executor.ts';
 import type { Handover } from '../../shared/fifo/options.ts';
@@ -16,6 +17,7 @@ import type { Sweep } from '../../shared/fifo/sweep.ts';
 import { longestRetentionSeconds } from '../../shared/google/safe-resources.ts';
 import { keyingDeadLetters } from '../../shared/keys/key-rules.ts';
 import type { Pass } from '../../shared/scheduling/request-driver.ts';
+import type { WorkerActivity } from '../../shared/services/activity.ts';
 import { pullOptions } from '../../shared/transports/pull.ts';
 import { queueKeyOf } from '../../shared/transports/pull-ordering.ts';
 import {
@@ -35,6 +37,7 @@ import { type Hooks, hooksOf } from './hooks.ts';
 import { warnIfKeyStoreChanged } from './key-store-check.ts';
 import { type ConsumerConfig, createConsumer, type FifoConfig, keyLayerOf } from './layers.ts';
 import { withLazyStreams } from './lazy-streams.ts';
+import { replayPreparationOf } from './replay.ts';
 import { messageExpiryOf, noExpiry } from './retention.ts';
 import { createRetries } from './retries.ts';
 import { createShadow } from './shadow.ts';
@@ -79,6 +82,7 @@ export type RunningSubscription = {
   /** Resolves if its settings are read only after the start. */
   readonly knownLater?: Promise<KnownSubscription>;
   readonly controls: Controls;
+  readonly activity: WorkerActivity;
   readonly fifoOptions: FifoConfig['options'];
   readonly startAt?: FifoConfig['startAt'] | undefined;
   /**
@@ -199,6 +203,7 @@ export async function openSubscriptionConsumer<Transaction>(
     isPushed: given.isPushed ?? false,
     storesDuplicates: storesInsteadOfNack,
     storesNothing,
+    wasPaused: () => wasPaused(controls.directive()),
     isInStream,
     nacksOrderedMessages:
       isFunction && (consumer.lease?.onOutage === 'open' || consumer.lease?.shadow === true),
@@ -234,6 +239,7 @@ export async function openSubscriptionConsumer<Transaction>(
     extensionMs: maxExtensionMs,
     wake: storesNothing ? undefined : waits.wake,
     parksBackOffs: storesInsteadOfNack,
+    directive: controls.directive,
     onHolds,
     handover,
     isExpiring: (message: Message) => isExpiring(message, true),
@@ -261,6 +267,7 @@ export async function openSubscriptionConsumer<Transaction>(
     subscription: controls.subscription,
     admission: controls.admission,
     scope: controls.scope,
+    count: controls.activity.count,
     isBatched: batch !== undefined,
     ...(timeoutMs !== undefined && { limit: { ms: timeoutMs, graceMs: 0, option: 'timeoutMs' } }),
     prepare: inputBy(context, config, shadow?.checkKeys),
@@ -268,7 +275,13 @@ export async function openSubscriptionConsumer<Transaction>(
     track: context.forwarding.handling,
   });
   const { leaseMs, maxAttempts } = readOptions(dedupOptions, dedup, context.config.tuning);
-  const limits = limitsOf(known?.facts, consumer.retry, maxAttempts, isExpiring);
+  const limits = limitsOf(
+    known?.facts,
+    consumer.retry,
+    maxAttempts,
+    isExpiring,
+    controls.directive,
+  );
   const keyed = await keyLayerOf(
     { ...context, meter: shadow?.meter ?? context.meter },
     resolved,
@@ -296,7 +309,20 @@ export async function openSubscriptionConsumer<Transaction>(
   await warnIfKeyStoreChanged(context, consumer, resources.hasCreated(name));
   const retryParts = lazy(() => retryPartsOf(context, consumer.mode === 'inbox'));
   if (!opensOnDemand) await retryParts();
+  /** A pull gets a message once as a pause begins, but pushes continue throughout. */
+  const mustHold = ({ deliveryAttempt = 0 }: Message): boolean => {
+    if (!controls.isPausedForAll() || name === '') return false;
+    return given.isPushed
+      ? deliveryAttempt > 0 || known?.deadLetterTopic !== undefined
+      : deliveryAttempt >= (known?.facts.maxDeliveryAttempts ?? fewestDeliveryAttempts);
+  };
+  const prepareReplay = replayPreparationOf(context, resolved, keyed.keys);
   const delivery = createDelivery(context, {
+    prepareReplay(message) {
+      const { replay } = controls.directive();
+      return replay && prepareReplay(message, replay);
+    },
+    mustHold,
     layers,
     retries: waits,
     deadLetters,
@@ -312,12 +338,15 @@ export async function openSubscriptionConsumer<Transaction>(
       mode: consumer.mode,
       fifoOptions: consumer.fifo?.options,
       startAt: consumer.fifo?.startAt,
+      activity: controls.activity,
     },
     /** Takes the deliveries of the transport. */
     deliver: delivery.fromBroker,
     sweep: layers.sweep,
     membership: rules?.receives?.membership,
     handsOver: handover.applies,
+    /** Whether a nack during a pause could let the dead-letter policy take the message. */
+    mustHold,
     forgetRetention,
     deadLetters,
     waits,
@@ -351,6 +380,9 @@ export async function openSubscriptionConsumer<Transaction>(
     },
   };
 }
+
+/** The lowest limit that Pub/Sub accepts for a dead-letter policy. */
+const fewestDeliveryAttempts = 5;
 
 const defaults = {
   leaseMs: dedupOptions.leaseMs.default,

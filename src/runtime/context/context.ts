@@ -8,6 +8,7 @@ import { storedDuplicates } from '../../shared/dedup/duplicates.ts';
 import { notingLongRuns } from '../../shared/dedup/long-runs.ts';
 import { checkStore } from '../../shared/dedup/store-check.ts';
 import { twoTierRecordStore } from '../../shared/dedup/two-tier.ts';
+import { followDirectives } from '../../shared/directives/follow.ts';
 import { createIsolation } from '../../shared/execution/admission.ts';
 import { createOrigin } from '../../shared/outbox/origin.ts';
 import { readRegistry } from '../../shared/services/registry.ts';
@@ -67,17 +68,20 @@ export function createRuntimeContext<Transaction>(config: Config, ports: Ports<T
   const storeSetup = createStoreSetup(config, store, system, log);
 
   /**
-   * Registration must not load a client or query a database that the program would not otherwise
-   * use.
+   * Registration and directives must not load a client or query a database that the program would
+   * not otherwise use.
    */
-  const registryStore = async () => {
-    if (keyStore !== 'redis' && !preset.hasTimers && !store.current())
-      return (await keys()).services;
+  const storeInUse = async () => {
+    if (keyStore !== 'redis' && !preset.hasTimers && !store.current()) return keys();
     const opened = await store.opened();
     const mayBeAbsent = preset.hasTimers && !config.hasDatabase;
-    return opened && (!mayBeAbsent || (await storeSetup.exists())) ? opened.services : undefined;
+    return opened && (!mayBeAbsent || (await storeSetup.exists())) ? opened : undefined;
   };
-  const registration = createRegistration(config, { store: registryStore, system, log });
+  const registration = createRegistration(config, {
+    store: async () => (await storeInUse())?.services,
+    system,
+    log,
+  });
   const registry = async (limit = maxRegistrations) => readRegistry(await store(), limit);
 
   const records = lazy(async () => {
@@ -168,6 +172,8 @@ export function createRuntimeContext<Transaction>(config: Config, ports: Ports<T
     isolation: createIsolation(),
     storeSetup,
     registration,
+    /** What operators have ordered for the subscriptions of this database. */
+    directives: followDirectives({ store: storeInUse, system, log }),
     /** Reads what running services have registered. @throws STORE_UNAVAILABLE */
     registry,
     /**

@@ -7,6 +7,7 @@ import { waitAtMost } from '../../shared/core/time.ts';
 import { toolkitVersion } from '../../shared/core/version.ts';
 import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
 import { type FifoParts, fifoOptions } from '../../shared/fifo/options.ts';
+import type { WorkerActivity } from '../../shared/services/activity.ts';
 import { registrationKeyOf, renewalGroupOf } from '../../shared/services/decide.ts';
 import { createRenewal, type Renewal, type RenewalParts } from '../../shared/services/renewal.ts';
 import type { KeyStoreKind, Registration, ServiceFacts } from '../../shared/services/store.ts';
@@ -26,6 +27,7 @@ type Handled = {
     readonly mode: 'lease' | 'inbox' | 'off';
     readonly fifo?: Partial<Pick<FifoParts, 'startAt' | 'options'>> | undefined;
   };
+  readonly activity?: WorkerActivity | undefined;
   readonly known?: Pick<KnownSubscription, 'topic' | 'deadLetterTopic'> | undefined;
 };
 
@@ -77,13 +79,14 @@ export function createRegistration(
     // Records that are written at the same moment share a request.
     const isGroupDue = first?.isWriteDue() ?? false;
     for (const one of renewals.values()) {
-      if (isLeftToOther && one !== first && one.isPulled && one.isRegistered()) continue;
+      const isKeptByOther = isLeftToOther && one !== first && one.isPulled && one.isRegistered();
+      if (isKeptByOther && !one.isReportDue()) continue;
       const renewal = one.renew(one === first ? group.id : '', isGroupDue && one.isPulled);
       if (!renewal || running.has(renewal)) continue;
       running.add(renewal);
       void renewal.then(() => {
         running.delete(renewal);
-        if (isLeftToOther && !first?.isLeftToOther(group.id)) touch();
+        if ((isLeftToOther && !first?.isLeftToOther(group.id)) || one.isReportDue()) touch();
       });
     }
   };
@@ -104,18 +107,21 @@ export function createRegistration(
   };
 
   /** @returns a function that ends the renewals */
-  const add = (role: Partial<Registration>): (() => void) => {
+  const add = (role: Partial<Registration>, activity?: WorkerActivity): (() => void) => {
     const registration = { service, subscription: null, delays: null, ...role };
     const key = registrationKeyOf(registration);
     const own = {
-      ...createRenewal(registration, { store, system, onFailure }),
+      ...createRenewal(registration, { store, system, onFailure }, activity),
       isPulled: role.subscription?.delivery === 'pull',
     };
     renewals.set(key, own);
+    activity?.onPauseChange(touch);
     regroup();
     touch();
     setTimer();
     return () => {
+      own.hurry();
+      if (own.isReportDue()) touch();
       if (renewals.get(key) === own) renewals.delete(key);
       regroup();
       setTimer();
@@ -141,7 +147,7 @@ export function createRegistration(
       return ended();
     },
     /** @returns a function to call when the subscription is closed */
-    handles({ name, delivery, consumer, known }: Handled): () => void {
+    handles({ name, delivery, consumer, known, activity }: Handled): () => void {
       const { fifo } = consumer;
       const gapTimeoutMs = fifo
         ? readOptions(fifoOptions, fifo.options, config.tuning).gapTimeoutMs
@@ -157,7 +163,7 @@ export function createRegistration(
         keys: consumer.mode === 'lease' ? leaseKeys : 'database',
         storesDeadLetters: config.preset.hasTicks || config.wakeUps.hasQueue,
       };
-      return add({ subscription });
+      return add({ subscription }, activity);
     },
     /** Call it with each publish. */
     publishes(): void {
@@ -179,6 +185,8 @@ export function createRegistration(
     },
     /** Starts no more renewals. A job that has just published still gets its record written. */
     close(): Promise<void> {
+      for (const one of renewals.values()) one.hurry();
+      if ([...renewals.values()].some((one) => one.isReportDue())) touch();
       isOff = true;
       setTimer();
       return ended();

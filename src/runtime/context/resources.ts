@@ -210,6 +210,17 @@ export function createResources(
         : found.deadLetterPolicy?.deadLetterTopic || undefined;
     },
 
+    /** @throws NOT_FOUND, INVALID_SETTINGS, SERVICE_UNAVAILABLE */
+    async settings(name: string): Promise<SubscriptionMetadata> {
+      const found = await readSubscription(name);
+      if (typeof found !== 'string') return found;
+      throw found === 'missing'
+        ? new ToolkitError('NOT_FOUND', `subscription ${name} does not exist`)
+        : invalid(
+            `this account may not read subscription ${name}; \`${gcloud.grant('pubsub.viewer')}\` grants the permission`,
+          );
+    },
+
     /** Whether a subscription is known not to exist. @throws SERVICE_UNAVAILABLE */
     isDeleted: async (name: string): Promise<boolean> =>
       (await readSubscription(name)) === 'missing',

@@ -9,7 +9,7 @@ import { pullOptions } from '../../shared/transports/pull.ts';
 import { messageOfEvent } from '../../shared/transports/push.ts';
 import { createPushSlots } from '../../shared/transports/push-slots.ts';
 import { answerProbeAt } from '../../shared/transports/route-probes.ts';
-import { type WakeUp, wakeUpOf } from '../../shared/wake/decide.ts';
+import { isFullPassDue, recheckTimeOf, type WakeUp, wakeUpOf } from '../../shared/wake/decide.ts';
 import type { SharedWork } from '../background/request-passes.ts';
 import { startWakeTimers } from '../background/wake-timers.ts';
 import { createWakeUps } from '../background/wake-ups.ts';
@@ -69,12 +69,12 @@ export async function receive<Transaction>(
   parts: ReceiverParts<Transaction>,
 ): Promise<RunningReceiver> {
   const { name, topic, endpoint, batch } = config;
-  const controls = createControls(context, name, config.perSecond);
+  const controls = createControls(context, config);
   const {
     concurrency = pullOptions.concurrency.default,
     closeTimeoutMs = pullOptions.closeTimeoutMs.default,
   } = config.pull;
-  const { log, system } = context;
+  const { log, system, directives } = context;
   const { token, check: checkCaller } = parts.callers.ofReceiver(config.token);
   const { sharesEndpoint } = context.config.preset;
   const ownName = fullSubscriptionName(name, context.config.projectId);
@@ -150,9 +150,25 @@ export async function receive<Transaction>(
     return openPushDelivery(context, { ...config, name: '' }, forOthers, undefined);
   });
 
+  /**
+   * Without a queue and timers, only pushes can run what a pause has stored. That also covers the
+   * retries of those messages, so it does not end.
+   */
+  let passAtMs: number | undefined;
+  const isPassAfterPauseDue = (): boolean => {
+    if (timers || context.config.wakeUps.hasQueue || controls.isPaused()) return false;
+    if (controls.directive().resumedMs === undefined || name === '') return false;
+    if (!isFullPassDue(passAtMs, system.clock.nowMs())) return false;
+    passAtMs = system.clock.nowMs();
+    return true;
+  };
+
   const take = (pushed: Message, share?: BodyShare): Promise<HttpReply> =>
     slots.inRequest(async ({ inPlace, signal }) => {
       context.registration.touch();
+      const checking = directives.check();
+      // Protection: a receiver reads the stored pause before it handles a push.
+      if (checking) await checking;
       const from = pushed.subscription;
       const isOther = sharesEndpoint && name !== '' && from !== '' && from !== ownName;
       if (!sharesEndpoint && from !== '' && shortName(from) !== shortName(name))
@@ -171,11 +187,26 @@ export async function receive<Transaction>(
       // Protection: a closing receiver parks the messages that have no slot.
       if (result === notNow && mayPark && slots.isDraining())
         result = await current.answer(message, signal);
+      else if (result === notNow && !isOther && !slots.isClosing() && current.mustHold(message))
+        result = await current.answer(message, signal);
+      if (isPassAfterPauseDue())
+        await current.passes
+          .wake(undefined)
+          .catch((error: unknown) =>
+            log.warn({ reason: textOf(error) }, 'stored messages not run'),
+          );
       await parts.beforeAnswer();
       return result;
     }, share?.waitedMs());
 
   const wake = async (wakeUp: WakeUp | undefined): Promise<HttpReply> => {
+    await (controls.isPausedForAll() ? directives.read() : directives.check());
+    if (controls.isPausedForAll() && !slots.isClosing()) {
+      // The queue would give a rejected task up after its last attempt.
+      // Protection: wake-ups continue during a pause.
+      await wakes.next(recheckTimeOf(await wakes.nowMs()), false);
+      return { status: 204 };
+    }
     // Protection: a closing receiver leaves a wake-up to another instance.
     if (slots.isPaused() || slots.isClosing()) return wakeLater;
     context.registration.touch();
@@ -227,15 +258,16 @@ export async function receive<Transaction>(
   };
   const close = (atMostMs = closeTimeoutMs) =>
     (closing ??= shutDown(Math.min(atMostMs, closeTimeoutMs)));
+  controls.follow(false);
   if (parts.closing.aborted) await close();
   timers?.begin();
 
   const pause = () => {
     slots.pause();
-    if (current.known?.deadLetterTopic !== undefined)
+    if (current.known?.deadLetterTopic !== undefined && !controls.isPausedForAll())
       log.warn(
         { subscription: name },
-        'each push during a pause is a delivery attempt, so the dead-letter policy may take messages that never ran',
+        'each push during a pause is a delivery attempt, so the dead-letter policy may take messages that never ran; ptk.subscriptions.pause stores them instead',
       );
   };
   const transport = { pause, resume: slots.resume, fault: () => undefined };
@@ -251,7 +283,10 @@ export async function receive<Transaction>(
         log.warn({ reason: textOf(error) }, failing.logText);
         return { status: 503, text: failing.answerText };
       }),
-    sweepAll: async () => (await current.sweep?.()) ?? noSweep,
+    async sweepAll() {
+      await directives.check();
+      return (!controls.isPaused() && (await current.sweep?.())) || noSweep;
+    },
     wake,
     check: wakes.check,
     async event(event, eventContext) {
@@ -285,7 +320,7 @@ export async function receive<Transaction>(
     wakeNow: wakes.now,
     checkRetries: () => wakes.orNextTick(wakes.check()),
     async tick() {
-      await refresh(false);
+      await Promise.all([refresh(false), directives.check()]);
       return current.passes.tick().finally(parts.beforeAnswer);
     },
     work: {

@@ -34,7 +34,7 @@ export async function subscribe<Transaction>(
   parts: SubscriptionConsumerParts<Transaction>,
 ): Promise<RunningSubscription> {
   const { name, topic, pull: options, batch } = config;
-  const controls = createControls(context, name, config.perSecond);
+  const controls = createControls(context, config);
   const { broker, resources, log, meter } = context;
   const { closing } = parts;
   const found = await resources.subscription(name, topic, () => storeTimeOf(context));
@@ -60,9 +60,14 @@ export async function subscribe<Transaction>(
     deadLetters,
   } = isUnread ? delegatingTo(() => consuming) : consuming;
   const client = await broker.pull(name);
+  controls.follow(true);
+  // Protection: a worker that starts during a pause handles no message.
+  await context.directives.started();
   // Protection: a subscription does not start after close.
-  if (closing.aborted)
+  if (closing.aborted) {
+    controls.close(0);
     return { ...described, controls: noControls, tick: async () => [], async close() {} };
+  }
   // An advance of manual time waits for each ack, a thousand times in a week of redeliveries.
   const ackDelayMs = context.emulator?.time.waitFor ? 1 : undefined;
   // The rate of a batch handler counts calls, so it must not limit the deliveries that fill them.
@@ -70,7 +75,8 @@ export async function subscribe<Transaction>(
     ordering: described.known?.facts.ordering ?? 'unknown',
     pace: batch ? undefined : controls.pace,
     ackDelayMs,
-    handsOver: (message) => consuming.handsOver(message),
+    handsOver: (message) => consuming.handsOver(message) || consuming.mustHold(message),
+    startsPaused: controls.isPaused(),
   };
   // No await may follow: grpc-js leaks a stream that is cancelled a few microtasks after its start.
   const pull: SharedPull = startSharedPull(

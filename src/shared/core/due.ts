@@ -100,6 +100,13 @@ export function dueTimestampOf(when: When, nowMs: number, name = 'at'): number {
   return checked(Math.ceil(atMs), String(atMs));
 }
 
+/**
+ * Converts a point in time, which unlike a due time cannot be a duration, to a timestamp in ms.
+ * @throws MALFORMED_MESSAGE
+ */
+export const pastTimestampOf = (at: Date | string | number, name: string): number =>
+  typeof at === 'string' ? instantMs(name, at.trim()) : dueTimestampOf({ at }, 0, name);
+
 /** RFC 3339, plus unambiguous ISO 8601 variants: no seconds, a decimal comma or a short offset. */
 const instant =
   /^(\d{4}-\d{2}-\d{2})[T ]((?:[01]\d|2[0-3]):[0-5]\d)(?::([0-5]\d|60)(?:[.,](\d{1,9}))?)?(Z|[+-](?:[01]\d|2[0-3])(?::?[0-5]\d)?)?$/i;

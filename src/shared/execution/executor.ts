@@ -56,6 +56,8 @@ export type ExecutorOptions = Partial<ResultRules> & {
   readonly senderOf?: ((transaction: never) => Sender) | undefined;
   readonly subscription?: string;
   readonly middleware?: readonly Middleware[];
+  /** Called once for each message whose attempt has ended. */
+  readonly count?: (outcome: 'handled' | 'failed') => void;
   /** Must not throw. */
   readonly onError?: (error: unknown, jobs: Jobs, next: FailedCall['next']) => void;
 };
@@ -287,6 +289,8 @@ export function createExecutor(
     const { kind, job, thrown } = outcome;
     if (job?.key !== undefined && !batch && (kind === 'done' || thrown))
       meter?.record('ptk.dedup.handled', { consumer, outcome: thrown ? 'failed' : 'processed' });
+    if (job && !batch && kind !== 'deferred')
+      options.count?.(kind === 'done' ? 'handled' : 'failed');
     const about = thrown && failureOf(thrown.error, rules.errorDetails);
     if (batch)
       log.info(

@@ -22,7 +22,7 @@ import {
 import { restOfWaitMs, resumeWarningOf, streamLeaseRemainingMs, triedMs } from './decide.ts';
 import { decideSkipAfterRestore } from './decide-restore.ts';
 import { fifoOptions } from './options.ts';
-import type { FifoStore, StreamPosition } from './store.ts';
+import { type FifoStore, type StreamPosition, sweepSoon } from './store.ts';
 import { asideNameOf, cursorNameOf, cursorNamesOf, isAsideName } from './stream-names.ts';
 import type { Sweep } from './sweep.ts';
 
@@ -394,6 +394,8 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     const rev = held.rev + 1;
     let write: Cursor;
     try {
+      // Protection: a stream that a command unblocks is swept even if the command dies.
+      if (held.blocked) await sweepSoon({ consumer, store, system }, stream);
       write = { ...(await next(held, writeId, unpark)), rev };
     } catch (error) {
       // Messages may have been parked while the stream was held, so wake the stream as after a

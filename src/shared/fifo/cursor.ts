@@ -143,6 +143,11 @@ export type Cursor = Phased & {
   readonly skipped: readonly number[];
   readonly recent: readonly Recent[];
   readonly source?: CursorSource;
+  /**
+   * The replay of the subscription that last rewound the stream, and to where. `isFinal`: the first
+   * replayed message has arrived.
+   */
+  readonly replay?: { readonly atMs: number; readonly last: number; readonly isFinal: boolean };
 };
 
 /**
@@ -400,6 +405,10 @@ export const withStreamBlocked = (
   ...failed(cursor),
   blocked: { seq: cursor.last + 1, reason: 'attempts', ...why },
 });
+
+/** What remains of a block once the head is done: a diversion, or the wait of a newer epoch. */
+export const blockAfterHead = (blocked: Blocked | null): Blocked | null =>
+  blocked?.reason === 'attempts' && blocked.lane === undefined ? null : blocked;
 
 /** Blocks messages of a newer epoch until an operator decides how to end the current epoch. */
 export const heldByEpoch = (

@@ -4,6 +4,7 @@ import { stampMs } from '../outbox/decide-source.ts';
 import { markLagMs, outboxOptions } from '../outbox/options.ts';
 import type { DatedEntry } from '../outbox/store.ts';
 import type { Recent } from './cursor.ts';
+import { isLostEntry, type Loss } from './decide-lost.ts';
 import type { Filter } from './filter.ts';
 import type { GapDelayState } from './options.ts';
 
@@ -49,7 +50,12 @@ export type SubscriptionCoverage = {
   readonly waitingMs: number;
   /** For how long messages have been delivered to this process. */
   readonly receivingMs: number;
+  /** Set if an operator has stated that messages were lost. */
+  readonly loss?: Loss | undefined;
 };
+
+const outlookOfLost = ({ isCertain }: Loss): MissingMessageOutlook =>
+  isCertain ? 'unreachable' : 'undecided';
 
 /**
  * How long a new subscription waits for a message that was published while it was being created.
@@ -93,12 +99,14 @@ export function handledMsOf(
  * @param delay its record in the delay ledger
  */
 export function decideMissing(
-  { entry, createdAtMs, writtenAtMs }: DatedEntry,
+  dated: DatedEntry,
   delay: GapDelayState | undefined,
   reach: SubscriptionCoverage,
 ): MissingMessageOutlook {
+  const { entry, createdAtMs, writtenAtMs } = dated;
   // Protection: a message that the filter excludes is skipped.
   if (isFilteredOut(entry, reach)) return 'unreachable';
+  if (reach.loss && isLostEntry(dated, delay, reach.loss)) return outlookOfLost(reach.loss);
   if (!reach.joins || createdAtMs > reach.existedMs || entry.state === 'pending') return 'expected';
   if (entry.state === 'dead' || delay?.state === 'cancelled') return 'unreachable';
   if (entry.dueAtMs !== undefined) {
@@ -143,6 +151,7 @@ export function decideWithoutEntry(
   reach: SubscriptionCoverage,
   next?: StreamSource,
 ): MissingMessageOutlook {
+  if (reach.loss?.coversGap) return outlookOfLost(reach.loss);
   const expiredMs = reach.nowMs - entryKeepMs;
   const hasExpired = hasLaterEntry && epoch < expiredMs;
   const isBeyondRetention = hasExpired && expiredMs < reach.horizonMs;

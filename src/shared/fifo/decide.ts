@@ -46,6 +46,8 @@ type LeaseRequest = Pick<Cursor, 'runId' | 'leaseMs' | 'by'> & {
   readonly backOffMs?: BackOff | undefined;
   /** Set if an executor runs the message, and so can isolate it after a crash. */
   readonly maxAttempts?: number;
+  /** Set if a blocked stream retries its head: the attempts after which a message blocks. */
+  readonly retriesBlockedAfter?: number | undefined;
 };
 
 /** Returns the back-off in milliseconds after the given number of failed attempts. */
@@ -88,7 +90,8 @@ export type FifoDecision =
   | { readonly kind: 'backOff'; readonly retryAfterMs: number }
   /** The head message is parked and waiting for a retry. */
   | { readonly kind: 'waiting'; readonly retryAfterMs: number }
-  | { readonly kind: 'blocked' }
+  /** `retryAfterMs` is set if the head will be retried without an operator. */
+  | { readonly kind: 'blocked'; readonly retryAfterMs?: number }
   | { readonly kind: 'newEpoch'; readonly cursor: Cursor }
   /** The cursor belongs to another publisher's stream of the same name. */
   | { readonly kind: 'otherOrigin' }
@@ -368,10 +371,40 @@ export function decideSequence(
   // Protection: a message behind the cursor does not run again.
   if (delta < 1) return decideOld(cursor, arrival);
   // A block caused by a new epoch still lets the remaining messages of the old epoch run.
-  if (cursor.blocked?.reason === 'attempts' && !isDiverted(cursor)) return { kind: 'blocked' };
+  if (cursor.blocked?.reason === 'attempts' && !isDiverted(cursor))
+    return current && delta === 1
+      ? decideBlockedHead(current, cursor, arrival, taking)
+      : { kind: 'blocked' };
   // Protection: a message waits for the one before it in its stream.
   if (delta > 1) return { kind: 'early', delta };
   return decideHead(current, cursor, arrival, taking);
+}
+
+/** A quarter of the time for which the stream has been blocked, from 1 to 10 minutes. */
+export const blockedRetryMs = (blockedForMs: number): number =>
+  Math.min(Math.max(Math.ceil(blockedForMs / 4), 60_000), 600_000);
+
+/** With `onPoison: 'retry'`, gives the head one more attempt. The stream stays blocked meanwhile. */
+function decideBlockedHead(
+  current: Stored<Cursor>,
+  cursor: Cursor,
+  arrival: Arrival,
+  taking: LeaseRequest,
+): FifoDecision {
+  const { retriesBlockedAfter: limit } = taking;
+  const { writtenAtMs, nowMs } = current;
+  // Only an operator can say which side of a restore is right.
+  if (limit === undefined || !cursor.blocked || cursor.blocked.isRestore)
+    return { kind: 'blocked' };
+  const retryAfterMs = Math.max(
+    writtenAtMs + blockedRetryMs(writtenAtMs - cursor.blocked.sinceMs) - nowMs,
+    streamLeaseRemainingMs(current),
+    restOfWaitMs(current) ?? 0,
+  );
+  // Protection: a blocked stream retries slowly.
+  if (retryAfterMs > 0) return { kind: 'blocked', retryAfterMs };
+  const attempts = Math.min(cursor.attempts, Math.max(limit - 1, 0));
+  return decideHead(current, { ...cursor, attempts }, arrival, { ...taking, backOffMs: undefined });
 }
 
 /** Whether a message names the cursor's last message as its predecessor, as nearly all do. */
@@ -407,7 +440,7 @@ function decideHead(
     return { kind: 'aside' };
   // Protection: a stream is held until its lease expires.
   if (retryAfterMs > 0) return { kind: cursor.by === taking.by ? 'own' : 'busy', retryAfterMs };
-  const { nowMs, backOffMs, maxAttempts, ...holder } = taking;
+  const { nowMs, backOffMs, maxAttempts, retriesBlockedAfter: _, ...holder } = taking;
   const hasCrashed = cursor.runId !== '' && cursor.started === arrival.sequence;
   const outlived = Number(
     hasCrashed && crashCounts(phaseOfRun(cursor), cursor.attempts + 1, maxAttempts ?? 0),

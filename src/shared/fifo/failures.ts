@@ -153,9 +153,12 @@ export function createFailures(layer: FifoLayer) {
         }),
     );
 
-  const block = (item: StreamItem, failure: Failure | undefined) => {
+  const block = (item: StreamItem, { blocked }: HeadState, failure: Failure | undefined) => {
     const { stream, epoch, seq } = item.place;
-    const why = { sinceMs: clock.nowMs(), ...(failure && { failure }) };
+    const isRetry = blocked?.reason === 'attempts' && blocked.seq === seq;
+    const sinceMs = isRetry ? blocked.sinceMs : clock.nowMs();
+    const why = { sinceMs, ...(failure && { failure }) };
+    if (isRetry) return stops(ack('parked'), (cursor) => withStreamBlocked(cursor, why));
     count('ptk.fifo.blocked', { reason: 'attempts' });
     const fields = { stream, epoch, seq, ...logIdsOf(item.message), attempts: maxAttempts };
     if (typeof onPoison !== 'object') {
@@ -186,7 +189,8 @@ export function createFailures(layer: FifoLayer) {
     outcome: Outcome,
     cursor: Cursor,
   ): Promise<SequenceDone | SequenceStopped> => {
-    const mayBlock = outcome.verdict.reason === 'conflict' && onPoison === 'block';
+    const mayBlock =
+      outcome.verdict.reason === 'conflict' && (onPoison === 'block' || onPoison === 'retry');
     const restore =
       mayBlock && !cursor.source?.restore
         ? ((await restoreUnderFormerName(layer, item.arrival, item.message)) ??
@@ -216,7 +220,7 @@ export function createFailures(layer: FifoLayer) {
     if (isRestore) return blockForRestore(item, restore);
     const bury = () => deadLetters.publish(item.message, verdict as DeadLetter);
     const end = await (kind === 'block'
-      ? block(item, failure)
+      ? block(item, head, failure)
       : handOver(item, head.blocked, 'dead letter', bury));
     if (end || outcome.kind === 'rejected') return end ?? stops(nack('failed'), withLeaseReleased);
     // The last attempt counts, so the next turn only repeats the publish.

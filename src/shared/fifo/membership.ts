@@ -31,6 +31,8 @@ export type MembershipParts = StoreParts<ConsumerRecord> & {
 /** How long the answer to whether another subscription was deleted is reused. */
 const answerMs = 30_000;
 
+const keptMinutes = 60;
+
 export type Membership = ReturnType<typeof createMembership>;
 
 /**
@@ -54,6 +56,15 @@ export function createMembership(parts: MembershipParts) {
     running: 0,
     endedAtMs: pushAgainMs === undefined ? clock.nowMs() : Number.NEGATIVE_INFINITY,
     reportedAtMs: Number.NEGATIVE_INFINITY,
+  };
+
+  /** For each of the latest minutes with deliveries: its start, and its oldest message. */
+  const oldestPerMinute: { readonly atMs: number; publishedMs: number }[] = [];
+  const noteDelivery = (publishedMs: number): void => {
+    const [atMs, last] = [clock.nowMs(), oldestPerMinute.at(-1)];
+    if (last && atMs - last.atMs < 60_000)
+      last.publishedMs = Math.min(last.publishedMs, publishedMs);
+    else if (oldestPerMinute.push({ atMs, publishedMs }) > keptMinutes) oldestPerMinute.shift();
   };
 
   const read = async () => {
@@ -197,6 +208,13 @@ export function createMembership(parts: MembershipParts) {
       await checks.get(name)?.ended;
       return replaces().includes(name);
     },
+    /** The time since this process last received a message that was published before an instant. */
+    quietBeforeMs: (beforeMs: number): number =>
+      clock.nowMs() -
+      Math.max(
+        ...oldestPerMinute.map(({ atMs, publishedMs }) => (publishedMs < beforeMs ? atMs : 0)),
+        0,
+      ),
     /** The time since the first delivery to this process. */
     receivingMs: (): number =>
       firstDeliveryAtMs === undefined ? 0 : clock.monotonicMs() - firstDeliveryAtMs,
@@ -246,6 +264,7 @@ export function createMembership(parts: MembershipParts) {
         // A publish time is rounded down to the millisecond.
         const publishedMs = (message.publishTimeMs ?? Number.POSITIVE_INFINITY) + 1;
         earliestMs = Math.min(earliestMs, publishedMs);
+        noteDelivery(publishedMs);
         if (!own || publishedMs > own.beganMs + markLagMs) return handle(message, context);
         // A join may skip such a message too, and no cursor shows that it was delivered.
         if (publishedMs > own.beganMs)

@@ -6,6 +6,7 @@ import type { RetryPolicy } from '../core/retry-policy.ts';
 import type { Wait } from '../core/wait.ts';
 import type { KeyLayer } from '../dedup/dedup.ts';
 import type { DelayRecord } from '../delay/ledger.ts';
+import type { Directive } from '../directives/decide.ts';
 import type { Entry } from '../outbox/decide.ts';
 import type { StreamStore } from '../outbox/store.ts';
 import type { Cursor } from './cursor.ts';
@@ -113,10 +114,11 @@ export type FifoParts = LayerParts & {
   readonly bursts?: 'park' | 'wait';
   /**
    * What happens when a message exhausts its attempts. `block` (default) stops the stream until an
-   * operator resumes it, `deadLetter` continues without the message, and `divert` sends the stream
+   * operator resumes it, `retry` does the same but retries the message every 1 to 10 minutes,
+   * `deadLetter` continues without the message, and `divert` sends the stream
    * to a diversion topic.
    */
-  readonly onPoison?: 'block' | 'deadLetter' | { readonly divert: Lane };
+  readonly onPoison?: 'block' | 'retry' | 'deadLetter' | { readonly divert: Lane };
   /**
    * What happens when a stream's counter was deleted, and a message of a newer epoch arrives.
    * `block` waits for an operator; `follow` switches immediately. By default the stream continues
@@ -168,6 +170,8 @@ export type RuntimeFifoParts = FifoParts & {
   readonly database?: OwnDatabase | undefined;
   /** Whether a failed message is acked and parked for its back-off, instead of being nacked. */
   readonly parksBackOffs?: boolean | undefined;
+  /** What operators have ordered for the subscription. */
+  readonly directive?: (() => Directive) | undefined;
   /** The pull's `maxExtensionMs`. */
   readonly extensionMs?: number;
 };
@@ -305,7 +309,14 @@ export type FifoLayer = Options<typeof fifoOptions> &
   > &
   Pick<
     RuntimeFifoParts,
-    'backOffMs' | 'database' | 'owns' | 'parksBackOffs' | 'receives' | 'retry' | 'wake'
+    | 'backOffMs'
+    | 'database'
+    | 'directive'
+    | 'owns'
+    | 'parksBackOffs'
+    | 'receives'
+    | 'retry'
+    | 'wake'
   > &
   Required<Pick<FifoParts, 'early' | 'onPoison' | 'startAt'>> & {
     readonly clock: Clock;

@@ -4,14 +4,17 @@ import { type StreamSource, streamSourceOf } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
 import { settledPut } from '../core/records.ts';
 import { waitFor } from '../core/wait.ts';
+import { noDirective, outsidePauseMs } from '../directives/decide.ts';
 import type { DatedEntry } from '../outbox/store.ts';
 import { type Cursor, cursorKeyOf, cursorOf, freshCursor, originOf, passedOver } from './cursor.ts';
 import { streamLeaseRemainingMs } from './decide.ts';
+import { lossOf, mayHaveLost } from './decide-lost.ts';
 import {
   creationLagMs,
   creationWaitMs,
   decideMissing,
   decideWithoutEntry,
+  earlierUntilMs,
   handledMsOf,
   hasPromptMessage,
   isFilteredOut,
@@ -46,8 +49,8 @@ const rememberedStreams = 2_000;
 type Publisher = { readonly source: StreamSource | undefined; readonly isOwn: boolean };
 
 /**
- * Skips the sequence numbers that a subscription can never receive: those that its filter excludes
- * or that predate it (protocol 4.13).
+ * Skips the sequence numbers that a subscription can never receive: those that its filter excludes,
+ * that predate it (protocol 4.13), or that an operator has declared lost (7.2).
  */
 export function createPassOver(
   layer: Omit<FifoLayer, 'passOver'>,
@@ -56,6 +59,7 @@ export function createPassOver(
   const { consumer, store, clock, deliveries, gapTimeoutMs } = layer;
   const { log } = layer.telemetry;
   const { membership, hasFilter } = subscription;
+  const directive = () => layer.directive?.() ?? noDirective;
   const history: SubscriptionParts['history'] = (range, limit) =>
     subscription.history({ ...range, stream: publishedNameOf(range.stream) }, limit);
   const lookUps = new BoundedCache<
@@ -81,6 +85,10 @@ export function createPassOver(
     round === 0 &&
     // A resume does not move the cursor, but it clears the attempts of a message that has arrived.
     commanded <= (tried?.seq === last + 1 ? last : last + 1);
+
+  const hasLoss = (cursor: Cursor) => mayHaveLost(cursor, directive().lostBeforeMs);
+  const mayJoinOrHaveLost = (cursor: Cursor) =>
+    hasLoss(cursor) || mayJoin(cursor, membership.existedMs() ?? Number.POSITIVE_INFINITY);
 
   /**
    * What the last handled message proves: the subscription receives whatever was published after
@@ -115,12 +123,27 @@ export function createPassOver(
     // A subscription with another filter may be about to register.
     const areAllKnown =
       !subscription.mayHaveSiblings || nowMs - earliest('beganMs') >= gapTimeoutMs;
+    const { lostBeforeMs: beforeMs } = directive();
+    const source = publisher.source && withLateFrom(publisher.source, cursor.last + 1);
+    const loss =
+      beforeMs !== undefined && mayHaveLost(cursor, beforeMs)
+        ? lossOf({
+            beforeMs,
+            earlierMs: source && earlierUntilMs(source),
+            nowMs,
+            retentionMs: subscription.retentionMs,
+            gapTimeoutMs,
+            waitingMs,
+            quietMs: outsidePauseMs(membership.quietBeforeMs(beforeMs), directive(), nowMs),
+          })
+        : undefined;
     return {
+      loss,
       ...(mayJoin(cursor, existedMs)
         ? await evidenceOf(place, cursor, publisher)
         : { joins: false, handledMs: undefined }),
       existedMs,
-      quietMs,
+      quietMs: outsidePauseMs(quietMs, directive(), nowMs),
       nowMs,
       waitingMs,
       gapTimeoutMs,
@@ -137,7 +160,8 @@ export function createPassOver(
 
   const delayOf = (place: StreamPosition, { entry }: DatedEntry, reach: SubscriptionCoverage) => {
     const { key, dueAtMs, seq } = entry;
-    const needsLedger = dueAtMs !== undefined && reach.joins && !isFilteredOut(entry, reach);
+    const needsLedger =
+      dueAtMs !== undefined && (reach.joins || reach.loss) && !isFilteredOut(entry, reach);
     const stream = publishedNameOf(place.stream);
     return needsLedger
       ? layer.gaps?.delayOf?.({ ...place, stream, seq }, { key, dueAtMs })
@@ -211,7 +235,7 @@ export function createPassOver(
   ) => {
     const { stream, epoch } = place;
     const from = cursor.last + 1;
-    const mayBeJoining = mayJoin(cursor, membership.existedMs() ?? Number.POSITIVE_INFINITY);
+    const mayBeJoining = mayJoinOrHaveLost(cursor);
     // Never skip a message that has arrived. A parked duplicate of a completed message hides later
     // ones until a sweep removes it.
     const parked = mayBeJoining ? await store.lowest(consumer, stream) : undefined;
@@ -232,11 +256,13 @@ export function createPassOver(
     if (origin !== undefined && (await hasMisplaced({ ...place, seq }, from, origin)))
       return 'expected';
     const reach = await reachOf(place, cursor, waitingMs, publisher);
-    if (!reach.joins && !hasFilter) return 'expected';
+    if (!reach.joins && !hasFilter && !reach.loss) return 'expected';
     // The margin covers the clock of the process that parked the message.
     const waitedBefore = parked && parked.parkedAtMs < reach.existedMs - creationLagMs;
-    if (subscription.keepsEarlierGaps && waitedBefore) return 'expected';
-    const { next, fate } = await search({ ...place, seq }, from, reach, publisher);
+    const keepsGap = subscription.keepsEarlierGaps && waitedBefore;
+    if (keepsGap && !reach.loss) return 'expected';
+    const searched = keepsGap ? { ...reach, joins: false } : reach;
+    const { next, fate } = await search({ ...place, seq }, from, searched, publisher);
     // The early message may be parked, and then looks no more.
     if (fate === 'undecided' && isJustCreated(reach))
       await layer.wake?.(stream, waitFor(creationWaitMs));
@@ -245,7 +271,7 @@ export function createPassOver(
     const key = cursorKeyOf(consumer, stream);
     const put = await settledPut(layer, key, write, current?.version ?? 'absent', 'forever');
     if (put.kind === 'applied')
-      log[reach.joins ? 'info' : 'debug'](
+      log[reach.loss ? 'warn' : reach.joins ? 'info' : 'debug'](
         { stream, epoch, from, to: next - 1 },
         'skipped sequence numbers that this subscription cannot receive',
       );
@@ -256,7 +282,8 @@ export function createPassOver(
   return {
     joinsUntilMs: () =>
       subscription.joins ? (membership.existedMs() ?? Number.POSITIVE_INFINITY) : undefined,
-    isLikely: (cursor) => hasFilter || mayJoin(cursor, (membership.existedMs() ?? 0) - 1),
+    isLikely: (cursor) =>
+      hasFilter || hasLoss(cursor) || mayJoin(cursor, (membership.existedMs() ?? 0) - 1),
 
     async attempt(place, current, waitingMs) {
       const { stream, epoch } = place;
@@ -264,9 +291,10 @@ export function createPassOver(
         ? cursorOf(current.record, `of stream ${stream}`)
         : freshCursor(epoch, Number(layer.startAt));
       const hasHeadArrived = cursor.attempts > 0 || cursor.started > cursor.last;
-      if (hasHeadArrived || streamLeaseRemainingMs(current) > 0) return 'expected';
-      if (!hasFilter && !mayJoin(cursor, membership.existedMs() ?? Number.POSITIVE_INFINITY))
-        return 'expected';
+      // A message that was nacked before the loss may be among the lost ones.
+      const mayBeGone = current && current.writtenAtMs < (directive().lostBeforeMs ?? 0);
+      if ((hasHeadArrived && !mayBeGone) || streamLeaseRemainingMs(current) > 0) return 'expected';
+      if (!hasFilter && !mayJoinOrHaveLost(cursor)) return 'expected';
       // Deliveries that see the same cursor share one look-up.
       const head = `${epoch} ${cursor.last} ${current?.version}`;
       const before = lookUps.get(stream);

@@ -21,6 +21,7 @@ import type { Hold, Outcome } from '../execution/job.ts';
 import { hasParkedCopy, isPositionTaken, withoutConflicts } from './conflicts.ts';
 import {
   advancedTo,
+  blockAfterHead,
   type Cursor,
   cursorKeyOf,
   failed,
@@ -261,7 +262,11 @@ async function planCommit(
     // A batch's transaction that seemed to fail has moved the cursor further.
     if (next && held.last >= next.place.seq) return withLeaseReleased(held);
     const advanced = last
-      ? { ...advancedTo(held, last.item.place.seq, recent), ...alone, blocked: last.blocked }
+      ? {
+          ...advancedTo(held, last.item.place.seq, recent),
+          ...alone,
+          blocked: blockAfterHead(last.blocked),
+        }
       : held;
     const behind = passed.reduce(
       (cursor, { item: { arrival } }) =>

@@ -1,5 +1,5 @@
 import { documentId, hash, type Message } from '../core/message.ts';
-import type { RecordStore, Stored, Version } from '../core/ports.ts';
+import type { RecordStore, Stored, System, Version } from '../core/ports.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import type { LockRecords } from '../dedup/transactions.ts';
 import { type Cursor, cursorKeyOf } from './cursor.ts';
@@ -149,6 +149,19 @@ export const parkedFor = (
   parkedAtMs: nowMs,
   dueAtMs: nowMs + sweepAfterMs,
 });
+
+/** Sweeps leave a blocked stream alone for hours, so call this before a write that may unblock it. */
+export async function sweepSoon(
+  {
+    consumer,
+    store,
+    system,
+  }: { readonly consumer: string; readonly store: FifoStore; readonly system: System },
+  stream: string,
+): Promise<void> {
+  const lowest = await store.lowest(consumer, stream);
+  if (lowest) await store.postpone(lowest, system.clock.nowMs());
+}
 
 /** The last writes of a transaction: the new cursor, and the messages to unpark and to park. */
 export type CursorWrite = {

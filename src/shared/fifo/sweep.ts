@@ -5,10 +5,17 @@ import type { Stored, SweepPlaces } from '../core/ports.ts';
 import { type Formatted, refuseUnreadable } from '../core/records.ts';
 import { forEachConcurrently, requestTimeLimit } from '../core/time.ts';
 import { waitFor } from '../core/wait.ts';
+import { noDirective, outsidePauseMs } from '../directives/decide.ts';
 import { limitImmediateRetries } from '../scheduling/immediate-retries.ts';
 import { conflictWithPassed, deadLetterOfLost } from './conflicts.ts';
 import { type Cursor, cursorKeyOf } from './cursor.ts';
-import { arrivalOf, decideSequence, restOfWaitMs } from './decide.ts';
+import {
+  arrivalOf,
+  blockedRetryMs,
+  decideSequence,
+  restOfWaitMs,
+  streamLeaseRemainingMs,
+} from './decide.ts';
 import { createCloseGap, missingMs, reportIfStuck } from './gaps.ts';
 import { createMisplaced, type Redeliver } from './misplaced.ts';
 import type { FifoLayer } from './options.ts';
@@ -38,6 +45,14 @@ const streamMs = 60_000;
 /** The shortest delay after a run that ended with a nack. */
 const afterNackMs = 1_000;
 
+/** Longer than the interval of the duplicate check. */
+const lookAheadMs = 86_400_000;
+
+const waitsForOperator = (cursor: Stored<Cursor> | undefined): boolean =>
+  Boolean(cursor?.record.blocked) &&
+  cursor?.record.blocked?.untilMs === undefined &&
+  streamLeaseRemainingMs(cursor) === 0;
+
 type Listed = StreamPosition & Formatted & { readonly dueAtMs: number };
 type Found = { -readonly [Name in keyof Sweep]: Sweep[Name] };
 
@@ -61,6 +76,18 @@ export function createSweep(
   const misplaced = createMisplaced(layer, redeliver);
   /** The stream at which the last sweep was interrupted. The next sweep continues after it. */
   let from: string | undefined;
+  /** These options may have been deployed to free streams that an earlier process left blocked. */
+  let looksAhead = layer.onPoison === 'retry' || layer.onNewEpoch === 'follow';
+
+  async function* dueStreams(): AsyncIterable<Listed> {
+    const nowMs = clock.nowMs();
+    for await (const lowest of store.due(consumer, nowMs + (looksAhead ? lookAheadMs : 0), from))
+      if (lowest.dueAtMs <= nowMs) yield lowest;
+      else if (await isResting(lowest)) yield lowest;
+  }
+  const isResting = async ({ stream, dueAtMs }: Listed): Promise<boolean> =>
+    dueAtMs > clock.nowMs() + blockedRetryMs(Number.POSITIVE_INFINITY) &&
+    waitsForOperator(await store.get(cursorKeyOf(consumer, stream)));
 
   const isForeign = async (place: StreamPosition): Promise<boolean> => {
     if (!owns) return false;
@@ -139,7 +166,11 @@ export function createSweep(
         if (await misplaced.toOtherName(place, bounds)) continue;
         return;
       }
-      const waitingMs = missingMs(cursor, clock.nowMs() - parkedAtMs);
+      const waitingMs = outsidePauseMs(
+        missingMs(cursor, clock.nowMs() - parkedAtMs),
+        layer.directive?.() ?? noDirective,
+        clock.nowMs(),
+      );
       const extraMs = extraWaitMs(place, cursor);
       if (extraMs > 0) return await wakeIn(extraMs);
       const taken = await take(place, parked, 0, { cursor, isParked: true, waitingMs });
@@ -229,8 +260,14 @@ export function createSweep(
         case 'blocked':
         case 'newEpoch':
           found.blocked += 1;
-          if ((cursor?.record.blocked?.untilMs ?? 0) > clock.nowMs()) return;
-          log.error({ stream, epoch: place.epoch, ...cursor?.record.blocked }, 'stream blocked');
+          if (taken.kind === 'blocked' && taken.retryAfterMs !== undefined)
+            return await checkAgainIn(taken.retryAfterMs);
+          if (!waitsForOperator(cursor)) return;
+          // Only the duplicate check brings a sweep back.
+          await checkAgainIn(Number.POSITIVE_INFINITY);
+          // Protection: a command during a sweep does not leave its stream postponed.
+          if ((await store.get(cursorKeyOf(consumer, stream)))?.version !== cursor?.version)
+            await store.postpone(place, clock.nowMs());
           return;
         default:
           // The run that holds the stream may have crashed.
@@ -288,10 +325,10 @@ export function createSweep(
     do {
       // The streams before `from` come in the next round.
       isLeft = from !== undefined;
-      const due = store.due(consumer, clock.nowMs(), from);
-      await forEachConcurrently(streamsAtOnce, due, lookOrLeave, mayContinue);
+      await forEachConcurrently(streamsAtOnce, dueStreams(), lookOrLeave, mayContinue);
       if (mayContinue()) from = undefined;
     } while (isLeft && mayContinue());
+    looksAhead &&= !mayContinue();
     return found;
   };
 }

@@ -35,7 +35,7 @@ import { continueForgotten, createCursor, otherNameOf } from './origins.ts';
 import { schemaAttribute, skipRefused } from './refused.ts';
 import type { RunStream, Turn } from './run.ts';
 import { continueLater, crashLimitOf, phaseOfNextRun, withClockRevision } from './run.ts';
-import { type ParkReason, parkedFor, type StreamPosition } from './store.ts';
+import { type ParkReason, parkedFor, type StreamPosition, sweepSoon } from './store.ts';
 import { asideNameOf } from './stream-names.ts';
 import type { Guard } from './waiting.ts';
 
@@ -125,9 +125,15 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
   };
 
   /** @returns whether the cursor must be read again */
-  const resumeIfConfirmed = async (key: string, current: Stored<Cursor>, { source }: Arrival) => {
+  const resumeIfConfirmed = async (
+    stream: string,
+    current: Stored<Cursor>,
+    { source }: Arrival,
+  ) => {
+    const key = cursorKeyOf(consumer, stream);
     const cursor = cursorOf(current.record, 'of the stream');
     if (!confirmsRestore(cursor, source) || streamLeaseRemainingMs(current) > 0) return false;
+    await sweepSoon(layer, stream);
     await settledPut(layer, key, resumed(cursor, peers.newId()), current.version, 'forever');
     return true;
   };
@@ -150,6 +156,7 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
       nowMs: clock.nowMs(),
       backOffMs: layer.backOffMs,
       maxAttempts: crashLimitOf(layer),
+      retriesBlockedAfter: layer.onPoison === 'retry' ? layer.maxAttempts : undefined,
     };
     const arrival = arrivalOf(message, place);
     let current = seen
@@ -166,7 +173,7 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
           ? await otherNameOf(layer, place, message, current.record)
           : undefined;
       if (stream !== undefined) return { kind: 'elsewhere', stream };
-      if (current?.record.blocked && (await resumeIfConfirmed(key, current, arrival))) {
+      if (current?.record.blocked && (await resumeIfConfirmed(place.stream, current, arrival))) {
         current = await settledGet(layer, key);
         hasPassed = true;
         continue;

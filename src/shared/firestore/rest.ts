@@ -173,5 +173,6 @@ export function restKeyStore(
       duplicatesKeepMs,
     ),
     services: db.records(`${prefix}ptk-services`),
+    relayLeases: db.records(`${prefix}ptk-relays`),
   };
 }

@@ -46,6 +46,8 @@ export interface Broker {
   subscription(name: string): ReadSubscription;
   createSubscription(topic: string, name: string, settings: SubscriptionSettings): Promise<unknown>;
   setPushEndpoint?(name: string, endpoint: TaskEndpoint): Promise<unknown>;
+  /** Marks the messages that were published from this time on as not acked. */
+  seek(name: string, atMs: number): Promise<unknown>;
   pull(name: string): Promise<NewPull>;
   /** Loads the code that the first publish would wait for. */
   load(): Promise<unknown>;
@@ -109,6 +111,7 @@ export function pubsubBroker({
       (await client()).createSubscription(topic, name, settings),
     setPushEndpoint: async (name, endpoint) =>
       (await client()).subscription(name).modifyPushConfig(pushConfigOf(endpoint)),
+    seek: async (name, atMs) => (await client()).subscription(name).seek(new Date(atMs)),
     async pull(name) {
       const given = await client();
       const extraStream = () => pulls.subscription(given, name);

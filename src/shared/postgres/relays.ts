@@ -1,4 +1,5 @@
 import type { Stored } from '../core/ports.ts';
+import { directivesKey, rereadMs } from '../directives/decide.ts';
 import type { RelayLease } from '../outbox/decide.ts';
 import type { Store } from '../store/store.ts';
 import { notifyingRecordStore } from './records.ts';
@@ -7,12 +8,16 @@ import { sql } from './sql.ts';
 import { hasId } from './table.ts';
 import type { Tables } from './tables.ts';
 
-/** The table `relays`. Writing an alert notifies all processes. */
+/** The table `relays`. Writing an alert or a directive notifies all processes. */
 export function postgresRelays(
   server: Server,
   { relays }: Tables,
 ): Pick<Store<unknown>, 'relayLeases' | 'watchRelayLease'> {
-  const relayLeases = notifyingRecordStore(server, relays, ({ alert }) => alert !== undefined);
+  const relayLeases = notifyingRecordStore(
+    server,
+    relays,
+    (record) => record.alert !== undefined || 'subscriptions' in record,
+  );
   return {
     relayLeases,
     watchRelayLease(key, onNext, onError) {
@@ -23,7 +28,8 @@ export function postgresRelays(
         if ((values[0] ?? undefined) !== known?.version) known = await relayLeases.get(key);
         return known?.record;
       };
-      return server.changes.watch(relays.tableName, read, onNext, onError);
+      const rules = key === directivesKey ? { longestPollMs: rereadMs } : {};
+      return server.changes.watch(relays.tableName, read, onNext, onError, rules);
     },
   };
 }

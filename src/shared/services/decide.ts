@@ -24,11 +24,12 @@ export const silentAfterMs = 3 * renewEveryMs;
 const dayMs = 86_400_000;
 
 /**
- * Only a pull renews by a timer. Any other role may be idle for weeks: a long delay calls its
+ * A subscription's service may be down for any length of time, and must still be reported, so its
+ * record stays until `consumer remove`. Any other role may be idle for weeks: a long delay calls its
  * release service every 18 days.
  */
 export const registrationRetentionMs = ({ subscription }: Registration): number =>
-  (subscription?.delivery === 'pull' ? 7 : 30) * dayMs;
+  (subscription ? 36_500 : 30) * dayMs;
 
 /**
  * A release target as a string, equal for two targets exactly if their tasks call the same release.

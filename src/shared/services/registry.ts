@@ -1,5 +1,9 @@
+import type { RecordStore } from '../core/ports.ts';
+import { type DirectivesRecord, directivesIn, directivesKey } from '../directives/decide.ts';
 import { registrationIn, registrationRetentionMs, silentAfterMs } from './decide.ts';
+import { activityIn, writerStateIn } from './decide-activity.ts';
 import type {
+  ActivityBucket,
   DelayRegistration,
   ServiceFacts,
   ServiceStore,
@@ -26,6 +30,20 @@ export type RegisteredSubscription = SubscriptionRegistration &
      */
     readonly status: 'up' | 'idle' | 'down';
     readonly service: RegisteredService;
+    /** Since when it is paused for all workers. */
+    readonly pausedSinceMs: number | undefined;
+    /** Whether the worker that wrote the registration last has paused itself. */
+    readonly isWorkerPaused: boolean;
+    /**
+     * The counts of all workers, up to five minutes late; `undefined` if the last writer was version
+     * 0.3.0, which reports none and ignores a pause.
+     */
+    readonly activity:
+      | {
+          readonly lastHandledAtMs: number | undefined;
+          readonly buckets: readonly ActivityBucket[];
+        }
+      | undefined;
   };
 
 type RegisteredDelays = DelayRegistration & { readonly service: RegisteredService };
@@ -53,35 +71,54 @@ export type Registry = {
 };
 
 /**
- * Reads the registry with one query. Consumer names are arbitrary user strings; every other string
+ * Reads the registry with one query, and the pauses with one read. Consumer names are arbitrary user strings; every other string
  * is free of control characters.
  * @param limit the most records to read
  * @throws STORE_UNAVAILABLE
  */
 export async function readRegistry(
-  { services }: { readonly services: Pick<ServiceStore, 'list'> },
+  {
+    services,
+    relayLeases,
+  }: {
+    readonly services: Pick<ServiceStore, 'list'>;
+    readonly relayLeases?: Pick<RecordStore<DirectivesRecord>, 'get'>;
+  },
   limit = 100,
 ): Promise<Registry> {
-  const listed = await services.list(limit + 1);
+  const [listed, ordered] = await Promise.all([
+    services.list(limit + 1),
+    relayLeases?.get(directivesKey),
+  ]);
+  const directives = directivesIn(ordered?.record);
   const stored = listed.slice(0, limit);
   const readable = stored.flatMap(({ record, writtenAtMs, nowMs }) => {
     const found = registrationIn(record);
     if (!found) return [];
     const service = { ...found.service, lastSeenAtMs: writtenAtMs };
-    return [{ ...found, service, ageMs: nowMs - writtenAtMs }];
+    return [{ ...found, record, service, ageMs: nowMs - writtenAtMs }];
   });
   // A TTL policy deletes late, and a database may have none.
   const current = readable
     .filter((one) => one.ageMs < registrationRetentionMs(one))
     .sort((a, b) => a.ageMs - b.ageMs);
   const subscriptions = current.flatMap(
-    ({ subscription, service, ageMs }): RegisteredSubscription[] => {
+    ({ subscription, record, service, ageMs }): RegisteredSubscription[] => {
       if (!subscription) return [];
       const status =
         ageMs < silentAfterMs ? 'up' : subscription.delivery === 'push' ? 'idle' : 'down';
       const { version, lastSeenAtMs } = service;
       const deadLetterTopic = service.deadLetterTopic || subscription.policyTopic;
-      return [{ ...subscription, deadLetterTopic, version, lastSeenAtMs, status, service }];
+      const writer = writerStateIn(record);
+      const { lastHandledMs, buckets } = activityIn(record);
+      const flow = {
+        pausedSinceMs: directives.get(subscription.name || subscription.consumer)?.pausedMs,
+        isWorkerPaused: writer?.isPaused ?? false,
+        activity: writer && { lastHandledAtMs: lastHandledMs || undefined, buckets },
+      };
+      return [
+        { ...subscription, ...flow, deadLetterTopic, version, lastSeenAtMs, status, service },
+      ];
     },
   );
   const byIdentity = Map.groupBy(current, ({ service: { program, name, revision, version } }) =>
@@ -105,7 +142,7 @@ export async function readRegistry(
     ),
     unreadable: stored.length - readable.length,
     isMore: listed.length > limit,
-    reads: Math.max(listed.length, 1),
+    reads: Math.max(listed.length, 1) + (relayLeases ? 1 : 0),
   };
 }
 

@@ -1,12 +1,14 @@
-import type { RecordStore, Stored, System, Version } from '../core/ports.ts';
-import { settledGet } from '../core/records.ts';
+import type { RecordStore, Stored, System } from '../core/ports.ts';
+import { isReadable, settledGet } from '../core/records.ts';
 import { withTimeout } from '../core/time.ts';
+import type { WorkerActivity } from './activity.ts';
 import {
   registrationKeyOf,
   registrationRetentionMs,
   renewalWaitMs,
   renewEveryMs,
 } from './decide.ts';
+import { activityIn, mergedActivity, writerStateIn } from './decide-activity.ts';
 import type { Registration, ServiceRecord } from './store.ts';
 
 export type RenewalParts = {
@@ -23,6 +25,10 @@ export type Renewal = {
   isWriteDue(): boolean;
   /** Whether another instance keeps all records of this group current. */
   isLeftToOther(group: string): boolean;
+  /** Whether this worker has counts or a pause to report now, whoever keeps the record current. */
+  isReportDue(): boolean;
+  /** Makes the unreported counts due, because the worker is about to stop. */
+  hurry(): void;
   /**
    * Renews the registration if that is due.
    * @param group empty, except for the first of several records that this process keeps current
@@ -34,16 +40,20 @@ export type Renewal = {
 
 const storeTimeoutMs = 5_000;
 const retryMs = 60_000;
+/** Workers that report at the same moment conflict. */
+const maxTries = 3;
 /** Longer than the interval of a process's checks, so that a running instance keeps its group. */
 const takeOverMs = 120_000;
 
 /**
- * Keeps one registration in the store: about one write every five minutes, however many instances
- * share it, and a read for each of the others.
+ * Keeps one registration in the store: about one write every five minutes, however many idle
+ * instances share it, and a read for each of the others. An instance that has handled messages adds
+ * its counts, at most once in that time.
  */
 export function createRenewal(
   own: Registration,
   { store: open, system, onFailure }: RenewalParts,
+  activity?: WorkerActivity,
 ): Renewal {
   const { clock } = system;
   const key = registrationKeyOf(own);
@@ -56,7 +66,14 @@ export function createRenewal(
    * This process's own last write. Unless another instance has written since, the next one needs no
    * read.
    */
-  let written: { readonly version: Version; readonly rev: number } | undefined;
+  let written: Pick<Stored<ServiceRecord>, 'version' | 'record'> | undefined;
+  /** This worker's last attempt to report, and the pause that it has reported. */
+  const report = { atMs: Number.NEGATIVE_INFINITY, waitMs: 0, isPaused: false };
+
+  const isReportDue = (): boolean =>
+    activity !== undefined &&
+    (activity.isPaused() !== report.isPaused ||
+      (activity.hasUnreported() && Math.abs(clock.nowMs() - report.atMs) >= report.waitMs));
 
   /** The group of the instance that wrote the record, if that was another one. */
   let otherGroup = '';
@@ -70,6 +87,9 @@ export function createRenewal(
       otherGroup = group;
       return waitMs + takeOverMs;
     };
+    const isReporting = isReportDue();
+    const isPaused = activity?.isPaused() ?? false;
+    if (isReporting) Object.assign(report, { atMs: clock.nowMs(), waitMs: retryMs, isPaused });
     const store = await open();
     if (!store) return 0;
     let expected = written;
@@ -77,17 +97,36 @@ export function createRenewal(
     if (!expected) {
       const stored = await settledGet({ store, system, storeTimeoutMs }, key);
       const waitMs = waitAfter(stored);
+      // The worker that this one replaces may have been paused.
+      const isStale = !isRegistered && writerStateIn(stored?.record)?.isPaused === true;
+      const mustWrite = (isReporting || isStale) && isReadable(Object(stored?.record));
       isRegistered ||= waitMs > 0;
-      if (waitMs > 0) return waitMs;
-      expected = stored && { version: stored.version, rev: stored.record.rev };
+      if (waitMs > 0 && !mustWrite) return waitMs;
+      expected = stored;
     }
-    const record = { v: 1, rev: (expected?.rev ?? 0) + 1, runId: group, ...own } as const;
-    const put = store.put(key, record, expected?.version ?? 'absent', registrationRetentionMs(own));
-    const result = await withTimeout(clock, storeTimeoutMs, 'put', put);
-    if ('version' in result) written = { version: result.version, rev: record.rev };
-    else return waitAfter(result.conflict);
-    isRegistered = true;
-    return renewEveryMs;
+    for (let tries = 1; ; tries++) {
+      const rev = (expected?.record.rev ?? 0) + 1;
+      const counts = activity?.take();
+      const sum = counts && mergedActivity(activityIn(expected?.record), counts, clock.nowMs());
+      const reported = sum && { activity: { ...sum, rev, isPaused } };
+      const record = { v: 1, rev, runId: group, ...own, ...reported } as const;
+      const keepMs = registrationRetentionMs(own);
+      // The counts of a write with an unknown outcome are dropped, so that none is added twice.
+      const put = store.put(key, record, expected?.version ?? 'absent', keepMs);
+      const result = await withTimeout(clock, storeTimeoutMs, 'put', put);
+      if ('version' in result) {
+        written = { version: result.version, record };
+        if (counts?.buckets.length)
+          Object.assign(report, { atMs: clock.nowMs(), waitMs: renewEveryMs });
+        otherGroup = '';
+        isRegistered = true;
+        return renewEveryMs;
+      }
+      if (counts) activity?.restore(counts);
+      expected = result.conflict;
+      const mayRepeat = isReporting && tries < maxTries && isReadable(Object(expected?.record));
+      if (!mayRepeat) return waitAfter(result.conflict);
+    }
   };
 
   const failed = (error: unknown): number => {
@@ -102,8 +141,12 @@ export function createRenewal(
     isRegistered: () => isRegistered,
     isWriteDue: () => !running && written !== undefined && isDue(),
     isLeftToOther: (group: string) => group !== '' && group === otherGroup,
+    isReportDue,
+    hurry() {
+      report.waitMs = 0;
+    },
     renew(group, isEarly) {
-      if (running || !(isDue() || (isEarly && written))) return running;
+      if (running || !(isDue() || isReportDue() || (isEarly && written))) return running;
       running = renewNow(group)
         .catch(failed)
         .then((waitMs) => {

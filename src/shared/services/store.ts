@@ -64,12 +64,31 @@ export type Registration = {
   readonly delays: DelayRegistration | null;
 };
 
+/** Handler calls that ended in the five minutes from `startMs`, counted per message (**wire**). */
+export type ActivityBucket = {
+  readonly startMs: number;
+  readonly handled: number;
+  readonly failed: number;
+};
+
+/** What the workers of a subscription have done (**wire**). Times are by their own clocks. */
+export type Activity = {
+  /** 0 if no message was handled yet. */
+  readonly lastHandledMs: number;
+  readonly buckets: readonly ActivityBucket[];
+};
+
 /**
  * A registration as it is stored (**wire**). All instances of a service share it, and the time of
  * its last write is their last heartbeat. It is not part of the consumer's record, whose write time
  * shows that a backlog is still being delivered.
  */
-export type ServiceRecord = Revised & Registration & { readonly v: 1 };
+export type ServiceRecord = Revised &
+  Registration & {
+    readonly v: 1;
+    /** `isPaused` is about the writer alone, and holds only while `rev` is that of the record. */
+    readonly activity?: Activity & { readonly rev: number; readonly isPaused: boolean };
+  };
 
 export interface ServiceStore extends RecordStore<ServiceRecord> {
   /**

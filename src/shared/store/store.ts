@@ -28,6 +28,8 @@ export interface KeyStore {
   readonly duplicates: KeepDuplicates;
   /** Absent in Redis, which holds no registry. */
   readonly services?: RecordStore<ServiceRecord>;
+  /** Absent in Redis. The directives of subscriptions are stored here too. */
+  readonly relayLeases?: RecordStore<RelayLease>;
 }
 
 /**

@@ -106,6 +106,8 @@ export type PullRules = {
    * nacking it.
    */
   readonly handsOver?: (message: Message) => boolean;
+  /** It then opens no stream until `resume`, so that no delivery attempt is used. */
+  readonly startsPaused?: boolean;
 };
 
 type Sweeper = NonNullable<PullParts['handle']['sweep']>;
@@ -149,7 +151,7 @@ export function startPull(parts: PullParts): Pull {
 /** `startPull` with the additional controls that `subscribe` needs. */
 export function startSharedPull(
   parts: PullParts,
-  { ordering = false, pace, ackDelayMs, handsOver }: PullRules = {},
+  { ordering = false, pace, ackDelayMs, handsOver, startsPaused }: PullRules = {},
 ) {
   checkParts('startPull', parts, {
     subscription: 'subscription',
@@ -454,7 +456,8 @@ export function startSharedPull(
     await Promise.all(clients.map(({ acksSent }) => acksSent()));
   };
 
-  intake.open();
+  if (startsPaused) pause();
+  else intake.open();
   return {
     /**
      * For other work that counts against the concurrency, waits during a pause, and ends with the

@@ -1,0 +1,85 @@
+import type { SubscriptionChange } from '../runtime/admin/subscription-commands.ts';
+import type { OpenRuntime } from '../runtime/open.ts';
+import { pastTimestampOf } from '../shared/core/due.ts';
+import { textOf } from '../shared/core/errors.ts';
+import { idRule, subscriptionName } from '../shared/core/names.ts';
+import type { Environment } from '../shared/core/options.ts';
+import { UsageError } from './command-line/failure.ts';
+import type { Invocation } from './command-line/invocation.ts';
+import { instant } from './doctor/diagnosis-lines.ts';
+import { withShell } from './doctor/session.ts';
+
+type Act = (
+  commands: OpenRuntime['subscriptionCommands'],
+) => Promise<readonly [change: SubscriptionChange, text: string]>;
+
+/** Pauses, resumes or replays a subscription, or skips its lost messages. */
+export async function runSubscriptions(
+  invocation: Invocation<'subscriptions'>,
+  environment: Environment,
+  print: (line: string) => void,
+): Promise<number> {
+  const { flags, verb, operands } = invocation;
+  const [name = '', extra] = operands;
+  if (name === '') throw new UsageError(`${verb} needs a subscription`);
+  if (extra !== undefined)
+    throw new UsageError(`unexpected argument "${extra}"; a command takes one subscription`);
+  if (!subscriptionName.test(name))
+    throw new UsageError(`the subscription is "${name}"; a subscription name has ${idRule}`);
+  const act = actOf(invocation, name);
+  const everyConsumer = { ...flags, consumer: undefined };
+  return withShell('subscriptionsCommand', everyConsumer, environment, async (runtime) => {
+    const [change, text] = await act(runtime.subscriptionCommands);
+    const lines = flags.json
+      ? [JSON.stringify({ subscriptions: change })]
+      : [...change.warnings.map((warning) => `warning: ${warning}`), text];
+    for (const line of lines) print(line);
+    return 0;
+  });
+}
+
+function actOf({ verb, flags }: Invocation<'subscriptions'>, name: string): Act {
+  const dryRun = flags['dry-run'];
+  const timeOf = (flag: 'before' | 'from'): number | undefined => {
+    try {
+      return flags[flag] === undefined ? undefined : pastTimestampOf(flags[flag], `--${flag}`);
+    } catch (error) {
+      throw new UsageError(textOf(error));
+    }
+  };
+  if (verb === 'pause')
+    return async (commands) => {
+      const change = await commands.pause(name);
+      const text = change.isChanged
+        ? 'is paused: every worker stops within ten seconds'
+        : 'was paused already';
+      return [change, `${change.subscription} ${text}`];
+    };
+  if (verb === 'resume')
+    return async (commands) => {
+      const change = await commands.resume(name);
+      return [
+        change,
+        `${change.subscription} ${change.isChanged ? 'is resumed' : 'was not paused'}`,
+      ];
+    };
+  if (verb === 'skip-lost') {
+    const beforeMs = timeOf('before');
+    return async (commands) => {
+      const change = await commands.skipLost(name, { beforeMs, dryRun });
+      return [
+        change,
+        `Streams of ${change.subscription} ${dryRun ? 'would skip' : 'now skip'} missing messages that were published before ${instant(change.beforeMs)}. Streams that wait now: ${change.waiting}. Others skip theirs when their next message arrives.`,
+      ];
+    };
+  }
+  const fromMs = timeOf('from');
+  if (fromMs === undefined) throw new UsageError('replay needs --from');
+  return async (commands) => {
+    const change = await commands.replay(name, { fromMs, dryRun });
+    return [
+      change,
+      `${change.subscription} ${dryRun ? 'would handle' : 'now handles'} its messages from ${instant(fromMs)} on again`,
+    ];
+  };
+}

@@ -1,0 +1,201 @@
+import { invalid, ToolkitError, textOf } from '../../shared/core/errors.ts';
+import { shortName } from '../../shared/core/names.ts';
+import { forEachConcurrently, pause, withStoreTimeouts } from '../../shared/core/time.ts';
+import {
+  type Directive,
+  effectiveWithinMs,
+  paused,
+  resumed,
+} from '../../shared/directives/decide.ts';
+import { replayRefusalOf, seekMarginMs } from '../../shared/directives/decide-replay.ts';
+import { changeDirective } from '../../shared/directives/store.ts';
+import { fifoOptions } from '../../shared/fifo/options.ts';
+import { factsOf } from '../../shared/transports/subscription.ts';
+import { takesProductionPaths } from '../config/emulation.ts';
+import type { RunningSubscription } from '../consume/subscription.ts';
+import type { RuntimeContext } from '../context/context.ts';
+import type { RuntimeDelays } from '../delays/delays.ts';
+import { wakeSubscription } from './wake-subscription.ts';
+
+/** `warnings` name the workers that cannot follow the command, and the fix. */
+export type SubscriptionChange = {
+  readonly subscription: string;
+  /** False for a repeated pause or resume, and for a dry run. */
+  readonly isChanged: boolean;
+  readonly warnings: readonly string[];
+};
+
+type DryRun = { readonly dryRun?: boolean | undefined };
+
+const storeTimeoutMs = fifoOptions.storeTimeoutMs.default;
+/** Covers the messages that were being published while the last worker learnt of a replay. */
+const publishMarginMs = 5_000;
+/** Longer than any postponement of a stream that waits for a missing message. */
+const postponedMs = 3_600_000;
+const streamsAtOnce = 50;
+
+/** The commands for a whole subscription, used by `connect`, the CLI and the console. */
+export function createSubscriptionCommands<Transaction>(
+  context: RuntimeContext<Transaction>,
+  delays: RuntimeDelays<Transaction>,
+  running: ReadonlySet<RunningSubscription>,
+) {
+  const { broker, resources, system, log } = context;
+  const { clock } = system;
+
+  /** A mistyped name must not look like a pause. @throws NOT_FOUND */
+  const find = async (given: string, mayBeGone = false) => {
+    const name = shortName(given);
+    const { subscriptions } = await context.registry();
+    const registered = subscriptions.filter((one) => (one.name || one.consumer) === name);
+    const here = [...running].filter((one) => shortName(one.name) === name);
+    const consumers = [...new Set([...here, ...registered].map(({ consumer }) => consumer))];
+    const warnings: string[] = [];
+    if (consumers.length === 0 && !mayBeGone) {
+      const known = subscriptions.slice(0, 10).map((one) => one.name || one.consumer);
+      if (await resources.isDeleted(given))
+        throw new ToolkitError(
+          'NOT_FOUND',
+          `subscription ${JSON.stringify(name)} does not exist${known.length > 0 ? `; this database knows ${JSON.stringify(known)}` : ''}`,
+        );
+      warnings.push(
+        `no worker of ${name} has registered in this database, and only workers that use this database follow the command; check the database with pubsub-toolkit status`,
+      );
+    }
+    for (const { activity, version, name: told, status } of registered) {
+      if (!activity && status !== 'down')
+        warnings.push(
+          `a worker of ${name} runs version ${version}, which ignores the command; upgrade it`,
+        );
+      if (told === '')
+        warnings.push(
+          `the function of ${name} does not know its subscription, so it only rejects pushes during a pause, which a dead-letter policy counts, and skips no lost message; set SUBSCRIPTION`,
+        );
+    }
+    return { name, consumers, warnings };
+  };
+
+  const storeNowMs = async (): Promise<number> => {
+    const streams = withStoreTimeouts((await context.store()).streams, clock, storeTimeoutMs);
+    return (await streams.readClock?.()) ?? clock.nowMs();
+  };
+
+  /** @returns whether anything has changed; the subscriptions of this process then know of it */
+  const change = async (name: string, next: (directive: Directive) => Directive) => {
+    const parts = { store: (await context.store()).relayLeases, system, storeTimeoutMs };
+    const { before, after } = await changeDirective(parts, name, next);
+    await context.directives.read();
+    return JSON.stringify(before) !== JSON.stringify(after);
+  };
+
+  /** @returns whether every worker runs its stored work at once */
+  const wake = async (subscription: string, consumers: readonly string[]): Promise<boolean> => {
+    const woken = consumers.map((consumer) =>
+      wakeSubscription(context, delays, running, { consumer, subscription }).catch(
+        (error: unknown) => {
+          log.debug({ subscription, reason: textOf(error) }, 'wake-up not created');
+          return false;
+        },
+      ),
+    );
+    return !(await Promise.all(woken)).includes(false);
+  };
+
+  /** @throws INVALID_SETTINGS */
+  const checkPast = (what: string, atMs: number, nowMs: number): void => {
+    if (atMs > Math.max(nowMs, clock.nowMs()) + publishMarginMs)
+      throw invalid(
+        `${what} is ${new Date(atMs).toISOString()}, which is in the future; the database's time is ${new Date(nowMs).toISOString()}`,
+      );
+  };
+
+  return {
+    /** @throws NOT_FOUND, STORE_UNAVAILABLE */
+    async pause(subscription: string): Promise<SubscriptionChange> {
+      const [{ name, warnings }, nowMs] = await Promise.all([find(subscription), storeNowMs()]);
+      const isChanged = await change(name, (directive) => paused(directive, Math.floor(nowMs)));
+      if (isChanged) log.info({ subscription: name }, 'subscription paused by an operator');
+      return { subscription: name, isChanged, warnings };
+    },
+
+    /** @throws NOT_FOUND, STORE_UNAVAILABLE */
+    async resume(subscription: string): Promise<SubscriptionChange> {
+      const [nowMs] = await Promise.all([storeNowMs(), context.directives.read()]);
+      const isPaused = context.directives.of(shortName(subscription)).pausedMs !== undefined;
+      const { name, consumers, warnings } = await find(subscription, isPaused);
+      const isChanged = await change(name, (directive) => resumed(directive, Math.floor(nowMs)));
+      if (isChanged) log.info({ subscription: name }, 'subscription resumed by an operator');
+      if (!(await wake(name, consumers)) && isChanged)
+        warnings.push(
+          `the push service of ${name} could not be woken; what it has stored runs within a minute if it has a queue, and otherwise with its next push, tick or POST /sweep`,
+        );
+      return { subscription: name, isChanged, warnings };
+    },
+
+    /**
+     * Lets every stream continue past messages that were published before a time and never arrive.
+     * @returns in `waiting` the number of streams with parked messages, which are checked now
+     * @throws NOT_FOUND, INVALID_SETTINGS, STORE_UNAVAILABLE
+     */
+    async skipLost(
+      subscription: string,
+      { beforeMs, dryRun }: { readonly beforeMs?: number | undefined } & DryRun,
+    ): Promise<SubscriptionChange & { readonly beforeMs: number; readonly waiting: number }> {
+      const [{ name, consumers, warnings }, nowMs] = await Promise.all([
+        find(subscription),
+        storeNowMs(),
+      ]);
+      const lostBeforeMs = beforeMs ?? Math.ceil(nowMs);
+      checkPast('before', lostBeforeMs, nowMs);
+      const isChanged =
+        !dryRun && (await change(name, (directive) => ({ ...directive, lostBeforeMs })));
+      const cursors = withStoreTimeouts((await context.store()).cursors, clock, storeTimeoutMs);
+      let waiting = 0;
+      const dueAtMs = clock.nowMs() + (takesProductionPaths(context) ? effectiveWithinMs : 0);
+      for (const consumer of consumers)
+        await forEachConcurrently(
+          streamsAtOnce,
+          cursors.due(consumer, clock.nowMs() + postponedMs),
+          async (lowest) => {
+            waiting += 1;
+            if (!dryRun && lowest.dueAtMs > dueAtMs) await cursors.postpone(lowest, dueAtMs);
+          },
+        );
+      if (!dryRun) {
+        log.info({ subscription: name, lostBeforeMs }, 'lost messages skipped by an operator');
+        await wake(name, consumers);
+      }
+      return { subscription: name, isChanged, warnings, beforeMs: lostBeforeMs, waiting };
+    },
+
+    /**
+     * Handles the messages from a time on again. Once the workers know of the replay, it seeks the
+     * subscription.
+     * @throws NOT_FOUND, INVALID_SETTINGS, STORE_UNAVAILABLE, SERVICE_UNAVAILABLE
+     */
+    async replay(
+      subscription: string,
+      { fromMs, dryRun }: { readonly fromMs: number } & DryRun,
+    ): Promise<SubscriptionChange> {
+      const [{ name, warnings }, atMs] = await Promise.all([find(subscription), storeNowMs()]);
+      checkPast('from', fromMs, atMs);
+      const facts = factsOf(await resources.settings(subscription));
+      const refusal = replayRefusalOf(facts, fromMs, clock.nowMs());
+      if (refusal !== undefined) throw invalid(`${name} cannot be replayed: ${refusal}`);
+      if (dryRun) return { subscription: name, isChanged: false, warnings };
+      const waitMs = context.emulator && !takesProductionPaths(context) ? 0 : effectiveWithinMs;
+      const replay = { fromMs, atMs, untilMs: Math.max(atMs, clock.nowMs()) + waitMs };
+      await change(name, (directive) => ({ ...directive, replay }));
+      log.info({ subscription: name, fromMs }, 'replay requested by an operator');
+      if (waitMs > 0) await pause(clock, waitMs + publishMarginMs);
+      await broker.seek(subscription, fromMs - seekMarginMs).catch((error: unknown) => {
+        throw new ToolkitError(
+          'SERVICE_UNAVAILABLE',
+          `the seek failed, and streams that receive new messages wait for it; run the replay again: ${textOf(error)}`,
+          error,
+        );
+      });
+      return { subscription: name, isChanged: true, warnings };
+    },
+  };
+}

@@ -1,0 +1,33 @@
+import { shortName } from '../../shared/core/names.ts';
+import type { RetryOwner } from '../../shared/dead-letters/store.ts';
+import { createWakeUps } from '../background/wake-ups.ts';
+import type { RunningSubscription } from '../consume/subscription.ts';
+import type { RuntimeContext } from '../context/context.ts';
+import type { RuntimeDelays } from '../delays/delays.ts';
+import { endpointOf } from '../transports/push-subscription.ts';
+
+/**
+ * Makes a subscription run its stored work. A pull watches the store. A push service has CPU only in
+ * a request, so it is sent a wake-up.
+ * @returns whether the work starts at once
+ */
+export async function wakeSubscription<Transaction>(
+  context: RuntimeContext<Transaction>,
+  delays: RuntimeDelays<Transaction>,
+  running: ReadonlySet<RunningSubscription>,
+  { consumer, subscription }: RetryOwner,
+): Promise<boolean> {
+  const own = [...running].find(
+    (one) => one.consumer === consumer && shortName(one.name) === subscription,
+  );
+  if (own) return (await own.wakeNow?.()) ?? true;
+  const { delivery } =
+    (await context.registry()).subscriptions.find(
+      (one) => one.consumer === consumer && one.name === subscription,
+    ) ?? {};
+  if (delivery === 'pull') return true;
+  const push = await context.resources.pushConfig(subscription);
+  if (!push) return delivery === undefined;
+  const endpoint = async () => endpointOf(push);
+  return createWakeUps(context, { subscription, endpoint, delays, timers: undefined }).now();
+}

@@ -1,0 +1,92 @@
+import type { StreamSource } from '../core/message.ts';
+import type { Stored } from '../core/ports.ts';
+import { type Content, type DedupRecord, formatFault, isSameContent } from '../dedup/decide.ts';
+import { type Cursor, replayedFrom } from '../fifo/cursor.ts';
+import { stampMs } from '../outbox/decide-source.ts';
+import type { SubscriptionFacts } from '../transports/subscription.ts';
+import type { Replay } from './decide.ts';
+
+/** The seek begins this much earlier, because the publisher's database has its own clock. */
+export const seekMarginMs = 60_000;
+
+/** @returns why a subscription cannot be replayed from this time, if so */
+export function replayRefusalOf(
+  { retainAcked, retentionSeconds, topicRetentionSeconds = 0 }: SubscriptionFacts,
+  fromMs: number,
+  nowMs: number,
+): string | undefined {
+  const keptMs = Math.max(retainAcked ? retentionSeconds : 0, topicRetentionSeconds) * 1_000;
+  if (keptMs === 0)
+    return 'Pub/Sub deletes its messages once they are acked; to replay later ones, give the topic a message retention, or make the subscription retain acked messages';
+  const oldestMs = nowMs - keptMs + seekMarginMs;
+  return fromMs < oldestMs
+    ? `Pub/Sub keeps its messages only from ${new Date(oldestMs).toISOString()} on; choose a later time`
+    : undefined;
+}
+
+/**
+ * The write that lets a replayed message without a stream run again. The record of that run is newer
+ * than the replay, so further copies are duplicates.
+ */
+export function reopenedForReplay(
+  current: Stored<DedupRecord> | undefined,
+  content: Content,
+  { atMs }: Replay,
+  runId: string,
+): DedupRecord | undefined {
+  // Protection: a replay runs a message once.
+  if (!current || current.writtenAtMs >= atMs) return undefined;
+  const { record } = current;
+  const isFinished = record.state === 'done' || (record.state === 'failed' && record.givenUp);
+  if (!isFinished || formatFault(record) !== undefined || !isSameContent(record, content))
+    return undefined;
+  return {
+    ...record,
+    rev: record.rev + 1,
+    runId,
+    state: 'failed',
+    attempts: 0,
+    result: null,
+    ...(record.givenUp && { givenUp: null }),
+  };
+}
+
+/**
+ * Whether a message may be the first of its stream to arrive in a replay. A later message runs only
+ * after its predecessor, which has rewound the stream.
+ */
+export const mayRewind = ({ stamp, previous = 0 }: StreamSource, replay: Replay): boolean =>
+  stampMs(stamp) >= replay.fromMs && stampMs(previous) <= replay.untilMs;
+
+/** Whether a stream has found its first replayed message, or has moved on since it was rewound. */
+export const isRewound = ({ replay, last }: Cursor, { atMs }: Replay): boolean =>
+  replay?.atMs === atMs && (replay.isFinal || last > replay.last);
+
+/**
+ * Moves a cursor back for a replayed message. Messages arrive in any order, and each knows only when
+ * its predecessor was numbered. So the cursor is kept before the predecessor of every message that
+ * has arrived, and nothing runs until the first replayed message has come.
+ * @param first the first replayed sequence number, if the publisher's outbox has told it
+ */
+export function rewoundForReplay(
+  cursor: Cursor,
+  { sequence, source }: { readonly sequence: number; readonly source: StreamSource },
+  replay: Replay,
+  writeId: string,
+  first?: number,
+): Cursor | undefined {
+  if (isRewound(cursor, replay)) return undefined;
+  const hasEarlier = stampMs(source.previous ?? 0) >= replay.fromMs;
+  // Protection: a replayed stream waits for its first replayed message.
+  const wanted = first ?? (hasEarlier ? sequence - 1 : sequence);
+  const from = Math.min(Math.max(wanted, cursor.start), cursor.last + 1);
+  const isFinal = first !== undefined || !hasEarlier || from === cursor.start;
+  const isBegun = cursor.replay?.atMs === replay.atMs;
+  const marked = { replay: { atMs: replay.atMs, last: from - 1, isFinal } };
+  // A stream that has handled none of these messages stays as it is, even if it is blocked.
+  if (from > cursor.last)
+    return isBegun && !isFinal
+      ? undefined
+      : { ...cursor, rev: cursor.rev + 1, opId: writeId, runId: '', by: 0, ...marked };
+  return { ...replayedFrom(cursor, writeId, from), started: 0, ...marked };
+}

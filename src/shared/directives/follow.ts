@@ -1,0 +1,142 @@
+import { textOf } from '../core/errors.ts';
+import type { Log, RecordStore, System } from '../core/ports.ts';
+import { withTimeout } from '../core/time.ts';
+import type { WatchRelayLease } from '../outbox/store.ts';
+import {
+  type Directive,
+  type DirectivesRecord,
+  directivesIn,
+  directivesKey,
+  noDirective,
+  rereadMs,
+} from './decide.ts';
+
+type DirectiveSource = {
+  readonly relayLeases?: Pick<RecordStore<DirectivesRecord>, 'get'> | undefined;
+  readonly watchRelayLease?: WatchRelayLease | undefined;
+};
+
+type FollowParts = {
+  /** `undefined` while this process has no database. */
+  readonly store: () => Promise<DirectiveSource | undefined>;
+  readonly system: System;
+  readonly log: Log;
+};
+
+const readTimeoutMs = 5_000;
+/** A listener can stop responding without an error, so a busy worker also reads this often. */
+const checkListenerMs = 60_000;
+
+/**
+ * One process's copy of the directives, shared by all its subscriptions. A pull keeps the copy
+ * current with a listener. A receiver, which may have no CPU between requests, reads it in a request.
+ * While the store is unavailable, the last copy applies.
+ */
+export function followDirectives({ store, system: { clock }, log }: FollowParts) {
+  const listeners = new Set<() => void>();
+  let record: DirectivesRecord | undefined;
+  let directives = directivesIn(undefined);
+  /** Both clocks: one stops while a process is frozen, and the other can be set back. */
+  let readAt: { readonly nowMs: number; readonly monotonicMs: number } | undefined;
+  let reading: Promise<void> | undefined;
+  let hasFailed = false;
+  let changes = 0;
+  let watchers = 0;
+  let stopWatch: (() => void) | undefined;
+  let cancelRewatch: (() => void) | undefined;
+
+  const adopt = (next: DirectivesRecord | undefined): void => {
+    if (next?.rev === record?.rev && next?.opId === record?.opId) return;
+    record = next;
+    directives = directivesIn(next);
+    changes += 1;
+    for (const listener of listeners) listener();
+  };
+
+  const isOlderThan = (ms: number): boolean =>
+    !readAt ||
+    clock.monotonicMs() - readAt.monotonicMs >= ms ||
+    Math.abs(clock.nowMs() - readAt.nowMs) >= ms;
+
+  const watchIn = ({ watchRelayLease }: DirectiveSource): void => {
+    if (watchers === 0 || stopWatch || cancelRewatch || !watchRelayLease) return;
+    stopWatch = watchRelayLease(directivesKey, adopt, () => {
+      unwatch();
+      watchSoon();
+    });
+  };
+  const unwatch = (): void => {
+    stopWatch?.();
+    cancelRewatch?.();
+    stopWatch = undefined;
+    cancelRewatch = undefined;
+  };
+  const watchSoon = (): void => {
+    if (watchers === 0 || stopWatch) return;
+    cancelRewatch ??= clock.after(rereadMs, () => {
+      cancelRewatch = undefined;
+      void read();
+    });
+  };
+
+  const readNow = async (): Promise<void> => {
+    const source = await store();
+    const before = changes;
+    const stored = await source?.relayLeases?.get(directivesKey);
+    // A change that arrived during the read may be the newer one.
+    if (changes === before || (stored?.record.rev ?? 0) > (record?.rev ?? 0)) adopt(stored?.record);
+    if (source) watchIn(source);
+  };
+
+  const read = (): Promise<void> => {
+    if (reading !== undefined) return reading;
+    const begun = { nowMs: clock.nowMs(), monotonicMs: clock.monotonicMs() };
+    reading = withTimeout(clock, readTimeoutMs, 'get', readNow())
+      .then(
+        () => {
+          hasFailed = false;
+          readAt = begun;
+        },
+        (error: unknown) => {
+          log.debug({ reason: textOf(error) }, 'paused subscriptions not read');
+          hasFailed = true;
+          readAt = { nowMs: clock.nowMs(), monotonicMs: clock.monotonicMs() };
+          watchSoon();
+        },
+      )
+      .finally(() => {
+        reading = undefined;
+      });
+    return reading;
+  };
+
+  return {
+    of: (name: string): Directive => directives.get(name) ?? noDirective,
+    /** Reads the record now. It never rejects. */
+    read: (): Promise<void> => reading?.then(read) ?? read(),
+    /**
+     * Call it for each delivery.
+     * @returns a read that the delivery must wait for. During an outage no delivery waits.
+     */
+    check(): Promise<void> | undefined {
+      if (!isOlderThan(stopWatch ? checkListenerMs : rereadMs)) return undefined;
+      const ended = read();
+      return stopWatch || hasFailed ? undefined : ended;
+    },
+    /**
+     * @param isWatching keeps a listener on the store open, from the next read on
+     * @returns a function that ends the calls
+     */
+    onChange(listener: () => void, isWatching: boolean): () => void {
+      listeners.add(listener);
+      watchers += Number(isWatching);
+      return () => {
+        if (!listeners.delete(listener)) return;
+        watchers -= Number(isWatching);
+        if (watchers === 0) unwatch();
+      };
+    },
+    /** Resolves once a pull may start: the copy is current, and a listener keeps it so. */
+    started: async (): Promise<void> => (stopWatch ? undefined : read()),
+  };
+}

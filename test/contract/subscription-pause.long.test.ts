@@ -1,0 +1,150 @@
+import { expect, test } from 'vitest';
+import { commandConfig, withRuntime } from '../../src/cli/command-line/with-runtime.ts';
+import { runCli } from '../../src/cli/program.ts';
+import type { Toolkit } from '../../src/connect/api.ts';
+import { manualTime } from '../../src/entry/emulator.ts';
+import { connections, recorder } from '../support/connected.ts';
+import { post } from '../support/deployables.ts';
+import { served } from '../support/pushes.ts';
+
+const { connected, connectedAnew, emulator, environment, waitingKeys } = connections({
+  time: manualTime(),
+});
+
+const [minute, day] = [60_000, 86_400_000];
+const pass = async (ptk: Toolkit, ms: number) => {
+  await emulator().time.advance(ms);
+  await ptk.settled();
+};
+const stateOf = async (ptk: Toolkit) => (await ptk.health()).subscriptions[0]?.state;
+const keyed = (...keys: string[]) => keys.map((key) => ({ key, text: key }));
+
+async function createWithPolicy({ pubsub }: Toolkit, more: object = {}) {
+  for (const topic of ['orders', 'dead']) await pubsub.createTopic(topic);
+  await pubsub.createSubscription('dead', 'dead');
+  const deadLetterTopic = pubsub.topic('dead').name;
+  await pubsub.createSubscription('orders', 'crm', {
+    deadLetterPolicy: { deadLetterTopic, maxDeliveryAttempts: 5 },
+    ...more,
+  });
+}
+
+test('a pause stops running workers and later ones, and uses no delivery attempt', async () => {
+  const operator = await connectedAnew();
+  await createWithPolicy(operator);
+  const { got, handle, until } = recorder();
+  const first = await connected();
+  await first.subscribe('crm', handle);
+  await operator.subscriptions.pause('crm');
+  await expect.poll(() => stateOf(first)).toBe('paused');
+  await operator.publish('orders', keyed('a', 'b'));
+
+  for (let restart = 0; restart < 6; restart++) {
+    const later = await connected();
+    await later.subscribe('crm', handle);
+    expect(await stateOf(later)).toBe('paused');
+    await later.close();
+  }
+  await pass(operator, day);
+  const waiting = emulator().pubsub.messages(`projects/${operator.projectId}/subscriptions/crm`);
+  expect([got, waiting.map((one) => one.deliveryAttempts)]).toEqual([[], [0, 0]]);
+
+  await operator.subscriptions.resume('crm');
+  await until(2);
+  expect(got.toSorted()).toEqual(['a', 'b']);
+});
+
+test("a worker's own pause and the pause for all workers end separately", async () => {
+  const ptk = await connectedAnew();
+  const crm = await ptk.subscribe('crm', () => {});
+  await ptk.subscriptions.pause('crm');
+  crm.pause();
+  crm.resume();
+  expect(await stateOf(ptk)).toBe('paused');
+  crm.pause();
+  await ptk.subscriptions.resume('crm');
+  expect(await stateOf(ptk)).toBe('paused');
+  crm.resume();
+  expect(await stateOf(ptk)).not.toBe('paused');
+});
+
+test('pushes under a dead-letter policy are stored during a pause, and run once and in order', async () => {
+  const ptk = await connectedAnew();
+  const { got, handle, until } = recorder();
+  let listener: Parameters<typeof served>[0] = () => {};
+  const pushEndpoint = await served((...call) => listener(...call));
+  await createWithPolicy(ptk, { pushConfig: { pushEndpoint }, enableMessageOrdering: true });
+  ({ listener } = await ptk.receive('crm', handle, { token: 'platform' }));
+  await ptk.publish('orders', keyed('before'));
+  await until(1);
+
+  await ptk.subscriptions.pause('crm');
+  await ptk.publish('orders', [
+    ...keyed('before', 'plain'),
+    ...keyed('s1', 's2').map((one) => ({ ...one, stream: 's' })),
+    ...keyed('k1', 'k2').map((one) => ({ ...one, orderingKey: 'k' })),
+  ]);
+  await expect.poll(() => waitingKeys('crm')).toEqual([]);
+  await pass(ptk, 10 * minute);
+  expect(got).toEqual(['before']);
+
+  await ptk.subscriptions.resume('crm');
+  await pass(ptk, 2 * minute);
+  expect(got.toSorted()).toEqual(['before', 'k1', 'k2', 'plain', 's1', 's2']);
+  expect(got.filter((key) => /^k/.test(key))).toEqual(['k1', 'k2']);
+  expect(got.filter((key) => /^s/.test(key))).toEqual(['s1', 's2']);
+  expect([waitingKeys('dead'), await ptk.deadLetters.count()]).toEqual([[], 0]);
+});
+
+test('a receiver that starts during a pause rejects a push that no policy counts', async () => {
+  const operator = await connectedAnew();
+  await operator.subscribe('crm', () => {}).then((crm) => crm.close());
+  await operator.subscriptions.pause('crm');
+  const { got, handle } = recorder();
+  const { listener } = await (await connected()).receive('crm', handle, { token: 'platform' });
+  const body = { message: { messageId: '1', data: 'eA==' } };
+  expect([await post(await served(listener), body), got]).toEqual([429, []]);
+});
+
+test('a mistyped subscription is an error, and the command reports a repeated pause', async () => {
+  const ptk = await connectedAnew();
+  await ptk.subscribe('crm', () => {});
+  await ptk.settled();
+  await expect(ptk.subscriptions.pause('crn')).rejects.toThrow(
+    'subscription "crn" does not exist; this database knows ["crm"]',
+  );
+  const lines: string[] = [];
+  for (const verb of ['pause', 'pause', 'resume', 'resume'])
+    await runCli(['subscriptions', verb, 'crm'], environment(), (line) => lines.push(line));
+  expect(lines).toEqual([
+    'crm is paused: every worker stops within ten seconds',
+    'crm was paused already',
+    'crm is resumed',
+    'crm was not paused',
+  ]);
+});
+
+test('the registration sums the counts of all workers, and shows both kinds of pause', async () => {
+  const first = await connectedAnew();
+  const handle = ({ key }: { key?: string }) => {
+    if (key?.startsWith('bad')) throw new Error('down');
+  };
+  const options = { topic: 'orders', retry: { attempts: 1 } };
+  for (const [index, worker] of [first, await connected()].entries()) {
+    const crm = await worker.subscribe('crm', handle, options);
+    await worker.publish('orders', keyed(`a${index}`, `b${index}`, `bad${index}`));
+    await worker.settled();
+    await crm.close();
+    await worker.settled();
+  }
+  (await first.subscribe('crm', handle, options)).pause();
+  await first.subscriptions.pause('crm');
+  await first.settled();
+  const config = await commandConfig('statusCommand', {} as never, environment());
+  const [crm] = (await withRuntime(config, (runtime) => runtime.registry())).subscriptions;
+  expect(crm).toMatchObject({
+    pausedSinceMs: expect.any(Number),
+    isWorkerPaused: true,
+    activity: { lastHandledAtMs: expect.any(Number), buckets: [{ handled: 4, failed: 2 }] },
+  });
+});
