@@ -1,6 +1,6 @@
 import type { RelayLease } from '../outbox/decide.ts';
 
-/** A replay of a subscription (**wire**, protocol 7.3). Times are by the store's clock. */
+/** A replay of a subscription (**wire**, protocol 11.4). Times are by the store's clock. */
 export type Replay = {
   /** Messages from this time on are handled again. */
   readonly fromMs: number;
@@ -10,7 +10,7 @@ export type Replay = {
   readonly untilMs: number;
 };
 
-/** What operators have ordered for all workers of a subscription (**wire**, protocol 7). */
+/** What operators have ordered for all workers of a subscription (**wire**, protocol 11). */
 export type Directive = {
   /** Set during a pause. */
   readonly pausedMs?: number;

@@ -60,7 +60,10 @@ export function followDirectives({ store, system: { clock }, log }: FollowParts)
 
   const watchIn = ({ watchRelayLease }: DirectiveSource): void => {
     if (watchers === 0 || stopWatch || cancelRewatch || !watchRelayLease) return;
-    stopWatch = watchRelayLease(directivesKey, adopt, () => {
+    // An older record is either a late report, or the result of a restore.
+    const onNext = (next: DirectivesRecord | undefined) =>
+      (next?.rev ?? 0) < (record?.rev ?? 0) ? void read() : adopt(next);
+    stopWatch = watchRelayLease(directivesKey, onNext, () => {
       unwatch();
       watchSoon();
     });

@@ -41,7 +41,7 @@ type ReplayParts = {
 };
 
 /**
- * Makes a consumer forget that it has handled a message of a replay (protocol 7.3).
+ * Makes a consumer forget that it has handled a message of a replay (protocol 11.4).
  * @returns a function that resolves to a nack if the message must be redelivered first
  * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE
  */

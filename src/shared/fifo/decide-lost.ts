@@ -5,7 +5,7 @@ import type { DatedEntry } from '../outbox/store.ts';
 import type { Cursor } from './cursor.ts';
 import type { GapDelayState } from './options.ts';
 
-/** An operator's statement that a subscription has lost messages (protocol 7.2), for one gap. */
+/** An operator's statement that a subscription has lost messages (protocol 11.3), for one gap. */
 export type Loss = {
   /** Missing messages that were published before this time are lost. */
   readonly beforeMs: number;

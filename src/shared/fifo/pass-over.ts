@@ -50,7 +50,7 @@ type Publisher = { readonly source: StreamSource | undefined; readonly isOwn: bo
 
 /**
  * Skips the sequence numbers that a subscription can never receive: those that its filter excludes,
- * that predate it (protocol 4.13), or that an operator has declared lost (7.2).
+ * that predate it (protocol 4.13), or that an operator has declared lost (11.3).
  */
 export function createPassOver(
   layer: Omit<FifoLayer, 'passOver'>,
