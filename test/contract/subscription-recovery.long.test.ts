@@ -101,6 +101,17 @@ describe('replay', () => {
     },
   );
 
+  test('keeps a backlog that is older than the replay', async () => {
+    const ptk = await retaining();
+    await ptk.publish('orders', { key: 'early', text: 'early' });
+    await pass(ptk, hour);
+    await ptk.subscriptions.replay('crm', { from: now() });
+    const { got, handle } = recorder();
+    await ptk.subscribe('crm', handle);
+    await ptk.settled();
+    expect(got).toEqual(['early']);
+  });
+
   test('finds the first message of a stream behind a filter', async () => {
     const ptk = await retaining({ retainAckedMessages: true, filter: 'attributes.type = "a"' });
     const { got, handle } = recorder();

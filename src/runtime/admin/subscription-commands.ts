@@ -177,24 +177,35 @@ export function createSubscriptionCommands<Transaction>(
       subscription: string,
       { fromMs, dryRun }: { readonly fromMs: number } & DryRun,
     ): Promise<SubscriptionChange> {
-      const [{ name, warnings }, atMs] = await Promise.all([find(subscription), storeNowMs()]);
-      checkPast('from', fromMs, atMs);
+      const [{ name, warnings }, nowMs] = await Promise.all([find(subscription), storeNowMs()]);
+      checkPast('from', fromMs, nowMs);
       const facts = factsOf(await resources.settings(subscription));
       const refusal = replayRefusalOf(facts, fromMs, clock.nowMs());
       if (refusal !== undefined) throw invalid(`${name} cannot be replayed: ${refusal}`);
       if (dryRun) return { subscription: name, isChanged: false, warnings };
+      // A seek acks every earlier message, so it must not start after the backlog does.
+      const backlogMs = await broker.backlogStartMs?.(subscription).catch((error: unknown) => {
+        throw new ToolkitError(
+          'SERVICE_UNAVAILABLE',
+          `${name} was not replayed, because a snapshot must show where its backlog starts. That needs roles/pubsub.editor, and a backlog younger than 7 days: ${textOf(error)}`,
+          error,
+        );
+      });
       const waitMs = context.emulator && !takesProductionPaths(context) ? 0 : effectiveWithinMs;
+      const atMs = await storeNowMs();
       const replay = { fromMs, atMs, untilMs: Math.max(atMs, clock.nowMs()) + waitMs };
       await change(name, (directive) => ({ ...directive, replay }));
       log.info({ subscription: name, fromMs }, 'replay requested by an operator');
       if (waitMs > 0) await pause(clock, waitMs + publishMarginMs);
-      await broker.seek(subscription, fromMs - seekMarginMs).catch((error: unknown) => {
-        throw new ToolkitError(
-          'SERVICE_UNAVAILABLE',
-          `the seek failed, and streams that receive new messages wait for it; run the replay again: ${textOf(error)}`,
-          error,
-        );
-      });
+      await broker
+        .seek(subscription, Math.min(fromMs, backlogMs ?? fromMs) - seekMarginMs)
+        .catch((error: unknown) => {
+          throw new ToolkitError(
+            'SERVICE_UNAVAILABLE',
+            `the seek failed, and streams that receive new messages wait for it; run the replay again: ${textOf(error)}`,
+            error,
+          );
+        });
       return { subscription: name, isChanged: true, warnings };
     },
   };

@@ -46,7 +46,12 @@ export interface Broker {
   subscription(name: string): ReadSubscription;
   createSubscription(topic: string, name: string, settings: SubscriptionSettings): Promise<unknown>;
   setPushEndpoint?(name: string, endpoint: TaskEndpoint): Promise<unknown>;
-  /** Marks the messages that were published from this time on as not acked. */
+  /**
+   * The publish time of the oldest message that is not acked, or the present if there is none.
+   * Absent where a seek acks nothing.
+   */
+  backlogStartMs?(name: string): Promise<number>;
+  /** Marks the messages that were published from this time on as not acked, and all others as acked. */
   seek(name: string, atMs: number): Promise<unknown>;
   pull(name: string): Promise<NewPull>;
   /** Loads the code that the first publish would wait for. */
@@ -62,6 +67,9 @@ export const pubsubSettings = (projectId: string, emulatorHost: string | undefin
   ...withoutChannelz,
   ...(emulatorHost && { ...forEmulator, apiEndpoint: emulatorHost, emulatorMode: true }),
 });
+
+/** It counts from the publish time of the oldest message in the backlog. */
+const snapshotLifetimeMs = 7 * 86_400_000;
 
 type PubsubBrokerParts = {
   readonly projectId: string;
@@ -111,6 +119,17 @@ export function pubsubBroker({
       (await client()).createSubscription(topic, name, settings),
     setPushEndpoint: async (name, endpoint) =>
       (await client()).subscription(name).modifyPushConfig(pushConfigOf(endpoint)),
+    // Only the expiry of a snapshot reveals that time.
+    async backlogStartMs(name) {
+      const subscription = (await client()).subscription(name);
+      const [snapshot, { expireTime }] = await subscription.createSnapshot(
+        `ptk-${system.randomId()}`,
+      );
+      // A snapshot that is left behind expires by itself.
+      await snapshot.delete().catch(() => {});
+      if (!expireTime?.seconds) throw new Error('the snapshot has no expiry time');
+      return Number(expireTime.seconds) * 1_000 - snapshotLifetimeMs;
+    },
     seek: async (name, atMs) => (await client()).subscription(name).seek(new Date(atMs)),
     async pull(name) {
       const given = await client();

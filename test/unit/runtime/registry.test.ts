@@ -73,9 +73,8 @@ describe('reading the registry', () => {
   test.each<[SubscriptionRegistration['delivery'], number, string | undefined]>([
     ['pull', 14 * minuteMs, 'up'],
     ['pull', 15 * minuteMs, 'down'],
-    ['pull', 7 * dayMs, undefined],
-    ['push', 29 * dayMs, 'idle'],
-    ['push', 30 * dayMs, undefined],
+    ['pull', 400 * dayMs, 'down'],
+    ['push', 400 * dayMs, 'idle'],
   ])('a %s subscription last seen %i ms ago is %s', async (delivery, ageMs, status) => {
     expect((await read([subscribing({ delivery })], ageMs)).subscriptions[0]?.status).toBe(status);
   });

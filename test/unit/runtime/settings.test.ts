@@ -104,7 +104,7 @@ describe('readSettings', () => {
     ['DEDUP_ON_OUTAGE', 'local', 'closed, open'],
     ['DEDUP_EFFECTS', 'outside', 'internal, external'],
     ['FIFO_EARLY', 'hold', 'park, nack'],
-    ['FIFO_ON_POISON', 'skip', 'block, dead-letter, divert'],
+    ['FIFO_ON_POISON', 'skip', 'block, retry, dead-letter, divert'],
     ['FIFO_ON_NEW_EPOCH', 'ignore', 'block, follow'],
     ['FIFO_ON_GAP', 'tombstone', 'report, skip'],
     ['REDIS_CLUSTER', 'auto', 'on, off'],
