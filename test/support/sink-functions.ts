@@ -11,9 +11,11 @@ type Pushed = { readonly message: { readonly attributes: Readonly<Record<string,
 export type Answer = (key: string, earlier: number) => number | Promise<number>;
 type SubscriptionPlan = {
   readonly beforeSubscription?: (ptk: Toolkit) => Promise<unknown>;
+  readonly beforeStart?: (ptk: Toolkit) => Promise<unknown>;
   readonly ackDeadlineSeconds?: number;
   readonly isOrdered?: boolean;
   readonly filter?: string;
+  readonly maxDeliveryAttempts?: number;
 };
 
 /** An emulator in production mode for the tests of a file, each of which deploys a function. */
@@ -50,9 +52,16 @@ export function sinkFunctions() {
       pushConfig: { pushEndpoint: `http://127.0.0.1:${port}/` },
       ackDeadlineSeconds,
       filter,
+      ...(plan.maxDeliveryAttempts && {
+        deadLetterPolicy: {
+          deadLetterTopic: ptk.pubsub.topic('dead').name,
+          maxDeliveryAttempts: plan.maxDeliveryAttempts,
+        },
+      }),
       enableMessageOrdering: isOrdered,
       retryPolicy: { minimumBackoff: { nanos: 1e8 }, maximumBackoff: { nanos: 2e8 } },
     });
+    await plan.beforeStart?.(ptk);
     const settings = {
       ...environment(),
       ...(onPostgres && { STORE: 'postgres' }),

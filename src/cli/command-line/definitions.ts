@@ -853,7 +853,7 @@ Exit code 0: done; 1: a stream was not resumed or a task was not recreated, so r
       'skip-lost': subscriptionVerb(
         'lets all streams continue past messages that the subscription has lost',
         ['before', 'dry-run'],
-        'It also applies to streams that continue much later. A skipped message that still arrives becomes a dead letter. It is safe to interrupt and repeat.',
+        'It also applies to streams that continue much later. A skipped message that still arrives becomes a dead letter. It is safe to interrupt and repeat; repeat it if a message was being published at the time of the loss.',
         ['pubsub-toolkit subscriptions skip-lost crm', 'after a purge, expiry or recreation'],
       ),
       replay: subscriptionVerb(

@@ -9,6 +9,7 @@ import {
   isOrdered,
   minute,
   namesIn,
+  onB,
   oneHandlerPool,
   type Row,
   second,
@@ -32,6 +33,36 @@ export const lifecycleRows: readonly Row[] = [
       expect(calls).toEqual([]);
       subscribed.resume();
       await advance(minute);
+      await expectResult(abc);
+    },
+  },
+  {
+    title: 'no handler starts during a pause for all workers, also in a worker that starts later',
+    tier: 'nightly',
+    async run({ ptk, subscription, start, publish, advance, expectResult, newWorker, calls }) {
+      await start();
+      await ptk.subscriptions.pause(subscription);
+      await start(undefined, {}, await newWorker());
+      await publish(...abc);
+      await advance(minute);
+      expect(calls).toEqual([]);
+      await ptk.subscriptions.resume(subscription);
+      await advance(minute);
+      await expectResult(abc);
+    },
+  },
+  {
+    title: "with onPoison 'retry', a blocked stream continues in order once its handler works",
+    tier: 'nightly',
+    where: ({ order }) => order === 'stream',
+    async run({ ptk, start, publish, advance, expectResult }) {
+      let handle = onB(fail);
+      await start((call) => handle(call), { ...threeAttempts, fifo: { onPoison: 'retry' } });
+      await publish(...abc);
+      await advance(3 * minute);
+      expect(await ptk.streams.blocked()).toMatchObject([{ state: 'blocked', last: 1 }]);
+      handle = () => undefined;
+      await advance(3 * minute);
       await expectResult(abc);
     },
   },
