@@ -20,6 +20,7 @@ import { createSentMessages, type SentMessage } from '../publish/send.ts';
 import { refusalIfEarly } from './early-messages.ts';
 import type { ConsumerConfig } from './layers.ts';
 import type { StandardSchema } from './standard-schema.ts';
+import { timedExecutor } from './timing.ts';
 import { withValue } from './validation.ts';
 
 /** Writes what a handler sends into its transaction. */
@@ -43,7 +44,7 @@ export async function executorOf<Transaction>(
     send: (draft: SentMessage, source) =>
       write(transaction, consumer, () => sentMessage(draft, consumer, source)),
   });
-  return createExecutor({ consumer, system, log, ...(meter && { meter }) }, handler, {
+  const all: ExecutorOptions = {
     admission: createAdmission(system.clock, undefined, context.isolation),
     limit: runLimitOf({ consumer }, readOptions(dedupOptions, dedup, config.tuning)),
     pool: store?.handlerSlots,
@@ -56,7 +57,9 @@ export async function executorOf<Transaction>(
     countsNacks: retry !== undefined,
     errorDetails: errorDetails ?? config.errorDetails,
     ...options,
-  });
+  };
+  if (!meter) return createExecutor({ consumer, system, log }, handler, all);
+  return timedExecutor({ consumer, system, log, meter }, handler, all);
 }
 
 export type InputRules = {

@@ -1,5 +1,5 @@
 export type Metric = {
-  readonly kind: 'counter' | 'histogram';
+  readonly kind: 'counter' | 'histogram' | 'gauge';
   readonly unit?: string;
   readonly about: string;
   /** The upper bounds of a histogram's buckets. */
@@ -13,6 +13,18 @@ export type Metric = {
 export const latenessBoundsMs: readonly number[] = [
   1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000, 20_000, 30_000, 60_000, 120_000,
   300_000, 600_000, 1_800_000, 3_600_000, 7_200_000, 21_600_000, 43_200_000, 86_400_000,
+];
+
+/** From a fast handler to one that runs for the longest lease extension. */
+const handlerBoundsMs: readonly number[] = [
+  1, 2, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 30_000, 60_000, 120_000, 300_000,
+  600_000, 1_800_000, 3_600_000,
+];
+
+/** From a prompt delivery to the end of a subscription's default retention. */
+const latencyBoundsMs: readonly number[] = [
+  10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 30_000, 60_000, 300_000, 900_000,
+  3_600_000, 21_600_000, 86_400_000, 604_800_000,
 ];
 
 /** Every metric of the toolkit; attributes hold names and reasons, never a key or a payload. */
@@ -123,6 +135,71 @@ export const metrics = {
     kind: 'histogram',
     unit: 'ms',
     about: 'Duration of record store calls, by `call` and `outcome`',
+  },
+  'ptk.handler.duration': {
+    kind: 'histogram',
+    unit: 'ms',
+    about:
+      'Duration of handler calls with their middleware, by `subscription` and `outcome`: done, failed, deferred, rejected. A batch is one call',
+    bounds: handlerBoundsMs,
+  },
+  'ptk.message.latency': {
+    kind: 'histogram',
+    unit: 'ms',
+    about:
+      "Time from Pub/Sub's publish time until the message was handled successfully, retries and waits included, by `subscription`",
+    bounds: latencyBoundsMs,
+  },
+  // Exporters differ in whether they append a unit, unless the name already ends with it.
+  'ptk.subscription.blocked': {
+    kind: 'gauge',
+    about: 'Blocked streams',
+  },
+  'ptk.subscription.parked': {
+    kind: 'gauge',
+    about: 'Messages of streams that wait in the database for their turn',
+  },
+  'ptk.subscription.retrying': {
+    kind: 'gauge',
+    about: 'Messages that wait for another attempt, stored retries included',
+  },
+  'ptk.subscription.dead_letters': {
+    kind: 'gauge',
+    about:
+      'Stored dead letters; `subscription` is empty for those of delays, the outbox and removed subscriptions',
+  },
+  'ptk.subscription.oldest_wait_seconds': {
+    kind: 'gauge',
+    unit: 's',
+    about:
+      'How long the oldest parked, retrying or long-running message, or blocked stream, has waited',
+  },
+  'ptk.subscription.idle_seconds': {
+    kind: 'gauge',
+    unit: 's',
+    about: 'Time since a message was last handled; absent before the first',
+  },
+  'ptk.subscription.paused': {
+    kind: 'gauge',
+    about: '1 while the subscription is paused, otherwise 0',
+  },
+  'ptk.subscription.paused_seconds': {
+    kind: 'gauge',
+    unit: 's',
+    about: 'Time since the subscription was paused for all workers, otherwise 0',
+  },
+  'ptk.outbox.pending': {
+    kind: 'gauge',
+    about: 'Outbox entries that are not published yet',
+  },
+  'ptk.outbox.oldest_age_seconds': {
+    kind: 'gauge',
+    unit: 's',
+    about: 'Age of the oldest unpublished outbox entry, or 0',
+  },
+  'ptk.delay.pending': {
+    kind: 'gauge',
+    about: 'Delayed messages that are not published yet',
   },
 } as const satisfies Readonly<Record<string, Metric>>;
 

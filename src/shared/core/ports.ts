@@ -39,12 +39,26 @@ export type Log = {
 
 export type MetricAttributes = Readonly<Record<string, string>>;
 
+/** The current value of a gauge. */
+export type GaugeValue = {
+  readonly name: MetricName;
+  readonly attributes: MetricAttributes;
+  readonly value: number;
+};
+
 /**
- * Receives metrics. As in OpenTelemetry, a counter adds `value` (1 by default) and a histogram
- * records it.
+ * Receives metrics. As in OpenTelemetry, a counter adds `value` (1 by default), a histogram records
+ * it, and a gauge is set to it.
  */
 export interface Meter {
   record(name: MetricName, attributes: MetricAttributes, value?: number): void;
+  /**
+   * If present, gauges do not go to `record`, and the database is read only while `collect` is
+   * called. Each result replaces the previous one: a gauge that it lacks has no value any more.
+   * `collect` never rejects.
+   * @returns a function that ends the observation
+   */
+  observe?(collect: () => Promise<readonly GaugeValue[]>): () => void;
 }
 
 /** An opaque record version. Two versions are equal only if they come from the same write. */

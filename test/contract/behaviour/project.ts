@@ -20,7 +20,11 @@ export async function openProject(cell: Cell) {
       projectId,
       emulator,
       queues,
-      meter: { record: (name, attributes) => void metrics.push({ ...attributes, name }) },
+      meter: {
+        record: (name, attributes, value) => void metrics.push({ ...attributes, name, value }),
+        // Nobody collects the gauges, so they cost no reads.
+        observe: () => () => {},
+      },
       log: { debug: keep, info: keep, warn: keep, error: keep },
       ...options,
     });

@@ -189,7 +189,7 @@ describe('otelMeter', () => {
     const { record } = otelMeter(meter);
     const names = Object.keys(metrics) as (keyof typeof metrics)[];
     for (const name of [...names, ...names])
-      record(name, { kind: 'a' }, metrics[name].kind === 'histogram' ? 2.5 : undefined);
+      record(name, { kind: 'a' }, metrics[name].kind === 'counter' ? undefined : 2);
     record('ptk.dedup.handled', { kind: 'a' }, 5);
     expect(await counts()).toEqual({
       ...Object.fromEntries(names.map((name) => [`${name}{a}`, 2])),

@@ -13,7 +13,7 @@ function failWithCause(): never {
 export const reportingRows: readonly Row[] = [
   {
     title:
-      'a failure is logged once with its key, stream, attempt and causes, and each attempt is counted',
+      'a failure is logged once with its key, stream, attempt and causes, and each attempt is counted and timed',
     async run({ start, publish, advance, expectResult, calls, cell, stream, logged, metrics }) {
       await start(() => (calls.length === 1 ? failWithCause() : undefined));
       await publish('a');
@@ -27,6 +27,11 @@ export const reportingRows: readonly Row[] = [
       expect(outcomes.filter((outcome) => outcome === 'failed' || outcome === 'processed')).toEqual(
         ['failed', 'processed'],
       );
+      expect(metrics('ptk.handler.duration')).toMatchObject([
+        { outcome: 'failed' },
+        { outcome: 'done' },
+      ]);
+      expect(metrics('ptk.message.latency')).toHaveLength(1);
     },
   },
   {
