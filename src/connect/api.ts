@@ -22,6 +22,7 @@ import type { DelayState } from '../shared/delay/ledger.ts';
 import type { ReleaseTarget } from '../shared/delay/tasks.ts';
 import type { CommandOutcome, Forced, StreamStatus } from '../shared/fifo/commands.ts';
 import type { FifoParts, fifoOptions } from '../shared/fifo/options.ts';
+import type { Stats } from '../shared/overview/stats.ts';
 import type { RedisClient } from '../shared/redis/client.ts';
 import type { RetryNowResult } from '../shared/retries/decide-now.ts';
 import type { Database } from '../shared/store/database.ts';
@@ -651,6 +652,12 @@ export type Toolkit<Transaction = FirestoreTransaction> = {
    * never rejects, so it suits a liveness probe.
    */
   health(): Promise<Health>;
+  /**
+   * Counts the work that waits in the database, for all of its subscriptions. Each call reads the
+   * database; for monitoring, use the gauges (`docs/reference/metrics.md`).
+   * @throws STORE_UNAVAILABLE
+   */
+  stats(): Promise<Stats>;
   /**
    * For tests on the toolkit's emulator: resolves once everything that is due has been handled by
    * the connections of this process, including what their handlers publish. It does not wait for

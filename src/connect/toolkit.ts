@@ -90,7 +90,15 @@ export function toolkitOf<Transaction>(
 
   const calls: Pick<
     Toolkit<Transaction>,
-    'publish' | 'subscribe' | 'receive' | 'transaction' | 'tick' | 'flush' | 'settled' | 'retryNow'
+    | 'publish'
+    | 'subscribe'
+    | 'receive'
+    | 'transaction'
+    | 'tick'
+    | 'flush'
+    | 'settled'
+    | 'retryNow'
+    | 'stats'
   > = {
     publish: (async (
       topic: string,
@@ -123,6 +131,7 @@ export function toolkitOf<Transaction>(
         return runtime.retryNow({ consumer, key, attempts });
       });
     },
+    stats: runtime.stats,
     tick: runtime.tick,
     flush: runtime.flush,
     settled: (options) => runtime.settled(options),

@@ -145,6 +145,7 @@ export {
   type SequencerParts,
 } from '../shared/outbox/sequencer.ts';
 export type { StreamStore } from '../shared/outbox/store.ts';
+export type { Stats, SubscriptionStats } from '../shared/overview/stats.ts';
 export type { RetryNowResult } from '../shared/retries/decide-now.ts';
 export { type RetryTime, retry } from '../shared/retries/verdict.ts';
 export { deadLetterTopic, rejectedDeadLetters } from '../shared/transports/dead-letters.ts';

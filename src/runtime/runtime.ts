@@ -1,12 +1,15 @@
 import { failOwnCall, ToolkitError } from '../shared/core/errors.ts';
 import { shortName } from '../shared/core/names.ts';
 import type { UserHandler } from '../shared/execution/executor.ts';
+import { publicStatsOf } from '../shared/overview/stats.ts';
 import { pullOptions } from '../shared/transports/pull.ts';
 import { deadLetterCommandsOf } from './admin/dead-letter-commands.ts';
 import { createOperations } from './admin/operations.ts';
 import { createRetryNow } from './admin/retry-now.ts';
 import { createSubscriptionCommands } from './admin/subscription-commands.ts';
 import { createBackground } from './background/background.ts';
+import { createGauges } from './background/gauges.ts';
+import { statsOf } from './background/stats.ts';
 import { tick, workHandlerOf } from './background/tick.ts';
 import type { Config } from './config/config.ts';
 import { healthOf } from './consume/health.ts';
@@ -48,7 +51,8 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     [...receivers].find(({ name }) => shortName(name) === wakeUp.subscription)?.wake(wakeUp),
   );
   const subscriptions = new Set<RunningSubscription>();
-  const background = createBackground(context, delays, subscriptions);
+  const gauges = createGauges(context, () => statsOf(context, subscriptions));
+  const background = createBackground(context, delays, subscriptions, gauges.source);
   const platform = createPlatform(context, receivers, background.setTimers);
   const commits = createCommitPublisher(context, { ...background, ...platform });
   const publishing = createPublishing(
@@ -109,6 +113,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     await left;
     await Promise.all([
       context.meter.close(),
+      gauges.close(),
       registration.close(),
       publishing.close().finally(background.stop).finally(delays.close),
     ]);
@@ -222,6 +227,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
       await background.flush(Promise.allSettled([...inFlight]).then(publishing.flush));
     },
     health: () => healthOf(subscriptions, closeCalled.signal.aborted),
+    stats: () => whileOpen(async () => publicStatsOf(await statsOf(context, subscriptions))),
     settled: settling.settled,
     joinSettling: settling.join,
     startBackground: background.start,
@@ -248,6 +254,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
         await platform.pulls(subscription);
         context.dueWork.isRun = true;
         const running = await subscribe(contextOf(subscription), subscription, partsOf(handler));
+        gauges.startWithoutRelay();
         return added(running, subscription, 'pull');
       }),
     /** Handles the pushes of a subscription until it is closed. */

@@ -51,6 +51,7 @@ export function createBackground<Transaction>(
   context: RuntimeContext<Transaction>,
   delays: RuntimeDelays<Transaction>,
   subscriptions: ReadonlySet<RunningSubscription>,
+  gauges: DueSource,
 ) {
   const { config, ownWrites, system, log } = context;
 
@@ -164,6 +165,7 @@ export function createBackground<Transaction>(
       { ...stored, runDue: () => Promise.allSettled([creating]).then(stored.runDue) },
       expiry,
       ...streamExpiry,
+      gauges,
     ];
   };
   const sources = lazy(openSources);

@@ -2,7 +2,7 @@ import type { DocumentSnapshot } from '@google-cloud/firestore';
 import { attribute, encodeName, keyHashOf } from '../core/message.ts';
 import type { Entry } from '../outbox/decide.ts';
 import { entryIdOf } from '../outbox/store.ts';
-import type { EntryRow, LimitedRows, OutboxQueries } from '../store/inspection.ts';
+import type { CountQueries, EntryRow, LimitedRows, OutboxQueries } from '../store/inspection.ts';
 import { entryRowOf } from '../store/rows.ts';
 import { carriedDueAt, carriedIn, mayBeCarried } from './carried.ts';
 import { distinctDocuments, type Reader, rowsOf } from './inspect-reader.ts';
@@ -26,9 +26,15 @@ export const entryFields = [
 ];
 /** The counter of a compact stream may hold most of a megabyte. */
 const [mostCounters, mostCarried] = [10, 50];
+/** No index has the creation time, so the oldest entry is looked for among this many. */
+const sampledEntries = 10;
+/** A new entry is due before this; one that is due later has failed, and backs off. */
+const backingOffMs = 10_000;
 
-export function outboxQueries(reader: Reader): OutboxQueries {
-  const { collection, documents, list, first, some, page } = reader;
+export function outboxQueries(
+  reader: Reader,
+): OutboxQueries & Pick<CountQueries, 'countPendingEntries'> {
+  const { collection, documents, list, first, some, page, countIfIndexed } = reader;
   const outbox = collection('ptk-outbox');
   const entries = outbox.select(...entryFields);
 
@@ -54,7 +60,44 @@ export function outboxQueries(reader: Reader): OutboxQueries {
     return { rows: rows.slice(0, mostCarried), isMore: found.isMore || rows.length > mostCarried };
   }
 
+  async function pendingEntries(limit: number) {
+    const counted = await countIfIndexed(outbox.orderBy('nextAttemptAt'), limit);
+    if (!counted?.count) return counted && { ...counted, times: [] };
+    const byDueTime = entries.orderBy('nextAttemptAt');
+    const failing = byDueTime.startAt(new Date(reader.nowMs() + backingOffMs));
+    const samples = (counted.count > sampledEntries ? [byDueTime, failing] : [byDueTime]).map(
+      (query) => first(query, sampledEntries, ({ createdAtMs }) => createdAtMs),
+    );
+    return { ...counted, times: (await Promise.all(samples)).flat() };
+  }
+
+  async function carriedEntries(limit: number) {
+    const carrying = collection('ptk-streams').orderBy(carriedDueAt);
+    const counted = await countIfIndexed(carrying, limit);
+    // A database without this index has no messages in its counters.
+    if (!counted?.count) return { count: 0, isMore: false, times: [] };
+    const groups = await first(carrying, mostCounters, ({ writtenAtMs }, counter) => ({
+      size: readableCarried(counter).length,
+      writtenAtMs,
+    }));
+    return {
+      count: groups.reduce((sum, { size }) => sum + size - 1, counted.count),
+      isMore: counted.count > mostCounters,
+      times: groups.map(({ writtenAtMs }) => writtenAtMs),
+    };
+  }
+
   return {
+    async countPendingEntries(limit) {
+      const [own, carried] = await Promise.all([pendingEntries(limit), carriedEntries(limit)]);
+      if (!own) return undefined;
+      const [count, times] = [own.count + carried.count, [...own.times, ...carried.times]];
+      return {
+        count: Math.min(count, limit),
+        isMore: own.isMore || carried.isMore || count > limit,
+        sinceMs: times.length > 0 ? Math.min(...times) : undefined,
+      };
+    },
     async dueEntries(dueByMs, limit, after) {
       // Only pending entries have this timestamp.
       const due = entries.where('nextAttemptAt', '<=', new Date(dueByMs)).orderBy('nextAttemptAt');

@@ -16,7 +16,7 @@ import {
   storedRetryRowOf,
   withOpenRuns,
 } from '../store/run-rows.ts';
-import { retryOrderOf } from './due-order.ts';
+import { dueBy, retryOrderOf } from './due-order.ts';
 import { type Reader, rowsOf } from './inspect-reader.ts';
 
 /** All fields except `result`. */
@@ -54,7 +54,9 @@ const retryingIn = (records: Query, shards: readonly number[], nowMs: number): Q
     .where('retrying.untilAt', '>', new Date(nowMs))
     .orderBy('retrying.untilAt');
 
-export function recordQueries(reader: Reader): RecordQueries & Pick<CountQueries, 'countRetrying'> {
+export function recordQueries(
+  reader: Reader,
+): RecordQueries & Pick<CountQueries, 'countRetrying' | 'countStoredRetries'> {
   const { collection, documents, list, first, some, countIfIndexed, consumers, fetchNowMs } =
     reader;
   const records = collection('ptk-dedup');
@@ -119,6 +121,8 @@ export function recordQueries(reader: Reader): RecordQueries & Pick<CountQueries
     retryingRunsOf: async (consumer, limit) =>
       some(await retryingOf(selected, { consumer }), limit, retryingRowOf),
     countRetrying: async (limit, of) => countIfIndexed(await retryingOf(records, of), limit),
+    countStoredRetries: (owner, limit, dueByMs) =>
+      countIfIndexed(dueBy(collection('ptk-retries'), owner, dueByMs), limit),
     async storedRetries(limit, after) {
       const query = collection('ptk-retries')
         .where('retryOrder', '>', after ? retryOrderOf(after, Number.MAX_SAFE_INTEGER) : '')

@@ -61,7 +61,7 @@ const successor = (text: string): string => `${text}\0`;
 
 export function streamQueries(
   reader: Reader,
-): StreamQueries & Pick<CountQueries, 'countAllParked' | 'firstParkedAtMs'> {
+): StreamQueries & Pick<CountQueries, 'countAllParked' | 'firstParkedAtMs' | 'countBlocked'> {
   const { collection, documents, list, first, some, count, countIfIndexed, consumers } = reader;
   const counters = collection('ptk-streams');
   const cursors = collection('ptk-cursors');
@@ -137,5 +137,19 @@ export function streamQueries(
     countParked: ({ consumer, stream }, limit) => count(ofStream(consumer, stream), limit),
     countAllParked: (limit, of) => countIfIndexed(of ? byDueTime(of.consumer) : parked, limit),
     firstParkedAtMs: async (consumer) => (await parkedRows(byDueTime(consumer), 1))[0]?.parkedAtMs,
+    async countBlocked(limit, of) {
+      const all = cursors.where('blocked.since', '>=', new Date(0));
+      const begin = of && cursorPrefixOf(of.consumer, '');
+      // The index of `blocked.since` also holds the id, so no composite index is needed.
+      const own = begin
+        ? all.where(idField, '>=', begin).where(idField, '<', `${begin}${afterNames}`)
+        : all;
+      const ordered = own.orderBy('blocked.since').orderBy(idField);
+      const counted = await countIfIndexed(ordered, limit);
+      const [oldest] = counted?.count
+        ? await first(ordered.select('v', 'blocked'), 1, blockedRowOf)
+        : [];
+      return counted && { ...counted, sinceMs: oldest?.sinceMs };
+    },
   };
 }

@@ -16,7 +16,9 @@ import {
   subjectsOf,
   withUncounted,
 } from './decide.ts';
+import { type StoredRetries, withStored } from './decide-stored.ts';
 import type { Overview, OverviewRow, Totals } from './overview.ts';
+import { readStoredRetries } from './read-stored.ts';
 
 type OverviewOptions = {
   /** The `next` of the previous page. */
@@ -27,11 +29,18 @@ type OverviewOptions = {
   readonly reads?: number;
   /** Saves a query if the caller has just read the registry. */
   readonly registry?: Registry | undefined;
+  /**
+   * Counts up to `maxCountedInFull`, and includes all stored retries rather than the first overdue
+   * ones. The reads then grow with what is counted.
+   */
+  readonly isFull?: boolean;
 };
 
 /** The lists of running and retrying messages are this long. */
 const listed = 10;
 const maxRows = 50;
+/** Firestore bills 1,000 reads for a count this high. */
+export const maxCountedInFull = 1_000_000;
 
 /**
  * The totals alone, for badges: usually 7 reads with the default limit.
@@ -56,7 +65,12 @@ const totalsIn = ({ requested, overdue, ...totals }: Stock): Totals => ({
   retrying: withUncounted(totals.retrying, requested, countOf(overdue)),
 });
 
-async function readStock({ redis }: Sources, queries: Queries, limit: number): Promise<Stock> {
+async function readStock(
+  { redis }: Sources,
+  queries: Queries,
+  limit: number,
+  isFull = false,
+): Promise<Stock> {
   // This count comes first, because only the summary shows whether its index is missing.
   const dead = await queries.countDeadLetters({ state: 'dead' }, limit);
   const deadLetters = queries.summary().lacksIndex ? undefined : dead;
@@ -65,7 +79,7 @@ async function readStock({ redis }: Sources, queries: Queries, limit: number): P
     queries.countDeadLetters({ state: 'retrying' }, limit),
     queries.countAllParked(limit),
     queries.countDelayed(limit),
-    findOverdueRetries(queries, listed),
+    isFull ? { rows: [], isMore: false } : findOverdueRetries(queries, listed),
   ]);
   return { retrying, requested, overdue, parked, delayed, deadLetters };
 }
@@ -93,13 +107,15 @@ export async function readOverview(
   options: OverviewOptions = {},
 ): Promise<Overview> {
   const { store, redis } = sources;
-  const { after, reads = 140 } = options;
+  const { after, isFull = false, reads = isFull ? Number.POSITIVE_INFINITY : 140 } = options;
+  const most = isFull ? maxCountedInFull : maxCounted;
   const afterConsumer = after === undefined ? undefined : consumerOfPage(after);
   const [queries, runQueries] = [store.inspect.begin(), store.inspect.begin()];
-  const [registry, totals, running] = await Promise.all([
+  const [registry, totals, running, stored] = await Promise.all([
     options.registry ?? readRegistry(store),
-    readStock(sources, queries, maxCounted),
+    readStock(sources, queries, most, isFull),
     redis ? undefined : readRunning(runQueries),
+    isFull ? readStoredRetries(queries, most) : undefined,
   ]);
   const retrying = totals.retrying
     ? await queries.retryingRuns(listed)
@@ -130,9 +146,9 @@ export async function readOverview(
   );
   const subjects = all.slice(0, size);
   const counts = subjects.flatMap(() => counted);
-  const limit = limitWithin(reads - used() - subjects.length * oldestReads, counts, maxCounted);
+  const limit = limitWithin(reads - used() - subjects.length * oldestReads, counts, most);
 
-  const rowOf = createRows({ queries, registry, totals, running, retrying, limit });
+  const rowOf = createRows({ queries, registry, totals, running, retrying, stored, limit });
   const rows = await Promise.all(
     subjects
       .filter(({ consumer, registered }) => registered || !isOwnConsumer(consumer))
@@ -159,10 +175,12 @@ type RowParts = {
   readonly totals: Stock;
   readonly running: LimitedRows<Run> | undefined;
   readonly retrying: LimitedRows<Run>;
+  /** Only in a full overview. */
+  readonly stored: readonly StoredRetries[] | undefined;
   readonly limit: number;
 };
 
-function createRows({ queries, registry, totals, running, retrying, limit }: RowParts) {
+function createRows({ queries, registry, totals, running, retrying, stored, limit }: RowParts) {
   const part = async (total: Count | undefined, count: () => Promise<Count | undefined>) =>
     isAny(total) ? count() : total;
 
@@ -201,9 +219,16 @@ function createRows({ queries, registry, totals, running, retrying, limit }: Row
       countDeadLetters(subject),
     ]);
     const runs = hasRecords && running ? shareOf(running, consumer) : undefined;
-    const seenAtMs = [...(runs?.rows ?? []), ...shareOf(retrying, consumer).rows].map(
-      ({ firstSeenAtMs }) => firstSeenAtMs,
-    );
+    // The store-wide list may be filled by other consumers.
+    const ownRetrying =
+      stored && retrying.isMore && isAny(retries)
+        ? await queries.retryingRunsOf(consumer, listed)
+        : shareOf(retrying, consumer);
+    const ownStored = (stored ?? []).filter((one) => one.consumer === consumer);
+    const seenAtMs = [
+      ...[...(runs?.rows ?? []), ...ownRetrying.rows].map(({ firstSeenAtMs }) => firstSeenAtMs),
+      ...ownStored.flatMap(({ sinceMs }) => sinceMs ?? []),
+    ];
     const parkedAtMs = isAny(parked) ? await queries.firstParkedAtMs(consumer) : undefined;
     if (parkedAtMs !== undefined) seenAtMs.push(parkedAtMs);
     return {
@@ -211,7 +236,11 @@ function createRows({ queries, registry, totals, running, retrying, limit }: Row
       name,
       registered,
       running: runs && countOf(runs),
-      retrying: withUncounted(retries, requested, countOf(shareOf(totals.overdue, consumer))),
+      retrying: withUncounted(
+        withStored(retries, ownStored),
+        requested,
+        countOf(shareOf(totals.overdue, consumer)),
+      ),
       parked,
       delayed,
       deadLetters,

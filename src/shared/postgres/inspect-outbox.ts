@@ -1,18 +1,25 @@
 import { keyHashOf } from '../core/message.ts';
-import type { OutboxQueries } from '../store/inspection.ts';
+import type { CountQueries, OutboxQueries } from '../store/inspection.ts';
 import { entryRowOf } from '../store/rows.ts';
 import type { Reader } from './inspect-reader.ts';
 import { instant, raw, sql } from './sql.ts';
 import { entriesIn } from './streams.ts';
 import type { Tables } from './tables.ts';
 
-export function outboxQueries({ run, first, page }: Reader, tables: Tables): OutboxQueries {
+export function outboxQueries(
+  { run, first, page, waiting }: Reader,
+  tables: Tables,
+): OutboxQueries & Pick<CountQueries, 'countPendingEntries'> {
   const { outbox } = tables;
   const byPlace = { stream: 'text', epoch: 'bigint', seq: 'bigint' } as const;
   return {
     dueEntries(dueByMs, limit, after) {
       const due = sql`t.state = 'pending' AND t.due_at <= ${instant(dueByMs)}`;
       return page(outbox, due, { due_at: 'time' }, limit, after, entryRowOf);
+    },
+    countPendingEntries(limit) {
+      const pending = raw("t.state = 'pending' AND t.due_at IS NOT NULL ORDER BY t.due_at");
+      return waiting(outbox, raw('t.created_at'), pending, limit);
     },
     deadEntries: (limit, after) =>
       page(

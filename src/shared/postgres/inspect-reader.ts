@@ -2,7 +2,7 @@ import { errorCodeOf, malformed } from '../core/errors.ts';
 import { tryParseJson } from '../core/json.ts';
 import { consumerIn, encodeName } from '../core/message.ts';
 import { afterNames } from '../core/names.ts';
-import type { Count, ReadSummary, RowPage } from '../store/inspection.ts';
+import type { Count, ReadSummary, RowPage, Waiting } from '../store/inspection.ts';
 import { nameIn } from './decide.ts';
 import type { Row } from './driver.ts';
 import type { Server } from './server.ts';
@@ -122,6 +122,22 @@ export function createReader(server: Server) {
     return { count: Math.min(counted, limit), isMore: counted > limit };
   }
 
+  /** Like `count`, with the earliest value of a time column among the counted rows. */
+  async function waiting(
+    { name }: AnyTable,
+    since: Sql,
+    rest: Sql,
+    limit: number,
+  ): Promise<Waiting> {
+    const [row] = await run(
+      sql`SELECT count(*)::text AS count, ${millis('min(since)')} AS since_ms
+        FROM (SELECT ${since} AS since FROM ${name} t WHERE ${rest} LIMIT ${limit + 1}) counted`,
+    );
+    const counted = Number(row?.count);
+    const sinceMs = counted > 0 ? Math.floor(Number(row?.since_ms)) : undefined;
+    return { count: Math.min(counted, limit), isMore: counted > limit, sinceMs };
+  }
+
   /** Ids begin with the consumer, so this jumps from one consumer to the next. */
   async function consumers(
     { name }: AnyTable,
@@ -144,7 +160,7 @@ export function createReader(server: Server) {
   }
 
   const summary = (): ReadSummary => ({ reads, nowMs: nowMs(), lacksIndex: false });
-  return { run, some, first, page, byIds, count, consumers, nowMs, fetchNowMs, summary };
+  return { run, some, first, page, byIds, count, waiting, consumers, nowMs, fetchNowMs, summary };
 }
 
 /** A row that is not a record must not hide a page's other rows. */

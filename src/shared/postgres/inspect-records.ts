@@ -9,14 +9,14 @@ import {
 } from '../store/run-rows.ts';
 import { storedName } from './decide.ts';
 import type { Reader } from './inspect-reader.ts';
-import { instant, raw, sql } from './sql.ts';
+import { always, instant, raw, sql } from './sql.ts';
 import { hasId, storedOfRow } from './table.ts';
 import { ownerOf, type Tables } from './tables.ts';
 
 export function recordQueries(
   { some, first, byIds, count, consumers, fetchNowMs }: Reader,
   { dedup, duplicates, retries }: Tables,
-): RecordQueries & Pick<CountQueries, 'countRetrying'> {
+): RecordQueries & Pick<CountQueries, 'countRetrying' | 'countStoredRetries'> {
   async function retrying(consumer?: string) {
     const isRecent = sql`t.retrying_until > ${instant(await fetchNowMs())}`;
     return consumer === undefined
@@ -42,6 +42,10 @@ export function recordQueries(
     retryingRunsOf: async (consumer, limit) =>
       some(dedup, await retrying(consumer), limit, retryingRowOf),
     countRetrying: async (limit, of) => count(dedup, await retrying(of?.consumer), limit),
+    countStoredRetries(owner, limit, dueByMs) {
+      const isDue = dueByMs === undefined ? always : sql`t.due_at <= ${instant(dueByMs)}`;
+      return count(retries, sql`t.owner = ${ownerOf(owner)} AND ${isDue} ORDER BY t.due_at`, limit);
+    },
     storedRetries: (limit, after) =>
       first(
         retries,

@@ -15,7 +15,7 @@ import {
 import { nameIn, storedName } from './decide.ts';
 import { inStream } from './fifo.ts';
 import type { Reader } from './inspect-reader.ts';
-import { millis, raw, type Sql, sql } from './sql.ts';
+import { always, millis, raw, type Sql, sql } from './sql.ts';
 import { type Found, storedOfRow, type Table } from './table.ts';
 import type { Tables } from './tables.ts';
 
@@ -30,9 +30,9 @@ const withDueTime = <R>(table: Table<R>, dueMs: Sql): Table<R> => ({
 });
 
 export function streamQueries(
-  { run, some, first, byIds, count, consumers }: Reader,
+  { run, some, first, byIds, count, waiting, consumers }: Reader,
   tables: Tables,
-): StreamQueries & Pick<CountQueries, 'countAllParked' | 'firstParkedAtMs'> {
+): StreamQueries & Pick<CountQueries, 'countAllParked' | 'firstParkedAtMs' | 'countBlocked'> {
   const { streams, cursors } = tables;
   // A sweep postpones a message by its column alone.
   const parked = withDueTime(tables.parked, millis('t.due_at'));
@@ -111,6 +111,12 @@ export function streamQueries(
       count(parked, of ? byDueTime(of.consumer) : raw('true ORDER BY t.id'), limit),
     firstParkedAtMs: async (consumer) =>
       (await first(parked, byDueTime(consumer), 1, parkedRowOf))[0]?.parkedAtMs,
+    countBlocked(limit, of) {
+      // Not a range of ids, for which the planner might read all of the consumer's cursors.
+      const own = of ? sql`strpos(t.id, ${cursorPrefixOf(of.consumer, '')}) = 1` : always;
+      const rest = sql`t.blocked_at IS NOT NULL AND ${own} ORDER BY t.blocked_at`;
+      return waiting(cursors, raw('t.blocked_at'), rest, limit);
+    },
     countParked: ({ consumer, stream }, limit) =>
       count(parked, sql`${inStream(consumer, stream)} ${byPlace}`, limit),
   };

@@ -276,7 +276,8 @@ export type DuplicatesRow = {
 
 /** `key`: its key without a key rule; `undefined` for a timer, a task or a copy. */
 export type StoredRetryRow = RetryOwner &
-  Pick<RetryRecord, 'dueAtMs' | 'waitsUntilMs' | 'failures'> & { readonly key: string | undefined };
+  Pick<RetryRecord, 'dueAtMs' | 'waitsUntilMs' | 'failures'> &
+  Pick<Written, 'createdAtMs'> & { readonly key: string | undefined };
 
 export interface RecordQueries {
   /**
@@ -317,6 +318,9 @@ export interface RecordQueries {
   duplicates(afterMs: number, limit: number): Promise<LimitedRows<DuplicatesRow>>;
 }
 
+/** `sinceMs`: when the oldest began to wait; `undefined` if there is none. */
+export type Waiting = Count & { readonly sinceMs: number | undefined };
+
 /**
  * Each count costs one read for each 1,000 that it finds, and is `undefined` if its index is
  * missing. Without `of` it covers the whole store.
@@ -338,4 +342,17 @@ export interface CountQueries {
    * oldest. Costs one read.
    */
   firstParkedAtMs(consumer: string): Promise<number | undefined>;
+  /** A consumer's count costs as much as that of the whole store. */
+  countBlocked(limit: number, of?: { readonly consumer: string }): Promise<Waiting | undefined>;
+  /** The rows of `storedRetries` that one subscription has; with `dueByMs` only those due by then. */
+  countStoredRetries(
+    owner: RetryOwner,
+    limit: number,
+    dueByMs?: number,
+  ): Promise<Count | undefined>;
+  /**
+   * Pending outbox entries, due or not. Firestore reads only some of them: an older one may exist,
+   * and of many compact streams each counts as one entry.
+   */
+  countPendingEntries(limit: number): Promise<Waiting | undefined>;
 }

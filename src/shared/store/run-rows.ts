@@ -1,5 +1,4 @@
 import { consumerIn, keyOrIdOf, type Message } from '../core/message.ts';
-import type { Stored } from '../core/ports.ts';
 import { isReadable } from '../core/records.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import { noteIdOf, runOfNote } from '../dedup/open-runs.ts';
@@ -44,7 +43,7 @@ export function retryingRowOf(stored: Listed<DedupRecord>): RetryingRow | undefi
   };
 }
 
-export function storedRetryRowOf({ record }: Stored<RetryRecord>): StoredRetryRow {
+export function storedRetryRowOf({ record, createdAtMs }: Listed<RetryRecord>): StoredRetryRow {
   const { consumer, subscription, dueAtMs, waitsUntilMs, failures, message, isCopy } = record;
   const isMessage = isReadable(record) && message && subscription !== '' && !isCopy;
   const key = isMessage
@@ -54,7 +53,7 @@ export function storedRetryRowOf({ record }: Stored<RetryRecord>): StoredRetryRo
         attributes: JSON.parse(message.attributes),
       } as Message)
     : undefined;
-  return { consumer, subscription, dueAtMs, waitsUntilMs, failures, key };
+  return { consumer, subscription, dueAtMs, waitsUntilMs, failures, createdAtMs, key };
 }
 
 export function runningRowOf(stored: Listed<DedupRecord>): RunningRow | undefined {
