@@ -2,7 +2,13 @@ import { execFileSync, spawnSync } from 'node:child_process';
 
 /** Whether a command is on PATH, if need be by Debian's package of the same name. */
 export function installed(
-  command: 'redis-server' | 'valkey-server' | 'chromium' | 'chromium-headless-shell',
+  command:
+    | 'redis-server'
+    | 'valkey-server'
+    | 'chromium'
+    | 'chromium-headless-shell'
+    | 'prometheus'
+    | 'promtool',
 ): boolean {
   const isThere = () => spawnSync(command, ['--version']).status === 0;
   // Valkey's tests can be done without, and a list of packages takes long to fetch.

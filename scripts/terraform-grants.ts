@@ -230,6 +230,13 @@ export const libraryGrants: readonly Grant[] = [
     why: 'keys, streams, outbox, delayed messages, dead letters',
   },
   {
+    at: 'modules/library google_project_iam_member.metric_writer',
+    ...service,
+    who: 'NAME-service, with `alerts`',
+    which: '',
+    why: 'to export the metrics that the alerts query',
+  },
+  {
     at: 'modules/postgres google_project_iam_member.client',
     member: `\${each.value}`,
     who: 'NAME-service, with `postgres`',

@@ -13,5 +13,5 @@ runs:
     - shell: bash
       run: |
         sudo apt-get update
-        sudo apt-get install --yes --no-install-recommends redis-server postgresql pgbouncer
+        sudo apt-get install --yes --no-install-recommends redis-server postgresql pgbouncer prometheus
         echo "CHROMIUM=$(command -v google-chrome)" >> "$GITHUB_ENV"

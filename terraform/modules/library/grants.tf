@@ -55,6 +55,14 @@ resource "google_project_iam_member" "datastore_user" {
   }
 }
 
+resource "google_project_iam_member" "metric_writer" {
+  count = local.has_alerts ? 1 : 0
+
+  project = var.project_id
+  role    = "roles/monitoring.metricWriter"
+  member  = local.member
+}
+
 # --- Pub/Sub, and calls of the service --------------------------------------
 
 resource "google_pubsub_topic_iam_member" "dead_letter_agent" {

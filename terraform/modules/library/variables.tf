@@ -346,3 +346,26 @@ variable "drained" {
   default     = []
   nullable    = false
 }
+
+# --- alerts -----------------------------------------------------------------
+
+variable "alerts" {
+  description = "Creates alert policies on the service's gauges; null creates none. `notification_channels` are the full names of existing channels. The thresholds are the longest wait of a message, the age of the oldest outbox entry, and the length of a pause, by default 12 hours or half of the shortest retention."
+  type = object({
+    notification_channels = optional(list(string), [])
+    oldest_wait_seconds   = optional(number, 3600)
+    outbox_age_seconds    = optional(number, 600)
+    paused_seconds        = optional(number)
+  })
+  default = null
+
+  validation {
+    condition     = var.alerts == null ? true : alltrue([for channel in var.alerts.notification_channels : can(regex("^projects/[^/]+/notificationChannels/[^/]+$", channel))])
+    error_message = "Each value in alerts.notification_channels must be projects/PROJECT/notificationChannels/ID."
+  }
+
+  validation {
+    condition     = var.alerts == null ? true : alltrue([for seconds in compact([var.alerts.oldest_wait_seconds, var.alerts.outbox_age_seconds, var.alerts.paused_seconds]) : can(regex("^[0-9]+$", seconds))])
+    error_message = "Each threshold in alerts must be a whole number of seconds, 0 or more."
+  }
+}
