@@ -21,6 +21,36 @@ export const renderMetrics = (): string =>
           about,
         ]),
     ),
+    '## Gauges',
+    'The gauges show what `await ptk.stats()` returns, for all subscriptions of the database. They come from `connect`; the deployed functions and the low-level API report none.',
+    [
+      '- **Attributes.** Each gauge has `database`: the Firestore database, with `/PREFIX` if there is a collection prefix, or `postgres:SCHEMA`. Those of a subscription also have `subscription` and `consumer`.',
+      '- **One reporter.** The worker that holds a lease reads the database about once a minute. Each other worker reads only the lease, about every five minutes, and takes over if it is free. Collect from every worker, and aggregate with `max`.',
+      '- **Cost.** Without a meter, or while nothing collects from `otelMeter`, nothing is read. On Firestore a report takes one write and about 20 reads, plus three for each subscription. A backlog adds a sample, and one read for each 1,000 items in each count.',
+      "- **Unknown values.** A count that cannot be read has no gauge. A worker withdraws its gauges when it closes, loses the lease, or has not read the database for three minutes. OpenTelemetry's SDK cannot delete a series, so it is then NaN.",
+      "- **Push services.** Without CPU between requests, the instance that gets a tick reports. Schedule `ptk.work` every minute, and with a periodic exporter call the provider's `forceFlush()` after `ptk.tick()`.",
+      '- **Your own meter.** `record(name, attributes, value)` receives each gauge about once a minute; discard a value after three minutes. To be asked instead, add `observe(collect)`: call `collect()` for each export, and replace all gauges with its result.',
+      "- **Limits.** Counts stop at 1,000,000. Ages come from samples, so a large backlog may hold an older item. If a subscription has more than 25 stored retries and timers of streams, and of both kinds, `retrying` is an estimate. Pub/Sub's own backlog is not included.",
+    ].join('\n'),
+    '## Alerts',
+    "The package contains Prometheus rules in `terraform/prometheus-rules.yml`; add the file to `rule_files`. Terraform's library module creates the same [alerts in Cloud Monitoring](../../terraform/modules/library/README.md#alerts).",
+    table(
+      ['Alert', 'Fires when'],
+      [
+        ['`PtkBlockedStreams`', 'A stream is blocked'],
+        ['`PtkDeadLetters`', 'A dead letter is stored'],
+        ['`PtkOldWait`', 'For five minutes, the oldest wait has exceeded one hour'],
+        [
+          '`PtkOldOutbox`',
+          'For five minutes, the oldest outbox entry has been older than ten minutes',
+        ],
+        [
+          '`PtkLongPause`',
+          "A subscription has been paused for all workers for 12 hours. Keep this below the subscription's retention",
+        ],
+        ['`PtkGaugesAbsent`', 'No worker has reported for 15 minutes'],
+      ],
+    ),
     '## Release service on App Engine',
     "The App Engine archive does not include an OpenTelemetry SDK. To export its metrics, [add a module](../deploy.md) that starts an SDK, along with the SDK's packages. Then add `NODE_OPTIONS: --import ./telemetry.mjs` to `env_variables` in `app.yaml`.",
   );
