@@ -74,8 +74,12 @@ test('stats counts what waits for each subscription of the database, from any pr
 test('the process that handles a subscription knows at once when it last did, and every process sees a pause', async () => {
   const worker = await connectedAnew();
   await worker.subscribe('crm', () => {}, { topic: 'orders' });
-  await worker.publish('orders', { key: 'a', text: '' });
-  await worker.settled();
+  // The registry may have the first message, but gets the second only minutes later.
+  for (const key of ['a', 'b']) {
+    await time.advance(10_000);
+    await worker.publish('orders', { key, text: '' });
+    await worker.settled();
+  }
   expect((await worker.stats()).subscriptions).toEqual([
     { name: 'crm', ...idle, lastHandledAt: new Date(time.nowMs()) },
   ]);
