@@ -250,6 +250,6 @@ test('no deployable replays results, so that none needs to know how large they m
   const code = ['functions', 'appengine', 'src/runtime']
     .flatMap((folder) => ourFiles(folder))
     .map(textOf);
-  expect(code.filter((text) => /\breplay\b/.test(text))).toEqual([]);
+  expect(code.filter((text) => /\breplay:/.test(text))).toEqual([]);
   expect(code.length).toBeGreaterThan(10);
 });

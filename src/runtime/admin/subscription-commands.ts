@@ -7,9 +7,9 @@ import {
   paused,
   resumed,
 } from '../../shared/directives/decide.ts';
-import { replayRefusalOf, seekMarginMs } from '../../shared/directives/decide-replay.ts';
 import { changeDirective } from '../../shared/directives/store.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
+import { replayRefusalOf, seekMarginMs } from '../../shared/replay/decide.ts';
 import { factsOf } from '../../shared/transports/subscription.ts';
 import { takesProductionPaths } from '../config/emulation.ts';
 import type { RunningSubscription } from '../consume/subscription.ts';

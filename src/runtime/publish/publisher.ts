@@ -59,13 +59,16 @@ export function createPublishing<Transaction>(
       system,
       log,
       mode,
-      keepRejected: keepRejectedOf(context),
       onLeft(entries) {
         leftCount += 1;
         context.ownWrites.left(entries, mode === 'compact');
       },
     };
-    return { store, sequencer: createRuntimeSequencer(parts, await context.origin()) };
+    const keepRejected = keepRejectedOf(context);
+    return {
+      store,
+      sequencer: createRuntimeSequencer({ ...parts, keepRejected }, await context.origin()),
+    };
   });
   const orderingKeys = createOrderingKeys(context);
   const checkSchema = createSchemaCheck(context);

@@ -16,8 +16,8 @@ export type Loss = {
 };
 
 /** Whether a stream may have a lost message ahead of its cursor. It needs no read. */
-export const mayHaveLost = ({ epoch, recent }: Cursor, lostBeforeMs: number | undefined): boolean =>
-  lostBeforeMs !== undefined && Math.max(epoch, recent.at(-1)?.originMs ?? 0) <= lostBeforeMs;
+export const mayHaveLost = ({ epoch, recent }: Cursor, lostBeforeMs: number): boolean =>
+  Math.max(epoch, recent.at(-1)?.originMs ?? 0) <= lostBeforeMs;
 
 type LossFacts = {
   readonly beforeMs: number;

@@ -86,7 +86,10 @@ export function createPassOver(
     // A resume does not move the cursor, but it clears the attempts of a message that has arrived.
     commanded <= (tried?.seq === last + 1 ? last : last + 1);
 
-  const hasLoss = (cursor: Cursor) => mayHaveLost(cursor, directive().lostBeforeMs);
+  const hasLoss = (cursor: Cursor): boolean => {
+    const { lostBeforeMs } = directive();
+    return lostBeforeMs !== undefined && mayHaveLost(cursor, lostBeforeMs);
+  };
   const mayJoinOrHaveLost = (cursor: Cursor) =>
     hasLoss(cursor) || mayJoin(cursor, membership.existedMs() ?? Number.POSITIVE_INFINITY);
 

@@ -7,11 +7,10 @@ import type { PendingEntry, StreamStore } from './store.ts';
  */
 export type KeepRejected = (message: Message, detail: string) => Promise<void>;
 
-type RejectedParts = {
-  readonly streams: StreamStore;
-  /** Without it, the body stays in the outbox. */
-  readonly keepRejected?: KeepRejected | undefined;
-};
+/** Only the runtime passes it. Without it, a rejected body stays in the outbox. */
+export type KeepsRejected = { readonly keepRejected?: KeepRejected | undefined };
+
+type RejectedParts = KeepsRejected & { readonly streams: StreamStore };
 
 /** A retry of the dead letter publishes it to `ptk-target`, under a new sequence number. */
 const letterOf = ({ id, entry: { topic, key, epoch, seq, message } }: PendingEntry): Message => ({

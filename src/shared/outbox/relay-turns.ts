@@ -20,7 +20,7 @@ import {
   publishTombstoneFor,
   requestsOf,
 } from './publishing.ts';
-import { endRejected, type KeepRejected } from './rejected.ts';
+import { endRejected, type KeepsRejected } from './rejected.ts';
 import type { PendingEntry, StreamStore } from './store.ts';
 
 export type RelayParts = {
@@ -29,8 +29,6 @@ export type RelayParts = {
   readonly publisher: Publisher;
   readonly system: System;
   readonly log: Log;
-  /** Set by `connect`: rejected entries become dead letters. Otherwise they keep their bodies. */
-  readonly keepRejected?: KeepRejected | undefined;
   readonly options?: Partial<Options<typeof outboxOptions>>;
 };
 
@@ -38,7 +36,7 @@ export type RelayParts = {
  * Resolves a relay's options and wraps its ports. Store calls need timeouts: the lease keeps being
  * renewed, so a hung call would hold its stream forever.
  */
-export function resolveRelayParts(given: RelayParts) {
+export function resolveRelayParts(given: RelayParts & KeepsRejected) {
   const options = readOptions(outboxOptions, given.options);
   const system = withStoreClock(given.streams, given.system);
   const streams = withStoreTimeouts(given.streams, system.clock, options.storeTimeoutMs);
@@ -367,7 +365,7 @@ function noteDenial(
 
 /** Logs, stores and counts a publish failure. @returns the entry's back-off, or 0 if it is dead */
 async function noteFailure(
-  parts: RelayParts,
+  parts: RelayParts & KeepsRejected,
   pending: PendingEntry,
   error: unknown,
   turn: RelayTurn,

@@ -28,12 +28,13 @@ import {
 } from './outbox.ts';
 import { markDead, publishInOrder } from './publish-group.ts';
 import { countThatFits, createMarker } from './publishing.ts';
+import type { KeepsRejected } from './rejected.ts';
 import { createStreamRelay, type RelayParts, resolveRelayParts } from './relay-turns.ts';
 import { entryIdOf, type StreamStore } from './store.ts';
 
 export type SequencerParts<Transaction = unknown> = Pick<
   RelayParts,
-  'publisher' | 'log' | 'options' | 'keepRejected'
+  'publisher' | 'log' | 'options'
 > &
   DraftParts & {
     readonly streams: StreamStore<Transaction>;
@@ -145,7 +146,7 @@ export function createSequencer<Transaction = unknown>(
  * package.
  */
 export function createRuntimeSequencer<Transaction>(
-  parts: SequencerParts<Transaction>,
+  parts: SequencerParts<Transaction> & KeepsRejected,
   origin?: StreamOrigin<Transaction>,
 ): Sequencer<Transaction> & { enqueue(unnumbered: Unnumbered): Promise<Sequenced> } {
   checkParts('createSequencer', parts, {

@@ -1,17 +1,22 @@
 import type { StreamSource } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
 import { type Content, type DedupRecord, formatFault, isSameContent } from '../dedup/decide.ts';
+import type { Replay } from '../directives/decide.ts';
 import { type Cursor, replayedFrom } from '../fifo/cursor.ts';
 import { stampMs } from '../outbox/decide-source.ts';
-import type { SubscriptionFacts } from '../transports/subscription.ts';
-import type { Replay } from './decide.ts';
 
 /** The seek begins this much earlier, because the publisher's database has its own clock. */
 export const seekMarginMs = 60_000;
 
+type Retention = {
+  readonly retainAcked: boolean;
+  readonly retentionSeconds: number;
+  readonly topicRetentionSeconds: number | undefined;
+};
+
 /** @returns why a subscription cannot be replayed from this time, if so */
 export function replayRefusalOf(
-  { retainAcked, retentionSeconds, topicRetentionSeconds = 0 }: SubscriptionFacts,
+  { retainAcked, retentionSeconds, topicRetentionSeconds = 0 }: Retention,
   fromMs: number,
   nowMs: number,
 ): string | undefined {

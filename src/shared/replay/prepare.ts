@@ -13,12 +13,12 @@ import { warnOnce } from '../core/warn-once.ts';
 import { type KeyLayer, validWorkOf } from '../dedup/dedup.ts';
 import { dedupIdOf } from '../dedup/run.ts';
 import { readKeyOf } from '../dedup/senders.ts';
+import type { Replay } from '../directives/decide.ts';
 import { type Cursor, cursorKeyOf, cursorOf, freshCursor, originOf } from '../fifo/cursor.ts';
 import type { StartAt } from '../fifo/decide.ts';
 import { streamLeaseRemainingMs } from '../fifo/decide.ts';
 import { cursorNamesOf } from '../fifo/stream-names.ts';
-import type { Replay } from './decide.ts';
-import { isRewound, mayRewind, reopenedForReplay, rewoundForReplay } from './decide-replay.ts';
+import { isRewound, mayRewind, reopenedForReplay, rewoundForReplay } from './decide.ts';
 
 type ReplayParts = {
   readonly consumer: string;
