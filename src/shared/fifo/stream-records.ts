@@ -3,6 +3,9 @@ import type { Counter } from '../outbox/decide.ts';
 import type { OriginReads } from '../outbox/origin.ts';
 import type { Cursor } from './cursor.ts';
 
+/** Sorts after every character of an id. */
+export const afterIds = '\x7f';
+
 export type Listed<R> = Stored<R> & { readonly id: string };
 
 /** Records that can be listed by id and deleted. @throws STORE_UNAVAILABLE */

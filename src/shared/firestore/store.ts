@@ -18,6 +18,7 @@ import { firestorePayloadStore } from './payloads.ts';
 import { firestoreProbeStore } from './probes.ts';
 import { firestoreRecordStore, recordStoreFactory, storedOf } from './records.ts';
 import { firestoreRetryStore } from './retries.ts';
+import { firestoreScans } from './scans.ts';
 import { checkFirestoreSetup } from './setup.ts';
 import { firestoreStreamRecords } from './stream-records.ts';
 import { firestoreStreamStore } from './streams.ts';
@@ -81,6 +82,7 @@ export function firestoreStore(
     payloads: firestorePayloadStore(db, clock, prefix),
     lateness: firestoreLatenessStore(db, prefix),
     inspect: firestoreInspection(db, clock, prefix),
+    scans: firestoreScans(db, clock, prefix),
     probes: firestoreProbeStore(db, clock, prefix),
     afterCommit: (transaction, work) =>
       afterCommit(transaction, isHandlerTransaction(transaction) ? async () => void work() : work),

@@ -402,7 +402,10 @@ export function firestoreStreamStore(
   };
 }
 
-const withAttributes = <E extends Partial<Entry>>(entry: E, change: typeof attributesOf): E => ({
+export const withAttributes = <E extends Partial<Entry>>(
+  entry: E,
+  change: typeof attributesOf,
+): E => ({
   ...entry,
   ...(entry.attributes && { attributes: change(entry.attributes) }),
   ...(entry.message?.attributes && {

@@ -13,6 +13,7 @@ import { postgresPayloadStore } from './payloads.ts';
 import { postgresProbeStore } from './probes.ts';
 import { postgresRecordStore } from './records.ts';
 import { postgresRelays } from './relays.ts';
+import { postgresScans } from './scans.ts';
 import { checkBroker, checkSchema } from './schema.ts';
 import { serverOf } from './server.ts';
 import { postgresServiceStore } from './services.ts';
@@ -64,6 +65,7 @@ export function postgresStore<Client extends Queryable>(
     payloads: postgresPayloadStore(server, tables),
     lateness: postgresLatenessStore(server, tables),
     inspect: postgresInspection(server, tables),
+    scans: postgresScans(server, tables),
     probes: postgresProbeStore(server, tables),
     transaction: postgresTransaction(server),
     afterCommit(transaction, work) {

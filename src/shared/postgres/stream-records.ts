@@ -1,36 +1,19 @@
-import type { ListedRecords, StreamRecords } from '../fifo/stream-records.ts';
+import type { StreamRecords } from '../fifo/stream-records.ts';
 import { storedName } from './decide.ts';
 import type { Queryable } from './driver.ts';
+import { listedRecords } from './listed-records.ts';
 import type { Server } from './server.ts';
 import { sql } from './sql.ts';
-import { hasId, storedOfRow, type Table } from './table.ts';
+import { hasId, storedOfRow } from './table.ts';
 import type { Tables } from './tables.ts';
 import { transactionScopeOf } from './transaction-scope.ts';
-
-/** Sorts after every character of an id. */
-const afterIds = '\x7f';
 
 export function postgresStreamRecords(server: Server, tables: Tables): StreamRecords<Queryable> {
   const runIn = (transaction: Queryable | undefined) =>
     transaction ? transactionScopeOf(transaction).run : server.run;
-  const listed = <R>(table: Table<R>): ListedRecords<R> => ({
-    async list(prefix, limit, after) {
-      const from = after ? sql`t.id > ${after}` : sql`t.id >= ${prefix}`;
-      const found = await table.select(
-        sql`${from} AND t.id < ${prefix + afterIds} AND t.record IS NOT NULL ORDER BY t.id LIMIT ${limit}`,
-      );
-      return found.map((one) => ({ ...storedOfRow(one), id: one.id }));
-    },
-    async remove(id, version) {
-      // A transaction that has locked the row is about to change it.
-      const isUnchanged = sql`t.id IN (SELECT t.id FROM ${table.name} t
-        WHERE ${hasId([id])} AND t.version::text = ${version} FOR UPDATE SKIP LOCKED)`;
-      return (await server.run(table.remove([id], isUnchanged))).length > 0;
-    },
-  });
   return {
-    counters: listed(tables.streams),
-    cursors: listed(tables.cursors),
+    counters: listedRecords(server, tables.streams),
+    cursors: listedRecords(server, tables.cursors),
     relayRecord: async (key, transaction) =>
       storedOfRow((await tables.relays.select(hasId([key]), { run: runIn(transaction) }))[0]),
     async delays(keys, transaction) {

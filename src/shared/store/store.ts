@@ -18,6 +18,7 @@ import type { RetryStore } from '../retries/store.ts';
 import type { ServiceRecord, ServiceStore } from '../services/store.ts';
 import type { Inspection } from './inspection.ts';
 import type { ProbeStore } from './probes.ts';
+import type { RecordScans } from './scans.ts';
 
 export const isolationLevels = ['read committed', 'repeatable read', 'serializable'] as const;
 export type Isolation = (typeof isolationLevels)[number];
@@ -81,6 +82,7 @@ export interface Store<Transaction> extends KeyStore {
   readonly payloads: PayloadStore;
   readonly lateness: LatenessStore;
   readonly inspect: Inspection;
+  readonly scans: RecordScans;
   /** Absent where `doctor --live` cannot run. */
   readonly probes?: ProbeStore;
   /**

@@ -1,0 +1,24 @@
+import type { CollectionReference } from '@google-cloud/firestore';
+import { afterIds, type ListedRecords } from '../fifo/stream-records.ts';
+import { unlessConflict, withStoreErrors } from './errors.ts';
+import { idField, recordsIn } from './records.ts';
+import { unchangedSince } from './versions.ts';
+
+/** @param fields the fields to read; all by default */
+export function listedRecords<R>(
+  collection: CollectionReference,
+  fields?: readonly string[],
+): ListedRecords<R> {
+  return {
+    async list(begin, limit, after) {
+      const all = (fields ? collection.select(...fields) : collection).orderBy(idField);
+      const from = after ? all.startAfter(after) : begin ? all.startAt(begin) : all;
+      const range = begin ? from.endBefore(`${begin}${afterIds}`) : from;
+      return recordsIn<R>(await withStoreErrors(() => range.limit(limit).get()));
+    },
+    remove: async (id, version) =>
+      (await unlessConflict(() =>
+        collection.doc(id).delete(unchangedSince(collection.firestore, version)),
+      )) !== undefined,
+  };
+}
