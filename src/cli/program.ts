@@ -28,6 +28,8 @@ const runners: Runners = {
     (await import('./migrate.ts')).runMigrate(call, environment, print),
   restored: async (call, { environment, print }) =>
     (await import('./restored.ts')).runRestored(call, environment, print),
+  erase: async (call, context) => (await import('./erase.ts')).runErase(call, context),
+  consumer: async (call, context) => (await import('./erase.ts')).runConsumer(call, context),
   emulator: async (call, { environment, print }) =>
     (await import('./emulator.ts')).runEmulator(call, environment, print),
   console: async (call, { environment, print }) =>

@@ -72,6 +72,8 @@ const uses: readonly (readonly [string, string])[] = [
   ['status', '1: project shop (emulator)'],
   ['message invoice-9', '1: Nothing is stored under invoice-9'],
   ['restored', 'Recorded the restore at'],
+  ['erase --key invoice-9', '0: This database holds no body'],
+  ['consumer remove crm', 'holds nothing of consumer crm'],
   ['migrate --print', 'CREATE SCHEMA "pubsub_toolkit"'],
   ['completion bash', '0: # bash completion for pubsub-toolkit'],
   ['help', '0: Usage: pubsub-toolkit'],

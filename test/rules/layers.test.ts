@@ -13,7 +13,7 @@ import {
 const layers = {
   core: /^src\/shared\/core\//,
   feature:
-    /^src\/shared\/(batch|dead-letters|dedup|diagnosis|directives|execution|fifo|delay|outbox|overview|keys|redrive|replay|retries|scheduling|services|store|wake)\//,
+    /^src\/shared\/(batch|dead-letters|dedup|diagnosis|directives|erase|execution|fifo|delay|outbox|overview|keys|redrive|replay|retries|scheduling|services|store|wake)\//,
   backend:
     /^src\/(shared\/((firestore|postgres|redis|google)\/|(calendar|otel|packages)\.ts)|documents\/)/,
   transport: /^src\/(shared\/transports|express)\//,

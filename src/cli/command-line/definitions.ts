@@ -241,6 +241,20 @@ const deadLetterFlags = {
   json,
 } as const satisfies Flags;
 
+const removalFlags = {
+  yes: {
+    type: 'boolean',
+    about: 'make the changes, which cannot be undone; the default is a preview',
+  },
+  ...databaseFlags,
+  json,
+} as const satisfies Flags;
+
+const consumerFlags = {
+  force: { type: 'boolean', about: 'also if a subscription still exists, or a worker is up' },
+  ...removalFlags,
+} as const satisfies Flags;
+
 const fifoFlags = {
   consumer: {
     type: 'string',
@@ -666,6 +680,45 @@ Exit code 0: done; 1: a stream was not resumed or a task was not recreated, so r
       ['pubsub-toolkit restored', "on the restored database, or on a blocked subscriber's"],
     ],
     activity: 'resuming streams and checking delayed messages',
+  },
+  erase: {
+    about: 'removes the stored data of a message or a stream from the database',
+    flags: {
+      key: { ...repeatable, value: 'KEY', about: 'the messages with this key, for all consumers' },
+      stream: {
+        ...repeatable,
+        value: 'STREAM',
+        about: 'all messages of this stream, for all consumers, topics and origins',
+      },
+      ...removalFlags,
+    },
+    notes: `It removes bodies, attributes, results and error details. A message that has not run yet is dropped, and its stream or ordering key continues without it. The output lists what is out of reach, such as Pub/Sub's backlog. It reads every record, at least twice if it changes any, and is safe to repeat and to interrupt. ${reached(...database)}
+Exit code 0: done, or a preview; 1: records were left, for example to a running handler, so run it again; 2: it could not run.`,
+    examples: [
+      ['pubsub-toolkit erase --stream customer-7', 'shows what would be erased'],
+      ['pubsub-toolkit erase --key order-17 --yes', 'erases one message'],
+    ],
+    activity: 'reading the database',
+  },
+  consumer: {
+    about: 'removes a retired consumer from the database',
+    needsVerb: true,
+    flags: consumerFlags,
+    examples: [['pubsub-toolkit consumer remove crm', 'shows what would be deleted']],
+    verbs: {
+      remove: {
+        about:
+          'deletes the stored messages, cursors, dedup records and registrations of a consumer',
+        operands: '<name>',
+        flags: consumerFlags,
+        notes: `It refuses while a subscription of the consumer exists, or if a worker was seen in the last 15 minutes. It is safe to repeat and to interrupt. ${reached(...database)}
+Exit code 0: done, or a preview; 1: it refused, or records were left; 2: it could not run.`,
+        examples: [
+          ['pubsub-toolkit consumer remove crm --yes', 'after its subscription was deleted'],
+        ],
+        activity: 'reading the database',
+      },
+    },
   },
   emulator: {
     about: 'runs Pub/Sub, Firestore and Cloud Tasks on loopback until SIGTERM',

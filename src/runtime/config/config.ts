@@ -184,6 +184,10 @@ export const programs: Readonly<
     preset: { ...presets.function, writesProbes: false },
     variables: [...command, ...tasks],
   },
+  eraseCommand: {
+    preset: { ...presets.function, writesProbes: false },
+    variables: [...command, ...tasks],
+  },
   // An operator's skip must not lose the message.
   fifoCommand: {
     preset: presets.withStoredDeadLetters,

@@ -16,6 +16,7 @@ const commands = [
   'statusCommand',
   'delayCommand',
   'restoredCommand',
+  'eraseCommand',
 ] as const;
 
 export type Deployable = (typeof deployables)[number];
@@ -25,6 +26,7 @@ export type Program = Deployable | (typeof commands)[number] | 'doctor' | 'conso
 /** The name of a program in error messages, if it differs from its key. */
 const programNames: Partial<Record<Program, string>> = {
   statusCommand: 'this command',
+  eraseCommand: 'this command',
   fifoCommand: 'the fifo command',
   subscriptionsCommand: 'the subscriptions command',
   delayCommand: 'the delay command',

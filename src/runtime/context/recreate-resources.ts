@@ -1,7 +1,7 @@
 import { textOf } from '../../shared/core/errors.ts';
 import { fullTopicName } from '../../shared/core/message.ts';
+import { isNotFound } from '../../shared/core/not-found.ts';
 import type { Broker } from '../../shared/google/broker.ts';
-import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
 import type { TaskQueues } from '../../shared/google/task-queues.ts';
 import type { Config } from '../config/config.ts';
 import type { Ports } from './ports.ts';
@@ -10,9 +10,6 @@ import { createResources } from './resources.ts';
 type Resources = ReturnType<typeof createResources>;
 
 /** Matches both the service's error and the toolkit's wrapper for it. */
-const isNotFound = (error: unknown): boolean =>
-  [error, (error as Error | undefined)?.cause].some((one) => codeOf(one) === grpcCode.notFound);
-
 /**
  * The resources of a runtime, and the ports that use them. A runtime that may create topics,
  * subscriptions and queues on an emulator creates them again when they are gone, as after its

@@ -1,5 +1,5 @@
 import { attribute, type StreamSource } from '../core/message.ts';
-import { type Entry, isKeptAttribute, keptAttributesOf } from '../outbox/decide.ts';
+import { type Entry, isErasedEntry, isKeptAttribute, keptAttributesOf } from '../outbox/decide.ts';
 import { stampMs } from '../outbox/decide-source.ts';
 import { markLagMs, outboxOptions } from '../outbox/options.ts';
 import type { DatedEntry } from '../outbox/store.ts';
@@ -99,11 +99,15 @@ export function handledMsOf(
  * @param delay its record in the delay ledger
  */
 export function decideMissing(
-  dated: DatedEntry,
+  stored: DatedEntry,
   delay: GapDelayState | undefined,
   reach: SubscriptionCoverage,
 ): MissingMessageOutlook {
+  const isErased = isErasedEntry(stored.entry);
+  const dated = isErased ? { ...stored, writtenAtMs: stored.createdAtMs } : stored;
   const { entry, createdAtMs, writtenAtMs } = dated;
+  // Nothing tells any more whether the filter takes the message.
+  if (isErased && reach.isFiltered && isOfTopic(entry, reach)) return 'unreachable';
   // Protection: a message that the filter excludes is skipped.
   if (isFilteredOut(entry, reach)) return 'unreachable';
   if (reach.loss && isLostEntry(dated, delay, reach.loss)) return outlookOfLost(reach.loss);

@@ -113,6 +113,12 @@ export const keptAttributesOf = ({
       )
     : attributes;
 
+/**
+ * Whether an operator has erased the message. The entry then has no attributes, and was written
+ * after its publish.
+ */
+export const isErasedEntry = ({ messageId }: Pick<Entry, 'messageId'>): boolean => messageId === '';
+
 /** A message that is to be numbered. */
 export type Unnumbered = Pick<
   Entry,

@@ -1,0 +1,154 @@
+import { removalPartsOf } from '../runtime/admin/erase.ts';
+import type { Environment } from '../shared/core/options.ts';
+import { quoted } from '../shared/core/quoted.ts';
+import type { Obstacle } from '../shared/erase/decide-retired.ts';
+import type { EraseTarget } from '../shared/erase/decide-selection.ts';
+import { eraseMessages } from '../shared/erase/erase.ts';
+import { type Place, places, type Removal, totalOf } from '../shared/erase/pass.ts';
+import { removeConsumer } from '../shared/erase/remove-consumer.ts';
+import type { DatabaseFlagValues } from './command-line/database-flags.ts';
+import { UsageError } from './command-line/failure.ts';
+import type { Invocation } from './command-line/invocation.ts';
+import { commandConfig, withRuntime } from './command-line/with-runtime.ts';
+
+type Context = Readonly<Record<'print' | 'say', (text: string) => void>> & {
+  readonly environment: Environment;
+};
+type Parts = Awaited<ReturnType<typeof removalPartsOf>>;
+
+const labels: Readonly<Record<Place, string>> = {
+  outbox: 'outbox entries',
+  delays: 'delayed messages and schedules',
+  parked: 'parked messages',
+  retries: 'stored retries, timers and tasks',
+  deadLetters: 'dead letters',
+  dedup: 'dedup records',
+  cursors: 'cursors',
+  payloads: 'separately stored bodies, including any that nothing refers to',
+  registrations: 'registrations',
+};
+
+const elsewhere = [
+  'Redis, or a custom store of dedup records',
+  "other services' databases: run this command on each",
+  'backups, exports and logs',
+];
+const notReached = {
+  erase: [
+    "Pub/Sub's backlog and retained messages: a message that was not handled yet can still arrive, and be stored again",
+    'dead-letter and diversion topics',
+    'the bodies of Cloud Tasks tasks, until they run; they publish no cancelled message',
+    'what handlers have written, and the messages that they have sent under other keys',
+    ...elsewhere,
+  ],
+  consumer: ['dead-letter and diversion topics', ...elsewhere],
+};
+
+const withParts = async <T>(
+  flags: DatabaseFlagValues,
+  { environment, say }: Context,
+  run: (parts: Parts) => Promise<T>,
+): Promise<T> =>
+  withRuntime(await commandConfig('eraseCommand', flags, environment), async (runtime) =>
+    run({
+      ...(await removalPartsOf(runtime)),
+      onProgress: (place, read) => say(`${labels[place].split(',')[0]}: ${read} read`),
+    }),
+  );
+
+const indented = (lines: readonly string[]) => lines.map((line) => `  ${line}`);
+
+function countLines({ counts, left }: Removal, heading: string, none: string): string[] {
+  const found = places.filter((place) => counts[place] > 0);
+  const leftLines = left.map(({ place, count, why }) => `${labels[place]}: ${count} (${why})`);
+  return [
+    ...(found.length > 0 ? [heading] : left.length > 0 ? [] : [none]),
+    ...indented(found.map((place) => `${labels[place]}: ${counts[place]}`)),
+    ...(left.length > 0 ? ['Left, so run this command again:', ...indented(leftLines)] : []),
+  ];
+}
+
+const confirmation = (removal: Removal, what: string): string =>
+  totalOf(removal) > 0 || removal.left.length > 0
+    ? `Nothing was changed. Add --yes to ${what}, which cannot be undone.`
+    : 'Nothing was changed.';
+
+function targetOf({ key, stream }: Invocation<'erase'>['flags']): EraseTarget {
+  const [target, another] = [
+    ...key.map((one) => ({ key: one })),
+    ...stream.map((one) => ({ stream: one })),
+  ];
+  if (!target || another) throw new UsageError('pass either one --key or one --stream');
+  if (Object.values(target).join().trim() === '')
+    throw new UsageError(`--${Object.keys(target)} is empty`);
+  return target;
+}
+
+/** @returns the exit code: 1 if a record was left */
+export async function runErase({ flags }: Invocation<'erase'>, context: Context): Promise<number> {
+  const [target, isPreview] = [targetOf(flags), !flags.yes];
+  const erasure = await withParts(flags, context, (parts) =>
+    eraseMessages(parts, target, { isPreview }),
+  );
+  const what = 'key' in target ? `key ${quoted(target.key)}` : `stream ${quoted(target.stream)}`;
+  const lines = [
+    ...countLines(
+      erasure,
+      `${isPreview ? 'This would erase' : 'Erased'} the data of ${what} in:`,
+      `This database holds no body, attribute, result or error details of ${what}.`,
+    ),
+    ...(erasure.streams.length > 0 ? [`Streams: ${erasure.streams.map(quoted).join(', ')}`] : []),
+    'Keys, stream names, ids and digests stay, so that a handled message is not handled again.',
+    'Out of reach:',
+    ...indented(notReached.erase),
+    ...(isPreview ? [confirmation(erasure, 'erase it')] : []),
+  ];
+  const answer = { ...target, isPreview, ...erasure, notReached: notReached.erase };
+  for (const line of flags.json ? [JSON.stringify({ erase: answer })] : lines) context.print(line);
+  return !isPreview && erasure.left.length > 0 ? 1 : 0;
+}
+
+function obstacleText({ kind, subscription }: Obstacle): string {
+  const name = quoted(subscription);
+  if (kind === 'subscription')
+    return `the subscription ${name} still exists, or could not be read: delete it`;
+  return kind === 'worker'
+    ? `a worker of ${name} was seen in the last 15 minutes: stop it, and wait`
+    : `the service of ${name} could not read its subscription, so that may exist under another name`;
+}
+
+/** @returns the exit code: 1 if the consumer is in use, or a record was left */
+export async function runConsumer(
+  { operands: [consumer = '', extra], flags }: Invocation<'consumer'>,
+  context: Context,
+): Promise<number> {
+  if (extra !== undefined) throw new UsageError('remove takes the name of one consumer');
+  const removal = await withParts(flags, context, (parts) =>
+    removeConsumer(parts, consumer, { isPreview: !flags.yes, force: flags.force }),
+  );
+  const { isRefused, obstacles, left } = removal;
+  const isPreview = !flags.yes || isRefused;
+  const what = `consumer ${quoted(consumer)}`;
+  const lines = [
+    ...countLines(
+      removal,
+      `${isPreview ? 'This would delete' : 'Deleted'} the records of ${what}:`,
+      `This database holds nothing of ${what}.`,
+    ),
+    'Out of reach:',
+    ...indented(notReached.consumer),
+    ...(obstacles.length > 0 ? ['The consumer may still be in use:'] : []),
+    ...indented(obstacles.map(obstacleText)),
+    ...(isRefused
+      ? [
+          'Nothing was changed. --force removes it anyway; a consumer that still runs may then handle messages twice, and its streams may stall.',
+        ]
+      : isPreview
+        ? [confirmation(removal, 'delete them')]
+        : []),
+  ];
+  const answer = { consumer, isPreview, ...removal, notReached: notReached.consumer };
+  for (const line of flags.json ? [JSON.stringify({ consumerRemove: answer })] : lines)
+    context.print(line);
+  return isRefused || (!isPreview && left.length > 0) ? 1 : 0;
+}

@@ -1,0 +1,49 @@
+import { textOf } from '../../shared/core/errors.ts';
+import { isNotFound } from '../../shared/core/not-found.ts';
+import { withTimeout } from '../../shared/core/time.ts';
+import type { ConsumerParts } from '../../shared/erase/consumer-use.ts';
+import type { EraseParts } from '../../shared/erase/erase.ts';
+import type { OpenRuntime } from '../open.ts';
+import { wakeSubscription } from './wake-subscription.ts';
+
+const lookUpMs = 30_000;
+
+/** The dependencies of `eraseMessages` and `removeConsumer`. @throws STORE_UNAVAILABLE */
+export async function removalPartsOf(runtime: OpenRuntime): Promise<EraseParts & ConsumerParts> {
+  const { system, log, broker, publisher, resources, config } = runtime;
+  const [store, registry] = await Promise.all([runtime.store(), runtime.registry()]);
+
+  const readFilters = async (topic: string): Promise<string[]> => {
+    const [subscriptions] = await (await runtime.pubsub()).topic(topic).getSubscriptions();
+    const filters: string[] = [];
+    for (const { name } of subscriptions)
+      filters.push((await broker.subscription(name).getMetadata())[0].filter ?? '');
+    return filters;
+  };
+
+  return {
+    store: store as EraseParts['store'],
+    system,
+    log,
+    publisher,
+    registered: registry.subscriptions,
+    projectId: config.projectId,
+    isDeleted: resources.isDeleted,
+    wake: (owner) => wakeSubscription(runtime, runtime.delays, runtime.subscriptions, owner),
+    filtersOf: (topic) =>
+      withTimeout(
+        system.clock,
+        lookUpMs,
+        'Pub/Sub',
+        readFilters(topic),
+        'SERVICE_UNAVAILABLE',
+      ).catch((error: unknown) => {
+        if (isNotFound(error)) return [];
+        log.warn(
+          { topic, reason: textOf(error) },
+          "could not read the filters of the topic's subscriptions, so tombstones keep the attributes of their messages; to avoid that, grant roles/pubsub.viewer",
+        );
+        return undefined;
+      }),
+  };
+}

@@ -1,0 +1,47 @@
+import { fullSubscriptionName } from '../core/message.ts';
+import { shortName } from '../core/names.ts';
+import { type OwnerFacts, recordedIn } from '../diagnosis/decide-unowned.ts';
+
+/** The full names of all subscriptions that a consumer is known to have had. */
+export const subscriptionsOfConsumer = (
+  consumer: string,
+  { record, registered }: OwnerFacts,
+): string[] => [
+  ...new Set([
+    ...recordedIn(record).map(({ name }) => name),
+    ...registered
+      .filter((one) => one.consumer === consumer && one.name !== '')
+      .map(({ name, service }) => fullSubscriptionName(name, service.project)),
+  ]),
+];
+
+/** Why a consumer may still receive messages. */
+export type Obstacle = {
+  /** `unknown`: its service does not know the subscription's name in Pub/Sub, as with Eventarc. */
+  readonly kind: 'subscription' | 'worker' | 'unknown';
+  readonly subscription: string;
+};
+
+/** @param existing the full names of its subscriptions that are not known to be deleted */
+export function obstaclesOf(
+  consumer: string,
+  { registered }: OwnerFacts,
+  existing: readonly string[],
+): Obstacle[] {
+  const own = registered.filter((one) => one.consumer === consumer);
+  const all = (kind: Obstacle['kind'], names: readonly string[]) =>
+    names.map((name) => ({ kind, subscription: shortName(name) }));
+  const names = (is: (one: (typeof own)[number]) => boolean) =>
+    own.filter(is).map(({ name }) => name);
+  return [
+    ...all('subscription', existing),
+    ...all(
+      'worker',
+      names(({ status }) => status === 'up'),
+    ),
+    ...all(
+      'unknown',
+      names(({ status, topic }) => topic === '' && status !== 'down'),
+    ),
+  ];
+}

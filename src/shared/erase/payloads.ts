@@ -1,0 +1,75 @@
+import { tryParseJson } from '../core/json.ts';
+import type { Message } from '../core/message.ts';
+import { settledGet } from '../core/records.ts';
+import type { DeadLetterRecord } from '../dead-letters/store.ts';
+import type { DedupRecord } from '../dedup/decide.ts';
+import { retryIdOf } from '../retries/decide.ts';
+import type { ListedPayload } from '../store/scans.ts';
+import { orphanAfterMs } from './decide.ts';
+import { type Pass, type Plan, type RemovalParts, storeTimeoutMs, timed } from './pass.ts';
+
+/** The first line of a copy, or of a delayed message, which has only `attributes`. */
+export type PayloadHead = Partial<Pick<Message, 'attributes' | 'messageId' | 'subscription'>>;
+
+type PayloadChoice = {
+  /** Ids of payloads whose records are gone. */
+  readonly known: ReadonlySet<string>;
+  hasLetter(letter: DeadLetterRecord): boolean;
+  hasCopy(id: string, head: PayloadHead): boolean;
+  hasDelayed?: ((head: PayloadHead) => boolean) | undefined;
+};
+
+const pageSize = 200;
+
+/** The payloads that the finished retries of a message may have left behind. */
+export const retryPayloadsOf = (
+  { retrying, messageId }: DedupRecord,
+  consumer: string,
+  subscriptions: readonly string[],
+): string[] =>
+  retrying === undefined
+    ? []
+    : subscriptions.map(
+        (subscription) => `retry-${retryIdOf({ consumer, subscription }, { messageId })}`,
+      );
+
+/**
+ * Deletes the chosen payloads. The body of a finished retry or dead letter does not say which
+ * message it is from, so every such body is deleted, whoever it belonged to.
+ */
+export async function removePayloads(
+  parts: RemovalParts,
+  pass: Pass,
+  choice: PayloadChoice,
+): Promise<void> {
+  const { store, system } = parts;
+  const payloads = timed(parts, store.scans.payloads);
+  const reading = { system, storeTimeoutMs };
+
+  const isChosen = async ({ id, writtenAtMs, nowMs }: ListedPayload): Promise<boolean> => {
+    const isOld = nowMs - writtenAtMs >= orphanAfterMs;
+    const [, kind, recordId = ''] = /^(dead|retry|copy)-(.+)$/.exec(id) ?? [];
+    if (kind === 'dead') {
+      const letter = await settledGet({ ...reading, store: store.deadLetters }, recordId);
+      if (!letter) return isOld;
+      return letter.record.message === null && (isOld || choice.hasLetter(letter.record));
+    }
+    if (kind === 'retry')
+      return (
+        (isOld || choice.known.has(id)) &&
+        !(await settledGet({ ...reading, store: store.retries }, recordId))
+      );
+    if (kind !== 'copy' && !choice.hasDelayed) return false;
+    const line = await payloads.firstLine(id);
+    if (line === undefined) return isOld;
+    const head: PayloadHead = Object(tryParseJson(line));
+    return kind === 'copy' ? choice.hasCopy(recordId, head) : Boolean(choice.hasDelayed?.(head));
+  };
+  const planOf = async (one: ListedPayload): Promise<Plan> =>
+    (await isChosen(one)) ? () => payloads.remove(one.id, one.version) : undefined;
+
+  for (let page = await payloads.list(pageSize); page.length > 0; ) {
+    await pass.page('payloads', page, planOf);
+    page = await payloads.list(pageSize, page.at(-1)?.id);
+  }
+}

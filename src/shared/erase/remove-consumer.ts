@@ -1,0 +1,120 @@
+import { invalid } from '../core/errors.ts';
+import { shortName } from '../core/names.ts';
+import { settledGet, settledPut } from '../core/records.ts';
+import { closed } from '../dead-letters/decide.ts';
+import type { StoredMessage } from '../dead-letters/store.ts';
+import { consumerScope } from '../dedup/run.ts';
+import { isOwnConsumer } from '../diagnosis/read-consumers.ts';
+import { directivesIn, directivesKey, noDirective } from '../directives/decide.ts';
+import { changeDirective } from '../directives/store.ts';
+import { expiryKeyOf } from '../fifo/expiry.ts';
+import type { Listed, ListedRecords } from '../fifo/stream-records.ts';
+import { copyIdOf } from '../retries/decide.ts';
+import { registrationIn } from '../services/decide.ts';
+import { type ConsumerParts, readConsumerUse } from './consumer-use.ts';
+import type { Obstacle } from './decide-retired.ts';
+import {
+  type Place,
+  type Removal,
+  type RemovalParts,
+  storeTimeoutMs,
+  timed,
+  untilClean,
+} from './pass.ts';
+import { removePayloads, retryPayloadsOf } from './payloads.ts';
+
+export type ConsumerRemoval = Removal & {
+  readonly obstacles: readonly Obstacle[];
+  /** Nothing was changed, because of `obstacles`; the counts are those of a preview. */
+  readonly isRefused: boolean;
+};
+
+/**
+ * Deletes everything that a store holds for a consumer (protocol 12). Its dedup records go too,
+ * because they hold results and error details. It is safe to interrupt and to repeat.
+ * @throws INVALID_SETTINGS, STORE_UNAVAILABLE, RECORD_UNREADABLE
+ */
+export async function removeConsumer(
+  parts: RemovalParts & ConsumerParts,
+  consumer: string,
+  { isPreview, force = false }: { readonly isPreview: boolean; readonly force?: boolean },
+): Promise<ConsumerRemoval> {
+  if (isOwnConsumer(consumer))
+    throw invalid(`${consumer} is the toolkit's own consumer, and cannot be removed`);
+  const { store, system } = parts;
+  const { scans } = store;
+  const scope = consumerScope(consumer);
+  const { subscriptions, obstacles } = await readConsumerUse(parts, consumer);
+  const isRefused = obstacles.length > 0 && !force;
+  const names = subscriptions.map(shortName);
+  const deleted = names.filter(
+    (name) => !obstacles.some((one) => one.kind !== 'worker' && one.subscription === name),
+  );
+  const leftBehind = new Set<string>();
+
+  /** The payload goes first: without the record, nothing says whose it is. */
+  const removeBody = async (message: StoredMessage | null) =>
+    message?.payload && timed(parts, scans.payloads).remove(message.payload.id);
+
+  const removal = await untilClean(parts, isPreview || isRefused, async (pass) => {
+    const removeAll = <R>(
+      place: Place,
+      records: ListedRecords<R>,
+      prefix: string,
+      isChosen: (listed: Listed<R>) => boolean = () => true,
+      before?: (record: R) => unknown,
+    ) => {
+      const remove = async ({ id, record, version }: Listed<R>) => {
+        await before?.(record);
+        return timed(parts, records).remove(id, version);
+      };
+      const planOf = (listed: Listed<R>) => (isChosen(listed) ? () => remove(listed) : undefined);
+      return pass.each(place, records, planOf, prefix);
+    };
+    const isOwn = ({ record }: Listed<{ readonly consumer: string }>) =>
+      record.consumer === consumer;
+
+    await removeAll('parked', scans.parked, '', isOwn);
+    await removeAll('retries', scans.retries, '', isOwn, ({ message }) => removeBody(message));
+    await pass.each('deadLetters', scans.deadLetters, (listed) => {
+      const { id, record, version } = listed;
+      // A closed record keeps an import from restoring the copy on a dead-letter topic.
+      if (!isOwn(listed) || (record.topic && record.state === 'closed')) return undefined;
+      const write = closed({ ...record, rev: record.rev + 1, opId: system.randomId() });
+      const letters = { store: store.deadLetters, system, storeTimeoutMs };
+      return async () => {
+        await timed(parts, scans.payloads).remove(`dead-${id}`);
+        if (!record.topic) return timed(parts, scans.deadLetters).remove(id, version);
+        return (await settledPut(letters, id, write, version, write.keepMs)).kind === 'applied';
+      };
+    });
+    await removeAll('dedup', scans.dedup, `${scope}~`, undefined, (record) => {
+      for (const id of retryPayloadsOf(record, consumer, names)) leftBehind.add(id);
+    });
+    await removePayloads(parts, pass, {
+      known: leftBehind,
+      hasLetter: (letter) => letter.consumer === consumer,
+      hasCopy: (id, { messageId = '', subscription = '' }) =>
+        id === copyIdOf({ consumer, subscription: shortName(subscription) }, { messageId }),
+    });
+    await removeAll('cursors', store.streamRecords.cursors, `${scope}~`);
+    // A pause would otherwise apply to a later subscription of the same name.
+    const directives = { store: store.relayLeases, system, storeTimeoutMs };
+    const directed = directivesIn((await settledGet(directives, directivesKey))?.record);
+    await pass.page(
+      'registrations',
+      deleted.filter((name) => directed.has(name)),
+      async (name) => () => changeDirective(directives, name, () => noDirective).then(() => true),
+    );
+    // These go last, so that a repeated command can still check the subscriptions.
+    await removeAll('registrations', scans.relays, expiryKeyOf(consumer));
+    await removeAll(
+      'registrations',
+      scans.services,
+      '',
+      ({ record }) => registrationIn(record)?.subscription?.consumer === consumer,
+    );
+    await removeAll('registrations', scans.consumers, scope, ({ id }) => id === scope);
+  });
+  return { ...removal, obstacles, isRefused };
+}
