@@ -33,7 +33,7 @@ async function stopped(agoMs = 20 * minute) {
   return { stage, ptk };
 }
 
-test('every tool reports the work of a deleted subscription, and the printed fix runs only that work', async () => {
+test('every tool reports the work of a deleted subscription, and a new subscription runs only that work', async () => {
   const { stage, ptk } = await stopped();
   await ptk.subscribe('invoices', () => {}, { topic: 'orders' });
   expect(await unownedIn(stage, 'doctor')).toEqual([]);
@@ -43,16 +43,20 @@ test('every tool reports the work of a deleted subscription, and the printed fix
   expect(finding).toMatchObject({
     level: 'error',
     consumer: 'billing',
+    command: 'npx pubsub-toolkit consumer remove --yes billing',
     why: expect.stringMatching(/deleted.*stored retries, .*dead letters, parked messages/),
   });
   expect(await unownedIn(stage, 'status')).toEqual([finding]);
   expect([(await stage.cli('doctor')).code, (await stage.cli('status')).code]).toEqual([1, 1]);
   const text = (await stage.page('')).texts('main').join();
   expect(text).toContain(title);
-  expect(text).toContain(finding?.command);
+  const command = finding?.otherCommands?.find(
+    ({ action }) => action === 'create it again',
+  )?.command;
+  expect(text).toContain(command);
 
   const [, name = '', topic = '', filter = ''] =
-    /create (\S+) --topic=(\S+) --message-filter=(\S+)/.exec(finding?.command ?? '') ?? [];
+    /create (\S+) --topic=(\S+) --message-filter=(\S+)/.exec(command ?? '') ?? [];
   await ptk.pubsub.topic(topic).createSubscription(name, { filter });
   await stage.beforeFix();
   await ptk.subscribe(name, stage.charge, { consumer: 'billing' });
@@ -81,7 +85,10 @@ test('a successor that has not taken over overdue work is reported', async () =>
   expect(await unownedIn(stage, 'doctor')).toEqual([]);
   await ptk.pubsub.subscription('billing').delete();
   expect(await unownedIn(stage, 'doctor')).toMatchObject([
-    { why: expect.stringContaining('"invoices" has not taken over') },
+    {
+      why: expect.stringContaining('"invoices" has not taken over'),
+      command: 'npx pubsub-toolkit status',
+    },
   ]);
 });
 

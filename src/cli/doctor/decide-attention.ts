@@ -14,6 +14,7 @@ import {
   type Shell,
   toolkitCommand,
 } from './action-commands.ts';
+import { withRetiredConsumers } from './decide-retired.ts';
 import { detailsOf, instant, subjectText, withoutErrorDetails } from './diagnosis-lines.ts';
 import { type Checked, type Finding, merged, type Outcome } from './facts.ts';
 import type { Attention } from './read-attention.ts';
@@ -23,12 +24,13 @@ export function decideAttention(attention: Attention, shell: Shell): Required<Ou
   const { only, unknown, isEmpty } = attention;
   const isAsked = ({ consumer }: { readonly consumer?: string }) =>
     !only || !consumer || only.includes(consumer);
-  const outcome = merged([
+  const all = merged([
     servicesOf(attention, isAsked),
     unownedOf(attention, isAsked),
     problemsOf(attention, isAsked, shell),
     lettersOf(attention, isAsked),
   ]);
+  const outcome = { ...all, findings: withRetiredConsumers(all.findings, attention, shell) };
   if (!isEmpty && unknown.length === 0) return outcome;
   const absent = isEmpty
     ? [

@@ -1,6 +1,7 @@
 import { checkDeadLetterTopics, type TopicCheck } from '../../runtime/admin/dead-letter-topics.ts';
 import { sourcesOf } from '../../runtime/admin/sources.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
+import { memoized } from '../../shared/core/lazy.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { type DeadLetterGroups, readDeadLetterGroups } from '../../shared/dead-letters/groups.ts';
 import { consumersIn } from '../../shared/diagnosis/read-consumers.ts';
@@ -10,6 +11,7 @@ import {
   thorough,
 } from '../../shared/diagnosis/read-problems.ts';
 import { readUnowned, type UnownedReport } from '../../shared/diagnosis/read-unowned.ts';
+import { retiredAmong } from '../../shared/erase/consumer-use.ts';
 import type { Registry } from '../../shared/services/registry.ts';
 
 /** What the database says about messages and services, for `doctor` and `status`. */
@@ -21,6 +23,8 @@ export type Attention = {
   readonly registry: Pick<Registry, 'subscriptions' | 'unreadable' | 'isMore'>;
   /** Registered subscriptions whose service has stopped, and which were deleted. */
   readonly retired: readonly string[];
+  /** The consumers with stored messages whose subscriptions were all deleted. */
+  readonly retiredConsumers?: readonly string[];
   /** Absent if Pub/Sub cannot be asked. */
   readonly unowned?: Pick<UnownedReport, 'work' | 'notChecked'> | undefined;
   /** The consumers that the operator asked about; absent for all. */
@@ -54,6 +58,11 @@ export async function readAttention(
   const stopped = hasPubsub
     ? registry.subscriptions.filter(({ status, name }) => status !== 'up' && name !== '')
     : [];
+  const consumerParts = {
+    registered: registry.subscriptions,
+    projectId: runtime.config.projectId,
+    isDeleted: memoized(runtime.resources.isDeleted),
+  };
   const [problems, letters, topics, stored, counters, delays, outbox, deleted, unowned] =
     await Promise.all([
       readProblems(sources, thorough),
@@ -64,15 +73,17 @@ export async function readAttention(
       queries.pendingDelays(1),
       queries.dueEntries(queries.nowMs() + 3_600_000, 1),
       Promise.all(stopped.map(({ name }) => runtime.resources.isDeleted(name).catch(() => false))),
-      hasPubsub
-        ? readUnowned(sources, {
-            most: thorough.rows,
-            registered: registry.subscriptions,
-            projectId: runtime.config.projectId,
-            isDeleted: runtime.resources.isDeleted,
-          })
-        : undefined,
+      hasPubsub ? readUnowned(sources, { ...consumerParts, most: thorough.rows }) : undefined,
     ]);
+  const withMessages = [
+    ...problems.groups.flatMap((group) => group.problems),
+    ...(letters?.groups ?? []),
+    ...(unowned?.work ?? []),
+  ].flatMap(({ consumer }) => consumer || []);
+  const retiredConsumers = await retiredAmong(
+    { ...consumerParts, store: sources.store, system: runtime.system },
+    hasPubsub ? withMessages : [],
+  );
   const named = [...registry.subscriptions, ...(unowned?.work ?? [])];
   const known = [...stored, ...named.map(({ consumer }) => consumer)];
   const ofNamed = subscriptions.map(
@@ -103,6 +114,7 @@ export async function readAttention(
     registry,
     only,
     unowned,
+    retiredConsumers,
     retired: stopped.filter((_, index) => deleted[index]).map(({ name }) => name),
     unknown: only?.filter((consumer) => !known.includes(consumer)) ?? [],
     isEmpty: lists.every((list) => list.length === 0),
