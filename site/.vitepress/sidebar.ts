@@ -36,9 +36,16 @@ export const sections: Readonly<Record<string, readonly string[]>> = {
     'docs/upgrading',
   ],
   Reference: [
-    ...['api', 'options', 'settings', 'cli', 'errors', 'metrics', 'low-level-api'].map(
-      (name) => `docs/reference/${name}`,
-    ),
+    ...[
+      'api',
+      'options',
+      'settings',
+      'cli',
+      'errors',
+      'metrics',
+      'stored-data',
+      'low-level-api',
+    ].map((name) => `docs/reference/${name}`),
     'terraform/README',
     'terraform/modules/library/README',
     'bench/README',

@@ -1,15 +1,26 @@
+import type { PubSub } from '@google-cloud/pubsub';
 import { textOf } from '../../shared/core/errors.ts';
 import { isNotFound } from '../../shared/core/not-found.ts';
 import { withTimeout } from '../../shared/core/time.ts';
 import type { ConsumerParts } from '../../shared/erase/consumer-use.ts';
 import type { EraseParts } from '../../shared/erase/erase.ts';
-import type { OpenRuntime } from '../open.ts';
+import type { RunningSubscription } from '../consume/subscription.ts';
+import type { RuntimeContext } from '../context/context.ts';
+import type { RuntimeDelays } from '../delays/delays.ts';
 import { wakeSubscription } from './wake-subscription.ts';
+
+type Parts<Transaction> = RuntimeContext<Transaction> & {
+  readonly delays: RuntimeDelays<Transaction>;
+  readonly subscriptions: ReadonlySet<RunningSubscription>;
+  pubsub(): Promise<Pick<PubSub, 'topic'>>;
+};
 
 const lookUpMs = 30_000;
 
 /** The dependencies of `eraseMessages` and `removeConsumer`. @throws STORE_UNAVAILABLE */
-export async function removalPartsOf(runtime: OpenRuntime): Promise<EraseParts & ConsumerParts> {
+export async function removalPartsOf<Transaction>(
+  runtime: Parts<Transaction>,
+): Promise<EraseParts & ConsumerParts> {
   const { system, log, broker, publisher, resources, config } = runtime;
   const [store, registry] = await Promise.all([runtime.store(), runtime.registry()]);
 

@@ -8,7 +8,7 @@ import type { OwnerFacts } from '../diagnosis/decide-unowned.ts';
 import { isOwnConsumer } from '../diagnosis/read-consumers.ts';
 import type { Store } from '../store/store.ts';
 import { obstaclesOf, subscriptionsOfConsumer } from './decide-retired.ts';
-import { storeTimeoutMs } from './pass.ts';
+import { callTimeoutMs } from './pass.ts';
 
 export type ConsumerParts = Omit<OwnerFacts, 'record'> & {
   /** Whether a subscription is known not to exist. */
@@ -25,7 +25,11 @@ type Parts = ConsumerParts & {
  * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE
  */
 export async function readConsumerUse(parts: Parts, consumer: string) {
-  const reading = { store: parts.store.consumers, system: parts.system, storeTimeoutMs };
+  const reading = {
+    store: parts.store.consumers,
+    system: parts.system,
+    storeTimeoutMs: callTimeoutMs,
+  };
   const { record } = (await settledGet(reading, consumerScope(consumer))) ?? {};
   if (record) refuseUnreadable(record, 'the record of the consumer');
   const facts = { ...parts, record };

@@ -12,12 +12,12 @@ import { recordTimer, updateRetry } from '../retries/record.ts';
 import { erasedCursor, isLeased } from './decide.ts';
 import type { Selection } from './decide-selection.ts';
 import {
+  callTimeoutMs,
   inUse,
   type Pass,
   type Plan,
   pagesOf,
   type RemovalParts,
-  storeTimeoutMs,
   timed,
 } from './pass.ts';
 
@@ -38,7 +38,7 @@ const waitPartsOf = ({ store, system, log }: RemovalParts, owner: RetryOwner): W
   payloads: store.payloads,
   system,
   log,
-  storeTimeoutMs,
+  storeTimeoutMs: callTimeoutMs,
   checkEveryMs: 0,
 });
 
@@ -72,7 +72,7 @@ export async function eraseInCursors(
     const write = erasedCursor(cursor, isErased, isHeadErased, system.randomId());
     if (!write) return undefined;
     if (isLeased(listed)) return inUse;
-    const writing = { store: store.cursors, system, storeTimeoutMs };
+    const writing = { store: store.cursors, system, storeTimeoutMs: callTimeoutMs };
     return async () =>
       (await settledPut(writing, id, write, version, 'forever')).kind === 'applied';
   };
@@ -107,7 +107,7 @@ export async function continueWork(
     if (!lowest) continue;
     await cursors.postpone(lowest, system.clock.nowMs());
     // Only a consumer with a record runs timers. Any other continues at its next sweep.
-    const reading = { store: store.consumers, system, storeTimeoutMs };
+    const reading = { store: store.consumers, system, storeTimeoutMs: callTimeoutMs };
     const known = await settledGet(reading, encodeName(one.consumer, 'the consumer'));
     if (!known) continue;
     const owner = { consumer: one.consumer, subscription: shortName(one.subscription) };

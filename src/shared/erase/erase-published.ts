@@ -35,7 +35,7 @@ import {
   routingAttributesOf,
 } from './decide.ts';
 import type { Selection } from './decide-selection.ts';
-import { inUse, type Pass, type Plan, type RemovalParts, storeTimeoutMs, timed } from './pass.ts';
+import { callTimeoutMs, inUse, type Pass, type Plan, type RemovalParts, timed } from './pass.ts';
 
 export type PublisherParts = RemovalParts & {
   readonly publisher: Publisher;
@@ -56,7 +56,7 @@ const publishTimeoutMs = 20_000;
  */
 export function createPublisherErasure(parts: PublisherParts, selection: Selection) {
   const { store, system, publisher, log } = parts;
-  const reading = { system, storeTimeoutMs };
+  const reading = { system, storeTimeoutMs: callTimeoutMs };
   const ledger = { ...reading, ledger: store.delays };
   const payloads = timed(parts, store.payloads);
   const filtersOf = memoized(parts.filtersOf);

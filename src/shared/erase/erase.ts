@@ -25,12 +25,12 @@ import { erasedParked, erasedRun, isLeased, isRunning } from './decide.ts';
 import { createSelection, type EraseTarget } from './decide-selection.ts';
 import { createPublisherErasure, type PublisherParts } from './erase-published.ts';
 import {
+  callTimeoutMs,
   inUse,
   type Pass,
   type Plan,
   pagesOf,
   type Removal,
-  storeTimeoutMs,
   timed,
   untilClean,
 } from './pass.ts';
@@ -58,7 +58,7 @@ export async function eraseMessages(
 ): Promise<Erasure> {
   const { store, system } = parts;
   const { scans } = store;
-  const writing = { system, storeTimeoutMs };
+  const writing = { system, storeTimeoutMs: callTimeoutMs };
   const target = 'key' in given ? { key: checkedKey(given.key, 'the key') } : given;
   const { subscriptionsOf, topics } = await readNames(parts, target);
   const selection = createSelection(target, topics);

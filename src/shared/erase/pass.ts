@@ -40,14 +40,14 @@ export type Removal = {
 export type Plan = undefined | { readonly left: string } | Change;
 type Change = () => Promise<boolean | { readonly left: string }>;
 
-export const storeTimeoutMs = fifoOptions.storeTimeoutMs.default;
+export const callTimeoutMs = fifoOptions.storeTimeoutMs.default;
 export const inUse = { left: 'a worker is using it' } as const;
 const pageSize = 200;
 const recordsAtOnce = 16;
 const tries = 5;
 
 export const timed = <S extends object>({ system }: RemovalParts, port: S): S =>
-  withStoreTimeouts(port, system.clock, storeTimeoutMs);
+  withStoreTimeouts(port, system.clock, callTimeoutMs);
 
 /** Every page of the records whose ids begin with `prefix`. @throws STORE_UNAVAILABLE */
 export async function* pagesOf<R>(

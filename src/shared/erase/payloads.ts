@@ -6,7 +6,7 @@ import type { DedupRecord } from '../dedup/decide.ts';
 import { retryIdOf } from '../retries/decide.ts';
 import type { ListedPayload } from '../store/scans.ts';
 import { orphanAfterMs } from './decide.ts';
-import { type Pass, type Plan, type RemovalParts, storeTimeoutMs, timed } from './pass.ts';
+import { callTimeoutMs, type Pass, type Plan, type RemovalParts, timed } from './pass.ts';
 
 /** The first line of a copy, or of a delayed message, which has only `attributes`. */
 export type PayloadHead = Partial<Pick<Message, 'attributes' | 'messageId' | 'subscription'>>;
@@ -44,7 +44,7 @@ export async function removePayloads(
 ): Promise<void> {
   const { store, system } = parts;
   const payloads = timed(parts, store.scans.payloads);
-  const reading = { system, storeTimeoutMs };
+  const reading = { system, storeTimeoutMs: callTimeoutMs };
 
   const isChosen = async ({ id, writtenAtMs, nowMs }: ListedPayload): Promise<boolean> => {
     const isOld = nowMs - writtenAtMs >= orphanAfterMs;

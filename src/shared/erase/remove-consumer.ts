@@ -14,10 +14,10 @@ import { registrationIn } from '../services/decide.ts';
 import { type ConsumerParts, readConsumerUse } from './consumer-use.ts';
 import type { Obstacle } from './decide-retired.ts';
 import {
+  callTimeoutMs,
   type Place,
   type Removal,
   type RemovalParts,
-  storeTimeoutMs,
   timed,
   untilClean,
 } from './pass.ts';
@@ -81,7 +81,7 @@ export async function removeConsumer(
       // A closed record keeps an import from restoring the copy on a dead-letter topic.
       if (!isOwn(listed) || (record.topic && record.state === 'closed')) return undefined;
       const write = closed({ ...record, rev: record.rev + 1, opId: system.randomId() });
-      const letters = { store: store.deadLetters, system, storeTimeoutMs };
+      const letters = { store: store.deadLetters, system, storeTimeoutMs: callTimeoutMs };
       return async () => {
         await timed(parts, scans.payloads).remove(`dead-${id}`);
         if (!record.topic) return timed(parts, scans.deadLetters).remove(id, version);
@@ -99,7 +99,7 @@ export async function removeConsumer(
     });
     await removeAll('cursors', store.streamRecords.cursors, `${scope}~`);
     // A pause would otherwise apply to a later subscription of the same name.
-    const directives = { store: store.relayLeases, system, storeTimeoutMs };
+    const directives = { store: store.relayLeases, system, storeTimeoutMs: callTimeoutMs };
     const directed = directivesIn((await settledGet(directives, directivesKey))?.record);
     await pass.page(
       'registrations',
