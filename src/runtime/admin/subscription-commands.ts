@@ -4,6 +4,7 @@ import { forEachConcurrently, pause, withStoreTimeouts } from '../../shared/core
 import {
   type Directive,
   effectiveWithinMs,
+  isSameDirective,
   paused,
   resumed,
 } from '../../shared/directives/decide.ts';
@@ -85,7 +86,7 @@ export function createSubscriptionCommands<Transaction>(
     const parts = { store: (await context.store()).relayLeases, system, storeTimeoutMs };
     const { before, after } = await changeDirective(parts, name, next);
     await context.directives.read();
-    return JSON.stringify(before) !== JSON.stringify(after);
+    return !isSameDirective(before, after);
   };
 
   /** @returns whether every worker runs its stored work at once */

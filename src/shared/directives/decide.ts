@@ -41,6 +41,13 @@ export function directivesIn(record: DirectivesRecord | undefined): ReadonlyMap<
   return new Map(listed.map(({ name, ...directive }) => [name, directive]));
 }
 
+export const isSameDirective = (one: Directive, other: Directive): boolean =>
+  one.pausedMs === other.pausedMs &&
+  one.resumedMs === other.resumedMs &&
+  one.lostBeforeMs === other.lostBeforeMs &&
+  one.replay?.atMs === other.replay?.atMs &&
+  one.replay?.fromMs === other.replay?.fromMs;
+
 /** A repeated pause keeps its start. */
 export const paused = (directive: Directive, nowMs: number): Directive => ({
   pausedMs: nowMs,

@@ -1,10 +1,10 @@
-import { isDeepStrictEqual } from 'node:util';
 import { refuseUnreadable, type StoreParts, settledGet, settledPut } from '../core/records.ts';
 import {
   type Directive,
   type DirectivesRecord,
   directivesIn,
   directivesKey,
+  isSameDirective,
   noDirective,
 } from './decide.ts';
 
@@ -25,7 +25,7 @@ export async function changeDirective(
     const all = new Map(directivesIn(current?.record));
     const before = all.get(name) ?? noDirective;
     const after = change(before);
-    if (isDeepStrictEqual(before, after)) return { before, after };
+    if (isSameDirective(before, after)) return { before, after };
     if (Object.keys(after).length > 0) all.set(name, after);
     else all.delete(name);
     const record: DirectivesRecord = {
