@@ -1,9 +1,8 @@
-import { shortIdOf } from '../../shared/dead-letters/group-key.ts';
-import type { GroupKey } from '../../shared/dead-letters/inspection.ts';
+import { type CauseKey, shortIdOf } from '../../shared/dead-letters/group-key.ts';
 
 /**
  * The command line that lists, retries or discards exactly the dead letters of a group. `discard`
  * then asks for `--yes`.
  */
-export const commandOfGroup = (verb: 'list' | 'retry' | 'discard', group: GroupKey): string =>
+export const commandOfGroup = (verb: 'list' | 'retry' | 'discard', group: CauseKey): string =>
   `npx pubsub-toolkit dead-letters ${verb} --group ${shortIdOf(group)}`;

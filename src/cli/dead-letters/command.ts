@@ -8,10 +8,11 @@ import { invalid } from '../../shared/core/errors.ts';
 import { shortName } from '../../shared/core/names.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import { readDeadLetterBody } from '../../shared/dead-letters/body.ts';
+import { type CauseRange, lettersIn, readCauses } from '../../shared/dead-letters/causes.ts';
 import type { DeadLetterAction } from '../../shared/dead-letters/commands.ts';
 import type { DeadLetterSelection } from '../../shared/dead-letters/filter.ts';
+import { hasCause } from '../../shared/dead-letters/group-key.ts';
 import { findGroup, readDeadLetterGroups } from '../../shared/dead-letters/groups.ts';
-import type { GroupRange } from '../../shared/dead-letters/inspection.ts';
 import type { Queries } from '../../shared/store/inspection.ts';
 import { UsageError } from '../command-line/failure.ts';
 import type { Invocation } from '../command-line/invocation.ts';
@@ -23,6 +24,7 @@ import { type Choice, checkedId, choiceOf } from './input.ts';
 import {
   bodyJson,
   bodyLines,
+  discardLines,
   groupJson,
   groupLines,
   letterHeader,
@@ -50,15 +52,15 @@ export async function runDeadLetters(
   return withRuntime(await commandConfig('redrive', call.flags, context.environment), run);
 }
 
-/** A command has no bound on its reads, as a page has. */
-const mostGroups = 500;
+/** A command may read far more than a page. */
+const grouping = { mostGroups: 500, reads: 100_000, mostCauses: Number.POSITIVE_INFINITY };
 const pageSize = 200;
 
 const groups: Runner =
   ({ flags }, { print }) =>
   async (runtime) => {
     const [found, topics] = await Promise.all([
-      readDeadLetterGroups({ store: await runtime.store() }, { mostGroups }),
+      readDeadLetterGroups({ store: await runtime.store() }, grouping),
       checkDeadLetterTopics(runtime),
     ]);
     const { total, retrying, isMore, lacksIndex } = found;
@@ -86,11 +88,11 @@ const missingIndex = () =>
 async function targetOf(
   queries: Queries,
   choice: Choice,
-): Promise<DeadLetterSelection | GroupRange | undefined> {
+): Promise<DeadLetterSelection | CauseRange | undefined> {
   if (!('groupId' in choice)) return choice;
-  const group = await findGroup(queries, choice.groupId);
+  const range = await findGroup(queries, choice.groupId);
   if (queries.summary().lacksIndex) throw missingIndex();
-  return group && { group };
+  return range;
 }
 
 const list: Runner = (call, { print }) => {
@@ -101,16 +103,18 @@ const list: Runner = (call, { print }) => {
     const show = withHeader(print, json ? undefined : letterHeader);
     let [listed, isMore] = [0, false];
     for (let after: string | undefined; target && listed < limit; ) {
-      const size = Math.min(pageSize, limit - listed);
       const page = await ('group' in target
-        ? queries.deadLettersOfGroup(target, size, after)
-        : queries.deadLetters(target.query, size, after));
+        ? queries.deadLettersOfGroup(target, pageSize, after)
+        : queries.deadLetters(target.query, pageSize, after));
       if (queries.summary().lacksIndex) throw missingIndex();
-      for (const row of page.rows)
+      const rows = page.rows.filter((row) => !('group' in target) || hasCause(row, target.cause));
+      const shown = rows.slice(0, limit - listed);
+      for (const row of shown)
         show(
           json ? JSON.stringify({ deadLetter: letterJson(row) }) : letterLine(row, queries.nowMs()),
         );
-      [listed, isMore, after] = [listed + page.rows.length, page.isMore, page.next];
+      listed += shown.length;
+      [isMore, after] = [page.isMore || shown.length < rows.length, page.next];
       if (!isMore) break;
     }
     print(
@@ -170,21 +174,29 @@ const changing =
       ];
       const batch = { id: runtime.system.randomId(), untilMs: await queries.fetchNowMs() };
       const of = await targetOf(queries, choice);
-      const counted =
-        of &&
-        ('group' in of
-          ? (await queries.countDeadLetterGroup(of, 2 ** 30)).count
-          : await commands.count(of));
+      const isListed = verb === 'discard' && id === undefined;
+      const causes =
+        of && (isListed || 'cause' in of) ? (await readCauses(queries, of, limit)).rows : undefined;
+      if (queries.summary().lacksIndex) throw missingIndex();
+      const counted = causes
+        ? lettersIn(causes)
+        : of &&
+          ('group' in of
+            ? (await queries.countDeadLetterGroup(of, 2 ** 30)).count
+            : await commands.count(of));
       const selected = Math.min(counted ?? 0, limit);
+      if (isListed && !json)
+        for (const line of discardLines(causes ?? [], queries.nowMs())) print(line);
       if (isDryRun) {
+        const groups = isListed ? (causes ?? []).map(groupJson) : undefined;
         print(
           json
-            ? JSON.stringify({ deadLetters: { selected } })
+            ? JSON.stringify({ deadLetters: { selected, groups } })
             : `${lettersText(selected)} selected. Nothing was changed.`,
         );
         return 0;
       }
-      if (verb === 'discard' && id === undefined && selected > 0 && !yes)
+      if (isListed && selected > 0 && !yes)
         throw new UsageError(
           `this would discard ${lettersText(selected)}, which cannot be undone; add --yes to confirm`,
         );

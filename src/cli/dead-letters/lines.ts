@@ -2,9 +2,10 @@ import type { TopicCheck } from '../../runtime/admin/dead-letter-topics.ts';
 import { failureLine, withoutDetails } from '../../shared/core/errors.ts';
 import type { Message } from '../../shared/core/message.ts';
 import { quoted } from '../../shared/core/quoted.ts';
+import { type DeadLetterGroup, lettersIn } from '../../shared/dead-letters/causes.ts';
 import { reasonSentence } from '../../shared/dead-letters/explanations.ts';
 import { shortIdOf } from '../../shared/dead-letters/group-key.ts';
-import type { DeadLetterGroup, DeadLetterGroups } from '../../shared/dead-letters/groups.ts';
+import type { DeadLetterGroups } from '../../shared/dead-letters/groups.ts';
 import type { DeadLetterRow } from '../../shared/dead-letters/inspection.ts';
 import { evidenceOf } from '../../shared/redrive/parse.ts';
 import type { Count } from '../../shared/store/inspection.ts';
@@ -24,6 +25,42 @@ export const lettersText = (count: number | Count): string =>
 
 const groupWidths = [12, 7, 24, 14, 6, 6] as const;
 
+/** What precedes the latest error of a group that was not split by cause. */
+export const unsplitText = ({ causeCount }: DeadLetterGroup): string =>
+  causeCount === undefined ? 'too many to compare their causes' : `${causeCount} different causes`;
+
+function groupTable(groups: readonly DeadLetterGroup[], nowMs: number): string[] {
+  const lineOf = (group: DeadLetterGroup) => {
+    const ages = [group.oldestAtMs, group.latestAtMs].map((atMs) => ageText(nowMs - atMs));
+    const cause = [...new Set([errorText(group), group.detail])].filter(Boolean).join(': ');
+    return row(
+      groupWidths,
+      [shortIdOf(group), countText(group.count), group.subscription || '-', group.reason, ...ages],
+      group.cause === undefined ? `${unsplitText(group)}${cause && `; latest: ${cause}`}` : cause,
+    );
+  };
+  const header = row(
+    groupWidths,
+    ['group', 'letters', 'subscription', 'reason', 'oldest', 'latest'],
+    'last error',
+  );
+  return [header, ...groups.map(lineOf)].map((line) => line.trimEnd());
+}
+
+const mostDiscardLines = 100;
+
+/** What a discard will delete. */
+export function discardLines(groups: readonly DeadLetterGroup[], nowMs: number): string[] {
+  if (groups.length === 0) return [];
+  const rest = groups.slice(mostDiscardLines);
+  return [
+    ...groupTable(groups.slice(0, mostDiscardLines), nowMs),
+    ...(rest.length > 0
+      ? [`and ${lettersText(lettersIn(rest))} with other causes; --dry-run --json lists all`]
+      : []),
+  ];
+}
+
 export function groupLines({
   total,
   retrying,
@@ -32,19 +69,6 @@ export function groupLines({
   lacksIndex,
   nowMs,
 }: DeadLetterGroups): string[] {
-  const lineOf = (group: DeadLetterGroup) => {
-    const ages = [group.oldestAtMs, group.latestAtMs].map((atMs) => ageText(nowMs - atMs));
-    return row(
-      groupWidths,
-      [shortIdOf(group), countText(group.count), group.subscription || '-', group.reason, ...ages],
-      errorText(group),
-    );
-  };
-  const header = row(
-    groupWidths,
-    ['group', 'letters', 'subscription', 'reason', 'oldest', 'latest'],
-    'last error',
-  );
   const reasons = [...new Set(groups.map(({ reason }) => reason))].map(
     (reason) => `${reason}: ${reasonSentence(reason)}`,
   );
@@ -53,7 +77,7 @@ export function groupLines({
     : 'some dead letters are in none of these groups';
   return [
     `${lettersText(total)} in the database${retrying.count > 0 ? `, and ${countText(retrying)} being retried` : ''}`,
-    ...(groups.length > 0 ? ['', header, ...groups.map(lineOf), '', ...reasons] : []),
+    ...(groups.length > 0 ? ['', ...groupTable(groups, nowMs), '', ...reasons] : []),
     ...(isMore ? [`The list is incomplete: ${cut}. \`dead-letters list\` prints all.`] : []),
   ].map((line) => line.trimEnd());
 }
@@ -75,11 +99,13 @@ export const groupJson = ({
   count,
   oldestAtMs,
   latestAtMs,
-  detail: ___,
+  firstPage: ___,
+  cause,
   ...group
 }: DeadLetterGroup) => ({
-  id: shortIdOf(group),
+  id: shortIdOf({ ...group, cause }),
   ...group,
+  hasOneCause: cause !== undefined,
   count: count.count,
   isMore: count.isMore,
   error: failure ?? null,

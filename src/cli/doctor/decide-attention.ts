@@ -1,12 +1,12 @@
 import type { Problem } from '../../shared/core/diagnosis.ts';
 import { failureLine } from '../../shared/core/errors.ts';
 import { quoted } from '../../shared/core/quoted.ts';
+import type { DeadLetterGroup } from '../../shared/dead-letters/causes.ts';
 import { importWarning, reasonSentence } from '../../shared/dead-letters/explanations.ts';
-import type { DeadLetterGroup } from '../../shared/dead-letters/groups.ts';
 import { describeUnowned } from '../../shared/diagnosis/describe-unowned.ts';
 import { titles } from '../../shared/diagnosis/titles.ts';
 import { commandOfGroup } from '../dead-letters/command-of-group.ts';
-import { lettersText } from '../dead-letters/lines.ts';
+import { lettersText, unsplitText } from '../dead-letters/lines.ts';
 import {
   commandsOf,
   inspectionOf,
@@ -197,6 +197,9 @@ function findingOfGroup(group: DeadLetterGroup): Finding {
     details: [
       `since ${instant(oldestAtMs)}`,
       ...(failure ? [`Last error: ${failureLine(failure)}`] : []),
+      ...(group.cause === undefined
+        ? [`Not one group: ${unsplitText(group)}. \`dead-letters groups\` splits them.`]
+        : []),
       needsDecision
         ? 'Look at each, then retry or discard it. A retry can repeat an effect.'
         : 'Fix the cause, then retry them.',

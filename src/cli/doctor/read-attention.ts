@@ -66,7 +66,9 @@ export async function readAttention(
   const [problems, letters, topics, stored, counters, delays, outbox, deleted, unowned] =
     await Promise.all([
       readProblems(sources, thorough),
-      storesLetters ? readDeadLetterGroups(sources, { mostGroups }) : undefined,
+      storesLetters
+        ? readDeadLetterGroups(sources, { mostGroups, reads: thorough.reads })
+        : undefined,
       hasPubsub ? checkDeadLetterTopics(runtime, undefined, registry) : [],
       consumersIn(queries),
       queries.counters('', 1),

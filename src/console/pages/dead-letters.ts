@@ -4,7 +4,7 @@ import { actOnGroup, batchPage } from './letters-batch.ts';
 import { importLetters } from './letters-import.ts';
 import { groupPage, listPage } from './letters-list.ts';
 import { actOnLetter, letterPage, showError } from './letters-one.ts';
-import { overviewPage } from './letters-overview.ts';
+import { overviewPage, showCauses } from './letters-overview.ts';
 import { path } from './letters-parts.ts';
 import { fetchLetters, redriveLetters } from './letters-preview.ts';
 
@@ -30,6 +30,7 @@ export const deadLetters: Section = {
     'letters.redrive': oncePerForm(redriveLetters(false)),
   },
   looks: {
+    'letters.causes': showCauses,
     'letters.error': showError,
     'letters.fetch': fetchLetters,
     'letters.try': redriveLetters(true),

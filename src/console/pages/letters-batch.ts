@@ -1,4 +1,5 @@
 import { malformed } from '../../shared/core/errors.ts';
+import { type DeadLetterGroup, lettersIn, readCauses } from '../../shared/dead-letters/causes.ts';
 import type { DeadLetterAction } from '../../shared/dead-letters/commands.ts';
 import { decodeGroup, encodeGroup } from '../../shared/dead-letters/group-key.ts';
 import { maxCountedLetters } from '../../shared/dead-letters/groups.ts';
@@ -7,11 +8,22 @@ import type { Count } from '../../shared/store/inspection.ts';
 import { type BatchCounts, readBatch } from '../reads/dead-letters.ts';
 import { confirmButton, isAsking, question } from '../view/confirm.ts';
 import { type Html, html, link } from '../view/html.ts';
-import { countCell, facts, linkTo, plural } from '../view/parts.ts';
+import {
+  countCell,
+  distance,
+  facts,
+  grouped,
+  linkTo,
+  numberColumn,
+  plural,
+  table,
+} from '../view/parts.ts';
 import type { Action, Outcome, View } from '../view/view.ts';
 import { createJobs, type Job, reloading } from './letters-jobs.ts';
 import {
   allGroups,
+  causeIn,
+  causeOfGroup,
   consequenceOfRetry,
   factsOfGroup,
   heading,
@@ -28,10 +40,12 @@ import {
 /** A group as a page showed it: the store's clock then, and the position of its latest letter. */
 export type ShownGroup = {
   readonly group: GroupKey;
+  readonly cause: string | undefined;
   readonly untilMs: number;
   readonly untilOrderMs: number;
 };
-type Batch = ShownGroup & { readonly id: string };
+/** `selected`: the number of dead letters with its cause when it was first started. */
+type Batch = ShownGroup & { readonly id: string; readonly selected?: number | undefined };
 
 const labels: Readonly<Record<DeadLetterAction, string>> = {
   retry: 'Retry all',
@@ -39,9 +53,11 @@ const labels: Readonly<Record<DeadLetterAction, string>> = {
 };
 
 /** The script takes the field `form` for a nonce. */
-const fieldsOf = ({ id, group, untilMs, untilOrderMs }: Batch) => ({
+const fieldsOf = ({ id, group, cause, selected, untilMs, untilOrderMs }: Batch) => ({
   form: id,
   group: encodeGroup(group),
+  cause,
+  selected,
   until: untilMs,
   latest: untilOrderMs,
 });
@@ -53,6 +69,8 @@ function batchIn(fields: URLSearchParams): Batch {
   return {
     id,
     group: decodeGroup(fields.get('group') ?? ''),
+    cause: causeIn(fields),
+    selected: fields.get('selected') ? wholeNumberIn(fields, 'selected') : undefined,
     untilMs: wholeNumberIn(fields, 'until'),
     untilOrderMs: wholeNumberIn(fields, 'latest'),
   };
@@ -76,13 +94,17 @@ export const actOnGroup =
   (verb: DeadLetterAction): Action =>
   async (view, form): Promise<Outcome> => {
     const batch = batchIn(form);
-    const { id, group, untilMs, untilOrderMs } = batch;
-    const about = { ...group, batch: id };
+    const { id, group, cause, untilMs, untilOrderMs } = batch;
+    const about = { ...group, cause, batch: id };
     const queries = view.sources.store.inspect.begin();
-    const [count, latest] = await Promise.all([
-      queries.countDeadLetterGroup(batch, maxCountedLetters),
+    const isListed = cause !== undefined || (verb === 'discard' && isAsking(form));
+    const [causes, latest] = await Promise.all([
+      isListed ? readCauses(queries, batch) : undefined,
       queries.latestOfDeadLetterGroup(group),
     ]);
+    const count = causes
+      ? { count: lettersIn(causes.rows), isMore: false }
+      : await queries.countDeadLetterGroup(batch, maxCountedLetters);
     if (queries.summary().lacksIndex)
       return { kind: 'refused', text: 'Nothing was changed: a database index is missing.', about };
     if (untilMs > queries.nowMs())
@@ -105,6 +127,7 @@ export const actOnGroup =
       return question(form, {
         title: `${verb === 'retry' ? 'Retry' : 'Discard'} ${letters(count)}?`,
         about: factsOfGroup(group),
+        list: causes && causeTable(causes.rows, queries.nowMs()),
         label: labels[verb],
         consequence: `${consequence} Messages that failed after the page was shown are not included.`,
       });
@@ -113,7 +136,7 @@ export const actOnGroup =
     const run = ({ progress: left }: Job<Map<string, number>>) =>
       withCheckedRuntime(view, async (runtime) =>
         (await runtime.deadLetterCommands()).work(verb, {
-          of: { group, untilOrderMs },
+          of: { group, cause, untilOrderMs },
           batch: { id, untilMs },
           onResult(_, result) {
             if (result.kind !== 'left') return;
@@ -127,7 +150,8 @@ export const actOnGroup =
       );
     const isStarted =
       (!known || known.error !== undefined) && (await jobs.start(view, id, new Map(), run));
-    const location = link(path, { run: verb, ...fieldsOf(batch) });
+    const selected = batch.selected ?? (causes && count.count);
+    const location = link(path, { run: verb, ...fieldsOf({ ...batch, selected }) });
     return {
       kind: isStarted ? 'done' : 'nothing',
       text: `${labels[verb]} was started.`,
@@ -135,6 +159,24 @@ export const actOnGroup =
       location,
     };
   };
+
+export const mostCausesShown = 100;
+
+export const otherCauses = (groups: readonly DeadLetterGroup[]): Html | false =>
+  groups.length > mostCausesShown &&
+  html`<p class="cut">And ${plural(lettersIn(groups.slice(mostCausesShown)), 'dead letter')} with ${plural(groups.length - mostCausesShown, 'other cause')}. <code>pubsub-toolkit dead-letters groups</code> lists all.</p>`;
+
+function causeTable(groups: readonly DeadLetterGroup[], nowMs: number): Html {
+  const rows = groups
+    .slice(0, mostCausesShown)
+    .map((group) => [
+      grouped(group.count.count),
+      group.failure || group.detail ? causeOfGroup(group) : 'No error is stored',
+      distance(group.oldestAtMs, nowMs),
+      distance(group.latestAtMs, nowMs),
+    ]);
+  return html`${table([numberColumn('Dead letters'), 'Cause', 'Oldest', 'Latest'], rows)}${otherCauses(groups)}`;
+}
 
 const none: Count = { count: 0, isMore: false };
 
@@ -145,12 +187,12 @@ export async function batchPage(
 ): Promise<Html> {
   const [verb, batch] = [query.get('run'), batchIn(query)];
   if (verb !== 'retry' && verb !== 'discard') throw malformed('run must be retry or discard');
-  const { id, group, untilOrderMs } = batch;
+  const { id, group, selected, untilOrderMs } = batch;
   // Before the counts: a job that ends while they are read must not make them look final.
   const job = jobs.find(view, id);
   const [isRunning, error] = [job?.isRunning ?? false, job?.error];
   const isOver = job !== undefined && !isRunning && error === undefined;
-  const read = await view.read(readBatchAt, { group, untilOrderMs }, id, isOver);
+  const read = await view.read(readBatchAt, { group, untilOrderMs }, id, selected, isOver);
   const counts = { ...read, pending: isOver ? none : read.pending };
   const { pending, retrying, done, failed } = counts;
   const isStopped = !isRunning && pending.count > 0;
@@ -190,8 +232,9 @@ const readBatchAt = (
   sources: View['sources'],
   range: Parameters<typeof readBatch>[1],
   id: string,
+  selected: number | undefined,
   _isOver: boolean,
-) => readBatch(sources, range, id);
+) => readBatch(sources, range, id, selected);
 
 function statusOf(
   verb: DeadLetterAction,

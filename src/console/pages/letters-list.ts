@@ -1,6 +1,6 @@
 import { malformed } from '../../shared/core/errors.ts';
 import { reasonSentence } from '../../shared/dead-letters/explanations.ts';
-import { decodeGroup } from '../../shared/dead-letters/group-key.ts';
+import { causeDetailOf, decodeGroup } from '../../shared/dead-letters/group-key.ts';
 import type { DeadLetterRow } from '../../shared/dead-letters/inspection.ts';
 import type { DeadLetterQuery } from '../../shared/dead-letters/store.ts';
 import { letterBodyName } from '../reads/body.ts';
@@ -22,7 +22,9 @@ import { groupButtons } from './letters-batch.ts';
 import { letterButtons } from './letters-one.ts';
 import {
   allGroups,
+  causeIn,
   causeOf,
+  causeOfGroup,
   heading,
   letters,
   path,
@@ -37,17 +39,24 @@ export async function groupPage(
   outcome: Outcome | undefined,
 ): Promise<Html> {
   const group = decodeGroup(query.get('group') ?? '');
-  const list = await view.read(readLetters, { group }, query.get('after') ?? undefined);
-  const { latest, total, startedAtMs: untilMs } = list;
+  const cause = causeIn(query);
+  const list = await view.read(readLetters, { group, cause }, query.get('after') ?? undefined);
+  const { latest, total, rows, startedAtMs: untilMs } = list;
+  const [first] = rows;
+  const common =
+    cause !== undefined &&
+    first &&
+    causeOfGroup({ failure: first.failure ?? undefined, detail: causeDetailOf(first) });
   const summary =
     latest &&
+    total?.count !== 0 &&
     html`
 <section class="why dead">
 <p>${reasonBadge(group.reason)} ${reasonSentence(group.reason)}</p>
-<div>${causeOf(latest)}</div>
-${groupButtons(view, { group, untilMs, untilOrderMs: latest.orderMs })}
+${common}
+${groupButtons(view, { group, cause, untilMs, untilOrderMs: latest.orderMs })}
 </section>
-<h2>${letters(total)} <small>oldest first</small></h2>`;
+<h2>${total ? letters(total) : `${letters({ count: rows.length, isMore: false })} on this page`} <small>oldest first</small></h2>`;
   return html`
 ${heading(html`${sourceOf(group)}, ${group.reason}`, outcome, allGroups)}
 <div id="letters" data-live>${summary}${rowsOf(view, query, list, false)}</div>`;
@@ -74,7 +83,7 @@ export async function listPage(
   return html`
 ${heading(state === 'dead' ? (filter.batch ? 'Failed again' : 'Dead letters') : 'Retrying', outcome, allGroups)}
 <div id="letters" data-live>
-<h2>${letters(list.total)}${about}${state === 'retrying' && html` <small>A running service picks them up; a push service does so on its next tick.</small>`}</h2>
+<h2>${list.total && letters(list.total)}${about}${state === 'retrying' && html` <small>A running service picks them up; a push service does so on its next tick.</small>`}</h2>
 ${rowsOf(view, query, list, true)}
 </div>`;
 }
@@ -89,6 +98,8 @@ function rowsOf(
   { rows, next, nowMs, lacksIndex }: LetterList,
   isMixed: boolean,
 ): Html {
+  if (rows.length === 0 && next !== undefined)
+    return html`${empty('None on this page.')}${pager(path, query, next)}`;
   if (rows.length === 0)
     return empty(
       lacksIndex ? 'This list cannot be read without its index.' : 'No dead letters here.',

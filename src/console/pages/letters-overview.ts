@@ -1,16 +1,28 @@
+import { type DeadLetterGroup, lettersIn, readCauses } from '../../shared/dead-letters/causes.ts';
 import { reasonSentence } from '../../shared/dead-letters/explanations.ts';
 import { decodeGroup, encodeGroup, shortIdOf } from '../../shared/dead-letters/group-key.ts';
-import type { DeadLetterGroup, DeadLetterGroups } from '../../shared/dead-letters/groups.ts';
+import type { DeadLetterGroups } from '../../shared/dead-letters/groups.ts';
 import { readTopicChecks } from '../reads/dead-letter-topics.ts';
 import { readGroups } from '../reads/dead-letters.ts';
 import { readRegistered } from '../reads/registered.ts';
 import { type Html, html, link } from '../view/html.ts';
-import { countCell, distance, empty, linkTo, named, pager, shortCount } from '../view/parts.ts';
-import type { Outcome, View } from '../view/view.ts';
-import { groupButtons } from './letters-batch.ts';
+import {
+  countCell,
+  distance,
+  empty,
+  form,
+  grouped,
+  linkTo,
+  named,
+  pager,
+  plural,
+  shortCount,
+} from '../view/parts.ts';
+import type { Action, Outcome, View } from '../view/view.ts';
+import { groupButtons, mostCausesShown, otherCauses } from './letters-batch.ts';
 import { importStatus, topicNotices, topicSection } from './letters-import.ts';
 import { reloading } from './letters-jobs.ts';
-import { allGroups, causeOf, heading, path, reasonBadge, sourceOf } from './letters-parts.ts';
+import { allGroups, causeOfGroup, heading, path, reasonBadge, sourceOf } from './letters-parts.ts';
 
 /** The totals and the groups, of all subscriptions or of one. */
 export async function overviewPage(
@@ -39,7 +51,7 @@ ${topicNotices(view, checks)}
 <ul class="tiles panel">
 <li>Dead letters ${countCell(total, { href: listOf('dead'), tone: 'bad' })}</li>
 <li>Retrying ${countCell(retrying, { href: listOf('retrying'), tone: 'wait' })}</li>
-<li>Groups ${countCell({ count: groups.length, isMore: isMore || after !== null })}</li>
+<li>Groups${(isMore || after !== null) && ' on this page'} ${countCell({ count: groups.length, isMore: false })}</li>
 </ul>
 ${groups.map((group) => card(view, group, found))}
 ${total.count === 0 && empty(none)}
@@ -50,13 +62,43 @@ ${isMore && !next && html`<p class="cut">Some dead letters are in none of these 
 ${topicSection(view, checks, subscription)}`;
 }
 
+/** Splits a key that is too large for a page that refreshes. */
+export const showCauses: Action = async (view, fields) => {
+  const group = decodeGroup(fields.get('group') ?? '');
+  const queries = view.sources.store.inspect.begin();
+  const startedAtMs = await queries.fetchNowMs();
+  const { rows } = await readCauses(queries, { group });
+  const about = { ...group, letters: lettersIn(rows) };
+  if (queries.summary().lacksIndex)
+    return { kind: 'refused', text: 'A database index is missing.', about };
+  const times = { nowMs: queries.nowMs(), startedAtMs };
+  const text = html`
+<h1>${plural(about.letters, 'dead letter')} with ${plural(rows.length, 'cause')}</h1>
+${rows.slice(0, mostCausesShown).map((one) => card(view, one, times))}${otherCauses(rows)}`;
+  return { kind: 'done', isPage: true, text, about };
+};
+
+function unsplit(group: DeadLetterGroup): Html {
+  const { id, causeCount, failure, detail } = group;
+  const why =
+    causeCount === undefined
+      ? 'Too many to compare here, so their causes may differ.'
+      : `${grouped(causeCount)} different causes.`;
+  const show = form(
+    { action: 'letters.causes', label: 'Split by cause', fields: { group: id } },
+    'quiet',
+  );
+  return html`<div class="buttons"><b>${why}</b>${show}</div>${(failure || detail !== '') && html`<small>The latest one:</small>`}`;
+}
+
 function card(
   view: View,
   group: DeadLetterGroup,
-  { nowMs, startedAtMs: untilMs }: DeadLetterGroups,
+  { nowMs, startedAtMs: untilMs }: Pick<DeadLetterGroups, 'nowMs' | 'startedAtMs'>,
 ): Html {
   const {
     id,
+    cause,
     count,
     reason,
     consumer,
@@ -66,16 +108,16 @@ function card(
     latestOrderMs: untilOrderMs,
     isImported,
   } = group;
-  const cause = causeOf(group);
+  const list = { group: id, cause, after: group.firstPage };
   return html`
 <section class="why dead group" id="group-${shortIdOf(group)}">
-<a class="size" href="${link(path, { group: id })}">${shortCount(count)}</a>
+<a class="size" href="${link(path, list)}">${shortCount(count)}</a>
 <div>
 <h2>${sourceOf(group)} ${reasonBadge(reason)}</h2>
-${cause && html`<div>${cause}</div>`}
+${cause === undefined && unsplit(group)}${causeOfGroup(group)}
 <div>${reasonSentence(reason)}</div>
-<small>Latest ${distance(latestAtMs, nowMs)}${count.count > 1 && html`, oldest ${distance(oldestAtMs, nowMs)}`}${consumer !== subscription && consumer !== '' && html` · consumer ${named(consumer)}`}${isImported && ' · imported'} · ${linkTo(path, { group: id }, 'Show messages')}</small>
+<small>Latest ${distance(latestAtMs, nowMs)}${count.count > 1 && html`, oldest ${distance(oldestAtMs, nowMs)}`}${consumer !== subscription && consumer !== '' && html` · consumer ${named(consumer)}`}${isImported && ' · imported'} · ${linkTo(path, list, 'Show messages')}</small>
 </div>
-${groupButtons(view, { group, untilMs, untilOrderMs })}
+${groupButtons(view, { group, cause, untilMs, untilOrderMs })}
 </section>`;
 }

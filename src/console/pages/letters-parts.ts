@@ -1,6 +1,11 @@
 import { configOf } from '../../runtime/config/config.ts';
 import { type OpenRuntime, openRuntime } from '../../runtime/open.ts';
-import { malformed } from '../../shared/core/errors.ts';
+import {
+  malformed,
+  failureLine as textOfFailure,
+  withoutDetails,
+} from '../../shared/core/errors.ts';
+import type { DeadLetterGroup } from '../../shared/dead-letters/causes.ts';
 import { reasonSentence } from '../../shared/dead-letters/explanations.ts';
 import type { DeadLetterRow, GroupKey } from '../../shared/dead-letters/inspection.ts';
 import { evidenceOf } from '../../shared/redrive/parse.ts';
@@ -54,6 +59,23 @@ export const causeOf = ({
   failure
     ? failureLine(failure)
     : detail !== '' && !evidenceOf(reason, detail) && html`<code class="failure">${detail}</code>`;
+
+/** The error and the detail of a group. */
+export const causeOfGroup = ({
+  failure,
+  detail,
+}: Pick<DeadLetterGroup, 'failure' | 'detail'>): Shown[] =>
+  [...new Set([failure ? textOfFailure(withoutDetails(failure)) : '', detail])]
+    .filter((text) => text !== '')
+    .map((text) => html`<div><code class="failure">${text}</code></div>`);
+
+/** @throws MALFORMED_MESSAGE */
+export function causeIn(fields: URLSearchParams): string | undefined {
+  const cause = fields.get('cause') || undefined;
+  if (cause !== undefined && !/^[\da-f]{16}$/.test(cause))
+    throw malformed('there is no such group of dead letters');
+  return cause;
+}
 
 export const factsOfGroup = (group: GroupKey): readonly (readonly [string, Shown])[] => [
   ['Subscription', sourceOf(group)],

@@ -1,3 +1,5 @@
+import { type CauseRange, scanPageSize } from '../../shared/dead-letters/causes.ts';
+import { hasCause } from '../../shared/dead-letters/group-key.ts';
 import {
   type DeadLetterGroups,
   maxCountedLetters,
@@ -21,19 +23,20 @@ export const readGroups = (
 ): Promise<DeadLetterGroups> => readDeadLetterGroups(sources, { mostGroups, subscription, after });
 
 /**
- * `latest`: only for a group that has letters. `startedAtMs`: the store's clock before anything
+ * `latest`: of the group's key, if that has letters. `startedAtMs`: the store's clock before anything
  * else was read.
  */
 export type LetterList = ReadSummary &
   RowPage<DeadLetterRow> & {
-    readonly total: Count;
+    /** `undefined` for a cause whose key has more dead letters than a page compares. */
+    readonly total: Count | undefined;
     readonly startedAtMs: number;
     readonly latest?: DeadLetterRow | undefined;
   };
 
 export async function readLetters(
   { store }: Sources,
-  of: { readonly group: GroupKey } | DeadLetterQuery,
+  of: Omit<CauseRange, 'untilOrderMs'> | DeadLetterQuery,
   after: string | undefined,
 ): Promise<LetterList> {
   const queries = store.inspect.begin();
@@ -48,10 +51,20 @@ export async function readLetters(
   const latest = await queries.latestOfDeadLetterGroup(of.group);
   const range = { ...of, untilOrderMs: latest?.orderMs };
   const [page, total] = await Promise.all([
-    queries.deadLettersOfGroup(range, pageSize, after),
+    queries.deadLettersOfGroup(range, of.cause === undefined ? pageSize : scanPageSize, after),
     queries.countDeadLetterGroup(range, maxCountedLetters),
   ]);
-  return { ...page, total, startedAtMs, latest, ...queries.summary() };
+  const rows = page.rows.filter((row) => hasCause(row, of.cause));
+  const isWhole = after === undefined && !page.isMore;
+  const ofCause = isWhole ? { count: rows.length, isMore: false } : undefined;
+  return {
+    ...page,
+    rows,
+    total: of.cause === undefined ? total : ofCause,
+    startedAtMs,
+    latest,
+    ...queries.summary(),
+  };
 }
 
 /**
@@ -98,17 +111,22 @@ export type BatchCounts = ReadSummary &
 /**
  * In the order in which a letter passes through the states, so that none is missed while it moves
  * on.
+ * @param selected the size of a batch that has only one of the range's causes
  */
 export async function readBatch(
   { store }: Sources,
   range: GroupRange,
   batch: string,
+  selected: number | undefined,
 ): Promise<BatchCounts> {
   const queries = store.inspect.begin();
   const inState = (state: DeadLetterQuery['state']) =>
     queries.countDeadLetters({ state, batch }, maxCountedLetters);
-  const pending = await queries.countDeadLetterGroup(range, maxCountedLetters);
+  const inRange = await queries.countDeadLetterGroup(range, maxCountedLetters);
   const retrying = await inState('retrying');
   const [done, failed] = await Promise.all([inState('closed'), inState('dead')]);
+  const left = Math.max((selected ?? 0) - retrying.count - done.count - failed.count, 0);
+  const pending =
+    selected === undefined || inRange.count < left ? inRange : { count: left, isMore: false };
   return { pending, retrying, done, failed, ...queries.summary() };
 }

@@ -19,6 +19,8 @@ export type Question = {
   readonly title: Shown;
   /** What exactly is affected, as it was just read. */
   readonly about: readonly (readonly [string, Shown])[];
+  /** A table of what is affected. */
+  readonly list?: Shown;
   readonly consequence: Shown;
   /** Of the button that was pressed. */
   readonly label: string;
@@ -27,12 +29,12 @@ export type Question = {
 /** Asks for a confirmation, which posts the same fields again. */
 export function question(
   posted: URLSearchParams,
-  { title, about, consequence, label }: Question,
+  { title, about, list, consequence, label }: Question,
 ): Outcome {
   const { action = '', ask: _, ...fields } = Object.fromEntries(posted);
   const confirm = form({ action, label: `Confirm: ${label}`, fields }, 'danger');
   return {
     kind: 'question',
-    text: html`<h1>${title}</h1>${facts(about)}<p>${consequence}</p>${confirm}`,
+    text: html`<h1>${title}</h1>${facts(about)}${list}<p>${consequence}</p>${confirm}`,
   };
 }

@@ -3,11 +3,12 @@ import type { Message } from '../core/message.ts';
 import { forEachConcurrently } from '../core/time.ts';
 import { type DeadLetterInfo, parseDeadLetter } from '../redrive/parse.ts';
 import type { Reason } from '../redrive/reasons.ts';
+import type { CauseRange } from './causes.ts';
 import { alreadyClaimedReason, lockDeadLetter, updateDeadLetter } from './changes.ts';
 import { asOriginal, asTopicLetter } from './copies.ts';
 import { closed, isOfRelease, queueNameOf, retryRequested } from './decide.ts';
 import type { DeadLetterSelection } from './filter.ts';
-import type { DeadLetterInspection, GroupRange } from './inspection.ts';
+import type { DeadLetterInspection } from './inspection.ts';
 import { extendBody, type Loaded, loadMessage } from './messages.ts';
 import type { DeadLetterParts } from './parts.ts';
 import type { Republish } from './republish.ts';
@@ -82,7 +83,7 @@ export type DeadLetterCommandResult =
 
 export type DeadLetterCommandWork = {
   /** With `rev`, only a record that still has this revision. */
-  readonly of: (DeadLetterSelection & { readonly rev?: number | undefined }) | GroupRange;
+  readonly of: (DeadLetterSelection & { readonly rev?: number | undefined }) | CauseRange;
   /**
    * Selects only dead letters last written by `untilMs` on the store's clock. Each is tagged with
    * `id`, so a batch is safe to repeat.

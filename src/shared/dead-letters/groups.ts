@@ -1,29 +1,19 @@
-import { type Failure, withoutDetails } from '../core/errors.ts';
 import type { Count, ReadSummary } from '../core/lists.ts';
-import { encodeGroup, groupOf, shortIdOf } from './group-key.ts';
+import {
+  type CauseRange,
+  type DeadLetterGroup,
+  groupOfLetter,
+  largestFirst,
+  lettersIn,
+  readCauses,
+} from './causes.ts';
+import { causeIdOf, groupOf, sharedIdDigits, shortIdOf } from './group-key.ts';
 import type {
   DeadLetterInspection,
   DeadLetterQueries,
   DeadLetterRow,
   GroupKey,
 } from './inspection.ts';
-
-/** Dead letters with the same subscription, consumer, reason, and class and code of the error. */
-export type DeadLetterGroup = GroupKey & {
-  /** The value of `group` in a link to the console's page `dead-letters`. */
-  readonly id: string;
-  readonly count: Count;
-  /** When the group's oldest and latest messages were dead-lettered. */
-  readonly oldestAtMs: number;
-  readonly latestAtMs: number;
-  /** The position of the latest dead letter, for `GroupRange`. */
-  readonly latestOrderMs: number;
-  /** The latest dead letter's error (without message and stack) and detail. */
-  readonly failure: Failure | undefined;
-  readonly detail: string;
-  /** Whether the latest dead letter was imported from a topic. */
-  readonly isImported: boolean;
-};
 
 export type DeadLetterGroups = ReadSummary & {
   readonly total: Count;
@@ -45,7 +35,12 @@ export type DeadLetterGroups = ReadSummary & {
 };
 
 type GroupOptions = {
+  /** The most keys to list. Each has a group for each of its causes. */
   readonly mostGroups?: number;
+  /** A key is split by cause only if the total stays within these reads. */
+  readonly reads?: number;
+  /** A key with more causes is not split, so that it hides no other. */
+  readonly mostCauses?: number;
   /** Only the dead letters of this subscription, by its short name. */
   readonly subscription?: string | undefined;
   readonly after?: GroupKey | undefined;
@@ -61,13 +56,14 @@ const countedPerRead = 1_000;
 const largeCountReads = 44;
 
 /**
- * Counts the stored dead letters, and groups them. It jumps from group to group, so a huge group
- * hides no other. It costs 4 reads without dead letters, and at most 68 + 4 for each group.
+ * Counts the stored dead letters, and groups them. It jumps from key to key, so a huge group hides
+ * no other. That costs 4 reads without dead letters, and at most 68 + 4 for each key. Splitting a
+ * key by cause costs one read for each of its dead letters.
  * @throws STORE_UNAVAILABLE
  */
 export async function readDeadLetterGroups(
   { store }: Inspected,
-  { mostGroups = 20, subscription, after }: GroupOptions = {},
+  { mostGroups = 20, reads = 200, mostCauses = 10, subscription, after }: GroupOptions = {},
 ): Promise<DeadLetterGroups> {
   const queries = store.inspect.begin();
   const startedAtMs = await queries.fetchNowMs();
@@ -85,11 +81,10 @@ export async function readDeadLetterGroups(
     queries,
     await Promise.all(latest.map((row) => described(queries, row))),
   );
-  const groups = counted
-    .filter(({ count }) => count.count > 0)
-    .sort((a, b) => b.count.count - a.count.count || (a.id < b.id ? -1 : 1));
+  const keys = counted.filter(({ count }) => count.count > 0);
+  const groups = await splitByCause(queries, keys, reads - queries.summary().reads, mostCauses);
   const last = found.length > mostGroups ? latest.at(-1) : undefined;
-  const grouped = groups.reduce(
+  const grouped = keys.reduce(
     (sum, { count }) => sum + (count.isMore ? Number.POSITIVE_INFINITY : count.count),
     0,
   );
@@ -105,16 +100,49 @@ export async function readDeadLetterGroups(
   };
 }
 
+/** The smallest keys first, while the reads last. */
+async function splitByCause(
+  queries: DeadLetterQueries,
+  keys: readonly DeadLetterGroup[],
+  reads: number,
+  mostCauses: number,
+): Promise<DeadLetterGroup[]> {
+  const groups: DeadLetterGroup[] = [];
+  let left = reads;
+  for (const key of keys.toSorted(largestFirst).reverse()) {
+    const { count, isMore } = key.count;
+    const needed = isMore ? maxCountedLetters + 1 : count;
+    if (key.cause !== undefined || needed > left) {
+      groups.push(key);
+      continue;
+    }
+    const found = await readCauses(queries, { group: key, untilOrderMs: key.latestOrderMs }, left);
+    left -= lettersIn(found.rows);
+    if (found.isMore) groups.push(key);
+    else if (found.rows.length > mostCauses) groups.push({ ...key, causeCount: found.rows.length });
+    else for (const group of found.rows) groups.push(group);
+  }
+  return groups.sort(largestFirst);
+}
+
 /**
- * The group with this `shortIdOf`, if it has dead letters. One read for each group before it.
+ * The group with this `shortIdOf`, if it has dead letters. One read for each key before it and, for
+ * the id of a cause, one for each dead letter of its key.
  * @throws STORE_UNAVAILABLE
  */
 export async function findGroup(
   queries: DeadLetterQueries,
   shortId: string,
-): Promise<GroupKey | undefined> {
-  for await (const row of latestOfGroups(queries))
-    if (shortIdOf(groupOf(row)) === shortId) return groupOf(row);
+): Promise<CauseRange | undefined> {
+  for await (const row of latestOfGroups(queries)) {
+    const group = groupOf(row);
+    if (shortIdOf(group) === shortId) return { group };
+    if (!shortIdOf(group).startsWith(shortId.slice(0, sharedIdDigits))) continue;
+    const found = (await readCauses(queries, { group })).rows.find(
+      (one) => shortIdOf(one) === shortId,
+    );
+    if (found) return { group, cause: found.cause };
+  }
   return undefined;
 }
 
@@ -140,15 +168,10 @@ async function described(
     queries.deadLettersOfGroup(range, 1),
   ]);
   return {
-    ...range.group,
-    id: encodeGroup(range.group),
+    ...groupOfLetter(latest),
     count,
-    failure: latest.failure ? withoutDetails(latest.failure) : undefined,
-    detail: latest.detail,
     oldestAtMs: (oldest.rows[0] ?? latest).deadAtMs,
-    latestAtMs: latest.deadAtMs,
-    latestOrderMs: latest.orderMs,
-    isImported: Boolean(latest.imported),
+    ...(count.count === 1 && oldest.rows[0]?.id === latest.id && { cause: causeIdOf(latest) }),
   };
 }
 

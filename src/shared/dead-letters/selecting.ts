@@ -1,13 +1,15 @@
 import { isReadable, settledGet } from '../core/records.ts';
+import { type CauseRange, scanPageSize } from './causes.ts';
 import { isDeadLetterId, matches } from './decide.ts';
 import type { DeadLetterSelection } from './filter.ts';
-import type { DeadLetterInspection, GroupRange } from './inspection.ts';
+import { hasCause } from './group-key.ts';
+import type { DeadLetterInspection } from './inspection.ts';
 import type { DeadLetterParts, LetterStoreParts } from './parts.ts';
 import type { ListedDeadLetter } from './store.ts';
 
 export const pageSize = 100;
-/** The records of a page of a group are read at once, each within the store's timeout. */
-const groupPageSize = 25;
+/** So many records of a group are read at once, each within the store's timeout. */
+const recordsAtOnce = 25;
 
 /** Records of a later format are left to the version that wrote them. */
 export async function* selected(
@@ -33,15 +35,18 @@ export async function* selected(
 export async function* ofGroup(
   parts: DeadLetterParts,
   inspect: DeadLetterInspection,
-  range: GroupRange,
+  range: CauseRange,
 ): AsyncGenerator<ListedDeadLetter> {
   const queries = inspect.begin();
   for (let after: string | undefined; ; ) {
-    const { rows, next } = await queries.deadLettersOfGroup(range, groupPageSize, after);
-    const records = await Promise.all(rows.map(({ id }) => settledGet(parts, id)));
-    yield* rows.flatMap(({ id, rev }, index) =>
-      records[index]?.record.rev === rev ? { ...records[index], id } : [],
-    );
+    const { rows, next } = await queries.deadLettersOfGroup(range, scanPageSize, after);
+    for (const left = rows.filter((row) => hasCause(row, range.cause)); left.length > 0; ) {
+      const some = left.splice(0, recordsAtOnce);
+      const records = await Promise.all(some.map(({ id }) => settledGet(parts, id)));
+      yield* some.flatMap(({ id, rev }, index) =>
+        records[index]?.record.rev === rev ? { ...records[index], id } : [],
+      );
+    }
     if (next === undefined) return;
     after = next;
   }
