@@ -1,7 +1,7 @@
 import type { Badges } from './reads/badges.ts';
 import { type Html, html, link } from './view/html.ts';
 import { instant, plural, shortCount } from './view/parts.ts';
-import type { Cost, Outcome, Place, Section, View } from './view/view.ts';
+import type { Badge, Cost, Outcome, Place, Section, View } from './view/view.ts';
 
 export type Frame = {
   readonly view: View;
@@ -23,8 +23,11 @@ export function framed(
   const { kind, project } = view.place;
   const tabs = menu.map(({ path, title: name, badge }) => {
     const isCurrent = path === current && html` aria-current="page"`;
-    return html`<a href="${link(path)}"${isCurrent}>${name}${badges && badge && badgeOf(badge(badges))}</a>`;
+    return html`<a href="${link(path)}"${isCurrent}>${name}${badges && badge && [badge(badges)].flat().map(badgeOf)}</a>`;
   });
+  const isPage = outcome?.isPage ?? outcome?.kind === 'question';
+  const result =
+    outcome && html`<div class="outcome ${outcome.kind}" role="status">${outcome.text}</div>`;
   return html`<!doctype html>
 <html lang="en">
 <head>
@@ -44,8 +47,8 @@ ${bar(view.place)}
 <button>Find</button>
 </form>
 </header>
-${outcome && html`<div class="outcome ${outcome.kind}" role="status">${outcome.text}</div>`}
-<main><div id="warnings" data-live>${cost.lacksIndex && lacksIndex}</div>${main}</main>
+${isPage && result}
+<main><div id="warnings" data-live>${cost.lacksIndex && lacksIndex}</div>${main.withBelowHeading(!isPage && result)}</main>
 <footer>
 <span id="foot" data-live data-reads="${cost.documents}"><span title="${plural(cost.documents, view.place.unit)} read">Updated</span> ${instant(view.system.clock.nowMs())}</span>
 <button class="quiet" data-keep="refresh off on" hidden>Live</button>
@@ -56,11 +59,7 @@ ${outcome && html`<div class="outcome ${outcome.kind}" role="status">${outcome.t
 `;
 }
 
-const badgeOf = ({
-  count,
-  tone,
-  what,
-}: ReturnType<NonNullable<Section['badge']>>): Html | undefined =>
+const badgeOf = ({ count, tone, what }: Badge): Html | undefined =>
   count?.count
     ? html` <span class="badge ${tone}" title="${shortCount(count)} ${what}">${shortCount(count)}</span>`
     : undefined;

@@ -31,7 +31,7 @@ export async function pageReply({ view, path, query, outcome, cost }: AskedPage)
     return { status: 303, headers: { location: outcome.location } };
   // A page that does not need the store works without it.
   const badges = view.read(readBadges).catch(() => undefined);
-  const reply = async (status: number, main: Html, hasOutcome = false): Promise<Reply> => {
+  const reply = async (status: number, main: Html): Promise<Reply> => {
     const about = query.get('stream') ?? query.get('key');
     const title = [about, section?.title ?? 'Not found'].filter(Boolean).join(' – ');
     const menu = sections.filter((known) => known.under === undefined && isThere(known));
@@ -41,7 +41,7 @@ export async function pageReply({ view, path, query, outcome, cost }: AskedPage)
       current: section?.under ?? path,
       menu,
       badges: await badges,
-      outcome: hasOutcome ? undefined : outcome,
+      outcome,
       cost,
     };
     return { status, type: 'text/html', body: framed(frame, main).toString() };
@@ -55,8 +55,8 @@ export async function pageReply({ view, path, query, outcome, cost }: AskedPage)
       html`<p><a href="${link(path, Object.fromEntries(query))}">Go back without changes</a></p>`,
     );
   try {
-    const main = await section.page(view, query, section.showsOutcome && outcome);
-    return reply(outcome?.kind === 'refused' ? 409 : 200, main, section.showsOutcome);
+    const main = await section.page(view, query);
+    return reply(outcome?.kind === 'refused' ? 409 : 200, main);
   } catch (error) {
     if (errorCodeOf(error) === 'MALFORMED_MESSAGE')
       return reply(400, notice(`Invalid request: ${textOf(error)}.`));

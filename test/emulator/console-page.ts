@@ -61,11 +61,11 @@ export function consolePages(base: string): ConsolePages {
   };
 }
 
-/** An outcome stands above the page, or as a sentence under its heading. */
+/** An outcome replaces the page, or stands under its heading. */
 function pressedIn(markup: string): Pressed {
   const [, kind, outcome = ''] =
     /<div class="outcome (\w+)" role="status">(.*?)<\/div>\s*<main>/s.exec(markup) ??
-    /<div class="outcome (\w+)" role="status">([^<]*)<\/div>/.exec(markup) ??
+    /<div class="outcome (\w+)" role="status">(.*?)<\/div>/s.exec(markup) ??
     [];
   return { kind, text: textIn(outcome), markup: outcome };
 }

@@ -8,19 +8,18 @@ import { overviewPage, showCauses } from './letters-overview.ts';
 import { path } from './letters-parts.ts';
 import { fetchLetters, redriveLetters } from './letters-preview.ts';
 
-const page: Page = (view, query, outcome) => {
-  if (query.has('id')) return letterPage(view, query, outcome);
-  if (query.has('run')) return batchPage(view, query, outcome);
-  if (query.has('group')) return groupPage(view, query, outcome);
+const page: Page = (view, query) => {
+  if (query.has('id')) return letterPage(view, query);
+  if (query.has('run')) return batchPage(view, query);
+  if (query.has('group')) return groupPage(view, query);
   const isList = ['state', 'key', 'stream', 'consumer', 'batch'].some((name) => query.has(name));
-  return (isList ? listPage : overviewPage)(view, query, outcome);
+  return (isList ? listPage : overviewPage)(view, query);
 };
 
 export const deadLetters: Section = {
   path,
   title: 'Dead letters',
   page,
-  showsOutcome: true,
   actions: {
     'letters.retry': actOnLetter('retry'),
     'letters.discard': actOnLetter('discard'),

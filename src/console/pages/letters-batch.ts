@@ -180,11 +180,7 @@ function causeTable(groups: readonly DeadLetterGroup[], nowMs: number): Html {
 
 const none: Count = { count: 0, isMore: false };
 
-export async function batchPage(
-  view: View,
-  query: URLSearchParams,
-  outcome: Outcome | undefined,
-): Promise<Html> {
+export async function batchPage(view: View, query: URLSearchParams): Promise<Html> {
   const [verb, batch] = [query.get('run'), batchIn(query)];
   if (verb !== 'retry' && verb !== 'discard') throw malformed('run must be retry or discard');
   const { id, group, selected, untilOrderMs } = batch;
@@ -210,7 +206,7 @@ export async function batchPage(
   const { kind, text } = statusOf(verb, counts, isRunning, error);
   const finished = done.count + failed.count;
   return html`
-${heading(html`${labels[verb]}: ${sourceOf(group)}, ${group.reason}`, outcome, allGroups)}
+${heading(html`${labels[verb]}: ${sourceOf(group)}, ${group.reason}`, allGroups)}
 ${(isRunning || retrying.count > 0) && reloading}
 <article id="batch" data-live>
 <div class="outcome ${kind}" role="status">${text}</div>

@@ -17,7 +17,7 @@ import {
   streamLink,
   table,
 } from '../view/parts.ts';
-import type { Outcome, View } from '../view/view.ts';
+import type { View } from '../view/view.ts';
 import { groupButtons } from './letters-batch.ts';
 import { letterButtons } from './letters-one.ts';
 import {
@@ -33,11 +33,7 @@ import {
 } from './letters-parts.ts';
 
 /** The letters of a group, oldest first. */
-export async function groupPage(
-  view: View,
-  query: URLSearchParams,
-  outcome: Outcome | undefined,
-): Promise<Html> {
+export async function groupPage(view: View, query: URLSearchParams): Promise<Html> {
   const group = decodeGroup(query.get('group') ?? '');
   const cause = causeIn(query);
   const list = await view.read(readLetters, { group, cause }, query.get('after') ?? undefined);
@@ -58,18 +54,14 @@ ${groupButtons(view, { group, cause, untilMs, untilOrderMs: latest.orderMs })}
 </section>
 <h2>${total ? letters(total) : `${letters({ count: rows.length, isMore: false })} on this page`} <small>oldest first</small></h2>`;
   return html`
-${heading(html`${sourceOf(group)}, ${group.reason}`, outcome, allGroups)}
+${heading(html`${sourceOf(group)}, ${group.reason}`, allGroups)}
 <div id="letters" data-live>${summary}${rowsOf(view, query, list, false)}</div>`;
 }
 
 const filters = ['key', 'stream', 'consumer', 'subscription', 'batch'] as const;
 
 /** Letters of any group: all, those of a key, stream or batch, or those that are being retried. */
-export async function listPage(
-  view: View,
-  query: URLSearchParams,
-  outcome: Outcome | undefined,
-): Promise<Html> {
+export async function listPage(view: View, query: URLSearchParams): Promise<Html> {
   const state = query.get('state') ?? 'dead';
   if (state !== 'dead' && state !== 'retrying') throw malformed('state must be dead or retrying');
   const given = filters.flatMap((name) =>
@@ -81,7 +73,7 @@ export async function listPage(
     name === 'batch' ? ' of this "Retry all"' : html` with ${name} ${named(value)}`,
   );
   return html`
-${heading(state === 'dead' ? (filter.batch ? 'Failed again' : 'Dead letters') : 'Retrying', outcome, allGroups)}
+${heading(state === 'dead' ? (filter.batch ? 'Failed again' : 'Dead letters') : 'Retrying', allGroups)}
 <div id="letters" data-live>
 <h2>${list.total && letters(list.total)}${about}${state === 'retrying' && html` <small>A running service picks them up; a push service does so on its next tick.</small>`}</h2>
 ${rowsOf(view, query, list, true)}

@@ -28,7 +28,7 @@ import {
   topicName,
 } from '../view/parts.ts';
 import { stateBadge } from '../view/states.ts';
-import type { Action, Outcome, View } from '../view/view.ts';
+import type { Action, View } from '../view/view.ts';
 import {
   allGroups,
   causeOf,
@@ -80,21 +80,17 @@ export function letterButtons(
   return html`${retry}${confirmButton(view, deedOf('discard'), 'quiet')}`;
 }
 
-export async function letterPage(
-  view: View,
-  query: URLSearchParams,
-  outcome: Outcome | undefined,
-): Promise<Html> {
+export async function letterPage(view: View, query: URLSearchParams): Promise<Html> {
   const { letter, handled, nowMs } = await view.read(readLetter, idIn(query));
   if (!letter)
-    return html`${heading('Dead letter', outcome, allGroups)}${empty('There is no such dead letter. It was retried, discarded or has expired.')}`;
+    return html`${heading('Dead letter', allGroups)}${empty('There is no such dead letter. It was retried, discarded or has expired.')}`;
   const group = linkTo(
     path,
     { group: encodeGroup(groupOf(letter)) },
     `${letter.subscription || 'No subscription'}, ${letter.reason}`,
   );
   return html`
-${heading(named(letter.key), outcome, allGroups, ...(letter.state === 'dead' ? [group] : []))}
+${heading(named(letter.key), allGroups, ...(letter.state === 'dead' ? [group] : []))}
 <div id="letter" data-live>${letter.state === 'closed' ? closed(letter) : open(view, letter, handled, nowMs)}</div>`;
 }
 

@@ -18,18 +18,14 @@ import {
   plural,
   shortCount,
 } from '../view/parts.ts';
-import type { Action, Outcome, View } from '../view/view.ts';
+import type { Action, View } from '../view/view.ts';
 import { groupButtons, mostCausesShown, otherCauses } from './letters-batch.ts';
 import { importStatus, topicNotices, topicSection } from './letters-import.ts';
 import { reloading } from './letters-jobs.ts';
 import { allGroups, causeOfGroup, heading, path, reasonBadge, sourceOf } from './letters-parts.ts';
 
 /** The totals and the groups, of all subscriptions or of one. */
-export async function overviewPage(
-  view: View,
-  query: URLSearchParams,
-  outcome: Outcome | undefined,
-): Promise<Html> {
+export async function overviewPage(view: View, query: URLSearchParams): Promise<Html> {
   const [subscription, after] = [query.get('subscription') || undefined, query.get('after')];
   const importing = importStatus(view, query.get('import') ?? '');
   const { registry } = await view.read(readRegistered);
@@ -43,7 +39,7 @@ export async function overviewPage(
   const isAllChecked = checks.every(({ kind }) => kind === 'none') && !importing?.isRunning;
   const none = `No dead letters${isAllChecked ? '' : ' in the database'}${subscription === undefined ? '' : ' for this subscription'}.`;
   return html`
-${subscription === undefined ? heading('Dead letters', outcome) : heading(html`Dead letters of ${named(subscription)}`, outcome, allGroups)}
+${subscription === undefined ? heading('Dead letters') : heading(html`Dead letters of ${named(subscription)}`, allGroups)}
 ${importing?.isRunning && reloading}
 <article id="groups" data-live>
 ${importing?.status}

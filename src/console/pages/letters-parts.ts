@@ -14,7 +14,7 @@ import type { Count } from '../../shared/store/inspection.ts';
 import { failureLine } from '../view/failure.ts';
 import { type Html, html, type Shown } from '../view/html.ts';
 import { count, linkTo, named, plural } from '../view/parts.ts';
-import type { Outcome, View } from '../view/view.ts';
+import type { View } from '../view/view.ts';
 
 /** What the dead-letter pages share. */
 
@@ -23,15 +23,10 @@ export const path = 'dead-letters';
 export const letters = (counted: Count): string =>
   counted.isMore ? `${count(counted)} dead letters` : plural(counted.count, 'dead letter');
 
-/** A page's heading, with the way back, and below it the result of the last action. */
-export const heading = (
-  title: Shown,
-  outcome: Outcome | undefined,
-  ...crumbs: readonly Shown[]
-): Html => html`
+/** A page's heading, with the way back. */
+export const heading = (title: Shown, ...crumbs: readonly Shown[]): Html => html`
 ${crumbs.length > 0 && html`<p class="crumbs">${crumbs.map((crumb) => html`${crumb} / `)}</p>`}
-<h1>${title}</h1>
-${outcome && html`<div class="outcome ${outcome.kind}" role="status">${outcome.text}</div>`}`;
+<h1>${title}</h1>`;
 
 export const allGroups = linkTo(path, {}, 'Dead letters');
 

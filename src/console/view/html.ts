@@ -15,6 +15,11 @@ export class Html {
   toString(): string {
     return this.#markup;
   }
+  /** With `inserted` below its first heading, or at its start if it has none. */
+  withBelowHeading(inserted: Shown): Html {
+    const at = /^.*?<\/h1>/s.exec(this.#markup)?.[0].length ?? 0;
+    return new Html(this.#markup.slice(0, at) + markupOf(inserted) + this.#markup.slice(at));
+  }
   static of(strings: TemplateStringsArray, values: readonly Shown[]): Html {
     const parts = values.map((value, index) => {
       // Without quotes a space in the value would begin another attribute.

@@ -76,11 +76,10 @@ export type Cost = {
   readonly lacksIndex: boolean;
 };
 
-/** It gets the outcome of an action only if its section has `showsOutcome`. */
-export type Page = (view: View, query: URLSearchParams, outcome?: Outcome) => Promise<Html>;
+export type Page = (view: View, query: URLSearchParams) => Promise<Html>;
 
 /**
- * What an action did. It is shown above the page that the form was on, and logged with who did it.
+ * What an action did. It is shown below the heading of the form's page, and logged with who did it.
  */
 export type Outcome = {
   /**
@@ -103,20 +102,21 @@ export type Outcome = {
  */
 export type Action = (view: View, form: URLSearchParams) => Promise<Outcome>;
 
+/** `what` says what is counted. */
+export type Badge = {
+  readonly count: Count | undefined;
+  readonly tone: 'bad' | 'wait' | 'plain';
+  readonly what: string;
+};
+
 /** A page with what can be done on it. `sections.ts` lists them all. */
 export type Section = {
   /** One segment of the address; empty for the start page. */
   readonly path: string;
   readonly title: string;
   readonly page: Page;
-  /** Its count in the menu, which is left out while it is 0. `what` says what is counted. */
-  readonly badge?: (badges: Badges) => {
-    readonly count: Count | undefined;
-    readonly tone: 'bad' | 'wait' | 'plain';
-    readonly what: string;
-  };
-  /** The page shows the outcome of an action itself, below its heading. */
-  readonly showsOutcome?: true;
+  /** Its counts in the menu, which are left out while they are 0. */
+  readonly badge?: (badges: Badges) => Badge | readonly Badge[];
   /**
    * By name, such as `fifo.skip`: a form on any page sends `action` with it, by POST and to the
    * address that it is on.
