@@ -45,10 +45,17 @@ export async function runMessage(
       ? ['An index is missing, so this may be incomplete; doctor names it.']
       : [];
     const nothing = `Nothing is stored under ${quoted(key)} in project ${shell.projectId}. It may be in Pub/Sub's backlog, or was never published. Among many parked messages of another service, it is found only with --stream.`;
-    report({ lives: told.map(({ json }) => json), lacksIndex: found.lacksIndex }, [
-      ...(told.length === 0 ? [nothing] : told.flatMap(({ lines }) => lines)),
-      ...missing,
-    ]);
+    const { lacksIndex, paused } = found;
+    report(
+      { lives: told.map(({ json }) => json), lacksIndex, ...(paused.length > 0 && { paused }) },
+      [
+        ...(told.length === 0 ? [nothing] : told.flatMap(({ lines }) => lines)),
+        ...paused.map(
+          (name) => `Subscription ${quoted(name)} is paused, so the message may be in its backlog.`,
+        ),
+        ...missing,
+      ],
+    );
     return told.length === 0 ? 1 : 0;
   });
 }

@@ -2,6 +2,7 @@ import { sourcesOf } from '../runtime/admin/sources.ts';
 import type { Environment } from '../shared/core/options.ts';
 import type { Counts, Overview, OverviewRow } from '../shared/overview/overview.ts';
 import { readOverview } from '../shared/overview/read.ts';
+import { retiredAs, type Standing } from '../shared/services/standing.ts';
 import type { Count } from '../shared/store/inspection.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { printable } from './command-line/printable.ts';
@@ -56,7 +57,11 @@ export function runStatus(
     else {
       const table = attention.isEmpty
         ? []
-        : ['', ...tableLines(rows, attention.only ? undefined : totals, nowMs), ''];
+        : [
+            '',
+            ...tableLines(rows, attention.only ? undefined : totals, attention.standing, nowMs),
+            '',
+          ];
       for (const line of [
         placeLine(place),
         ...table,
@@ -78,6 +83,7 @@ const header = [
   'delayed',
   'dead letters',
   'oldest',
+  'last handled',
   'service last seen',
 ];
 
@@ -90,17 +96,32 @@ const countCells = ({ running, retrying, parked, delayed, deadLetters }: Counts)
 function tableLines(
   rows: readonly OverviewRow[],
   totals: Counts | undefined,
+  { retired, pauses }: Standing,
   nowMs: number,
 ): string[] {
   const cellsOf = (row: OverviewRow) => {
     const { name, registered, oldestAtMs } = row;
+    const handledAtMs = registered?.activity?.lastHandledAtMs;
+    const pause = pauses.find((one) => one.consumer === row.consumer && one.subscription === name);
+    const state = [
+      registered && retiredAs(retired, registered) ? 'retired' : registered?.status,
+      pause &&
+        (pause.sinceMs === undefined
+          ? 'a worker is paused'
+          : `paused for ${ageText(nowMs - pause.sinceMs)}`),
+    ];
     return [
       printable(name),
       registered?.topic.split('/').at(-1) || '?',
       ...countCells(row),
       oldestAtMs === undefined ? '-' : ageText(nowMs - oldestAtMs),
+      handledAtMs === undefined
+        ? registered?.activity
+          ? '-'
+          : '?'
+        : `${ageText(nowMs - handledAtMs)} ago`,
       registered
-        ? `${ageText(nowMs - registered.lastSeenAtMs)} ago (${registered.status})`
+        ? `${ageText(nowMs - registered.lastSeenAtMs)} ago (${state.filter(Boolean).join(', ')})`
         : 'not registered',
     ];
   };

@@ -81,6 +81,8 @@ function commandOf(
       return queueFixesFor(shell.projectId, shell.tasksEmulator)[
         queueState === 'missing' ? 'createQueue' : 'resumeQueue'
       ](queue);
+    case 'resume-subscription':
+      return toolkitCommand('subscriptions resume', {}, diagnosis.pause?.subscription);
     case 'restart':
       return undefined;
   }

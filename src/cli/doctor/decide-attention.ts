@@ -5,6 +5,8 @@ import type { DeadLetterGroup } from '../../shared/dead-letters/causes.ts';
 import { importWarning, reasonSentence } from '../../shared/dead-letters/explanations.ts';
 import { describeUnowned } from '../../shared/diagnosis/describe-unowned.ts';
 import { titles } from '../../shared/diagnosis/titles.ts';
+import type { PauseVerdict } from '../../shared/services/decide-pause.ts';
+import { retiredAs, retiredText } from '../../shared/services/standing.ts';
 import { commandOfGroup } from '../dead-letters/command-of-group.ts';
 import { lettersText, unsplitText } from '../dead-letters/lines.ts';
 import {
@@ -26,6 +28,7 @@ export function decideAttention(attention: Attention, shell: Shell): Required<Ou
     !only || !consumer || only.includes(consumer);
   const all = merged([
     servicesOf(attention, isAsked),
+    { findings: attention.standing.pauses.filter(isAsked).map(findingOfPause) },
     unownedOf(attention, isAsked),
     problemsOf(attention, isAsked, shell),
     lettersOf(attention, isAsked),
@@ -48,14 +51,21 @@ export function decideAttention(attention: Attention, shell: Shell): Required<Ou
 
 type IsAsked = (subject: { readonly consumer?: string }) => boolean;
 
-function servicesOf({ registry, retired, isEmpty }: Attention, isAsked: IsAsked): Outcome {
+function servicesOf({ registry, standing, isEmpty }: Attention, isAsked: IsAsked): Outcome {
   const parts = registry.subscriptions
     .filter(isAsked)
     .map(({ name, consumer, status, lastSeenAtMs, version, keys }): Outcome => {
       const what = `service of ${quoted(name || consumer)}`;
       const seen = `last seen ${instant(lastSeenAtMs)}`;
-      if (retired.includes(name))
-        return { notChecked: [{ what, why: `it was ${seen}, and its subscription was deleted` }] };
+      const retired = retiredAs(standing.retired, { consumer, name });
+      if (retired) {
+        const removal = retired.isRemovable && {
+          details: ['If the service is retired, remove its registration and its data.'],
+          command: toolkitCommand('consumer remove', {}, consumer),
+        };
+        const why = `it was ${seen}, and ${retiredText(retired)}`;
+        return { notChecked: [{ what, why, ...removal }] };
+      }
       const hidden = {
         what: `failing messages of ${quoted(consumer)}`,
         why: 'its dedup records are not in the database',
@@ -90,6 +100,25 @@ function servicesOf({ registry, retired, isEmpty }: Attention, isAsked: IsAsked)
     { notChecked: gaps.flatMap((why) => (why ? [{ what: 'services', why }] : [])) },
   ]);
 }
+
+const findingOfPause = ({
+  subscription,
+  consumer,
+  sinceMs,
+  level,
+  summary,
+  advice,
+}: PauseVerdict): Finding => ({
+  level,
+  what: `pause of ${quoted(subscription)}`,
+  why: summary,
+  consumer,
+  details: advice,
+  command:
+    sinceMs === undefined
+      ? toolkitCommand('status')
+      : toolkitCommand('subscriptions resume', {}, subscription),
+});
 
 function unownedOf({ unowned }: Attention, isAsked: IsAsked): Outcome {
   const findings = unowned?.work.filter(isAsked).map((work): Finding => {

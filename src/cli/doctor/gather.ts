@@ -9,6 +9,7 @@ import { system, waitAtMost } from '../../shared/core/time.ts';
 import { cloudAdmin } from '../../shared/google/admin.ts';
 import { attemptLimitOf, longestRetentionSeconds } from '../../shared/google/safe-resources.ts';
 import type { RegisteredSubscription } from '../../shared/services/registry.ts';
+import { retiredAs } from '../../shared/services/standing.ts';
 import { manifestIn, type ownPackage } from '../command-line/package-folder.ts';
 import { type Asking, answers, nameIn, placeOf, reachOf, told } from './ask.ts';
 import { isReadable } from './decide-postgres.ts';
@@ -105,11 +106,12 @@ export async function gatherFacts({
         : unread,
       hasDatabase ? tasksReachOf(runtime, queues, place) : undefined,
     ]);
-    const retired = 'value' in attention ? attention.value.retired : [];
-    const subscriptions = listed.filter(({ name }) => named.length > 0 || !retired.includes(name));
+    const retired = 'value' in attention ? attention.value.standing.retired : [];
+    const deleted = retired.flatMap(({ name, why }) => (why === 'deleted' ? name : []));
+    const subscriptions = listed.filter(({ name }) => named.length > 0 || !deleted.includes(name));
     say('reading topics and TTL policies');
     const fields = isFirestore && (await fieldsOf(cloudAdmin(place), indexes, place, scope));
-    const current = registered.filter(({ name }) => !retired.includes(name));
+    const current = registered.filter((one) => !retiredAs(retired, one));
     const needs = neededTopics(
       settings,
       subscriptions,

@@ -75,8 +75,30 @@ export const problemLines = ({ findings = [], notes = [], notChecked = [] }: Out
   ...notChecked.flatMap((one) => linesOf('not checked', one)),
 ];
 
-export const checkedLines = ({ checked = [] }: Outcome): string[] =>
-  checked.map(({ what, found }) => `${coloured('ok')}  ${printable(`${what}: ${found}`)}`);
+/** Checks of which a project may have hundreds: how their `what` begins, and their summary. */
+const repeated = [
+  ['service of ', 'services of subscriptions', 'none has stopped'],
+  ['subscription ', 'subscriptions', 'no problem found'],
+  ['topic ', 'topics', 'they exist'],
+  ['queue ', 'queues', 'they are running, with unlimited attempts'],
+  ['dead letters in ', 'dead-letter subscriptions', 'none has dead letters to import'],
+] as const;
+const mostOfKind = 3;
+
+/** One line for each passed check, or for all of a kind if there are many. */
+export function checkedLines({ checked = [] }: Outcome): string[] {
+  const kinds = Map.groupBy(
+    checked,
+    (one) => repeated.find(([start]) => one.what.startsWith(start)) ?? one,
+  );
+  return [...kinds]
+    .flatMap(([kind, all]) =>
+      'what' in kind || all.length <= mostOfKind
+        ? all
+        : { what: `${all.length} ${kind[1]}`, found: kind[2] },
+    )
+    .map(({ what, found }) => `${coloured('ok')}  ${printable(`${what}: ${found}`)}`);
+}
 
 /**
  * @param isReadable the account was allowed to read, so nothing was checked because nothing is

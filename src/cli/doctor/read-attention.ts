@@ -13,6 +13,7 @@ import {
 import { readUnowned, type UnownedReport } from '../../shared/diagnosis/read-unowned.ts';
 import { retiredAmong } from '../../shared/erase/consumer-use.ts';
 import type { Registry } from '../../shared/services/registry.ts';
+import { readStanding, type Standing } from '../../shared/services/standing.ts';
 
 /** What the database says about messages and services, for `doctor` and `status`. */
 export type Attention = {
@@ -21,8 +22,7 @@ export type Attention = {
   readonly letters: Pick<DeadLetterGroups, 'groups' | 'total' | 'retrying' | 'isMore'> | undefined;
   readonly topics: readonly TopicCheck[];
   readonly registry: Pick<Registry, 'subscriptions' | 'unreadable' | 'isMore'>;
-  /** Registered subscriptions whose service has stopped, and which were deleted. */
-  readonly retired: readonly string[];
+  readonly standing: Standing;
   /** The consumers with stored messages whose subscriptions were all deleted. */
   readonly retiredConsumers?: readonly string[];
   /** Absent if Pub/Sub cannot be asked. */
@@ -55,15 +55,13 @@ export async function readAttention(
   const { CONSUMER } = runtime.config.settings;
   const [registry, sources] = await Promise.all([runtime.registry(), sourcesOf(runtime)]);
   const queries = sources.store.inspect.begin();
-  const stopped = hasPubsub
-    ? registry.subscriptions.filter(({ status, name }) => status !== 'up' && name !== '')
-    : [];
   const consumerParts = {
     registered: registry.subscriptions,
     projectId: runtime.config.projectId,
     isDeleted: memoized(runtime.resources.isDeleted),
   };
-  const [problems, letters, topics, stored, counters, delays, outbox, deleted, unowned] =
+  const retentionMsOf = hasPubsub ? runtime.resources.retentionMs : async () => undefined;
+  const [problems, letters, topics, stored, counters, delays, outbox, standing, unowned] =
     await Promise.all([
       readProblems(sources, thorough),
       storesLetters
@@ -74,7 +72,9 @@ export async function readAttention(
       queries.counters('', 1),
       queries.pendingDelays(1),
       queries.dueEntries(queries.nowMs() + 3_600_000, 1),
-      Promise.all(stopped.map(({ name }) => runtime.resources.isDeleted(name).catch(() => false))),
+      queries
+        .fetchNowMs()
+        .then((nowMs) => readStanding(registry.subscriptions, retentionMsOf, nowMs)),
       hasPubsub ? readUnowned(sources, { ...consumerParts, most: thorough.rows }) : undefined,
     ]);
   const withMessages = [
@@ -117,7 +117,7 @@ export async function readAttention(
     only,
     unowned,
     retiredConsumers,
-    retired: stopped.filter((_, index) => deleted[index]).map(({ name }) => name),
+    standing,
     unknown: only?.filter((consumer) => !known.includes(consumer)) ?? [],
     isEmpty: lists.every((list) => list.length === 0),
   };

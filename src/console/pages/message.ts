@@ -55,7 +55,7 @@ const page: Page = async (view, query) => {
   return html`
 <h1>${named(key)}</h1>
 ${consumer !== undefined && html`<p class="cut">Only consumer ${named(consumer)}. ${linkTo('message', { key, stream: stream || undefined }, 'Show all')}</p>`}
-<div id="lives" data-live>${lives.length > 0 ? panels : answer.unchecked.length === 0 && notFound}${notChecked(answer, stream || undefined)}</div>
+<div id="lives" data-live>${lives.length > 0 ? panels : answer.unchecked.length === 0 && notFound}${answer.paused.map(pausedNote)}${notChecked(answer, stream || undefined)}</div>
 <details id="another"><summary>Find another message</summary>${form}</details>`;
 };
 
@@ -69,6 +69,9 @@ function notChecked(
   );
   return html`${links.length > 0 && html`<p class="cut">Not checked, because there are too many consumers for one page: ${links}.</p>`}${hasMoreConsumers && html`<p class="cut">Some consumers that are not registered may be missing. <code>pubsub-toolkit message</code> checks more.</p>`}`;
 }
+
+const pausedNote = (subscription: string): Html =>
+  html`<p class="notice">Subscription ${named(subscription)} is ${linkTo('', {}, 'paused')}, so the message may be in its backlog.</p>`;
 
 const notFound = html`
 <section class="why plain"><p>Nothing is stored under this key.</p>

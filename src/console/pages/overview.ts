@@ -1,13 +1,15 @@
 import type { TopicCheck } from '../../runtime/admin/dead-letter-topics.ts';
 import type { Cause, ProblemGroup } from '../../shared/core/diagnosis.ts';
+import { quoted } from '../../shared/core/quoted.ts';
 import type { UnownedWork } from '../../shared/diagnosis/decide-unowned.ts';
 import { describeUnowned } from '../../shared/diagnosis/describe-unowned.ts';
 import { type ProblemsReport, readProblems } from '../../shared/diagnosis/read-problems.ts';
 import { titles } from '../../shared/diagnosis/titles.ts';
 import type { Overview } from '../../shared/overview/overview.ts';
 import type { Registry } from '../../shared/services/registry.ts';
+import { retiredAs, retiredText, type Standing } from '../../shared/services/standing.ts';
 import { readTopicChecks } from '../reads/dead-letter-topics.ts';
-import { readSubscriptions, readUnownedWork } from '../reads/overview.ts';
+import { readServices, readSubscriptions, readUnownedWork } from '../reads/overview.ts';
 import { readRegistered } from '../reads/registered.ts';
 import { toneOf } from '../view/diagnosis.ts';
 import { type Html, html } from '../view/html.ts';
@@ -15,6 +17,7 @@ import { count, distance, linkTo, named, plural, shortCount } from '../view/part
 import { problemTable } from '../view/problems.ts';
 import { stateBadge } from '../view/states.ts';
 import type { Page, Section } from '../view/view.ts';
+import { pauseActions } from './pause-actions.ts';
 import { subscriptionTable } from './subscriptions.ts';
 
 /** One thing that needs attention: its line in the summary, and its panel. */
@@ -29,14 +32,16 @@ type NotChecked = ProblemsReport['notChecked'];
 
 const page: Page = async (view, query) => {
   const { registry, whyUnread } = await view.read(readRegistered);
-  const [overview, problems, topics, unowned] = await Promise.all([
+  const [overview, problems, topics, unowned, standing] = await Promise.all([
     view.read(readSubscriptions, query.get('after') ?? undefined),
     view.read(readProblems),
     readTopicChecks(view, registry),
     view.read(readUnownedWork),
+    view.read(readServices),
   ]);
   const findings = [
-    stoppedServices(registry, overview.nowMs),
+    stoppedServices(registry, standing, overview.nowMs),
+    pausedSubscriptions(standing),
     unownedWork(unowned.work),
     ...problems.groups.map((group) => groupOf(group, problems.nowMs)),
     deadLetters(overview, topics),
@@ -54,8 +59,9 @@ const page: Page = async (view, query) => {
 <h1>Overview</h1>
 <div id="now" data-live>
 ${summary(findings, notChecked)}
-${subscriptionTable(overview, problems.groups, query)}
+${subscriptionTable(view, overview, problems.groups, standing, query)}
 ${findings.length > 0 && html`<h2>Needs attention</h2>${panels}`}
+${retiredServices(standing, overview.nowMs)}
 <section id="not-checked"><h2>Not checked</h2>
 <ul class="hint">${notChecked.map(({ what, why }) => html`<li><b>${what}</b>: ${why}</li>`)}
 <li><b>the backlog in Pub/Sub</b>: a message appears here only once it is stored or delivered; see Cloud Monitoring for undelivered messages</li></ul></section>
@@ -70,7 +76,7 @@ function summary(findings: readonly Finding[], notChecked: NotChecked): Html {
     return html`<section class="why ${gaps ? 'wait' : 'good'}" id="summary"><p>No problems found in what was checked. ${gaps}</p></section>`;
   const links = findings.map(
     ({ id, title, amount, tone }) =>
-      html`<a href="#${id}">${stateBadge(tone === 'wait' ? 'retrying' : 'blocked', { label: `${title}: ${amount}` })}</a>`,
+      html`<a href="#${id}">${stateBadge(tone !== 'wait' ? 'blocked' : id === 'pauses' ? 'paused' : 'retrying', { label: `${title}: ${amount}` })}</a>`,
   );
   return html`<p class="line" id="summary">${links}${gaps}</p>`;
 }
@@ -106,8 +112,12 @@ ${problemTable(problems, nowMs)}${isMore && html`<p class="cut">This list is cut
   };
 }
 
-function stoppedServices({ subscriptions }: Registry, nowMs: number): Finding | undefined {
-  const down = subscriptions.filter(({ status }) => status === 'down');
+function stoppedServices(
+  { subscriptions }: Registry,
+  { retired }: Standing,
+  nowMs: number,
+): Finding | undefined {
+  const down = subscriptions.filter((one) => one.status === 'down' && !retiredAs(retired, one));
   if (down.length === 0) return undefined;
   const panel = html`<span class="hint">Their services have stopped or cannot reach the database, so their messages wait in Pub/Sub.</span>
 <ul>${down.map(({ name, consumer, lastSeenAtMs }) => html`<li>${named(name || consumer)}, last seen ${distance(lastSeenAtMs, nowMs)}</li>`)}</ul>`;
@@ -117,6 +127,34 @@ function stoppedServices({ subscriptions }: Registry, nowMs: number): Finding | 
     amount: String(down.length),
     panel,
   };
+}
+
+function pausedSubscriptions({ pauses }: Standing): Finding | undefined {
+  if (pauses.length === 0) return undefined;
+  const items = pauses.map(
+    ({ subscription, summary, advice }) =>
+      html`<li>${named(subscription)}: ${summary}. <span class="hint">${advice.join(' ')}</span></li>`,
+  );
+  return {
+    id: 'pauses',
+    title: 'Paused subscriptions',
+    amount: String(pauses.length),
+    tone: pauses.some(({ level }) => level === 'error') ? 'bad' : 'wait',
+    panel: html`<ul>${items}</ul>`,
+  };
+}
+
+function retiredServices({ retired }: Standing, nowMs: number): Html | false {
+  const items = retired
+    .filter(({ isRemovable }) => isRemovable)
+    .map(
+      (one) =>
+        html`<li>${named(one.name)}, last seen ${distance(one.lastSeenAtMs, nowMs)}: ${retiredText(one)}. To remove its registration and its data: <code>pubsub-toolkit consumer remove ${one.consumer.startsWith('-') && '-- '}${quoted(one.consumer)}</code></li>`,
+    );
+  return (
+    items.length > 0 &&
+    html`<section id="retired"><h2>Retired services</h2><ul class="hint">${items}</ul></section>`
+  );
 }
 
 function unownedWork(work: readonly UnownedWork[]): Finding | undefined {
@@ -189,4 +227,4 @@ function gapsOf(
   ].filter((gap) => gap !== false);
 }
 
-export const overview: Section = { path: '', title: 'Overview', page };
+export const overview: Section = { path: '', title: 'Overview', page, actions: pauseActions };

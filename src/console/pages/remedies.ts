@@ -4,6 +4,7 @@ import { confirmButton } from '../view/confirm.ts';
 import { type Html, html, link } from '../view/html.ts';
 import { askedButton, button, count, type Deed } from '../view/parts.ts';
 import type { View } from '../view/view.ts';
+import { resumeButton } from './pause-actions.ts';
 
 /**
  * What a diagnosis is about. `stream` is set if it is the diagnosis of that stream, as it was read.
@@ -83,6 +84,7 @@ const offers: Readonly<Record<SafeAction, Offer>> = {
       kind,
       html`The console cannot change a queue. <code>pubsub-toolkit doctor</code> prints the command that does.`,
     ),
+  'resume-subscription': (view, { pause }, _, kind) => pause && resumeButton(view, pause, kind),
   'confirm-restore': (_, __, ___, kind) =>
     reason(kind, html`<code>pubsub-toolkit restored</code> resumes all such streams at once.`),
   restart: (_, __, ___, kind) =>

@@ -1,5 +1,7 @@
 import type { ProblemGroup } from '../../shared/core/diagnosis.ts';
 import type { Overview, OverviewRow } from '../../shared/overview/overview.ts';
+import { retiredAs, type Standing } from '../../shared/services/standing.ts';
+import { activityChart } from '../view/activity.ts';
 import { type Html, html, link } from '../view/html.ts';
 import {
   countCell,
@@ -14,10 +16,16 @@ import {
   topicName,
 } from '../view/parts.ts';
 import { diagnosisBadge, meanings, stateBadge } from '../view/states.ts';
+import type { View } from '../view/view.ts';
+import { pauseButton, resumeButton } from './pause-actions.ts';
 
 const columns = [
   'Subscription',
   'State',
+  {
+    title: 'Last hour',
+    hint: 'Handled messages and failed attempts of all workers, up to five minutes late',
+  },
   numberColumn('Running', 'Handlers that have run for 20 s or longer, and retries under way'),
   numberColumn(
     'Retrying',
@@ -27,31 +35,51 @@ const columns = [
   numberColumn('Delayed', 'Delayed messages for its topic'),
   numberColumn('Dead letters'),
   numberColumn('Oldest', 'Age of the oldest running, retrying or parked message'),
+  'Last handled',
   'Service last seen',
+  '',
 ];
+
+const notReported = html`<span class="count zero" title="Versions up to 0.3.0 do not report this">?</span>`;
 
 /** The table of the overview. Each count links to its list. */
 export function subscriptionTable(
+  view: View,
   { rows, next, nowMs }: Overview,
   groups: readonly ProblemGroup[],
+  standing: Standing,
   query: URLSearchParams,
 ): Html {
   if (rows.length === 0)
     return empty('No subscriptions yet. Check the project and the database in the bar above.');
   return html`${table(
     columns,
-    rows.map((row) => rowOf(row, groups, nowMs)),
+    rows.map((row) => rowOf(view, row, groups, standing, nowMs)),
   )}${pager('', query, next)}
 <p class="legend"><span><b>Running</b>: for 20 s or longer, or as a retry</span><span><b>Parked</b>: ${meanings.parked}</span><span><b>?</b>: could not be counted</span></p>`;
 }
 
-function rowOf(row: OverviewRow, groups: readonly ProblemGroup[], nowMs: number): Row {
+function rowOf(
+  view: View,
+  row: OverviewRow,
+  groups: readonly ProblemGroup[],
+  standing: Standing,
+  nowMs: number,
+): Row {
   const { consumer, name, registered, oldestAtMs } = row;
   const worst = groups
     .flatMap(({ problems }) => problems)
     .find((problem) => problem.consumer === consumer);
+  const isRetired =
+    registered !== undefined && retiredAs(standing.retired, registered) !== undefined;
+  const pause = standing.pauses.find(
+    (one) => one.consumer === consumer && one.subscription === name,
+  );
+  const activity = registered?.activity;
   const problem =
-    (registered?.status === 'down' && stateBadge('blocked', { label: 'no service' })) ||
+    (registered?.status === 'down' &&
+      !isRetired &&
+      stateBadge('blocked', { label: 'no service' })) ||
     (worst && diagnosisBadge(worst.diagnosis)) ||
     (Boolean(row.deadLetters?.count) &&
       stateBadge('dead', { label: 'dead letters', isProblem: true }));
@@ -60,19 +88,35 @@ function rowOf(row: OverviewRow, groups: readonly ProblemGroup[], nowMs: number)
     registered?.delivery,
     name !== consumer && html`consumer ${named(consumer)}`,
   ];
-  const cells = [
-    html`<b>${named(name)}</b><br><small>${details.filter(Boolean).map((detail, index) => html`${index > 0 && ' · '}${detail}`)}</small>`,
+  const states = [
+    isRetired && stateBadge('skipped', { label: 'retired' }),
+    pause && stateBadge('paused', pause.sinceMs === undefined ? { label: 'worker paused' } : {}),
     // The problems are cut to a few rows, and the count is not.
     problem || (Boolean(row.retrying?.count) && stateBadge('retrying')),
+  ];
+  const canPause = registered !== undefined && registered.name !== '' && !isRetired;
+  const cells = [
+    html`<b>${named(name)}</b><br><small>${details.filter(Boolean).map((detail, index) => html`${index > 0 && ' · '}${detail}`)}</small>`,
+    states.filter(Boolean).map((state, index) => html`${index > 0 && html`<br>`}${state}`),
+    activity ? activityChart(activity, nowMs) : notReported,
     countCell(row.running, { href: link('once', { list: 'running', consumer }) }),
     countCell(row.retrying, { href: link('once', { consumer }), tone: 'wait' }),
     countCell(row.parked, { href: link('streams', { waiting: consumer }) }),
     countCell(row.delayed, { href: link('delayed', { topic: registered?.topic }) }),
     countCell(row.deadLetters, { href: link('dead-letters', { consumer }), tone: 'bad' }),
     oldestAtMs !== undefined && lengthOf(Math.max(nowMs - oldestAtMs, 1_000)),
+    activity
+      ? activity.lastHandledAtMs !== undefined && distance(activity.lastHandledAtMs, nowMs)
+      : notReported,
     registered
       ? html`${distance(registered.lastSeenAtMs, nowMs)}<br><small>${registered.status === 'idle' && 'idle · '}version ${registered.version}</small>`
       : html`<small>not registered</small>`,
+    (pause && resumeButton(view, pause)) ||
+      (canPause && pause?.sinceMs === undefined && pauseButton(view, name)),
   ];
-  return { id: JSON.stringify([consumer, name]), isProblem: problem !== false, cells };
+  return {
+    id: JSON.stringify([consumer, name]),
+    isProblem: problem !== false || pause?.level === 'error',
+    cells,
+  };
 }

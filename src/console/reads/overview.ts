@@ -1,7 +1,9 @@
 import { quick } from '../../shared/diagnosis/read-problems.ts';
 import { readUnowned, type UnownedReport } from '../../shared/diagnosis/read-unowned.ts';
+import type { ReadResult } from '../../shared/diagnosis/sources.ts';
 import type { Overview } from '../../shared/overview/overview.ts';
 import { readOverview } from '../../shared/overview/read.ts';
+import { readStanding, type Standing } from '../../shared/services/standing.ts';
 import type { PageSources } from './registered.ts';
 
 /** What the problems and the badges leave of a page's 300 reads. It includes the registry. */
@@ -15,6 +17,20 @@ export async function readSubscriptions(sources: PageSources, after?: string): P
   const { registry } = sources;
   const overview = await readOverview(sources, { after, registry, reads: tableReads });
   return { ...overview, reads: overview.reads - registry.reads };
+}
+
+/** @throws STORE_UNAVAILABLE */
+export async function readServices({
+  store,
+  registry,
+  pubsub,
+}: PageSources): Promise<ReadResult & Standing> {
+  const queries = store.inspect.begin();
+  const nowMs = await queries.fetchNowMs();
+  return {
+    ...(await readStanding(registry.subscriptions, pubsub.retentionMs, nowMs)),
+    ...queries.summary(),
+  };
 }
 
 /** @throws STORE_UNAVAILABLE */

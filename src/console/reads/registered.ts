@@ -4,6 +4,7 @@ import type { OpenRuntime } from '../../runtime/open.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import type { ReadResult, Sources } from '../../shared/diagnosis/sources.ts';
 import { type Registry, readRegistry } from '../../shared/services/registry.ts';
+import type { ReadRetention } from '../../shared/services/standing.ts';
 
 /** What a page reads from, with the registry as it was a moment ago. */
 export type PageSources = Sources &
@@ -11,6 +12,7 @@ export type PageSources = Sources &
     readonly pubsub: {
       readonly projectId: string;
       isDeleted(subscription: string): Promise<boolean>;
+      readonly retentionMs: ReadRetention;
     };
   };
 
@@ -36,7 +38,8 @@ export async function readSources(
     ...runtime,
     resolvedSettings: async () => resolveSettings(runtime.config, registry),
   });
-  const pubsub = { projectId: runtime.config.projectId, isDeleted: runtime.resources.isDeleted };
+  const { isDeleted, retentionMs } = runtime.resources;
+  const pubsub = { projectId: runtime.config.projectId, isDeleted, retentionMs };
   return {
     sources: { ...sources, registry, whyUnread, pubsub },
     reads: registry.reads,

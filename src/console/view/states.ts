@@ -2,7 +2,7 @@ import type { Diagnosis, WaitState } from '../../shared/core/diagnosis.ts';
 import { type Html, html } from './html.ts';
 
 /** The states of a diagnosis, and those that only a sequence number has. */
-export type ShownState = WaitState | 'parked' | 'skipped';
+export type ShownState = WaitState | 'parked' | 'skipped' | 'paused';
 
 export const meanings: Readonly<Record<ShownState, string>> = {
   running: 'a handler is working on it',
@@ -10,6 +10,7 @@ export const meanings: Readonly<Record<ShownState, string>> = {
   delayed: 'waiting for its due time',
   pending: 'on its way to a handler',
   parked: 'stored until its turn in the stream',
+  paused: 'waits until the subscription is resumed',
   missing: 'not delivered',
   blocked: 'stopped until an operator acts',
   hung: 'its handler has not finished',
@@ -52,7 +53,8 @@ export function diagnosisBadge({
   level,
 }: Pick<Diagnosis, 'state' | 'cause' | 'level'>): Html {
   const label = causeLabels[cause];
-  const shown = cause === 'skipped' || cause === 'cancelled' ? 'skipped' : state;
+  const shown =
+    cause === 'skipped' || cause === 'cancelled' ? 'skipped' : cause === 'paused' ? cause : state;
   return stateBadge(shown, { ...(label && { label }), isProblem: level === 'problem' });
 }
 

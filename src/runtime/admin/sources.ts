@@ -7,6 +7,7 @@ import type { Limits } from '../../shared/diagnosis/facts.ts';
 import type { Sources } from '../../shared/diagnosis/sources.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import { isStoredQueue } from '../../shared/retries/stored-tasks.ts';
+import { pauseOf } from '../../shared/services/decide-pause.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { RuntimeDelays } from '../delays/delays.ts';
 
@@ -21,7 +22,7 @@ type Parts<Transaction> = Pick<
  * The data sources of the operator tools, based on the current registry. Variables override the
  * registry.
  * @param own the settings of the only consumer that is asked about; the registry is then read only
- * for its topics, when a message is missing
+ * for its topics and pauses
  * @throws STORE_UNAVAILABLE
  */
 export async function sourcesOf<Transaction>(
@@ -64,6 +65,8 @@ export async function sourcesOf<Transaction>(
     },
     topicsOf: async (consumer) =>
       (await registered())?.subscriptionsOf(consumer).map(({ topic }) => topic) ?? [],
+    pauses: async () =>
+      (await registered())?.registry.subscriptions.flatMap((one) => pauseOf(one) ?? []) ?? [],
     limitsOf(consumer) {
       const subscriptions = resolved?.subscriptionsOf(consumer) ?? [];
       const timeouts = subscriptions.flatMap((one) => one.gapTimeoutMs ?? []);

@@ -225,6 +225,16 @@ export function createResources(
     isDeleted: async (name: string): Promise<boolean> =>
       (await readSubscription(name)) === 'missing',
 
+    /**
+     * How long a subscription keeps its backlog; `undefined` if it may not be read.
+     * @throws SERVICE_UNAVAILABLE
+     */
+    async retentionMs(name: string): Promise<number | 'missing' | undefined> {
+      const found = await readSubscription(name);
+      if (typeof found === 'string') return found === 'missing' ? found : undefined;
+      return factsOf(found).retentionSeconds * 1_000;
+    },
+
     /** @throws SERVICE_UNAVAILABLE */
     async pushConfig(name: string): Promise<PushConfig | undefined> {
       const found = await readSubscription(name);

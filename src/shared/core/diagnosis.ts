@@ -51,6 +51,7 @@ export const stateOfCause = {
   undelivered: 'pending',
   parked: 'pending',
   'not-swept': 'pending',
+  paused: 'pending',
   'epoch-ending': 'pending',
   'set-aside': 'pending',
   'not-delivered': 'missing',
@@ -72,6 +73,7 @@ export type Cause = keyof typeof stateOfCause;
  * - `release`: publishes a delayed message now.
  * - `repair`: creates the missing tasks of delayed messages.
  * - `resume-queue`: resumes or creates the Cloud Tasks queue.
+ * - `resume-subscription`: ends the pause of a subscription.
  * - `confirm-restore`: `pubsub-toolkit restored`, which resumes the streams that a restore blocked.
  * - `restart`: ends the process whose handler hangs. No tool of the toolkit can do that.
  */
@@ -83,6 +85,7 @@ export type SafeAction =
   | 'release'
   | 'repair'
   | 'resume-queue'
+  | 'resume-subscription'
   | 'confirm-restore'
   | 'restart';
 
@@ -116,6 +119,11 @@ export type Diagnosis = {
    * publisher's outbox and delayed messages cannot be seen.
    */
   readonly isPublisherUnseen?: true;
+  /**
+   * The consumer's subscription is paused: for all workers since `sinceMs`, or else by one worker's
+   * own `pause()`.
+   */
+  readonly pause?: { readonly subscription: string; readonly sinceMs?: number };
   /** For `filtered`: the filter of the subscription. */
   readonly filter?: string;
   /**

@@ -21,6 +21,7 @@ import { isCounterOf } from '../outbox/decide.ts';
 import { retryNowRefusalOf } from '../retries/decide-now.ts';
 import { isStoredQueue } from '../retries/stored-tasks.ts';
 import type { CounterRow, DelayRow } from '../store/inspection.ts';
+import { whilePaused } from './decide-paused.ts';
 import { described, type Finding } from './describe.ts';
 import type {
   DelayFacts,
@@ -49,10 +50,12 @@ const gapTimeoutsUntilLost = 3;
  * its judgement from here.
  */
 export function diagnose(facts: Facts): Diagnosis {
-  if (facts.of === 'stream')
-    return described({ ...ofStream(facts), furtherOrigins: facts.furtherOrigins });
-  if (facts.of === 'message') return described(ofMessage(facts));
-  return described(ofQueue(facts.queue, facts.state));
+  if (facts.of === 'queue') return described(ofQueue(facts.queue, facts.state));
+  const finding =
+    facts.of === 'stream'
+      ? { ...ofStream(facts), furtherOrigins: facts.furtherOrigins }
+      : ofMessage(facts);
+  return described(whilePaused(finding, facts.pause));
 }
 
 /** Whether a delayed message has yet to be published. */

@@ -43,6 +43,10 @@ export function described(finding: Finding): Diagnosis {
   const [summary = '', ...advice] = texts[finding.cause](finding, subject).flatMap((text) =>
     text ? [printable(text)] : [],
   );
+  if (finding.pause && finding.cause !== 'paused')
+    advice.push(
+      printable(`Subscription ${finding.pause.subscription} is paused. ${untilResumed(finding)}`),
+    );
   if (hasNewerEpoch) advice.push(afterRestore);
   const members = Object.entries(decided).filter(([, value]) => value !== undefined);
   return {
@@ -69,6 +73,11 @@ const skipping = ({ action, mayBeDelayed }: Finding) =>
     ? 'It may be a delayed message, so skip is not offered: look for it with delay list, and force a skip only if you know that it is lost.'
     : action === 'skip' &&
       'Skip it to let the stream continue. If it still arrives, it becomes a dead letter.';
+
+const untilResumed = ({ pause }: Finding): string =>
+  pause?.sinceMs === undefined
+    ? 'A worker has called subscription.pause(), and runs nothing until it calls resume() or is restarted.'
+    : 'Nothing runs until it is resumed.';
 
 const outOfSight = 'The publisher’s outbox cannot be seen from this database';
 const seeking =
@@ -116,7 +125,7 @@ const texts: Readonly<
     `${subject} failed ${times(attempts)} and is being retried.`,
     isStalled
       ? stalled
-      : `Fix the cause; it is retried automatically${action ? ', or you can retry it now' : ''}.`,
+      : `Fix the cause; it is retried automatically${action === 'retry' ? ', or you can retry it now' : ''}.`,
   ],
   'retry-requested': ({ deadLetter, dueAtMs, isStalled }, subject) => {
     if (!deadLetter)
@@ -223,6 +232,10 @@ const texts: Readonly<
           behind?.summary,
         ]
       : [`${subject} is parked, and runs with the next sweep.`],
+  paused: (finding, subject) => [
+    `${subject} waits because subscription ${finding.pause?.subscription} is paused.`,
+    untilResumed(finding),
+  ],
   'not-swept': (_, subject) => [
     `${subject} is next, and no sweep has checked the stream.`,
     'Check that the service is running. A push service or a function needs a scheduled tick or sweep.',

@@ -5,6 +5,7 @@ import type { DeadLetterRecord } from '../dead-letters/store.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import type { Cursor } from '../fifo/cursor.ts';
 import type { Parked } from '../fifo/store.ts';
+import type { Pause } from '../services/decide-pause.ts';
 import type { CounterRow, DelayRow, EntryRow, ParkedRow } from '../store/inspection.ts';
 
 /** The settings of a consumer that decide when a wait is too long. */
@@ -53,6 +54,8 @@ type MessageRecords = {
   readonly run?: Stored<DedupRecord> | undefined;
   readonly cursor?: Stored<Cursor> | undefined;
   readonly letter?: LetterFacts | undefined;
+  /** Of one of the consumer's subscriptions. */
+  readonly pause?: Pause | undefined;
   /** By the store's clock. */
   readonly nowMs: number;
 };

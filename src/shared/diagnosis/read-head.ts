@@ -39,8 +39,20 @@ export function unlessUnreadable(error: unknown): undefined {
  */
 export async function readHead(
   reading: Reading,
-  { consumer, stream }: ConsumerStream,
+  owner: ConsumerStream,
   parkedLimit = 1,
+): Promise<Head> {
+  const [head, pauseOf] = await Promise.all([
+    readRecords(reading, owner, parkedLimit),
+    reading.pauses(),
+  ]);
+  return { ...head, pause: pauseOf(owner.consumer) };
+}
+
+async function readRecords(
+  reading: Reading,
+  { consumer, stream }: ConsumerStream,
+  parkedLimit: number,
 ): Promise<Head> {
   const { queries, sources } = reading;
   const stored = await queries.stream({ consumer, stream }, publishedNameOf(stream));

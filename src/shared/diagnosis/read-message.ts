@@ -1,5 +1,6 @@
 import type { Diagnosis } from '../core/diagnosis.ts';
 import { checkedKey, type SequenceRef } from '../core/message.ts';
+import { shortName } from '../core/names.ts';
 import { dedupIdOf } from '../dedup/run.ts';
 import { publishedNameOf } from '../fifo/stream-names.ts';
 import type {
@@ -53,6 +54,8 @@ export type MessageReport = ReadResult & {
   readonly unchecked: readonly string[];
   /** There may be unregistered consumers that were not found. */
   readonly hasMoreConsumers: boolean;
+  /** The paused subscriptions that have no record of the message, and may hold it in Pub/Sub. */
+  readonly paused: readonly string[];
 };
 
 type MessageOptions = {
@@ -144,6 +147,7 @@ export async function readMessage(
   );
   const nowMs = queries.nowMs();
 
+  const [pauses, pauseOf] = [(await sources.pauses?.()) ?? [], await reading.pauses()];
   const lives: MessageHistory[] = [];
   for (const place of [...known, ...(stream ? [] : [undefined])]) {
     const isHere = (other: SequenceRef | null | undefined) => placeKey(other) === placeKey(place);
@@ -202,6 +206,7 @@ export async function readMessage(
         cursor: head?.cursor ?? cursor,
         letter,
         stream: head,
+        pause: pauseOf(consumer),
         nowMs,
       };
       const stored = parked?.body ?? (delay && isWaiting(delay) ? delay.body : undefined);
@@ -226,9 +231,17 @@ export async function readMessage(
       });
     }
   }
+  const topics = lives.flatMap(({ topic }) => (topic ? shortName(topic) : []));
+  const paused = pauses.filter(
+    ({ consumer, topic }) =>
+      consumer === (only ?? consumer) &&
+      !lives.some((life) => life.consumer === consumer) &&
+      (topic === '' || topics.length === 0 || topics.includes(shortName(topic))),
+  );
   return {
     key,
     lives,
+    paused: paused.map(({ subscription }) => subscription),
     unchecked: [...unchecked],
     hasMoreConsumers: all.isMore,
     ...reading.summary(),

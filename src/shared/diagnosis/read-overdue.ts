@@ -56,9 +56,10 @@ export async function findOverdueRetries(
 export async function readOverdueRetries(reading: Reading, limit: number, only?: string) {
   const { rows, isMore } = await findOverdueRetries(reading.queries, limit, only);
   const runs = await reading.records(rows.map(({ consumer, key }) => dedupIdOf({ consumer, key })));
+  const [pauseOf, nowMs] = [await reading.pauses(), reading.queries.nowMs()];
   const problems = rows.map(({ consumer, key, ...overdue }, index) => {
     const run = runs[index];
-    const diagnosis = diagnose({ of: 'message', run, overdue, nowMs: reading.queries.nowMs() });
+    const diagnosis = diagnose({ of: 'message', run, overdue, pause: pauseOf(consumer), nowMs });
     return {
       consumer,
       key,
@@ -78,14 +79,20 @@ export async function readOverdueRetries(reading: Reading, limit: number, only?:
  * records are given up, so no other list has them.
  */
 export async function readRequestedRetries(
-  { queries, notChecked }: Reading,
+  { queries, notChecked, pauses }: Reading,
   most: number,
 ): Promise<LimitedRows<Problem>> {
   const { rows, isMore } = await queries.deadLetters({ state: 'retrying' }, most);
+  const pauseOf = await pauses();
   const problems = rows.map(({ consumer, key, ...letter }) => ({
     consumer,
     key,
-    diagnosis: diagnose({ of: 'message', letter, nowMs: queries.nowMs() }),
+    diagnosis: diagnose({
+      of: 'message',
+      letter,
+      pause: pauseOf(consumer),
+      nowMs: queries.nowMs(),
+    }),
   }));
   if (isMore && !problems.some(({ diagnosis }) => diagnosis.level === 'problem'))
     notChecked.set('more retries of dead letters', `only ${most} were checked`);

@@ -5,6 +5,7 @@ import { shortName } from '../core/names.ts';
 import { isReadable } from '../core/records.ts';
 import type { RetryOwner } from '../dead-letters/store.ts';
 import { cursorKeyOf } from '../fifo/cursor.ts';
+import { pauseOf } from '../services/decide-pause.ts';
 import type { ConsumerStream, Queries, StoredRetryRow } from '../store/inspection.ts';
 import {
   candidateOf,
@@ -76,7 +77,8 @@ export async function readUnowned(sources: Sources, search: Search): Promise<Uno
       .filter((row) => row.consumer === consumer && row.subscription === subscription)
       .map(({ dueAtMs }) => queries.nowMs() - dueAtMs);
     const existing = candidate.heirs.filter((_, index) => !deleted[index]);
-    return decideUnowned(candidate, existing, Math.max(0, ...lateMs));
+    const isPaused = registered.some((one) => one.consumer === consumer && pauseOf(one));
+    return decideUnowned(candidate, existing, isPaused ? 0 : Math.max(0, ...lateMs));
   });
 
   /** Only the message names its subscription, so it is read only if that can matter. */

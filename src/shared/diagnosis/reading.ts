@@ -68,6 +68,15 @@ export function beginReading(sources: Sources) {
       reads: queries.summary().reads + otherReads,
     }),
 
+    /** @returns a function that finds a consumer's pause; one for all workers comes first */
+    async pauses() {
+      const all = (await sources.pauses?.()) ?? [];
+      return (consumer: string | undefined) => {
+        const own = all.filter((one) => one.consumer === consumer);
+        return own.find(({ sinceMs }) => sinceMs !== undefined) ?? own[0];
+      };
+    },
+
     /** Dedup records by their ids, from the store or else from Redis. */
     async records(
       ids: readonly string[],

@@ -25,6 +25,7 @@ export const titles: Readonly<Record<Cause, string>> = {
   'refused-by-topic': 'Messages refused by their topic',
   'dead-letter': 'Dead letters',
   'retry-requested': 'Requested retries',
+  paused: 'Messages of paused subscriptions',
   parked: 'Parked messages',
   undelivered: 'Messages not delivered yet',
   releasing: 'Delayed messages being released',

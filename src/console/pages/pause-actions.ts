@@ -1,0 +1,68 @@
+import { malformed } from '../../shared/core/errors.ts';
+import type { Html } from '../view/html.ts';
+import { button } from '../view/parts.ts';
+import type { Action, View } from '../view/view.ts';
+
+/** Neither asks for a confirmation, because each undoes the other. */
+
+export const pauseButton = (view: View, subscription: string): Html | undefined =>
+  button(view, { action: 'subscription.pause', label: 'Pause', fields: { subscription } }, 'quiet');
+
+export const resumeButton = (
+  view: View,
+  {
+    subscription,
+    sinceMs,
+  }: { readonly subscription: string; readonly sinceMs?: number | undefined },
+  kind = 'quiet',
+): Html | undefined =>
+  sinceMs === undefined
+    ? undefined
+    : button(
+        view,
+        {
+          action: 'subscription.resume',
+          label: 'Resume',
+          fields: { subscription, since: sinceMs },
+        },
+        kind,
+      );
+
+/** @throws MALFORMED_MESSAGE */
+async function registeredIn({ runtime }: View, form: URLSearchParams) {
+  const all = (await runtime.registry()).subscriptions.filter(
+    ({ name }) => name !== '' && name === form.get('subscription'),
+  );
+  const [latest] = all.toSorted((a, b) => b.lastSeenAtMs - a.lastSeenAtMs);
+  if (!latest) throw malformed('no service has registered this subscription');
+  return latest;
+}
+
+const pause: Action = async (view, form) => {
+  const { name, pausedSinceMs, activity } = await registeredIn(view, form);
+  const about = { subscription: name };
+  if (pausedSinceMs !== undefined)
+    return { kind: 'nothing', text: `${name} is already paused.`, about };
+  await view.runtime.subscriptions.pause(name);
+  const effect = activity
+    ? 'Its workers stop taking messages within ten seconds.'
+    : 'Its workers ignore the pause until you upgrade them.';
+  return { kind: 'done', text: `Paused ${name}. ${effect}`, about };
+};
+
+const resume: Action = async (view, form) => {
+  const { name, pausedSinceMs } = await registeredIn(view, form);
+  const about = { subscription: name, pausedSinceMs };
+  if (pausedSinceMs === undefined)
+    return { kind: 'nothing', text: `${name} is not paused.`, about };
+  if (form.has('since') && form.get('since') !== String(pausedSinceMs))
+    return {
+      kind: 'refused',
+      text: `Nothing was changed: ${name} was paused again after the page was shown.`,
+      about,
+    };
+  await view.runtime.subscriptions.resume(name);
+  return { kind: 'done', text: `Resumed ${name}. Its workers continue within ten seconds.`, about };
+};
+
+export const pauseActions = { 'subscription.pause': pause, 'subscription.resume': resume };
