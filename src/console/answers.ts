@@ -57,10 +57,15 @@ export function createAnswers(
         return answer;
       };
       const opened = lazy(() => shared(readSources, '', readSources).then(counted));
-      return (of, ...given) =>
-        shared(of, JSON.stringify(given), async () => of((await opened()).sources, ...given)).then(
-          counted,
-        );
+      // The menu and the page may ask for the same.
+      const own = new Map<unknown, Map<string, Promise<ReadResult>>>();
+      return (of, ...given) => {
+        const [asked, ofFunction] = [JSON.stringify(given), own.get(of) ?? new Map()];
+        const ask = async () => of((await opened()).sources, ...given);
+        if (!ofFunction.has(asked))
+          own.set(of, ofFunction.set(asked, shared(of, asked, ask).then(counted)));
+        return ofFunction.get(asked);
+      };
     },
     forget() {
       known.clear();

@@ -1,4 +1,8 @@
 import { expect, test } from 'vitest';
+import { readBadges } from '../../src/console/reads/badges.ts';
+import { countedGroups } from '../../src/console/reads/decide-problems.ts';
+import { readProblems } from '../../src/shared/diagnosis/read-problems.ts';
+import { readOverview } from '../../src/shared/overview/read.ts';
 import { maxCounted } from '../../src/shared/diagnosis/sources.ts';
 import { onPostgres } from '../support/database-under-test.ts';
 import { consoleWorlds } from '../support/emulator-console.ts';
@@ -30,6 +34,25 @@ test('no page reads more than 300 documents, and none reads more in a database t
   expect(costs.Retrying).toBeGreaterThan(80);
   expect(costs.Running).toBeGreaterThan(40);
   expect(costs.Now).toBeGreaterThan(100);
+});
+
+test('counts below 1,000 are exact, although the lists are shorter', async () => {
+  const { plant, sources } = open();
+  await plant(documentsOf({ streams: 25, parked: 25, delayed: 25, many: 24 }, time.nowMs()));
+  const [badges, problems, overview] = await Promise.all([
+    readBadges(sources),
+    readProblems(sources),
+    readOverview({ ...sources, consumers: ['idle'] }),
+  ]);
+  const exactly = (count: number) => ({ count, isMore: false });
+  expect(badges).toMatchObject({ blocked: exactly(24), unpublished: exactly(12), hung: exactly(24) });
+  expect(overview.rows.map(({ name, running }) => [name, running])).toEqual([
+    ['billing', exactly(24)],
+    ['idle', exactly(0)],
+  ]);
+  expect(countedGroups(problems.groups, badges)).toContainEqual(
+    expect.objectContaining({ title: 'Blocked streams', total: exactly(24) }),
+  );
 });
 
 type Plan = { readonly [name: string]: unknown; readonly Plans?: readonly Plan[] };

@@ -3,7 +3,9 @@ import { configOf } from '../../src/runtime/config/config.ts';
 import { deadLetterPartsOf } from '../../src/runtime/context/dead-letters.ts';
 import { openRuntime } from '../../src/runtime/open.ts';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
-import { readDeadLetterGroups } from '../../src/shared/dead-letters/groups.ts';
+import { findGroup, readDeadLetterGroups } from '../../src/shared/dead-letters/groups.ts';
+import { hash } from '../../src/shared/core/message.ts';
+import { shortIdOf } from '../../src/shared/dead-letters/group-key.ts';
 import { importDeadLetters } from '../../src/shared/dead-letters/import.ts';
 import type { DeadLetterRecord } from '../../src/shared/dead-letters/store.ts';
 import type { DeadLetterSubscription } from '../../src/shared/redrive/subscription.ts';
@@ -73,6 +75,44 @@ describe('groups', () => {
     ]);
     expect(found.reads).toBeLessThan(25);
     expect(JSON.stringify(found)).not.toContain(secret);
+  });
+
+  test('never mix causes, and the id of version 0.3.0 still selects all of them', async () => {
+    const { runtime, store, add } = await opened();
+    const error = { name: 'Error', code: '', place: 'a.ts:1' };
+    for (const detail of ['3 attempts failed', '4 attempts failed'])
+      await add({ detail, failure: { ...error, causes: ['ECONNREFUSED'] } });
+    await add({ failure: { ...error, causes: ['23505'] } });
+    await add({ failure: { ...error, causes: ['23505'], place: 'b.ts:2' } });
+    for (const detail of ['no customer', 'no card']) await add({ reason: 'refused', detail });
+    const { groups } = await readDeadLetterGroups({ store });
+    expect(groups.map(({ count }) => count.count)).toEqual([2, 1, 1, 1, 1]);
+
+    const commands = await runtime.deadLetterCommands();
+    const discard = async (id: string) => {
+      const of = await findGroup(store.inspect.begin(), id);
+      return of ? commands.work('discard', { of }) : 0;
+    };
+    const [outage = ''] = groups.map(shortIdOf);
+    expect([await discard(outage), await discard(outage)]).toEqual([2, 0]);
+    const { subscription, consumer } = deadLetterRecordOf({});
+    const released = hash(JSON.stringify([subscription, consumer, 'attempts', 'Error', '']));
+    expect(await discard(released.slice(0, 12))).toBe(2);
+    expect(await store.deadLetters.count({ state: 'dead' })).toBe(2);
+  });
+
+  test('that are too large or too varied to split name no cause', async () => {
+    const { store, add } = await opened();
+    for (const detail of ['a', 'b', 'c']) await add({ reason: 'refused', detail });
+    for (const [options, causeCount] of [
+      [{ reads: 0 }, undefined],
+      [{ mostCauses: 2 }, 3],
+    ] as const) {
+      const { groups } = await readDeadLetterGroups({ store }, options);
+      expect(groups.map((group) => [group.count.count, group.cause, group.causeCount])).toEqual([
+        [3, undefined, causeCount],
+      ]);
+    }
   });
 
   test('a list that is cut says so and goes on, and one subscription is filtered before the cut', async () => {

@@ -1,4 +1,5 @@
 import { failureLine as textOfFailure, withoutDetails } from '../../shared/core/errors.ts';
+import { readBadges } from '../reads/badges.ts';
 import { type Retrying, readRetrying, readRunning } from '../reads/runs.ts';
 import { failureLine } from '../view/failure.ts';
 import { type Html, html, link } from '../view/html.ts';
@@ -12,6 +13,7 @@ import {
   numberColumn,
   plural,
   type Row,
+  shortCount,
   streamLink,
   table,
   tabs,
@@ -30,13 +32,17 @@ const onlyNote = (consumer: string | undefined, list?: string) =>
 
 const retrying: Page = async (view, query) => {
   const consumer = query.get('consumer') || undefined;
-  const answer = await view.read(readRetrying, consumer);
+  const [answer, { hung }] = await Promise.all([
+    view.read(readRetrying, consumer),
+    view.read(readBadges),
+  ]);
   const groups = Map.groupBy(answer.rows, ({ failure }) =>
     failure ? textOfFailure(withoutDetails(failure)) : '',
   );
   const panels = [...groups].map(([name, rows]) => groupOf(view, name, rows, answer.nowMs));
   return html`
 ${onlyNote(consumer)}
+${hung.count > 0 && html`<section class="why bad" id="hung"><p>${hung.isExact ? 'Hung' : 'Long-running or hung'} handlers: ${linkTo('once', { list: 'running' }, shortCount(hung))}</p></section>`}
 ${answer.letters.count > 0 && html`<section class="why wait" id="retried-letters"><p>A retry was requested for ${linkTo('dead-letters', { state: 'retrying', consumer }, letters(answer.letters))} and has not finished.</p><span class="hint">If this count does not fall, check that the service is running.</span></section>`}
 ${panels.length > 0 ? panels : answer.letters.count === 0 && empty('No message is being retried.')}
 ${cutNote(answer)}
@@ -121,5 +127,8 @@ export const failures: Section = {
   path: 'once',
   title: 'Failures',
   page,
-  badge: ({ retrying: count }) => ({ count, tone: 'wait', what: 'retrying' }),
+  badge: ({ hung, retrying: count }) => [
+    { count: hung, tone: 'bad', what: hung.isExact ? 'hung' : 'long-running or hung' },
+    { count, tone: 'wait', what: 'retrying' },
+  ],
 };

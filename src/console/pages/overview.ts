@@ -1,5 +1,5 @@
 import type { TopicCheck } from '../../runtime/admin/dead-letter-topics.ts';
-import type { Cause, ProblemGroup } from '../../shared/core/diagnosis.ts';
+import type { Cause } from '../../shared/core/diagnosis.ts';
 import { quoted } from '../../shared/core/quoted.ts';
 import type { UnownedWork } from '../../shared/diagnosis/decide-unowned.ts';
 import { describeUnowned } from '../../shared/diagnosis/describe-unowned.ts';
@@ -8,7 +8,9 @@ import { titles } from '../../shared/diagnosis/titles.ts';
 import type { Overview } from '../../shared/overview/overview.ts';
 import type { Registry } from '../../shared/services/registry.ts';
 import { retiredAs, retiredText, type Standing } from '../../shared/services/standing.ts';
+import { readBadges } from '../reads/badges.ts';
 import { readTopicChecks } from '../reads/dead-letter-topics.ts';
+import { type CountedGroup, countedGroups } from '../reads/decide-problems.ts';
 import { readServices, readSubscriptions, readUnownedWork } from '../reads/overview.ts';
 import { readRegistered } from '../reads/registered.ts';
 import { toneOf } from '../view/diagnosis.ts';
@@ -32,18 +34,19 @@ type NotChecked = ProblemsReport['notChecked'];
 
 const page: Page = async (view, query) => {
   const { registry, whyUnread } = await view.read(readRegistered);
-  const [overview, problems, topics, unowned, standing] = await Promise.all([
+  const [overview, problems, topics, unowned, standing, badges] = await Promise.all([
     view.read(readSubscriptions, query.get('after') ?? undefined),
     view.read(readProblems),
     readTopicChecks(view, registry),
     view.read(readUnownedWork),
     view.read(readServices),
+    view.read(readBadges),
   ]);
   const findings = [
     stoppedServices(registry, standing, overview.nowMs),
     pausedSubscriptions(standing),
     unownedWork(unowned.work),
-    ...problems.groups.map((group) => groupOf(group, problems.nowMs)),
+    ...countedGroups(problems.groups, badges).map((group) => groupOf(group, problems.nowMs)),
     deadLetters(overview, topics),
   ].filter((finding) => finding !== undefined);
   const notChecked = [
@@ -97,17 +100,17 @@ const lists: Partial<Record<Cause, Parameters<typeof linkTo>[1] & { readonly pat
   overdue: { path: 'delayed' },
 };
 
-function groupOf({ cause, problems, isMore }: ProblemGroup, nowMs: number): Finding {
+function groupOf({ cause, problems, isMore, title, total }: CountedGroup, nowMs: number): Finding {
   const { path, ...query } = lists[cause] ?? { path: 'streams' };
   const advice = [...new Set(problems.map(({ diagnosis }) => diagnosis.advice))];
   const panel = html`${advice.length === 1 && html`<span class="hint">${advice}</span>`}
-${problemTable(problems, nowMs)}${isMore && html`<p class="cut">This list is cut, so there may be more. ${linkTo(path, query, 'Open the full list')}</p>`}`;
+${problemTable(problems, nowMs)}${isMore && html`<p class="cut">Showing the first ${problems.length}${total ? '' : '; there may be more'}. ${linkTo(path, query, 'Open the full list')}</p>`}`;
   const tone = problems[0] ? toneOf(problems[0].diagnosis) : 'bad';
   return {
     id: cause,
     tone,
-    title: titles[cause],
-    amount: shortCount({ count: problems.length, isMore }),
+    title,
+    amount: total ? shortCount(total) : `first ${problems.length}`,
     panel,
   };
 }
@@ -185,11 +188,14 @@ function deadLetters(
   );
   const panel = html`<span class="hint">${stored.count > 0 && `Stored: ${count(stored)}.`}${onTopics} They are not retried automatically.
 ${linkTo('dead-letters', {}, 'Retry or discard them')}</span>`;
-  const all = {
-    count: waiting.reduce((sum, { atLeast }) => sum + atLeast, stored.count),
-    isMore: stored.isMore || waiting.length > 0,
+  // Pub/Sub does not count its backlog.
+  const amount = [stored.count > 0 && shortCount(stored), waiting.length > 0 && 'some on a topic'];
+  return {
+    id: 'dead',
+    title: titles['dead-letter'],
+    amount: amount.filter(Boolean).join(', and '),
+    panel,
   };
-  return { id: 'dead', title: titles['dead-letter'], amount: shortCount(all), panel };
 }
 
 function gapsOf(

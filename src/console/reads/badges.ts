@@ -1,39 +1,62 @@
-import { graceMs } from '../../shared/diagnosis/decide.ts';
+import { graceMs, isHungRun } from '../../shared/diagnosis/decide.ts';
 import type { ReadResult, Sources } from '../../shared/diagnosis/sources.ts';
-import { countedInOneRead, countOf } from '../../shared/overview/decide.ts';
+import { fifoOptions } from '../../shared/fifo/options.ts';
+import { countedInOneRead } from '../../shared/overview/decide.ts';
 import type { Totals } from '../../shared/overview/overview.ts';
 import { readTotals } from '../../shared/overview/read.ts';
-import type { Count } from '../../shared/store/inspection.ts';
+import { lengthOf } from '../../shared/overview/read-counts.ts';
+import type { Count, Queries } from '../../shared/store/inspection.ts';
 
 /** The counts in the menu. */
 export type Badges = ReadResult &
-  Totals & { readonly [name in 'blocked' | 'overdue' | 'unpublished']: Count };
+  Totals & { readonly [name in 'blocked' | 'overdue' | 'unpublished']: Count } & {
+    /**
+     * No index tells which handlers hang. If some do and too many run to read them all, this counts
+     * all long runs, and `isExact` is false.
+     */
+    readonly hung: Count & { readonly isExact: boolean };
+  };
 
-/** These two have no count query, so their rows are read. */
+/** Longer lists are counted. */
 const mostListed = 5;
 
-/** About 13 reads, and 23 at most. @throws STORE_UNAVAILABLE */
+/** About 15 reads, and 35 during an incident. @throws STORE_UNAVAILABLE */
 export async function readBadges(sources: Sources): Promise<Badges> {
   const queries = sources.store.inspect.begin();
-  const [totals, blocked] = await Promise.all([readTotals(sources), queries.blocked(mostListed)]);
+  const [totals, listed] = await Promise.all([readTotals(sources), queries.blocked(mostListed)]);
   const lateMs = queries.nowMs() - graceMs;
-  const [overdue, late] = await Promise.all([
+  // A stream that follows a newer epoch by itself needs no operator.
+  const rows = listed.rows.filter(({ untilMs }) => listed.isMore || untilMs === undefined);
+  const [blocked, overdue, unpublished, hung] = await Promise.all([
+    lengthOf({ ...listed, rows }, () => queries.countBlocked(countedInOneRead)),
     queries.countDelays(0, lateMs, countedInOneRead),
-    queries.dueEntries(lateMs, mostListed),
+    queries
+      .dueEntries(lateMs, mostListed)
+      .then((late) => lengthOf(late, () => queries.countDueEntries(lateMs, countedInOneRead))),
+    countHung(sources, queries),
   ]);
   const { reads, nowMs, lacksIndex } = queries.summary();
-  const summary = {
+  return {
+    ...totals,
+    blocked,
+    overdue,
+    unpublished,
+    hung,
     reads: reads + totals.reads,
     nowMs,
     lacksIndex: lacksIndex || totals.lacksIndex,
   };
-  // A stream that follows a newer epoch by itself needs no operator.
-  const rows = blocked.rows.filter(({ untilMs }) => blocked.isMore || untilMs === undefined);
-  return {
-    ...totals,
-    blocked: countOf({ ...blocked, rows }),
-    overdue,
-    unpublished: countOf(late),
-    ...summary,
-  };
+}
+
+async function countHung({ limitsOf }: Sources, queries: Queries): Promise<Badges['hung']> {
+  const runs = await queries.longRuns(mostListed);
+  const rows = runs.rows.filter((run) =>
+    isHungRun(
+      run,
+      limitsOf?.(run.record.consumer).gapTimeoutMs ?? fifoOptions.gapTimeoutMs.default,
+    ),
+  );
+  const isMore = runs.isMore && rows.length > 0;
+  const count = await lengthOf({ rows, isMore }, () => queries.countLongRuns(0, countedInOneRead));
+  return { ...count, isExact: !isMore };
 }

@@ -114,7 +114,7 @@ async function diagnosed(
   runs: readonly Run[],
 ): Promise<readonly (Problem | undefined)[]> {
   const records = await reading.records(runs.map(idOf));
-  const pauseOf = await reading.pauses();
+  const pausesOf = await reading.pauses();
   return runs.map(({ consumer, key, stream }, index) => {
     const run = records[index];
     return (
@@ -122,7 +122,7 @@ async function diagnosed(
         consumer,
         key,
         ...(stream !== undefined && { stream }),
-        diagnosis: diagnose({ of: 'message', run, pause: pauseOf(consumer), nowMs: run.nowMs }),
+        diagnosis: diagnose({ of: 'message', run, ...pausesOf(consumer), nowMs: run.nowMs }),
       }
     );
   });

@@ -7,7 +7,6 @@ import type { Limits } from '../../shared/diagnosis/facts.ts';
 import type { Sources } from '../../shared/diagnosis/sources.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import { isStoredQueue } from '../../shared/retries/stored-tasks.ts';
-import { pauseOf } from '../../shared/services/decide-pause.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { RuntimeDelays } from '../delays/delays.ts';
 
@@ -65,8 +64,7 @@ export async function sourcesOf<Transaction>(
     },
     topicsOf: async (consumer) =>
       (await registered())?.subscriptionsOf(consumer).map(({ topic }) => topic) ?? [],
-    pauses: async () =>
-      (await registered())?.registry.subscriptions.flatMap((one) => pauseOf(one) ?? []) ?? [],
+    registered: async () => (await registered())?.registry.subscriptions ?? [],
     limitsOf(consumer) {
       const subscriptions = resolved?.subscriptionsOf(consumer) ?? [];
       const timeouts = subscriptions.flatMap((one) => one.gapTimeoutMs ?? []);

@@ -20,8 +20,8 @@ import type { Parked } from '../fifo/store.ts';
 import { isCounterOf } from '../outbox/decide.ts';
 import { retryNowRefusalOf } from '../retries/decide-now.ts';
 import { isStoredQueue } from '../retries/stored-tasks.ts';
-import type { CounterRow, DelayRow } from '../store/inspection.ts';
-import { whilePaused } from './decide-paused.ts';
+import type { CounterRow, DelayRow, RunningRow } from '../store/inspection.ts';
+import { withPauses } from './decide-paused.ts';
 import { described, type Finding } from './describe.ts';
 import type {
   DelayFacts,
@@ -55,7 +55,7 @@ export function diagnose(facts: Facts): Diagnosis {
     facts.of === 'stream'
       ? { ...ofStream(facts), furtherOrigins: facts.furtherOrigins }
       : ofMessage(facts);
-  return described(whilePaused(finding, facts.pause));
+  return described(withPauses(finding, facts));
 }
 
 /** Whether a delayed message has yet to be published. */
@@ -356,6 +356,7 @@ function ofAbsentHead(facts: StreamFacts): Finding | undefined {
     delay?.writtenAtMs ?? 0,
     (!delay && entry && delayEndOf(entry)) || 0,
     resentAtMs,
+    facts.resumedAtMs ?? 0,
   );
   // Only the arrival of a later message distinguishes a lost message from a backlog.
   if (!lowest)
@@ -395,7 +396,7 @@ function ofUnseenHead(facts: StreamFacts, epoch: number, seq: number): Finding |
     return { ...unseen, cause: 'announced-delay', level: 'waiting', dueAtMs: lateMs };
   const waitedMs = Math.min(
     missingMs(cursor, nowMs - lowest.parkedAtMs),
-    nowMs - Math.max(lateMs, resentAtMs),
+    nowMs - Math.max(lateMs, resentAtMs, facts.resumedAtMs ?? 0),
   );
   const about = { ...unseen, sinceMs: nowMs - waitedMs };
   if (isUnswept(lowest, nowMs)) return { ...about, ...ofUnswept(lowest) };
@@ -462,6 +463,16 @@ function ofMessage(facts: MessageFacts): Finding {
       sinceMs: (facts.delay ?? facts.entry)?.writtenAtMs ?? nowMs,
     }
   );
+}
+
+/** Whether a run that `longRuns` lists has hung, or has lost its process. It needs no other record. */
+export function isHungRun(
+  { record, writtenAtMs, nowMs }: RunningRow,
+  gapTimeoutMs: number,
+): boolean {
+  const leaseEndMs = writtenAtMs + record.leaseMs;
+  if (leaseEndMs <= nowMs) return nowMs - leaseEndMs >= graceMs;
+  return nowMs - record.startedAtMs >= (record.stream === undefined ? longRunMs : gapTimeoutMs);
 }
 
 function ofRun(run: Stored<DedupRecord>): Finding {

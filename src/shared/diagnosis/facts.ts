@@ -45,17 +45,22 @@ export type ParkedFacts = Pick<
   'epoch' | 'seq' | 'reason' | 'parkedAtMs' | 'dueAtMs' | 'source'
 >;
 
+/** About the subscriptions of one consumer. */
+export type PauseFacts = {
+  readonly pause?: Pause | undefined;
+  /** When the latest pause ended. */
+  readonly resumedAtMs?: number | undefined;
+};
+
 /**
  * What is stored about one message. A member is absent if nothing is stored, or if it was not read.
  */
-type MessageRecords = {
+type MessageRecords = PauseFacts & {
   readonly entry?: EntryFacts | undefined;
   readonly delay?: DelayFacts | undefined;
   readonly run?: Stored<DedupRecord> | undefined;
   readonly cursor?: Stored<Cursor> | undefined;
   readonly letter?: LetterFacts | undefined;
-  /** Of one of the consumer's subscriptions. */
-  readonly pause?: Pause | undefined;
   /** By the store's clock. */
   readonly nowMs: number;
 };

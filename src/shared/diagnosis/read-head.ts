@@ -42,11 +42,11 @@ export async function readHead(
   owner: ConsumerStream,
   parkedLimit = 1,
 ): Promise<Head> {
-  const [head, pauseOf] = await Promise.all([
+  const [head, pausesOf] = await Promise.all([
     readRecords(reading, owner, parkedLimit),
     reading.pauses(),
   ]);
-  return { ...head, pause: pauseOf(owner.consumer) };
+  return { ...head, ...pausesOf(owner.consumer) };
 }
 
 async function readRecords(

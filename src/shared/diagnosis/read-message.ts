@@ -3,6 +3,7 @@ import { checkedKey, type SequenceRef } from '../core/message.ts';
 import { shortName } from '../core/names.ts';
 import { dedupIdOf } from '../dedup/run.ts';
 import { publishedNameOf } from '../fifo/stream-names.ts';
+import { pauseOf } from '../services/decide-pause.ts';
 import type {
   ConsumerStream,
   CursorRow,
@@ -147,7 +148,7 @@ export async function readMessage(
   );
   const nowMs = queries.nowMs();
 
-  const [pauses, pauseOf] = [(await sources.pauses?.()) ?? [], await reading.pauses()];
+  const pausesOf = await reading.pauses();
   const lives: MessageHistory[] = [];
   for (const place of [...known, ...(stream ? [] : [undefined])]) {
     const isHere = (other: SequenceRef | null | undefined) => placeKey(other) === placeKey(place);
@@ -206,7 +207,7 @@ export async function readMessage(
         cursor: head?.cursor ?? cursor,
         letter,
         stream: head,
-        pause: pauseOf(consumer),
+        ...pausesOf(consumer),
         nowMs,
       };
       const stored = parked?.body ?? (delay && isWaiting(delay) ? delay.body : undefined);
@@ -232,6 +233,7 @@ export async function readMessage(
     }
   }
   const topics = lives.flatMap(({ topic }) => (topic ? shortName(topic) : []));
+  const pauses = ((await sources.registered?.()) ?? []).flatMap((one) => pauseOf(one) ?? []);
   const paused = pauses.filter(
     ({ consumer, topic }) =>
       consumer === (only ?? consumer) &&

@@ -56,10 +56,10 @@ export async function findOverdueRetries(
 export async function readOverdueRetries(reading: Reading, limit: number, only?: string) {
   const { rows, isMore } = await findOverdueRetries(reading.queries, limit, only);
   const runs = await reading.records(rows.map(({ consumer, key }) => dedupIdOf({ consumer, key })));
-  const [pauseOf, nowMs] = [await reading.pauses(), reading.queries.nowMs()];
+  const [pausesOf, nowMs] = [await reading.pauses(), reading.queries.nowMs()];
   const problems = rows.map(({ consumer, key, ...overdue }, index) => {
     const run = runs[index];
-    const diagnosis = diagnose({ of: 'message', run, overdue, pause: pauseOf(consumer), nowMs });
+    const diagnosis = diagnose({ of: 'message', run, overdue, ...pausesOf(consumer), nowMs });
     return {
       consumer,
       key,
@@ -83,14 +83,14 @@ export async function readRequestedRetries(
   most: number,
 ): Promise<LimitedRows<Problem>> {
   const { rows, isMore } = await queries.deadLetters({ state: 'retrying' }, most);
-  const pauseOf = await pauses();
+  const pausesOf = await pauses();
   const problems = rows.map(({ consumer, key, ...letter }) => ({
     consumer,
     key,
     diagnosis: diagnose({
       of: 'message',
       letter,
-      pause: pauseOf(consumer),
+      ...pausesOf(consumer),
       nowMs: queries.nowMs(),
     }),
   }));

@@ -156,11 +156,11 @@ async function readRuns(reading: Search) {
       .map((row) => [dedupIdOf({ ...row, round: 0 }), row]),
   );
   const records = await reading.records([...single.keys()]);
-  const pauseOf = await reading.pauses();
+  const pausesOf = await reading.pauses();
   const problems = [...single.values()].flatMap(({ consumer, key }, index): Problem[] => {
     const run = records[index];
     const diagnosis =
-      run && diagnose({ of: 'message', run, pause: pauseOf(consumer), nowMs: run.nowMs });
+      run && diagnose({ of: 'message', run, ...pausesOf(consumer), nowMs: run.nowMs });
     return diagnosis && diagnosis.state !== 'dead' ? [{ consumer, key, diagnosis }] : [];
   });
   const overdue = await readOverdueRetries(reading, rows);

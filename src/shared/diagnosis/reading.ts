@@ -8,6 +8,7 @@ import type { DeadLetterQuery, DeadLetterRecord, DeadLetterStore } from '../dead
 import type { DedupRecord } from '../dedup/decide.ts';
 import type { DelayRow, ReadSummary, Written } from '../store/inspection.ts';
 import { isWaiting } from './decide.ts';
+import { pauseFactsOf } from './decide-paused.ts';
 import type { DelayFacts } from './facts.ts';
 import type { Sources } from './sources.ts';
 
@@ -68,13 +69,11 @@ export function beginReading(sources: Sources) {
       reads: queries.summary().reads + otherReads,
     }),
 
-    /** @returns a function that finds a consumer's pause; one for all workers comes first */
+    /** @returns a function that gives the facts about a consumer's pauses */
     async pauses() {
-      const all = (await sources.pauses?.()) ?? [];
-      return (consumer: string | undefined) => {
-        const own = all.filter((one) => one.consumer === consumer);
-        return own.find(({ sinceMs }) => sinceMs !== undefined) ?? own[0];
-      };
+      const all = (await sources.registered?.()) ?? [];
+      return (consumer: string | undefined) =>
+        pauseFactsOf(all.filter((one) => one.consumer === consumer));
     },
 
     /** Dedup records by their ids, from the store or else from Redis. */

@@ -1,7 +1,7 @@
 import type { Clock, QueueState, RecordStore } from '../core/ports.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import type { TaskChecks } from '../delay/task-checks.ts';
-import type { Pause } from '../services/decide-pause.ts';
+import type { RegisteredSubscription } from '../services/registry.ts';
 import type { DuplicatesRow, ReadSummary, RowPage } from '../store/inspection.ts';
 import type { Store } from '../store/store.ts';
 import type { Limits } from './facts.ts';
@@ -33,8 +33,8 @@ export type Sources = {
    * name for one that is not known.
    */
   topicsOf?(consumer: string): Promise<readonly string[]>;
-  /** The registered subscriptions that are paused. */
-  pauses?(): Promise<readonly Pause[]>;
+  /** The registered subscriptions, for their pauses. */
+  registered?(): Promise<readonly RegisteredSubscription[]>;
   /** A consumer's settings that differ from the defaults. */
   limitsOf?(consumer: string): Partial<Limits>;
 };

@@ -1,6 +1,5 @@
 import { shortName } from '../core/names.ts';
 import { isOwnConsumer } from '../diagnosis/read-consumers.ts';
-import { findOverdueRetries, type OverdueRetry } from '../diagnosis/read-overdue.ts';
 import { maxCounted, type ReadResult, type Sources } from '../diagnosis/sources.ts';
 import { type Registry, readRegistry } from '../services/registry.ts';
 import type { Count, LimitedRows, Queries } from '../store/inspection.ts';
@@ -18,6 +17,14 @@ import {
 } from './decide.ts';
 import { type StoredRetries, withStored } from './decide-stored.ts';
 import type { Overview, OverviewRow, Totals } from './overview.ts';
+import {
+  countOverdueRetries,
+  type OverdueCounts,
+  type Run,
+  type Running,
+  readRunning,
+  sumOf,
+} from './read-counts.ts';
 import { readStoredRetries } from './read-stored.ts';
 
 type OverviewOptions = {
@@ -58,11 +65,11 @@ export async function readTotals(
  * `retrying` does not yet include the dead letters whose retry was `requested`, or the `overdue`
  * stored retries.
  */
-type Stock = Totals & { readonly requested: Count; readonly overdue: LimitedRows<OverdueRetry> };
+type Stock = Totals & { readonly requested: Count; readonly overdue: OverdueCounts };
 
 const totalsIn = ({ requested, overdue, ...totals }: Stock): Totals => ({
   ...totals,
-  retrying: withUncounted(totals.retrying, requested, countOf(overdue)),
+  retrying: withUncounted(totals.retrying, requested, sumOf(overdue)),
 });
 
 async function readStock(
@@ -79,22 +86,9 @@ async function readStock(
     queries.countDeadLetters({ state: 'retrying' }, limit),
     queries.countAllParked(limit),
     queries.countDelayed(limit),
-    isFull ? { rows: [], isMore: false } : findOverdueRetries(queries, listed),
+    isFull ? { rows: [], isMore: false } : countOverdueRetries(queries, listed, limit),
   ]);
   return { retrying, requested, overdue, parked, delayed, deadLetters };
-}
-
-type Run = { readonly consumer: string; readonly firstSeenAtMs: number };
-
-/** `undefined` without its index. */
-async function readRunning(queries: Queries): Promise<LimitedRows<Run> | undefined> {
-  const { rows, isMore } = await queries.longRuns(listed);
-  const live = rows.filter(
-    ({ record, writtenAtMs, nowMs }) => nowMs < writtenAtMs + record.leaseMs,
-  );
-  return queries.summary().lacksIndex
-    ? undefined
-    : { rows: live.map(({ record }) => record), isMore };
 }
 
 /**
@@ -114,16 +108,19 @@ export async function readOverview(
   const [registry, totals, running, stored] = await Promise.all([
     options.registry ?? readRegistry(store),
     readStock(sources, queries, most, isFull),
-    redis ? undefined : readRunning(runQueries),
+    redis ? undefined : readRunning(runQueries, listed),
     isFull ? readStoredRetries(queries, most) : undefined,
   ]);
   const retrying = totals.retrying
     ? await queries.retryingRuns(listed)
     : { rows: [], isMore: false };
+  const allRunning = await running?.count(maxCounted);
   const used = () => registry.reads + runQueries.summary().reads + queries.summary().reads;
 
   const counted = [
     retrying.isMore ? totals.retrying : undefined,
+    // A count of runs takes two queries.
+    ...(running?.isMore ? [allRunning, allRunning] : []),
     totals.requested,
     totals.parked,
     totals.delayed,
@@ -159,7 +156,7 @@ export async function readOverview(
     rows: rows.sort((a, b) => a.name.localeCompare(b.name, 'en')),
     totals: {
       ...totalsIn({ ...totals, retrying: largerOf(totals.retrying, countOf(retrying)) }),
-      running: running && countOf(running),
+      running: allRunning,
     },
     next,
     isMore: next !== undefined || registry.isMore,
@@ -173,7 +170,7 @@ type RowParts = {
   readonly queries: Queries;
   readonly registry: Registry;
   readonly totals: Stock;
-  readonly running: LimitedRows<Run> | undefined;
+  readonly running: Running | undefined;
   readonly retrying: LimitedRows<Run>;
   /** Only in a full overview. */
   readonly stored: readonly StoredRetries[] | undefined;
@@ -235,11 +232,11 @@ function createRows({ queries, registry, totals, running, retrying, stored, limi
       consumer,
       name,
       registered,
-      running: runs && countOf(runs),
+      running: runs && (await running?.count(limit, consumer)),
       retrying: withUncounted(
         withStored(retries, ownStored),
         requested,
-        countOf(shareOf(totals.overdue, consumer)),
+        sumOf(shareOf(totals.overdue, consumer)),
       ),
       parked,
       delayed,

@@ -1,4 +1,3 @@
-import { noteIdOf } from '../dedup/open-runs.ts';
 import type { CountQueries, RecordQueries } from '../store/inspection.ts';
 import {
   failedRowOf,
@@ -8,6 +7,7 @@ import {
   withOpenRuns,
 } from '../store/run-rows.ts';
 import { storedName } from './decide.ts';
+import { isLongRun } from './inspect-list-counts.ts';
 import type { Reader } from './inspect-reader.ts';
 import { always, instant, raw, sql } from './sql.ts';
 import { hasId, storedOfRow } from './table.ts';
@@ -54,10 +54,7 @@ export function recordQueries(
         storedRetryRowOf,
       ),
     async longRuns(limit) {
-      // The note of an open transaction expires with its lease, and stands for its locked record.
-      const now = instant(await fetchNowMs());
-      const hasNote = sql`EXISTS (SELECT FROM ${dedup.name} n WHERE n.id = t.id || ${noteIdOf('')} AND n.renewed_at IS NOT NULL AND n.expires_at > ${now})`;
-      const rest = sql`t.renewed_at IS NOT NULL AND coalesce(t.expires_at, 'infinity') > ${now} AND NOT ${hasNote} ORDER BY t.renewed_at`;
+      const rest = sql`${isLongRun(dedup, await fetchNowMs())} ORDER BY t.renewed_at`;
       return some(dedup, rest, limit, runningRowOf);
     },
     duplicates: (afterMs, limit) =>

@@ -5,6 +5,7 @@ import { parseBodyPath } from '../store/rows.ts';
 import { deadLetterQueries } from './inspect-dead-letters.ts';
 import { delayQueries } from './inspect-delays.ts';
 import { readHealth } from './inspect-health.ts';
+import { listCounts } from './inspect-list-counts.ts';
 import { outboxQueries } from './inspect-outbox.ts';
 import { createReader } from './inspect-reader.ts';
 import { recordQueries } from './inspect-records.ts';
@@ -24,6 +25,7 @@ export const postgresInspection = (server: Server, tables: Tables): Inspection =
       ...delayQueries(reader, tables),
       ...recordQueries(reader, tables),
       ...deadLetterQueries(reader, tables),
+      ...listCounts(reader, tables),
       nowMs,
       fetchNowMs,
       summary,

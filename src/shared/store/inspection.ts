@@ -80,7 +80,8 @@ export interface Queries
     DelayQueries,
     RecordQueries,
     DeadLetterQueries,
-    CountQueries {
+    CountQueries,
+    ListCounts {
   /** The store's clock at the latest read; the local clock before the first. */
   nowMs(): number;
   /** The store's clock; reads it if nothing has been read yet. */
@@ -93,6 +94,21 @@ export interface Queries
   message(
     body: string,
   ): Promise<{ readonly message: OutgoingMessage } | { readonly payload: PayloadRef } | undefined>;
+}
+
+/** The lengths of lists that are too long to read. They cost as much as `CountQueries`. */
+export interface ListCounts {
+  /**
+   * The rows of `longRuns` that were renewed after `afterMs`. A consumer's count costs as much as
+   * that of the whole store.
+   */
+  countLongRuns(
+    afterMs: number,
+    limit: number,
+    of?: { readonly consumer: string },
+  ): Promise<Count | undefined>;
+  /** The rows of `dueEntries`, without those of compact streams. */
+  countDueEntries(dueByMs: number, limit: number): Promise<Count | undefined>;
 }
 
 export type { Count, LimitedRows, ReadSummary, RowPage };

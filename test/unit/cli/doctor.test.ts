@@ -1,3 +1,6 @@
+import { stripVTControlCharacters } from 'node:util';
+import { checkedLines } from '../../../src/cli/doctor/lines.ts';
+import { readStanding } from '../../../src/shared/services/standing.ts';
 import { describe, expect, test } from 'vitest';
 import { changeFor, diagnose, settingsOf } from '../../../src/cli/doctor/decide.ts';
 import { decideAttention } from '../../../src/cli/doctor/decide-attention.ts';
@@ -52,7 +55,7 @@ const nothing: Attention = {
   letters: { groups: [], total: none, retrying: none, isMore: false },
   topics: [],
   registry: { subscriptions: [registered('billing')], unreadable: 0, isMore: false },
-  retired: [],
+  standing: { retired: [], pauses: [] },
   only: undefined,
   unknown: [],
   isEmpty: false,
@@ -348,18 +351,38 @@ describe('doctor', () => {
     ]);
   });
 
-  test('a pull service that has stopped is a finding, unless its subscription was deleted; an idle push service is none', () => {
+  test('a pull service that has stopped is a finding, unless its subscription was deleted; an idle push service is none', async () => {
     const subscriptions = [
       registered('down', { status: 'down' }),
       registered('gone', { status: 'down' }),
       registered('push', { status: 'idle' }),
     ];
+    const retention = async (name: string) => (name.endsWith('/gone') ? 'missing' : 1);
+    const standing = await readStanding(subscriptions, retention, nowMs);
     expect(
-      seen(attending({ registry: { ...nothing.registry, subscriptions }, retired: ['gone'] })),
+      seen(attending({ registry: { ...nothing.registry, subscriptions }, standing })),
     ).toMatchObject({
       findings: [{ what: 'service of down' }],
-      notChecked: [{ what: 'service of gone' }],
+      notChecked: [{ what: 'service of gone', command: 'npx pubsub-toolkit consumer remove gone' }],
     });
+  });
+
+  test('many passed checks of one kind take one line', () => {
+    const many = (start: string, length: number) =>
+      Array.from({ length }, (_, n) => ({ what: `${start} s${n}`, found: 'it exists' }));
+    const checked = [
+      ...many('topic', 2),
+      ...many('subscription', 145),
+      ...many('service of', 145),
+      { what: 'streams', found: 'none is blocked' },
+    ];
+    expect(checkedLines({ checked }).map(stripVTControlCharacters)).toEqual([
+      'ok  topic s0: it exists',
+      'ok  topic s1: it exists',
+      'ok  145 subscriptions: no problem found',
+      'ok  145 services of subscriptions: none has stopped',
+      'ok  streams: none is blocked',
+    ]);
   });
 
   test('it has found nothing for an unknown consumer, or in an empty project unless Google Cloud has the indexes', () => {

@@ -550,3 +550,50 @@ test.each<[Partial<StreamFacts>, string]>([
 ])('an idle stream claims only what can be seen: %j', (facts, summary) => {
   expect(diagnosisOf({ ...facts, lowest: undefined }).summary).toBe(summary);
 });
+
+describe('a stream of a paused subscription', () => {
+  const pause = { consumer: 'crm', subscription: 'crm', topic: '', sinceMs: ago(30) };
+  const unswept = { lowest: parked(4, { dueAtMs: ago(10) }) };
+  const waits: [string, Partial<StreamFacts>][] = [
+    ['a missing message', { entry: entry() }],
+    ['a missing message from another database', elsewhere],
+    ['an unswept message', unswept],
+  ];
+
+  test.each(waits)('explains %s by the pause', (_, facts) => {
+    expect(diagnosisOf(facts).level).toBe('problem');
+    expect(diagnosisOf({ ...facts, pause })).toMatchObject({
+      cause: 'paused',
+      level: 'waiting',
+      action: 'resume-subscription',
+      otherActions: [],
+      summary: 'Sequence number 4 waits because subscription crm is paused.',
+    });
+  });
+
+  test.each(waits)('counts the wait for %s from the end of the pause', (_, facts) => {
+    expect(diagnosisOf({ ...facts, resumedAtMs: ago(1) }).level).toBe('waiting');
+    expect(diagnosisOf({ ...facts, resumedAtMs: ago(16) })).toMatchObject({ level: 'problem' });
+  });
+
+  test('does not call a retry overdue', () => {
+    const cursor = at3({ attempts: 2, started: 4 }, 60);
+    const failing = { cursor, lowest: parked(4, { dueAtMs: ago(50) }) };
+    expect(diagnosisOf(failing).advice).toContain('overdue');
+    const { cause, advice } = diagnosisOf({ ...failing, pause });
+    expect([cause, /overdue/.test(advice), /crm is paused/.test(advice)]).toEqual([
+      'handler-failed',
+      false,
+      true,
+    ]);
+  });
+
+  test('stays blocked', () => {
+    const cursor = at3({ blocked: { seq: 4, reason: 'attempts', sinceMs: ago(2) } });
+    expect(diagnosisOf({ cursor, pause })).toMatchObject({
+      cause: 'attempts-exhausted',
+      level: 'problem',
+      advice: expect.stringContaining('crm is paused'),
+    });
+  });
+});

@@ -1,0 +1,54 @@
+import { type Cause, type ProblemGroup, stateOfCause } from '../../shared/core/diagnosis.ts';
+import { titles } from '../../shared/diagnosis/titles.ts';
+import type { Count } from '../../shared/store/inspection.ts';
+import type { Badges } from './badges.ts';
+
+/** `total` is `undefined` if the list is cut, and no index can count its problems. */
+export type CountedGroup = ProblemGroup & {
+  readonly title: string;
+  readonly total: Count | undefined;
+};
+
+/** What an index can count. Only a diagnosis tells the causes within it apart. */
+const kinds: readonly {
+  readonly title: string;
+  readonly badge: 'blocked' | 'hung' | 'retrying' | 'unpublished' | 'overdue';
+  has(cause: Cause): boolean;
+}[] = [
+  { title: 'Blocked streams', badge: 'blocked', has: (cause) => stateOfCause[cause] === 'blocked' },
+  {
+    title: 'Long-running or hung handlers',
+    badge: 'hung',
+    has: (cause) => stateOfCause[cause] === 'hung',
+  },
+  {
+    title: 'Retrying messages',
+    badge: 'retrying',
+    has: (cause) => stateOfCause[cause] === 'retrying',
+  },
+  { title: titles.unpublished, badge: 'unpublished', has: (cause) => cause === 'unpublished' },
+  {
+    title: titles.overdue,
+    badge: 'overdue',
+    has: (cause) => cause === 'overdue' || cause === 'release-failed',
+  },
+];
+
+/** Gives each group its size. Where a list is cut, the causes of a kind are joined and counted. */
+export function countedGroups(
+  groups: readonly ProblemGroup[],
+  badges: Pick<Badges, (typeof kinds)[number]['badge']>,
+): CountedGroup[] {
+  return groups.flatMap((group) => {
+    const kind = kinds.find(({ has }) => has(group.cause));
+    const all = groups.filter(({ cause }) => kind?.has(cause));
+    const problems = all.flatMap((one) => one.problems);
+    const total = kind && all.some(({ isMore }) => isMore) ? badges[kind.badge] : undefined;
+    if (kind && total && total.count >= problems.length) {
+      const isMore = total.isMore || total.count > problems.length;
+      return group === all[0] ? { ...group, problems, isMore, title: kind.title, total } : [];
+    }
+    const listed = { count: group.problems.length, isMore: false };
+    return { ...group, title: titles[group.cause], total: group.isMore ? undefined : listed };
+  });
+}
