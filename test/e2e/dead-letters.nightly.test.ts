@@ -121,6 +121,32 @@ test.each(['no-customer', 'constructor'])(
   },
 );
 
+test('each cause has its own group, and a discard lists what it deletes', async () => {
+  const ptk = await connectedAnew();
+  await ptk.subscribe('billing', (message) => deadLetter('refused', message.text()), { topic: 'orders' });
+  const texts = [...Array.from({ length: 12 }, (_, n) => `no customer ${n}`), 'no card', 'no card'];
+  await ptk.publish('orders', texts.map((text, n) => ({ key: `k${n}`, text })));
+  await expect.poll(() => ptk.deadLetters.count()).toBe(14);
+  const preview = await command('dead-letters discard --all --dry-run');
+  expect(preview.text).toMatch(/^\w{12} +2 +billing +refused .* no card$/m);
+  expect(preview.text.match(/no customer/g)).toHaveLength(12);
+
+  const { url } = await consoleOf(ptk);
+  const unsplit = await fetchPage(url);
+  expect(unsplit.markup).toContain('13 different causes');
+  const all = await unsplit.submit(unsplit.formOf('Discard all'));
+  expect(all.texts('code', 'failure').sort()).toEqual([...new Set(texts)].sort());
+
+  const split = await unsplit.submit(unsplit.formOf('Split by cause'));
+  const list = await fetchPage(linkOf(split, 'Show messages'));
+  expect(list.texts('bdi', 'id').filter((text) => /^k/.test(text)).sort()).toEqual(['k12', 'k13']);
+  const { question, page } = await confirmed(split, 'Discard all');
+  expect(question.texts('code', 'failure')).toEqual(['no card']);
+  expect(page.status).toBe(200);
+  await expect.poll(() => ptk.deadLetters.count()).toBe(12);
+  expect(await keysOf(ptk)).not.toContain('k12');
+});
+
 describe('the console', () => {
   test('"Retry all" runs each letter of the page once, and tells what failed again; a reload and a restart do nothing twice', async () => {
     const keys = Array.from({ length: 54 }, (_, n) => `order-${n}`);
