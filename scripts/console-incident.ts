@@ -59,8 +59,16 @@ export async function stageIncident() {
 
   for (const [step, busy] of [5, 7, 6, 9, 12, 10, 14, 11, 13, 9, 12].entries()) {
     if (step === 8) await ptk.subscriptions.pause('crm');
-    for (const [topic, count] of Object.entries({ orders: 2 * busy, mails: busy, events: 20 - busy, reminders: busy % 4 }))
-      await ptk.publish(topic, range(count).map((n) => ({ key: `${topic}-${step}-${n}`, json: n })));
+    for (const [topic, count] of Object.entries({
+      orders: 2 * busy,
+      mails: busy,
+      events: 20 - busy,
+      reminders: busy % 4,
+    }))
+      await ptk.publish(
+        topic,
+        range(count).map((n) => ({ key: `${topic}-${step}-${n}`, json: n })),
+      );
     await pass(5 * minute);
   }
   isDown = true;

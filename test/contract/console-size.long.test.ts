@@ -2,8 +2,8 @@ import { expect, test } from 'vitest';
 import { readBadges } from '../../src/console/reads/badges.ts';
 import { countedGroups } from '../../src/console/reads/decide-problems.ts';
 import { readProblems } from '../../src/shared/diagnosis/read-problems.ts';
-import { readOverview } from '../../src/shared/overview/read.ts';
 import { maxCounted } from '../../src/shared/diagnosis/sources.ts';
+import { readOverview } from '../../src/shared/overview/read.ts';
 import { onPostgres } from '../support/database-under-test.ts';
 import { consoleWorlds } from '../support/emulator-console.ts';
 import { documentsOf, pages, type Size } from '../support/full-console.ts';
@@ -45,14 +45,19 @@ test('counts below 1,000 are exact, although the lists are shorter', async () =>
     readOverview({ ...sources, consumers: ['idle'] }),
   ]);
   const exactly = (count: number) => ({ count, isMore: false });
-  expect(badges).toMatchObject({ blocked: exactly(24), unpublished: exactly(12), hung: exactly(24) });
+  expect(badges).toMatchObject({
+    blocked: exactly(24),
+    unpublished: exactly(12),
+    hung: exactly(24),
+  });
   expect(overview.rows.map(({ name, running }) => [name, running])).toEqual([
     ['billing', exactly(24)],
     ['idle', exactly(0)],
   ]);
-  expect(countedGroups(problems.groups, badges)).toContainEqual(
-    expect.objectContaining({ title: 'Blocked streams', total: exactly(24) }),
-  );
+  expect(countedGroups(problems.groups, badges).slice(0, 2)).toMatchObject([
+    { title: 'Blocked streams', total: exactly(24) },
+    { title: 'Retrying messages', total: exactly(24) },
+  ]);
 });
 
 type Plan = { readonly [name: string]: unknown; readonly Plans?: readonly Plan[] };

@@ -123,9 +123,14 @@ test.each(['no-customer', 'constructor'])(
 
 test('each cause has its own group, and a discard lists what it deletes', async () => {
   const ptk = await connectedAnew();
-  await ptk.subscribe('billing', (message) => deadLetter('refused', message.text()), { topic: 'orders' });
+  await ptk.subscribe('billing', (message) => deadLetter('refused', message.text()), {
+    topic: 'orders',
+  });
   const texts = [...Array.from({ length: 12 }, (_, n) => `no customer ${n}`), 'no card', 'no card'];
-  await ptk.publish('orders', texts.map((text, n) => ({ key: `k${n}`, text })));
+  await ptk.publish(
+    'orders',
+    texts.map((text, n) => ({ key: `k${n}`, text })),
+  );
   await expect.poll(() => ptk.deadLetters.count()).toBe(14);
   const preview = await command('dead-letters discard --all --dry-run');
   expect(preview.text).toMatch(/^\w{12} +2 +billing +refused .* no card$/m);
@@ -139,7 +144,12 @@ test('each cause has its own group, and a discard lists what it deletes', async 
 
   const split = await unsplit.submit(unsplit.formOf('Split by cause'));
   const list = await fetchPage(linkOf(split, 'Show messages'));
-  expect(list.texts('bdi', 'id').filter((text) => /^k/.test(text)).sort()).toEqual(['k12', 'k13']);
+  expect(
+    list
+      .texts('bdi', 'id')
+      .filter((text) => /^k/.test(text))
+      .sort(),
+  ).toEqual(['k12', 'k13']);
   const { question, page } = await confirmed(split, 'Discard all');
   expect(question.texts('code', 'failure')).toEqual(['no card']);
   expect(page.status).toBe(200);

@@ -38,7 +38,10 @@ async function shop() {
 
 test('the console charts the last hour, and status says when a message was last handled', async () => {
   const { ptk, pass, open } = await shop();
-  await ptk.publish('orders', ['a', 'b', 'bad'].map((text) => ({ key: text, text })));
+  await ptk.publish(
+    'orders',
+    ['a', 'b', 'bad'].map((text) => ({ key: text, text })),
+  );
   await pass(6 * minute);
   const { url } = await open();
   await expect
@@ -56,7 +59,9 @@ test('a pause from the console is logged, shown everywhere, and an error before 
   const { url, lines } = await open();
   const running = await fetchPage(url);
   const paused = await running.submit(running.formOf('Pause'));
-  expect(lines).toMatchObject([{ action: 'subscription.pause', subscription: 'crm', outcome: 'done' }]);
+  expect(lines).toMatchObject([
+    { action: 'subscription.pause', subscription: 'crm', outcome: 'done' },
+  ]);
   expect(paused.texts('span', 'state paused')).toContain('paused');
   expect(paused.markup.indexOf('role="status"')).toBeGreaterThan(paused.markup.indexOf('</h1>'));
   await pass(minute);
@@ -64,7 +69,9 @@ test('a pause from the console is logged, shown everywhere, and an error before 
   await pass(30 * minute);
 
   expect((await command('status')).text).toMatch(/^crm .*paused for/m);
-  expect((await command('doctor')).text).toMatch(/^warning +pause of crm.*subscriptions resume crm/ms);
+  expect((await command('doctor')).text).toMatch(
+    /^warning +pause of crm.*subscriptions resume crm/ms,
+  );
   for (const line of ['message second', 'fifo status s'])
     expect((await command(line)).text).toContain('because subscription crm is paused');
   expect((await command('message unknown')).text).toContain('crm is paused');
@@ -103,7 +110,10 @@ test('a stopped service is an error for as long as its subscription exists', asy
 
   await ptk.pubsub.subscription('crm').delete();
   for (const line of ['doctor', 'status'])
-    expect(await command(line)).toMatchObject({ code: 0, text: expect.stringContaining('consumer remove crm') });
+    expect(await command(line)).toMatchObject({
+      code: 0,
+      text: expect.stringContaining('consumer remove crm'),
+    });
   const { markup } = await fetchPage(url);
   expect(markup).not.toContain('Subscriptions without a service');
   expect(markup).toContain('consumer remove crm');

@@ -36,12 +36,37 @@ describe('a pause', () => {
 
   test.each<[string, Partial<RegisteredSubscription>, string, string]>([
     ['below half of the retention', { pausedSinceMs: nowMs - day + 1 }, 'warning', 'paused since'],
-    ['from half of the retention', { pausedSinceMs: nowMs - day }, 'error', 'delete its backlog by 2026-06-11'],
+    [
+      'from half of the retention',
+      { pausedSinceMs: nowMs - day },
+      'error',
+      'delete its backlog by 2026-06-11',
+    ],
     ['beyond the retention', { pausedSinceMs: nowMs - 3 * day }, 'error', 'has been deleting'],
-    ['that an older worker ignores', { pausedSinceMs: nowMs, activity: undefined }, 'error', 'version 0.3.0 ignores'],
-    ['whose older worker has stopped', { pausedSinceMs: nowMs, activity: undefined, ...down }, 'warning', 'paused since'],
-    ['of one worker', { isWorkerPaused: true, ...handledAgo(1) }, 'warning', 'subscription.resume()'],
-    ['of the last worker that handled anything', { isWorkerPaused: true, ...handledAgo(day) }, 'error', 'delete its backlog'],
+    [
+      'that an older worker ignores',
+      { pausedSinceMs: nowMs, activity: undefined },
+      'error',
+      'version 0.3.0 ignores',
+    ],
+    [
+      'whose older worker has stopped',
+      { pausedSinceMs: nowMs, activity: undefined, ...down },
+      'warning',
+      'paused since',
+    ],
+    [
+      'of one worker',
+      { isWorkerPaused: true, ...handledAgo(1) },
+      'warning',
+      'subscription.resume()',
+    ],
+    [
+      'of the last worker that handled anything',
+      { isWorkerPaused: true, ...handledAgo(day) },
+      'error',
+      'delete its backlog',
+    ],
   ])('%s', async (_, more, level, text) => {
     const { pauses } = await standingOf(twoDays, more);
     expect(pauses).toMatchObject([{ level }]);

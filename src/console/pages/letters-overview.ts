@@ -70,7 +70,7 @@ export const showCauses: Action = async (view, fields) => {
   const times = { nowMs: queries.nowMs(), startedAtMs };
   const text = html`
 <h1>${plural(about.letters, 'dead letter')} with ${plural(rows.length, 'cause')}</h1>
-${rows.slice(0, mostCausesShown).map((one) => card(view, one, times))}${otherCauses(rows)}`;
+${rows.slice(0, mostCausesShown).map((one) => card(view, one, { ...times, groups: rows }))}${otherCauses(rows)}`;
   return { kind: 'done', isPage: true, text, about };
 };
 
@@ -90,7 +90,11 @@ function unsplit(group: DeadLetterGroup): Html {
 function card(
   view: View,
   group: DeadLetterGroup,
-  { nowMs, startedAtMs: untilMs }: Pick<DeadLetterGroups, 'nowMs' | 'startedAtMs'>,
+  {
+    groups,
+    nowMs,
+    startedAtMs: untilMs,
+  }: Pick<DeadLetterGroups, 'groups' | 'nowMs' | 'startedAtMs'>,
 ): Html {
   const {
     id,
@@ -104,7 +108,9 @@ function card(
     latestOrderMs: untilOrderMs,
     isImported,
   } = group;
-  const list = { group: id, cause, after: group.firstPage };
+  // The list of a whole key needs no search.
+  const isOnlyCause = !groups.some((other) => other.id === id && other !== group);
+  const list = isOnlyCause ? { group: id } : { group: id, cause, after: group.firstPage };
   return html`
 <section class="why dead group" id="group-${shortIdOf(group)}">
 <a class="size" href="${link(path, list)}">${shortCount(count)}</a>

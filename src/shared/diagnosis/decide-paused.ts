@@ -2,8 +2,8 @@ import type { Cause } from '../core/diagnosis.ts';
 import { redeliveryMs } from '../dedup/retrying.ts';
 import { pauseOf } from '../services/decide-pause.ts';
 import type { RegisteredSubscription } from '../services/registry.ts';
-import type { PauseFacts } from './facts.ts';
 import type { Finding } from './describe.ts';
+import type { PauseFacts } from './facts.ts';
 
 /** @param subscriptions those of one consumer; a pause for all workers comes first */
 export function pauseFactsOf(subscriptions: readonly RegisteredSubscription[]): PauseFacts {
@@ -22,7 +22,11 @@ function afterPause(finding: Finding, resumedForMs: number): Finding {
   if (cause === 'not-swept')
     return { ...finding, cause: action ? 'parked' : 'undelivered', level: 'waiting' };
   if (!isStalled) return finding;
-  return { ...finding, isStalled: false, level: cause === 'handler-failed' ? 'problem' : 'waiting' };
+  return {
+    ...finding,
+    isStalled: false,
+    level: cause === 'handler-failed' ? 'problem' : 'waiting',
+  };
 }
 
 /** A pause looks like each of these: nothing is delivered, swept or retried. */
@@ -41,8 +45,12 @@ const explainedByPause: ReadonlySet<Cause> = new Set([
 ]);
 
 /** Corrects a finding that was made without regard to a pause. Other problems stay problems. */
-export function withPauses(finding: Finding, { pause: paused, resumedAtMs, nowMs }: PauseFacts & { readonly nowMs: number }): Finding {
-  if (!paused) return resumedAtMs === undefined ? finding : afterPause(finding, nowMs - resumedAtMs);
+export function withPauses(
+  finding: Finding,
+  { pause: paused, resumedAtMs, nowMs }: PauseFacts & { readonly nowMs: number },
+): Finding {
+  if (!paused)
+    return resumedAtMs === undefined ? finding : afterPause(finding, nowMs - resumedAtMs);
   const { cause, level, isStream, sequence, epoch, attempts, failure, deadLetter } = finding;
   if (level === 'ok' && !isStream) return finding;
   const { subscription, sinceMs } = paused;

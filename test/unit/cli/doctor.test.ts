@@ -1,6 +1,4 @@
 import { stripVTControlCharacters } from 'node:util';
-import { checkedLines } from '../../../src/cli/doctor/lines.ts';
-import { readStanding } from '../../../src/shared/services/standing.ts';
 import { describe, expect, test } from 'vitest';
 import { changeFor, diagnose, settingsOf } from '../../../src/cli/doctor/decide.ts';
 import { decideAttention } from '../../../src/cli/doctor/decide-attention.ts';
@@ -8,12 +6,13 @@ import { hasFoundNothing } from '../../../src/cli/doctor/decide-checked.ts';
 import { scopeOf } from '../../../src/cli/doctor/decide-scope.ts';
 import type { Facts, FoundSubscription, Place } from '../../../src/cli/doctor/facts.ts';
 import { fixesFor } from '../../../src/cli/doctor/fixes.ts';
-import { problemLines } from '../../../src/cli/doctor/lines.ts';
+import { checkedLines, problemLines } from '../../../src/cli/doctor/lines.ts';
 import type { Attention } from '../../../src/cli/doctor/read-attention.ts';
 import { soundSettings } from '../../../src/cli/doctor/sound-settings.ts';
 import type { Subject } from '../../../src/shared/core/diagnosis.ts';
 import { described, type Finding } from '../../../src/shared/diagnosis/describe.ts';
 import type { RegisteredSubscription } from '../../../src/shared/services/registry.ts';
+import { readStanding } from '../../../src/shared/services/standing.ts';
 import {
   checkFifoSubscription,
   checkSubscription,
