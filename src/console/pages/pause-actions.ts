@@ -43,7 +43,7 @@ const pause: Action = async (view, form) => {
   const about = { subscription: name };
   if (pausedSinceMs !== undefined)
     return { kind: 'nothing', text: `${name} is already paused.`, about };
-  await view.runtime.subscriptions.pause(name);
+  await view.runtime.subscriptionCommands.pause(name);
   const effect = activity
     ? 'Its workers stop taking messages within ten seconds.'
     : 'Its workers ignore the pause until you upgrade them.';
@@ -61,7 +61,7 @@ const resume: Action = async (view, form) => {
       text: `Nothing was changed: ${name} was paused again after the page was shown.`,
       about,
     };
-  await view.runtime.subscriptions.resume(name);
+  await view.runtime.subscriptionCommands.resume(name);
   return { kind: 'done', text: `Resumed ${name}. Its workers continue within ten seconds.`, about };
 };
 
