@@ -32,6 +32,8 @@ export type RegisteredSubscription = SubscriptionRegistration &
     readonly service: RegisteredService;
     /** Since when it is paused for all workers. */
     readonly pausedSinceMs: number | undefined;
+    /** When its latest pause ended. */
+    readonly resumedAtMs?: number | undefined;
     /** Whether the worker that wrote the registration last has paused itself. */
     readonly isWorkerPaused: boolean;
     /**
@@ -111,8 +113,10 @@ export async function readRegistry(
       const deadLetterTopic = service.deadLetterTopic || subscription.policyTopic;
       const writer = writerStateIn(record);
       const { lastHandledMs, buckets } = activityIn(record);
+      const directive = directives.get(subscription.name || subscription.consumer);
       const flow = {
-        pausedSinceMs: directives.get(subscription.name || subscription.consumer)?.pausedMs,
+        pausedSinceMs: directive?.pausedMs,
+        resumedAtMs: directive?.resumedMs,
         isWorkerPaused: writer?.isPaused ?? false,
         activity: writer && { lastHandledAtMs: lastHandledMs || undefined, buckets },
       };
