@@ -32,7 +32,7 @@ const { url } = await stageIncident();
 const browser = await chromium.launch({ executablePath: path, args: quietChromium });
 const view = await browser.newPage({ timezoneId: 'UTC' });
 for (const page of pictured) {
-  await view.setViewportSize({ width: 1_200, height: page === 'overview' ? 900 : 660 });
+  await view.setViewportSize({ width: 1_200, height: page === 'overview' ? 960 : 660 });
   await view.goto(url + addresses[page]);
   await view.screenshot({ path: pictureOf(page) });
 }

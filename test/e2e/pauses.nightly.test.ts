@@ -62,7 +62,7 @@ test('a pause from the console is logged, shown everywhere, and an error before 
   expect(lines).toMatchObject([
     { action: 'subscription.pause', subscription: 'crm', outcome: 'done' },
   ]);
-  expect(paused.texts('span', 'state paused')).toContain('paused');
+  expect(paused.texts('span', 'paused')).toContain('paused');
   expect(paused.markup.indexOf('role="status"')).toBeGreaterThan(paused.markup.indexOf('</h1>'));
   await pass(minute);
   await ptk.publish('orders', { stream: 's', key: 'second', text: 'second' });

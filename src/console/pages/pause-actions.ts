@@ -31,23 +31,24 @@ export const resumeButton = (
 /** @throws MALFORMED_MESSAGE */
 async function registeredIn({ runtime }: View, form: URLSearchParams) {
   const all = (await runtime.registry()).subscriptions.filter(
-    ({ name }) => name !== '' && name === form.get('subscription'),
+    ({ name, consumer }) => (name || consumer) === form.get('subscription'),
   );
   const [latest] = all.toSorted((a, b) => b.lastSeenAtMs - a.lastSeenAtMs);
   if (!latest) throw malformed('no service has registered this subscription');
-  return latest;
+  return { ...latest, name: latest.name || latest.consumer };
 }
 
+const withWarnings = (text: string, warnings: readonly string[]): string =>
+  [text, ...warnings.map((warning) => `Warning: ${warning}.`)].join(' ');
+
 const pause: Action = async (view, form) => {
-  const { name, pausedSinceMs, activity } = await registeredIn(view, form);
+  const { name, pausedSinceMs } = await registeredIn(view, form);
   const about = { subscription: name };
   if (pausedSinceMs !== undefined)
     return { kind: 'nothing', text: `${name} is already paused.`, about };
-  await view.runtime.subscriptionCommands.pause(name);
-  const effect = activity
-    ? 'Its workers stop taking messages within ten seconds.'
-    : 'Its workers ignore the pause until you upgrade them.';
-  return { kind: 'done', text: `Paused ${name}. ${effect}`, about };
+  const { warnings } = await view.runtime.subscriptionCommands.pause(name);
+  const text = withWarnings(`Paused ${name}. This takes effect within ten seconds.`, warnings);
+  return { kind: 'done', text, about };
 };
 
 const resume: Action = async (view, form) => {
@@ -61,8 +62,8 @@ const resume: Action = async (view, form) => {
       text: `Nothing was changed: ${name} was paused again after the page was shown.`,
       about,
     };
-  await view.runtime.subscriptionCommands.resume(name);
-  return { kind: 'done', text: `Resumed ${name}. Its workers continue within ten seconds.`, about };
+  const { warnings } = await view.runtime.subscriptionCommands.resume(name);
+  return { kind: 'done', text: withWarnings(`Resumed ${name}.`, warnings), about };
 };
 
 export const pauseActions = { 'subscription.pause': pause, 'subscription.resume': resume };

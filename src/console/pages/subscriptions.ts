@@ -55,6 +55,7 @@ export function subscriptionTable(
   return html`${table(
     columns,
     rows.map((row) => rowOf(view, row, groups, standing, nowMs)),
+    'subscriptions',
   )}${pager('', query, next)}
 <p class="legend"><span><b>Running</b>: for 20 s or longer, or as a retry</span><span><b>Parked</b>: ${meanings.parked}</span><span><b>?</b>: could not be counted</span></p>`;
 }
@@ -94,7 +95,7 @@ function rowOf(
     // The problems are cut to a few rows, and the count is not.
     problem || (Boolean(row.retrying?.count) && stateBadge('retrying')),
   ];
-  const canPause = registered !== undefined && registered.name !== '' && !isRetired;
+  const canPause = registered !== undefined && !isRetired;
   const cells = [
     html`<b>${named(name)}</b><br><small>${details.filter(Boolean).map((detail, index) => html`${index > 0 && ' · '}${detail}`)}</small>`,
     states.filter(Boolean).map((state, index) => html`${index > 0 && html`<br>`}${state}`),

@@ -145,7 +145,11 @@ export const numberColumn = (title: string, hint?: string): Column => ({
   ...(hint && { hint }),
 });
 
-export function table(head: readonly Column[], rows: readonly Row[], kind?: 'problems'): Html {
+export function table(
+  head: readonly Column[],
+  rows: readonly Row[],
+  kind?: 'problems' | 'subscriptions',
+): Html {
   const columns = head.map((column) => (typeof column === 'string' ? { title: column } : column));
   const aligned = (index: number) => columns[index]?.isNumber && html` class="number"`;
   const cellsOf = (cells: readonly Shown[]) =>
