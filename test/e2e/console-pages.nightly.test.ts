@@ -75,7 +75,9 @@ describe('a stream whose handler does not end', () => {
       const page = await pageSaying(url + path, 'its handler may be hung');
       expect([
         page.texts('main').join(),
-        page.forms.map(({ fields }) => fields.action).filter((action) => action !== 'message.body'),
+        page.forms
+          .map(({ fields }) => fields.action)
+          .filter((action) => action !== 'message.body' && action !== 'subscription.pause'),
       ]).toEqual([expect.stringContaining('restart'), []]);
     }
     const { epoch } = await ptk.streams.status('billing', 'order-17');
@@ -131,7 +133,7 @@ describe('during an outage', () => {
     const overview = await fetchPage(url);
     const cells = overview.texts('td');
     // Problem, running, retrying, parked, delayed and dead letters.
-    expect([cells.slice(1, 7), cells.slice(10, 16)]).toEqual([
+    expect([0, 12].map((row) => [cells[row + 1], ...cells.slice(row + 3, row + 8)])).toEqual([
       ['retrying', '0', '1', '0', '0', '12'],
       ['', '0', '0', '0', '1', '0'],
     ]);
