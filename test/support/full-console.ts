@@ -95,6 +95,7 @@ export function* documentsOf(
       keyHash: keyHashOf(key),
       topic: 'orders',
       attempts: 3,
+      message: { data: Buffer.from('x'), attributes: {} },
     };
     yield [
       `ptk-outbox/${hash(stream)}~${hash(key)}`,
