@@ -5,11 +5,20 @@ import { topicName } from '../shared/core/names.ts';
 import { type Environment, trimAndUnquote } from '../shared/core/options.ts';
 import { quoted } from '../shared/core/quoted.ts';
 import type { CommandOutcome, FifoCommands, StreamStatus } from '../shared/fifo/commands.ts';
+import {
+  type BlockedGroup,
+  blockedStreamOf,
+  groupBlocked,
+  isSelected,
+} from '../shared/fifo/decide-bulk.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
+import { type Location, located } from './command-line/location.ts';
 import { commandsOf, type Shell } from './doctor/action-commands.ts';
+import { commandsOfGroup, groupLine } from './doctor/blocked-groups.ts';
 import { detailsOf, fixLines, stateText, withoutErrorDetails } from './doctor/diagnosis-lines.ts';
 import { withShell } from './doctor/session.ts';
+import { bulkVerbOf, runFifoBulk } from './fifo-bulk.ts';
 
 /**
  * Shows and changes a consumer's position in its streams. Resolves to the exit code: 1 if the
@@ -19,12 +28,14 @@ export async function runFifo(
   invocation: Invocation<'fifo'>,
   environment: Environment,
   print: (line: string) => void,
+  say: (step: string) => void,
 ): Promise<number> {
   const { flags, verb, operands } = invocation;
   const [stream = '', extra] = operands;
   if (extra !== undefined)
     throw new UsageError(`unexpected argument "${extra}"; a command takes one stream`);
-  const act = verb === 'blocked' ? undefined : checkedVerb(invocation, stream);
+  const bulkVerb = bulkVerbOf(invocation);
+  const act = verb === 'blocked' || bulkVerb ? undefined : checkedVerb(invocation, stream);
   const topic = flags['dead-letter-topic'] ?? trimAndUnquote(environment.DEAD_LETTER_TOPIC ?? '');
   if (topic !== '' && !topicName.test(topic))
     throw new UsageError(`--dead-letter-topic is "${topic}", which is not a valid topic name`);
@@ -37,15 +48,21 @@ export async function runFifo(
     flags,
     { ...environment, DEAD_LETTER_TOPIC: topic },
     async (runtime, shell) => {
+      if (bulkVerb) return runFifoBulk(runtime, bulkVerb, flags, { print, say });
       const commandsFor = (consumer: string) =>
         runtime.streamCommands(consumer, { bring: runtime.redeliver });
       if (!act) {
         const consumers = await findConsumers(runtime);
-        const streams: StreamStatus[] = [];
-        for (const consumer of consumers)
-          streams.push(...(await (await commandsFor(consumer)).blocked()).map(shown));
-        const none = `no stream is blocked${consumers.length > 0 ? '' : `: project ${shell.projectId} has no consumer with streams`}`;
-        report({ streams, consumers }, streams.length > 0 ? streams.map(listLineOf) : [none]);
+        const lists: (readonly StreamStatus[])[] = [];
+        for (const consumer of consumers) lists.push(await (await commandsFor(consumer)).blocked());
+        const streams = lists.flat().filter(hasCause(flags.cause)).map(shown);
+        const groups = groupBlocked(streams.flatMap((status) => blockedOf(status) ?? []));
+        const none = `no stream is blocked${flags.cause ? ' by this cause' : ''}${consumers.length > 0 ? '' : `: project ${shell.projectId} has no consumer with streams`}`;
+        const lines = [
+          ...streams.map(listLineOf),
+          ...groups.flatMap((one) => groupLines(one, shell.location)),
+        ];
+        report({ streams, consumers, groups }, streams.length > 0 ? lines : [none]);
         return 0;
       }
       const answer = await act(
@@ -73,10 +90,27 @@ export async function runFifo(
   );
 }
 
+const blockedOf = ({ consumer, stream, blocked }: StreamStatus) =>
+  blockedStreamOf(consumer, stream, blocked);
+
+const hasCause = (cause: string | undefined) => (status: StreamStatus) => {
+  if (cause === undefined) return true;
+  const one = blockedOf(status);
+  return one !== undefined && isSelected(one, { cause });
+};
+
+const groupLines = (group: BlockedGroup, location: Location): string[] => [
+  groupLine(group),
+  ...fixLines({ command: located(commandsOfGroup(group).command, location) }),
+];
+
 type Act = (commands: FifoCommands, isConsumerNamed: boolean) => Promise<CommandOutcome>;
 
 function checkedVerb({ verb, flags }: Invocation<'fifo'>, stream: string): Act {
-  if (stream === '') throw new UsageError(`${verb} needs a stream`);
+  if (stream === '')
+    throw new UsageError(
+      `${verb} needs a stream${verb === 'resume' || verb === 'skip' ? ', or --all' : ''}`,
+    );
   const how = { force: flags.force };
   const number = (flag: 'number' | 'from' | 'to' | 'epoch', least: number): number | undefined => {
     const text = flags[flag];

@@ -39,8 +39,8 @@ const runners: Runners = {
     (await import('./dead-letters/command.ts')).runDeadLetters(call, context),
   redrive: async (call, { environment, print }) =>
     (await import('./redrive/command.ts')).runRedrive(call, environment, print),
-  fifo: async (call, { environment, print }) =>
-    (await import('./fifo.ts')).runFifo(call, environment, print),
+  fifo: async (call, { environment, print, say }) =>
+    (await import('./fifo.ts')).runFifo(call, environment, print, say),
   subscriptions: async (call, { environment, print }) =>
     (await import('./subscriptions.ts')).runSubscriptions(call, environment, print),
   delay: async (call, { environment, print }) =>

@@ -27,6 +27,7 @@ import { dedupOptions } from '../shared/dedup/options.ts';
 import type { Schedule } from '../shared/delay/client.ts';
 import type { DelayState } from '../shared/delay/ledger.ts';
 import type { Forced } from '../shared/fifo/commands.ts';
+import { causeRule, isCauseName } from '../shared/fifo/decide-bulk.ts';
 import { fifoOptions } from '../shared/fifo/options.ts';
 import { adapterAdviceFor } from '../shared/postgres/adapter-names.ts';
 import { isolationLevels } from '../shared/store/store.ts';
@@ -437,6 +438,15 @@ export function checkedRetryNow(
   checkValue('retryNow', 'the subscription', subscription, name);
   checkValue('retryNow', 'the key', key, name);
   return checkedOptions('retryNow', options, { attempts: is.integer(0) });
+}
+
+/** The arguments of `streams.resumeAll`. @returns its options */
+export function checkedResumeAll(
+  subscription: string,
+  options?: { readonly cause?: string | undefined },
+) {
+  checkValue('streams.resumeAll', 'the subscription', subscription, name);
+  return checkedOptions('streams.resumeAll', options, { cause: is.rule(causeRule, isCauseName) });
 }
 
 const forced = { force: is.boolean };

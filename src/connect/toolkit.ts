@@ -22,6 +22,7 @@ import { deadLetterCallsOf } from './dead-letters.ts';
 import {
   checkedCommand,
   checkedRecurrence,
+  checkedResumeAll,
   checkedRetryNow,
   checkedState,
   checkedSubscribe,
@@ -31,6 +32,7 @@ import {
   rejectingExtraOptions,
   transactionIn,
 } from './options.ts';
+import { resumeAll } from './resume-all.ts';
 import { retryPolicyOf } from './retry-option.ts';
 import { subscriptionCallsOf } from './subscriptions.ts';
 import { topicCallOf } from './topic.ts';
@@ -282,10 +284,8 @@ const withOwnCallErrors = (delays: Toolkit['delays']): Toolkit['delays'] => ({
 });
 
 /** Messages that a command unblocks run immediately if this process handles their subscription. */
-function streamsOf<Transaction>(
-  { subscriptions, streamCommands }: Runtime<Transaction>,
-  warn: Warn,
-): Toolkit['streams'] {
+function streamsOf<Transaction>(runtime: Runtime<Transaction>, warn: Warn): Toolkit['streams'] {
+  const { subscriptions, streamCommands } = runtime;
   const commandsOf = (subscription: string) => {
     const here = findSubscription(subscriptions, subscription);
     const sweep = here?.sweep;
@@ -330,6 +330,12 @@ function streamsOf<Transaction>(
     async resume(subscription, stream, given) {
       const how = checkedCommand('resume', { subscription, stream }, given, warn);
       return (await commandsOf(subscription)).resume(stream, how);
+    },
+    async resumeAll(subscription, given) {
+      const { cause } = checkedResumeAll(subscription, given);
+      const own = findSubscription(subscriptions, subscription);
+      const consumer = own?.consumer ?? shortName(subscription);
+      return runtime.whileOpen(() => resumeAll(runtime, { consumer, cause, own }));
     },
     async reset(subscription, stream, given) {
       const position = checkedCommand('reset', { subscription, stream }, given, warn);

@@ -150,13 +150,13 @@ test('who may do one thing alone is offered that, and refused all else', async (
     project: ptk.projectId,
     access,
   });
-  const page = await pageSaying(`${url}stream?stream=order-17&consumer=billing`, 'Try 1 again');
+  const page = await pageSaying(`${url}stream?stream=order-17&consumer=billing`, 'Retry message 1');
   expect(
     page.forms.filter(({ fields }) => fields.action !== 'message.body').map(({ label }) => label),
-  ).toEqual(['Try 1 again']);
+  ).toEqual(['Retry message 1']);
   const form = { action: 'fifo.skip', consumer: 'billing', stream: 'order-17', number: '1' };
   expect((await page.submit(form)).status).toBe(403);
-  await page.submit(page.formOf('Try 1 again'));
+  await page.submit(page.formOf('Retry message 1'));
   expect(lines.map(({ user, action, outcome }) => [user, action, outcome])).toEqual([
     ['ada', 'fifo.skip', 'refused'],
     ['ada', 'fifo.resume', 'done'],

@@ -64,9 +64,9 @@ test('a button of an old page changes nothing once the stream has moved', async 
   await publish(1, 2, 3);
   await says('Sequence number 2 failed');
   await says('1 message is parked behind it');
-  const [retry, skip] = [formOf('Try 2 again'), formOf('Skip 2')];
+  const [retry, skip] = [formOf('Retry message 2'), formOf('Skip message 2')];
   failing.clear();
-  await click('Try 2 again');
+  await click('Retry message 2');
   await says('Every message of the stream is done.');
 
   expect(await press(skip)).toBe(
@@ -103,8 +103,8 @@ test('the first number of a stream is passed over too, before its consumer has a
   await storeOf(ptk).change('ptk-outbox', { state: 'dead', nextAttemptAt: null });
   await publish(2, 3);
   await says('Sequence number 1 was refused by its topic');
-  const form = formOf('Skip 1');
-  await click('Skip 1');
+  const form = formOf('Skip message 1');
+  await click('Skip message 1');
   await says('Every message of the stream is done.');
   expect(await press(form)).toBe(
     'Nothing was left to do. The stream is done up to sequence number 3.',

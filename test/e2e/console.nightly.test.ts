@@ -65,12 +65,12 @@ describe('a stream that stands still', () => {
       expect.stringContaining('parked until sequence number 4 is done.'),
       expect.stringContaining('Sequence number 4 failed 3 times and blocks the stream.'),
     ]);
-    expect(await page.locator('.why .main').allInnerTexts()).toEqual(['Try 4 again']);
+    expect(await page.locator('.why .main').allInnerTexts()).toEqual(['Retry message 4']);
     await page.goto(url);
 
     isBroken = false;
     await page.getByRole('link', { name: 'order-3' }).click();
-    await page.getByRole('button', { name: 'Try 4 again' }).click();
+    await page.getByRole('button', { name: 'Retry message 4' }).click();
     expect(await textOf(page, '.outcome')).toContain('Sequence number 4 will be retried.');
     // The page refreshes by itself, once the pointer is on no control.
     await page.mouse.move(0, 0);
@@ -114,7 +114,7 @@ describe('a stream that stands still', () => {
     expect(await page.locator('.squares .missing').allInnerTexts()).toEqual([
       expect.stringMatching(/^7/),
     ]);
-    expect(await page.locator('.why .main').allInnerTexts()).toEqual(['Skip 7 …']);
+    expect(await page.locator('.why .main').allInnerTexts()).toEqual(['Skip message 7 …']);
 
     await page.locator('.why .main').click();
     await page.mouse.move(0, 0);
@@ -152,7 +152,7 @@ test('buttons work for names with line feeds, which a browser rewrites in a form
   isDown = false;
   const page = await open((await consoleOf(ptk)).url);
   await page.getByRole('link', { name: 'order-17' }).click();
-  await page.getByRole('button', { name: 'Try 1 again' }).click();
+  await page.getByRole('button', { name: 'Retry message 1' }).click();
   await expect.poll(() => handled).toEqual(['paid']);
   await page.goto('delayed');
   await page.getByRole('button', { name: 'Due now' }).click();

@@ -138,7 +138,7 @@ describe.each(ways.map((way) => [way, databasesOf(way === 'command')] as const))
   (way, databases) => {
     test.each([
       { attempts: 5, cause: 'handler-failed', label: 'Retry now' },
-      { attempts: 1, cause: 'attempts-exhausted', label: 'Try 1 again' },
+      { attempts: 1, cause: 'attempts-exhausted', label: 'Retry message 1' },
     ] as const)('a handler throws in a stream: $cause', async ({ attempts, cause, label }) => {
       const stage = await openStage(6 * minute, databases);
       const ptk = await stage.service({ retry: { attempts, ...hourly } });
@@ -344,7 +344,7 @@ test('a stream waits for a task that another database has lost: only its tools o
     textOf(await stage.page(`stream?${new URLSearchParams({ stream, consumer: 'billing' })}`)),
   ]) {
     expect(text).toContain(findings[0]?.why);
-    expect(text).not.toMatch(/fifo skip|Skip 2/);
+    expect(text).not.toMatch(/fifo skip|Skip message 2/);
   }
   expect(stage.effects).toEqual(['1']);
   for (const more of [[], ['--stream', stream]])

@@ -79,7 +79,7 @@ test('every tool names the filter that splits a stream of another database', asy
     await textOf(stage, `stream?stream=${stream}`),
   ]) {
     expect(text).toContain(filter);
-    expect(text).not.toMatch(/fifo skip|Skip 1/);
+    expect(text).not.toMatch(/fifo skip|Skip message 1/);
   }
 });
 

@@ -264,7 +264,21 @@ const fifoFlags = {
   number: {
     type: 'string',
     value: 'N',
-    about: 'the sequence number to skip, which must be the next one; required',
+    about: 'the sequence number to skip, which must be the next one; required with a stream',
+  },
+  all: {
+    type: 'boolean',
+    about: 'instead of one stream: every stream whose message has used up its attempts',
+  },
+  cause: {
+    type: 'string',
+    value: 'ID',
+    about:
+      'only the streams with this cause: an id from fifo blocked, or a reason such as diverted',
+  },
+  'dry-run': {
+    type: 'boolean',
+    about: 'with --all or --cause: show what would change, and change nothing',
   },
   from: {
     type: 'string',
@@ -285,7 +299,7 @@ const fifoFlags = {
   force: {
     type: 'boolean',
     about:
-      'take the stream from the process that holds it, whose handler may already have had its effect; also skip a message that is not lost',
+      'take the stream from the process that holds it, whose handler may already have had its effect; also skip a message that is not lost. With skip --all it only allows a skip directly after another',
   },
   details: {
     type: 'boolean',
@@ -520,6 +534,7 @@ const fifoVerb = (
   own: readonly string[],
   examples: CommandDefinition['examples'],
   operands = '<stream>',
+  notes = '',
 ): CommandDefinition => {
   const shown = ['consumer', ...own, ...databaseFlagNames, 'json'];
   return {
@@ -527,7 +542,7 @@ const fifoVerb = (
     operands,
     flags: fifoFlags,
     hidden: Object.keys(fifoFlags).filter((name) => !shown.includes(name)),
-    notes: `${reached(...database)} Exit code 1: the command failed or was refused. A refused command changes nothing, unless its reason says so.`,
+    notes: `${notes}${reached(...database)} Exit code 1: the command failed or was refused. A refused command changes nothing, unless its reason says so.`,
     examples,
     activity: 'reading the database',
   };
@@ -562,6 +577,9 @@ const subscriptionVerb = (
   examples: [example],
   activity: 'updating the database',
 });
+
+const bulkNotes =
+  'With --all or --cause it is safe to interrupt and repeat. It leaves a stream that has changed since it was listed, and waits up to 10 s for one that is held. It exits with 1 if a stream failed, stayed held or was not reached.\n';
 
 const deadLetterVerb = (
   about: string,
@@ -927,8 +945,8 @@ Exit code 0: done, or a preview; 1: it refused, or records were left; 2: it coul
     ],
     verbs: {
       blocked: fifoVerb(
-        'lists the streams that are blocked, diverted or stuck',
-        ['details'],
+        'lists the streams that are blocked, diverted or stuck, and groups them by cause',
+        ['cause', 'details'],
         [['pubsub-toolkit fifo blocked --consumer billing --json', 'for a script']],
         '',
       ),
@@ -939,13 +957,26 @@ Exit code 0: done, or a preview; 1: it refused, or records were left; 2: it coul
       ),
       resume: fifoVerb(
         'retries the parked message that holds up a stream, or ends its diversion',
-        ['force'],
-        [['pubsub-toolkit fifo resume order-17 --consumer billing', 'after fixing the handler']],
+        ['all', 'cause', 'dry-run', 'force'],
+        [
+          ['pubsub-toolkit fifo resume order-17 --consumer billing', 'after fixing the handler'],
+          ['pubsub-toolkit fifo resume --all', 'after an outage, for every consumer'],
+        ],
+        '[stream]',
+        `Diverted streams, and those blocked after a restore, are resumed together only with --cause. ${bulkNotes}`,
       ),
       skip: fifoVerb(
         'skips the next sequence number; its message becomes a dead letter',
-        ['number', 'dead-letter-topic', 'force'],
-        [['pubsub-toolkit fifo skip order-17 --number 4', 'continue with sequence number 5']],
+        ['number', 'all', 'cause', 'dry-run', 'dead-letter-topic', 'force'],
+        [
+          ['pubsub-toolkit fifo skip order-17 --number 4', 'continue with sequence number 5'],
+          [
+            'pubsub-toolkit fifo skip --cause 3fa9c1d2e4b5 --dry-run',
+            'preview a skip in each stream of a group',
+          ],
+        ],
+        '[stream]',
+        `For many streams it skips one message in each, for one consumer, and only messages that have used up their attempts. ${bulkNotes}`,
       ),
       reset: fifoVerb(
         'moves a stream to the start of a new epoch, or past a sequence number',

@@ -1,4 +1,4 @@
-import type { Problem } from '../../shared/core/diagnosis.ts';
+import { type Problem, stateOfCause } from '../../shared/core/diagnosis.ts';
 import { failureLine } from '../../shared/core/errors.ts';
 import { quoted } from '../../shared/core/quoted.ts';
 import type { DeadLetterGroup } from '../../shared/dead-letters/causes.ts';
@@ -16,6 +16,7 @@ import {
   type Shell,
   toolkitCommand,
 } from './action-commands.ts';
+import { foldBlocked } from './blocked-groups.ts';
 import { withRetiredConsumers } from './decide-retired.ts';
 import { detailsOf, instant, subjectText, withoutErrorDetails } from './diagnosis-lines.ts';
 import { type Checked, type Finding, merged, type Outcome } from './facts.ts';
@@ -168,7 +169,7 @@ function findingOf(first: Problem, all: readonly Problem[], shell: Shell): Findi
 }
 
 function problemsOf(
-  { problems: { groups, notChecked } }: Attention,
+  { problems: { groups, notChecked }, blocked }: Attention,
   isAsked: IsAsked,
   shell: Shell,
 ): Outcome {
@@ -176,7 +177,8 @@ function problemsOf(
     .flatMap((group) => group.problems)
     .filter(isAsked)
     .map((problem) => ({ ...problem, diagnosis: withoutErrorDetails(problem.diagnosis) }));
-  const alike = Map.groupBy(problems, (problem) => {
+  const folded = foldBlocked(blocked?.filter(isAsked) ?? [], problems);
+  const alike = Map.groupBy(folded.others, (problem) => {
     const what = whatOf(problem);
     return JSON.stringify([
       what,
@@ -186,7 +188,7 @@ function problemsOf(
     ]);
   });
   const cut = groups
-    .filter(({ isMore }) => isMore)
+    .filter(({ isMore, cause }) => isMore && !(blocked && stateOfCause[cause] === 'blocked'))
     .map(({ cause }) => `more ${titles[cause].toLowerCase()}`);
   const gaps = [
     ...notChecked,
@@ -200,11 +202,16 @@ function problemsOf(
       ? []
       : [{ what, found: gaps.length > 0 ? `${found}, as far as checked` : found }];
   return {
-    findings: [...alike.values()].flatMap((all) => (all[0] ? [findingOf(all[0], all, shell)] : [])),
+    findings: [
+      ...folded.findings,
+      ...[...alike.values()].flatMap((all) => (all[0] ? [findingOf(all[0], all, shell)] : [])),
+    ],
     notChecked: gaps,
     checked: [
       ...sound(relay, 'no outbox message is overdue', (one) => whatOf(one) === relay),
-      ...sound('streams', 'none is blocked or stuck', ({ stream }) => stream),
+      ...(folded.findings.length > 0
+        ? []
+        : sound('streams', 'none is blocked or stuck', ({ stream }) => stream)),
       ...sound(
         'handlers',
         'none is failing or hung',

@@ -162,6 +162,11 @@ export type Finding = Partial<Problem> & {
   readonly otherCommands?: Commands['otherCommands'];
   /** Lines with the last error and the advice. */
   readonly details?: readonly string[];
+  readonly blockedStreams?: {
+    readonly cause: string;
+    readonly reason: string;
+    readonly count: number;
+  };
   readonly deadLetters?: {
     readonly reason: string;
     readonly count: number;

@@ -11,13 +11,18 @@ import {
   thorough,
 } from '../../shared/diagnosis/read-problems.ts';
 import { readUnowned, type UnownedReport } from '../../shared/diagnosis/read-unowned.ts';
+import type { Sources } from '../../shared/diagnosis/sources.ts';
 import { retiredAmong } from '../../shared/erase/consumer-use.ts';
+import { listBlocked } from '../../shared/fifo/blocked-streams.ts';
+import type { BlockedStream } from '../../shared/fifo/decide-bulk.ts';
 import type { Registry } from '../../shared/services/registry.ts';
 import { readStanding, type Standing } from '../../shared/services/standing.ts';
 
 /** What the database says about messages and services, for `doctor` and `status`. */
 export type Attention = {
   readonly problems: Pick<ProblemsReport, 'groups' | 'notChecked' | 'nowMs'>;
+  /** Every blocked stream; absent if the index is missing. */
+  readonly blocked?: readonly BlockedStream[] | undefined;
   /** Absent where dead letters are not stored. */
   readonly letters: Pick<DeadLetterGroups, 'groups' | 'total' | 'retrying' | 'isMore'> | undefined;
   readonly topics: readonly TopicCheck[];
@@ -42,6 +47,14 @@ export type Narrowing = {
 };
 
 const mostGroups = 100;
+
+function readBlocked({ store }: Sources): Promise<BlockedStream[] | undefined> {
+  const queries = store.inspect.begin();
+  return listBlocked(queries).catch((error: unknown) => {
+    if (!queries.summary().lacksIndex) throw error;
+    return undefined;
+  });
+}
 
 /**
  * Changes nothing. `CONSUMER`, or else the named subscriptions, narrow it to their consumers.
@@ -111,6 +124,7 @@ export async function readAttention(
   ];
   return {
     problems,
+    blocked: await readBlocked(sources),
     letters,
     topics,
     registry,

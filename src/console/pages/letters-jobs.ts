@@ -14,7 +14,7 @@ const mostKept = 100;
 const patienceMs = 1_500;
 
 /** The jobs of one kind, for each console. */
-export function createJobs<Progress>() {
+export function createJobs<Progress>(subject = 'dead letters') {
   const byRuntime = new WeakMap<object, Map<string, Job<Progress>>>();
   const find = ({ runtime }: View, id: string) => byRuntime.get(runtime)?.get(id);
   return {
@@ -40,7 +40,7 @@ export function createJobs<Progress>() {
           job.error = textOf(error);
           view.log.error(
             { job: id, ...failureOf(error) },
-            'console: work on dead letters was interrupted',
+            `console: work on ${subject} was interrupted`,
           );
         })
         .finally(() => {

@@ -39,7 +39,7 @@ const offers: Readonly<Record<SafeAction, Offer>> = {
     if (stream) {
       const label =
         cause === 'attempts-exhausted'
-          ? `Try ${sequence} again`
+          ? `Retry message ${sequence}`
           : cause === 'diverted' || cause === 'publisher-restored'
             ? 'Resume the stream'
             : 'Retry now';
@@ -118,7 +118,7 @@ function skip(view: View, stream: StreamReport, sequence: number, kind: string):
   const after = `${stream.consumer} does not handle it. It becomes a dead letter ${isParked ? 'now' : 'if it still arrives'}, and the stream continues with ${sequence + 1}.`;
   const deed = {
     action: 'fifo.skip',
-    label: `Skip ${sequence}`,
+    label: `Skip message ${sequence}`,
     fields: shownFields(stream, sequence),
   };
   return askedButton(view, { ...deed, id: `skip-${sequence}`, before, after }, kind);

@@ -1,6 +1,6 @@
 import { NoDeadLetterTopic } from '../../runtime/context/dead-letters.ts';
 import { invalid, malformed } from '../../shared/core/errors.ts';
-import type { Stored } from '../../shared/core/ports.ts';
+import type { Log, Stored } from '../../shared/core/ports.ts';
 import { pause } from '../../shared/core/time.ts';
 import type { CommandOutcome, FifoCommands } from '../../shared/fifo/commands.ts';
 import { type Cursor, cursorKeyOf, cursorOf, freshCursor } from '../../shared/fifo/cursor.ts';
@@ -157,18 +157,20 @@ async function change(view: View, shown: Shown, plan: Plan): Promise<Outcome> {
   }
 }
 
+/** An action logs one line of its own, and no others. */
+export const withoutInfo = (log: Log): Log => ({
+  debug() {},
+  info() {},
+  warn: (fields, text) => log.warn(fields, text),
+  error: (fields, text) => log.error(fields, text),
+});
+
 /** @returns `isSent`: the next message was redelivered to its consumer */
 async function run({ runtime, log }: View, shown: Shown, plan: Plan, store: FifoStore) {
   let isSent = false;
   const commands = await runtime.streamCommands(shown.consumer, {
     store,
-    // An action logs one line of its own, and no others.
-    log: {
-      debug() {},
-      info() {},
-      warn: (fields, text) => log.warn(fields, text),
-      error: (fields, text) => log.error(fields, text),
-    },
+    log: withoutInfo(log),
     async bring(message) {
       await runtime.redeliver(message);
       isSent = true;

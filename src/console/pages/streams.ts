@@ -1,6 +1,12 @@
 import type { ParkReason } from '../../shared/fifo/store.ts';
 import type { Progress, StreamRow } from '../reads/decide-streams.ts';
-import { readBlocked, readConsumers, readStreams, readWaiting } from '../reads/streams.ts';
+import {
+  readBlocked,
+  readBlockedGroups,
+  readConsumers,
+  readStreams,
+  readWaiting,
+} from '../reads/streams.ts';
 import { type Html, html, link } from '../view/html.ts';
 import {
   cutNote,
@@ -19,8 +25,15 @@ import {
 import { problemTable } from '../view/problems.ts';
 import { stateBadge } from '../view/states.ts';
 import type { Page, Section, View } from '../view/view.ts';
+import { countBlocked, groupCards } from './blocked-groups.ts';
+import { bulkActions, runPage } from './blocked-run.ts';
+
+/** How many blocked streams fit into the reads of a page, beside each of its lists. */
+const mostGrouped = { all: 20, blocked: 150 };
 
 const page: Page = async (view, query) => {
+  const run = query.get('run');
+  if (run !== null) return runPage(view, run);
   const [waiting, isBlocked] = [query.get('waiting'), query.get('list') === 'blocked'];
   // Finding the consumers and diagnosing the blocked streams do not both fit into the reads of a
   // page.
@@ -34,7 +47,10 @@ const page: Page = async (view, query) => {
       isCurrent: name === waiting,
     })),
   ]);
-  return html`<h1>Streams</h1>${filters}${await (isBlocked ? blocked(view) : waiting === null ? all(view, query, consumers) : parked(view, query))}`;
+  const groups =
+    (isBlocked || waiting === null) &&
+    html`<div id="groups" data-live>${groupCards(view, await view.read(readBlockedGroups, mostGrouped[isBlocked ? 'blocked' : 'all']))}</div>`;
+  return html`<h1>Streams</h1>${filters}${groups}${await (isBlocked ? blocked(view) : waiting === null ? all(view, query, consumers) : parked(view, query))}`;
 };
 
 async function blocked(view: View): Promise<Html> {
@@ -139,5 +155,7 @@ export const streams: Section = {
   path: 'streams',
   title: 'Streams',
   page,
+  actions: bulkActions,
+  looks: { 'fifo.countBlocked': countBlocked },
   badge: ({ blocked: count }) => ({ count, tone: 'bad', what: 'blocked' }),
 };

@@ -5,6 +5,8 @@ import { readHead, unlessUnreadable } from '../../shared/diagnosis/read-head.ts'
 import { lowestParked } from '../../shared/diagnosis/read-parked.ts';
 import { beginReading, type Reading } from '../../shared/diagnosis/reading.ts';
 import type { Page, ReadResult, Sources } from '../../shared/diagnosis/sources.ts';
+import { blockedStreamsIn } from '../../shared/fifo/blocked-streams.ts';
+import { type BlockedGroup, groupBlocked } from '../../shared/fifo/decide-bulk.ts';
 import type { ConsumerStream, LimitedRows, ParkedRow } from '../../shared/store/inspection.ts';
 import { mergedStreams, type StreamRow } from './decide-streams.ts';
 
@@ -59,6 +61,19 @@ export async function readBlocked(sources: Sources): Promise<ReadResult & Limite
     isMore,
     ...reading.summary(),
   };
+}
+
+/**
+ * The groups among the `limit` streams that have been blocked longest.
+ * @throws STORE_UNAVAILABLE
+ */
+export async function readBlockedGroups(
+  { store }: Sources,
+  limit: number,
+): Promise<ReadResult & { readonly groups: readonly BlockedGroup[]; readonly isMore: boolean }> {
+  const queries = store.inspect.begin();
+  const { rows, isMore } = await queries.blocked(limit);
+  return { groups: groupBlocked(blockedStreamsIn(rows)), isMore, ...queries.summary() };
 }
 
 /** @returns `undefined` if a later version wrote the cursor */

@@ -1,4 +1,5 @@
 import { forwarded } from '../../shared/core/forwarded-messages.ts';
+import { lazy, memoized } from '../../shared/core/lazy.ts';
 import { keyOrIdOf, type Message } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { readOptions } from '../../shared/core/options.ts';
@@ -16,6 +17,7 @@ import type { RuntimeContext } from '../context/context.ts';
 import { deadLettersOf, loggingDeadLetters } from '../context/dead-letters.ts';
 import { withFields } from '../context/log.ts';
 import type { RuntimeDelays } from '../delays/delays.ts';
+import { createBulkCommands } from './blocked-streams.ts';
 import { type RedriveRequest, runRedrive } from './redrive.ts';
 import { sourcesOf } from './sources.ts';
 
@@ -30,20 +32,39 @@ export function createOperations<Transaction>(
    * A skipped message goes where the subscription's other dead letters go. The CLI and the console
    * find that topic in the registry.
    */
-  const deadLettersFor = (consumer: string, subscription: string | undefined): DeadLetters => ({
-    async publish(message, verdict) {
-      const findTopic = async () =>
-        subscription === undefined
-          ? (await context.resolvedSettings()).deadLetterTopicOf(consumer, message.subscription)
-          : resources.deadLetterPolicyTopic(subscription);
-      const policyTopic =
-        deadLettersOf(context).topic === undefined ? await findTopic() : undefined;
-      // Protection: a message that an operator skips is stored.
-      await deadLettersOf(context, { consumer, policyTopic }).publish(message, verdict);
-    },
-  });
+  const deadLettersFor = (consumer: string, subscription?: string): DeadLetters => {
+    const settings = lazy(() => context.resolvedSettings());
+    const route: DeadLetters = {
+      async publish(message, verdict) {
+        const findTopic = async () =>
+          subscription === undefined
+            ? (await settings()).deadLetterTopicOf(consumer, message.subscription)
+            : resources.deadLetterPolicyTopic(subscription);
+        const policyTopic =
+          deadLettersOf(context).topic === undefined ? await findTopic() : undefined;
+        // Protection: a message that an operator skips is stored.
+        await deadLettersOf(context, { consumer, policyTopic }).publish(message, verdict);
+      },
+    };
+    return loggingDeadLetters(
+      route,
+      withFields(log, { consumer, subscription: subscription && shortName(subscription) }),
+    );
+  };
+
+  const newRedeliver = () => {
+    const topicOf = memoized((subscription: string) =>
+      lazy(async () => (await broker.subscription(subscription).getMetadata())[0].topic ?? ''),
+    );
+    return async (message: Message): Promise<void> => {
+      const topic = await topicOf(message.subscription)();
+      await publisher.publish(topic, [forwarded(message, keyOrIdOf(message))]);
+    };
+  };
 
   return {
+    bulkCommands: createBulkCommands({ ...context, deadLettersOf: deadLettersFor, newRedeliver }),
+
     /**
      * Shows and changes a consumer's position in its streams. `skip` throws `NoDeadLetterTopic`
      * rather than lose a message.
@@ -80,10 +101,7 @@ export function createOperations<Transaction>(
             'the diagnosis',
             diagnoseStream(limited, consumer, stream),
           ),
-        deadLetters: loggingDeadLetters(
-          deadLettersFor(consumer, subscription),
-          withFields(log, { consumer, subscription: subscription && shortName(subscription) }),
-        ),
+        deadLetters: deadLettersFor(consumer, subscription),
         ...more,
         options,
       });
@@ -93,10 +111,7 @@ export function createOperations<Transaction>(
      * Publishes a parked message to its topic again: its consumer runs it at once, and other
      * consumers see a duplicate.
      */
-    async redeliver(message: Message): Promise<void> {
-      const [{ topic }] = await broker.subscription(message.subscription).getMetadata();
-      await publisher.publish(topic ?? '', [forwarded(message, keyOrIdOf(message))]);
-    },
+    redeliver: (message: Message): Promise<void> => newRedeliver()(message),
 
     redrive: (request: RedriveRequest) => runRedrive(context, request),
   };

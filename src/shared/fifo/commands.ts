@@ -99,7 +99,11 @@ export type StreamStatus = {
  * The sequence numbers that were sent to a diversion topic. Their messages stay there unless you
  * republish them.
  */
-type DivertedSequences = { readonly topic: string; readonly from: number; readonly to: number };
+export type DivertedSequences = {
+  readonly topic: string;
+  readonly from: number;
+  readonly to: number;
+};
 
 /**
  * The result of an operator command. `refused` means that nothing changed, unless the reason says
@@ -157,12 +161,28 @@ export type FifoCommands = {
   replay(stream: string, from: number, how?: Forced): Promise<CommandOutcome>;
 };
 
+type Refusal = Extract<CommandOutcome, { kind: 'refused' }>;
+type ChangeFrom = (
+  stream: string,
+  checked: Stored<Cursor>,
+) => Promise<Refusal | { readonly kind: 'done'; readonly inLane?: DivertedSequences | undefined }>;
+
+/**
+ * `resume` and `skip` for a caller that checks the cursor itself. They are refused if it has been
+ * written since, and read no status afterwards.
+ */
+export type StreamChanges = {
+  readCursor(stream: string): Promise<Stored<Cursor> | undefined>;
+  readonly resume: ChangeFrom;
+  readonly skip: ChangeFrom;
+};
+
 /** How many streams have their parked messages counted concurrently. */
 const streamsAtOnce = 50;
 /** A sweep postpones a stream by at most an hour. */
 const aheadMs = 3_600_000;
 /** How long a stream stays leased if a command crashes. */
-const commandLeaseMs = 10_000;
+export const commandLeaseMs = 10_000;
 /** How often a forced command competes with the worker for a stream. */
 const forcedTries = 5;
 
@@ -185,7 +205,12 @@ const continuesByItself = ({ blocked, diagnosis }: StreamStatus): boolean =>
 const isAtSamePlace = (one: Cursor, other: Cursor | undefined): boolean =>
   one.epoch === other?.epoch && one.round === other.round && one.last === other.last;
 
-const refused = (reason: string): CommandOutcome => ({ kind: 'refused', reason });
+const refused = (reason: string): Refusal => ({ kind: 'refused', reason });
+
+const divertedOf = ({ blocked, last }: Cursor): DivertedSequences | undefined =>
+  blocked?.lane !== undefined && blocked.seq <= last
+    ? { topic: blocked.lane, from: blocked.seq, to: last }
+    : undefined;
 
 /**
  * Creates the operator commands for a consumer's streams (protocol 4.11). Like a run, a command
@@ -194,6 +219,13 @@ const refused = (reason: string): CommandOutcome => ({ kind: 'refused', reason }
  * `await createFifoCommands({ consumer: 'billing', store, system, log, deadLetters }).skip('order-17', 4)`
  */
 export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
+  return openCommands(parts).commands;
+}
+
+export const createStreamChanges = (parts: FifoCommandParts): StreamChanges =>
+  openCommands(parts).changes;
+
+function openCommands(parts: FifoCommandParts) {
   const { consumer, system, log, deadLetters } = parts;
   const { storeTimeoutMs, gapTimeoutMs } = readOptions(fifoOptions, parts.options);
   const { clock } = system;
@@ -335,13 +367,14 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     return !lowest || (await lookAt(lowest)).parked?.attributes[attribute.stream] !== stream;
   };
 
-  const change = async (
+  /** Claims the stream at this version of its cursor, writes the change, and wakes the stream. */
+  const commit = async (
     stream: string,
+    current: Stored<Cursor> | undefined,
     force: boolean | undefined,
     plan: (cursor: Cursor | undefined) => Next | string,
     tries = 1,
-  ): Promise<CommandOutcome> => {
-    const current = await readCursor(stream);
+  ): Promise<Refusal | undefined> => {
     if (!current && (await isAside(stream)))
       return refused(
         `${stream} holds messages that were set aside after a restore, and has no cursor; they run by themselves in stream ${cursorNameOf(stream)}`,
@@ -385,7 +418,9 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
         // A worker whose transaction this command has ended records that failure in the cursor.
         const hasEnded = left > 0 && store.endTransaction !== undefined;
         const isRepeated = hasEnded && isAtSamePlace(before, claimed.current?.record);
-        return isRepeated && tries < forcedTries ? change(stream, force, plan, tries + 1) : changed;
+        return isRepeated && tries < forcedTries
+          ? commit(stream, await readCursor(stream), force, plan, tries + 1)
+          : changed;
       }
       expected = claimed.version;
     }
@@ -422,7 +457,55 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
       'stream changed by an operator',
     );
     await wake(stream);
-    return { kind: 'done', status: await statusNow(stream) };
+    return undefined;
+  };
+
+  const change = async (
+    stream: string,
+    force: boolean | undefined,
+    plan: (cursor: Cursor | undefined) => Next | string,
+  ): Promise<CommandOutcome> =>
+    (await commit(stream, await readCursor(stream), force, plan)) ?? {
+      kind: 'done',
+      status: await statusNow(stream),
+    };
+
+  /** Skips the next sequence number. */
+  const skipping = (stream: string, cursor: Cursor): Next => {
+    const seq = cursor.last + 1;
+    const place = { consumer, stream, epoch: cursor.epoch, seq };
+    return async (claimed, writeId, unpark) => {
+      const { parked } = await lookAt(place);
+      // If the message is parked after this read, the sweep finds it under a skipped sequence
+      // number.
+      if (!parked) return skippedNext(claimed, writeId);
+      // Dead-letter while the stream is claimed, so the message cannot run, and before the
+      // cursor moves: a duplicate is better than a loss.
+      const detail = `number ${seq} was skipped by an operator`;
+      // Protection: a parked message that is skipped becomes a dead letter.
+      await deadLetters.publish(parked, { kind: 'deadLetter', reason: 'skipped', detail });
+      unpark.push(place);
+      return skippedNext(claimed, writeId);
+    };
+  };
+
+  const changeFrom = async (stream: string, checked: Stored<Cursor>, next: Next) => {
+    // The message becomes due first, so that a sweep finds it if this process dies after its commit,
+    // or has no free slot.
+    const lowest = await store.lowest(consumer, stream);
+    if (lowest) await store.postpone(lowest, clock.nowMs());
+    return commit(stream, checked, false, () => next);
+  };
+
+  const changes: StreamChanges = {
+    readCursor,
+    resume: async (stream, checked) =>
+      (await changeFrom(stream, checked, resumed)) ?? {
+        kind: 'done',
+        inLane: divertedOf(checked.record),
+      },
+    skip: async (stream, checked) =>
+      (await changeFrom(stream, checked, skipping(stream, checked.record))) ?? { kind: 'done' },
   };
 
   /** Skips the missing predecessor of the messages that are set aside under this name. */
@@ -441,7 +524,7 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     return { ...outcome, status: await statusNow(stream) };
   };
 
-  return {
+  const commands: FifoCommands = {
     status: statusNow,
 
     async blocked() {
@@ -471,20 +554,7 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
         if (!cursor) return `${noCursor(stream)}; use reset to create one`;
         if (cursor.last + 1 !== seq)
           return `sequence number ${seq} of stream ${stream} is not the next one, which is ${cursor.last + 1}`;
-        const place = { consumer, stream, epoch: cursor.epoch, seq };
-        return async (claimed, writeId, unpark) => {
-          const { parked } = await lookAt(place);
-          // If the message is parked after this read, the sweep finds it under a skipped sequence
-          // number.
-          if (!parked) return skippedNext(claimed, writeId);
-          // Dead-letter while the stream is claimed, so the message cannot run, and before the
-          // cursor moves: a duplicate is better than a loss.
-          const detail = `number ${seq} was skipped by an operator`;
-          // Protection: a parked message that is skipped becomes a dead letter.
-          await deadLetters.publish(parked, { kind: 'deadLetter', reason: 'skipped', detail });
-          unpark.push(place);
-          return skippedNext(claimed, writeId);
-        };
+        return skipping(stream, cursor);
       });
     },
 
@@ -495,9 +565,7 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
       const outcome = await change(stream, force, (cursor) => {
         hasCursor = cursor !== undefined;
         if (!cursor) return noCursor(stream);
-        const { blocked, last } = cursor;
-        if (blocked?.lane !== undefined && blocked.seq <= last)
-          inLane = { topic: blocked.lane, from: blocked.seq, to: last };
+        inLane = divertedOf(cursor);
         return resumed;
       });
       // The first message of a stream can be parked before there is a cursor.
@@ -547,4 +615,5 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
       });
     },
   };
+  return { commands, changes };
 }

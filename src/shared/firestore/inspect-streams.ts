@@ -62,7 +62,7 @@ const successor = (text: string): string => `${text}\0`;
 export function streamQueries(
   reader: Reader,
 ): StreamQueries & Pick<CountQueries, 'countAllParked' | 'firstParkedAtMs' | 'countBlocked'> {
-  const { collection, documents, list, first, some, count, countIfIndexed, consumers } = reader;
+  const { collection, documents, list, first, some, page, count, countIfIndexed, consumers } = reader;
   const counters = collection('ptk-streams');
   const cursors = collection('ptk-cursors');
   const parked = collection('ptk-parked');
@@ -117,8 +117,10 @@ export function streamQueries(
         };
       });
     },
-    blocked: (limit) =>
-      some(cursors.orderBy('blocked.since').select('v', 'blocked'), limit, blockedRowOf),
+    blocked(limit, after) {
+      const oldestFirst = cursors.orderBy('blocked.since').select('v', 'blocked');
+      return page([oldestFirst], ['blocked.since'], limit, after, blockedRowOf);
+    },
     parkedFrom: ({ consumer, stream, epoch, seq }, limit) =>
       parkedRows(ofStream(consumer, stream).startAt(epoch, seq), limit),
     parkedByStream: ({ consumer, stream }, limit) =>

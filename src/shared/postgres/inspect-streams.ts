@@ -30,7 +30,7 @@ const withDueTime = <R>(table: Table<R>, dueMs: Sql): Table<R> => ({
 });
 
 export function streamQueries(
-  { run, some, first, byIds, count, waiting, consumers }: Reader,
+  { run, some, first, page, byIds, count, waiting, consumers }: Reader,
   tables: Tables,
 ): StreamQueries & Pick<CountQueries, 'countAllParked' | 'firstParkedAtMs' | 'countBlocked'> {
   const { streams, cursors } = tables;
@@ -83,8 +83,15 @@ export function streamQueries(
         };
       });
     },
-    blocked: (limit) =>
-      some(cursors, raw('t.blocked_at IS NOT NULL ORDER BY t.blocked_at'), limit, blockedRowOf),
+    blocked: (limit, after) =>
+      page(
+        cursors,
+        raw('t.blocked_at IS NOT NULL'),
+        { blocked_at: 'time' },
+        limit,
+        after,
+        blockedRowOf,
+      ),
     parkedFrom: ({ consumer, stream, epoch, seq }, limit) =>
       first(
         parked,

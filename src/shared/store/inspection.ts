@@ -177,7 +177,7 @@ export interface StreamQueries {
     readonly { readonly cursor: CursorRow | undefined; readonly parked: ParkedRow | undefined }[]
   >;
   /** The blocked streams of all consumers, the longest blocked first. */
-  blocked(limit: number): Promise<LimitedRows<BlockedRow>>;
+  blocked(limit: number, after?: string): Promise<RowPage<BlockedRow>>;
   /** The parked messages of one stream from `place` on, by epoch and sequence number. */
   parkedFrom(place: StreamPosition, limit: number): Promise<readonly ParkedRow[]>;
   /**

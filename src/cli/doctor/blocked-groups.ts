@@ -1,0 +1,82 @@
+import type { Problem } from '../../shared/core/diagnosis.ts';
+import { failureLine } from '../../shared/core/errors.ts';
+import { quoted } from '../../shared/core/quoted.ts';
+import { blockExplanations } from '../../shared/fifo/block-explanations.ts';
+import {
+  type BlockedGroup,
+  type BlockedStream,
+  exclusionOf,
+  groupBlocked,
+} from '../../shared/fifo/decide-bulk.ts';
+import { toolkitCommand } from './action-commands.ts';
+import { instant } from './diagnosis-lines.ts';
+import type { Finding } from './facts.ts';
+
+export const streamsText = (count: number): string => `${count} stream${count === 1 ? '' : 's'}`;
+
+export const groupLine = ({ cause: { id, reason, failure }, count, consumer }: BlockedGroup) =>
+  `Cause ${id}: ${streamsText(count)} of consumer ${quoted(consumer)}, ${reason}${failure ? `, ${failureLine(failure)}` : ''}`;
+
+/** The command that resumes a group, or lists it if each stream needs its own decision. */
+export function commandsOfGroup({ consumer, cause }: BlockedGroup) {
+  const flags = { cause: cause.id, consumer };
+  const [resume, skip] = (['resume', 'skip'] as const).map((verb) =>
+    exclusionOf(verb, cause.reason, true) === undefined
+      ? toolkitCommand(`fifo ${verb}`, { all: true, ...flags })
+      : undefined,
+  );
+  return {
+    command: resume ?? toolkitCommand('fifo blocked', flags),
+    otherCommands: skip === undefined ? [] : [{ action: 'skip', command: skip }],
+  };
+}
+
+function findingOf(group: BlockedGroup): Finding {
+  const { consumer, cause, count, oldestAtMs, examples } = group;
+  const { summary, advice } = blockExplanations[cause.reason];
+  const more = count > examples.length ? [`${count - examples.length} more`] : [];
+  return {
+    level: cause.reason === 'diverted' ? 'warning' : 'error',
+    what: `blocked streams of ${quoted(consumer)}`,
+    why: `${streamsText(count)} (${cause.reason}). ${summary}`,
+    details: [
+      `Affected: ${[...examples.map(quoted), ...more].join(', ')}`,
+      `since ${instant(oldestAtMs)}`,
+      ...(cause.failure ? [`Last error: ${failureLine(cause.failure)}`] : []),
+      advice,
+    ],
+    ...commandsOfGroup(group),
+    consumer,
+    blockedStreams: { cause: cause.id, reason: cause.reason, count },
+  };
+}
+
+/** No command resets many streams, so a few of them are worth a finding each. */
+const mostSingleResets = 10;
+
+/**
+ * One finding for each group of blocked streams, in place of their problems. A single stream keeps
+ * its own diagnosis, which says more.
+ */
+export function foldBlocked(blocked: readonly BlockedStream[], problems: readonly Problem[]) {
+  const nameOf = ({ consumer, stream }: Pick<Problem, 'consumer' | 'stream'>) =>
+    JSON.stringify([consumer, stream]);
+  const diagnosed = new Set(problems.map(nameOf));
+  const groups = [
+    ...Map.groupBy(blocked, ({ cause, consumer }) => `${cause.id} ${consumer}`).values(),
+  ];
+  const folded = groups
+    .filter(
+      (all) =>
+        all.length > (all[0]?.cause.reason === 'new-epoch' ? mostSingleResets : 1) ||
+        !all.every((one) => diagnosed.has(nameOf(one))),
+    )
+    .flat();
+  const covered = new Set(folded.map(nameOf));
+  return {
+    findings: groupBlocked(folded).map(findingOf),
+    others: problems.filter(
+      (problem) => problem.diagnosis.state !== 'blocked' || !covered.has(nameOf(problem)),
+    ),
+  };
+}

@@ -1,0 +1,131 @@
+import { type BulkOutcome, notWokenText } from '../runtime/admin/blocked-streams.ts';
+import type { OpenRuntime } from '../runtime/open.ts';
+import { quoted } from '../shared/core/quoted.ts';
+import { type BulkResult, isIncomplete } from '../shared/fifo/bulk.ts';
+import {
+  type BlockedStream,
+  type BulkPlan,
+  type BulkVerb,
+  causeRule,
+  groupBlocked,
+  isCauseName,
+} from '../shared/fifo/decide-bulk.ts';
+import { UsageError } from './command-line/failure.ts';
+import type { Invocation } from './command-line/invocation.ts';
+import { groupLine, streamsText } from './doctor/blocked-groups.ts';
+import type { Progress } from './progress.ts';
+
+type Call = Invocation<'fifo'>;
+
+/**
+ * Checks `--all`, `--cause` and `--dry-run`.
+ * @returns the verb, if the command is for many streams
+ * @throws UsageError
+ */
+export function bulkVerbOf({ verb, flags, operands }: Call): BulkVerb | undefined {
+  const { all, cause, number, force } = flags;
+  if (cause !== undefined && !isCauseName(cause))
+    throw new UsageError(`--cause is "${cause}"; it must be ${causeRule}`);
+  const given = (['all', 'cause', 'dry-run'] as const).find(
+    (name) => flags[name] && !(verb === 'blocked' && name === 'cause'),
+  );
+  if (given === undefined) return undefined;
+  if (verb !== 'resume' && verb !== 'skip')
+    throw new UsageError(`${verb} does not take --${given}; resume and skip do`);
+  if (!all && cause === undefined)
+    throw new UsageError('--dry-run needs --all or --cause; for one stream, use fifo status');
+  if (operands.length > 0) throw new UsageError(`pass either a stream or --${given}, not both`);
+  if (number !== undefined)
+    throw new UsageError(`--number is for one stream, and cannot be combined with --${given}`);
+  if (force && verb === 'resume')
+    throw new UsageError('--force takes over one stream; name that stream, or omit the flag');
+  return verb;
+}
+
+/** Runs `fifo resume` or `fifo skip` for many streams. Resolves to the exit code. */
+export async function runFifoBulk(
+  { bulkCommands, config }: OpenRuntime,
+  verb: BulkVerb,
+  { cause, force, json, 'dry-run': dryRun }: Call['flags'],
+  { print, say }: Pick<Progress, 'print' | 'say'>,
+): Promise<number> {
+  const selection = { cause, consumer: config.settings.CONSUMER || undefined };
+  const plan = await bulkCommands.plan(verb, selection, (count) => say(`${count} listed`));
+  const groups = groupBlocked(plan.streams);
+  const consumers = [...new Set(groups.map(({ consumer }) => consumer))].sort();
+  if (verb === 'skip' && consumers.length > 1 && !dryRun)
+    throw new UsageError(
+      `several consumers have such streams (${consumers.map(quoted).join(', ')}): pass --consumer, or set CONSUMER`,
+    );
+  if (!json) for (const group of groups) print(groupLine(group));
+  const selected = plan.streams.length;
+  const reported: object[] = [];
+  const outcome = await untilInterrupted((signal) =>
+    bulkCommands.run(plan, {
+      force,
+      dryRun,
+      signal,
+      onResult(one, result, { pending }) {
+        say(`${selected - pending} of ${selected}`);
+        const line = resultLine(one, result);
+        if (line === undefined) return;
+        if (json) reported.push({ consumer: one.consumer, stream: one.stream, ...result });
+        else print(line);
+      },
+    }),
+  );
+  const { excluded } = plan;
+  const answer = { verb, dryRun, selected, ...outcome, groups, excluded, reported };
+  for (const line of json ? [JSON.stringify({ fifo: answer })] : summaryOf(plan, outcome, dryRun))
+    print(line);
+  return isIncomplete(dryRun ? { ...outcome, held: 0 } : outcome) ? 1 : 0;
+}
+
+const signals = ['SIGINT', 'SIGTERM'] as const;
+
+/** The first signal lets the work end, so that no stream stays leased. A second ends the process. */
+async function untilInterrupted<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  const interrupted = new AbortController();
+  const stop = () => {
+    for (const signal of signals) process.off(signal, stop);
+    interrupted.abort();
+  };
+  for (const signal of signals) process.on(signal, stop);
+  return work(interrupted.signal).finally(stop);
+}
+
+/** Only for a stream that needs the operator's attention. */
+function resultLine({ stream, consumer }: BlockedStream, result: BulkResult): string | undefined {
+  const name = `${quoted(stream)}, consumer ${quoted(consumer)}`;
+  if (result.kind === 'failed') return `${name}: failed: ${result.why}`;
+  if (result.kind === 'held') return `${name}: held by a worker or another command`;
+  if (result.kind !== 'changed' || !result.inLane) return undefined;
+  const { from, to, topic } = result.inLane;
+  return `${name}: sequence numbers ${from} to ${to} were diverted to ${topic}, and are not handled here`;
+}
+
+function summaryOf(
+  { verb, streams, excluded }: BulkPlan,
+  outcome: BulkOutcome,
+  dryRun: boolean,
+): string[] {
+  const { changed, moved, held, afterSkip, failed, pending, notWoken } = outcome;
+  const done = {
+    resume: `${dryRun ? 'Would resume' : 'Resumed'} ${streamsText(changed)}.`,
+    skip: `${dryRun ? 'Would skip' : 'Skipped'} the blocking message of ${streamsText(changed)}.`,
+  }[verb];
+  const left = (count: number, why: string) => count > 0 && `Left ${streamsText(count)}: ${why}.`;
+  return [
+    streams.length + excluded.length === 0 ? 'No blocked stream matches.' : done,
+    ...excluded.map(({ count, why, cause, consumer }) =>
+      left(count, `${why} (consumer ${quoted(consumer)}, cause ${cause.id})`),
+    ),
+    left(moved, 'changed by another process since the listing'),
+    left(afterSkip, 'the previous message was skipped too; pass --force to skip another'),
+    left(held, 'held by a worker or another command'),
+    failed > 0 && `Failed for ${streamsText(failed)}.`,
+    left(pending, 'the command was interrupted, or the database is unavailable'),
+    notWoken && `warning: ${notWokenText(notWoken)}`,
+    dryRun ? 'Nothing was changed.' : isIncomplete(outcome) && 'It is safe to run this again.',
+  ].filter((line) => typeof line === 'string');
+}

@@ -1,0 +1,36 @@
+import { notWokenText } from '../runtime/admin/blocked-streams.ts';
+import type { RunningSubscription } from '../runtime/consume/subscription.ts';
+import type { Runtime } from '../runtime/runtime.ts';
+import { ToolkitError } from '../shared/core/errors.ts';
+
+type Asked = {
+  readonly consumer: string;
+  readonly cause: string | undefined;
+  readonly own: RunningSubscription | undefined;
+};
+
+/** `streams.resumeAll`. @throws INVALID_SETTINGS, STORE_UNAVAILABLE */
+export async function resumeAll(
+  { bulkCommands, log }: Pick<Runtime, 'bulkCommands' | 'log'>,
+  { consumer, cause, own }: Asked,
+): Promise<number> {
+  const plan = await bulkCommands.plan('resume', { consumer, cause });
+  let firstFailure = '';
+  const { changed, failed, held, pending, notWoken } = await bulkCommands.run(plan, {
+    own,
+    onResult({ stream }, result) {
+      if (result.kind === 'failed') firstFailure ||= `stream ${stream}: ${result.why}`;
+    },
+  });
+  const notResumed = (streams: number, reason: string, id?: string) =>
+    log.warn({ consumer, streams, reason, cause: id }, 'blocked streams not resumed');
+  for (const { count, why, cause } of plan.excluded) notResumed(count, why, cause.id);
+  if (held > 0) notResumed(held, 'a worker or another command holds them');
+  if (notWoken) log.warn({ consumer, reason: notWokenText(notWoken) }, 'left to the next sweep');
+  if (failed + pending > 0)
+    throw new ToolkitError(
+      'STORE_UNAVAILABLE',
+      `${changed} of ${plan.streams.length} streams were resumed, and the call is safe to repeat; the first failure was in ${firstFailure}`,
+    );
+  return changed;
+}

@@ -1,0 +1,88 @@
+import { blockExplanations } from '../../shared/fifo/block-explanations.ts';
+import { listBlocked } from '../../shared/fifo/blocked-streams.ts';
+import {
+  type BlockedGroup,
+  type BulkVerb,
+  exclusionOf,
+  groupBlocked,
+} from '../../shared/fifo/decide-bulk.ts';
+import { confirmButton } from '../view/confirm.ts';
+import { failureLine } from '../view/failure.ts';
+import { type Html, html } from '../view/html.ts';
+import { distance, form, linkTo, named, plural, shortCount, streamLink } from '../view/parts.ts';
+import type { Action, View } from '../view/view.ts';
+
+/** `isMore`: only the longest blocked streams were read, so counts are lower bounds. */
+export type ShownGroups = {
+  readonly groups: readonly BlockedGroup[];
+  readonly isMore: boolean;
+  readonly nowMs: number;
+};
+
+const labels: Readonly<Record<BulkVerb, string>> = {
+  resume: 'Resume these streams',
+  skip: 'Skip their failed messages',
+};
+
+/** The script takes the field `form` for a nonce. */
+export const bulkButton = (
+  view: View,
+  verb: BulkVerb,
+  label: string,
+  selection: Readonly<Record<string, string | undefined>>,
+  kind = 'main',
+): Html | undefined =>
+  confirmButton(
+    view,
+    { action: `fifo.${verb}All`, label, fields: { form: view.system.randomId(), ...selection } },
+    kind,
+  );
+
+/** A card for each cause, with the buttons that recover its streams. */
+export function groupCards(view: View, shown: ShownGroups): Html | undefined {
+  const { groups, isMore } = shown;
+  if (groups.length === 0) return undefined;
+  const total = groups.reduce((sum, { count }) => sum + count, 0);
+  const isAnyResumed = groups.some(({ cause }) => !exclusionOf('resume', cause.reason, false));
+  const counted = `${isMore ? 'At least ' : ''}${plural(total, 'blocked stream')}`;
+  return html`
+<div class="offer" id="all-blocked"><span><b>${counted}</b>${isMore && '. Only the longest blocked were read, so there may be other causes.'}</span>
+<div class="buttons">${isMore && form({ action: 'fifo.countBlocked', label: 'Count all', fields: {} }, 'quiet')}${(isAnyResumed || isMore) && bulkButton(view, 'resume', 'Resume all', {})}</div></div>
+${groups.map((group) => card(view, group, shown))}`;
+}
+
+function card(view: View, group: BlockedGroup, { isMore, nowMs }: ShownGroups): Html {
+  const { consumer, cause, count, oldestAtMs, examples } = group;
+  const { summary, advice } = blockExplanations[cause.reason];
+  const buttons = (['resume', 'skip'] as const)
+    .filter((verb) => !exclusionOf(verb, cause.reason, true))
+    .map((verb) => bulkButton(view, verb, labels[verb], { consumer, cause: cause.id }, 'quiet'));
+  const streams = examples.map(
+    (stream, index) => html`${index > 0 && ', '}${streamLink(stream, consumer)}`,
+  );
+  return html`
+<section class="why bad group" id="cause ${cause.id} ${consumer}">
+<span class="size">${shortCount({ count, isMore })}</span>
+<div>
+<h2>${named(consumer)} <span class="badge bad">${cause.reason}</span></h2>
+${cause.failure && html`<div>${failureLine(cause.failure)}</div>`}
+<div>${summary} ${advice}</div>
+<small>Cause ${named(cause.id)} · first blocked ${distance(oldestAtMs, nowMs)} · ${streams}${count > examples.length && ', …'}</small>
+</div>
+<div class="buttons">${buttons}</div>
+</section>`;
+}
+
+/** Reads every blocked cursor, which is more than a page that refreshes may read. */
+export const countBlocked: Action = async (view) => {
+  const queries = view.sources.store.inspect.begin();
+  const streams = await listBlocked(queries);
+  const shown = { groups: groupBlocked(streams), isMore: false, nowMs: queries.nowMs() };
+  const cards = groupCards(view, shown) ?? linkTo('streams', {}, 'No stream is blocked.');
+  return {
+    kind: 'done',
+    isPage: true,
+    text: html`<h1>Blocked streams by cause</h1>${cards}`,
+    about: { streams: streams.length },
+  };
+};
