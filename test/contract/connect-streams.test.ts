@@ -49,6 +49,35 @@ describe('a stream that stands still', () => {
   });
 });
 
+test('resumeAll resumes the blocked streams of one subscription, and does not wait for their handlers', async () => {
+  const ptk = await connectedAnew();
+  const { got, handle, until } = recorder();
+  const mayEnd = Promise.withResolvers<void>();
+  let isDown = true;
+  const options = { topic: 'orders', fifo: { maxAttempts: 1 } };
+  await ptk.subscribe('other', () => Promise.reject(new Error('down')), options);
+  await ptk.subscribe(
+    'crm',
+    (message) =>
+      isDown ? Promise.reject(new Error('down')) : mayEnd.promise.then(() => handle(message)),
+    { ...options, consumer: 'sales' },
+  );
+  await ptk.publish(
+    'orders',
+    ['a', 'b'].map((stream) => ({ stream, text: stream })),
+  );
+  await expect.poll(() => ptk.streams.blocked()).toHaveLength(4);
+  isDown = false;
+  await expect(ptk.streams.resumeAll('crm', { cause: 'down' })).rejects.toThrow('id of a cause');
+  expect(await ptk.streams.resumeAll('crm', { cause: 'diverted' })).toBe(0);
+  expect(await ptk.streams.resumeAll('crm')).toBe(2);
+  expect(await ptk.streams.resumeAll('crm')).toBe(0);
+  mayEnd.resolve();
+  await until(2);
+  expect(got.sort()).toEqual(['a', 'b']);
+  expect(await ptk.streams.blocked()).toMatchObject([{ consumer: 'other' }, { consumer: 'other' }]);
+});
+
 test('the attempts of a message in a stream back off, also on a subscription without a retry policy', async () => {
   const ptk = await connectedAnew();
   await createSubscription(ptk, 'billing');

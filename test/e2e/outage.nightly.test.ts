@@ -1,0 +1,88 @@
+import { expect, test } from 'vitest';
+import type { SubscribeOptions } from '../../src/connect/api.ts';
+import { runCommand } from '../support/command.ts';
+import { longProbe } from '../support/long-probe.ts';
+import { minute, openStage, type Stage } from './incident-stage.ts';
+
+const streams = 5_000;
+const sequence = [1, 2, 3];
+const limitMs = 30 * minute;
+
+type Recovery = {
+  readonly by: string;
+  readonly options?: SubscribeOptions;
+  readonly recover: (stage: Stage) => Promise<void>;
+};
+
+const recoveries: readonly Recovery[] = [
+  {
+    by: 'the command that doctor prints, in another process',
+    async recover({ json, environment }) {
+      const { findings } = (await json('doctor')).doctor;
+      expect(findings).toMatchObject([{ blockedStreams: { count: streams } }]);
+      const [, , ...args] = findings[0].command.split(' ');
+      const [code, printed, errors] = await runCommand(args, { ...environment, ...longProbe });
+      expect([code, printed.split('\n').at(-2), errors]).toEqual([
+        0,
+        `Resumed ${streams} streams.`,
+        '',
+      ]);
+    },
+  },
+  {
+    by: 'two clicks in the console',
+    async recover({ page }) {
+      const list = await page('streams');
+      const asked = await list.submit(list.formOf('Resume all'));
+      expect(asked.texts('h1')).toEqual(['Resume 5,000 streams?']);
+      const confirmation = asked.formOf('Confirm: Resume');
+      await asked.submit(confirmation);
+      await expect
+        .poll(async () => (await page(`streams?run=${confirmation.form}`)).outcome, {
+          timeout: limitMs,
+          interval: 1_000,
+        })
+        .toBe('Finished: resumed 5,000 streams.');
+    },
+  },
+];
+
+test.each(recoveries)(
+  'an outage of an hour blocks 5,000 streams, and all recover once and in order by $by',
+  async ({ options, recover }) => {
+    const stage = await openStage(60 * minute);
+    const retry = { attempts: 2, minMs: 10 * minute, maxMs: 10 * minute };
+    const ptk = await stage.service({ retry, ...options });
+    const names = Array.from({ length: streams }, (_, n) => `order-${n}`);
+    stage.provider.isDown = true;
+    for (const seq of sequence)
+      for (let from = 0; from < streams; from += 500)
+        await ptk.publish(
+          'orders',
+          names.slice(from, from + 500).map((stream) => ({ stream, text: `${stream} ${seq}` })),
+        );
+    await ptk.settled({ timeoutMs: limitMs });
+    for (const minutes of [15, 45]) {
+      await stage.time.advance(minutes * minute);
+      await ptk.settled({ timeoutMs: limitMs });
+    }
+    const blocked = async () => (await stage.json('fifo', 'resume', '--all', '--dry-run')).fifo;
+    expect([(await blocked()).selected, stage.effects]).toEqual([streams, []]);
+
+    stage.provider.isDown = false;
+    await stage.catchUp();
+    await recover(stage);
+    // Manual time stands still, so no periodic sweep helps.
+    await expect
+      .poll(() => stage.effects.length, { timeout: limitMs })
+      .toBeGreaterThanOrEqual(streams * sequence.length);
+    await stage.time.advance(15 * minute);
+    await ptk.settled({ timeoutMs: limitMs });
+    const byStream = Map.groupBy(stage.effects, (effect) => effect.split(' ')[0]);
+    const wrong = names.filter(
+      (name) => byStream.get(name)?.join() !== sequence.map((seq) => `${name} ${seq}`).join(),
+    );
+    expect([wrong, (await blocked()).selected]).toEqual([[], 0]);
+  },
+  limitMs,
+);

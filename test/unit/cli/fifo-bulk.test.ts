@@ -1,0 +1,46 @@
+import { expect, test } from 'vitest';
+import type { Invocation } from '../../../src/cli/command-line/invocation.ts';
+import { foldBlocked } from '../../../src/cli/doctor/blocked-groups.ts';
+import { bulkVerbOf } from '../../../src/cli/fifo-bulk.ts';
+import { parseCommandLine } from '../../../src/cli/parser.ts';
+import type { Problem } from '../../../src/shared/core/diagnosis.ts';
+import { blockedStreamOf } from '../../../src/shared/fifo/decide-bulk.ts';
+
+test.each([
+  ['resume s --all', 'either a stream or --all'],
+  ['resume s --dry-run', '--dry-run needs --all or --cause'],
+  ['resume --all --force', '--force takes over one stream'],
+  ['resume --cause=', 'the id of a cause'],
+  ['skip --all --cause timeout', 'the id of a cause'],
+  ['skip --all --number 2', '--number is for one stream'],
+  ['reset s --to 3 --dry-run', 'reset does not take --dry-run'],
+  ['replay s --all --from 1', 'replay does not take --all'],
+])('fifo %s is rejected', (line, why) => {
+  const call = parseCommandLine(['fifo', ...line.split(' ')], () => {}) as Invocation<'fifo'>;
+  expect(() => bulkVerbOf(call)).toThrow(why);
+});
+
+test('doctor has one finding for a group, and keeps the diagnosis of a single stream', () => {
+  const blockedBy = (name: string, stream: string) =>
+    blockedStreamOf('crm', stream, {
+      seq: 1,
+      reason: 'attempts',
+      sinceMs: 0,
+      failure: { name, code: '', place: '' },
+    }) ?? expect.unreachable();
+  const many = Array.from({ length: 150 }, (_, n) => blockedBy('Timeout', `s${n}`));
+  const problemOf = (stream: string) =>
+    ({ consumer: 'crm', stream, diagnosis: { state: 'blocked' } }) as Problem;
+  const { findings, others } = foldBlocked(
+    [...many, blockedBy('TypeError', 'single'), blockedBy('RangeError', 'undiagnosed')],
+    ['s0', 's1', 'single'].map(problemOf),
+  );
+  expect(others).toEqual([problemOf('single')]);
+  expect(findings).toMatchObject([
+    {
+      blockedStreams: { count: 150 },
+      command: `npx pubsub-toolkit fifo resume --all --cause ${many[0]?.cause.id} --consumer crm`,
+    },
+    { blockedStreams: { count: 1 } },
+  ]);
+});
