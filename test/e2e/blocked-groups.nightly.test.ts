@@ -103,6 +103,21 @@ test('a stream that fails is named, and the exit code is 1', async () => {
   expect(await json('fifo skip --all')).toMatchObject({ changed: 5 });
 });
 
+test('a command that gets SIGINT ends with a summary, and can be repeated', async () => {
+  await block(await connectedAnew(), 'subscribe', 0);
+  const lines: string[] = [];
+  const others = process.listeners('SIGINT');
+  // The group is printed just before the run begins.
+  const print = (line: string) => {
+    if (lines.push(line) > 1) return;
+    queueMicrotask(() => process.listeners('SIGINT').find((one) => !others.includes(one))?.('SIGINT'));
+  };
+  expect(await runCli(['fifo', 'resume', '--all'], environment(), print)).toBe(1);
+  expect(lines).toContainEqual(expect.stringMatching(/^Left 2 streams: the command was interrupted/));
+  expect(process.listeners('SIGINT')).toEqual(others);
+  expect(await json('fifo resume --all')).toMatchObject({ changed: 2 });
+});
+
 describe('the console', () => {
   const open = async (access: Access, down?: number) => {
     const ptk = await connectedAnew({ errorDetails: true });

@@ -49,6 +49,21 @@ test('the fifo function joins a stream that is older than its subscription', asy
   await expect.poll(async () => (await sweep()) && keys(), { interval: 1_000 }).toEqual(['b', 'c']);
 });
 
+test('the fifo function runs the streams that another process resumes, without a sweep', async () => {
+  let status = 503;
+  const { ptk, keys } = await deployed('fifo', () => status, {
+    FIFO_MAX_ATTEMPTS: '1',
+    FIFO_START_AT: '1',
+    FIFO_SWEEP_AFTER_MS: '3600000',
+  });
+  await ptk.publish('orders', ['a1', 'a2', 'b1'].map((key) => ({ key, stream: key.slice(0, 1), text: '' })));
+  for (const stream of ['a', 'b'])
+    await expect.poll(() => ptk.streams.status('billing', stream)).toMatchObject({ state: 'blocked' });
+  status = 200;
+  expect(await ptk.streams.resumeAll('billing')).toBe(2);
+  await expect.poll(() => keys().slice(2).sort()).toEqual(['a1', 'a2', 'b1']);
+});
+
 const pushedBy = (subscription: string, more = {}) => ({
   message: { messageId: '1', data: 'eA==' },
   subscription,
