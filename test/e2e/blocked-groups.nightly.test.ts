@@ -110,10 +110,14 @@ test('a command that gets SIGINT ends with a summary, and can be repeated', asyn
   // The group is printed just before the run begins.
   const print = (line: string) => {
     if (lines.push(line) > 1) return;
-    queueMicrotask(() => process.listeners('SIGINT').find((one) => !others.includes(one))?.('SIGINT'));
+    queueMicrotask(() =>
+      process.listeners('SIGINT').find((one) => !others.includes(one))?.('SIGINT'),
+    );
   };
   expect(await runCli(['fifo', 'resume', '--all'], environment(), print)).toBe(1);
-  expect(lines).toContainEqual(expect.stringMatching(/^Left 2 streams: the command was interrupted/));
+  expect(lines).toContainEqual(
+    expect.stringMatching(/^Left 2 streams: the command was interrupted/),
+  );
   expect(process.listeners('SIGINT')).toEqual(others);
   expect(await json('fifo resume --all')).toMatchObject({ changed: 2 });
 });

@@ -56,9 +56,14 @@ test('the fifo function runs the streams that another process resumes, without a
     FIFO_START_AT: '1',
     FIFO_SWEEP_AFTER_MS: '3600000',
   });
-  await ptk.publish('orders', ['a1', 'a2', 'b1'].map((key) => ({ key, stream: key.slice(0, 1), text: '' })));
+  await ptk.publish(
+    'orders',
+    ['a1', 'a2', 'b1'].map((key) => ({ key, stream: key.slice(0, 1), text: '' })),
+  );
   for (const stream of ['a', 'b'])
-    await expect.poll(() => ptk.streams.status('billing', stream)).toMatchObject({ state: 'blocked' });
+    await expect
+      .poll(() => ptk.streams.status('billing', stream))
+      .toMatchObject({ state: 'blocked' });
   status = 200;
   expect(await ptk.streams.resumeAll('billing')).toBe(2);
   await expect.poll(() => keys().slice(2).sort()).toEqual(['a1', 'a2', 'b1']);

@@ -45,6 +45,11 @@ const recoveries: readonly Recovery[] = [
         .toBe('Finished: resumed 5,000 streams.');
     },
   },
+  {
+    by: "itself with onPoison: 'retry'",
+    options: { fifo: { onPoison: 'retry' } },
+    recover: ({ time }) => time.advance(12 * minute),
+  },
 ];
 
 test.each(recoveries)(

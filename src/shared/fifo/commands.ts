@@ -489,13 +489,8 @@ function openCommands(parts: FifoCommandParts) {
     };
   };
 
-  const changeFrom = async (stream: string, checked: Stored<Cursor>, next: Next) => {
-    // The message becomes due first, so that a sweep finds it if this process dies after its commit,
-    // or has no free slot.
-    const lowest = await store.lowest(consumer, stream);
-    if (lowest) await store.postpone(lowest, clock.nowMs());
-    return commit(stream, checked, false, () => next);
-  };
+  const changeFrom = (stream: string, checked: Stored<Cursor>, next: Next) =>
+    commit(stream, checked, false, () => next);
 
   const changes: StreamChanges = {
     readCursor,
