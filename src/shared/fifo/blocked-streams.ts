@@ -2,7 +2,11 @@ import { invalid } from '../core/errors.ts';
 import type { BlockedRow, Queries } from '../store/inspection.ts';
 import { type BlockCause, type BlockedStream, blockedStreamOf } from './decide-bulk.ts';
 
-const pageSize = 1_000;
+/**
+ * Pages grow with the list. For each page, Postgres sorts all streams that were blocked in the same
+ * millisecond, so a fixed size would take quadratic time after an outage in manual time.
+ */
+const pageSizeAfter = (listed: number): number => Math.max(1_000, Math.ceil(listed / 2));
 
 /** Leaves out the streams that continue by themselves. */
 export const blockedStreamsIn = (rows: readonly BlockedRow[]): BlockedStream[] =>
@@ -23,7 +27,7 @@ export async function listBlocked(
   const causes = new Map<string, BlockCause>();
   let after: string | undefined;
   do {
-    const page = await queries.blocked(pageSize, after);
+    const page = await queries.blocked(pageSizeAfter(streams.size), after);
     if (queries.summary().lacksIndex)
       throw invalid(
         'the index of ptk-cursors on blocked.since is missing or still being built; doctor prints the command that creates it',

@@ -90,6 +90,24 @@ describe('a plan', () => {
     expect(streams).toMatchObject([{ stream: 's', sinceMs: 8 }]);
   });
 
+  test('of 20,000 streams is read in 8 growing pages', async () => {
+    let queries = 0;
+    const streams = await listBlocked({
+      async blocked(limit, after = '0') {
+        queries += 1;
+        const [from, to] = [Number(after), Math.min(Number(after) + limit, 20_000)];
+        const rows = Array.from({ length: to - from }, (_, n) => `s${from + n}`).map((stream) => ({
+          ...exhausted,
+          consumer: 'c',
+          stream,
+        }));
+        return { rows, isMore: to < 20_000, next: to < 20_000 ? String(to) : undefined };
+      },
+      summary: () => ({ reads: 0, nowMs: 0, lacksIndex: false }),
+    });
+    expect([streams.length, queries]).toEqual([20_000, 8]);
+  });
+
   test('is an error, and not empty, without its index', async () => {
     await expect(
       listBlocked({
@@ -178,11 +196,12 @@ describe('a run', () => {
 
   test('does not skip a message that is resumed between its check and its claim', async () => {
     const { store, plan, run, commands, letters } = await outage(1);
-    const lowest: FifoStore['lowest'] = (...call) =>
-      commands()
-        .resume('s0')
-        .then(() => store.lowest(...call));
-    expect(await run(await plan('skip'), {}, { store: { ...store, lowest } })).toEqual(
+    const get: FifoStore['get'] = async (key) => {
+      const checked = await store.get(key);
+      await commands().resume('s0');
+      return checked;
+    };
+    expect(await run(await plan('skip'), {}, { store: { ...store, get } })).toEqual(
       counts({ moved: 1 }),
     );
     expect(letters()).toEqual([]);
