@@ -24,7 +24,9 @@ async function block(ptk: Toolkit, way: 'subscribe' | 'receive' = 'subscribe', d
     if (service.isDown && text.startsWith('down')) throw new TypeError('private text');
     service.handled.push(text);
   };
-  await ptk[way]('crm', handle, { topic: 'orders', fifo: { maxAttempts: 1 } });
+  const options = { topic: 'orders', fifo: { maxAttempts: 1 } };
+  if (way === 'subscribe') await ptk.subscribe('crm', handle, options);
+  else await ptk.receive('crm', handle, options);
   const streams = [...Array.from({ length: down }, (_, n) => `down-${n}`), 'bad-0', 'bad-1'];
   for (const seq of [1, 2])
     await ptk.publish(
@@ -69,8 +71,9 @@ describe.each(['subscribe', 'receive'] as const)('with %s', (way) => {
       code: 0,
       lines: ['No blocked stream matches.'],
     });
-    const letters = await Array.fromAsync(ptk.deadLetters.list());
-    expect(letters.map(({ key }) => key).sort()).toEqual(['bad-0/1', 'bad-1/1']);
+    const keys = [];
+    for await (const { key } of ptk.deadLetters.list()) keys.push(key);
+    expect(keys.sort()).toEqual(['bad-0/1', 'bad-1/1']);
   });
 
   test.each(['the same', 'another'])('resumeAll in %s process runs the messages', async (where) => {
@@ -79,7 +82,7 @@ describe.each(['subscribe', 'receive'] as const)('with %s', (way) => {
     service.isDown = false;
     const operator = where === 'another' ? await connected() : ptk;
     expect(await operator.streams.resumeAll('crm')).toBe(5);
-    await expect.poll(() => service.handled, { timeout: 30_000 }).toHaveLength(6);
+    await expect.poll(() => service.handled).toHaveLength(6);
   });
 });
 
