@@ -62,7 +62,8 @@ const successor = (text: string): string => `${text}\0`;
 export function streamQueries(
   reader: Reader,
 ): StreamQueries & Pick<CountQueries, 'countAllParked' | 'firstParkedAtMs' | 'countBlocked'> {
-  const { collection, documents, list, first, some, page, count, countIfIndexed, consumers } = reader;
+  const { collection, documents, list, first, some, page, count, countIfIndexed, consumers } =
+    reader;
   const counters = collection('ptk-streams');
   const cursors = collection('ptk-cursors');
   const parked = collection('ptk-parked');
