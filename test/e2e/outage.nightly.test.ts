@@ -8,6 +8,17 @@ const streams = 5_000;
 const sequence = [1, 2, 3];
 const limitMs = 30 * minute;
 
+/** One advance waits only a minute for handlers, and 5,000 retries at one instant can take longer. */
+async function pass({ time }: Pick<Stage, 'time'>, ms: number): Promise<void> {
+  const untilMs = time.nowMs() + ms;
+  try {
+    await time.advance(ms);
+  } catch (error) {
+    if (!String(error).includes('still waits for')) throw error;
+    await pass({ time }, untilMs - time.nowMs());
+  }
+}
+
 type Recovery = {
   readonly by: string;
   readonly options?: SubscribeOptions;
@@ -48,7 +59,7 @@ const recoveries: readonly Recovery[] = [
   {
     by: "itself with onPoison: 'retry'",
     options: { fifo: { onPoison: 'retry' } },
-    recover: ({ time }) => time.advance(12 * minute),
+    recover: (stage) => pass(stage, 12 * minute),
   },
 ];
 
@@ -68,7 +79,7 @@ test.each(recoveries)(
         );
     await ptk.settled({ timeoutMs: limitMs });
     for (const minutes of [15, 45]) {
-      await stage.time.advance(minutes * minute);
+      await pass(stage, minutes * minute);
       await ptk.settled({ timeoutMs: limitMs });
     }
     const blocked = async () => (await stage.json('fifo', 'resume', '--all', '--dry-run')).fifo;
@@ -81,7 +92,7 @@ test.each(recoveries)(
     await expect
       .poll(() => stage.effects.length, { timeout: limitMs })
       .toBeGreaterThanOrEqual(streams * sequence.length);
-    await stage.time.advance(15 * minute);
+    await pass(stage, 15 * minute);
     await ptk.settled({ timeoutMs: limitMs });
     const byStream = Map.groupBy(stage.effects, (effect) => effect.split(' ')[0]);
     const wrong = names.filter(
