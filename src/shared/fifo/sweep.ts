@@ -9,13 +9,7 @@ import { noDirective, outsidePauseMs } from '../directives/decide.ts';
 import { limitImmediateRetries } from '../scheduling/immediate-retries.ts';
 import { conflictWithPassed, deadLetterOfLost } from './conflicts.ts';
 import { type Cursor, cursorKeyOf } from './cursor.ts';
-import {
-  arrivalOf,
-  blockedRetryMs,
-  decideSequence,
-  restOfWaitMs,
-  streamLeaseRemainingMs,
-} from './decide.ts';
+import { arrivalOf, blockedRetryMs, decideSequence, restOfWaitMs } from './decide.ts';
 import { createCloseGap, missingMs, reportIfStuck } from './gaps.ts';
 import { createMisplaced, type Redeliver } from './misplaced.ts';
 import type { FifoLayer } from './options.ts';
@@ -48,10 +42,11 @@ const afterNackMs = 1_000;
 /** Longer than the interval of the duplicate check. */
 const lookAheadMs = 86_400_000;
 
+/** A command may still unblock the stream after its lease has expired. */
 const waitsForOperator = (cursor: Stored<Cursor> | undefined): boolean =>
   Boolean(cursor?.record.blocked) &&
   cursor?.record.blocked?.untilMs === undefined &&
-  streamLeaseRemainingMs(cursor) === 0;
+  !cursor?.record.runId;
 
 type Listed = StreamPosition & Formatted & { readonly dueAtMs: number };
 type Found = { -readonly [Name in keyof Sweep]: Sweep[Name] };
@@ -265,7 +260,7 @@ export function createSweep(
           if (!waitsForOperator(cursor)) return;
           // Only the duplicate check brings a sweep back.
           await checkAgainIn(Number.POSITIVE_INFINITY);
-          // Protection: a command during a sweep does not leave its stream postponed.
+          // A command may have unblocked the stream since the cursor was read.
           if ((await store.get(cursorKeyOf(consumer, stream)))?.version !== cursor?.version)
             await store.postpone(place, clock.nowMs());
           return;
