@@ -283,15 +283,15 @@ const withOwnCallErrors = (delays: Toolkit['delays']): Toolkit['delays'] => ({
   reschedule: (id, when) => delays.reschedule(id, when).catch(failOwnCall),
 });
 
-/** Messages that a command unblocks run immediately if this process handles their subscription. */
+/** A message that a command unblocks runs in this process if it can, and is otherwise redelivered. */
 function streamsOf<Transaction>(runtime: Runtime<Transaction>, warn: Warn): Toolkit['streams'] {
-  const { subscriptions, streamCommands } = runtime;
+  const { subscriptions, streamCommands, redeliver } = runtime;
   const commandsOf = (subscription: string) => {
     const here = findSubscription(subscriptions, subscription);
     const sweep = here?.sweep;
     return streamCommands(
       here?.consumer ?? shortName(subscription),
-      { options: here?.fifoOptions ?? {}, ...(sweep && { sweep }) },
+      { options: here?.fifoOptions ?? {}, ...(sweep ? { sweep } : { bring: redeliver }) },
       here?.name ?? subscription,
       here?.startAt,
     );
