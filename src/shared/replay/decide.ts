@@ -2,7 +2,7 @@ import type { StreamSource } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
 import { type Content, type DedupRecord, formatFault, isSameContent } from '../dedup/decide.ts';
 import type { Replay } from '../directives/decide.ts';
-import { type Cursor, replayedFrom } from '../fifo/cursor.ts';
+import { type Cursor, replayedFrom, sourceOf } from '../fifo/cursor.ts';
 import { stampMs } from '../outbox/decide-source.ts';
 
 /** The seek begins this much earlier, because the publisher's database has its own clock. */
@@ -81,12 +81,18 @@ export function rewoundForReplay(
   first?: number,
 ): Cursor | undefined {
   if (isRewound(cursor, replay)) return undefined;
+  // The copy of a new message, which a worker handled before it knew of the replay.
+  if (sequence <= cursor.last && stampMs(source.stamp) > replay.untilMs) return undefined;
   const hasEarlier = stampMs(source.previous ?? 0) >= replay.fromMs;
   // Protection: a replayed stream waits for its first replayed message.
   const wanted = first ?? (hasEarlier ? sequence - 1 : sequence);
-  const from = Math.min(Math.max(wanted, cursor.start), cursor.last + 1);
-  const isFinal = first !== undefined || !hasEarlier || from === cursor.start;
   const isBegun = cursor.replay?.atMs === replay.atMs;
+  const handled = isBegun ? undefined : sourceOf(cursor);
+  // Parked messages would move the stream on, as if it had found its first replayed message.
+  // Protection: an early message rewinds a stream that has handled a replayed one.
+  const limit = handled && stampMs(handled.stamp) >= replay.fromMs ? handled.seq : cursor.last + 1;
+  const from = Math.min(Math.max(Math.min(wanted, limit), cursor.start), cursor.last + 1);
+  const isFinal = first !== undefined || !hasEarlier || from === cursor.start;
   const marked = { replay: { atMs: replay.atMs, last: from - 1, isFinal } };
   // A stream that has handled none of these messages stays as it is, even if it is blocked.
   if (from > cursor.last)

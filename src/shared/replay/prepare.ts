@@ -92,7 +92,7 @@ export function createReplayPreparation(parts: ReplayParts) {
       const key = cursorKeyOf(consumer, name);
       for (let current = await settledGet(cursors, key); ; ) {
         // A new stream is marked too, or its second message would rewind it.
-        if (!current && sequence !== streams.startAt) return undefined;
+        if (current ? !mayRewind(source, replay) : sequence !== streams.startAt) return undefined;
         const cursor = current
           ? cursorOf(current.record, `of stream ${name}`)
           : freshCursor(epoch, sequence);
@@ -115,8 +115,13 @@ export function createReplayPreparation(parts: ReplayParts) {
     const ref = streams && validSequenceRefOf(message);
     if (!ref) return void (await reopenKey(message, replay));
     const source = streamSourceOf(message);
+    // Replayed messages may be parked behind a first message that is older than the replay.
+    // Protection: a stream that begins during a replay is not rewound later.
+    const isFirst = ref.sequence === streams.startAt;
     if (source)
-      return mayRewind(source, replay) ? rewind(message, { ...ref, source }, replay) : undefined;
+      return isFirst || mayRewind(source, replay)
+        ? rewind(message, { ...ref, source }, replay)
+        : undefined;
     const { publishTimeMs = 0 } = message;
     if (publishTimeMs >= replay.fromMs && publishTimeMs <= replay.atMs)
       warnOnce(
