@@ -25,6 +25,7 @@ type DeliveryParts = {
   readonly retries: Pick<ReturnType<typeof createRetries>, 'placeOf' | 'keep' | 'hold'>;
   /** Lets a replayed message run again. @returns a nack if it must be redelivered first */
   readonly prepareReplay: (message: Message) => Promise<Verdict | undefined> | undefined;
+  readonly directive: () => Directive;
   readonly mustHold: (message: Message) => boolean;
   readonly deadLetters: DeadLetterRoute;
   readonly isExpiring: IsExpiring;
@@ -38,6 +39,9 @@ type DeliveryParts = {
  */
 const keptMs = 60_000;
 
+/** Keys in Redis must work without the database, so a duplicate waits only for so many reads. */
+const mostFailedReads = 2;
+
 const nearExpiry = (reason: string) =>
   `it was not handled (${reason}), and the retention of its subscription is about to end`;
 
@@ -50,6 +54,7 @@ export function createDelivery(
     layers,
     retries,
     prepareReplay,
+    directive,
     mustHold,
     deadLetters,
     isExpiring,
@@ -67,6 +72,13 @@ export function createDelivery(
     return nack('failed', keptMs);
   };
 
+  /** Whether a message may belong to a replay that was unknown when it arrived. */
+  const mayMissReplay = async ({ reason }: Verdict, { replay }: Directive): Promise<boolean> => {
+    const failures = await directives.confirm();
+    if (directive().replay?.atMs !== replay?.atMs) return true;
+    return failures > 0 && (reason === 'old' || failures <= mostFailedReads);
+  };
+
   const fromBroker: VerdictHandler = async (message, context) => {
     let verdict: Verdict;
     void directives.check();
@@ -74,6 +86,7 @@ export function createDelivery(
       const place = message.orderingKey === '' ? undefined : await retries.placeOf(message);
       // Protection: no delivery overtakes a stored message of its ordering key.
       const checkOnly = place?.last !== undefined;
+      const known = directive();
       const preparing = prepareReplay(message);
       const refusal =
         (preparing && (await preparing)) ??
@@ -83,6 +96,11 @@ export function createDelivery(
       verdict =
         refusal ??
         (await layers(message, checkOnly ? extendContext(context, { checkOnly }) : context));
+      const hasNotRun =
+        verdict.kind === 'ack' && ['old', 'duplicate', 'parked'].includes(verdict.reason);
+      // Protection: a worker that may have missed a replay does not ack a finished message.
+      if (hasNotRun && (await mayMissReplay(verdict, known)))
+        verdict = nack('storeUnavailable', 1_000);
       if (verdict.kind === 'nack')
         // Protection: a pause uses no delivery attempts.
         verdict = await (mustHold(message) && !isFailure(verdict) ? retries.hold : retries.keep)(

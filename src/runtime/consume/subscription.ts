@@ -322,6 +322,7 @@ export async function openSubscriptionConsumer<Transaction>(
       const { replay } = controls.directive();
       return replay && prepareReplay(message, replay);
     },
+    directive: controls.directive,
     mustHold,
     layers,
     retries: waits,

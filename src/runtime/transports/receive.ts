@@ -93,7 +93,12 @@ export async function receive<Transaction>(
   );
 
   // The rate of a batch handler counts calls, so it must not limit the deliveries that fill them.
-  const slots = createPushSlots(concurrency, system.clock, batch ? undefined : controls.pace);
+  const slots = createPushSlots(
+    concurrency,
+    system.clock,
+    batch ? undefined : controls.pace,
+    directives.during,
+  );
   const bodies = createBodyBudget(system.clock, requestRunMs);
   const timers =
     context.config.platform.cpu === 'always'
@@ -167,7 +172,6 @@ export async function receive<Transaction>(
     slots.inRequest(async ({ inPlace, signal }) => {
       context.registration.touch();
       const checking = directives.check();
-      // Protection: a receiver reads the stored pause before it handles a push.
       if (checking) await checking;
       const from = pushed.subscription;
       const isOther = sharesEndpoint && name !== '' && from !== '' && from !== ownName;

@@ -39,7 +39,8 @@ export function followDirectives({ store, system: { clock }, log }: FollowParts)
   /** Both clocks: one stops while a process is frozen, and the other can be set back. */
   let readAt: { readonly nowMs: number; readonly monotonicMs: number } | undefined;
   let reading: Promise<void> | undefined;
-  let hasFailed = false;
+  /** Of the latest reads in a row. */
+  let failures = 0;
   let changes = 0;
   let watchers = 0;
   let stopWatch: (() => void) | undefined;
@@ -97,12 +98,12 @@ export function followDirectives({ store, system: { clock }, log }: FollowParts)
     reading = withTimeout(clock, readTimeoutMs, 'get', readNow())
       .then(
         () => {
-          hasFailed = false;
+          failures = 0;
           readAt = begun;
         },
         (error: unknown) => {
           log.debug({ reason: textOf(error) }, 'paused subscriptions not read');
-          hasFailed = true;
+          failures += 1;
           readAt = { nowMs: clock.nowMs(), monotonicMs: clock.monotonicMs() };
           watchSoon();
         },
@@ -113,6 +114,12 @@ export function followDirectives({ store, system: { clock }, log }: FollowParts)
     return reading;
   };
 
+  const check = (): Promise<void> | undefined => {
+    if (!isOlderThan(stopWatch ? checkListenerMs : rereadMs)) return undefined;
+    const ended = read();
+    return stopWatch || failures > 0 ? undefined : ended;
+  };
+
   return {
     of: (name: string): Directive => directives.get(name) ?? noDirective,
     /** Reads the record now. It never rejects. */
@@ -121,10 +128,31 @@ export function followDirectives({ store, system: { clock }, log }: FollowParts)
      * Call it for each delivery.
      * @returns a read that the delivery must wait for. During an outage no delivery waits.
      */
-    check(): Promise<void> | undefined {
-      if (!isOlderThan(stopWatch ? checkListenerMs : rereadMs)) return undefined;
-      const ended = read();
-      return stopWatch || hasFailed ? undefined : ended;
+    check,
+    /** Keeps the copy current until a long request has ended. No read outlives the request. */
+    async during<T>(request: Promise<T>): Promise<T> {
+      let checking: Promise<void> | undefined;
+      const poll = (): void => {
+        checking = check();
+        cancel = clock.after(rereadMs / 2, poll);
+      };
+      // Protection: a receiver notices a pause during a long request.
+      let cancel = clock.after(rereadMs / 2, poll);
+      try {
+        return await request;
+      } finally {
+        cancel();
+        await checking;
+      }
+    },
+    /**
+     * Waits for a read if one is under way, or the last one has failed.
+     * @returns how many reads in a row have failed
+     */
+    async confirm(): Promise<number> {
+      await reading;
+      if (failures > 0) await read();
+      return failures;
     },
     /**
      * @param isWatching keeps a listener on the store open, from the next read on

@@ -11,8 +11,14 @@ const stopMs = 1_000;
 /**
  * Limits how much work the requests of one push subscription do at once. No work outlives its
  * request, after which the process may have no CPU.
+ * @param during wraps each request
  */
-export function createPushSlots(concurrency: number, clock: Clock, pace?: Pace) {
+export function createPushSlots(
+  concurrency: number,
+  clock: Clock,
+  pace?: Pace,
+  during = <T>(request: Promise<T>) => request,
+) {
   const waiting = new Set<(hasPlace: boolean) => void>();
   const requests = new Map<Promise<unknown>, AbortController>();
   let taken = 0;
@@ -88,7 +94,7 @@ export function createPushSlots(concurrency: number, clock: Clock, pace?: Pace) 
           isAnswered = true;
         }
       };
-      const request: Promise<T> = run().finally(() => requests.delete(request));
+      const request: Promise<T> = during(run()).finally(() => requests.delete(request));
       requests.set(request, stop);
       return request;
     },
