@@ -29,6 +29,7 @@ export const sections: Readonly<Record<string, readonly string[]>> = {
     'docs/production',
     'docs/deploy',
     'docs/operate',
+    'docs/outages',
     'docs/dead-letters',
     'docs/console',
     'docs/backups',

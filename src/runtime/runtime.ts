@@ -211,7 +211,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
   ];
   return {
     ...context,
-    ...createOperations(context, delays),
+    ...createOperations(context, delays, subscriptions),
     deadLetterCommands: deadLetterCommandsOf(context, subscriptions),
     /** Runs the next attempt of a retrying message without a stream now. */
     retryNow: createRetryNow(context, delays, subscriptions),

@@ -1,9 +1,10 @@
 import { describe, expect, test } from 'vitest';
+import { runCli } from '../../src/cli/program.ts';
 import type { Toolkit } from '../../src/connect/api.ts';
 import { manualTime } from '../../src/entry/emulator.ts';
 import { connections, recorder } from '../support/connected.ts';
 
-const { connected, connectedAnew, emulator } = connections({ time: manualTime() });
+const { connected, connectedAnew, emulator, environment } = connections({ time: manualTime() });
 
 type Text = { text(): string };
 
@@ -50,6 +51,17 @@ describe('skipLost', () => {
     await ptk.publish('orders', inStream('b', 'b4'));
     await ptk.settled();
     expect(got).toEqual(['a4', 'b4']);
+  });
+
+  test('is the one command that doctor prints for all waiting streams', async () => {
+    const { ptk } = await afterPurge();
+    await ptk.publish('orders', [...inStream('a', 'a4'), ...inStream('b', 'b4')]);
+    await pass(ptk, hour, 2);
+    const lines: string[] = [];
+    await runCli(['status'], environment(), (line) => lines.push(line));
+    expect(lines.join('\n').match(/pubsub-toolkit \w+ skip.*/g)).toEqual([
+      'pubsub-toolkit subscriptions skip-lost crm',
+    ]);
   });
 
   test('skips the lost messages, but not a delayed message that is still to come', async () => {

@@ -20,6 +20,7 @@ import { foldBlocked } from './blocked-groups.ts';
 import { withRetiredConsumers } from './decide-retired.ts';
 import { detailsOf, instant, subjectText, withoutErrorDetails } from './diagnosis-lines.ts';
 import { type Checked, type Finding, merged, type Outcome } from './facts.ts';
+import { foldMissing } from './missing-groups.ts';
 import type { Attention } from './read-attention.ts';
 
 /** Turns diagnoses, dead letters and signs of life into findings. It judges no message itself. */
@@ -169,7 +170,7 @@ function findingOf(first: Problem, all: readonly Problem[], shell: Shell): Findi
 }
 
 function problemsOf(
-  { problems: { groups, notChecked }, blocked }: Attention,
+  { problems: { groups, notChecked }, blocked, registry }: Attention,
   isAsked: IsAsked,
   shell: Shell,
 ): Outcome {
@@ -178,7 +179,8 @@ function problemsOf(
     .filter(isAsked)
     .map((problem) => ({ ...problem, diagnosis: withoutErrorDetails(problem.diagnosis) }));
   const folded = foldBlocked(blocked?.filter(isAsked) ?? [], problems);
-  const alike = Map.groupBy(folded.others, (problem) => {
+  const gapped = foldMissing(folded.others, registry.subscriptions);
+  const alike = Map.groupBy(gapped.others, (problem) => {
     const what = whatOf(problem);
     return JSON.stringify([
       what,
@@ -204,6 +206,7 @@ function problemsOf(
   return {
     findings: [
       ...folded.findings,
+      ...gapped.findings,
       ...[...alike.values()].flatMap((all) => (all[0] ? [findingOf(all[0], all, shell)] : [])),
     ],
     notChecked: gaps,

@@ -16,6 +16,8 @@ import { noSweep } from '../consume/sweeps.ts';
 import type { RuntimeContext } from '../context/context.ts';
 
 type Parts = Pick<RuntimeContext, 'store' | 'system' | 'log'> & {
+  /** Wakes the push services of a consumer, or of all consumers. It never rejects. */
+  readonly wakePushServices: (consumer: string | undefined) => Promise<unknown>;
   readonly deadLettersOf: (consumer: string) => DeadLetters;
   /** Each run has its own, which looks up a subscription's topic once. */
   readonly newRedeliver: () => (message: Message) => Promise<void>;
@@ -39,7 +41,8 @@ export const notWokenText = ({ count, why }: NonNullable<BulkOutcome['notWoken']
   `${count} of the streams could not be woken (${why}). They continue with the next sweep: within about a minute in a pull worker, and at the next wake-up or tick in a push service.`;
 
 /** Resumes or skips many blocked streams, for `connect`, the CLI and the console. */
-export function createBulkCommands({ store, system, log, deadLettersOf, newRedeliver }: Parts) {
+export function createBulkCommands(parts: Parts) {
+  const { store, system, log, deadLettersOf, newRedeliver } = parts;
   function sweepOf({ own }: RunOptions): Pick<FifoCommandParts, 'sweep'> {
     const sweep = own?.sweep;
     if (!sweep) return {};
@@ -100,6 +103,8 @@ export function createBulkCommands({ store, system, log, deadLettersOf, newRedel
         }),
       );
       const counts = await runBulk({ clock: system.clock, changesOf }, plan, options);
+      // An interrupted run may have unblocked a stream without waking it, and this run cannot tell.
+      if (!options.dryRun) await parts.wakePushServices(plan.consumer);
       return { ...counts, ...(notWoken.count > 0 && { notWoken }) };
     },
   };

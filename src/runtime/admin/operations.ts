@@ -1,3 +1,4 @@
+import { textOf } from '../../shared/core/errors.ts';
 import { forwarded } from '../../shared/core/forwarded-messages.ts';
 import { lazy, memoized } from '../../shared/core/lazy.ts';
 import { keyOrIdOf, type Message } from '../../shared/core/message.ts';
@@ -13,6 +14,7 @@ import {
 } from '../../shared/fifo/commands.ts';
 import type { StartAt } from '../../shared/fifo/decide.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
+import type { RunningSubscription } from '../consume/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { deadLettersOf, loggingDeadLetters } from '../context/dead-letters.ts';
 import { withFields } from '../context/log.ts';
@@ -20,11 +22,13 @@ import type { RuntimeDelays } from '../delays/delays.ts';
 import { createBulkCommands } from './blocked-streams.ts';
 import { type RedriveRequest, runRedrive } from './redrive.ts';
 import { sourcesOf } from './sources.ts';
+import { wakeSubscription } from './wake-subscription.ts';
 
 /** Operator commands, used by `connect`, the CLI and the console. */
 export function createOperations<Transaction>(
   context: RuntimeContext<Transaction>,
   delays: RuntimeDelays<Transaction>,
+  running: ReadonlySet<RunningSubscription>,
 ) {
   const { broker, publisher, resources, system, log } = context;
 
@@ -62,8 +66,23 @@ export function createOperations<Transaction>(
     };
   };
 
+  const wakePushServices = async (only: string | undefined): Promise<void> => {
+    try {
+      for (const { consumer, name, delivery } of (await context.registry()).subscriptions)
+        if (delivery === 'push' && name !== '' && consumer === (only ?? consumer))
+          await wakeSubscription(context, delays, running, { consumer, subscription: name });
+    } catch (error) {
+      log.debug({ reason: textOf(error) }, 'wake-up not created');
+    }
+  };
+
   return {
-    bulkCommands: createBulkCommands({ ...context, deadLettersOf: deadLettersFor, newRedeliver }),
+    bulkCommands: createBulkCommands({
+      ...context,
+      deadLettersOf: deadLettersFor,
+      newRedeliver,
+      wakePushServices,
+    }),
 
     /**
      * Shows and changes a consumer's position in its streams. `skip` throws `NoDeadLetterTopic`

@@ -191,7 +191,7 @@ export const programs: Readonly<
   // An operator's skip must not lose the message.
   fifoCommand: {
     preset: presets.withStoredDeadLetters,
-    variables: [...command, 'CONSUMER', 'DEAD_LETTER_TOPIC'],
+    variables: [...command, 'TASK_QUEUES', 'CONSUMER', 'DEAD_LETTER_TOPIC'],
   },
   statusCommand: {
     preset: { ...presets.withStoredDeadLetters, writesProbes: false },

@@ -130,6 +130,8 @@ export function exclusionOf(
 
 export type BulkPlan = {
   readonly verb: BulkVerb;
+  /** Absent if the streams of all consumers were selected. */
+  readonly consumer?: string | undefined;
   /** The streams to change. */
   readonly streams: readonly BlockedStream[];
   /** The selected streams that the verb does not apply to. */
@@ -146,6 +148,7 @@ export function planBulk(
   const selected = listed.filter((one) => isSelected(one, selection));
   return {
     verb,
+    consumer: selection.consumer,
     streams: selected.filter((one) => whyNot(one) === undefined),
     excluded: groupBlocked(selected).flatMap((group) => {
       const why = whyNot(group);

@@ -18,6 +18,7 @@ import { type Cursor, cursorKeyOf, cursorOf, freshCursor, originOf } from '../fi
 import type { StartAt } from '../fifo/decide.ts';
 import { streamLeaseRemainingMs } from '../fifo/decide.ts';
 import { cursorNamesOf } from '../fifo/stream-names.ts';
+import { stampMs } from '../outbox/decide-source.ts';
 import { isRewound, mayRewind, reopenedForReplay, rewoundForReplay } from './decide.ts';
 
 type ReplayParts = {
@@ -117,7 +118,8 @@ export function createReplayPreparation(parts: ReplayParts) {
     const source = streamSourceOf(message);
     // Replayed messages may be parked behind a first message that is older than the replay.
     // Protection: a stream that begins during a replay is not rewound later.
-    const isFirst = ref.sequence === streams.startAt;
+    const isFirst =
+      ref.sequence === streams.startAt && stampMs(source?.stamp ?? 0) <= replay.untilMs;
     if (source)
       return isFirst || mayRewind(source, replay)
         ? rewind(message, { ...ref, source }, replay)
