@@ -36,6 +36,7 @@ const elsewhere = [
 const notReached = {
   erase: [
     "Pub/Sub's backlog and retained messages: a message that was not handled yet can still arrive, and be stored again",
+    "with a key from a consumer's key rule, a message that this consumer has not tried yet: use the publisher's key, or --stream",
     'dead-letter and diversion topics',
     'the bodies of Cloud Tasks tasks, until they run; they publish no cancelled message',
     'what handlers have written, and the messages that they have sent under other keys',
@@ -108,8 +109,10 @@ export async function runErase({ flags }: Invocation<'erase'>, context: Context)
   return !isPreview && erasure.left.length > 0 ? 1 : 0;
 }
 
-function obstacleText({ kind, subscription }: Obstacle): string {
+function obstacleText({ kind, subscription, consumer }: Obstacle): string {
   const name = quoted(subscription);
+  if (consumer !== undefined)
+    return `the subscription ${name} exists, and its consumer is named ${quoted(consumer)}`;
   if (kind === 'subscription')
     return `the subscription ${name} still exists, or could not be read: delete it`;
   return kind === 'worker'

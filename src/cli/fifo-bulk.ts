@@ -105,7 +105,7 @@ function resultLine({ stream, consumer }: BlockedStream, result: BulkResult): st
 }
 
 function summaryOf(
-  { verb, streams, excluded }: BulkPlan,
+  { verb, streams, excluded, otherConsumers = [] }: BulkPlan,
   outcome: BulkOutcome,
   dryRun: boolean,
 ): string[] {
@@ -117,6 +117,9 @@ function summaryOf(
   const left = (count: number, why: string) => count > 0 && `Left ${streamsText(count)}: ${why}.`;
   return [
     streams.length + excluded.length === 0 ? 'No blocked stream matches.' : done,
+    streams.length + excluded.length === 0 &&
+      otherConsumers.length > 0 &&
+      `These consumers have blocked streams: ${otherConsumers.map(quoted).join(', ')}.`,
     ...excluded.map(({ count, why, cause, consumer }) =>
       left(count, `${why} (consumer ${quoted(consumer)}, cause ${cause.id})`),
     ),

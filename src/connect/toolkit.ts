@@ -286,11 +286,21 @@ const withOwnCallErrors = (delays: Toolkit['delays']): Toolkit['delays'] => ({
 /** A message that a command unblocks runs in this process if it can, and is otherwise redelivered. */
 function streamsOf<Transaction>(runtime: Runtime<Transaction>, warn: Warn): Toolkit['streams'] {
   const { subscriptions, streamCommands, redeliver } = runtime;
-  const commandsOf = (subscription: string) => {
+  /** Programs for earlier versions pass a consumer's name here, so that takes precedence. */
+  const registeredConsumerOf = async (subscription: string): Promise<string | undefined> => {
+    const name = shortName(subscription);
+    const all = (await runtime.registry()).subscriptions;
+    const [latest] = all
+      .filter((one) => one.name === name)
+      .sort((a, b) => b.lastSeenAtMs - a.lastSeenAtMs);
+    const isConsumer = all.some((one) => one.consumer === name && one.name !== name);
+    return isConsumer ? name : latest?.consumer;
+  };
+  const commandsOf = async (subscription: string) => {
     const here = findSubscription(subscriptions, subscription);
     const sweep = here?.sweep;
     return streamCommands(
-      here?.consumer ?? shortName(subscription),
+      here?.consumer ?? (await registeredConsumerOf(subscription)) ?? shortName(subscription),
       { options: here?.fifoOptions ?? {}, ...(sweep ? { sweep } : { bring: redeliver }) },
       here?.name ?? subscription,
       here?.startAt,
@@ -334,8 +344,17 @@ function streamsOf<Transaction>(runtime: Runtime<Transaction>, warn: Warn): Tool
     async resumeAll(subscription, given) {
       const { cause } = checkedResumeAll(subscription, given);
       const own = findSubscription(subscriptions, subscription);
-      const consumer = own?.consumer ?? shortName(subscription);
-      return runtime.whileOpen(() => resumeAll(runtime, { consumer, cause, own }));
+      return runtime.whileOpen(async () => {
+        const known = own?.consumer ?? (await registeredConsumerOf(subscription));
+        const consumer = known ?? shortName(subscription);
+        const count = await resumeAll(runtime, { consumer, cause, own });
+        if (count === 0 && known === undefined)
+          runtime.log.warn(
+            { subscription: consumer },
+            'no stream was resumed, and no subscription or consumer of this name is registered in this database; check the name',
+          );
+        return count;
+      });
     },
     async reset(subscription, stream, given) {
       const position = checkedCommand('reset', { subscription, stream }, given, warn);

@@ -96,6 +96,25 @@ test('pushes under a dead-letter policy are stored during a pause, and run once 
   expect([waitingKeys('dead'), await ptk.deadLetters.count()]).toEqual([[], 0]);
 });
 
+test('a stream continues past a message that was erased while a pause held it', async () => {
+  const ptk = await connectedAnew();
+  const { got, handle } = recorder();
+  let listener: Parameters<typeof served>[0] = () => {};
+  const pushEndpoint = await served((...call) => listener(...call));
+  await createWithPolicy(ptk, { pushConfig: { pushEndpoint } });
+  ({ listener } = await ptk.receive('crm', handle, { token: 'platform' }));
+  await ptk.subscriptions.pause('crm');
+  await ptk.publish(
+    'orders',
+    keyed('s1', 's2').map((one) => ({ ...one, stream: 's' })),
+  );
+  await expect.poll(() => waitingKeys('crm')).toEqual([]);
+  expect(await runCli(['erase', '--key', 's1', '--yes'], environment(), () => {})).toBe(0);
+  await ptk.subscriptions.resume('crm');
+  await pass(ptk, 2 * minute);
+  expect([got, await ptk.deadLetters.count()]).toEqual([['s2'], 0]);
+});
+
 test('a receiver that starts during a pause rejects a push that no policy counts', async () => {
   const operator = await connectedAnew();
   await operator.subscribe('crm', () => {}).then((crm) => crm.close());

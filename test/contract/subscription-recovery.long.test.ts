@@ -3,6 +3,7 @@ import { runCli } from '../../src/cli/program.ts';
 import type { Toolkit } from '../../src/connect/api.ts';
 import { manualTime } from '../../src/entry/emulator.ts';
 import { connections, recorder } from '../support/connected.ts';
+import { onPostgres } from '../support/database-under-test.ts';
 
 const { connected, connectedAnew, emulator, environment } = connections({ time: manualTime() });
 
@@ -53,16 +54,18 @@ describe('skipLost', () => {
     expect(got).toEqual(['a4', 'b4']);
   });
 
-  test('is the one command that doctor prints for all waiting streams', async () => {
-    const { ptk } = await afterPurge();
-    await ptk.publish('orders', [...inStream('a', 'a4'), ...inStream('b', 'b4')]);
-    await pass(ptk, hour, 2);
-    const lines: string[] = [];
-    await runCli(['status'], environment(), (line) => lines.push(line));
-    expect(lines.join('\n').match(/pubsub-toolkit \w+ skip.*/g)).toEqual([
-      'pubsub-toolkit subscriptions skip-lost crm',
-    ]);
-  });
+  // On Postgres, a command does not follow manual time.
+  if (!onPostgres)
+    test('is the one command that doctor prints for all waiting streams', async () => {
+      const { ptk } = await afterPurge();
+      await ptk.publish('orders', [...inStream('a', 'a4'), ...inStream('b', 'b4')]);
+      await pass(ptk, hour, 2);
+      const lines: string[] = [];
+      await runCli(['status'], environment(), (line) => lines.push(line));
+      expect(lines.join('\n').match(/pubsub-toolkit \w+ skip.*/g)).toEqual([
+        'pubsub-toolkit subscriptions skip-lost crm',
+      ]);
+    });
 
   test('skips the lost messages, but not a delayed message that is still to come', async () => {
     const { ptk, got } = await afterPurge();
@@ -201,6 +204,14 @@ describe('a blocked stream', () => {
       expect(errors).toEqual(['stream blocked']);
     },
   );
+
+  test('is resumed from another process by the name of its subscription', async () => {
+    const { ptk, state } = await inOutage({}, { consumer: 'crm-worker' });
+    state.isDown = false;
+    expect(await (await connected()).streams.resumeAll('crm')).toBe(1);
+    await pass(ptk, minute);
+    expect(state.got).toEqual(['s1', 's2', 's3']);
+  });
 
   test("is not written or logged again, and a deployment of onPoison 'retry' frees it", async () => {
     const { ptk, state, errors, restartWith } = await inOutage({});

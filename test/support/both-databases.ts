@@ -36,6 +36,7 @@ const nightlyOnPostgres = [
   /^test\/contract\/connect-(adoption|controls|flush|forwarding|joining|later|logs|many-publishes|missing|options|parts)\./,
   /^test\/contract\/connect-(processes|publish-order|pull|receive-later|release|retry-now|schema|settled|setup|tracing|types)\./,
   /^test\/contract\/connect-renaming\./,
+  /^test\/contract\/(subscription-recovery|stats)\./,
   // The behaviour table runs their main cases on Postgres.
   /^test\/contract\/connect-(batches|dead-letters|failure-records|receive|retries|services)\./,
 ];

@@ -231,7 +231,7 @@ function findingOfGroup(group: DeadLetterGroup): Finding {
   const needsDecision = reason === 'conflict' || reason === 'abandoned';
   return {
     level: 'error',
-    what: `dead letters of ${subscription ? quoted(subscription) : 'delayed messages'}`,
+    what: `dead letters of ${subscription ? quoted(subscription) : 'unpublished messages'}`,
     why: `${lettersText(count)} (${reason}). ${reasonSentence(reason)}`,
     details: [
       `since ${instant(oldestAtMs)}`,

@@ -152,11 +152,12 @@ export function createSubscriptionCommands<Transaction>(
         !dryRun && (await change(name, (directive) => ({ ...directive, lostBeforeMs })));
       const cursors = withStoreTimeouts((await context.store()).cursors, clock, storeTimeoutMs);
       let waiting = 0;
-      const dueAtMs = clock.nowMs() + (takesProductionPaths(context) ? effectiveWithinMs : 0);
+      const waitMs = takesProductionPaths(context) ? effectiveWithinMs : 0;
+      const dueAtMs = Math.floor(Math.min(nowMs, clock.nowMs())) + waitMs;
       for (const consumer of consumers)
         await forEachConcurrently(
           streamsAtOnce,
-          cursors.due(consumer, clock.nowMs() + postponedMs),
+          cursors.due(consumer, Math.max(nowMs, clock.nowMs()) + postponedMs),
           async (lowest) => {
             waiting += 1;
             if (!dryRun && lowest.dueAtMs > dueAtMs) await cursors.postpone(lowest, dueAtMs);

@@ -32,7 +32,10 @@ export type ContinueParts = RemovalParts & {
 /** A stream of a consumer in which a tombstone has replaced a parked message. */
 export type Unparked = RetryOwner & { readonly stream: string };
 
-const waitPartsOf = ({ store, system, log }: RemovalParts, owner: RetryOwner): WaitParts => ({
+export const waitPartsOf = (
+  { store, system, log }: RemovalParts,
+  owner: RetryOwner,
+): WaitParts => ({
   owner: { consumer: owner.consumer, subscription: owner.subscription },
   store: store.retries,
   payloads: store.payloads,
@@ -105,12 +108,17 @@ export async function continueWork(
   for (const one of unparked) {
     const lowest = await cursors.lowest(one.consumer, one.stream);
     if (!lowest) continue;
-    await cursors.postpone(lowest, system.clock.nowMs());
+    const owner = { consumer: one.consumer, subscription: shortName(one.subscription) };
+    // The query also synchronizes `nowMs` with the database's clock.
+    await retries.nextDueAtMs(owner);
+    await cursors.postpone(
+      lowest,
+      Math.floor(Math.min(store.retries.nowMs(), system.clock.nowMs())),
+    );
     // Only a consumer with a record runs timers. Any other continues at its next sweep.
     const reading = { store: store.consumers, system, storeTimeoutMs: callTimeoutMs };
     const known = await settledGet(reading, encodeName(one.consumer, 'the consumer'));
     if (!known) continue;
-    const owner = { consumer: one.consumer, subscription: shortName(one.subscription) };
     await recordTimer(waitPartsOf(parts, owner), one.stream, waitFor(0));
     noteOwner(owner);
   }

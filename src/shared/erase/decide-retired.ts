@@ -20,7 +20,24 @@ export type Obstacle = {
   /** `unknown`: its service does not know the subscription's name in Pub/Sub, as with Eventarc. */
   readonly kind: 'subscription' | 'worker' | 'unknown';
   readonly subscription: string;
+  /** Set if the name that was given is a subscription's, and its consumer has this other name. */
+  readonly consumer?: string;
 };
+
+/** A subscription that has moved to another consumer is no obstacle, and must not be deleted. */
+export function withOtherConsumer(
+  obstacle: Obstacle,
+  consumer: string,
+  registered: OwnerFacts['registered'],
+): Obstacle[] {
+  const alike = registered.filter(({ name }) => name === obstacle.subscription);
+  const [latest] = alike.toSorted((a, b) => b.lastSeenAtMs - a.lastSeenAtMs);
+  if (obstacle.kind !== 'subscription' || !latest || latest.consumer === consumer)
+    return [obstacle];
+  const own = alike.find((one) => one.consumer === consumer);
+  if (!own) return [{ ...obstacle, consumer: latest.consumer }];
+  return own.service.project === latest.service.project ? [] : [obstacle];
+}
 
 /** @param existing the full names of its subscriptions that are not known to be deleted */
 export function obstaclesOf(

@@ -3,12 +3,14 @@ import { userAttributesOf } from '../core/forwarded-messages.ts';
 import { tryParseJson } from '../core/json.ts';
 import { attribute, type Message, type OutgoingMessage } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
+import type { StoredMessage } from '../dead-letters/store.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import { cancelled, freed } from '../delay/decide.ts';
 import type { DelayRecord, PendingTombstone } from '../delay/ledger.ts';
 import { type Cursor, isDiverted, withoutWait } from '../fifo/cursor.ts';
 import type { Parked } from '../fifo/store.ts';
 import { isErasedEntry } from '../outbox/decide.ts';
+import type { RetryRecord } from '../retries/store.ts';
 import type { StoredEntry } from '../store/rows.ts';
 
 // What each kind of record becomes when its message is erased (protocol 12).
@@ -78,6 +80,29 @@ export const erasedParked = ({ message, ...parked }: Parked): Parked | undefined
         ...parked,
         message: { ...message, ...bareTombstoneOf(message.attributes), orderingKey: '' },
       };
+
+/**
+ * A pause stores the messages of a stream as retries, and such a record is all that is left of its
+ * sequence number.
+ * @returns `remove` unless a tombstone must take the message's place
+ */
+export function erasedRetry(
+  { isCopy }: Pick<RetryRecord, 'isCopy'>,
+  message: StoredMessage,
+  attributes: Attributes,
+): StoredMessage | 'remove' | undefined {
+  if (isCopy || !(attribute.stream in attributes && attribute.sequence in attributes))
+    return 'remove';
+  if (isBareTombstone(attributes)) return undefined;
+  const tombstone = bareTombstoneOf(attributes);
+  return {
+    ...message,
+    orderingKey: '',
+    attributes: JSON.stringify(tombstone.attributes),
+    data: tombstone.data,
+    payload: null,
+  };
+}
 
 export function entryHoldsData(entry: StoredEntry): boolean {
   const { state, message, attributes } = entry;

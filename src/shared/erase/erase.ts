@@ -19,9 +19,16 @@ import type { Parked } from '../fifo/store.ts';
 import { publishedNameOf } from '../fifo/stream-names.ts';
 import type { Listed } from '../fifo/stream-records.ts';
 import { copyIdOf } from '../retries/decide.ts';
+import { updateRetry } from '../retries/record.ts';
 import type { RetryRecord } from '../retries/store.ts';
-import { type ContinueParts, continueWork, eraseInCursors, type Unparked } from './continue.ts';
-import { erasedParked, erasedRun, isLeased, isRunning } from './decide.ts';
+import {
+  type ContinueParts,
+  continueWork,
+  eraseInCursors,
+  type Unparked,
+  waitPartsOf,
+} from './continue.ts';
+import { erasedParked, erasedRetry, erasedRun, isLeased, isRunning } from './decide.ts';
 import { createSelection, type EraseTarget } from './decide-selection.ts';
 import { createPublisherErasure, type PublisherParts } from './erase-published.ts';
 import {
@@ -109,12 +116,26 @@ export async function eraseMessages(
       if (message.payload) await timed(parts, scans.payloads).remove(message.payload.id);
       return timed(parts, scans.retries).remove(id, version);
     };
+    const planOfMessage = (erased: ReturnType<typeof erasedRetry>): Plan => {
+      if (erased === undefined || erased === 'remove') return erased && remove;
+      return async () => {
+        const due = {
+          waitsUntilMs: 0,
+          dueAtMs: Math.min(record.dueAtMs, Math.floor(listed.nowMs)),
+        };
+        const change = { ...due, message: erased };
+        const put = await updateRetry(waitPartsOf(parts, record), id, listed, change);
+        if (put.kind === 'applied' && message.payload)
+          await timed(parts, scans.payloads).remove(message.payload.id);
+        return put.kind === 'applied';
+      };
+    };
     const clues = { consumer, attributes: attributesIn(message), messageId: message.messageId };
     const plan =
       consumer === releaseConsumer
         ? await published.planOfTask(record, pass, remove)
         : selection.has(clues)
-          ? remove
+          ? planOfMessage(erasedRetry(record, message, clues.attributes))
           : undefined;
     return plan && isLeased(listed) ? inUse : plan;
   };

@@ -12,7 +12,7 @@ import type { Listed, ListedRecords } from '../fifo/stream-records.ts';
 import { copyIdOf } from '../retries/decide.ts';
 import { registrationIn } from '../services/decide.ts';
 import { type ConsumerParts, readConsumerUse } from './consumer-use.ts';
-import type { Obstacle } from './decide-retired.ts';
+import { type Obstacle, withOtherConsumer } from './decide-retired.ts';
 import {
   callTimeoutMs,
   type Place,
@@ -44,11 +44,12 @@ export async function removeConsumer(
   const { store, system } = parts;
   const { scans } = store;
   const scope = consumerScope(consumer);
-  const { subscriptions, obstacles } = await readConsumerUse(parts, consumer);
+  const { subscriptions, obstacles: found } = await readConsumerUse(parts, consumer);
+  const obstacles = found.flatMap((one) => withOtherConsumer(one, consumer, parts.registered));
   const isRefused = obstacles.length > 0 && !force;
   const names = subscriptions.map(shortName);
   const deleted = names.filter(
-    (name) => !obstacles.some((one) => one.kind !== 'worker' && one.subscription === name),
+    (name) => !found.some((one) => one.kind !== 'worker' && one.subscription === name),
   );
   const leftBehind = new Set<string>();
 

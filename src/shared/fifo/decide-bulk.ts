@@ -132,6 +132,8 @@ export type BulkPlan = {
   readonly verb: BulkVerb;
   /** Absent if the streams of all consumers were selected. */
   readonly consumer?: string | undefined;
+  /** The consumers that have blocked streams, but were not selected. */
+  readonly otherConsumers?: readonly string[];
   /** The streams to change. */
   readonly streams: readonly BlockedStream[];
   /** The selected streams that the verb does not apply to. */
@@ -149,6 +151,9 @@ export function planBulk(
   return {
     verb,
     consumer: selection.consumer,
+    otherConsumers: [...new Set(listed.map(({ consumer }) => consumer))].filter(
+      (consumer) => consumer !== (selection.consumer ?? consumer),
+    ),
     streams: selected.filter((one) => whyNot(one) === undefined),
     excluded: groupBlocked(selected).flatMap((group) => {
       const why = whyNot(group);

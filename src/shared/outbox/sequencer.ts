@@ -221,7 +221,9 @@ export function createRuntimeSequencer<Transaction>(
     // Do this before the calls settle: a consumer that receives the next message learns from the
     // entry that it need not wait.
     if (dead.length > 0)
-      await markDead(publishing, dead, isCarried, ({ key }) => textOf(outcomes.get(key)));
+      await markDead(publishing, dead, isCarried, ({ key }) =>
+        textOf(Object(outcomes.get(key)).cause),
+      );
     const isStillCarried = isCarried && dead.length === 0;
     const left = [
       ...old.filter(({ state }) => state === 'pending'),
