@@ -7,7 +7,7 @@ import {
   type VerdictHandler,
   verdictOfError,
 } from '../../shared/core/delivery.ts';
-import { textOf } from '../../shared/core/errors.ts';
+import { ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { hasDueTime, logIdsOf, type Message } from '../../shared/core/message.ts';
 import { isFailure, type RetryPolicy } from '../../shared/core/retry-policy.ts';
 import { deadLetterRetryPolicy } from '../../shared/dead-letters/decide.ts';
@@ -39,8 +39,8 @@ type DeliveryParts = {
  */
 const keptMs = 60_000;
 
-/** Keys in Redis must work without the database, so a duplicate waits only for so many reads. */
-const mostFailedReads = 2;
+/** Messages wait only for so many failed reads, because a worker may be unable to read directives. */
+const isBrief = (failedReads: number): boolean => failedReads > 0 && failedReads <= 2;
 
 const nearExpiry = (reason: string) =>
   `it was not handled (${reason}), and the retention of its subscription is about to end`;
@@ -76,7 +76,7 @@ export function createDelivery(
   const mayMissReplay = async ({ reason }: Verdict, { replay }: Directive): Promise<boolean> => {
     const failures = await directives.confirm();
     if (directive().replay?.atMs !== replay?.atMs) return true;
-    return failures > 0 && (reason === 'old' || failures <= mostFailedReads);
+    return reason === 'old' ? failures > 0 : isBrief(failures);
   };
 
   const fromBroker: VerdictHandler = async (message, context) => {
@@ -86,6 +86,9 @@ export function createDelivery(
       const place = message.orderingKey === '' ? undefined : await retries.placeOf(message);
       // Protection: no delivery overtakes a stored message of its ordering key.
       const checkOnly = place?.last !== undefined;
+      // Protection: a worker that may have missed a replay does not move a stream.
+      if (directives.hasFailed() && isInStream(message) && isBrief(await directives.confirm()))
+        throw new ToolkitError('STORE_UNAVAILABLE', 'could not check for a replay');
       const known = directive();
       const preparing = prepareReplay(message);
       const refusal =

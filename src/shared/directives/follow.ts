@@ -129,6 +129,7 @@ export function followDirectives({ store, system: { clock }, log }: FollowParts)
      * @returns a read that the delivery must wait for. During an outage no delivery waits.
      */
     check,
+    hasFailed: (): boolean => failures > 0,
     /** Keeps the copy current until a long request has ended. No read outlives the request. */
     async during<T>(request: Promise<T>): Promise<T> {
       let checking: Promise<void> | undefined;

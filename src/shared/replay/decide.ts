@@ -89,7 +89,7 @@ export function rewoundForReplay(
   const isBegun = cursor.replay?.atMs === replay.atMs;
   const handled = isBegun ? undefined : sourceOf(cursor);
   // Parked messages would move the stream on, as if it had found its first replayed message.
-  // Protection: an early message rewinds a stream that has handled a replayed one.
+  // An early message rewinds a stream that has handled a replayed one.
   const limit = handled && stampMs(handled.stamp) >= replay.fromMs ? handled.seq : cursor.last + 1;
   const from = Math.min(Math.max(Math.min(wanted, limit), cursor.start), cursor.last + 1);
   const isFinal = first !== undefined || !hasEarlier || from === cursor.start;

@@ -7,16 +7,17 @@ import {
   streamSourceOf,
   validSequenceRefOf,
 } from '../core/message.ts';
-import type { Log, RecordStore, System } from '../core/ports.ts';
+import type { Log, System } from '../core/ports.ts';
 import { settledGet, settledPut } from '../core/records.ts';
 import { warnOnce } from '../core/warn-once.ts';
 import { type KeyLayer, validWorkOf } from '../dedup/dedup.ts';
 import { dedupIdOf } from '../dedup/run.ts';
 import { readKeyOf } from '../dedup/senders.ts';
 import type { Replay } from '../directives/decide.ts';
-import { type Cursor, cursorKeyOf, cursorOf, freshCursor, originOf } from '../fifo/cursor.ts';
+import { cursorKeyOf, cursorOf, freshCursor, originOf } from '../fifo/cursor.ts';
 import type { StartAt } from '../fifo/decide.ts';
 import { streamLeaseRemainingMs } from '../fifo/decide.ts';
+import type { FifoStore } from '../fifo/store.ts';
 import { cursorNamesOf } from '../fifo/stream-names.ts';
 import { stampMs } from '../outbox/decide-source.ts';
 import { isRewound, mayRewind, reopenedForReplay, rewoundForReplay } from './decide.ts';
@@ -31,7 +32,7 @@ type ReplayParts = {
   readonly streams:
     | {
         readonly startAt: StartAt;
-        cursors(): Promise<RecordStore<Cursor>>;
+        cursors(): Promise<FifoStore>;
         /**
          * Set for a subscription with a filter, which may exclude the first replayed message.
          * @returns when a sequence number was numbered; `unknown` if its outbox is out of sight
@@ -99,12 +100,17 @@ export function createReplayPreparation(parts: ReplayParts) {
           : freshCursor(epoch, sequence);
         if (cursor.epoch !== epoch || (originOf(cursor) ?? source.origin) !== source.origin) break;
         if (isRewound(cursor, replay)) return void ready.set(id, replay.atMs);
-        // Protection: a replay does not rewind a stream that is held.
+        // A replay does not rewind a stream that is held.
         if (streamLeaseRemainingMs(current) > 0) return nack('inProgress', 1_000);
         const first = await firstInOutbox(ref, source.origin, cursor.start, replay.fromMs);
         const write = rewoundForReplay(cursor, ref, replay, system.randomId(), first);
         if (!write) return undefined;
-        const put = await settledPut(cursors, key, write, current?.version ?? 'absent', 'forever');
+        // It would run before the first replayed message has arrived. The seek brings it again.
+        // A rewind removes a parked copy of the message that it waits for.
+        const isAwaited = write.last < cursor.last && !write.replay?.isFinal;
+        const unpark = isAwaited ? [{ consumer, stream: name, epoch, seq: write.last + 1 }] : [];
+        const records = { ...cursors, store: cursors.store.beside({ unpark }) };
+        const put = await settledPut(records, key, write, current?.version ?? 'absent', 'forever');
         if (put.kind === 'applied') return undefined;
         ({ current } = put);
       }
