@@ -1,4 +1,4 @@
-import { basename } from 'node:path';
+import { basename, dirname } from 'node:path';
 import { attribute, type Message, type OutgoingMessage } from '../src/shared/core/message.ts';
 import type { Publisher } from '../src/shared/core/ports.ts';
 import type { SubscriptionMetadata } from '../src/shared/core/pubsub-client.ts';
@@ -58,6 +58,9 @@ export type Subscription = {
   readonly hasNoPolicy?: boolean;
   /** The minimum back-off of its retry policy. */
   readonly minBackOffMs?: number | undefined;
+  /** Its dead-letter policy removes a message after so many deliveries. */
+  readonly maxDeliveryAttempts?: number | undefined;
+  readonly retainsAcked?: boolean;
 };
 
 /** After so many deliveries a nacked message has a longer back-off. */
@@ -76,8 +79,14 @@ export type Broker = {
    * @returns detaches the receiver
    */
   attach(subscription: string, receiver: Receiver): () => void;
-  /** Has a subscription deliver everything again. */
+  /** Delivers the messages from this time on again, and acks the earlier ones. */
   seek(subscription: string, fromMs?: number): void;
+  /** The messages that a subscription has yet to deliver, or whose ack it awaits. */
+  backlogOf(subscription: string): readonly Published[];
+  /** The publish time of the oldest of them, or the present. */
+  backlogStartMs(subscription: string): number;
+  /** The messages that a dead-letter policy has removed. */
+  readonly forwarded: readonly Published[];
   keyOf(stream: string, seq: number): string;
   waiting(): number;
   /** Whether a machine receives the messages of any subscription. */
@@ -111,7 +120,13 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
   const subscriptions: Subscription[] = [];
   const log: Published[] = [];
   let attached: { readonly subscription: string; readonly receiver: Receiver }[] = [];
-  let waiting = 0;
+  const forwarded: Published[] = [];
+  const unacked = new Set<Taken>();
+  const unackedIn = (name: string) => [...unacked].filter((one) => one.subscription.name === name);
+  const remove = (taken: Taken): void => {
+    taken.isAcked = true;
+    unacked.delete(taken);
+  };
 
   const receiverOf = ({ name }: Subscription): Receiver | undefined => {
     const alive = attached.filter(
@@ -124,9 +139,17 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
   const lease = (
     taken: Taken,
     receiver: Receiver,
-    onEnd: (isAcked: boolean) => void,
+    next: (isAcked: boolean) => void,
   ): (() => void) => {
     const { subscription } = taken;
+    const onEnd = (isAcked: boolean) => {
+      const { maxDeliveryAttempts = Number.POSITIVE_INFINITY } = subscription;
+      if (isAcked || taken.isAcked || taken.attempts < maxDeliveryAttempts) return next(isAcked);
+      tell(() => `the dead-letter policy removes ${key}`);
+      forwarded.push(taken.published);
+      remove(taken);
+      next(true);
+    };
     const { outgoing, messageId, publishTimeMs } = taken.published;
     const key = outgoing.attributes[attribute.key] ?? '';
     const { machine, extendsForMs = 0 } = receiver;
@@ -164,8 +187,7 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
       if (isLost) return;
       // An expired delivery has been repeated already. Its ack may still count.
       if (kind === 'ack' && !taken.isAcked) {
-        taken.isAcked = true;
-        waiting -= 1;
+        remove(taken);
         onAck(subscription.name, key, reason);
       }
       if (!isExpired) onEnd(kind === 'ack');
@@ -201,7 +223,7 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
     onItsWayMs,
     isDuplicated,
     takeBack(taken) {
-      if (taken.isAcked) waiting += 1;
+      unacked.add(taken);
       taken.isAcked = false;
     },
   });
@@ -213,7 +235,7 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
     const lateMs = subscription.lateMsOf?.(outgoing) ?? 0;
     if (lateMs === Number.POSITIVE_INFINITY) return;
     const taken: Taken = { subscription, published, attempts: 0, isAcked: false };
-    waiting += 1;
+    unacked.add(taken);
     takenBy.add(subscription.name);
     if (subscription.isOrdered && outgoing.orderingKey) return deliverInOrder(taken);
     deliver(taken, lateMs + onItsWayMs());
@@ -238,6 +260,8 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
     },
     seek(name, fromMs = 0) {
       tell(() => `an operator seeks ${basename(name)} to ${fromMs || 'its beginning'}`);
+      for (const taken of unackedIn(name))
+        if (taken.published.publishTimeMs < fromMs) remove(taken);
       for (const subscription of subscriptions)
         if (subscription.name === name)
           for (const published of log)
@@ -266,6 +290,13 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
               },
               maximumBackoff: { seconds: longestBackOffMs / 1_000 },
             },
+        ...(found.retainsAcked && { retainAckedMessages: true }),
+        ...(found.maxDeliveryAttempts !== undefined && {
+          deadLetterPolicy: {
+            deadLetterTopic: `${dirname(found.topic)}/dead`,
+            maxDeliveryAttempts: found.maxDeliveryAttempts,
+          },
+        }),
         enableMessageOrdering: found.isOrdered ?? false,
         pushConfig: found.isPush
           ? { pushEndpoint: found.pushEndpoint ?? 'https://function.invalid' }
@@ -279,7 +310,11 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
         attached = attached.filter((one) => one !== added);
       };
     },
-    waiting: () => waiting,
+    backlogOf: (name) => unackedIn(name).map(({ published }) => published),
+    backlogStartMs: (name) =>
+      Math.min(time.nowMs(), ...unackedIn(name).map(({ published }) => published.publishTimeMs)),
+    forwarded,
+    waiting: () => unacked.size,
     deliversTo: (machine) => attached.some(({ receiver }) => receiver.machine === machine),
     log,
   };

@@ -21,7 +21,7 @@ import type { Releaser } from './tasks.ts';
  * `connect` on the ports of a simulated machine. The app runs on App Engine, so its tasks need no
  * token.
  */
-export function connectOn(
+export function openOn(
   { machine, ports, firestore }: Host,
   {
     store,
@@ -38,7 +38,7 @@ export function connectOn(
     | 'streamRetentionDays'
   >,
   variables: Environment = environment,
-): Toolkit {
+) {
   const { configOfOptions, createRuntime, toolkitOf } = machine.library;
   // The runtime reaches Redis and Pub/Sub through its ports, and calls neither of these clients.
   const unused = {} as never;
@@ -47,9 +47,12 @@ export function connectOn(
     { projectId, ...options, ...keys },
     { ...variables, GAE_SERVICE: 'default' },
   );
-  return toolkitOf(createRuntime(config, ports), { pubsub: unused, firestore: () => firestore })
-    .toolkit;
+  const runtime = createRuntime(config, ports);
+  const { toolkit } = toolkitOf(runtime, { pubsub: unused, firestore: () => firestore });
+  return { runtime, toolkit };
 }
+
+export const connectOn = (...given: Parameters<typeof openOn>): Toolkit => openOn(...given).toolkit;
 
 /** Subscribes billing's handler to each of its subscriptions. */
 export function subscribeBilling(host: Host, toolkit: Toolkit, setup: Setup, handle: Handle): void {

@@ -5,7 +5,7 @@ import { plant, readMarkedSources } from './planting/plant.ts';
 import type { Protection } from './protection.ts';
 import { protections } from './protections.ts';
 import recorded from './seeds.json' with { type: 'json' };
-import { runsOf, type ScenarioName, scenarioNameOf, scenarioNames } from './seeds.ts';
+import { isInOwnRange, runsOf, type ScenarioName, scenarioNameOf, scenarioNames } from './seeds.ts';
 import { run } from './thread.ts';
 import type { Done, Job, Removal, Tested } from './worker.ts';
 
@@ -13,8 +13,8 @@ const usage = `npm run simulate -- [--seeds N] [--from S] [--minutes M] [--seed 
 
 Runs the toolkit's own code in virtual time with injected faults, and checks its guarantees (docs/internals/verification.md).
 
-  --seeds N             the number of seeds; 1000 by default. Every fourth adds a run of the services scenario.
-                        Then each protection is removed, which must make a run fail
+  --seeds N             the number of seeds; 1000 by default. Every fourth adds a run of the services scenario,
+                        and every eighth one of outage. Then each protection is removed, which must make a run fail
   --from S              the first seed; 1 by default
   --scenario NAME       only the runs and protections of one scenario: ${scenarioNames.join(', ')}
   --minutes M           run fresh seeds for M minutes
@@ -173,6 +173,7 @@ async function proof({
   const sum = {
     seeds: 0,
     services: 0,
+    outage: 0,
     mixed: 0,
     messages: 0,
     kills: 0,
@@ -205,7 +206,9 @@ async function proof({
         ),
       );
       if (!isMixed) yield { seeds: chunk };
-      yield { seeds: chunk.filter((seed) => isMixed || seed % mixedEvery === 0), isMixed: true };
+      // Version 0.3.0 ignores the commands of `outage`.
+      const mixable = chunk.filter((seed) => scenarioNameOf(seed) !== 'outage');
+      yield { seeds: mixable.filter((seed) => isMixed || seed % mixedEvery === 0), isMixed: true };
     }
     if (minutes === undefined && !isMixed)
       for (const without of planted) yield searchFor(without, mostSeeds);
@@ -224,10 +227,11 @@ async function proof({
     // The statistics count each seed once.
     if (isMixed || !job.isMixed) {
       for (const name of ['seeds', 'messages', 'kills', 'faults'] as const) sum[name] += done[name];
-      const services = job.seeds.filter((seed) => scenarioNameOf(seed) === 'services').length;
-      sum.services += services;
+      for (const name of ['services', 'outage'] as const)
+        sum[name] += seedsOf(name, [...job.seeds]).length;
+      const added = job.seeds.filter(isInOwnRange).length;
       // `seeds` is the number that was asked for, without the runs that `runsOf` adds.
-      if (services < job.seeds.length) sum.seeds -= services;
+      if (added < job.seeds.length) sum.seeds -= added;
       add(tests, done.tests);
       add(situations, done.situations);
     }

@@ -83,6 +83,8 @@ export function hostOf(machine: Machine, services: Services, output: Log): Host 
         subscription: streamingPull(services.broker, name, machine, reasonFor),
         system,
       }),
+      backlogStartMs: (name) =>
+        call(`a snapshot of ${name}`, () => services.broker.backlogStartMs(name)),
       seek: (name, atMs) => call(`a seek of ${name}`, () => services.broker.seek(name, atMs)),
       createTopic: notPermitted,
       createSubscription: (_, name) =>

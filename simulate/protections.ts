@@ -1,3 +1,4 @@
+import { outageProtections } from './outage/protections.ts';
 import { emptyBody, force, remove, rewrite, setValue, skipAwait } from './planting/mutations.ts';
 import type { Protection } from './protection.ts';
 import { retriesProtections } from './retries/protections.ts';
@@ -160,4 +161,5 @@ export const protections: readonly Protection[] = [
   ...serverlessProtections.map((one): Protection => ({ ...one, scenario: 'serverless' })),
   ...rolloutProtections,
   ...servicesProtections.map((one): Protection => ({ ...one, scenario: 'services' })),
+  ...outageProtections.map((one): Protection => ({ ...one, scenario: 'outage' })),
 ];

@@ -1,6 +1,10 @@
 import type { Checked, SimulatedPromise } from './checks.ts';
 import { EndlessRun, endsRow } from './endless.ts';
 import type { Machine } from './machine.ts';
+import { planOf as outagePlanOf } from './outage/plan.ts';
+import { promises as outagePromises } from './outage/promises.ts';
+import { situations as outageSituations } from './outage/situations.ts';
+import { simulate as simulateOutage } from './outage/world.ts';
 import { planOf, type Troubles } from './plan.ts';
 import { promises } from './promises.ts';
 import { withHazards } from './retries/hazards.ts';
@@ -170,6 +174,14 @@ export const scenarios: Readonly<Record<ScenarioName, Scenario>> = {
     situations: { ...servicesSituations, ...exemptionCounts },
     lists: ['items', 'disasters'],
     leastPlaces: 3,
+  }),
+  outage: scenario({
+    planOf: outagePlanOf,
+    simulate: simulateOutage,
+    promises: outagePromises,
+    situations: outageSituations,
+    lists: ['items', 'disasters'],
+    leastPlaces: 1,
   }),
 };
 

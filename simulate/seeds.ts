@@ -4,6 +4,7 @@
  * batches. `serverless`: the same by push, on instances that have CPU only during requests.
  * `pull-rollout`, `push-rollout`: workers are replaced one by one while their streams are busy.
  * `services`: services with separate databases, which are restored, wiped or left idle.
+ * `outage`: an incident hits a whole subscription, and an operator recovers from it.
  */
 export const scenarioNames = [
   'shop',
@@ -13,6 +14,7 @@ export const scenarioNames = [
   'pull-rollout',
   'push-rollout',
   'services',
+  'outage',
 ] as const;
 export type ScenarioName = (typeof scenarioNames)[number];
 
@@ -27,25 +29,38 @@ const byRemainder: readonly ScenarioName[] = [
   'shop',
 ];
 
-/** `services` has its own range of seeds, so that all other seeds keep their scenarios. */
-const servicesSeeds = { from: 7_000_000_000, count: 1_000_000_000 };
+/**
+ * These scenarios have their own ranges of seeds, so that all other seeds keep their scenarios. Each
+ * adds one run for `every` so many seeds.
+ */
+const ownRanges = [
+  { name: 'services', from: 7_000_000_000, every: 4 },
+  { name: 'outage', from: 8_000_000_000, every: 8 },
+] as const;
+const rangeSize = 1_000_000_000;
+
+const ownRangeOf = (seed: number) =>
+  ownRanges.find(({ from }) => seed >= from && seed < from + rangeSize);
+
+export const isInOwnRange = (seed: number): boolean => ownRangeOf(seed) !== undefined;
 
 /**
  * Apart from the scenarios themselves, so that a thread can choose seeds before it loads the
  * toolkit.
  */
 export function scenarioNameOf(seed: number): ScenarioName {
-  if (seed >= servicesSeeds.from && seed < servicesSeeds.from + servicesSeeds.count)
-    return 'services';
+  const own = ownRangeOf(seed);
+  if (own) return own.name;
   if (seed % 16 === 15) return 'pull-rollout';
   if (seed % 32 === 0) return 'push-rollout';
   return byRemainder[seed % byRemainder.length] ?? 'shop';
 }
 
-/** The runs for a range of seeds: each of them, and a `services` run after every fourth. */
-export const runsOf = (from: number, count: number): number[] =>
-  Array.from({ length: count }, (_, index) => from + index).flatMap((seed) =>
-    seed % 4 === 0 && scenarioNameOf(seed) !== 'services'
-      ? [seed, servicesSeeds.from + ((seed / 4) % servicesSeeds.count)]
-      : [seed],
-  );
+/** The runs for a range of seeds: each of them, and those that the own ranges add. */
+export const runsOf = (first: number, count: number): number[] =>
+  Array.from({ length: count }, (_, index) => first + index).flatMap((seed) => [
+    seed,
+    ...ownRanges
+      .filter(({ every }) => seed % every === 0 && !isInOwnRange(seed))
+      .map(({ from, every }) => from + ((seed / every) % rangeSize)),
+  ]);

@@ -15,7 +15,7 @@ import type { World } from './world.ts';
 
 export const endpointOf = (subscription: string): string => `https://shop.invalid/${subscription}`;
 
-const post = (path: string, body: string, headers: object = {}) =>
+export const post = (path: string, body: string, headers: object = {}) =>
   new Request(endpointOf(path), {
     method: 'POST',
     body,

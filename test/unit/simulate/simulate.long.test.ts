@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { situations as outageSituations } from '../../../simulate/outage/situations.ts';
 import { planOf } from '../../../simulate/plan.ts';
 import { promises } from '../../../simulate/promises.ts';
 import { situations as retriesSituations } from '../../../simulate/retries/situations.ts';
@@ -132,6 +133,7 @@ test.for([
   ['pull-rollout', pullSituations, [rolloutPromise.row]],
   ['push-rollout', pushSituations, [rolloutPromise.row]],
   ['services', servicesSituations, scenarios.services.rows],
+  ['outage', outageSituations, scenarios.outage.rows],
 ] as const)(
   'the runs of %s bring about every situation, put every promise to the test, and break none',
   { timeout: 90_000 },
@@ -156,7 +158,7 @@ test.for([
 );
 
 test('a seed is the same run again, to the last event', async () => {
-  for (const seed of [...seeds(1, 8), 15, 32, 7_000_000_002]) {
+  for (const seed of [...seeds(1, 8), 15, 32, 7_000_000_002, 8_000_000_001]) {
     const [first, again] = [
       await scenarioOf(seed).run(seed, true),
       await scenarioOf(seed).run(seed, true),

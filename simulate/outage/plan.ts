@@ -1,0 +1,186 @@
+import type { EraseTarget } from '../../src/shared/erase/decide-selection.ts';
+import { minute } from '../plan.ts';
+import {
+  type Choices,
+  choicesOf,
+  hasNoCopies,
+  type TroubledPlan,
+  troublesOf,
+} from '../troubles.ts';
+
+export const subscriptionName = 'crm';
+
+/** A message. Its body and key are its id. */
+export type Item = {
+  readonly id: string;
+  readonly atMs: number;
+  readonly stream?: string;
+  readonly orderingKey?: string;
+  /** Pub/Sub delivers it this much later than others. */
+  readonly lateMs?: number;
+  /** Its topic rejects it for good. */
+  readonly isRejected?: true;
+};
+
+/** A step of the operator. It begins at `atMs`, or when the one before it is done. */
+export type Act = { readonly atMs: number } & (
+  | { readonly kind: 'pause' | 'resume' }
+  | { readonly kind: 'purge' | 'skipLost' }
+  | { readonly kind: 'replay'; readonly fromMs: number }
+  | { readonly kind: 'erase'; readonly target: EraseTarget }
+  /** From now on, whenever a stream is blocked. */
+  | { readonly kind: 'unblock'; readonly by: 'resume' | 'resumeAll' | 'skipAll' }
+);
+
+export type Setup = {
+  readonly aim: 'outage' | 'pause' | 'purge' | 'replay';
+  readonly delivery: 'pull' | 'push';
+  readonly transaction: boolean;
+  readonly concurrency: number | undefined;
+  readonly onPoison: 'block' | 'retry';
+  readonly maxAttempts: number;
+  /** Of the subscription's dead-letter policy. */
+  readonly maxDeliveryAttempts: number | undefined;
+  readonly leaseMs: number;
+  readonly storeTimeoutMs: number;
+  /** Until then every handler fails. */
+  readonly downUntilMs: number;
+  /** The chance that a command's process is killed. The operator then repeats the command. */
+  readonly killedCommands: number;
+  readonly acts: readonly Act[];
+};
+
+export type Plan = TroubledPlan & { readonly setup: Setup; readonly items: readonly Item[] };
+
+/** `busyAtMs`: when bursts of messages begin. */
+type Incident = Pick<Setup, 'aim' | 'acts'> & {
+  readonly busyAtMs: readonly number[];
+  readonly downUntilMs?: number;
+};
+
+const troubledMs = 4 * minute;
+
+function outage({ below, pick, isBelow }: Choices): Incident {
+  const downUntilMs = (8 + below(20)) * minute;
+  const target = pick<EraseTarget>({ stream: 's' }, { key: 'a1' }, { key: 'b2' });
+  const erase: Act = { kind: 'erase', atMs: downUntilMs, target };
+  const by = pick('resume', 'resumeAll', 'resumeAll', 'skipAll');
+  const unblock: Act = { kind: 'unblock', atMs: downUntilMs + below(minute), by };
+  return {
+    aim: 'outage',
+    downUntilMs,
+    busyAtMs: [below(minute), below(3 * minute), downUntilMs + below(minute)],
+    acts: [...(isBelow(0.3) ? [erase] : []), ...(isBelow(0.65) ? [unblock] : [])],
+  };
+}
+
+function pause({ below, pick }: Choices): Incident {
+  const atMs = minute + below(minute);
+  const untilMs = atMs + pick(30_000, 5 * minute, 20 * minute);
+  return {
+    aim: 'pause',
+    busyAtMs: [atMs - below(8_000), atMs + below(minute), untilMs - below(20_000)],
+    acts: [
+      { kind: 'pause', atMs },
+      { kind: 'resume', atMs: untilMs },
+    ],
+  };
+}
+
+/** Some runs skip lost messages although none is lost, and some purge during a pause. */
+function purge({ below, pick, isBelow }: Choices): Incident {
+  const atMs = 2 * minute;
+  const acts: Act[] = [
+    ...(isBelow(0.6) ? [{ kind: 'purge', atMs } as const] : []),
+    { kind: 'skipLost', atMs: atMs + below(pick(1_000, 20_000)) },
+  ];
+  const resumeAtMs = atMs + pick(minute, 6 * minute);
+  return {
+    aim: 'purge',
+    busyAtMs: [below(minute), atMs - 5_000 - below(15_000), atMs + below(pick(1, 8) * minute)],
+    acts: isBelow(0.5)
+      ? acts
+      : [
+          { kind: 'pause', atMs: atMs - below(pick(5_000, 40_000)) },
+          ...acts,
+          { kind: 'resume', atMs: resumeAtMs },
+        ],
+  };
+}
+
+function replay({ below, pick, isBelow }: Choices): Incident {
+  const atMs = 3 * minute;
+  const act: Act = { kind: 'replay', atMs, fromMs: pick(0, minute, 100_000) };
+  return {
+    aim: 'replay',
+    busyAtMs: [below(50_000), minute + below(minute), atMs - 10_000 + below(40_000)],
+    acts: isBelow(0.75)
+      ? [act]
+      : [{ kind: 'pause', atMs: atMs - 20_000 }, act, { kind: 'resume', atMs: atMs + minute }],
+  };
+}
+
+/** A long stream whose first message arrives just before a command, which then meets a long run. */
+const backlogBefore = ({ atMs }: Act): Item[] =>
+  Array.from({ length: 24 }, (_, index) => ({
+    id: `d${index + 1}`,
+    atMs: atMs - minute + index * 200,
+    stream: 'v',
+    ...(index === 0 && { lateMs: minute - 2_000 }),
+  }));
+
+function itemsOf(choices: Choices, { aim, acts: [first], busyAtMs }: Incident): Item[] {
+  const { some, pick, below, isBelow } = choices;
+  if (first && (aim === 'pause' || aim === 'replay') && isBelow(0.15)) return backlogBefore(first);
+  const hasKeys = aim === 'pause' && isBelow(0.4);
+  return busyAtMs.flatMap((atMs, burst) => {
+    const stepMs = pick(20, 500, 3_000);
+    return some(2, 6, (index): Item => {
+      const item = { id: `${'abc'.charAt(burst)}${index + 1}`, atMs: atMs + index * stepMs };
+      if (aim !== 'outage' && isBelow(0.3)) return item;
+      if (hasKeys) return { ...item, orderingKey: pick('k', 'k', 'l') };
+      return {
+        ...item,
+        stream: pick('s', 's', 't', 'u'),
+        ...(aim !== 'outage' &&
+          isBelow(0.25) && { lateMs: below(pick(20_000, aim === 'replay' ? 5 * minute : minute)) }),
+        ...(aim === 'outage' && isBelow(0.15) && { isRejected: true }),
+      };
+    });
+  });
+}
+
+export function planOf(seed: number): Plan {
+  const { some, pick, isBelow, below } = choicesOf(seed, 'setup');
+  const incident = pick(outage, pause, purge, replay)(choicesOf(seed, 'incident'));
+  const { aim, acts, downUntilMs = 0 } = incident;
+  const places = some(2, 3, (place) => place);
+  const troubles = troublesOf(choicesOf(seed, 'troubles'), places, troubledMs);
+  // Half of the disasters strike within seconds of a command.
+  const disasters = troubles.disasters.map((one) => {
+    const act = acts[below(acts.length)];
+    return act && isBelow(0.5) ? { ...one, atMs: act.atMs - 2_000 + below(20_000) } : one;
+  });
+  const troubled = { seed, troubledMs, spared: [], ...troubles, disasters };
+  const leaseMs = pick(10_000, 60_000);
+  return {
+    ...troubled,
+    items: itemsOf(choicesOf(seed, 'items'), incident),
+    setup: {
+      aim,
+      acts,
+      downUntilMs,
+      delivery: pick('pull', 'push'),
+      transaction: isBelow(0.5),
+      concurrency: pick(undefined, undefined, 1),
+      onPoison: acts.some(({ kind }) => kind === 'unblock') ? 'block' : 'retry',
+      maxAttempts: aim === 'outage' ? 3 : 20,
+      // Faults use delivery attempts too.
+      maxDeliveryAttempts:
+        aim === 'pause' && isBelow(0.7) ? (hasNoCopies(troubled) ? 10 : 30) : undefined,
+      leaseMs,
+      storeTimeoutMs: leaseMs === 60_000 ? pick(1_000, 10_000) : 1_000,
+      killedCommands: pick(0, 0.5, 0.7),
+    },
+  };
+}

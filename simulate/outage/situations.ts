@@ -1,0 +1,26 @@
+import { commandOf, type Outcome } from './outcome.ts';
+import type { Act } from './plan.ts';
+
+const killsOf = (kind: Act['kind']) => (outcome: Outcome) => commandOf(outcome, kind)?.kills ?? 0;
+
+/** What the runs must bring about, so that the promises are not kept for lack of events. */
+export const situations: Readonly<Record<string, (outcome: Outcome) => number>> = {
+  'blocked streams recover without a command': ({ plan, blockedAtMs }) =>
+    Number(plan.setup.onPoison === 'retry' && blockedAtMs.length > 0),
+  'a command that unblocks streams is killed': killsOf('unblock'),
+  'blocked streams are skipped in bulk': ({ letters }) =>
+    letters.filter(({ reason }) => reason === 'skipped').length,
+  'an erasure is killed and repeated': killsOf('erase'),
+  'a pause is killed and repeated': killsOf('pause'),
+  'a replay is killed and repeated': killsOf('replay'),
+  'pushes continue under a dead-letter policy during a pause': ({ plan: { setup } }) =>
+    Number(setup.delivery === 'push' && setup.maxDeliveryAttempts !== undefined),
+  'a stream continues past a purged message': ({ plan, purged, effects }) =>
+    plan.items.filter(
+      ({ id, stream, atMs }) =>
+        stream !== undefined &&
+        purged.has(id) &&
+        !effects.some((one) => one.id === id) &&
+        effects.some((one) => one.stream === stream && one.atMs > atMs),
+    ).length,
+};
