@@ -4,6 +4,7 @@ import type { OpenRuntime } from '../../runtime/open.ts';
 import { memoized } from '../../shared/core/lazy.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { type DeadLetterGroups, readDeadLetterGroups } from '../../shared/dead-letters/groups.ts';
+import { listBlocked } from '../../shared/diagnosis/read-blocked.ts';
 import { consumersIn } from '../../shared/diagnosis/read-consumers.ts';
 import {
   type ProblemsReport,
@@ -13,7 +14,6 @@ import {
 import { readUnowned, type UnownedReport } from '../../shared/diagnosis/read-unowned.ts';
 import type { Sources } from '../../shared/diagnosis/sources.ts';
 import { retiredAmong } from '../../shared/erase/consumer-use.ts';
-import { listBlocked } from '../../shared/fifo/blocked-streams.ts';
 import type { BlockedStream } from '../../shared/fifo/decide-bulk.ts';
 import type { Registry } from '../../shared/services/registry.ts';
 import { readStanding, type Standing } from '../../shared/services/standing.ts';

@@ -1,5 +1,5 @@
+import { listBlocked } from '../../shared/diagnosis/read-blocked.ts';
 import { blockExplanations } from '../../shared/fifo/block-explanations.ts';
-import { listBlocked } from '../../shared/fifo/blocked-streams.ts';
 import {
   type BlockedGroup,
   type BulkVerb,

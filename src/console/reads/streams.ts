@@ -1,11 +1,11 @@
 import type { Problem } from '../../shared/core/diagnosis.ts';
 import { diagnose } from '../../shared/diagnosis/decide.ts';
+import { blockedStreamsIn } from '../../shared/diagnosis/read-blocked.ts';
 import { consumersIn } from '../../shared/diagnosis/read-consumers.ts';
 import { readHead, unlessUnreadable } from '../../shared/diagnosis/read-head.ts';
 import { lowestParked } from '../../shared/diagnosis/read-parked.ts';
 import { beginReading, type Reading } from '../../shared/diagnosis/reading.ts';
 import type { Page, ReadResult, Sources } from '../../shared/diagnosis/sources.ts';
-import { blockedStreamsIn } from '../../shared/fifo/blocked-streams.ts';
 import { type BlockedGroup, groupBlocked } from '../../shared/fifo/decide-bulk.ts';
 import type { ConsumerStream, LimitedRows, ParkedRow } from '../../shared/store/inspection.ts';
 import { mergedStreams, type StreamRow } from './decide-streams.ts';

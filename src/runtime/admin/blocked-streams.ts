@@ -2,7 +2,7 @@ import { textOf } from '../../shared/core/errors.ts';
 import { memoized } from '../../shared/core/lazy.ts';
 import type { Message } from '../../shared/core/message.ts';
 import type { DeadLetters, Log } from '../../shared/core/ports.ts';
-import { listBlocked } from '../../shared/fifo/blocked-streams.ts';
+import { listBlocked } from '../../shared/diagnosis/read-blocked.ts';
 import { type BulkCounts, type BulkOptions, runBulk } from '../../shared/fifo/bulk.ts';
 import { createStreamChanges, type FifoCommandParts } from '../../shared/fifo/commands.ts';
 import {

@@ -16,9 +16,12 @@ export function listedRecords<R>(
       const range = begin ? from.endBefore(`${begin}${afterIds}`) : from;
       return recordsIn<R>(await withStoreErrors(() => range.limit(limit).get()));
     },
-    remove: async (id, version) =>
-      (await unlessConflict(() =>
-        collection.doc(id).delete(unchangedSince(collection.firestore, version)),
-      )) !== undefined,
+    async remove(id, version) {
+      const ref = collection.doc(id);
+      const removed = await unlessConflict(() =>
+        ref.delete(unchangedSince(ref.firestore, version)),
+      );
+      return removed !== undefined;
+    },
   };
 }

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { type Failure, ToolkitError } from '../../../src/shared/core/errors.ts';
-import { listBlocked } from '../../../src/shared/fifo/blocked-streams.ts';
+import { listBlocked } from '../../../src/shared/diagnosis/read-blocked.ts';
 import { type BulkOptions, countsBefore, runBulk } from '../../../src/shared/fifo/bulk.ts';
 import { createStreamChanges, type FifoCommandParts } from '../../../src/shared/fifo/commands.ts';
 import type { Blocked } from '../../../src/shared/fifo/cursor.ts';

@@ -1,6 +1,6 @@
 import { invalid } from '../core/errors.ts';
+import { type BlockCause, type BlockedStream, blockedStreamOf } from '../fifo/decide-bulk.ts';
 import type { BlockedRow, Queries } from '../store/inspection.ts';
-import { type BlockCause, type BlockedStream, blockedStreamOf } from './decide-bulk.ts';
 
 /**
  * Pages grow with the list. For each page, Postgres sorts all streams that were blocked in the same
