@@ -4,6 +4,7 @@ import type { DedupRecord } from '../src/shared/dedup/decide.ts';
 import type { DelayRecord } from '../src/shared/delay/ledger.ts';
 import { type Cursor, cursorKeyOf } from '../src/shared/fifo/cursor.ts';
 import type { Counter, Entry } from '../src/shared/outbox/decide.ts';
+import { wakeUpOf } from '../src/shared/wake/decide.ts';
 import { billingOn } from './billing.ts';
 import { createBroker } from './broker.ts';
 import { startCallers } from './callers.ts';
@@ -175,12 +176,20 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   startCallers(world);
   startOperators(world);
 
+  /** The wake-up for the next check of a blocked stream stays in its queue after a resume. */
+  const distantWakeUps = () =>
+    queue.created.filter(
+      ({ body, createdAtMs, scheduledForMs }) =>
+        scheduledForMs > time.nowMs() &&
+        scheduledForMs - createdAtMs > 60 * minute &&
+        wakeUpOf(Buffer.from(body).toString()) !== undefined,
+    ).length;
   const left = () => ({
     'messages to publish': plan.messages.length - seen.accepted.size,
     'commands to give': plan.commands.length - seen.commands.length,
     deliveries: broker.waiting(),
     'handlers at work': seen.busyUntilMs.filter((untilMs) => untilMs > sinceMs()).length,
-    tasks: queue.waiting(),
+    tasks: queue.waiting() - distantWakeUps(),
     'parked messages': all('ptk-parked').length,
     'stored retries of functions': plan.setup.wakesFunctions ? all('ptk-retries').length : 0,
     'marks of tasks': all('ptk-untasked').length,
