@@ -170,6 +170,7 @@ describe('the console', () => {
     async (access) => {
       const { ptk, lines, list } = await open(access, 30);
       expect(list.forms.map(({ label }) => label)).toEqual(['Count all']);
+      expect(list.texts('b')).toContain('32 blocked streams');
       expect((await list.submit(list.formOf('Count all'))).texts('span', 'size')).toEqual([
         '30',
         '2',

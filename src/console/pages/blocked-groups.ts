@@ -6,6 +6,7 @@ import {
   exclusionOf,
   groupBlocked,
 } from '../../shared/fifo/decide-bulk.ts';
+import type { Count } from '../../shared/store/inspection.ts';
 import { confirmButton } from '../view/confirm.ts';
 import { failureLine } from '../view/failure.ts';
 import { type Html, html } from '../view/html.ts';
@@ -16,6 +17,8 @@ import type { Action, View } from '../view/view.ts';
 export type ShownGroups = {
   readonly groups: readonly BlockedGroup[];
   readonly isMore: boolean;
+  /** All blocked streams, if there are more than those in the groups. */
+  readonly all?: Count | undefined;
   readonly nowMs: number;
 };
 
@@ -44,9 +47,10 @@ export function groupCards(view: View, shown: ShownGroups): Html | undefined {
   if (groups.length === 0) return undefined;
   const total = groups.reduce((sum, { count }) => sum + count, 0);
   const isAnyResumed = groups.some(({ cause }) => !exclusionOf('resume', cause.reason, false));
-  const counted = `${isMore ? 'At least ' : ''}${plural(total, 'blocked stream')}`;
+  const all = shown.all ?? { count: total, isMore };
+  const counted = `${all.isMore ? 'At least ' : ''}${plural(all.count, 'blocked stream')}`;
   return html`
-<div class="offer" id="all-blocked"><span><b>${counted}</b>${isMore && '. Only the longest blocked were read, so there may be other causes.'}</span>
+<div class="offer" id="all-blocked"><span><b>${counted}</b>${isMore && '. The groups cover only the longest blocked, so there may be other causes.'}</span>
 <div class="buttons">${isMore && form({ action: 'fifo.countBlocked', label: 'Count all', fields: {} }, 'quiet')}${(isAnyResumed || isMore) && bulkButton(view, 'resume', 'Resume all', {})}</div></div>
 ${groups.map((group) => card(view, group, shown))}`;
 }

@@ -29,7 +29,7 @@ import { countBlocked, groupCards } from './blocked-groups.ts';
 import { bulkActions, runPage } from './blocked-run.ts';
 
 /** How many blocked streams fit into the reads of a page, beside each of its lists. */
-const mostGrouped = { all: 20, blocked: 150 };
+const mostGrouped = { all: 18, blocked: 148 };
 
 const page: Page = async (view, query) => {
   const run = query.get('run');

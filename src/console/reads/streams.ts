@@ -7,7 +7,13 @@ import { lowestParked } from '../../shared/diagnosis/read-parked.ts';
 import { beginReading, type Reading } from '../../shared/diagnosis/reading.ts';
 import type { Page, ReadResult, Sources } from '../../shared/diagnosis/sources.ts';
 import { type BlockedGroup, groupBlocked } from '../../shared/fifo/decide-bulk.ts';
-import type { ConsumerStream, LimitedRows, ParkedRow } from '../../shared/store/inspection.ts';
+import { countedInOneRead } from '../../shared/overview/decide.ts';
+import type {
+  ConsumerStream,
+  Count,
+  LimitedRows,
+  ParkedRow,
+} from '../../shared/store/inspection.ts';
 import { mergedStreams, type StreamRow } from './decide-streams.ts';
 
 /** `hasMoreConsumers`: the rows leave some consumers out. */
@@ -70,10 +76,17 @@ export async function readBlocked(sources: Sources): Promise<ReadResult & Limite
 export async function readBlockedGroups(
   { store }: Sources,
   limit: number,
-): Promise<ReadResult & { readonly groups: readonly BlockedGroup[]; readonly isMore: boolean }> {
+): Promise<
+  ReadResult & {
+    readonly groups: readonly BlockedGroup[];
+    readonly isMore: boolean;
+    readonly all: Count | undefined;
+  }
+> {
   const queries = store.inspect.begin();
   const { rows, isMore } = await queries.blocked(limit);
-  return { groups: groupBlocked(blockedStreamsIn(rows)), isMore, ...queries.summary() };
+  const all = isMore ? await queries.countBlocked(countedInOneRead) : undefined;
+  return { groups: groupBlocked(blockedStreamsIn(rows)), isMore, all, ...queries.summary() };
 }
 
 /** @returns `undefined` if a later version wrote the cursor */
