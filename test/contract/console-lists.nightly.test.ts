@@ -145,6 +145,7 @@ describe('the outbox', () => {
       topic: 't',
       attempts: 3,
       nextAttemptAt: null,
+      message: { data: Buffer.from('x'), attributes: {} },
     };
     await plant(
       upTo(120).map((seq) => [`ptk-outbox/x${seq}`, { ...entry, stream: `@${seq % 3}.0`, seq }]),
@@ -155,7 +156,7 @@ describe('the outbox', () => {
     );
     expect(pages.map(({ length }) => length)).toEqual([50, 50, 20]);
     expect(new Set(pages.flat().map(({ seq }) => seq)).size).toBe(120);
-    expect(pages[0]?.[0]).toMatchObject({ stream: '@0.0', seq: 3, attempts: 3 });
+    expect(pages[0]?.[0]).toMatchObject({ state: 'dead', attempts: 3 });
     expect(pages[0]?.[0]?.nextAttemptAtMs).toBeUndefined();
   });
 });

@@ -12,14 +12,28 @@ export type KeepsRejected = { readonly keepRejected?: KeepRejected | undefined }
 
 type RejectedParts = KeepsRejected & { readonly streams: StreamStore };
 
+/** A publisher in another language may have stored a message of any shape. */
+const bytesOf = (data: unknown): Uint8Array =>
+  data instanceof Uint8Array ? data : Buffer.from(JSON.stringify(data) ?? '');
+const stringsOf = (attributes: unknown): Message['attributes'] =>
+  Object.fromEntries(
+    Object.entries(typeof attributes === 'object' ? (attributes ?? {}) : {}).map(
+      ([name, value]) => [name, String(value)],
+    ),
+  );
+
 /** A retry of the dead letter publishes it to `ptk-target`, under a new sequence number. */
 const letterOf = ({ id, entry: { topic, key, epoch, seq, message } }: PendingEntry): Message => ({
-  data: message?.data ?? new Uint8Array(),
-  attributes: { [attribute.key]: key, ...message?.attributes, [attribute.target]: topic },
-  orderingKey: message?.orderingKey ?? '',
+  data: bytesOf(message?.data),
+  attributes: stringsOf({
+    [attribute.key]: key ?? id,
+    ...stringsOf(message?.attributes),
+    [attribute.target]: topic,
+  }),
+  orderingKey: String(message?.orderingKey ?? ''),
   messageId: `${id}~${epoch}~${seq}`,
   publishTimeMs: undefined,
-  subscription: topic,
+  subscription: String(topic),
   deliveryAttempt: undefined,
 });
 
