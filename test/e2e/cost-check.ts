@@ -29,9 +29,14 @@ const longTimers = {
   STORE_TIMEOUT_MS: '60000',
 };
 
-/** Bytes follow the length of ids, and the version of Redis. */
+/**
+ * Bytes follow the length of ids, and the version of Redis. Directives are read by the clock, from
+ * `ptk-relays`.
+ */
 const operations = (counts: Counts = {}) =>
-  Object.fromEntries(Object.entries(counts).filter(([name]) => !name.includes('Bytes')));
+  Object.fromEntries(
+    Object.entries(counts).filter(([name]) => !/Bytes|^reads ptk-relays/.test(name)),
+  );
 
 /** Sends single messages in this way, and compares the operations with the table of `plan`. */
 export async function expectRecordedCost(way: Way): Promise<void> {

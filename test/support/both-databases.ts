@@ -14,6 +14,7 @@ export const firestoreOnly: Readonly<Record<string, string>> = {
   'test/e2e/console-size.nightly.test.ts': "It counts billed reads, in the emulator's own console",
   'test/terraform/roles.nightly.test.ts':
     'It is about the roles that Terraform grants on Firestore',
+  'test/e2e/pauses.nightly.test.ts': 'On Postgres, commands do not follow manual time',
   'test/contract/compact.long.test.ts': 'Postgres has no compact streams',
   'test/contract/connect-redrive-compact.long.test.ts': 'Postgres has no compact streams',
 };
