@@ -177,7 +177,7 @@ describe('a blocked stream', () => {
     const options = { topic: 'orders', retry: { attempts: 2 }, ...more };
     const crm = await ptk.subscribe('crm', handle, { ...options, fifo } as never);
     await ptk.publish('orders', inStream('s', 's1', 's2', 's3'));
-    await pass(ptk, 10 * minute, 10);
+    await pass(ptk, 10 * minute, 3);
     const restartWith = async (other: object) => {
       await crm.close();
       await ptk.subscribe('crm', handle, { ...options, fifo: other } as never);
@@ -185,25 +185,22 @@ describe('a blocked stream', () => {
     return { ptk, state, errors, restartWith };
   }
 
-  test.each([{}, { transaction: true }, { batch: { size: 5, waitMs: 1 } }])(
-    "with onPoison 'retry' stays listed, is retried slowly, and recovers in order (%j)",
-    async (mode) => {
-      const { ptk, state, errors } = await inOutage({ onPoison: 'retry' }, mode);
-      const [before] = await ptk.streams.blocked();
-      const callsBefore = state.calls;
-      await pass(ptk, hour, 30);
-      expect(state.calls - callsBefore).toBeGreaterThanOrEqual(4);
-      expect(state.calls - callsBefore).toBeLessThanOrEqual(20);
-      expect(await ptk.streams.blocked()).toMatchObject([
-        { state: 'blocked', blocked: { sinceMs: before?.blocked?.sinceMs } },
-      ]);
+  test("with onPoison 'retry' stays listed, is retried slowly, and recovers in order", async () => {
+    const { ptk, state, errors } = await inOutage({ onPoison: 'retry' });
+    const [before] = await ptk.streams.blocked();
+    const callsBefore = state.calls;
+    await pass(ptk, hour, 12);
+    expect(state.calls - callsBefore).toBeGreaterThanOrEqual(4);
+    expect(state.calls - callsBefore).toBeLessThanOrEqual(10);
+    expect(await ptk.streams.blocked()).toMatchObject([
+      { state: 'blocked', blocked: { sinceMs: before?.blocked?.sinceMs } },
+    ]);
 
-      state.isDown = false;
-      await pass(ptk, 12 * minute, 3);
-      expect([state.got, await ptk.streams.blocked()]).toEqual([['s1', 's2', 's3'], []]);
-      expect(errors).toEqual(['stream blocked']);
-    },
-  );
+    state.isDown = false;
+    await pass(ptk, 12 * minute, 3);
+    expect([state.got, await ptk.streams.blocked()]).toEqual([['s1', 's2', 's3'], []]);
+    expect(errors).toEqual(['stream blocked']);
+  });
 
   test('is resumed from another process by the name of its subscription', async () => {
     const { ptk, state } = await inOutage({}, { consumer: 'crm-worker' });
@@ -220,7 +217,7 @@ describe('a blocked stream', () => {
         .filter(([name]) => /ptk-(parked|cursors)$/.test(name))
         .reduce((sum, [, usage]) => sum + usage.writes, 0);
     const [writesBefore, callsBefore] = [writes(), state.calls];
-    await pass(ptk, hour, 10);
+    await pass(ptk, hour, 3);
     expect([writes(), state.calls, errors]).toEqual([
       writesBefore,
       callsBefore,

@@ -74,6 +74,7 @@ const uses: readonly (readonly [string, string])[] = [
   ['restored', 'Recorded the restore at'],
   ['erase --key invoice-9', '0: This database holds no body'],
   ['consumer remove crm', 'holds nothing of consumer crm'],
+  ['subscriptions pause crm', 'subscription "crm" does not exist'],
   ['migrate --print', 'CREATE SCHEMA "pubsub_toolkit"'],
   ['completion bash', '0: # bash completion for pubsub-toolkit'],
   ['help', '0: Usage: pubsub-toolkit'],
