@@ -101,7 +101,8 @@ let nextPort = process.pid * 61;
  */
 export async function freePort(): Promise<number> {
   for (;;) {
-    const port = 10_000 + (nextPort++ % 22_000);
+    // `fetch` refuses port 10080.
+    const port = 10_100 + (nextPort++ % 22_000);
     if (await isFree(port)) return port;
   }
 }
