@@ -86,7 +86,7 @@ export function createDelivery(
       const place = message.orderingKey === '' ? undefined : await retries.placeOf(message);
       // Protection: no delivery overtakes a stored message of its ordering key.
       const checkOnly = place?.last !== undefined;
-      // Protection: a worker that may have missed a replay does not move a stream.
+      // A worker that may have missed a replay does not move a stream.
       if (directives.hasFailed() && isInStream(message) && isBrief(await directives.confirm()))
         throw new ToolkitError('STORE_UNAVAILABLE', 'could not check for a replay');
       const known = directive();
