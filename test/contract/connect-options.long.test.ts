@@ -64,7 +64,7 @@ describe('the toolkit refuses', () => {
     ],
     ['It is an option of connect', subscribe({ deadLetterTopic: 'dead' })],
     [
-      'fifo.onPoison is "dead-letter"; it must be block, retry or deadLetter',
+      'fifo.onPoison is "dead-letter"; it must be block or retry or deadLetter',
       subscribe({ fifo: { onPoison: 'dead-letter' } }),
     ],
     ['transaction is "false"; it must be true or false', subscribe({ transaction: 'false' })],

@@ -31,7 +31,8 @@ test('version 0.3.0 has every function that a machine needs, and loads from its 
   );
 });
 
-test.for(scenarioNames)(
+// Version 0.3.0 has none of the commands of `outage`.
+test.for(scenarioNames.filter((name) => name !== 'outage'))(
   'mixed runs of %s start runtimes of both versions, and keep every guarantee',
   async (name) => {
     const [oldStarts, currentStarts] = [
