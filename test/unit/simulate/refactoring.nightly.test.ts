@@ -68,5 +68,5 @@ test('renaming variables affects only the few bugs that insert one, and they rep
       errors.push(String(error));
     }
   }
-  expect(errors).toEqual(Array(3).fill(expect.stringMatching(/the surrounding code has no `\w+`/)));
+  expect(errors).toEqual(Array(5).fill(expect.stringMatching(/the surrounding code has no `\w+`/)));
 });
