@@ -146,17 +146,6 @@ function runsAgain(outcome: Outcome) {
   );
 }
 
-/** Whether a worker was frozen from before the request until after the seek. */
-function missesReplay(outcome: Outcome): boolean {
-  const { beganAtMs = 0, doneAtMs = 0 } = commandOf(outcome, 'replay') ?? {};
-  return outcome.machines.some(({ stops, thaws }) =>
-    thaws.some(
-      (thawMs, index) =>
-        thawMs - startMs > doneAtMs && (stops[index] ?? thawMs) - startMs < beganAtMs,
-    ),
-  );
-}
-
 /** By then every stream is blocked, and its later messages are parked. */
 const blockedAfterMs = 7 * minute;
 
@@ -212,10 +201,7 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
   },
   {
     row: 'After `subscriptions.replay` each message from that time on runs once more, in order',
-    check: (outcome) =>
-      missesReplay(outcome)
-        ? together()
-        : together(recovered('replay', outcome), runsAgain(outcome)),
+    check: (outcome) => together(recovered('replay', outcome), runsAgain(outcome)),
   },
   { row: 'After `erase` a parked message does not run', check: staysErased },
   {

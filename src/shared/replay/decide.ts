@@ -1,8 +1,10 @@
-import type { StreamSource } from '../core/message.ts';
+import type { SequenceRef, StreamSource } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
 import { type Content, type DedupRecord, formatFault, isSameContent } from '../dedup/decide.ts';
 import type { Replay } from '../directives/decide.ts';
-import { type Cursor, replayedFrom, sourceOf } from '../fifo/cursor.ts';
+import { type Cursor, freshCursor, replayedFrom, sourceOf } from '../fifo/cursor.ts';
+import type { StartAt } from '../fifo/decide.ts';
+import { mayBeForgotten } from '../fifo/decide-missing.ts';
 import { stampMs } from '../outbox/decide-source.ts';
 
 /** The seek begins this much earlier, because the publisher's database has its own clock. */
@@ -62,6 +64,21 @@ export function reopenedForReplay(
  */
 export const mayRewind = ({ stamp, previous = 0 }: StreamSource, replay: Replay): boolean =>
   stampMs(stamp) >= replay.fromMs && stampMs(previous) <= replay.untilMs;
+
+/**
+ * The cursor in which a stream without a cursor records the replay. Without that record, a copy of
+ * its first message would rewind it after the copies of later messages had been acked.
+ * @returns `undefined` if the stream may start elsewhere
+ */
+export function firstCursorOf(
+  { epoch, sequence, source }: SequenceRef & { readonly source: StreamSource },
+  startAt: StartAt,
+  nowMs: number,
+): Cursor | undefined {
+  if (startAt === 'firstSeen' || sequence < startAt) return undefined;
+  if (sequence > startAt && mayBeForgotten(source, nowMs)) return undefined;
+  return freshCursor(epoch, startAt);
+}
 
 /** Whether a stream has found its first replayed message, or has moved on since it was rewound. */
 export const isRewound = ({ replay, last }: Cursor, { atMs }: Replay): boolean =>

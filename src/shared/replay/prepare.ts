@@ -14,13 +14,19 @@ import { type KeyLayer, validWorkOf } from '../dedup/dedup.ts';
 import { dedupIdOf } from '../dedup/run.ts';
 import { readKeyOf } from '../dedup/senders.ts';
 import type { Replay } from '../directives/decide.ts';
-import { cursorKeyOf, cursorOf, freshCursor, originOf } from '../fifo/cursor.ts';
+import { cursorKeyOf, cursorOf, originOf } from '../fifo/cursor.ts';
 import type { StartAt } from '../fifo/decide.ts';
 import { streamLeaseRemainingMs } from '../fifo/decide.ts';
 import type { FifoStore } from '../fifo/store.ts';
 import { cursorNamesOf } from '../fifo/stream-names.ts';
 import { stampMs } from '../outbox/decide-source.ts';
-import { isRewound, mayRewind, reopenedForReplay, rewoundForReplay } from './decide.ts';
+import {
+  firstCursorOf,
+  isRewound,
+  mayRewind,
+  reopenedForReplay,
+  rewoundForReplay,
+} from './decide.ts';
 
 type ReplayParts = {
   readonly consumer: string;
@@ -86,18 +92,18 @@ export function createReplayPreparation(parts: ReplayParts) {
     ref: SequenceRef & { readonly source: StreamSource },
     replay: Replay,
   ): Promise<Verdict | undefined> => {
-    const { stream, epoch, sequence, source } = ref;
+    const { stream, epoch, source } = ref;
     const id = `${source.origin} ${epoch} ${stream}`;
     if (!streams || ready.get(id) === replay.atMs) return undefined;
     const cursors = { store: await streams.cursors(), system, storeTimeoutMs };
     for (const name of cursorNamesOf(message, stream)) {
       const key = cursorKeyOf(consumer, name);
       for (let current = await settledGet(cursors, key); ; ) {
-        // A new stream is marked too, or its second message would rewind it.
-        if (current ? !mayRewind(source, replay) : sequence !== streams.startAt) return undefined;
+        if (current && !mayRewind(source, replay)) return undefined;
         const cursor = current
           ? cursorOf(current.record, `of stream ${name}`)
-          : freshCursor(epoch, sequence);
+          : firstCursorOf(ref, streams.startAt, system.clock.nowMs());
+        if (!cursor) return undefined;
         if (cursor.epoch !== epoch || (originOf(cursor) ?? source.origin) !== source.origin) break;
         if (isRewound(cursor, replay)) return void ready.set(id, replay.atMs);
         // A replay does not rewind a stream that is held.
