@@ -46,6 +46,7 @@ export const sections: Readonly<Record<string, readonly string[]>> = {
       'metrics',
       'stored-data',
       'low-level-api',
+      'formats',
     ].map((name) => `docs/reference/${name}`),
     'terraform/README',
     'terraform/modules/library/README',
