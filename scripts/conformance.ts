@@ -4,14 +4,13 @@ import { startVitest } from 'vitest/node';
 import { findGoogleEmulators } from '../demo/google-emulators.ts';
 import { readNumberedTests } from './conformance/numbered-tests.ts';
 import { embeddedResult, googleResult, type Outcome, outcomeOf } from './conformance/outcomes.ts';
-import { readStatements, rewritten } from './conformance/statements.ts';
+import { rewritten, statements } from './conformance/statements.ts';
 import { noteOf, type Row, readTable, renderTable } from './conformance/table.ts';
 
 const root = fileURLToPath(new URL('../', import.meta.url));
 const tablePath = `${root}src/emulator/CONFORMANCE.md`;
 
 const tests = readNumberedTests();
-const statements = readStatements(readFileSync(`${root}docs/internals/facts.md`, 'utf8'));
 const outcomes = await runTests();
 const keptColumn = googleColumnKept();
 const rows = [...statements].map(([number, statement]): Row => {

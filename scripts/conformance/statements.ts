@@ -5,14 +5,155 @@ export type Rewritten = { readonly text: string; readonly reason: string };
  */
 export const rewritten: Readonly<Record<number, Rewritten>> = {};
 
-/** The numbered statements of section G, from the text of `docs/internals/facts.md`. */
-export function readStatements(facts: string): ReadonlyMap<number, string> {
-  const start = facts.indexOf('\n## G. ');
-  const section = facts.slice(start, facts.indexOf('\n## ', start + 1));
-  return new Map(
-    [...section.matchAll(/^(\d+)\. (.+)$/gm)].map(([, number, text = '']) => [
-      Number(number),
-      rewritten[Number(number)]?.text ?? text,
-    ]),
-  );
-}
+/** Tests use Google's clients, unless a statement says "raw". */
+const texts: Readonly<Record<number, string>> = {
+  // Wiring
+  1: 'A Pub/Sub or Firestore client built after the environment is set reaches the emulator; one built before does not.',
+  2: 'A Tasks client with `apiEndpoint`, `port` and insecure `sslCreds` creates a queue and a task without default credentials.',
+  3: 'A publish of 9.5 MB succeeds; a raw one of 11 MB is INVALID_ARGUMENT and not retried.',
+  4: 'No client error surfaces as INTERNAL or UNKNOWN, even an empty request to any method.',
+  5: 'Stopping leaves nothing open.',
+  // Pub/Sub: administration
+  6: 'CreateTopic twice is ALREADY_EXISTS; GetTopic of a missing topic is NOT_FOUND; `get({ autoCreate: true })` works.',
+  7: 'CreateSubscription: topic missing NOT_FOUND, again ALREADY_EXISTS; ack deadline 0 reads as 10; 9 and 601 are INVALID_ARGUMENT.',
+  8: 'What is set at creation reads back: ordering, exactly-once, filter, retry policy, dead letters, retention, labels.',
+  9: 'UpdateSubscription changes only the masked snake_case paths; an unknown or empty mask is INVALID_ARGUMENT; the filter is immutable.',
+  10: "After DeleteTopic the subscription's topic is `_deleted-topic_` and its backlog deliverable; a recreated topic does not feed it.",
+  11: 'Dead-letter topic missing: NOT_FOUND; 4 or 101 attempts: INVALID_ARGUMENT; 0 is 5.',
+  12: 'Lists come in pages by token and belong to a project.',
+  // Pub/Sub: publishing
+  13: "The ids fit the request in number and order and are unique among 100,000 messages; publish time is the server's and never decreases within a key.",
+  14: 'A message id or publish time sent by the client is ignored.',
+  15: '1,001 messages, 101 attributes, a key of 257 B, a value of 1,025 B (bytes, not characters), an empty message: INVALID_ARGUMENT.',
+  16: 'Publish to a missing topic is NOT_FOUND at once, and nothing is stored.',
+  17: "UNAVAILABLE before storing: the client's retry gives exactly one message. After storing: two messages with different ids.",
+  18: 'Several ordering keys in one raw request: INVALID_ARGUMENT.',
+  19: 'A subscription created after a publish does not get it; every subscription gets its own copy.',
+  // Pub/Sub: streaming
+  20: 'The first response carries `subscription_properties`.',
+  21: 'A keepalive of zeros after 30 s neither ends nor changes the stream.',
+  22: 'A stream with `max_outstanding_messages` 1 never has two outstanding; raising it later is INVALID_ARGUMENT.',
+  23: '7 messages and 2 streams: at most 7 outstanding on each.',
+  24: '`max_outstanding_bytes` holds; a single message above it is still delivered, alone.',
+  25: 'The server closes streams with UNAVAILABLE; the subscriber continues, without an `error` event.',
+  26: 'StreamingPull on a missing subscription is NOT_FOUND, and the client emits `error`.',
+  27: 'Deleting a subscription ends its streams with NOT_FOUND, not OK.',
+  28: 'After `forceShutdown()` and a restart on the same port the subscriber reconnects by itself.',
+  29: "Raw: a stream deadline of 10 s wins over the subscription's 60 s for a client that never extends.",
+  30: 'Acks on another stream or by unary call count.',
+  31: 'Several streams share the load; a leased message is on one stream only.',
+  // Pub/Sub: redelivery
+  32: 'Without ack and extension a message is redelivered after the deadline and not before; an extension does not change the delivery attempt.',
+  33: 'A nack within 100 ms of the delivery redelivers the message at once.',
+  34: 'A stale ack id neither acks nor extends; without exactly-once the call is still OK.',
+  35: 'A second ack is OK. An ack after expiry and before redelivery may succeed.',
+  36: 'Retry policy 1 s to 4 s: gaps of 1, 2, 4, 4 s; without a policy, at once.',
+  37: 'The retry policy holds for expiry as for nacks.',
+  38: 'The delivery attempt is 0 without a dead-letter policy, and 1, 2, 3, … with one.',
+  39: 'Limit 5: five deliveries, then the dead-letter topic, with the four attributes, data, attributes and key kept; the source subscription is empty.',
+  40: 'Retention removes unacked messages (manual time).',
+  41: 'Seek to the future clears; to the past with `retain_acked_messages` replays; without it only unacked messages return.',
+  42: 'Seek to a snapshot restores what was acked and what not; a snapshot of another topic is rejected.',
+  // Pub/Sub: ordering, exactly-once, filters, push
+  43: '1,000 messages of 20 keys on 5 streams: order holds within each key.',
+  44: 'Batch mode: messages of one key may come in one response. Strict mode: one in flight per key.',
+  45: 'Nack of 2 among 1 … 5, with 3 acked: 2, 3, 4, 5 are redelivered.',
+  46: 'Other keys and messages without a key flow while one key waits out its backoff.',
+  47: 'When the head of a key is dead-lettered, the rest continues.',
+  48: 'Exactly-once: `ackWithResponse` resolves SUCCESS only after the server applied it; a stale id is an `AckError` INVALID.',
+  49: 'Exactly-once, mixed batch: the bad id is INVALID, the good ones are applied (reported OTHER as by the service, or SUCCESS after a retry in clean mode).',
+  50: 'Exactly-once: expiry makes the old ack id invalid even before redelivery; no message is redelivered after SUCCESS, over 1,000 random schedules.',
+  51: 'Exactly-once: when the first extension fails permanently, the handler is not called.',
+  52: 'The table of filters: `!=` on an absent key, precedence of NOT, AND with OR rejected, 257 B rejected; what does not match is never backlog.',
+  53: 'The push body has both spellings; 102, 200, 201, 202, 204 ack; 203, 301, 4xx, 5xx and timeouts nack; one in flight per ordering key.',
+  54: "The OIDC header of a push verifies against the emulator's keys, with the endpoint as default audience.",
+  // Firestore
+  55: 'create twice is ALREADY_EXISTS; of 100 creates of one id at once exactly one succeeds.',
+  56: 'update of a missing document is NOT_FOUND; stale `lastUpdateTime` FAILED_PRECONDITION, one above the stored version INVALID_ARGUMENT; `delete({ exists: true })` of a missing document NOT_FOUND; a plain delete of one OK.',
+  57: 'A failing write in a batch leaves nothing of the others.',
+  58: 'set replaces; with merge it keeps siblings; a nested path keeps other leaves; `FieldValue.delete` removes.',
+  59: 'An empty mask that is present keeps all fields and creates the document if it is absent.',
+  60: 'Backtick paths and dots in keys survive the round trip.',
+  61: 'increment on nothing, integer, double and at the bound; equality in arrayUnion and arrayRemove; serverTimestamp equal within a commit; results present.',
+  62: "`writeTime` is the document's `updateTime`; create time constant; a write that changes nothing keeps the update time.",
+  63: "getAll gives found and missing in the caller's order and honours the field mask.",
+  64: 'An empty query resolves with size 0; every response of RunQuery has `read_time`.',
+  65: 'status ==, dueAt <=, orderBy(dueAt), limit: the right rows, ties by name, rows without the field left out, pages without gap or repeat.',
+  66: 'in, not-in, array-contains, !=, or, collection group, select, offset, limitToLast, count.',
+  67: 'Strict index mode: a missing composite index is FAILED_PRECONDITION.',
+  68: 'The first read of a transaction returns an id (BatchGetDocuments and RunQuery); one without reads commits without; a read-only one sees a stable snapshot.',
+  69: 'Both read, then both write: both succeed, three runs, without waiting for a lock timeout.',
+  70: '50 increments of a counter at once: 50 in the end, none lost, and none failed at 5 attempts if the retries take turns.',
+  71: 'A plain write to a document that a live transaction read waits, and applies after it; after the lock timeout ABORTED.',
+  72: 'A read outside a transaction is never blocked.',
+  73: 'Write skew over two documents is prevented; an insert into a range that was queried aborts one side.',
+  74: "An error of the user's callback rolls back and releases at once; Rollback of an unknown id is OK.",
+  75: '60 s idle or 270 s in all (manual time): the commit is INVALID_ARGUMENT with "transaction has expired", and the client retries.',
+  76: 'Commit applied, then UNAVAILABLE: create() surfaces ALREADY_EXISTS, and the token identifies the write; a transactional commit repeated with its id is not applied twice.',
+  77: 'ABORTED four times, then OK: success. Five times: ABORTED to the caller.',
+  78: 'BatchWrite returns a status for each write; a document above 1 MiB and a request above 10 MiB are INVALID_ARGUMENT.',
+  79: 'A document past its TTL is read and queried until the sweep runs.',
+  // Cloud Tasks
+  80: 'A task name is ALREADY_EXISTS while the task lives and, after success, failure or delete, for the window; free again after it (manual time).',
+  81: 'GetTask of one that is gone FAILED_PRECONDITION, of an unknown one NOT_FOUND; Delete and Run of one that is gone NOT_FOUND.',
+  82: 'Queue deleted: CreateQueue under the name is FAILED_PRECONDITION for 7 d, CreateTask is rejected.',
+  83: 'A schedule in the past or absent runs now, and the time is returned; 720 h is accepted, one second more is INVALID_ARGUMENT; never earlier than the schedule.',
+  84: 'Bad names, a foreign queue, GET with a body, `relative_uri` without `/`, too large a body, a dispatch deadline of 14 s or 31 min (HTTP), a call deadline above 30 s: INVALID_ARGUMENT.',
+  85: "An App Engine request has the five queue and task headers, the User-Agent and the Content-Type; the user's own X-AppEngine-* are dropped; requests from outside lose theirs.",
+  86: 'RetryCount 0, 1, 2, …; ExecutionCount counts only responses; PreviousResponse from the second attempt on.',
+  87: "200, 204, 299 succeed; 199, 302, 404, 429, 500, 503 and timeout retry; waits 10, 20, 40, 80, 160, 240, 300 for the proto's example (manual time).",
+  88: '1, 3 and −1 attempts; both limits of `max_retry_duration`; a task that is given up disappears and its name stays taken.',
+  89: 'Pause holds, adding still works, Resume drains; RunTask ignores the pause; Purge removes what was created before it.',
+  90: 'Rate 1/s and one at a time hold; BASIC hides the body, FULL shows it; lists come in pages.',
+  91: 'Dispatching twice can be injected and is off by default.',
+  // Functions, App Engine, Redis
+  92: 'A binary CloudEvent brings id, source, subscription, ordering key and a message of attributes only to the handler.',
+  93: 'A throw is 500 and, with retry on, delivered again with backoff; with retry off acked and dropped.',
+  94: 'A handler slower than the ack deadline is called again while it runs.',
+  95: 'SIGTERM in the middle of a request leads to redelivery, not loss.',
+  96: 'SET NX PX raced by 100 has one winner; expiry frees; NX with GET returns the owner; a lost response is recovered by the token; eviction and failover (the last writes lost) can be injected.',
+  // Firestore: ids, limits, the past, Firebase
+  97: 'Numeric ids (`__id7__`, any int64 but 0) are valid for documents and sort before all others, by number; `recursiveDelete` leaves nothing.',
+  98: 'What is deleted leaves the listings at once, also while a read-only transaction still sees it.',
+  99: 'A query beyond a limit of B.10 is INVALID_ARGUMENT; one at the limit is run.',
+  100: 'Not stored: a vector in an array, one that is not 1 to 2,048 doubles without NaN, a geo point or timestamp out of range, a reference to no document.',
+  101: 'Long texts sort by their beginning alone; `in` and `array-contains-any` find neither null nor NaN; inequality fields sort by their unquoted names.',
+  102: 'Reads, queries and listings at an earlier `read_time` see that time; it is whole microseconds, at most an hour back.',
+  103: '`findNearest`: three measures, filter, threshold, distance field; other dimensions left out; at most 1,000; no limit, offset or cursor of the query.',
+  104: '`explain` names indexes and runs nothing; with `analyze` it gives the results and the billed reads.',
+  105: 'Write stream: a token for the first request, then one commit a request, in order; a rejected one ends the stream, and nothing behind it is applied.',
+  106: 'A `verify` write makes a commit depend on its precondition and changes nothing.',
+  // REST and containers
+  107: 'Pub/Sub over REST: topics and subscriptions are created, changed by a mask, listed, pulled and deleted; errors have their HTTP status.',
+  108: 'Firestore over REST: the number of segments tells a document from a collection; int64 and instants stay exact; a client with `preferRest` works.',
+  109: "Cloud Tasks over REST: the client's REST transport works on queues and tasks.",
+  110: 'The emulator listens at the address that it is given, and `GET /ready` says ready on each port.',
+  // Pub/Sub: responses, schemas, policies (raw, except 111 and the queue of 120)
+  111: 'A publisher has its id before a stream, a waiting pull or a push endpoint has the message, also with a data folder.',
+  112: 'A stream of `protocol_version` 1 gets a response to each keepalive, an older one none; the version in a later request is INVALID_ARGUMENT.',
+  113: 'A schema is created once, read, listed and deleted; the view BASIC has no definition; a malformed definition is INVALID_ARGUMENT.',
+  114: 'Revisions are committed, read as `NAME@ID`, listed newest first, rolled back and deleted; a schema has 1 to 20.',
+  115: 'A revision is INVALID_ARGUMENT unless it and the one before read each other (Avro) or differ in optional fields alone (Protocol Buffers).',
+  116: 'Avro is checked in JSON and binary: unions name their branch, no field is left out, longs have 64 bits, no byte is left over.',
+  117: 'Protocol Buffers are checked in JSON and binary; a definition has one top-level message and no import.',
+  118: 'A topic with a schema rejects a whole publish if one message fits no revision of its range; `googclient_schema*` name the newest that fits.',
+  119: 'A range outlives a deleted revision; a topic whose schema is deleted shows `_deleted-schema_` and rejects a publish with NOT_FOUND.',
+  120: 'The IAM policy of a topic, subscription, snapshot, schema or queue reads back, and is deleted with its resource; a stale etag is ABORTED.',
+  121: 'Ingestion settings of a topic are kept and changed; without a source or one of its required fields they are INVALID_ARGUMENT.',
+  122: 'NOT_FOUND begins with "Resource not found (resource=ID).", ALREADY_EXISTS with "Resource already exists in the project (resource=ID).".',
+  123: "`sum` and `average` order by their fields behind the query's own orders, so `limit` and `offset` count documents that have them; such a field behind `__name__` is INVALID_ARGUMENT.",
+  124: 'An aggregation query has at least one aggregation and unique aliases; unnamed ones are `field_1`, `field_2`, ….',
+  125: "A topic's storage policy and KMS key, and a subscription's export to BigQuery or Cloud Storage, read back.",
+  126: 'Those settings change by their masks; an empty export is none; a malformed key or export, or two ways of delivery, are INVALID_ARGUMENT.',
+};
+
+/**
+ * The conformance statements by number, which test titles carry as `G32`. They follow from
+ * `docs/internals/facts.md`.
+ */
+export const statements: ReadonlyMap<number, string> = new Map(
+  Object.entries(texts).map(([number, text]) => [
+    Number(number),
+    rewritten[Number(number)]?.text ?? text,
+  ]),
+);

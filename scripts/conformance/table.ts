@@ -12,12 +12,12 @@ export type Row = {
 
 const heading = `# Conformance
 
-The numbered statements of \`docs/internals/facts.md\`, section G, and what the embedded emulator and Google's own emulators make of the tests that
-carry their numbers. Written by \`npm run conformance\`.
+These statements test the behaviour in \`docs/internals/facts.md\`, whose sections the notes cite. A test's title has its statement's number, such as \`G32\`.
+Tests use Google's clients, unless a statement says "raw". \`npm run conformance\` writes this file from \`scripts/conformance/\` and the test results.
 
 - **embedded**: \`pass\` if every test of the statement passes.
-- **Google's emulator**: \`pass\` if every test that was put to it passes, \`differs\` if one fails as the note says, \`not applicable\` if there is
-  no test that could be put to it. Where it differs the embedded emulator follows production, for which the note names the source.
+- **Google's emulator**: \`pass\` if every applicable test passes, \`differs\` if one fails as the note says, and \`not applicable\` if no test can
+  run there. Where it differs, the embedded emulator follows production, and the note names the source.
 
 | N | statement | embedded | Google's emulator | note |
 |---|---|---|---|---|
@@ -37,7 +37,7 @@ export function noteOf(
     rewriting && `Rewritten: ${rewriting.reason}.`,
     differs.length > 0 &&
       `Google's emulator ${differs.join('; ')}. Production: ${production[number] ?? '?'}.`,
-    unasked.length > 0 && `Not put to Google's: ${unasked.join('; ')}.`,
+    unasked.length > 0 && `Not run on Google's emulator: ${unasked.join('; ')}.`,
   ]
     .filter(Boolean)
     .join(' ');

@@ -1,11 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { embeddedOnly, production } from '../../scripts/conformance/explanations.ts';
 import { callsIn, readNumberedTests } from '../../scripts/conformance/numbered-tests.ts';
-import { readStatements, rewritten } from '../../scripts/conformance/statements.ts';
+import { rewritten, statements } from '../../scripts/conformance/statements.ts';
 import { noteOf, readTable, renderTable } from '../../scripts/conformance/table.ts';
 import { nonEmpty, textOf } from './source.ts';
 
-const statements = readStatements(textOf('docs/internals/facts.md'));
 const numbers = [...statements.keys()];
 const tests = readNumberedTests();
 const table = textOf('src/emulator/CONFORMANCE.md');

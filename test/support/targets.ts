@@ -12,7 +12,7 @@ declare module 'vitest' {
   }
 }
 
-/** What a section G statement is put to: the embedded emulator, and Google's own where it runs. */
+/** Where a conformance statement is tested: the embedded emulator, and Google's own where it runs. */
 export type Target = { readonly name: 'embedded' | 'google'; readonly address: string };
 
 /**
@@ -34,7 +34,7 @@ export function googleTarget(service: 'pubsub' | 'firestore'): Target | undefine
 const differsWithinMs = 8_000;
 
 /**
- * One numbered statement of `docs/internals/facts.md` section G as one test. An exception is not
+ * One numbered statement of `src/emulator/CONFORMANCE.md` as one test. An exception is not
  * registered on Google's emulator, except that `npm run conformance` looks whether it still
  * differs.
  */
