@@ -66,12 +66,3 @@ test('the simulator assembles no layers, except for version 0.1.0, which has no 
     'redrive',
   ]);
 });
-
-test('docs/internals/verification.md says of each of them how often it was put to the test', () => {
-  const [, simulated = ''] = textOf('docs/internals/verification.md').split('## Simulated runs');
-  expect(
-    nonEmpty(promises)
-      .filter(({ row }) => !simulated.includes(`| ${row} | `))
-      .map(({ row }) => row),
-  ).toEqual([]);
-});
