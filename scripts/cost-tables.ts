@@ -1,4 +1,3 @@
-import { listPrices } from '../src/cli/plan/prices.ts';
 import { recorded } from '../src/cli/plan/recorded.ts';
 import { type Counts, headings, type Measure, nameOf, total } from '../src/cli/plan/ways.ts';
 
@@ -55,9 +54,6 @@ const summary = {
 
 /** The table cells of docs/cost.md and docs/internals/cost-model.md. */
 export const costTables: Readonly<Record<string, readonly (readonly string[])[]>> = {
-  prices: Object.entries(listPrices).flatMap(([name, price]) =>
-    typeof price === 'number' ? [[`\`${name}\``, String(price)]] : [],
-  ),
   'cost: summary': Object.entries(summary).map(([label, name]) => {
     const counts = rows.find((row) => row.name === name)?.single;
     if (!counts) throw new Error(`no counts are recorded for "${name}"`);
