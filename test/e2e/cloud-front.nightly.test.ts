@@ -41,7 +41,7 @@ async function startCloud() {
   return { emulator, front };
 }
 
-/** Those of "Roles" in docs/production.md. */
+/** Those of docs/reference/roles.md. */
 const documentedGrants: readonly Grant[] = [
   { role: 'roles/datastore.user' },
   { role: 'roles/pubsub.publisher', on: topic },

@@ -8,7 +8,7 @@ import { type HostOptions, startFreezingHost } from '../support/freezing-host/ho
 import { startNode } from '../support/node-process.ts';
 
 /**
- * The examples of docs/serverless.md, without an emulator variable, and without CPU between
+ * The serverless examples of the manual, without an emulator variable, and without CPU between
  * requests.
  */
 async function started() {

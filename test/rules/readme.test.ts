@@ -98,7 +98,7 @@ describe('docs/reference/options.md', () => {
 });
 
 test.each([
-  ['docs/*.md', 20_000, /^docs\/[^/]+\.md$/],
+  ['docs/*.md', 19_000, /^docs\/[^/]+\.md$/],
   ['docs/internals/*.md', 40_000, /^docs\/internals\/[^/]+\.md$/],
   ['DECISIONS.md', 1_500, /^DECISIONS\.md$/],
   ['bench/README.md', 1_200, /^bench\/README\.md$/],
