@@ -73,25 +73,23 @@ const calls = suffixes.map((suffix) => `call-17${suffix}`).sort();
 
 example(
   'quickstart.mjs',
-  'a burst is handled once and in order, and only reminders that were not cancelled arrive',
+  'each order of a burst is saved, and its steps are booked once and in order',
   async (deployment) => {
-    const { keys, close } = await watch(deployment, 'calls');
-    const program = startBurst(
-      deployment,
-      quickstart.code,
-      /\/\/ Deduplication.*(?=\/\/ Delays)/s,
-      /await ptk\.publish\('calls'.*cancel\('call-18'\)\);/s,
+    const program = startBurst(deployment, quickstart.code, /^const event.*delayMs.*?;$/ms);
+    const ptk = await deployment.observer();
+    const booked = async () =>
+      (await ptk.firestore.collection('ledger').get()).docs
+        .toSorted((a, b) => (a.createTime < b.createTime ? -1 : 1))
+        .map((row): string => row.get('key'));
+    const steps = suffixes.map((suffix) =>
+      ['placed', 'paid', 'reminded'].map((step) => `order-17${suffix}/${step}${suffix}`),
     );
-    await eventually(keys).toEqual(calls);
-    await expectOutput(program, [
-      ...suffixes.flatMap((suffix) => [
-        ['order { total: 20 }'],
-        [`order { step: 'paid${suffix}' }`, `order { step: 'packed${suffix}' }`],
-        [`call 18${suffix} cancelled`],
-      ]),
-      ["reminder { call: 'customer 17' }"],
-    ]);
-    await close();
+    await eventually(async () => (await booked()).length).toBeGreaterThanOrEqual(
+      steps.flat().length,
+    );
+    expectInterleaved(await program.finish(), quickstart.output);
+    expectInterleaved(await booked(), steps);
+    expect(Object.keys(await documentsOf(ptk, 'orders'))).toHaveLength(suffixes.length);
   },
 );
 

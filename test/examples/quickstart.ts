@@ -2,7 +2,6 @@ import { textOf } from '../rules/source.ts';
 
 const [, code = '', shown = ''] =
   /```js\n(.*?)```\s+It prints\s+```text\n(.*?)\n```/s.exec(textOf('README.md')) ?? [];
-const [order = '', paid = '', packed = '', ...delays] = shown.split('\n');
 
 /** The README's program, and its output as lists whose lines have an order. */
-export const quickstart = { code, output: [[order], [paid, packed], delays] };
+export const quickstart = { code, output: [shown.split('\n')] };

@@ -1,7 +1,8 @@
 import { spawnSync } from 'node:child_process';
-import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
+import { copyFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
+import { quickstart } from '../examples/quickstart.ts';
 import { type End, installed, root } from './installed.ts';
 
 const programs = join(import.meta.dirname, 'programs');
@@ -36,11 +37,7 @@ describe.each(tried)('installed beside the %s of Google’s clients that it allo
   });
 
   test('the first program of the README says what the README says', () => {
-    const [, printed] =
-      /It prints\n+```text\n([\s\S]*?)\n```/.exec(readFileSync(join(root, 'README.md'), 'utf8')) ??
-      [];
-    // Only the lines of one stream have an order, which test/examples/ checks.
-    expect(run(folder, 'quickstart.mjs').split('\n').sort()).toEqual(printed?.split('\n').sort());
+    expect(run(folder, 'quickstart.mjs').split('\n')).toEqual(quickstart.output.flat());
   });
 
   test('it is required by CommonJS, with the classes that an import gives', () => {

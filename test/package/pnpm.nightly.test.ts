@@ -2,6 +2,7 @@ import { copyFileSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, inject, onTestFinished, test } from 'vitest';
 import { run as start } from '../../demo/processes.ts';
+import { quickstart } from '../examples/quickstart.ts';
 import { dropSchemas } from '../support/postgres-schemas.ts';
 import { newSchema } from '../support/postgres-stores.ts';
 import { hangMs } from '../support/until.ts';
@@ -46,7 +47,7 @@ test('the project can import only the packages that it has added', () => {
 });
 
 test('the quickstart runs', async () => {
-  expect(await example('quickstart.mjs')).toMatch(/reminder \{ call: 'customer 17' \}\n$/);
+  expect(await example('quickstart.mjs')).toBe(`${quickstart.output.flat().join('\n')}\n`);
 });
 
 test('the example on the emulator and PGlite runs', async () => {

@@ -3,6 +3,7 @@ import { copyFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, expect, inject, test } from 'vitest';
+import { quickstart } from '../examples/quickstart.ts';
 import { dropSchemas } from '../support/postgres-schemas.ts';
 import { newSchema } from '../support/postgres-stores.ts';
 import { installed, root } from './installed.ts';
@@ -38,7 +39,7 @@ test('without pg, the first program of the README and the example on PGlite run'
     run(folder, 'quickstart.mjs'),
     run(folder, 'postgres.mjs'),
   ]);
-  expect(first).toMatch(/reminder \{ call: 'customer 17' \}$/);
+  expect(first.split('\n')).toEqual(quickstart.output.flat());
   expect(onPGlite).toBe('order-17 placed\norder-17 paid\norder-17 reminded');
 });
 
