@@ -30,16 +30,25 @@ function linkReadmes(markdown: MarkdownRenderer): void {
   });
 }
 
+const styles = `
+.vp-doc table :is(th, td) { padding: 6px 8px; vertical-align: top }
+@media (min-width: 960px) {
+  .vp-doc td:last-child code { overflow-wrap: anywhere }
+  /* Examples have up to 100 columns. Longer lines wrap. */
+  :root { --vp-layout-max-width: 1560px; --vp-code-font-size: 0.82em }
+  #VPContent .has-aside .content-container { max-width: 880px }
+  #VPContent div[class*='language-'] code { white-space: pre-wrap }
+}
+/* On a phone, tables of two columns fit, and wider ones scroll. */
+@media (max-width: 959px) {
+  .vp-doc table:not(:has(th:nth-child(3))) code { overflow-wrap: anywhere }
+}`;
+
 export default defineConfig({
   title: name,
   description,
   head: [
-    ['style', {}, '.vp-doc table :is(th, td) { padding: 6px 8px; vertical-align: top }'],
-    [
-      'style',
-      {},
-      '@media (min-width: 960px) { .vp-doc td:last-child code { overflow-wrap: anywhere } }',
-    ],
+    ['style', {}, styles],
     [
       'link',
       {
