@@ -1,0 +1,45 @@
+import { serve } from '@hono/node-server';
+import { Hono } from 'hono';
+import pg from 'pg';
+import { connect } from 'pubsub-toolkit';
+import { postgres } from 'pubsub-toolkit/postgres';
+
+// Takes orders. Each order and its message commit together, through the outbox.
+
+const { DATABASE_URL, DATABASE_SCHEMA, HOST, PORT } = process.env;
+const pool = new pg.Pool({ connectionString: DATABASE_URL, query_timeout: 30_000 });
+// Without a listener, a lost connection crashes the process.
+pool.on('connect', (client) => client.on('error', (error) => console.error(error.message)));
+const ptk = await connect({ database: postgres(pool, { schema: DATABASE_SCHEMA }) });
+
+const app = new Hono();
+
+// The client chooses a random id, and repeats the request until it succeeds.
+app.put('/orders/:id', async (c) => {
+  const id = c.req.param('id');
+  const { customer, cents } = await c.req.json().catch(() => ({}));
+  if (!/^[\w-]+$/.test(customer ?? '') || !Number.isInteger(cents) || cents <= 0)
+    return c.text('An order needs a customer id and a positive number of cents.', 400);
+
+  await ptk.transaction(async (transaction) => {
+    const { rowCount } = await transaction.query(
+      'INSERT INTO orders (id, customer, cents) VALUES ($1, $2, $3) ON CONFLICT DO NOTHING',
+      [id, customer, cents],
+    );
+    if (rowCount === 0) return;
+    // One stream per customer: their orders are charged and shipped in sequence.
+    const message = { key: `${id}/placed`, stream: customer, json: { id, customer, cents } };
+    await ptk.publish('orders', message, { transaction });
+  });
+  return c.body(null, 204);
+});
+
+// Cloud Scheduler calls this, to publish what a crashed instance left in the outbox.
+app.post('/work', (c) => ptk.work.fetch(c.req.raw));
+
+const server = serve({ fetch: app.fetch, port: Number(PORT), hostname: HOST });
+process.once('SIGTERM', async () => {
+  await new Promise((closed) => server.close(closed));
+  await ptk.close();
+  await pool.end();
+});

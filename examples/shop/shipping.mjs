@@ -1,0 +1,52 @@
+import { serve } from '@hono/node-server';
+import { Hono } from 'hono';
+import { connect } from 'pubsub-toolkit';
+
+// Ships each paid order to a pickup point, and reminds customers who do not collect their parcel.
+
+const { HOST, PORT, REMINDER_DELAY_MS = 3 * 86_400_000 } = process.env;
+const ptk = await connect();
+const db = ptk.firestore;
+
+async function ship(message, { transaction, send }) {
+  const { id, customer } = message.json();
+  const history = await transaction.get(db.doc(`customers/${customer}`));
+  transaction.set(history.ref, { parcels: [...(history.get('parcels') ?? []), id] });
+  transaction.set(db.doc(`parcels/${id}`), { customer, shippedAtMs: Date.now() });
+  await send({
+    topic: 'reminders',
+    key: `${id}/reminder`,
+    id: `reminders/${id}`,
+    delayMs: Number(REMINDER_DELAY_MS),
+    json: { id, customer },
+  });
+}
+
+// A mailer would send the documents of this collection.
+const remind = (message, { transaction }) =>
+  transaction.create(db.collection('mails').doc(), { ...message.json(), sentAtMs: Date.now() });
+
+// Another instance takes over this soon after a crash.
+const lease = { leaseMs: 10_000 };
+const options = { transaction: true, retry: {}, dedup: lease, fifo: lease };
+const shipping = await ptk.receive('shipping', ship, { topic: 'payments', ...options });
+const reminders = await ptk.receive('reminders', remind, { topic: 'reminders', ...options });
+
+const app = new Hono();
+app.put('/parcels/:id/collected', async (c) => {
+  const parcel = await db.doc(`parcels/${c.req.param('id')}`).get();
+  if (!parcel.exists) return c.notFound();
+  const reminder = await ptk.delays.cancel(`reminders/${parcel.id}`); // cancelled or tooLate
+  await parcel.ref.update({ isCollected: true, reminder });
+  return c.body(null, 204);
+});
+app.post('/pubsub/shipping', (c) => shipping.fetch(c.req.raw));
+app.post('/pubsub/reminders', (c) => reminders.fetch(c.req.raw));
+app.post('/tasks/release', (c) => ptk.release.fetch(c.req.raw)); // Cloud Tasks, when a reminder is due
+app.post('/work', (c) => ptk.work.fetch(c.req.raw)); // Cloud Scheduler
+
+const server = serve({ fetch: app.fetch, port: Number(PORT), hostname: HOST });
+process.once('SIGTERM', async () => {
+  await new Promise((closed) => server.close(closed));
+  await ptk.close();
+});
