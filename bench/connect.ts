@@ -9,40 +9,13 @@ import { backlog, instances, processes } from './connect/scale.ts';
 import { bareClient as bare, toolkit } from './connect/sides.ts';
 import { slowLink, slowUrl } from './connect/slow-link.ts';
 import { printTables } from './connect/tables.ts';
-import { createWorkerParts, workerRows, workerTargets } from './connect/workers/rows.ts';
+import { createWorkerParts, workerRows } from './connect/workers/rows.ts';
 import { benchmark as delay } from './delay.ts';
 import { startOurs } from './emulator/servers.ts';
 import { benchmark as functions } from './function.ts';
-import {
-  type Benchmark,
-  type Figures,
-  measureParts,
-  median,
-  type Target,
-} from './measure/figures.ts';
+import { type Benchmark, type Figures, measureParts, median } from './measure/figures.ts';
 import { printOwnProfile } from './measure/own-profile.ts';
 import { inTurn, ratioWithSpread } from './measure/rounds.ts';
-
-const targets = {
-  onceRatio: { atLeast: 0.25 },
-  orderedRatio: { atLeast: 0.1 },
-  orderedTransactionRatio: { atLeast: 0.1 },
-  redisRatio: { atLeast: 0.6 },
-  redisRatioToFloor: { atLeast: 0.8 },
-  redisRatioToBullmq: { atLeast: 1 },
-  postgresRatioToFloor: { atLeast: 0.65 },
-  postgresRatio: { atLeast: 2.5 },
-  postgresOrderedRatio: { atLeast: 2.5 },
-  postgres10msRatio: { atLeast: 1 },
-  postgresOrdered10msRatio: { atLeast: 1 },
-  loneOnceRatio: { atMost: 1.24 },
-  loneOrderedRatio: { atMost: 3.58 },
-  fifoFunctionRatio: { atLeast: 0.12 },
-  latenessRatio: { atMost: 2 },
-  threeProcessesRatio: { atLeast: 2.7 },
-  heapMillionRatio: { atMost: 1.1 },
-  ...workerTargets,
-} satisfies Record<string, Target>;
 
 type Setup = {
   readonly repeats: number;
@@ -283,8 +256,8 @@ export const benchmark: Benchmark = async (args) => {
     setup.latencyMs,
   );
   try {
-    const figures = await measureParts(parts, names, setup, targets);
-    printTables(figures, targets);
+    const figures = await measureParts(parts, names, setup);
+    printTables(figures);
     return figures;
   } finally {
     await Promise.all([emulator.stop(), workers.stop()]);

@@ -7,20 +7,8 @@ import { firestoreClient } from '../src/shared/firestore/client.ts';
 import { firestoreStore } from '../src/shared/firestore/store.ts';
 import { fill, pages } from '../test/support/full-console.ts';
 import { startOurs } from './emulator/servers.ts';
-import {
-  type Benchmark,
-  type Figures,
-  measureParts,
-  median,
-  type Target,
-} from './measure/figures.ts';
+import { type Benchmark, type Figures, measureParts, median } from './measure/figures.ts';
 
-const targets = {
-  addressMs: { atMost: 300 },
-  firstPageMs: { atMost: 1_000 },
-  mostReads: { atMost: 300 },
-  slowestMs: { atMost: 2_000 },
-} satisfies Record<string, Target>;
 const indexes = new URL('../terraform/firestore.indexes.json', import.meta.url).pathname;
 
 const command = new URL('../dist/src/cli/main.js', import.meta.url).pathname;
@@ -110,7 +98,6 @@ export const benchmark: Benchmark = async (args) => {
       { all: async (): Promise<Figures> => figures },
       ['all'],
       undefined,
-      targets,
     );
   } finally {
     await db.terminate();

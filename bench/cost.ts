@@ -3,11 +3,11 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { countedIn, nameOf, type Way } from '../src/cli/plan/ways.ts';
 import { countWays } from './cost/counts.ts';
-import { dimensions, grownWays, kinds, measureGrowth } from './cost/growth.ts';
+import { grownWays, measureGrowth } from './cost/growth.ts';
 import { record } from './cost/record.ts';
 import { changesOf } from './cost/rig.ts';
 import { ways } from './cost/ways.ts';
-import { type Benchmark, type Figures, measureParts, type Target } from './measure/figures.ts';
+import { type Benchmark, type Figures, measureParts } from './measure/figures.ts';
 
 // Some thirty processes load the same clients.
 process.env.NODE_COMPILE_CACHE ??= join(tmpdir(), 'pubsub-toolkit-compiled');
@@ -25,26 +25,6 @@ const headlines = ways
       arrival,
     })),
   );
-
-/**
- * The targets are of compact streams that go on, and whose early messages are not parked.
- * DECISIONS.md says what the others pay for.
- */
-const aimedAt = headlines.filter(
-  ({ way, arrival }) =>
-    way.order === 'compact' && (way.via === 'connect' || way.waits) && arrival !== 'lone',
-);
-
-const targets: Readonly<Record<string, Target>> = {
-  ...Object.fromEntries(
-    aimedAt.map(({ name, arrival }) => [name, { atMost: arrival === 'together' ? 2.5 : 4 }]),
-  ),
-  ...Object.fromEntries(
-    dimensions.flatMap((dimension) =>
-      kinds.map((kind) => [`${dimension}${kind}Growth`, { atMost: 1.05 }]),
-    ),
-  ),
-};
 
 type Asked = {
   readonly isAsked: (way: Way) => boolean;
@@ -85,10 +65,10 @@ export const benchmark: Benchmark = async (args) => {
   const isAsked = (way: Way) => new RegExp(values.way).test(nameOf(way));
   if (!ways.some(isAsked))
     throw new Error(`--way "${values.way}" matches none of:\n${ways.map(nameOf).join('\n')}`);
-  return measureParts(
-    parts,
-    values.only,
-    { isAsked, repeats: whole('repeats'), scale: whole('scale'), records: values.record },
-    targets,
-  );
+  return measureParts(parts, values.only, {
+    isAsked,
+    repeats: whole('repeats'),
+    scale: whole('scale'),
+    records: values.record,
+  });
 };

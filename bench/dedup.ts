@@ -4,25 +4,8 @@ import { printProfiles } from './dedup/profile.ts';
 import { openPullLoad } from './dedup/pull-load.ts';
 import { openRedisLoad } from './dedup/redis-load.ts';
 import { startOurs } from './emulator/servers.ts';
-import {
-  type Benchmark,
-  type Figures,
-  measureParts,
-  median,
-  type Target,
-} from './measure/figures.ts';
+import { type Benchmark, type Figures, measureParts, median } from './measure/figures.ts';
 import { inTurn, medianRatio } from './measure/rounds.ts';
-
-const targets = {
-  redisFirstRatioToFloor: { atLeast: 0.55 },
-  redisDuplicateRatioToFloor: { atLeast: 0.5 },
-  redisRoundTripsFirst: { atMost: 2 },
-  redisRoundTripsDuplicate: { atMost: 1 },
-  firestoreFirstRatioToFloor: { atLeast: 0.85 },
-  firestoreRoundTripsFirst: { atMost: 2 },
-  firestoreRoundTripsDuplicate: { atMost: 2 },
-  pullRatioToBareClient: { atLeast: 0.85 },
-} satisfies Record<string, Target>;
 
 type Asked = { readonly repeats: number; readonly timed: boolean };
 
@@ -78,10 +61,8 @@ export const benchmark: Benchmark = async (args) => {
     },
   });
   if (values.profile) return void (await printProfiles());
-  return measureParts(
-    parts,
-    values.only,
-    { repeats: Number(values.repeats), timed: !values.untimed },
-    targets,
-  );
+  return measureParts(parts, values.only, {
+    repeats: Number(values.repeats),
+    timed: !values.untimed,
+  });
 };

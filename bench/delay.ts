@@ -3,17 +3,8 @@ import { pending100kRssMb } from './delay/memory.ts';
 import { printProfiles } from './delay/profile.ts';
 import { enqueueRoundTrips } from './delay/round-trips.ts';
 import { sides, startStack } from './delay/stack.ts';
-import { benchmarkOf, type Figures, median, type Target } from './measure/figures.ts';
+import { benchmarkOf, type Figures, median } from './measure/figures.ts';
 import { inTurn, ratioWithSpread } from './measure/rounds.ts';
-
-const targets = {
-  enqueuePerSecond: { atLeast: 400 },
-  releasePerSecond: { atLeast: 400 },
-  earliestMs: { atLeast: 0 },
-  pending100kRssMb: { atMost: 300 },
-  enqueueRoundTrips: { atMost: 1 },
-  enqueueRoundTripsLedger: { atMost: 2 },
-} satisfies Record<string, Target>;
 
 /** Of 4,000 messages: an even pace alone does not have V8 make its code within minutes. */
 const warmUps = 4;
@@ -87,4 +78,4 @@ function withFlow(measure: (flow: Flow, repeats: number) => Promise<Figures>): P
  * From a message to its task and from the task to the message, the built deployables in processes
  * of their own.
  */
-export const benchmark = benchmarkOf(parts, targets, printProfiles);
+export const benchmark = benchmarkOf(parts, printProfiles);

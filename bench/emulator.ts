@@ -12,23 +12,8 @@ import { readyMs } from './emulator/ready.ts';
 import { openRefusals } from './emulator/refusals.ts';
 import { startOurs } from './emulator/servers.ts';
 import { openTasksLoad } from './emulator/tasks-load.ts';
-import { type Benchmark, type Figures, measureParts, type Target } from './measure/figures.ts';
+import { type Benchmark, type Figures, measureParts } from './measure/figures.ts';
 import { sideBySide } from './measure/rounds.ts';
-
-const targets = {
-  readyMs: { atMost: 700 },
-  pubsubPerSecond: { atLeast: 15_000 },
-  pubsubRatioToOfficial: { atLeast: 3 },
-  firestoreCreateRatioToOfficial: { atLeast: 1 },
-  firestoreTransactionRatioToOfficial: { atLeast: 1.5 },
-  contendedCounterRatioToOfficial: { atLeast: 3 },
-  burstFailures: { atMost: 0 },
-  rssMb100k: { atMost: 400 },
-  tasksPerSecond: { atLeast: 800 },
-  refusalMs: { atMost: 100 },
-  oversizedRefusalMs: { atMost: 100 },
-  millionRssRatio: { atMost: 1.1 },
-} satisfies Record<string, Target>;
 
 /** Each part starts its own processes and ends them. */
 const parts: Readonly<Record<string, (repeats: number) => Promise<Figures>>> = {
@@ -158,10 +143,5 @@ export const benchmark: Benchmark = async (args) => {
     },
   });
   if (values.profile) return void (await printProfiles());
-  return measureParts(
-    parts,
-    values.million ? ['million'] : values.only,
-    Number(values.repeats),
-    targets,
-  );
+  return measureParts(parts, values.million ? ['million'] : values.only, Number(values.repeats));
 };

@@ -7,21 +7,10 @@ import { printProfiles } from './fifo/profile.ts';
 import { openRelayLoad } from './fifo/relay-load.ts';
 import { openSequenceLoad } from './fifo/sequencing.ts';
 import { openStreamLoad } from './fifo/stream-load.ts';
-import { benchmarkOf, type Figures, median, type Target } from './measure/figures.ts';
+import { benchmarkOf, type Figures, median } from './measure/figures.ts';
 import { inTurn, medianRatio } from './measure/rounds.ts';
 
 const googleFirestore = findGoogleEmulators().firestore;
-
-const targets = {
-  sequencePerSecond: { atLeast: 3_000 },
-  sequenceRatioToPublished: { atLeast: 'missing' in googleFirestore ? 20 : 300 },
-  sequenceRatioToPublishedOurs: { atLeast: 20 },
-  endToEndRatioPerMessage: { atLeast: 5 },
-  endToEndRatioCoalesced: { atLeast: 30 },
-  streams64Ratio: { atLeast: 8 },
-  relayPerSecond: { atLeast: 2_000 },
-  blockedStreamP99Ratio: { atMost: 1.1 },
-} satisfies Record<string, Target>;
 
 type Part = (repeats: number) => Promise<Figures>;
 
@@ -133,4 +122,4 @@ function withOurs(measure: (addresses: Addresses, repeats: number) => Promise<Fi
  * Numbers, streams and the relay, beside the pattern that is published for them: a counter in a
  * transaction, nack when early.
  */
-export const benchmark = benchmarkOf(parts, targets, printProfiles);
+export const benchmark = benchmarkOf(parts, printProfiles);

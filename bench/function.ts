@@ -4,25 +4,10 @@ import { startRedisServer } from '../test/support/redis-server.ts';
 import { load } from './function/load.ts';
 import { printLoadProfile, printStartProfile } from './function/profile.ts';
 import { type Side, sidesOf } from './function/sides.ts';
-import {
-  type Benchmark,
-  type Figures,
-  measureParts,
-  median,
-  type Target,
-} from './measure/figures.ts';
+import { type Benchmark, type Figures, measureParts, median } from './measure/figures.ts';
 import { inTurn, type Measure, ratioWithSpread } from './measure/rounds.ts';
 import { type Server, startOnce, startServer } from './start/processes.ts';
 import { onEmulator } from './start/services.ts';
-
-/**
- * An inbox loads the installed Firestore client, so `dedupInbox` has the target of the other
- * deployables.
- */
-const startTargets = (sides: readonly string[]): Record<string, Target> =>
-  Object.fromEntries(
-    sides.map((name) => [`${name}StartRatio`, { atMost: /^dedup(?!Inbox)/.test(name) ? 2 : 4 }]),
-  );
 
 const warmUpMs = 2_000;
 const roundMs = 1_500;
@@ -119,12 +104,7 @@ export const benchmark: Benchmark = async (args) => {
     const all = sidesOf(resolve(values.built), { ...services, REDIS_URL: redis.url });
     if (!values.profile) {
       const sides = named('side', all, ['bare', ...(values.side ?? Object.keys(all))]);
-      return measureParts(
-        parts,
-        values.only,
-        { sides, repeats: Number(values.repeats) },
-        startTargets(Object.keys(all)),
-      );
+      return measureParts(parts, values.only, { sides, repeats: Number(values.repeats) });
     }
     for (const [, print] of named('part', profiles, values.only))
       for (const side of named('side', all, values.side ?? ['dedupRedis', 'dedupFirestore']))

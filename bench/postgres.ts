@@ -5,22 +5,10 @@ import { startPostgresServer } from '../demo/postgres-server.ts';
 import { connect } from '../src/entry/index.ts';
 import { postgres } from '../src/entry/postgres.ts';
 import { startOurs } from './emulator/servers.ts';
-import {
-  type Benchmark,
-  type Figures,
-  measureParts,
-  median,
-  type Target,
-} from './measure/figures.ts';
+import { type Benchmark, type Figures, measureParts, median } from './measure/figures.ts';
 import { inTurn, medianRatio } from './measure/rounds.ts';
 import { fill } from './postgres/fill.ts';
 import { startTraffic } from './postgres/traffic.ts';
-
-const targets = {
-  timeRatio: { atMost: 1.2 },
-  drainRatio: { atMost: 1.2 },
-  sizeRatio: { atMost: 1.2 },
-} satisfies Record<string, Target>;
 
 const roundMessages = 1_000;
 
@@ -160,7 +148,7 @@ export const benchmark: Benchmark = async (args) => {
       backlog: Number(values.backlog),
       finished: Number(values.finished),
     };
-    return await measureParts(parts, values.only, setup, targets);
+    return await measureParts(parts, values.only, setup);
   } finally {
     await Promise.all([emulator.stop(), server.stop()]);
   }

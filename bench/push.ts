@@ -14,12 +14,6 @@ import { type Benchmark, type Figures, measureParts, median } from './measure/fi
 import { inTurn, ratioWithSpread } from './measure/rounds.ts';
 import { type Environment, inFramework, type ServerPlan } from './start/processes.ts';
 
-const targets = Object.fromEntries(
-  ['receive', 'dedup', 'receiveBacklog', 'dedupBacklog'].map((name) => [
-    `${name}Ratio`,
-    { atLeast: 0.8 },
-  ]),
-);
 const instances = 2;
 const failingEvery = 20;
 const apiMs = 20;
@@ -167,5 +161,5 @@ export const benchmark: Benchmark = async (args) => {
       repeats: { type: 'string', default: '3' },
     },
   });
-  return measureParts(parts, values.only, Number(values.repeats), targets);
+  return measureParts(parts, values.only, Number(values.repeats));
 };

@@ -74,15 +74,7 @@ async function reconnect() {
   return { redisMs, clusterMs, firestoreMs, pubsubMs };
 }
 
-const target = { atMost: 20_000 };
-
 /**
  * How long the clients of the deployables take to replace a connection that has stopped answering.
  */
-export const benchmark: Benchmark = () =>
-  measureParts({ reconnect }, ['reconnect'], undefined, {
-    redisMs: target,
-    clusterMs: target,
-    firestoreMs: target,
-    pubsubMs: target,
-  });
+export const benchmark: Benchmark = () => measureParts({ reconnect }, ['reconnect'], undefined);

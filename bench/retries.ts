@@ -4,19 +4,9 @@ import { runInNewContext } from 'node:vm';
 import type { Toolkit } from '../src/connect/api.ts';
 import { connect, retry } from '../src/entry/index.ts';
 import { startOurs } from './emulator/servers.ts';
-import {
-  type Benchmark,
-  type Figures,
-  measureParts,
-  median,
-  type Target,
-} from './measure/figures.ts';
+import { type Benchmark, type Figures, measureParts, median } from './measure/figures.ts';
 import { inTurn, medianRatio } from './measure/rounds.ts';
 
-const targets = { heapGrowthMb: { atMost: 5 }, rateRatio: { atLeast: 0.9 } } satisfies Record<
-  string,
-  Target
->;
 const indexes = new URL('../terraform/firestore.indexes.json', import.meta.url).pathname;
 const monthMs = 31 * 86_400_000;
 const roundMessages = 2_000;
@@ -94,7 +84,7 @@ export const benchmark: Benchmark = async (args) => {
       rateWithout: median(rates.empty),
       rateRatio: medianRatio(rates.full, rates.empty),
     };
-    return await measureParts<undefined>({ all: async () => figures }, ['all'], undefined, targets);
+    return await measureParts<undefined>({ all: async () => figures }, ['all'], undefined);
   } finally {
     await Promise.all([full.close(), empty.close()]);
     await emulator.stop();

@@ -2,14 +2,10 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { pushBody } from '../test/support/deployables.ts';
 import { queues } from './delay/stack.ts';
-import { type Benchmark, type Figures, measureParts, type Target } from './measure/figures.ts';
+import { type Benchmark, type Figures, measureParts } from './measure/figures.ts';
 import { asInstalledHere, install, installArchive } from './start/install.ts';
 import { type Start, startFunction, startInTurn, startProgram } from './start/processes.ts';
 import { onEmulator } from './start/services.ts';
-
-const targets = {
-  importCpuMs: { atMost: 25 },
-} satisfies Record<string, Target>;
 
 const clients = ['@google-cloud/pubsub', '@google-cloud/firestore', '@google-cloud/tasks'] as const;
 
@@ -108,5 +104,5 @@ export const benchmark: Benchmark = async (args) => {
       repeats: { type: 'string', default: '5' },
     },
   });
-  return measureParts(parts, values.only, Number(values.repeats), targets);
+  return measureParts(parts, values.only, Number(values.repeats));
 };

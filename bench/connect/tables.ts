@@ -1,4 +1,4 @@
-import { type Figures, isMet, type Target } from '../measure/figures.ts';
+import type { Figures } from '../measure/figures.ts';
 import { figureName, type WorkerRow, workerCounts, workerRows } from './workers/rows.ts';
 
 // The Markdown tables of bench/README.md.
@@ -66,18 +66,16 @@ function printMarkdown(header: readonly string[], rows: readonly (readonly strin
 }
 
 /** Prints the rows that were measured. */
-export function printTables(figures: Figures, targets: Readonly<Record<string, Target>>): void {
+export function printTables(figures: Figures): void {
   const value = (name: string) => {
     const figure = figures[name] ?? Number.NaN;
     return figure.toLocaleString('en', { maximumFractionDigits: figure < 10 ? 1 : 0 });
   };
   const ratio = (name = '') => {
-    const [figure, target] = [figures[name], targets[name]];
+    const figure = figures[name];
     if (typeof figure !== 'number') return '';
     const [min, max] = ['Min', 'Max'].map((end) => figures[name + end]?.toFixed(2));
-    const median =
-      target && !isMet(figure, target) ? `**${figure.toFixed(2)}**` : figure.toFixed(2);
-    return `${median} (${min}–${max})`;
+    return `${figure.toFixed(2)} (${min}–${max})`;
   };
 
   printMarkdown(

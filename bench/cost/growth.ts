@@ -12,7 +12,7 @@ export const grownWays: readonly Way[] = [
 ];
 
 /** `backlog`: messages of each stream. `size`: bytes of each. */
-export const dimensions = ['backlog', 'streams', 'size'] as const;
+const dimensions = ['backlog', 'streams', 'size'] as const;
 export type Load = Readonly<Record<(typeof dimensions)[number], number>>;
 const baseOf = ({ order }: Way, scale: number): Load =>
   order
@@ -25,7 +25,7 @@ const factor = 10;
  * leaves on the heap.
  */
 const floors = { Cost: 20, Memory: 1 };
-export const kinds = ['Cost', 'Memory'] as const;
+const kinds = ['Cost', 'Memory'] as const;
 export type Measured = Readonly<Record<(typeof kinds)[number], Counts>>;
 
 /**

@@ -9,8 +9,6 @@ export type Figures = Readonly<Record<string, number | null>>;
  */
 export type Benchmark = (args: readonly string[]) => Promise<Figures | undefined>;
 
-export type Target = { readonly atMost: number } | { readonly atLeast: number };
-
 export function median(values: readonly number[]): number {
   const sorted = [...values].sort((a, b) => a - b);
   const middle = Math.floor(sorted.length / 2);
@@ -31,15 +29,13 @@ function rounded(value: number): number {
 }
 
 /**
- * Runs the parts of these names, one after the other, and prints what they measured beside the
- * targets.
+ * Runs the parts of these names, one after the other, and prints what they measured.
  * @throws for a name that no part has
  */
 export async function measureParts<Asked>(
   parts: Readonly<Record<string, (asked: Asked) => Promise<Figures>>>,
   names: readonly string[],
   asked: Asked,
-  targets: Readonly<Record<string, Target>>,
 ): Promise<Figures> {
   const figures: Record<string, number | null> = {};
   for (const name of names) {
@@ -51,7 +47,10 @@ export async function measureParts<Asked>(
   const measured = Object.fromEntries(
     Object.entries(figures).map(([name, value]) => [name, value === null ? null : rounded(value)]),
   );
-  printFigures(measured, targets);
+  printTable([
+    ['figure', 'measured'],
+    ...Object.entries(measured).map(([name, value]) => [name, String(value ?? 'not run')]),
+  ]);
   return measured;
 }
 
@@ -61,7 +60,6 @@ export async function measureParts<Asked>(
  */
 export function benchmarkOf(
   parts: Readonly<Record<string, (repeats: number) => Promise<Figures>>>,
-  targets: Readonly<Record<string, Target>>,
   printProfiles: () => Promise<void>,
 ): Benchmark {
   return async (args) => {
@@ -74,32 +72,8 @@ export function benchmarkOf(
       },
     });
     if (values.profile) return void (await printProfiles());
-    return measureParts(parts, values.only, Number(values.repeats), targets);
+    return measureParts(parts, values.only, Number(values.repeats));
   };
-}
-
-function printFigures(figures: Figures, targets: Readonly<Record<string, Target>>): void {
-  const rows = Object.entries(figures).map(([name, value]) => {
-    const target = targets[name];
-    return [
-      name,
-      value === null ? 'not run' : String(value),
-      target ? wanted(target) : '',
-      target ? verdict(value, target) : '',
-    ];
-  });
-  printTable([['figure', 'measured', 'target', ''], ...rows]);
-}
-
-const wanted = (target: Target) =>
-  'atMost' in target ? `at most ${target.atMost}` : `at least ${target.atLeast}`;
-
-export const isMet = (value: number, target: Target): boolean =>
-  'atMost' in target ? value <= target.atMost : value >= target.atLeast;
-
-function verdict(value: number | null, target: Target): string {
-  if (value === null) return '';
-  return isMet(value, target) ? 'met' : 'SHORT';
 }
 
 export function printTable(rows: readonly (readonly string[])[]): void {

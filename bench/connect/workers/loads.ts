@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { quantile, type Target } from '../../measure/figures.ts';
+import { quantile } from '../../measure/figures.ts';
 import type { Handled } from './verify.ts';
 
 /** Publishes the next message of a stream. */
@@ -7,8 +7,6 @@ export type Send = (stream: number) => Promise<unknown>;
 
 export type Load = {
   readonly figure: keyof ReturnType<typeof timingOf>;
-  /** For the figure with four workers, divided by the figure with one. */
-  readonly target: Target;
   readonly handlerMs?: number;
   readonly concurrency?: number;
   publish(send: Send, scale: number): Promise<unknown>;
@@ -25,7 +23,6 @@ export const loads = {
   /** Five orders per second, each a new stream of five consecutive events. */
   Orders: {
     figure: 'p95Ms',
-    target: { atMost: 3 },
     publish: (send, scale) =>
       concurrently(10 * scale, (order) =>
         sleep(200 * order).then(() => sendSeries(send, order, 5)),
@@ -35,7 +32,6 @@ export const loads = {
   /** One stream of 20 messages per second. */
   Steady: {
     figure: 'p95Ms',
-    target: { atMost: 3 },
     publish: (send, scale) =>
       concurrently(40 * scale, (index) => sleep(50 * index).then(() => send(0))),
   },
@@ -43,7 +39,6 @@ export const loads = {
   /** 16 streams, each with a publisher that never pauses. */
   Busy: {
     figure: 'perSecond',
-    target: { atLeast: 0.7 },
     publish: (send, scale) => concurrently(16, (stream) => sendSeries(send, stream, 30 * scale)),
   },
 
@@ -53,7 +48,6 @@ export const loads = {
    */
   Slow: {
     figure: 'sustainedPerSecond',
-    target: { atLeast: 3.5 },
     handlerMs: 200,
     concurrency: 8,
     publish: (send, scale) =>

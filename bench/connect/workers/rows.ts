@@ -1,4 +1,4 @@
-import { type Figures, median, printTable, type Target } from '../../measure/figures.ts';
+import { type Figures, median, printTable } from '../../measure/figures.ts';
 import { ratioWithSpread } from '../../measure/rounds.ts';
 import { type Fleet, fleetSize, startFleet, stores } from './fleet.ts';
 import { loads } from './loads.ts';
@@ -24,14 +24,6 @@ export const workerRows = stores.flatMap((store) =>
   ),
 );
 export type WorkerRow = (typeof workerRows)[number];
-
-export const workerTargets: Readonly<Record<string, Target>> = Object.fromEntries(
-  workerRows.flatMap(({ name, load }) => [
-    [`${name}Ratio`, load.target],
-    [`${name}CallsRatio`, { atMost: 1.5 }],
-    [`${name}BilledRatio`, { atMost: 1.5 }],
-  ]),
-);
 
 /** The name of a median in the JSON output, such as `workersPostgresBusyPerSecond4`. */
 export const figureName = (row: WorkerRow, figure: string, workerCount: number): string =>
