@@ -15,7 +15,11 @@ export type Applied = {
   close(): Promise<void>;
 };
 
-type Options = Pick<StageOptions, 'container'> & { readonly edits?: readonly Edit[] };
+type Options = Pick<StageOptions, 'container'> & {
+  readonly edits?: readonly Edit[];
+  /** What a user does before the apply. */
+  readonly prepare?: (stage: Stage) => Promise<void>;
+};
 
 /**
  * Applies a case to the emulator and starts its deployables, each as its own account.
@@ -24,7 +28,7 @@ type Options = Pick<StageOptions, 'container'> & { readonly edits?: readonly Edi
 export async function applied(
   binary: string,
   one: Case,
-  { edits = [], container }: Options = {},
+  { edits = [], container, prepare }: Options = {},
 ): Promise<Applied> {
   const workspace = copyOf(treeOfRepository, edits);
   const stage = await startStage({
@@ -42,6 +46,7 @@ export async function applied(
       { ...one, variables: { ...one.variables, ...variables } },
       stage.provider,
     );
+  await prepare?.(stage).catch((error) => close().then(() => Promise.reject(error)));
   const deployment = withVariables({});
   const refused = [...(await deployment.init()), ...(await deployment.apply())];
   if (refused.length === 0)

@@ -58,6 +58,7 @@ export function casesOf(root: string): readonly Case[] {
     switchingCase('function'),
     switchingCase('app_engine'),
     usedProjectCase,
+    shopCase,
     { name: 'valkey', folder: '.', variables: { ...project, dedup_backend: 'valkey' } },
     ...examples
       .filter((entry) => entry.isDirectory())
@@ -161,4 +162,27 @@ export const usedProjectCase: Case = {
     existing('google_pubsub_topic', { name: 'orders' }),
     existing('google_monitoring_notification_channel', { id: channel }),
   ],
+};
+
+/** `examples/shop/terraform`, with alerts. */
+export const shopCase: Case = {
+  name: 'shop',
+  folder: 'examples/shop',
+  variables: {
+    project_id: projectId,
+    orders_image: 'orders',
+    shipping_image: 'shipping',
+    orders_postgres: existingPostgres,
+    billing_postgres: {
+      connection_name: `${projectId}:europe-west1:billing`,
+      secret: 'billing-url',
+    },
+    alerts: { notification_channels: [channel] },
+  },
+  existing: [
+    existingSecret,
+    existing('google_secret_manager_secret', { secret_id: 'billing-url' }),
+    existing('google_monitoring_notification_channel', { id: channel }),
+  ],
+  cloudSql: 'PRIMARY',
 };

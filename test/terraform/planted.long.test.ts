@@ -9,8 +9,9 @@ import { copyOf, plant } from './workspace.ts';
 const { missed, close } = createPlanting(undefined);
 afterAll(close);
 
-test('tier A has nothing to say about terraform/', async () => {
-  expect(failed(await tierA(treeOfRepository))).toEqual([]);
+test('tier A has nothing to say about terraform/ and the shop', async () => {
+  const { root, remove } = copyOf(treeOfRepository);
+  expect(failed(await tierA(root).finally(remove))).toEqual([]);
 });
 
 describe('planted faults', () => {

@@ -19,24 +19,34 @@ export type Edit = { readonly file: string; readonly from: string; readonly to: 
 
 export type Workspace = { /** The copied tree. */ readonly root: string; remove(): void };
 
+/** Points the shop's copy at the copied modules. */
+const shopSources = ['orders', 'billing', 'shipping'].map((name) => ({
+  file: `examples/shop/${name}.tf`,
+  from: '"../../../terraform/modules/library"',
+  to: '"../../modules/library"',
+}));
+
 /**
  * A copy of a tree of HCL beside a `dist/deploy` as `npm run build` makes it; Terraform writes into
- * the folders that it works in.
+ * the folders that it works in. The shop's configuration is among its examples, as `examples/shop`.
  *
  * @throws Error where a text that is to be replaced is not there
  */
 export function copyOf(tree: string, edits: readonly Edit[] = []): Workspace {
   const folder = mkdtempSync(join(tmpdir(), 'ptk-terraform-'));
   const root = join(folder, 'terraform');
-  cpSync(tree, root, {
-    recursive: true,
-    filter: (path) => !ofSomebody.test(path.slice(tree.length)),
-  });
+  const copy = (from: string, to: string) =>
+    cpSync(from, to, {
+      recursive: true,
+      filter: (path) => !ofSomebody.test(path.slice(from.length)),
+    });
+  copy(tree, root);
+  copy(join(repository, 'examples/shop/terraform'), join(root, 'examples/shop'));
   mkdirSync(join(folder, 'dist'));
   symlinkSync(join(repository, 'dist', 'deploy'), join(folder, 'dist', 'deploy'));
   const remove = () => rmSync(folder, { recursive: true, force: true });
   try {
-    plant(root, edits);
+    plant(root, [...shopSources, ...edits]);
   } catch (error) {
     remove();
     throw error;

@@ -22,12 +22,14 @@ const framework = join(
   'main.js',
 );
 
+type Container = Pick<ProcessPlan, 'script' | 'args'> & Partial<Pick<ProcessPlan, 'env'>>;
+
 export type DeployablesParts = {
   readonly accounts: Accounts;
   readonly addresses: Addresses;
   readonly cloudSql?: CloudSql | undefined;
-  /** The program that stands in for the image of a Cloud Run service. */
-  readonly container?: Pick<ProcessPlan, 'script' | 'args'> | undefined;
+  /** The program that stands in for an image of a Cloud Run service. */
+  readonly container?: ((image: string) => Container) | undefined;
   /** Where the emulator calls App Engine. */
   readonly appEnginePort: number;
   /** Each line of JSON that a deployable logs. */
@@ -128,16 +130,14 @@ export function createDeployables({
       throw new Error(`the stage has no program for the Cloud Run service ${text(values.name)}`);
     const port = await freePort();
     const [template] = objectsOf(values.template);
-    const given = objectsOf(objectsOf(template?.containers)[0]?.env).map(
-      ({ name, value, value_source }) => {
-        const [secret] = objectsOf(objectsOf(value_source)[0]?.secret_key_ref);
-        return [
-          text(name),
-          secret ? cloudSql?.secretVariable(secret, template ?? {}) : text(value),
-        ];
-      },
-    );
+    const [declared] = objectsOf(template?.containers);
+    const program = container(text(declared?.image));
+    const given = objectsOf(declared?.env).map(({ name, value, value_source }) => {
+      const [secret] = objectsOf(objectsOf(value_source)[0]?.secret_key_ref);
+      return [text(name), secret ? cloudSql?.secretVariable(secret, template ?? {}) : text(value)];
+    });
     const env = {
+      ...program.env,
       ...Object.fromEntries(given),
       PORT: String(port),
       ...(await runningAs(template?.service_account, cloud)),
@@ -146,7 +146,7 @@ export function createDeployables({
     const untilReady = () => untilAnswers(`http://127.0.0.1:${port}`);
     services.set(
       text(values.id),
-      await start(() => run({ ...container, name, env, untilReady, onLine: lines(name) })),
+      await start(() => run({ ...program, name, env, untilReady, onLine: lines(name) })),
     );
     addresses.serve(name, port);
   };

@@ -16,6 +16,8 @@ export async function startMigratedPostgres() {
     GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA pubsub_toolkit TO toolkit`);
   return {
     port: server.port,
+    /** The superuser's. */
+    url: server.url,
     password,
     login: `toolkit:${password}`,
     /** The superuser's, for publishers in the test's process. */

@@ -23,7 +23,7 @@ export async function appliedExample(
   const example = { name, folder: `examples/${name}`, variables, ...more };
   const deployed = await applied(needTerraform(), example, {
     edits,
-    container: { script, args: ['push', 'shipping', 'orders'] },
+    container: () => ({ script, args: ['push', 'shipping', 'orders'] }),
   });
   onTestFinished(deployed.close);
   return deployed;

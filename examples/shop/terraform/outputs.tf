@@ -1,0 +1,14 @@
+output "environments" {
+  description = "Environment variables of each service, without DATABASE_URL. The pubsub-toolkit command reads them too."
+  value       = { orders = module.orders.environment, billing = module.billing.environment, shipping = module.shipping.environment }
+}
+
+output "service_accounts" {
+  description = "The account that each service runs as."
+  value       = { orders = module.orders.service_account, billing = module.billing.service_account, shipping = module.shipping.service_account }
+}
+
+output "urls" {
+  description = "Base URLs of the Cloud Run services. Callers need roles/run.invoker."
+  value       = { orders = module.orders.url, shipping = module.shipping.url }
+}

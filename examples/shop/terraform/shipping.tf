@@ -1,0 +1,46 @@
+# Receives pushes on Cloud Run. By default the module adds a queue, for the reminders, and a schedule.
+module "shipping" {
+  source = "../../../terraform/modules/library"
+
+  project_id = var.project_id
+  region     = var.region
+  name       = "shipping"
+  topics     = { reminders = {} }
+  alerts     = var.alerts
+  firestore  = { name = "shipping" }
+
+  subscriptions = {
+    for name, topic in { shipping = module.billing.topics["payments"], reminders = "reminders" } : name => {
+      topic                 = topic
+      push_path             = "/pubsub/${name}"
+      ack_deadline_seconds  = 10 # No longer than the leases in shipping.mjs.
+      retain_acked_messages = true
+    }
+  }
+
+  endpoint             = { cloud_run = "shipping" }
+  cloud_run_depends_on = [google_cloud_run_v2_service.shipping.id]
+}
+
+resource "google_cloud_run_v2_service" "shipping" {
+  project             = var.project_id
+  location            = var.region
+  name                = "shipping"
+  deletion_protection = false
+
+  template {
+    service_account = module.shipping.service_account
+
+    containers {
+      image = var.shipping_image
+
+      dynamic "env" {
+        for_each = module.shipping.environment
+        content {
+          name  = env.key
+          value = env.value
+        }
+      }
+    }
+  }
+}
