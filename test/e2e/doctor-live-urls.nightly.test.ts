@@ -80,6 +80,7 @@ async function deployService(onFinished: OnFinished, given: Given = {}) {
     '/work': service.work,
     '/tasks/release': service.delays.release,
     '/hangs': () => {},
+    '/acks': (_, response) => void response.end(),
   };
   server.on('request', (request, response) =>
     (routes[request.url ?? ''] ?? (() => response.writeHead(404).end()))(request, response),
@@ -144,6 +145,8 @@ describe('a probe of a push URL calls no handler, and leaves nothing:', () => {
       path: '/other',
       finds: [/^push URLs: .*another handler/],
     },
+    // Only a receiver that has registered a version after 0.3.0 is known not to respond like this.
+    'a route that acks everything': { path: '/acks', finds: [/^push URLs: .*acked without being/] },
     'the work route': { path: '/work', finds: [/^push URLs: .*another handler/] },
   };
   for (const [title, { finds, ...given }] of Object.entries(cases))
