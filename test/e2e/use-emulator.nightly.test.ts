@@ -30,15 +30,6 @@ async function nodeTest(body: string): Promise<string> {
 }
 
 describe('useEmulator with node:test', () => {
-  test('the tests of the shop pass', async () => {
-    const { stdout } = await run(
-      process.execPath,
-      ['--test', '--test-reporter=tap', 'examples/shop.test.ts'],
-      { cwd: root },
-    );
-    expect(stdout).toContain('ok 2 - a reminder comes after a minute and not before');
-  });
-
   test('a test that leaves a subscriber behind fails, and the next one passes', async () => {
     const printed = await nodeTest(`
       import { after, afterEach, before, test } from 'node:test';

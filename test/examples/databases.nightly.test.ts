@@ -2,13 +2,11 @@ import { randomUUID } from 'node:crypto';
 import { DatabaseSync } from 'node:sqlite';
 import pg from 'pg';
 import { expect, inject, onTestFinished } from 'vitest';
-import { bookTransfers, requestTransfer, tables } from '../../examples/bank/bank.ts';
 import { sqlRecordStore } from '../../examples/sql-store.ts';
-import { postgres } from '../../src/entry/postgres.ts';
 import { defaultSchema } from '../../src/shared/postgres/decide.ts';
 import { migrationScript } from '../../src/shared/postgres/migration-sql.ts';
 import { textOf } from '../rules/source.ts';
-import { burst, type Deployment, eventually, example, orders, publishTwice } from './example.ts';
+import { type Deployment, eventually, example, orders, publishTwice } from './example.ts';
 import { evaluating, startProgram, suffixes, withBurst } from './program.ts';
 
 /** A database of its own, because the examples use the default schema. */
@@ -69,28 +67,6 @@ example(
     await eventually(() => [...keys].sort()).toEqual(events);
     startProgram(deployment, ['examples/postgres-consumer.mjs'], variables);
     await eventually(() => column('select event from ledger')).toEqual(events);
-  },
-);
-
-example(
-  'bank/bank.ts',
-  'transfers that depend on each other are all booked',
-  async ({ connect }) => {
-    const { pool, column } = await newDatabase(
-      `${tables} insert into accounts values ('a', 100), ('b', 0)`,
-    );
-    const ptk = await connect({ database: postgres(pool), cpu: 'always' });
-    await bookTransfers(ptk);
-    // Each transfer is covered only by the previous one.
-    for (const n of burst) {
-      const [from, to] = n % 2 === 0 ? ['a', 'b'] : ['b', 'a'];
-      const transfer = { id: `transfer-${n}`, branch: 'north', from, to, cents: 100 };
-      await Promise.all([requestTransfer(ptk, transfer), requestTransfer(ptk, transfer)]);
-    }
-    await eventually(() => column('select state from transfers')).toEqual(
-      burst.map(() => 'booked'),
-    );
-    expect(await column("select id || ' ' || cents from accounts")).toEqual(['a 100', 'b 0']);
   },
 );
 

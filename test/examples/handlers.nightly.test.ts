@@ -10,7 +10,6 @@ import { addUpPayments } from '../../examples/batch-transaction.ts';
 import { loadRows } from '../../examples/batches.ts';
 import { shadowReport, subscribeInvoices } from '../../examples/existing-topic.ts';
 import { healthServer } from '../../examples/health.ts';
-import { openShop } from '../../examples/shop.ts';
 import { checkOut } from '../../examples/traced.ts';
 import { keepLedger, placeOrder } from '../../examples/transaction.ts';
 import { billOrders } from '../../examples/typed-topic.ts';
@@ -231,29 +230,31 @@ example('traced.ts', 'each checkout has one trace through its delay', async ({ c
 });
 
 example(
-  'shop.ts',
-  'steps are shipped in order, and reminders can be cancelled',
+  'transaction.ts',
+  'with a stream, the transactions also run in order',
   async ({ connect }) => {
     const ptk = await connect();
-    const url = await serve(await openShop(ptk));
-    const call = async (method: string, path: string) => {
-      const response = await fetch(`${url}/orders/${path}`, { method });
-      expect(response.ok, await response.text()).toBe(true);
-    };
+    const db = ptk.firestore;
+    await ptk.subscribe(
+      'shipping',
+      async (message, { transaction }) => {
+        const shipment = await transaction.get(db.doc(`shipments/${message.json().id}`));
+        const steps = [...(shipment.get('steps') ?? []), message.json().step];
+        transaction.set(shipment.ref, { steps });
+      },
+      { topic: 'orders', transaction: true },
+    );
     const steps = ['placed', 'paid', 'sent'];
     await Promise.all(
       burst.map(async (id) => {
-        for (const step of [...steps, 'sent']) await call('POST', `${id}/${step}`);
-        await call('PUT', `${id}/reminder`);
-        if (id % 2 === 1) await call('DELETE', `${id}/reminder`);
-        await ptk.delays.reschedule(`reminder-${id}`, { delayMs: 100 });
+        for (const step of [...steps, 'sent']) {
+          const message = { key: `${id}/${step}`, stream: `order-${id}`, json: { id, step } };
+          await db.runTransaction((transaction) => ptk.publish('orders', message, { transaction }));
+        }
       }),
     );
     await eventually(() => documentsOf(ptk, 'shipments')).toEqual(
       Object.fromEntries(burst.map((id) => [id, { steps }])),
-    );
-    await eventually(() => documentsOf(ptk, 'reminded')).toEqual(
-      Object.fromEntries(burst.filter((id) => id % 2 === 0).map((id) => [id, {}])),
     );
   },
 );

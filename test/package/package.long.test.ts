@@ -25,7 +25,7 @@ describe.each(tried)('installed beside the %s of Google’s clients that it allo
     folder = installed(end);
     for (const name of ['once.mjs', 'once.cjs', 'clients.ts'])
       copyFileSync(join(programs, name), join(folder, name));
-    for (const name of ['dedup', 'delay', 'fifo', 'setting', 'shop', 'transaction'])
+    for (const name of ['dedup', 'delay', 'fifo', 'setting', 'transaction'])
       copyFileSync(join(root, `examples/${name}.ts`), join(folder, `${name}.ts`));
     copyFileSync(join(root, 'examples/quickstart.mjs'), join(folder, 'quickstart.mjs'));
   });

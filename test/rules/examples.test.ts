@@ -4,13 +4,9 @@ import { nonEmpty, ourFiles, textOf } from './source.ts';
 const ownEmulator = 'a test that starts its own emulator and sets its own number of messages';
 const noMessages = 'it handles no messages';
 const imported = 'other examples import it';
-const bankRun = '`npm run example:bank`, which runs bank/bank.ts under faults';
 
 /** The examples that get no burst there, each with its reason. */
 const exempt: Readonly<Record<string, string>> = {
-  'bank/run.ts': bankRun,
-  'bank/worker.ts': bankRun,
-  'bank/workers.ts': bankRun,
   'bundle.sh': noMessages,
   'change-over/compose.yaml': noMessages,
   'change-over/firebase.sh': noMessages,
@@ -24,7 +20,6 @@ const exempt: Readonly<Record<string, string>> = {
   'reminder.test.mjs': ownEmulator,
   'setting.ts': imported,
   'settled.test.mjs': ownEmulator,
-  'shop.test.ts': ownEmulator,
   'sql-store.test.ts': noMessages,
   'under-faults.test.mjs': ownEmulator,
 };
