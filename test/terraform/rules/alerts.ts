@@ -2,6 +2,7 @@ import { redriveCommandOf } from '../../../src/cli/redrive/input.ts';
 import { readSettings } from '../../../src/runtime/config/settings.ts';
 import { lineLog } from '../../../src/runtime/context/log.ts';
 import { textOf as errorText } from '../../../src/shared/core/errors.ts';
+import { metrics as ownMetrics } from '../../../src/shared/core/metrics.ts';
 import { invocationOf } from '../../support/invocation.ts';
 import { delayQueuesIn, deployedIn, isRelease } from './deployables.ts';
 import { alignersOf, type Comparison, comparisonsIn, metrics, monitored } from './metrics.ts';
@@ -175,6 +176,10 @@ const queried = (name: string): string =>
 
 const inPromql = (type: string): string => type.replace('/', ':').replaceAll(/[./]/g, '_');
 
+/** Whether a query is of a metric that `connect` exports, as those of the library module are. */
+const isOfService = (query: string): boolean =>
+  Object.keys(ownMetrics).some((name) => query.includes(`${name.replaceAll('.', '_')}{`));
+
 export const alertRules: readonly Rule[] = [
   {
     name: 'every alert and chart is on a metric that there is, of something that is deployed',
@@ -241,6 +246,7 @@ export const alertRules: readonly Rule[] = [
       return conditionsOf(world, 'condition_prometheus_query_language')
         .filter(
           ({ of }) =>
+            !isOfService(textOf(of.query)) &&
             !names.some((name) => textOf(of.query).includes(name)) &&
             !Object.keys(metrics).some((type) => textOf(of.query).includes(`${inPromql(type)}{`)),
         )
@@ -277,7 +283,8 @@ export const alertRules: readonly Rule[] = [
           textOf(of.query),
         ),
       ];
-      if (watched.length === 0) return [];
+      // The library module alerts only on a service's own gauges, and says so in its README.
+      if (watched.every(isOfService)) return [];
       const isLogged = deployedIn(world).some(isRelease);
       const failing = (queue: Fields) =>
         `queue_id = "${textOf(queue.name)}" AND metric.type = "cloudtasks.googleapis.com/queue/task_attempt_count"`;

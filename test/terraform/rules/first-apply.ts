@@ -1,5 +1,11 @@
+import { objectsOf } from '../provider/values.ts';
 import { deployedIn } from './deployables.ts';
-import { blockOf, hasWaitedFor, isSame, type Rule, textOf } from './world.ts';
+import { type Applied, blockOf, hasWaitedFor, isSame, type Rule, textOf } from './world.ts';
+
+const isOnPostgres = ({ values }: Applied): boolean =>
+  objectsOf(blockOf(blockOf(values, 'template'), 'containers')?.env).some(
+    ({ name, value }) => name === 'STORE' && value === 'postgres',
+  );
 
 /** The order that a new project needs. An apply can get it right by chance. */
 export const firstApplyRules: readonly Rule[] = [
@@ -32,7 +38,7 @@ export const firstApplyRules: readonly Rule[] = [
       ];
       const services = [
         ...deployedIn(world).filter(({ environment }) => environment.FIRESTORE_DATABASE),
-        ...world.all('google_cloud_run_v2_service'),
+        ...world.all('google_cloud_run_v2_service').filter((service) => !isOnPostgres(service)),
       ];
       return services.flatMap((service) => {
         const late = settings.find((setting) => !hasWaitedFor(service, setting));
