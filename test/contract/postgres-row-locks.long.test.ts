@@ -255,12 +255,14 @@ describe.each([
       interval: 200,
     });
     const takeovers = ofOther.filter((text) => text.includes(`UPDATE "${schema}".${table}`));
-    // No copy is left that could race with the write of the failure.
+    expect([attempts, takeovers]).toEqual([[1], []]);
+
+    // A duplicate may take over between the rollback and the write of the failure. A batch then
+    // repeats its first attempt, so the attempts are not compared again.
     await second.close();
     first.resume();
     ending.resolve();
     await expect.poll(() => rows(`select n from ${effects}`)).toEqual([{ n: 1 }]);
-    expect([attempts, takeovers]).toEqual([[1, 2], []]);
   });
 
   test('is taken only once there is a connection, and the claim is renewed until then', async () => {
