@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs, promisify } from 'node:util';
 import pg from 'pg';
 import { startPostgresServer } from '../demo/postgres-server.ts';
-import { connect } from '../src/entry/index.ts';
+import { connect, type Toolkit } from '../src/entry/index.ts';
 import { postgres } from '../src/entry/postgres.ts';
 import { silentLog } from '../src/testing/doubles.ts';
 import { startOurs } from './emulator/servers.ts';
@@ -40,7 +40,7 @@ async function recover(streams: number, databaseUrl: string | undefined): Promis
   });
   const pool = databaseUrl ? new pg.Pool({ connectionString: databaseUrl }) : undefined;
   const options = { projectId, log: silentLog };
-  const ptk = await (pool
+  const ptk: Toolkit<unknown> = await (pool
     ? connect({ ...options, database: postgres(pool, { schema }) })
     : connect(options));
   const state = { isDown: true, failed: 0, handled: 0, misplaced: 0 };
@@ -133,5 +133,5 @@ export const benchmark: Benchmark = async (args) => {
     store: { type: 'string', default: 'firestore' },
   } as const;
   const { values } = parseArgs({ args: [...args], options });
-  return measureParts(stores, [values.store], Number(values.streams), {});
+  return measureParts(stores, [values.store], Number(values.streams));
 };

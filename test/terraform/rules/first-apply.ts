@@ -1,11 +1,13 @@
-import { objectsOf } from '../provider/values.ts';
 import { deployedIn } from './deployables.ts';
 import { type Applied, blockOf, hasWaitedFor, isSame, type Rule, textOf } from './world.ts';
 
-const isOnPostgres = ({ values }: Applied): boolean =>
-  objectsOf(blockOf(blockOf(values, 'template'), 'containers')?.env).some(
-    ({ name, value }) => name === 'STORE' && value === 'postgres',
+function isOnPostgres({ values }: Applied): boolean {
+  const variables = blockOf(blockOf(values, 'template'), 'containers')?.env;
+  return (
+    Array.isArray(variables) &&
+    variables.some(({ name, value }) => name === 'STORE' && value === 'postgres')
   );
+}
 
 /** The order that a new project needs. An apply can get it right by chance. */
 export const firstApplyRules: readonly Rule[] = [
