@@ -40,9 +40,8 @@ async function recover(streams: number, databaseUrl: string | undefined): Promis
   });
   const pool = databaseUrl ? new pg.Pool({ connectionString: databaseUrl }) : undefined;
   const options = { projectId, log: silentLog };
-  const ptk: Toolkit<unknown> = await (pool
-    ? connect({ ...options, database: postgres(pool, { schema }) })
-    : connect(options));
+  const database = pool && postgres(pool, { schema });
+  const ptk = (await (database ? connect({ ...options, database }) : connect(options))) as Toolkit;
   const state = { isDown: true, failed: 0, handled: 0, misplaced: 0 };
   const positions = new Uint8Array(streams);
   try {
