@@ -8,7 +8,7 @@ import { endpointOf } from '../transports/push-subscription.ts';
 
 /**
  * Makes a subscription run its stored work. A pull watches the store. A push service has CPU only in
- * a request, so it is sent a wake-up.
+ * a request, so it is sent a wake-up, through its registered queues unless this process names any.
  * @returns whether the work starts at once
  */
 export async function wakeSubscription<Transaction>(
@@ -21,7 +21,7 @@ export async function wakeSubscription<Transaction>(
     (one) => one.consumer === consumer && shortName(one.name) === subscription,
   );
   if (own) return (await own.wakeNow?.()) ?? true;
-  const { delivery } =
+  const { delivery, service } =
     (await context.registry()).subscriptions.find(
       (one) => one.consumer === consumer && one.name === subscription,
     ) ?? {};
@@ -29,5 +29,10 @@ export async function wakeSubscription<Transaction>(
   const push = await context.resources.pushConfig(subscription);
   if (!push) return delivery === undefined;
   const endpoint = async () => endpointOf(push);
-  return createWakeUps(context, { subscription, endpoint, delays, timers: undefined }).now();
+  const { config } = context;
+  // Data on an emulator must not cause a task on Google Cloud.
+  const mayInfer = config.delays.namedQueues.length === 0 && !config.lacksTasksEmulator;
+  const queues = mayInfer && service?.queues.length ? service.queues : undefined;
+  const parts = { subscription, endpoint, delays, queues, timers: undefined };
+  return createWakeUps(context, parts).now();
 }

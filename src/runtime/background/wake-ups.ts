@@ -20,6 +20,8 @@ type WakeParts = {
   readonly endpoint: () => Promise<TaskEndpoint | undefined>;
   readonly delays: Pick<RuntimeDelays<unknown>, 'services' | 'client'>;
   readonly timers: WakeTimers | undefined;
+  /** Queues that are known to exist, to use in place of this process's own. */
+  readonly queues?: readonly string[] | undefined;
 };
 
 /**
@@ -28,15 +30,15 @@ type WakeParts = {
  */
 export function createWakeUps<Transaction>(
   context: RuntimeContext<Transaction>,
-  { subscription, endpoint, delays, timers }: WakeParts,
+  { subscription, endpoint, delays, timers, queues: given }: WakeParts,
 ) {
   const { config, resources, log } = context;
-  const { queues, hasQueue } = config.wakeUps;
+  const { queues, hasQueue } = given ? { queues: given, hasQueue: true } : config.wakeUps;
   const hasFallback = 'url' in config.delays.release || config.isLocal;
   const created = new BoundedCache<number, Promise<boolean>>(1_000);
   // On an emulator this process stands in for App Engine, once it has opened its delays.
   const open = lazy<unknown>(() =>
-    config.isLocal ? delays.client() : Promise.all(queues.map(resources.queue)),
+    config.isLocal ? delays.client() : Promise.all((given ? [] : queues).map(resources.queue)),
   );
 
   /** The store knows its clock only from a response. */
