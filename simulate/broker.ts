@@ -73,6 +73,8 @@ const minBackOffMsOf = ({ hasNoPolicy, minBackOffMs }: Subscription): number =>
 export type Broker = {
   readonly publisher: Publisher;
   subscribe(subscription: Subscription): void;
+  /** Deletes a subscription with its backlog. */
+  unsubscribe(subscription: string): void;
   metadataOf(subscription: string): SubscriptionMetadata;
   /**
    * Delivers a subscription's messages to this receiver too, while its machine is alive.
@@ -117,7 +119,7 @@ export type Taken = {
  * message ordering.
  */
 export function createBroker({ time, dice, trouble, isDown, onAck, tell }: BrokerParts): Broker {
-  const subscriptions: Subscription[] = [];
+  let subscriptions: Subscription[] = [];
   const log: Published[] = [];
   let attached: { readonly subscription: string; readonly receiver: Receiver }[] = [];
   const forwarded: Published[] = [];
@@ -274,6 +276,11 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
           (one) => one[attribute.stream] === stream && one[attribute.sequence] === String(seq),
         )?.[attribute.key] ?? '',
     subscribe: (subscription) => void subscriptions.push(subscription),
+    unsubscribe(name) {
+      tell(() => `an operator deletes ${basename(name)}`);
+      for (const taken of unackedIn(name)) remove(taken);
+      subscriptions = subscriptions.filter((one) => one.name !== name);
+    },
     metadataOf(name) {
       const found = subscriptions.find((subscription) => subscription.name === name);
       if (!found) throw Object.assign(new Error(`5 NOT_FOUND: ${name}`), { code: 5 });

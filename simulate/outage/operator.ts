@@ -9,14 +9,17 @@ import { subscriptionPath } from '../teams/names.ts';
 import { isCalm } from '../troubles.ts';
 import { type Command, idOf } from './outcome.ts';
 import { type Act, subscriptionName as name } from './plan.ts';
-import { connectTo } from './workers.ts';
+import { performRemoval, type Retired, startConsumer } from './retired.ts';
+import { type Connection, connectTo, type Give } from './workers.ts';
 import type { World } from './world.ts';
 
-type Connection = ReturnType<typeof connectTo>;
-type Give = (toolkit: Toolkit, runtime: Connection['runtime']) => Promise<unknown>;
-
 /** About how many calls the longer commands make. */
-const callsOf: Partial<Record<Act['kind'], number>> = { unblock: 20, erase: 60 };
+const callsOf: Partial<Record<Act['kind'], number>> = {
+  unblock: 20,
+  erase: 60,
+  removeInUse: 20,
+  remove: 40,
+};
 
 const path = subscriptionPath(name);
 
@@ -84,7 +87,7 @@ async function erase(runtime: Connection['runtime'], target: EraseTarget): Promi
   if (left[0]) throw new Error(left[0].why);
 }
 
-async function perform(world: World, act: Act): Promise<void> {
+async function perform(world: World, act: Act, retired: Retired | undefined): Promise<void> {
   const { broker, seen, time, sinceMs } = world;
   const command = {
     kind: act.kind,
@@ -130,10 +133,14 @@ async function perform(world: World, act: Act): Promise<void> {
         return act.by === 'resume' ? resumeEach(world, toolkit) : toolkit.streams.resumeAll(name);
       });
       break;
-    default: {
+    case 'pause':
+    case 'resume': {
       const { kind } = act;
       await repeat(({ subscriptions }) => subscriptions[kind](path));
+      break;
     }
+    default:
+      if (retired) await performRemoval(world, retired, act, repeat);
   }
   command.doneAtMs = sinceMs();
 }
@@ -141,9 +148,10 @@ async function perform(world: World, act: Act): Promise<void> {
 /** Faults resume with each command, however late it is given. */
 export async function operate(world: World): Promise<void> {
   const { plan, time, sinceMs } = world;
+  const retired = plan.setup.aim === 'removal' ? startConsumer(world, false) : undefined;
   for (const act of plan.setup.acts) {
     await time.pause(act.atMs - sinceMs());
     world.resumeTrouble(Math.max(plan.troubledMs - sinceMs(), 2 * minute));
-    await perform(world, act);
+    await perform(world, act, retired);
   }
 }

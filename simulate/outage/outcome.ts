@@ -27,6 +27,18 @@ export type Command = {
   kills: number;
 };
 
+/** What became of the second consumer. Documents are given by their paths. */
+type Removal = {
+  /** The commands that were given while it was in use. */
+  readonly inUse: { readonly isRefused: boolean; readonly lost: readonly string[] }[];
+  /** `deletedAgain`: what a repetition of the finished command counted. */
+  readonly done: (Readonly<Record<'found' | 'left' | 'lostByOther', readonly string[]>> & {
+    readonly deletedAgain: number;
+  })[];
+  /** The runs of the later consumer of the same name. */
+  readonly laterRuns: Pick<Run, 'id' | 'stream' | 'seq'>[];
+};
+
 export type Seen = {
   /** By id, when the publisher was told the result. */
   readonly accepted: Map<string, number>;
@@ -41,6 +53,7 @@ export type Seen = {
   /** When streams were blocked, once a minute. */
   readonly blockedAtMs: number[];
   readonly rejectedWakeUpsAtMs: number[];
+  readonly removal: Removal;
 };
 
 export const nothingSeen = (): Seen => ({
@@ -53,6 +66,7 @@ export const nothingSeen = (): Seen => ({
   streamWritesAtMs: [],
   blockedAtMs: [],
   rejectedWakeUpsAtMs: [],
+  removal: { inUse: [], done: [], laterRuns: [] },
 });
 
 export type Outcome = Seen & {

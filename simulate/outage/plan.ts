@@ -22,18 +22,27 @@ export type Item = {
   readonly isRejected?: true;
 };
 
+/** The steps that remove a second consumer of the topic, and then use its name again. */
+export type RemovalAct =
+  | { readonly kind: 'removeInUse' }
+  /** `isRedelivered`: the other consumer gets all of its messages again too. */
+  | { readonly kind: 'reuse'; readonly isRedelivered: boolean }
+  | { readonly kind: 'retire'; readonly isPaused: boolean; readonly isKilled: boolean }
+  | { readonly kind: 'remove'; readonly force: boolean };
+
 /** A step of the operator. It begins at `atMs`, or when the one before it is done. */
 export type Act = { readonly atMs: number } & (
   | { readonly kind: 'pause' | 'resume' }
   | { readonly kind: 'purge' | 'skipLost' }
   | { readonly kind: 'replay'; readonly fromMs: number }
   | { readonly kind: 'erase'; readonly target: EraseTarget }
+  | RemovalAct
   /** From now on, whenever a stream is blocked. */
   | { readonly kind: 'unblock'; readonly by: 'resume' | 'resumeAll' | 'skipAll' }
 );
 
 export type Setup = {
-  readonly aim: 'outage' | 'pause' | 'purge' | 'replay';
+  readonly aim: 'outage' | 'pause' | 'purge' | 'replay' | 'removal';
   readonly delivery: 'pull' | 'push';
   readonly transaction: boolean;
   readonly concurrency: number | undefined;
@@ -52,10 +61,11 @@ export type Setup = {
 
 export type Plan = TroubledPlan & { readonly setup: Setup; readonly items: readonly Item[] };
 
-/** `busyAtMs`: when bursts of messages begin. */
+/** `busyAtMs`: when bursts of messages begin. `more`: further messages. */
 type Incident = Pick<Setup, 'aim' | 'acts'> & {
   readonly busyAtMs: readonly number[];
   readonly downUntilMs?: number;
+  readonly more?: readonly Item[];
 };
 
 const troubledMs = 4 * minute;
@@ -120,8 +130,25 @@ function replay({ below, pick, isBelow }: Choices): Incident {
   };
 }
 
+/** During the removal, the remaining consumer is busy and has parked messages. */
+function removal({ below, isBelow }: Choices): Incident {
+  const force = isBelow(0.5);
+  const atMs = (force ? 8 : 21) * minute;
+  return {
+    aim: 'removal',
+    busyAtMs: [below(minute), minute + below(minute), atMs - below(20_000)],
+    acts: [
+      { kind: 'removeInUse', atMs: minute + below(2 * minute) },
+      { kind: 'retire', atMs: 4 * minute, isPaused: isBelow(0.5), isKilled: isBelow(0.5) },
+      { kind: 'remove', atMs, force },
+      { kind: 'reuse', atMs: atMs + below(2 * minute), isRedelivered: isBelow(0.5) },
+    ],
+    more: backlogBefore({ atMs: atMs + 30_000 }).slice(0, 3),
+  };
+}
+
 /** A long stream whose first message arrives just before a command, which then meets a long run. */
-const backlogBefore = ({ atMs }: Act): Item[] =>
+const backlogBefore = ({ atMs }: Pick<Act, 'atMs'>): Item[] =>
   Array.from({ length: 24 }, (_, index) => ({
     id: `d${index + 1}`,
     atMs: atMs - minute + index * 200,
@@ -152,7 +179,8 @@ function itemsOf(choices: Choices, { aim, acts: [first], busyAtMs }: Incident): 
 
 export function planOf(seed: number): Plan {
   const { some, pick, isBelow, below } = choicesOf(seed, 'setup');
-  const incident = pick(outage, pause, purge, replay)(choicesOf(seed, 'incident'));
+  const drawn = pick(outage, pause, purge, replay);
+  const incident = (seed % 8 === 2 ? removal : drawn)(choicesOf(seed, 'incident'));
   const { aim, acts, downUntilMs = 0 } = incident;
   const places = some(2, 3, (place) => place);
   const troubles = troublesOf(choicesOf(seed, 'troubles'), places, troubledMs);
@@ -165,7 +193,7 @@ export function planOf(seed: number): Plan {
   const leaseMs = pick(10_000, 60_000);
   return {
     ...troubled,
-    items: itemsOf(choicesOf(seed, 'items'), incident),
+    items: [...itemsOf(choicesOf(seed, 'items'), incident), ...(incident.more ?? [])],
     setup: {
       aim,
       acts,

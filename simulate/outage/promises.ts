@@ -181,6 +181,36 @@ function staysErased(outcome: Outcome) {
   );
 }
 
+const refusesInUse = ({ removal }: Outcome) =>
+  each(removal.inUse, ({ isRefused, lost }) => {
+    if (lost.length > 0) return `a consumer in use lost ${lost}`;
+    return !isRefused && 'the removal of a consumer in use was not refused';
+  });
+
+const removesOnlyItsOwn = ({ removal }: Outcome) =>
+  each(removal.done, ({ left, lostByOther, deletedAgain }) => {
+    if (left.length > 0) return `the removal left ${left}`;
+    if (lostByOther.length > 0) return `the other consumer lost ${lostByOther}`;
+    return deletedAgain > 0 && `a repeated removal deleted ${deletedAgain} more records`;
+  });
+
+/** A record, cursor or pause of the removed consumer would keep a message from the later one. */
+function startsAfresh({ plan, removal: { done, laterRuns } }: Outcome) {
+  const streams = Map.groupBy(laterRuns, ({ stream }) => stream);
+  return together(
+    each(done.length > 0 ? plan.items : [], ({ id }) => {
+      const { length } = laterRuns.filter((run) => run.id === id);
+      const isWrong = length === 0 || (length > 1 && isCalm(plan));
+      return isWrong && `the later consumer handled ${id} ${length} times`;
+    }),
+    each([...streams], ([stream, runs]) => {
+      const seqs = [...new Set(runs.map(({ seq }) => seq))];
+      const isWrong = stream !== undefined && seqs.some((seq, index) => seq !== index + 1);
+      return isWrong && `the later consumer handled stream ${stream} in the order ${seqs}`;
+    }),
+  );
+}
+
 export const promises: readonly SimulatedPromise<Outcome>[] = [
   {
     row: 'Streams that an outage has blocked recover once and in order',
@@ -204,6 +234,12 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
     check: (outcome) => together(recovered('replay', outcome), runsAgain(outcome)),
   },
   { row: 'After `erase` a parked message does not run', check: staysErased },
+  { row: '`consumer remove` changes nothing while the consumer is in use', check: refusesInUse },
+  {
+    row: 'After `consumer remove` nothing of the consumer is left, and no other consumer is affected',
+    check: (outcome) => together(removesOnlyItsOwn(outcome), recovered('removal', outcome)),
+  },
+  { row: 'A later consumer with the name of a removed one starts afresh', check: startsAfresh },
   {
     row: 'An outbox entry that its topic rejects becomes a dead letter',
     check: (outcome) =>

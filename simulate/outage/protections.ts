@@ -14,12 +14,21 @@ export const outageProtections: readonly Protection[] = [
     bug: rewrite('await $_', 'await Promise.reject(new Error("paused"))'),
   },
   { name: 'a worker that starts during a pause handles no message', bug: remove },
+  { name: 'a receiver reads the stored pause before it handles a push', bug: remove },
   // Lost messages
   { name: 'a pause does not count as a wait for a missing message', bug: setValue('waitedMs') },
   {
     name: 'a message that may still be in the backlog is not skipped as lost',
     bug: setValue('true'),
   },
+  // Removal of a consumer
+  { name: 'a consumer that is in use is not removed', bug: setValue('false') },
+  { name: 'a removal leaves the messages of other consumers', bug: setValue('() => true') },
+  {
+    name: 'a removal leaves the cursors of a consumer with a longer name',
+    bug: rewrite('removeAll($place, $records, $_)', 'removeAll($place, $records, scope)'),
+  },
+  { name: 'a removal ends the pause of a deleted subscription', bug: remove },
   // Replay
   { name: 'a replay runs a message once', bug: rewrite('$isAbsent || $_', '$isAbsent') },
   { name: 'a replayed stream waits for its first replayed message', bug: setValue('sequence') },

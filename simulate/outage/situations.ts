@@ -3,14 +3,24 @@ import type { Act } from './plan.ts';
 
 const killsOf = (kind: Act['kind']) => (outcome: Outcome) => commandOf(outcome, kind)?.kills ?? 0;
 
+const removedFrom = (collection: string) => (outcome: Outcome) =>
+  outcome.removal.done.flatMap(({ found }) => found).filter((path) => path.startsWith(collection))
+    .length;
+
 /** What the runs must bring about, so that the promises are not kept for lack of events. */
 export const situations: Readonly<Record<string, (outcome: Outcome) => number>> = {
   'blocked streams recover without a command': ({ plan, blockedAtMs }) =>
-    Number(plan.setup.onPoison === 'retry' && blockedAtMs.length > 0),
+    Number(
+      plan.setup.aim === 'outage' && plan.setup.onPoison === 'retry' && blockedAtMs.length > 0,
+    ),
   'a command that unblocks streams is killed': killsOf('unblock'),
   'blocked streams are skipped in bulk': ({ letters }) =>
     letters.filter(({ reason }) => reason === 'skipped').length,
   'an erasure is killed and repeated': killsOf('erase'),
+  'the removal of a consumer is killed and repeated': killsOf('remove'),
+  'a removed consumer had parked messages': removedFrom('ptk-parked/'),
+  'a removed consumer had stored retries': removedFrom('ptk-retries/'),
+  'a removed consumer had dead letters': removedFrom('ptk-dead-letters/'),
   'a pause is killed and repeated': killsOf('pause'),
   'a replay is killed and repeated': killsOf('replay'),
   'pushes continue under a dead-letter policy during a pause': ({ plan: { setup } }) =>

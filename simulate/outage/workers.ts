@@ -46,6 +46,10 @@ export function connectTo(world: World, machine: Machine, relay: boolean) {
   return { host, ...openOn(host, { relay }, variables) };
 }
 
+export type Connection = ReturnType<typeof connectTo>;
+/** What an operator's process does. */
+export type Give = (toolkit: Toolkit, runtime: Connection['runtime']) => Promise<unknown>;
+
 type Given = { readonly signal: AbortSignal; readonly transaction?: Transaction };
 
 /** It takes time, fails while its downstream service is down, and its process may be stopped. */

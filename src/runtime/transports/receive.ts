@@ -172,6 +172,7 @@ export async function receive<Transaction>(
     slots.inRequest(async ({ inPlace, signal }) => {
       context.registration.touch();
       const checking = directives.check();
+      // Protection: a receiver reads the stored pause before it handles a push.
       if (checking) await checking;
       const from = pushed.subscription;
       const isOther = sharesEndpoint && name !== '' && from !== '' && from !== ownName;

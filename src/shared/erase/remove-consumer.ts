@@ -46,6 +46,7 @@ export async function removeConsumer(
   const scope = consumerScope(consumer);
   const { subscriptions, obstacles: found } = await readConsumerUse(parts, consumer);
   const obstacles = found.flatMap((one) => withOtherConsumer(one, consumer, parts.registered));
+  // Protection: a consumer that is in use is not removed.
   const isRefused = obstacles.length > 0 && !force;
   const names = subscriptions.map(shortName);
   const deleted = names.filter(
@@ -72,6 +73,7 @@ export async function removeConsumer(
       const planOf = (listed: Listed<R>) => (isChosen(listed) ? () => remove(listed) : undefined);
       return pass.each(place, records, planOf, prefix);
     };
+    // Protection: a removal leaves the messages of other consumers.
     const isOwn = ({ record }: Listed<{ readonly consumer: string }>) =>
       record.consumer === consumer;
 
@@ -98,10 +100,12 @@ export async function removeConsumer(
       hasCopy: (id, { messageId = '', subscription = '' }) =>
         id === copyIdOf({ consumer, subscription: shortName(subscription) }, { messageId }),
     });
+    // Protection: a removal leaves the cursors of a consumer with a longer name.
     await removeAll('cursors', store.streamRecords.cursors, `${scope}~`);
     // A pause would otherwise apply to a later subscription of the same name.
     const directives = { store: store.relayLeases, system, storeTimeoutMs: callTimeoutMs };
     const directed = directivesIn((await settledGet(directives, directivesKey))?.record);
+    // Protection: a removal ends the pause of a deleted subscription.
     await pass.page(
       'registrations',
       deleted.filter((name) => directed.has(name)),
