@@ -181,6 +181,23 @@ describe('a sweep', () => {
     expect([handle.runs, parked()]).toEqual([[1], [1, 2]]);
   });
 
+  test('does not postpone a stream that a command has resumed since the sweep read it', async () => {
+    const { system, process, store, commands, deadLetters } = fifoProcesses('park');
+    const handle = recording(new Error('poison'));
+    const options = { maxAttempts: 1 };
+    await process({ options })(handle)(numbered(1), context());
+    await system.time.advance(60_000);
+    const postpone: typeof store.postpone = async (place, dueAtMs) => {
+      // The sweep first postpones the stream by a minute, before it reads the cursor.
+      if (dueAtMs > system.clock.nowMs() + 60_000) await commands().resume('s');
+      return store.postpone(place, dueAtMs);
+    };
+    const parts = { consumer: 'c', system, log: silentLog, early: 'park', options } as const;
+    const worker = createFifo({ ...parts, deadLetters, store: { ...store, postpone } })(handle);
+    expect(await worker.sweep()).toEqual({ ...nothing, blocked: 1 });
+    expect(await worker.sweep()).toEqual({ ...nothing, run: 1 });
+  });
+
   test('counts a failure of what it runs as an attempt, and goes on with other streams', async () => {
     const { system, process, cursor, parked } = await forgotten();
     const handle = recording(new Error('down'));

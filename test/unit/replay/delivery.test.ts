@@ -1,0 +1,41 @@
+import { expect, test } from 'vitest';
+import { createDelivery } from '../../../src/runtime/consume/delivery.ts';
+import { ack, nack } from '../../../src/shared/core/delivery.ts';
+import { noDirective } from '../../../src/shared/directives/decide.ts';
+import { followDirectives } from '../../../src/shared/directives/follow.ts';
+import { silentLog } from '../../../src/testing/doubles.ts';
+import { manualSystem } from '../../support/manual-system.ts';
+import { context, numbered } from '../../support/memory-fifo-processes.ts';
+
+test('a worker that has failed to check for a replay moves no stream until a check succeeds', async () => {
+  const [system, log] = [manualSystem(), silentLog];
+  let isDown = true;
+  const get = async () => (isDown ? Promise.reject(new Error('unavailable')) : undefined);
+  const store = async () => ({ relayLeases: { get } }) as never;
+  const directives = followDirectives({ store, system, log });
+  let runs = 0;
+  const { fromBroker } = createDelivery(
+    { system, log, directives },
+    {
+      async layers() {
+        runs += 1;
+        return ack('handled');
+      },
+      retries: {} as never,
+      deadLetters: {} as never,
+      prepareReplay: () => undefined,
+      directive: () => noDirective,
+      mustHold: () => false,
+      isExpiring: () => false,
+      isInStream: () => true,
+      deliverEarly: false,
+    },
+  );
+  await directives.read();
+  expect([await fromBroker(numbered(1), context()), runs]).toEqual([
+    nack('storeUnavailable', 1_000),
+    0,
+  ]);
+  isDown = false;
+  expect([await fromBroker(numbered(1), context()), runs]).toEqual([ack('handled'), 1]);
+});

@@ -1,0 +1,55 @@
+import { expect, test } from 'vitest';
+import { nack } from '../../../src/shared/core/delivery.ts';
+import { type Cursor, freshCursor } from '../../../src/shared/fifo/cursor.ts';
+import { createReplayPreparation } from '../../../src/shared/replay/prepare.ts';
+import { silentLog } from '../../../src/testing/doubles.ts';
+import { fifoProcesses, leaseMs, numbered } from '../../support/memory-fifo-processes.ts';
+
+const origin = '0123456789ab';
+/** Message n was numbered at second n, so the replay begins with message 2. */
+const stampOf = (seq: number) => seq * 1_000_000;
+const replay = { fromMs: 1_500, atMs: 20_000, untilMs: 30_000 };
+
+const replayed = (seq: number) =>
+  numbered(seq, { 'ptk-source': `o=${origin} n=${seq} t=${stampOf(seq)} p=${stampOf(seq - 1)}` });
+
+/** A stream that has handled messages 1 to 4. */
+async function handledFour(more: Partial<Cursor> = {}) {
+  const world = fifoProcesses('park');
+  const source = { origin, epoch: 100, seq: 4, stamp: stampOf(4) };
+  const cursor = { ...freshCursor(100, 1), rev: 1, last: 4, started: 4, source, ...more };
+  await world.records.put('c~s', cursor, 'absent', 'forever');
+  const prepare = createReplayPreparation({
+    consumer: 'c',
+    system: world.system,
+    log: silentLog,
+    storeTimeoutMs: 1_000,
+    keys: {} as never,
+    streams: { startAt: 1, cursors: async () => world.store },
+  });
+  return { ...world, prepare: (seq: number) => prepare(replayed(seq), replay) };
+}
+
+test('a message that is ahead of the cursor rewinds a stream that has handled replayed ones', async () => {
+  const { prepare, cursor } = await handledFour();
+  await prepare(7);
+  expect(await cursor()).toMatchObject({ last: 3, replay: { isFinal: false } });
+});
+
+test('a stream is not rewound while a run holds it', async () => {
+  const { prepare, cursor, system } = await handledFour({ runId: 'other', leaseMs });
+  expect([await prepare(2), (await cursor())?.last]).toEqual([nack('inProgress', 1_000), 4]);
+  await system.time.advance(leaseMs);
+  expect([await prepare(2), (await cursor())?.last]).toEqual([undefined, 1]);
+});
+
+test('a further rewind removes the parked message that would otherwise run before the first one', async () => {
+  const { prepare, parked, cursor, store } = await handledFour();
+  await prepare(5);
+  for (const seq of [3, 5]) {
+    const place = { consumer: 'c', stream: 's', epoch: 100, seq };
+    await store.park({ ...place, reason: 'early', parkedAtMs: 0, message: replayed(seq) });
+  }
+  await prepare(4);
+  expect([(await cursor())?.last, parked()]).toEqual([2, [5]]);
+});
