@@ -169,12 +169,11 @@ describe('the console', () => {
     'with access %j counts every stream, and refuses to change them',
     async (access) => {
       const { ptk, lines, list } = await open(access, 30);
-      expect(list.forms.map(({ label }) => label)).toEqual(['Count all']);
+      expect(list.forms).toEqual([]);
       expect(list.texts('b')).toContain('32 blocked streams');
-      expect((await list.submit(list.formOf('Count all'))).texts('span', 'size')).toEqual([
-        '30',
-        '2',
-      ]);
+      expect(list.texts('span', 'size')).toEqual(['30', '2']);
+      const counted = await list.submit({ action: 'fifo.countBlocked' });
+      expect(counted.texts('span', 'size')).toEqual(['30', '2']);
       expect((await list.submit({ action: 'fifo.resumeAll', form: 'a' })).status).toBe(403);
       expect(lines.at(-1)).toMatchObject({ action: 'fifo.resumeAll', outcome: 'refused' });
       expect(await ptk.streams.blocked()).toHaveLength(32);

@@ -139,7 +139,9 @@ test('each cause has its own group, and a discard lists what it deletes', async 
   const { url } = await consoleOf(ptk);
   const unsplit = await fetchPage(url);
   expect(unsplit.markup).toContain('13 different causes');
-  const all = await unsplit.submit(unsplit.formOf('Discard all'));
+  expect(unsplit.texts('a', 'size')).toEqual(['2', ...Array.from({ length: 9 }, () => '1')]);
+  const ofKey = unsplit.forms.findLast(({ label }) => label === 'Discard all');
+  const all = await unsplit.submit(ofKey?.fields ?? {});
   expect(all.texts('code', 'failure').sort()).toEqual([...new Set(texts)].sort());
 
   const split = await unsplit.submit(unsplit.formOf('Split by cause'));

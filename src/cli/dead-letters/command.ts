@@ -12,7 +12,7 @@ import { type CauseRange, lettersIn, readCauses } from '../../shared/dead-letter
 import type { DeadLetterAction } from '../../shared/dead-letters/commands.ts';
 import type { DeadLetterSelection } from '../../shared/dead-letters/filter.ts';
 import { hasCause } from '../../shared/dead-letters/group-key.ts';
-import { findGroup, readDeadLetterGroups } from '../../shared/dead-letters/groups.ts';
+import { commandReads, findGroup, readDeadLetterGroups } from '../../shared/dead-letters/groups.ts';
 import type { Queries } from '../../shared/store/inspection.ts';
 import { UsageError } from '../command-line/failure.ts';
 import type { Invocation } from '../command-line/invocation.ts';
@@ -52,8 +52,7 @@ export async function runDeadLetters(
   return withRuntime(await commandConfig('redrive', call.flags, context.environment), run);
 }
 
-/** A command may read far more than a page. */
-const grouping = { mostGroups: 500, reads: 100_000, mostCauses: Number.POSITIVE_INFINITY };
+const grouping = { mostGroups: 500, reads: commandReads, mostCauses: Number.POSITIVE_INFINITY };
 const pageSize = 200;
 
 const groups: Runner =

@@ -152,14 +152,17 @@ function whatOf(problem: Problem): string {
 
 const mostNamed = 5;
 
-function findingOf(first: Problem, all: readonly Problem[], shell: Shell): Finding {
+/** @param isCut there are more problems with this cause than were read */
+function findingOf(first: Problem, all: readonly Problem[], isCut: boolean, shell: Shell): Finding {
   const { state, cause, summary } = first.diagnosis;
   const what = whatOf(first);
   const { command = inspectionOf(first), otherCommands } = commandsOf(first, shell);
   const subjects = [...new Set(all.map(subjectText))].filter((subject) => subject !== what);
   const named = [
     ...subjects.slice(0, mostNamed),
-    ...(subjects.length > mostNamed ? [`${subjects.length - mostNamed} more`] : []),
+    ...(subjects.length > mostNamed
+      ? [isCut ? 'more' : `${subjects.length - mostNamed} more`]
+      : []),
   ];
   const details = [
     ...(named.length > 0 ? [`Affected: ${named.join(', ')}`] : []),
@@ -192,6 +195,8 @@ function problemsOf(
   const cut = groups
     .filter(({ isMore, cause }) => isMore && !(blocked && stateOfCause[cause] === 'blocked'))
     .map(({ cause }) => `more ${titles[cause].toLowerCase()}`);
+  const isCut = ({ diagnosis }: Problem) =>
+    groups.some(({ cause, isMore }) => isMore && cause === diagnosis.cause);
   const gaps = [
     ...notChecked,
     ...cut.map((what) => ({
@@ -207,7 +212,9 @@ function problemsOf(
     findings: [
       ...folded.findings,
       ...gapped.findings,
-      ...[...alike.values()].flatMap((all) => (all[0] ? [findingOf(all[0], all, shell)] : [])),
+      ...[...alike.values()].flatMap((all) =>
+        all[0] ? [findingOf(all[0], all, isCut(all[0]), shell)] : [],
+      ),
     ],
     notChecked: gaps,
     checked: [

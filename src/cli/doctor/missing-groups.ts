@@ -5,7 +5,11 @@ import { inspectionOf, toolkitCommand } from './action-commands.ts';
 import type { Finding } from './facts.ts';
 
 /** The causes under which a stream waits for a message that Pub/Sub may have lost. */
-const missing: readonly Cause[] = ['not-delivered', 'never-published', 'publisher-unseen'];
+export const missingCauses: readonly Cause[] = [
+  'not-delivered',
+  'never-published',
+  'publisher-unseen',
+];
 const mostNamed = 5;
 
 type Registered = readonly Pick<RegisteredSubscription, 'consumer' | 'name'>[];
@@ -44,7 +48,7 @@ function findingOf(first: Problem, all: readonly Problem[], subscription: string
  */
 export function foldMissing(problems: readonly Problem[], registered: Registered) {
   const alike = Map.groupBy(
-    problems.filter(({ stream, diagnosis }) => stream && missing.includes(diagnosis.cause)),
+    problems.filter(({ stream, diagnosis }) => stream && missingCauses.includes(diagnosis.cause)),
     ({ consumer, diagnosis }) => `${diagnosis.cause === 'publisher-unseen'} ${consumer}`,
   );
   const folded = [...alike.values()].flatMap((all) => {

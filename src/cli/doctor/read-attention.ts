@@ -1,12 +1,18 @@
 import { checkDeadLetterTopics, type TopicCheck } from '../../runtime/admin/dead-letter-topics.ts';
 import { sourcesOf } from '../../runtime/admin/sources.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
+import type { ProblemGroup } from '../../shared/core/diagnosis.ts';
 import { memoized } from '../../shared/core/lazy.ts';
 import { shortName } from '../../shared/core/names.ts';
-import { type DeadLetterGroups, readDeadLetterGroups } from '../../shared/dead-letters/groups.ts';
+import {
+  commandReads,
+  type DeadLetterGroups,
+  readDeadLetterGroups,
+} from '../../shared/dead-letters/groups.ts';
 import { listBlocked } from '../../shared/diagnosis/read-blocked.ts';
 import { consumersIn } from '../../shared/diagnosis/read-consumers.ts';
 import {
+  exhaustive,
   type ProblemsReport,
   readProblems,
   thorough,
@@ -17,6 +23,7 @@ import { retiredAmong } from '../../shared/erase/consumer-use.ts';
 import type { BlockedStream } from '../../shared/fifo/decide-bulk.ts';
 import type { Registry } from '../../shared/services/registry.ts';
 import { readStanding, type Standing } from '../../shared/services/standing.ts';
+import { missingCauses } from './missing-groups.ts';
 
 /** What the database says about messages and services, for `doctor` and `status`. */
 export type Attention = {
@@ -48,6 +55,16 @@ export type Narrowing = {
 
 const mostGroups = 100;
 
+/** A finding counts the streams that wait for missing messages, so a cut list of them is read again. */
+async function readCountedProblems(sources: Sources): Promise<ProblemsReport> {
+  const report = await readProblems(sources, thorough);
+  const isMissing = ({ cause }: ProblemGroup) => missingCauses.includes(cause);
+  if (!report.groups.some((group) => group.isMore && isMissing(group))) return report;
+  const { groups } = await readProblems(sources, exhaustive);
+  const others = report.groups.filter((group) => !isMissing(group));
+  return { ...report, groups: [...others, ...groups.filter(isMissing)] };
+}
+
 function readBlocked({ store }: Sources): Promise<BlockedStream[] | undefined> {
   const queries = store.inspect.begin();
   return listBlocked(queries).catch((error: unknown) => {
@@ -76,9 +93,9 @@ export async function readAttention(
   const retentionMsOf = hasPubsub ? runtime.resources.retentionMs : async () => undefined;
   const [problems, letters, topics, stored, counters, delays, outbox, standing, unowned] =
     await Promise.all([
-      readProblems(sources, thorough),
+      readCountedProblems(sources),
       storesLetters
-        ? readDeadLetterGroups(sources, { mostGroups, reads: thorough.reads })
+        ? readDeadLetterGroups(sources, { mostGroups, reads: commandReads })
         : undefined,
       hasPubsub ? checkDeadLetterTopics(runtime, undefined, registry) : [],
       consumersIn(queries),

@@ -6,21 +6,12 @@ import {
   exclusionOf,
   groupBlocked,
 } from '../../shared/fifo/decide-bulk.ts';
-import type { Count } from '../../shared/store/inspection.ts';
+import type { BlockedGroups } from '../reads/streams.ts';
 import { confirmButton } from '../view/confirm.ts';
 import { failureLine } from '../view/failure.ts';
 import { type Html, html } from '../view/html.ts';
-import { distance, form, linkTo, named, plural, shortCount, streamLink } from '../view/parts.ts';
+import { distance, form, grouped, linkTo, named, plural, streamLink } from '../view/parts.ts';
 import type { Action, View } from '../view/view.ts';
-
-/** `isMore`: only the longest blocked streams were read, so counts are lower bounds. */
-export type ShownGroups = {
-  readonly groups: readonly BlockedGroup[];
-  readonly isMore: boolean;
-  /** All blocked streams, if there are more than those in the groups. */
-  readonly all?: Count | undefined;
-  readonly nowMs: number;
-};
 
 const labels: Readonly<Record<BulkVerb, string>> = {
   resume: 'Resume these streams',
@@ -42,20 +33,25 @@ export const bulkButton = (
   );
 
 /** A card for each cause, with the buttons that recover its streams. */
-export function groupCards(view: View, shown: ShownGroups): Html | undefined {
-  const { groups, isMore } = shown;
+export function groupCards(view: View, shown: BlockedGroups): Html | undefined {
+  const { groups, partial } = shown;
   if (groups.length === 0) return undefined;
   const total = groups.reduce((sum, { count }) => sum + count, 0);
   const isAnyResumed = groups.some(({ cause }) => !exclusionOf('resume', cause.reason, false));
-  const all = shown.all ?? { count: total, isMore };
-  const counted = `${all.isMore ? 'At least ' : ''}${plural(all.count, 'blocked stream')}`;
+  const all = partial?.all ?? { count: total, isMore: false };
+  const counted = `${all.isMore ? 'More than ' : ''}${plural(all.count, 'blocked stream')}`;
+  const note =
+    partial &&
+    (all.isMore
+      ? '. The groups cover only the longest blocked, so there may be other causes.'
+      : `. Comparing their causes, ${grouped(partial.compared)} so far; each refresh continues.`);
   return html`
-<div class="offer" id="all-blocked"><span><b>${counted}</b>${isMore && '. The groups cover only the longest blocked, so there may be other causes.'}</span>
-<div class="buttons">${isMore && form({ action: 'fifo.countBlocked', label: 'Count all', fields: {} }, 'quiet')}${(isAnyResumed || isMore) && bulkButton(view, 'resume', 'Resume all', {})}</div></div>
+<div class="offer" id="all-blocked"><span><b>${counted}</b>${note}</span>
+<div class="buttons">${partial && form({ action: 'fifo.countBlocked', label: 'Count all', fields: {} }, 'quiet')}${(isAnyResumed || partial) && bulkButton(view, 'resume', 'Resume all', {})}</div></div>
 ${groups.map((group) => card(view, group, shown))}`;
 }
 
-function card(view: View, group: BlockedGroup, { isMore, nowMs }: ShownGroups): Html {
+function card(view: View, group: BlockedGroup, { partial, nowMs }: BlockedGroups): Html {
   const { consumer, cause, count, oldestAtMs, examples } = group;
   const { summary, advice } = blockExplanations[cause.reason];
   const buttons = (['resume', 'skip'] as const)
@@ -66,7 +62,7 @@ function card(view: View, group: BlockedGroup, { isMore, nowMs }: ShownGroups): 
   );
   return html`
 <section class="why bad group" id="cause ${cause.id} ${consumer}">
-<span class="size">${shortCount({ count, isMore })}</span>
+${partial ? html`<span class="size" title="Not counted yet">…</span>` : html`<span class="size">${grouped(count)}</span>`}
 <div>
 <h2>${named(consumer)} <span class="badge bad">${cause.reason}</span></h2>
 ${cause.failure && html`<div>${failureLine(cause.failure)}</div>`}
@@ -81,7 +77,7 @@ ${cause.failure && html`<div>${failureLine(cause.failure)}</div>`}
 export const countBlocked: Action = async (view) => {
   const queries = view.sources.store.inspect.begin();
   const streams = await listBlocked(queries);
-  const shown = { groups: groupBlocked(streams), isMore: false, nowMs: queries.nowMs() };
+  const shown = { groups: groupBlocked(streams), nowMs: queries.nowMs() };
   const cards = groupCards(view, shown) ?? linkTo('streams', {}, 'No stream is blocked.');
   return {
     kind: 'done',

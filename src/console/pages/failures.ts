@@ -32,24 +32,34 @@ const onlyNote = (consumer: string | undefined, list?: string) =>
 
 const retrying: Page = async (view, query) => {
   const consumer = query.get('consumer') || undefined;
-  const [answer, { hung }] = await Promise.all([
+  const [answer, { hung, retrying: total }] = await Promise.all([
     view.read(readRetrying, consumer),
     view.read(readBadges),
   ]);
   const groups = Map.groupBy(answer.rows, ({ failure }) =>
     failure ? textOfFailure(withoutDetails(failure)) : '',
   );
-  const panels = [...groups].map(([name, rows]) => groupOf(view, name, rows, answer.nowMs));
+  const panels = [...groups].map(([name, rows]) => groupOf(view, name, rows, answer));
+  const inAll =
+    consumer === undefined &&
+    total &&
+    total.count > answer.rows.length &&
+    `${shortCount(total)} are retrying in all.`;
   return html`
 ${onlyNote(consumer)}
 ${hung.count > 0 && html`<section class="why bad" id="hung"><p>${hung.isExact ? 'Hung' : 'Long-running or hung'} handlers: ${linkTo('once', { list: 'running' }, shortCount(hung))}</p></section>`}
 ${answer.letters.count > 0 && html`<section class="why wait" id="retried-letters"><p>A retry was requested for ${linkTo('dead-letters', { state: 'retrying', consumer }, letters(answer.letters))} and has not finished.</p><span class="hint">If this count does not fall, check that the service is running.</span></section>`}
 ${panels.length > 0 ? panels : answer.letters.count === 0 && empty('No message is being retried.')}
-${cutNote(answer)}
+${cutNote(answer, inAll)}
 <p class="hint">Messages that are no longer retried are among the ${linkTo('dead-letters', {}, 'dead letters')}, or ${linkTo('streams', { list: 'blocked' }, 'block their stream')}.</p>`;
 };
 
-function groupOf(view: View, name: string, rows: readonly Retrying[], nowMs: number): Html {
+function groupOf(
+  view: View,
+  name: string,
+  rows: readonly Retrying[],
+  { nowMs, isMore }: { readonly nowMs: number; readonly isMore: boolean },
+): Html {
   const failure = rows[0]?.failure;
   const head = [
     'State',
@@ -62,7 +72,7 @@ function groupOf(view: View, name: string, rows: readonly Retrying[], nowMs: num
     '',
   ];
   return html`<section class="why wait" id="failed ${name}">
-<p><b>${plural(rows.length, 'message')}</b> ${failure ? failureLine(failure) : 'waiting for a retry that the handler asked for'}</p>
+<p><b>${plural(rows.length, 'message')}${isMore && ' on this page'}</b> ${failure ? failureLine(failure) : 'waiting for a retry that the handler asked for'}</p>
 ${table(
   head,
   rows.map((row) => rowOf(view, row, nowMs)),

@@ -49,7 +49,7 @@ ${topicNotices(view, checks)}
 <li>Retrying ${countCell(retrying, { href: listOf('retrying'), tone: 'wait' })}</li>
 <li>Groups${(isMore || after !== null) && ' on this page'} ${countCell({ count: groups.length, isMore: false })}</li>
 </ul>
-${groups.map((group) => card(view, group, found))}
+${cards(view, found)}
 ${total.count === 0 && empty(none)}
 ${pager(path, query, next && encodeGroup(next))}
 ${isMore && !next && html`<p class="cut">Some dead letters are in none of these groups. <a href="${listOf('dead')}">List all</a></p>`}
@@ -74,17 +74,34 @@ ${rows.slice(0, mostCausesShown).map((one) => card(view, one, { ...times, groups
   return { kind: 'done', isPage: true, text, about };
 };
 
-function unsplit(group: DeadLetterGroup): Html {
-  const { id, causeCount, failure, detail } = group;
-  const why =
-    causeCount === undefined
-      ? 'Too many to compare here, so their causes may differ.'
-      : `${grouped(causeCount)} different causes.`;
-  const show = form(
-    { action: 'letters.causes', label: 'Split by cause', fields: { group: id } },
-    'quiet',
-  );
-  return html`<div class="buttons"><b>${why}</b>${show}</div>${(failure || detail !== '') && html`<small>The latest one:</small>`}`;
+const splitButton = (group: string): Html =>
+  form({ action: 'letters.causes', label: 'Split by cause', fields: { group } }, 'quiet');
+
+function unsplit({ id, count, failure, detail }: DeadLetterGroup): Html {
+  const why = count.isMore
+    ? 'Too many to compare here, so their causes may differ.'
+    : 'Their causes may differ. Each refresh compares more of them.';
+  return html`<div class="buttons"><b>${why}</b>${splitButton(id)}</div>${(failure || detail !== '') && html`<small>The latest one:</small>`}`;
+}
+
+/** So that a key with many causes hides no other. */
+const mostCausesOfKey = 10;
+
+/** The largest causes of each key, and then a line for each key that has more. */
+function cards(view: View, found: DeadLetterGroups): Html {
+  const keys = [...Map.groupBy(found.groups, ({ id }) => id).values()];
+  const shown = new Set(keys.flatMap((causes) => causes.slice(0, mostCausesOfKey)));
+  const further = keys.map((causes) => {
+    const rest = causes.slice(mostCausesOfKey);
+    const [group] = rest;
+    if (!group) return undefined;
+    const untilOrderMs = Math.max(...causes.map(({ latestOrderMs }) => latestOrderMs));
+    const all = { group, cause: undefined, untilMs: found.startedAtMs, untilOrderMs };
+    return html`
+<div class="offer" id="causes-${shortIdOf({ ...group, cause: undefined })}"><span>${sourceOf(group)} ${reasonBadge(group.reason)} <b>${plural(lettersIn(causes), 'dead letter')} with ${grouped(causes.length)} different causes.</b> The ${mostCausesOfKey} largest are shown above.</span>
+<div class="buttons">${splitButton(group.id)}${groupButtons(view, all)}</div></div>`;
+  });
+  return html`${found.groups.filter((group) => shown.has(group)).map((group) => card(view, group, found))}${further}`;
 }
 
 function card(

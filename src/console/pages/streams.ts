@@ -28,8 +28,10 @@ import type { Page, Section, View } from '../view/view.ts';
 import { countBlocked, groupCards } from './blocked-groups.ts';
 import { bulkActions, runPage } from './blocked-run.ts';
 
-/** How many blocked streams fit into the reads of a page, beside each of its lists. */
-const mostGrouped = { all: 18, blocked: 148 };
+/** The reads that each list of the page leaves for grouping blocked streams. */
+const groupReads = { all: 18, blocked: 148 };
+/** Each consumer in the rows costs 50 reads, and finding each costs up to three. */
+const [mostShown, readsOfConsumer, manyConsumers] = [3, 50, 8];
 
 const page: Page = async (view, query) => {
   const run = query.get('run');
@@ -47,9 +49,11 @@ const page: Page = async (view, query) => {
       isCurrent: name === waiting,
     })),
   ]);
+  const unused = Math.max(mostShown - consumers.length, 0) * readsOfConsumer;
+  const reads = isBlocked ? groupReads.blocked : groupReads.all + unused;
   const groups =
     (isBlocked || waiting === null) &&
-    html`<div id="groups" data-live>${groupCards(view, await view.read(readBlockedGroups, mostGrouped[isBlocked ? 'blocked' : 'all']))}</div>`;
+    html`<div id="groups" data-live>${groupCards(view, await view.read(readBlockedGroups, reads))}</div>`;
   return html`<h1>Streams</h1>${filters}${groups}${await (isBlocked ? blocked(view) : waiting === null ? all(view, query, consumers) : parked(view, query))}`;
 };
 
@@ -96,8 +100,7 @@ async function all(
   consumers: readonly string[],
 ): Promise<Html> {
   const [prefix, consumer] = [query.get('prefix') ?? '', query.get('consumer') ?? ''];
-  // Each consumer in the rows costs 50 reads, and finding each costs up to three.
-  const of = consumer || (consumers.length > 8 ? 1 : 3);
+  const of = consumer || (consumers.length > manyConsumers ? 1 : mostShown);
   const { rows, next, hasMoreConsumers } = await view.read(
     readStreams,
     prefix,

@@ -1,4 +1,4 @@
-import { type CauseRange, scanPageSize } from '../../shared/dead-letters/causes.ts';
+import { type CauseRange, type Causes, scanPageSize } from '../../shared/dead-letters/causes.ts';
 import { hasCause } from '../../shared/dead-letters/group-key.ts';
 import {
   type DeadLetterGroups,
@@ -11,16 +11,27 @@ import { dedupIdOf } from '../../shared/dedup/run.ts';
 import { resultName } from '../../shared/diagnosis/read-message.ts';
 import type { Sources } from '../../shared/diagnosis/sources.ts';
 import type { Count, ReadSummary, RowPage } from '../../shared/store/inspection.ts';
+import { scansByStore } from './scans.ts';
 
 const pageSize = 50;
 /** With the menu's badges a page must stay within 300 reads. */
 const mostGroups = 15;
 
+const scansOf = scansByStore<Causes>();
+
+/** Each call compares more of the dead letters whose key is not yet split by cause. */
 export const readGroups = (
   sources: Sources,
   subscription: string | undefined,
   after: GroupKey | undefined,
-): Promise<DeadLetterGroups> => readDeadLetterGroups(sources, { mostGroups, subscription, after });
+): Promise<DeadLetterGroups> =>
+  readDeadLetterGroups(sources, {
+    mostGroups,
+    mostCauses: Number.POSITIVE_INFINITY,
+    scans: scansOf(sources),
+    subscription,
+    after,
+  });
 
 /**
  * `latest`: of the group's key, if that has letters. `startedAtMs`: the store's clock before anything

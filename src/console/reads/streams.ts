@@ -1,3 +1,4 @@
+import { continueScan } from '../../shared/core/continued-scan.ts';
 import type { Problem } from '../../shared/core/diagnosis.ts';
 import { diagnose } from '../../shared/diagnosis/decide.ts';
 import { blockedStreamsIn } from '../../shared/diagnosis/read-blocked.ts';
@@ -5,16 +6,27 @@ import { consumersIn } from '../../shared/diagnosis/read-consumers.ts';
 import { readHead, unlessUnreadable } from '../../shared/diagnosis/read-head.ts';
 import { lowestParked } from '../../shared/diagnosis/read-parked.ts';
 import { beginReading, type Reading } from '../../shared/diagnosis/reading.ts';
-import type { Page, ReadResult, Sources } from '../../shared/diagnosis/sources.ts';
-import { type BlockedGroup, groupBlocked } from '../../shared/fifo/decide-bulk.ts';
+import {
+  maxCounted,
+  type Page,
+  type ReadResult,
+  type Sources,
+} from '../../shared/diagnosis/sources.ts';
+import {
+  type BlockedGroup,
+  type BlockedStream,
+  groupBlocked,
+} from '../../shared/fifo/decide-bulk.ts';
 import { countedInOneRead } from '../../shared/overview/decide.ts';
 import type {
+  BlockedRow,
   ConsumerStream,
   Count,
   LimitedRows,
   ParkedRow,
 } from '../../shared/store/inspection.ts';
 import { mergedStreams, type StreamRow } from './decide-streams.ts';
+import { scansByStore } from './scans.ts';
 
 /** `hasMoreConsumers`: the rows leave some consumers out. */
 export type StreamsPage = Page<StreamRow> & { readonly hasMoreConsumers: boolean };
@@ -69,24 +81,44 @@ export async function readBlocked(sources: Sources): Promise<ReadResult & Limite
   };
 }
 
+export type BlockedGroups = {
+  readonly groups: readonly BlockedGroup[];
+  /** Set if the groups cover only the `compared` streams that have been blocked longest. */
+  readonly partial?: { readonly all: Count; readonly compared: number } | undefined;
+  readonly nowMs: number;
+};
+
+const scansOf = scansByStore<readonly BlockedStream[]>();
+/** A stream that retries may change its cause and keep its place, which no count shows. */
+const rescanEveryMs = 900_000;
+
 /**
- * The groups among the `limit` streams that have been blocked longest.
+ * The blocked streams by cause. No index has the cause, so each call compares as many more streams
+ * as fit into `reads`.
  * @throws STORE_UNAVAILABLE
  */
 export async function readBlockedGroups(
-  { store }: Sources,
-  limit: number,
-): Promise<
-  ReadResult & {
-    readonly groups: readonly BlockedGroup[];
-    readonly isMore: boolean;
-    readonly all: Count | undefined;
-  }
-> {
-  const queries = store.inspect.begin();
-  const { rows, isMore } = await queries.blocked(limit);
-  const all = isMore ? await queries.countBlocked(countedInOneRead) : undefined;
-  return { groups: groupBlocked(blockedStreamsIn(rows)), isMore, all, ...queries.summary() };
+  sources: Sources,
+  reads: number,
+): Promise<ReadResult & BlockedGroups> {
+  const queries = sources.store.inspect.begin();
+  const count = () => queries.countBlocked(maxCounted);
+  const all = await count();
+  if (!all?.count) return { groups: [], ...queries.summary() };
+  const { summary, rows, isWhole } = await continueScan<BlockedRow, readonly BlockedStream[]>(
+    scansOf(sources),
+    {
+      id: String(Math.floor(queries.nowMs() / rescanEveryMs)),
+      total: all,
+      empty: [],
+      read: (limit, after) => queries.blocked(limit, after),
+      add: (streams, page) => [...streams, ...blockedStreamsIn(page)],
+      recount: async () => (await count())?.count,
+    },
+    reads - Math.floor(all.count / countedInOneRead),
+  );
+  const partial = isWhole ? undefined : { all, compared: Math.min(rows, all.count) };
+  return { groups: groupBlocked(summary), partial, ...queries.summary() };
 }
 
 /** @returns `undefined` if a later version wrote the cursor */

@@ -1,3 +1,4 @@
+import { continueScan, type Scans } from '../core/continued-scan.ts';
 import { type Failure, withoutDetails } from '../core/errors.ts';
 import type { Count, LimitedRows } from '../core/lists.ts';
 import {
@@ -81,13 +82,50 @@ export async function readCauses(
     for (const row of rows) {
       if ('group' in of && !hasCause(row, of.cause)) continue;
       if (left-- === 0) return result(true);
-      const own = { ...groupOfLetter(row), cause: causeIdOf(row), firstPage: after };
-      const known = groups.get(own.id + own.cause);
-      groups.set(own.id + own.cause, known ? joined(known, own) : own);
+      addLetter(groups, row, after);
     }
     if (next === undefined) return result(false);
     after = next;
   }
+}
+
+export type Causes = ReadonlyMap<string, DeadLetterGroup>;
+
+/** Like `readCauses` for a whole key, but it reads at most `limit` rows beyond the previous call. */
+export async function continueCauses(
+  queries: DeadLetterQueries,
+  scans: Scans<Causes>,
+  key: DeadLetterGroup,
+  limit: number,
+): Promise<LimitedRows<DeadLetterGroup>> {
+  const range = { group: key, untilOrderMs: key.latestOrderMs };
+  const { summary, isWhole } = await continueScan<DeadLetterRow, Causes>(
+    scans,
+    {
+      id: key.id,
+      total: key.count,
+      version: `${key.count.count} ${key.latestOrderMs}`,
+      empty: new Map(),
+      read: (most, after) => queries.deadLettersOfGroup(range, most, after),
+      add(known, rows, after) {
+        const groups = new Map(known);
+        for (const row of rows) addLetter(groups, row, after);
+        return groups;
+      },
+    },
+    Math.min(limit, scanPageSize),
+  );
+  return { rows: [...summary.values()].sort(largestFirst), isMore: !isWhole };
+}
+
+function addLetter(
+  groups: Map<string, DeadLetterGroup>,
+  row: DeadLetterRow,
+  firstPage: string | undefined,
+): void {
+  const own = { ...groupOfLetter(row), cause: causeIdOf(row), firstPage };
+  const known = groups.get(own.id + own.cause);
+  groups.set(own.id + own.cause, known ? joined(known, own) : own);
 }
 
 const joined = (known: DeadLetterGroup, added: DeadLetterGroup): DeadLetterGroup => ({

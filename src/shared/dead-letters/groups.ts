@@ -1,10 +1,12 @@
+import type { Scans } from '../core/continued-scan.ts';
 import type { Count, ReadSummary } from '../core/lists.ts';
 import {
   type CauseRange,
+  type Causes,
+  continueCauses,
   type DeadLetterGroup,
   groupOfLetter,
   largestFirst,
-  lettersIn,
   readCauses,
 } from './causes.ts';
 import { causeIdOf, groupOf, sharedIdDigits, shortIdOf } from './group-key.ts';
@@ -41,6 +43,8 @@ type GroupOptions = {
   readonly reads?: number;
   /** A key with more causes is not split, so that it hides no other. */
   readonly mostCauses?: number;
+  /** With these, a key that does not fit into `reads` is split over several calls. */
+  readonly scans?: Scans<Causes>;
   /** Only the dead letters of this subscription, by its short name. */
   readonly subscription?: string | undefined;
   readonly after?: GroupKey | undefined;
@@ -50,6 +54,8 @@ type Inspected = { readonly store: { readonly inspect: DeadLetterInspection } };
 
 /** Counts stop here. */
 export const maxCountedLetters = 10_000;
+/** The `reads` of a command, which may read far more than a page. */
+export const commandReads = 100_000;
 /** Firestore bills one read for this many. */
 const countedPerRead = 1_000;
 /** The reads for counting beyond the first thousand, shared by the groups that have more. */
@@ -63,8 +69,9 @@ const largeCountReads = 44;
  */
 export async function readDeadLetterGroups(
   { store }: Inspected,
-  { mostGroups = 20, reads = 200, mostCauses = 10, subscription, after }: GroupOptions = {},
+  options: GroupOptions = {},
 ): Promise<DeadLetterGroups> {
+  const { mostGroups = 20, subscription, after } = options;
   const queries = store.inspect.begin();
   const startedAtMs = await queries.fetchNowMs();
   const countOf = (state: 'dead' | 'retrying') =>
@@ -82,7 +89,7 @@ export async function readDeadLetterGroups(
     await Promise.all(latest.map((row) => described(queries, row))),
   );
   const keys = counted.filter(({ count }) => count.count > 0);
-  const groups = await splitByCause(queries, keys, reads - queries.summary().reads, mostCauses);
+  const groups = await splitByCause(queries, keys, options);
   const last = found.length > mostGroups ? latest.at(-1) : undefined;
   const grouped = keys.reduce(
     (sum, { count }) => sum + (count.isMore ? Number.POSITIVE_INFINITY : count.count),
@@ -102,23 +109,22 @@ export async function readDeadLetterGroups(
 
 /** The smallest keys first, while the reads last. */
 async function splitByCause(
-  queries: DeadLetterQueries,
+  queries: ReturnType<DeadLetterInspection['begin']>,
   keys: readonly DeadLetterGroup[],
-  reads: number,
-  mostCauses: number,
+  { reads = 200, mostCauses = 10, scans }: GroupOptions,
 ): Promise<DeadLetterGroup[]> {
-  const groups: DeadLetterGroup[] = [];
-  let left = reads;
-  for (const key of keys.toSorted(largestFirst).reverse()) {
+  const causesOf = (key: DeadLetterGroup) => {
     const { count, isMore } = key.count;
-    const needed = isMore ? maxCountedLetters + 1 : count;
-    if (key.cause !== undefined || needed > left) {
-      groups.push(key);
-      continue;
-    }
-    const found = await readCauses(queries, { group: key, untilOrderMs: key.latestOrderMs }, left);
-    left -= lettersIn(found.rows);
-    if (found.isMore) groups.push(key);
+    const left = reads - queries.summary().reads;
+    if (key.cause !== undefined) return undefined;
+    if (scans && !isMore) return continueCauses(queries, scans, key, left);
+    if ((isMore ? maxCountedLetters + 1 : count) > left) return undefined;
+    return readCauses(queries, { group: key, untilOrderMs: key.latestOrderMs }, left);
+  };
+  const groups: DeadLetterGroup[] = [];
+  for (const key of keys.toSorted(largestFirst).reverse()) {
+    const found = await causesOf(key);
+    if (!found || found.isMore) groups.push(key);
     else if (found.rows.length > mostCauses) groups.push({ ...key, causeCount: found.rows.length });
     else for (const group of found.rows) groups.push(group);
   }

@@ -28,6 +28,8 @@ type Depth = { readonly rows: number; readonly reads: number; readonly tasks: nu
 export const quick: Depth = { rows: 10, reads: 130, tasks: 1 };
 /** For a command that runs once. */
 export const thorough: Depth = { rows: 100, reads: 5_000, tasks: 10 };
+/** For counting up to 1,000 streams whose cause only a diagnosis shows. */
+export const exhaustive: Depth = { rows: 1_000, reads: 30_000, tasks: 1 };
 
 type Search = Reading & {
   readonly depth: Depth;

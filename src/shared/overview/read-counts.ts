@@ -45,11 +45,12 @@ export async function readRunning(queries: Queries, listed: number): Promise<Run
 /** The stored retries that are too late to count as retrying, by consumer. */
 export type OverdueCounts = LimitedRows<Count & { readonly consumer: string }>;
 
-/** If there are more than `listed`, it costs two reads for each of `listed` subscriptions. */
+/** If there are more than `listed`, it costs two reads for each of `mostOwners` subscriptions. */
 export async function countOverdueRetries(
   queries: Queries,
   listed: number,
   limit: number,
+  mostOwners: number,
 ): Promise<OverdueCounts> {
   const found = await findOverdueRetries(queries, listed);
   const one = { count: 1, isMore: false };
@@ -58,7 +59,7 @@ export async function countOverdueRetries(
   const rows: OverdueCounts['rows'][number][] = [];
   const lateByMs = queries.nowMs() - redeliveryMs;
   let after: StoredRetryRow | undefined;
-  for (let left = listed; ; left--) {
+  for (let left = mostOwners; ; left--) {
     [after] = await queries.storedRetries(1, after);
     if (!after || left === 0) return { rows, isMore: after !== undefined };
     if (after.subscription === '' || after.dueAtMs > lateByMs) continue;

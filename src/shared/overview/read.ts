@@ -46,6 +46,8 @@ type OverviewOptions = {
 /** The lists of running and retrying messages are this long. */
 const listed = 10;
 const maxRows = 50;
+/** For so many reads of a page, the overdue retries of one more subscription are counted. */
+const readsForOwner = 14;
 /** Firestore bills 1,000 reads for a count this high. */
 export const maxCountedInFull = 1_000_000;
 
@@ -77,6 +79,7 @@ async function readStock(
   queries: Queries,
   limit: number,
   isFull = false,
+  mostOwners = listed,
 ): Promise<Stock> {
   // This count comes first, because only the summary shows whether its index is missing.
   const dead = await queries.countDeadLetters({ state: 'dead' }, limit);
@@ -86,7 +89,7 @@ async function readStock(
     queries.countDeadLetters({ state: 'retrying' }, limit),
     queries.countAllParked(limit),
     queries.countDelayed(limit),
-    isFull ? { rows: [], isMore: false } : countOverdueRetries(queries, listed, limit),
+    isFull ? { rows: [], isMore: false } : countOverdueRetries(queries, listed, limit, mostOwners),
   ]);
   return { retrying, requested, overdue, parked, delayed, deadLetters };
 }
@@ -107,7 +110,7 @@ export async function readOverview(
   const [queries, runQueries] = [store.inspect.begin(), store.inspect.begin()];
   const [registry, totals, running, stored] = await Promise.all([
     options.registry ?? readRegistry(store),
-    readStock(sources, queries, most, isFull),
+    readStock(sources, queries, most, isFull, Math.max(listed, Math.floor(reads / readsForOwner))),
     redis ? undefined : readRunning(runQueries, listed),
     isFull ? readStoredRetries(queries, most) : undefined,
   ]);
