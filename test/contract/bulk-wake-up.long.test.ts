@@ -5,14 +5,14 @@ import { manualTime } from '../../src/emulator/core/time.ts';
 import { createBulkCommands } from '../../src/runtime/admin/blocked-streams.ts';
 import { keptDeadLetters, silentLog } from '../../src/testing/doubles.ts';
 import { connections } from '../support/connected.ts';
-import { onPostgres } from '../support/database-under-test.ts';
 import { patientSystem } from '../support/patient-system.ts';
 import { served } from '../support/pushes.ts';
 import { storeOf } from '../support/store-under-test.ts';
 
-const time = manualTime();
-const { connectedAnew, connected, environment, tasks } = connections({ time });
 const minute = 60_000;
+// On Postgres a command follows the real clock, by which the service's registration must not expire.
+const time = manualTime(Date.now() - 5 * 60 * minute);
+const { connectedAnew, connected, environment, tasks } = connections({ time });
 
 /** A bulk resume that ends after its writes, before it has redelivered or woken anything. */
 async function resumeAndDie(ptk: Toolkit): Promise<void> {
@@ -84,8 +84,6 @@ test('a repeated `fifo resume --all` wakes a push service without TASK_QUEUES, b
   const resume = (...flags: string[]) =>
     queuesUsedBy(() => runCli(['fifo', 'resume', '--all', ...flags], environment(), () => {}));
   expect([await resume('--dry-run'), await resume()]).toEqual([[], [queue]]);
-  // On Postgres, a command does not follow manual time.
-  if (onPostgres) return;
-  await time.advance(2_000);
+  await time.advance(Date.now() - time.nowMs() + minute);
   expect(handled).toEqual(['1', '2']);
 });
