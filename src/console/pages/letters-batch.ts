@@ -83,8 +83,8 @@ const batchButton = (view: View, verb: DeadLetterAction, batch: Batch, label = l
     verb === 'retry' && !isRiskyToRetry(batch.group.reason) ? 'main' : 'quiet',
   );
 
-export const groupButtons = (view: View, shown: ShownGroup): Html =>
-  html`<div class="buttons">${(['retry', 'discard'] as const).map((verb) => batchButton(view, verb, { ...shown, id: view.system.randomId() }))}</div>`;
+export const groupButtons = (view: View, shown: ShownGroup, first?: Html): Html =>
+  html`<div class="buttons">${first}${(['retry', 'discard'] as const).map((verb) => batchButton(view, verb, { ...shown, id: view.system.randomId() }))}</div>`;
 
 /** How many letters were left, by the reason. */
 const jobs = createJobs<Map<string, number>>();

@@ -99,7 +99,7 @@ function cards(view: View, found: DeadLetterGroups): Html {
     const all = { group, cause: undefined, untilMs: found.startedAtMs, untilOrderMs };
     return html`
 <div class="offer" id="causes-${shortIdOf({ ...group, cause: undefined })}"><span>${sourceOf(group)} ${reasonBadge(group.reason)} <b>${plural(lettersIn(causes), 'dead letter')} with ${grouped(causes.length)} different causes.</b> The ${mostCausesOfKey} largest are shown above.</span>
-<div class="buttons">${splitButton(group.id)}${groupButtons(view, all)}</div></div>`;
+${groupButtons(view, all, splitButton(group.id))}</div>`;
   });
   return html`${found.groups.filter((group) => shown.has(group)).map((group) => card(view, group, found))}${further}`;
 }
