@@ -3,6 +3,7 @@ import { runCli } from '../../src/cli/program.ts';
 import type { Receiver, Toolkit } from '../../src/connect/api.ts';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { createBulkCommands } from '../../src/runtime/admin/blocked-streams.ts';
+import { lazy } from '../../src/shared/core/lazy.ts';
 import { keptDeadLetters, silentLog } from '../../src/testing/doubles.ts';
 import { connections } from '../support/connected.ts';
 import { patientSystem } from '../support/patient-system.ts';
@@ -18,7 +19,7 @@ const { connectedAnew, connected, environment, tasks } = connections({ time });
 async function resumeAndDie(ptk: Toolkit): Promise<void> {
   const { store } = storeOf(ptk, time);
   const commands = createBulkCommands({
-    store: async () => store,
+    store: lazy(async () => store),
     system: { ...patientSystem, clock: { ...patientSystem.clock, nowMs: () => time.nowMs() } },
     log: silentLog,
     deadLettersOf: keptDeadLetters,

@@ -19,7 +19,7 @@ test('a worker that has failed to check for a replay moves no stream until a che
     {
       async layers() {
         runs += 1;
-        return ack('handled');
+        return ack('processed');
       },
       retries: {} as never,
       deadLetters: {} as never,
@@ -37,5 +37,5 @@ test('a worker that has failed to check for a replay moves no stream until a che
     0,
   ]);
   isDown = false;
-  expect([await fromBroker(numbered(1), context()), runs]).toEqual([ack('handled'), 1]);
+  expect([await fromBroker(numbered(1), context()), runs]).toEqual([ack('processed'), 1]);
 });

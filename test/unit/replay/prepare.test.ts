@@ -48,7 +48,8 @@ test('a further rewind removes the parked message that would otherwise run befor
   await prepare(5);
   for (const seq of [3, 5]) {
     const place = { consumer: 'c', stream: 's', epoch: 100, seq };
-    await store.park({ ...place, reason: 'early', parkedAtMs: 0, message: replayed(seq) });
+    const times = { parkedAtMs: 0, dueAtMs: 0 };
+    await store.park({ ...place, ...times, reason: 'early', message: replayed(seq) });
   }
   await prepare(4);
   expect([(await cursor())?.last, parked()]).toEqual([2, [5]]);
