@@ -1,15 +1,9 @@
-import type { Cause, Problem } from '../../shared/core/diagnosis.ts';
+import { missingCauses, type Problem } from '../../shared/core/diagnosis.ts';
 import { quoted } from '../../shared/core/quoted.ts';
 import type { RegisteredSubscription } from '../../shared/services/registry.ts';
 import { inspectionOf, toolkitCommand } from './action-commands.ts';
 import type { Finding } from './facts.ts';
 
-/** The causes under which a stream waits for a message that Pub/Sub may have lost. */
-export const missingCauses: readonly Cause[] = [
-  'not-delivered',
-  'never-published',
-  'publisher-unseen',
-];
 const mostNamed = 5;
 
 type Registered = readonly Pick<RegisteredSubscription, 'consumer' | 'name'>[];

@@ -1,7 +1,7 @@
 import { checkDeadLetterTopics, type TopicCheck } from '../../runtime/admin/dead-letter-topics.ts';
 import { sourcesOf } from '../../runtime/admin/sources.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
-import type { ProblemGroup } from '../../shared/core/diagnosis.ts';
+import { missingCauses, type ProblemGroup } from '../../shared/core/diagnosis.ts';
 import { memoized } from '../../shared/core/lazy.ts';
 import { shortName } from '../../shared/core/names.ts';
 import {
@@ -23,7 +23,6 @@ import { retiredAmong } from '../../shared/erase/consumer-use.ts';
 import type { BlockedStream } from '../../shared/fifo/decide-bulk.ts';
 import type { Registry } from '../../shared/services/registry.ts';
 import { readStanding, type Standing } from '../../shared/services/standing.ts';
-import { missingCauses } from './missing-groups.ts';
 
 /** What the database says about messages and services, for `doctor` and `status`. */
 export type Attention = {

@@ -167,3 +167,10 @@ export type ProblemGroup = {
   readonly problems: readonly Problem[];
   readonly isMore: boolean;
 };
+
+/** The causes under which a stream waits for a message that Pub/Sub may have lost. */
+export const missingCauses: readonly Cause[] = [
+  'not-delivered',
+  'never-published',
+  'publisher-unseen',
+];
