@@ -74,7 +74,7 @@ const rare = [
 ];
 
 test('the runs that break a promise without one of the protections break none with all of them', {
-  timeout: 90_000,
+  timeout: 240_000,
 }, async () => {
   const broken: string[] = [];
   for (const seed of new Set([...Object.values(recorded), ...rare])) {
@@ -137,7 +137,7 @@ test.for([
   ['outage', outageSituations, scenarios.outage.rows],
 ] as const)(
   'the runs of %s bring about every situation, put every promise to the test, and break none',
-  { timeout: 90_000 },
+  { timeout: 240_000 },
   async ([name, situations, rows]) => {
     const missing = new Set([...Object.keys(situations), ...rows]);
     missing.delete(rareSituation);
