@@ -144,13 +144,18 @@ describe('migrate', () => {
     ]);
   });
 
-  test('applies compatible changes, which doctor does not require', async () => {
+  test('applies compatible changes, which doctor recommends but does not require', async () => {
     const { run, doctor, schema } = project();
+    const advice = async () => (await doctor()).notes.filter(({ what }) => what.includes(schema));
     await query(migrationScript(schema, 2));
     expect(await doctor()).toMatchObject({ code: 0, findings: [] });
+    expect(await advice()).toMatchObject([
+      { why: expect.stringContaining('views'), command: 'npx pubsub-toolkit migrate' },
+    ]);
     expect((await run(['migrate'])).at(-1)).toBe(
       `the schema ${schema} was updated, and stays at version 2`,
     );
+    expect(await advice()).toEqual([]);
     await query(`insert into ${schema}.schema_versions (version, compatible_from) values (3, 2)`);
     expect(await run(['migrate'])).toEqual([0, `the schema ${schema} is up to date, at version 3`]);
     expect(await doctor()).toMatchObject({ code: 0, findings: [] });

@@ -81,7 +81,7 @@ const asOwner = (statements: readonly string[]) =>
 const identifier = (name: string) => `"${name.replaceAll('"', '""')}"`;
 
 function schemaOf(
-  { version, neededVersion, missingTables }: DatabaseHealth,
+  { version, neededVersion, missingTables, pendingChanges }: DatabaseHealth,
   { schema }: PostgresPlace,
   hint: string,
 ): Outcome {
@@ -106,7 +106,16 @@ function schemaOf(
       `it lacks the tables ${missingTables.join(', ')}. Restore them from a backup; this prints their definitions`,
       'npx pubsub-toolkit migrate --print',
     );
-  return { checked: [{ what, found: `it has version ${version}, as this package needs` }] };
+  const outdated: Finding = {
+    level: 'warning',
+    what,
+    why: `it is usable, but lacks optional changes of this package: ${pendingChanges.join(', ')}`,
+    command: 'npx pubsub-toolkit migrate',
+  };
+  return {
+    checked: [{ what, found: `it has version ${version}, as this package needs` }],
+    notes: pendingChanges.length > 0 ? [outdated] : [],
+  };
 }
 
 function privilegesOf(

@@ -1,7 +1,8 @@
 import type { DatabaseHealth, OpenTransaction } from '../store/inspection.ts';
 import { schemaFault, serverFault } from './decide.ts';
-import { latestVersion } from './migrations.ts';
-import { readSchemaState } from './schema.ts';
+import { pendingMigrations } from './decide-migration.ts';
+import { latestVersion, migrationsOf } from './migrations.ts';
+import { readChanges, readSchemaState } from './schema.ts';
 import type { Server } from './server.ts';
 import { list, millis, sql } from './sql.ts';
 import type { Tables } from './tables.ts';
@@ -28,6 +29,12 @@ async function readOldestTransaction({ run }: Server): Promise<OpenTransaction |
   return row.pid
     ? { ageMs, pid: Number(row.pid), application: row.application ?? '' }
     : { ageMs, gid: row.gid ?? '' };
+}
+
+async function readPendingChanges(server: Server, version: number): Promise<string[]> {
+  const found = { version, changes: await readChanges(server) };
+  const pending = pendingMigrations(migrationsOf(server.settings.schema), found);
+  return pending.flatMap(({ change }) => change ?? []);
 }
 
 /** Reads the catalogs, and the schema's version if this role may. @throws STORE_UNAVAILABLE */
@@ -75,6 +82,10 @@ export async function readHealth(server: Server, own: Tables): Promise<DatabaseH
     oldestTransaction: await readOldestTransaction(server).catch(() => undefined),
     version: isHidden ? undefined : schema.version,
     neededVersion: isUsable ? schema.version : latestVersion,
+    // A service's role need not be able to read which changes were applied.
+    pendingChanges: isUsable
+      ? await readPendingChanges(server, schema.version).catch(() => [])
+      : [],
     mayUseSchema,
     missingTables: names.filter((name) => !tables.some((table) => table.name === name)),
     tables,

@@ -6,9 +6,8 @@ import { migrateOnline, type Patience } from './migrate-online.ts';
 import { migrationScript } from './migration-sql.ts';
 import type { Migration } from './migration-steps.ts';
 import { latestVersion, migrationsOf } from './migrations.ts';
-import { readSchemaState } from './schema.ts';
+import { readChanges, readSchemaState } from './schema.ts';
 import type { Server } from './server.ts';
-import { sql } from './sql.ts';
 
 type MigrateOptions = Parameters<NonNullable<Store<unknown>['migrate']>>[0];
 
@@ -50,14 +49,6 @@ export async function migrate(
         'the Postgres schema is usable, but lacks optional changes: run "npx pubsub-toolkit migrate"',
       ),
   );
-}
-
-async function readChanges({ run, name, settings }: Server): Promise<string[]> {
-  const [table] = await run(
-    sql`SELECT 'yes' AS found FROM pg_catalog.pg_tables WHERE schemaname = ${settings.schema} AND tablename = 'schema_changes'`,
-  );
-  const rows = table ? await run(sql`SELECT name FROM ${name('schema_changes')}`) : [];
-  return rows.map((row) => row.name ?? '');
 }
 
 /** For a schema that no other session uses yet, or ever: a new one, or one in PGlite. */

@@ -29,6 +29,15 @@ export async function readSchemaState({
   };
 }
 
+/** The compatible changes that have been applied. @throws STORE_UNAVAILABLE */
+export async function readChanges({ run, name, settings }: Server): Promise<string[]> {
+  const [table] = await run(
+    sql`SELECT 'yes' AS found FROM pg_catalog.pg_tables WHERE schemaname = ${settings.schema} AND tablename = 'schema_changes'`,
+  );
+  const rows = table ? await run(sql`SELECT name FROM ${name('schema_changes')}`) : [];
+  return rows.map((row) => row.name ?? '');
+}
+
 /** @throws INVALID_SETTINGS for a schema that is missing or incompatible; STORE_UNAVAILABLE */
 export async function checkSchema(server: Server): Promise<void> {
   const fault = schemaFault(await readSchemaState(server), server.settings.schema, latestVersion);
