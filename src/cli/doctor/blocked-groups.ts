@@ -80,3 +80,22 @@ export function foldBlocked(blocked: readonly BlockedStream[], problems: readonl
     ),
   };
 }
+
+/**
+ * One outage can block streams with several errors. The first finding about such streams of a
+ * consumer then also offers the command that resumes them all.
+ */
+export function withResumeAll(findings: readonly Finding[]): Finding[] {
+  const exhausted = findings.filter(
+    ({ blockedStreams, diagnosis, stream }) =>
+      (blockedStreams?.reason ?? (stream && diagnosis?.cause)) === 'attempts-exhausted',
+  );
+  const ofConsumer = Map.groupBy(exhausted, ({ consumer }) => consumer);
+  return findings.map((finding) => {
+    const { consumer, otherCommands = [] } = finding;
+    const [first, second] = ofConsumer.get(consumer) ?? [];
+    if (finding !== first || !second) return finding;
+    const command = toolkitCommand('fifo resume', { all: true, consumer });
+    return { ...finding, otherCommands: [{ action: 'resume-all', command }, ...otherCommands] };
+  });
+}

@@ -16,7 +16,7 @@ import {
   type Shell,
   toolkitCommand,
 } from './action-commands.ts';
-import { foldBlocked } from './blocked-groups.ts';
+import { foldBlocked, withResumeAll } from './blocked-groups.ts';
 import { withRetiredConsumers } from './decide-retired.ts';
 import { detailsOf, instant, subjectText, withoutErrorDetails } from './diagnosis-lines.ts';
 import { type Checked, type Finding, merged, type Outcome } from './facts.ts';
@@ -209,13 +209,13 @@ function problemsOf(
       ? []
       : [{ what, found: gaps.length > 0 ? `${found}, as far as checked` : found }];
   return {
-    findings: [
+    findings: withResumeAll([
       ...folded.findings,
       ...gapped.findings,
       ...[...alike.values()].flatMap((all) =>
         all[0] ? [findingOf(all[0], all, isCut(all[0]), shell)] : [],
       ),
-    ],
+    ]),
     notChecked: gaps,
     checked: [
       ...sound(relay, 'no outbox message is overdue', (one) => whatOf(one) === relay),

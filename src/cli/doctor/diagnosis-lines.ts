@@ -48,7 +48,10 @@ export function detailsOf({ consumer, topic, diagnosis }: Problem): string[] {
   ].filter(Boolean);
 }
 
-const verbOf = (action: string): string => (action === 'release' ? 'publish it now' : action);
+const verbs: Readonly<Record<string, string>> = {
+  release: 'publish it now',
+  'resume-all': "resume the consumer's streams with any error",
+};
 
 /** Only the recommended command has a line to itself. */
 export const fixLines = ({
@@ -60,6 +63,6 @@ export const fixLines = ({
   ...(command === undefined ? [] : [`    ${command}`]),
   ...otherCommands.map(
     (other) =>
-      `  To ${verbOf(other.action)}${command === undefined ? '' : ' instead'}: ${other.command}`,
+      `  To ${verbs[other.action] ?? other.action}${command === undefined ? '' : ' instead'}: ${other.command}`,
   ),
 ];
