@@ -1,10 +1,14 @@
 import { type ResumedStreams, resumeAfterRestore } from '../runtime/admin/restored.ts';
+import { type Seek, seekToBackup } from '../runtime/admin/seek-to-backup.ts';
 import { decideDatabase } from '../runtime/config/decide-database.ts';
 import type { OpenRuntime } from '../runtime/open.ts';
+import { pastTimestampOf } from '../shared/core/due.ts';
 import { errorCodeOf, invalid, textOf } from '../shared/core/errors.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { quoted } from '../shared/core/quoted.ts';
+import { system } from '../shared/core/time.ts';
 import type { Repaired } from '../shared/delay/repair.ts';
+import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { located } from './command-line/location.ts';
 import { checkSettings } from './delay/command.ts';
@@ -22,19 +26,26 @@ type Repair = { readonly repaired?: Repaired; readonly why?: string; readonly ha
 /**
  * Lets streams and delayed messages continue after a restore of a database. Every step is safe to
  * repeat.
- * @returns the exit code: 1 if a stream was not resumed or a task was not recreated
+ * @returns the exit code: 1 if a stream was not resumed, a task was not recreated or a seek failed
  */
 export async function runRestored(
   { flags }: Invocation<'restored'>,
   environment: Environment,
   print: (line: string) => void,
 ): Promise<number> {
+  const seekMs = flags.seek === undefined ? undefined : seekTimeOf(flags.seek);
   const everyConsumer = { ...flags, consumer: undefined };
   return withShell('restoredCommand', everyConsumer, environment, async (runtime, shell) => {
     if (!runtime.config.postgres) rejectFallback(environment);
     const { id: origin, restoredAtMs = 0 } = await (await runtime.origin()).confirmRestore();
     const { resumed, refused } = await resumeAfterRestore(runtime);
     const { repaired, why, hasFailed } = await repairDelays(runtime);
+    const subscriptions = await subscriptionsOf(runtime);
+    const seeks =
+      seekMs === undefined
+        ? undefined
+        : await Promise.all(subscriptions.map((name) => seekToBackup(runtime, name, seekMs)));
+    const unsought = seeks?.flatMap((seek) => ('reason' in seek ? seek.subscription : []));
     const toRun = (what: string, words: string): Remaining => ({
       what,
       commands: [located(toolkitCommand(words), shell.location)],
@@ -48,13 +59,23 @@ export async function runRestored(
           'Messages that held up the resumed streams become dead letters (conflict or oldEpoch). Run them too, or discard them.',
           'dead-letters list',
         ),
-      await seekOf(runtime),
+      remainingSeeks(runtime, subscriptions, unsought),
     ].filter((step) => step !== false);
-    const answer = { origin, restoredAtMs, resumed, refused, repaired, remaining };
+    const answer = { origin, restoredAtMs, resumed, refused, repaired, seeks, remaining };
     for (const line of flags.json ? [JSON.stringify({ restored: answer })] : linesOf(answer))
       print(line);
-    return refused.length > 0 || hasFailed ? 1 : 0;
+    return refused.length > 0 || hasFailed || unsought?.length ? 1 : 0;
   });
+}
+
+function seekTimeOf(text: string): number {
+  try {
+    const atMs = pastTimestampOf(text, '--seek');
+    if (atMs <= system.clock.nowMs()) return atMs;
+  } catch (error) {
+    throw new UsageError(textOf(error));
+  }
+  throw new UsageError(`--seek is ${text}, which is in the future; it must be before the backup`);
 }
 
 /** Other commands fall back to Firestore with a warning, which may be another service's database. */
@@ -85,22 +106,46 @@ async function repairDelays(runtime: OpenRuntime): Promise<Repair> {
   }
 }
 
-/** Only the operator knows when the backup was taken. A stopped service may not be registered. */
-async function seekOf({ config, registry }: OpenRuntime): Promise<Remaining> {
-  const names = (await registry()).subscriptions.flatMap(({ name }) => name || []);
-  return {
-    what: 'If this database was restored, seek each subscription that uses it to BACKUP_TIME, a time before the backup, such as 2026-01-31T04:00:00Z. The subscription or its topic must retain acked messages.',
-    commands: [...new Set(names)].map(seekCommandFor(config.projectId, config.emulators.pubsub)),
-  };
+async function subscriptionsOf({ registry }: OpenRuntime): Promise<string[]> {
+  return [...new Set((await registry()).subscriptions.flatMap(({ name }) => name || []))];
+}
+
+/**
+ * Only the operator knows when the backup was taken, and which subscriptions it does not list.
+ * @param unsought `undefined` without `--seek`
+ */
+function remainingSeeks(
+  { config }: OpenRuntime,
+  registered: readonly string[],
+  unsought: readonly string[] | undefined,
+): Remaining {
+  const commands = (unsought ?? registered).map(
+    seekCommandFor(config.projectId, config.emulators.pubsub),
+  );
+  const what = unsought
+    ? `Seek any other subscription that uses this database, such as one that is newer than the backup${unsought.length > 0 ? ', and those that were not sought. BACKUP_TIME is the time of --seek' : ''}.`
+    : 'If this database was restored, seek each subscription that uses it to BACKUP_TIME, a time before the backup, such as 2026-01-31T04:00:00Z; `restored --seek TIME` does that for all that are listed here. The subscription or its topic must retain acked messages.';
+  return { what, commands };
+}
+
+function linesOfSeeks(seeks: readonly Seek[]): string[] {
+  if (seeks.length === 0)
+    return ['No subscription is registered in this database, so --seek has changed nothing.'];
+  const details = seeks.map(
+    (seek) =>
+      `${seek.subscription}: ${'reason' in seek ? `not sought: ${seek.reason}` : `sought to ${instant(seek.toMs)}`}`,
+  );
+  return ['Subscriptions:', ...fixLines({ details })];
 }
 
 type Answer = ResumedStreams & {
   readonly restoredAtMs: number;
   readonly repaired: Repaired | undefined;
+  readonly seeks: readonly Seek[] | undefined;
   readonly remaining: readonly Remaining[];
 };
 
-function linesOf({ restoredAtMs, resumed, refused, repaired, remaining }: Answer): string[] {
+function linesOf({ restoredAtMs, resumed, refused, repaired, seeks, remaining }: Answer): string[] {
   const named = ({ stream, consumer }: Answer['resumed'][number]) =>
     `stream ${quoted(stream)}, consumer ${quoted(consumer)}`;
   return [
@@ -113,6 +158,7 @@ function linesOf({ restoredAtMs, resumed, refused, repaired, remaining }: Answer
       ],
     }),
     ...(repaired ? ['Delayed messages:', ...fixLines({ details: linesOfRepair(repaired) })] : []),
+    ...(seeks ? linesOfSeeks(seeks) : []),
     'What remains:',
     ...remaining.flatMap(({ what, commands }) => [
       `  ${what}`,

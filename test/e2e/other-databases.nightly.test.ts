@@ -218,6 +218,77 @@ test('restored tells later messages of the restore, and recreates missing tasks'
   await expect.poll(() => sources).toEqual([expect.stringMatching(/ r=\d+/)]);
 });
 
+/** A service that has handled `before` and, five minutes later, `after`. */
+async function stageForSeek() {
+  const stage = await openStage(12 * minute);
+  const billing = await stage.service();
+  await billing.subscribe('audit', () => {}, { topic: 'orders' });
+  await billing.pubsub.subscription('billing').setMetadata({ retainAckedMessages: true });
+  await billing.publish('orders', { key: 'before', text: 'before' });
+  await pass(stage, billing, 5);
+  const backupTime = new Date(stage.time.nowMs() - minute).toISOString();
+  await billing.publish('orders', { key: 'after', text: 'after' });
+  await pass(stage, billing, 1);
+  const backlog = () =>
+    stage.emulator.pubsub
+      .messages(`projects/${stage.projectId}/subscriptions/billing`)
+      .map(({ message }) => Buffer.from(message.data).toString());
+  return { stage, billing, backupTime, backlog };
+}
+
+test('restored --seek seeks every subscription, and fails for one that retains nothing', async () => {
+  const { stage, billing, backupTime, backlog } = await stageForSeek();
+  await billing.close();
+  await stage.catchUp();
+  const { code, text } = await stage.cli('restored', '--seek', backupTime);
+  expect(backlog()).toEqual(['after']);
+  expect(text).toMatch(/audit: not sought: .*retain acked messages.*billing: sought to /s);
+  expect(code).toBe(1);
+});
+
+test('restored --seek never acks a message that is still waiting', async () => {
+  const { stage, billing, backlog } = await stageForSeek();
+  const publisher = await stage.start();
+  await billing.close();
+  await publisher.publish('orders', { key: 'waiting', text: 'waiting' });
+  await stage.catchUp();
+  await stage.cli('restored', '--seek', new Date(Date.now() - minute).toISOString());
+  expect(backlog()).toContain('waiting');
+});
+
+test('restored --seek rejects a wrong time, and says when it finds no subscription', async () => {
+  const stage = await openStage(minute);
+  await stage.start();
+  await expect(stage.cli('restored', '--seek', 'yesterday')).rejects.toThrow('--seek is');
+  await expect(stage.cli('restored', '--seek', '2999-01-01T00:00:00Z')).rejects.toThrow('future');
+  expect(await stage.cli('restored', '--seek', new Date().toISOString())).toEqual({
+    code: 0,
+    text: expect.stringContaining('No subscription is registered in this database'),
+  });
+});
+
+test('doctor prints one command for the streams that an outage blocked with different errors', async () => {
+  const stage = await openStage(4 * minute);
+  const billing = await stage.start();
+  const charge = (message: { text(): string }) => {
+    if (stage.provider.isDown && message.text() === 'range') throw new RangeError('down');
+    stage.charge(message);
+  };
+  await billing.subscribe('billing', charge, { topic: 'orders', fifo: { maxAttempts: 1 } });
+  stage.provider.isDown = true;
+  for (const text of ['a', 'b', 'range']) await publish(billing, text, { stream: text });
+  await pass(stage, billing, 1);
+  stage.provider.isDown = false;
+  await stage.beforeFix();
+
+  const { text } = await stage.cli('doctor');
+  const commands = [...text.matchAll(/To resume .* instead: (.*)/g)].map(([, one]) => one);
+  expect(commands).toEqual(['npx pubsub-toolkit fifo resume --all --consumer billing']);
+  await stage.run(commands[0] ?? '');
+  const effects = () => stage.catchUp().then(() => stage.effects.toSorted());
+  await expect.poll(effects).toEqual(['a', 'b', 'range']);
+});
+
 test('restored does not fall back to Firestore if DATABASE_URL cannot be used', async () => {
   const { projectId, emulator } = await openStage(minute);
   const environment = {

@@ -691,11 +691,23 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
   },
   restored: {
     about: 'lets streams and delayed messages continue after a database was restored',
-    flags: { ...databaseFlags, json },
-    notes: `It records the restore for the subscribers of this database's streams, resumes the streams in this database that a restore has blocked, and recreates missing tasks as delay repair does. It then prints what remains, such as a seek. It is safe to repeat and to interrupt. ${delayMakes}
-Exit code 0: done; 1: a stream was not resumed or a task was not recreated, so run it again; 2: it could not run.`,
+    flags: {
+      seek: {
+        type: 'string',
+        value: 'TIME',
+        about: "also seek this database's subscriptions to this time before the backup",
+      },
+      ...databaseFlags,
+      json,
+    },
+    notes: `It records the restore for the subscribers of this database's streams, resumes the streams in this database that a restore has blocked, and recreates missing tasks as delay repair does. With --seek, it seeks each registered subscription, but never past a message that is still unacked; that needs roles/pubsub.editor. It then prints what remains. It is safe to repeat and to interrupt. ${delayMakes}
+Exit code 0: done; 1: a stream was not resumed, a task was not recreated or a seek failed, so fix the cause and run it again; 2: it could not run.`,
     examples: [
-      ['pubsub-toolkit restored', "on the restored database, or on a blocked subscriber's"],
+      ['pubsub-toolkit restored', "on a restored publisher's database, or a blocked subscriber's"],
+      [
+        'pubsub-toolkit restored --seek 2026-01-31T09:00:00Z',
+        "on a restored subscriber's database",
+      ],
     ],
     activity: 'resuming streams and checking delayed messages',
   },
