@@ -1,52 +1,8 @@
-import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
 import { inject } from 'vitest';
+import { type End, projectWith } from './archive.ts';
 
-export const root = dirname(dirname(import.meta.dirname));
+export { type End, root } from './archive.ts';
 
-/**
- * Google's clients at the two ends of the ranges in package.json, by their names in `node_modules`
- * here.
- */
-export const ends = {
-  newest: {},
-  oldest: {
-    '@google-cloud/firestore': 'firestore-oldest',
-    '@google-cloud/pubsub': 'pubsub-oldest',
-    '@google-cloud/tasks': 'tasks-oldest',
-  },
-} as const;
-export type End = keyof typeof ends;
-
-/**
- * A project outside of the repository with the packed package, and beside it what npm would
- * install: taken from `node_modules` here, so that no registry is asked.
- */
-export function installed(end: End, without: readonly string[] = []): string {
-  const folder = mkdtempSync(join(tmpdir(), 'installed-'));
-  process.once('exit', () => rmSync(folder, { recursive: true, force: true }));
-  const modules = join(folder, 'node_modules');
-  mkdirSync(modules);
-  execFileSync('tar', ['-xzf', inject('archive'), '-C', modules]);
-  execFileSync('mv', ['package', 'pubsub-toolkit'], { cwd: modules });
-  const own: Readonly<Record<string, string>> = ends[end];
-  for (const name of packagesIn(join(root, 'node_modules')).filter(
-    (one) => !without.includes(one),
-  )) {
-    mkdirSync(dirname(join(modules, name)), { recursive: true });
-    symlinkSync(join(root, 'node_modules', own[name] ?? name), join(modules, name));
-  }
-  writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
-  return folder;
-}
-
-const packagesIn = (modules: string): string[] =>
-  readdirSync(modules)
-    .filter((name) => !name.startsWith('.'))
-    .flatMap((name) =>
-      name.startsWith('@')
-        ? readdirSync(join(modules, name)).map((own) => `${name}/${own}`)
-        : [name],
-    );
+/** A project outside of the repository, with the package that this test run has packed. */
+export const installed = (end: End, without: readonly string[] = []): string =>
+  projectWith(inject('archive'), end, without);

@@ -1,8 +1,8 @@
-import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestProject } from 'vitest/node';
+import { pack, root } from './archive.ts';
 
 declare module 'vitest' {
   export interface ProvidedContext {
@@ -14,13 +14,6 @@ declare module 'vitest' {
 /** Packs once, for the tests of all files. */
 export default function setup(project: TestProject): () => void {
   const folder = mkdtempSync(join(tmpdir(), 'packed-'));
-  const cwd = join(import.meta.dirname, '../..');
-  const packed = execFileSync(
-    'npm',
-    ['pack', '--ignore-scripts', '--json', `--pack-destination=${folder}`],
-    { cwd, encoding: 'utf8' },
-  );
-  const [{ filename }] = JSON.parse(packed) as [{ filename: string }];
-  project.provide('archive', join(folder, filename));
+  project.provide('archive', pack(root, folder));
   return () => rmSync(folder, { recursive: true });
 }
