@@ -137,7 +137,7 @@ export function unprivileged(prefix: string): Cluster['options'] {
 }
 
 /** The directory of the newest Debian installation, or else one on PATH. */
-function findBinaries(): string | undefined {
+export function findBinaries(): string | undefined {
   const debian = globSync('/usr/lib/postgresql/*/bin').sort((a, b) =>
     b.localeCompare(a, 'en', { numeric: true }),
   );
@@ -218,6 +218,8 @@ function startPostmaster(
   const flags = Object.entries(parameters).flatMap(([name, value]) => ['-c', `${name}=${value}`]);
   const child = spawn(join(binaries, 'postgres'), ['-D', data, ...flags], {
     ...options,
+    // Ctrl-C must not stop the server before its clients.
+    detached: true,
     stdio: ['ignore', 'ignore', 'pipe'],
   });
   if (onLog) createInterface({ input: child.stderr }).on('line', onLog);

@@ -37,7 +37,7 @@ await ptk.subscribe('billing', charge, {
   timeoutMs: 5_000,
   // After five failures the customer's stream is blocked, and `doctor` prints how to resume it.
   retry: { attempts: 5 },
-  // Another worker takes over this soon after a crash.
+  // After a crash, another worker takes a stream over when its lease ends.
   fifo: { leaseMs: 10_000 },
 });
 

@@ -39,7 +39,6 @@ app.post('/work', (c) => ptk.work.fetch(c.req.raw));
 
 const server = serve({ fetch: app.fetch, port: Number(PORT), hostname: HOST });
 process.once('SIGTERM', async () => {
-  await new Promise((closed) => server.close(closed));
-  await ptk.close();
+  await Promise.all([ptk.close(), new Promise((closed) => server.close(closed))]);
   await pool.end();
 });

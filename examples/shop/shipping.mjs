@@ -26,9 +26,8 @@ async function ship(message, { transaction, send }) {
 const remind = (message, { transaction }) =>
   transaction.create(db.collection('mails').doc(), { ...message.json(), sentAtMs: Date.now() });
 
-// Another instance takes over this soon after a crash.
-const lease = { leaseMs: 10_000 };
-const options = { transaction: true, retry: {}, dedup: lease, fifo: lease };
+// After a crash, another instance takes a stream over when its lease ends.
+const options = { transaction: true, retry: { attempts: 10 }, fifo: { leaseMs: 10_000 } };
 const shipping = await ptk.receive('shipping', ship, { topic: 'payments', ...options });
 const reminders = await ptk.receive('reminders', remind, { topic: 'reminders', ...options });
 
@@ -46,7 +45,6 @@ app.post('/tasks/release', (c) => ptk.release.fetch(c.req.raw)); // Cloud Tasks,
 app.post('/work', (c) => ptk.work.fetch(c.req.raw)); // Cloud Scheduler
 
 const server = serve({ fetch: app.fetch, port: Number(PORT), hostname: HOST });
-process.once('SIGTERM', async () => {
-  await new Promise((closed) => server.close(closed));
-  await ptk.close();
-});
+process.once('SIGTERM', () =>
+  Promise.all([ptk.close(), new Promise((closed) => server.close(closed))]),
+);

@@ -1,0 +1,26 @@
+import { request as forward } from 'node:http';
+import { pipeline } from 'node:stream';
+import { listen } from './listen.ts';
+
+export type Backend = { readonly port: number; served: number };
+
+/** Passes each request to the next backend, as the front end of Cloud Run does. */
+export async function startLoadBalancer() {
+  const backends = new Set<Backend>();
+  let turn = 0;
+  const server = await listen((request, response) => {
+    const backend = [...backends][turn++ % backends.size];
+    if (!backend) return void response.writeHead(503).end();
+    const { method, url: path, headers } = request;
+    const outgoing = forward({ host: '127.0.0.1', port: backend.port, method, path, headers });
+    outgoing.on('response', (answer) => {
+      if (answer.statusCode === 204 || answer.statusCode === 200) backend.served += 1;
+      pipeline(answer, response.writeHead(answer.statusCode ?? 502, answer.headers), () => {});
+    });
+    outgoing.on('error', () => (response.headersSent ? response : response.writeHead(502)).end());
+    request.pipe(outgoing);
+  });
+  return { ...server, backends };
+}
+
+export type LoadBalancer = Awaited<ReturnType<typeof startLoadBalancer>>;
