@@ -1,0 +1,88 @@
+import { check, type FaultName } from './check.ts';
+import { controls } from './controls.ts';
+import { crashingMessage, hangingMessage } from './incidents/bad-messages.ts';
+import { kills } from './incidents/kills.ts';
+import { addSubscription } from './incidents/late-subscription.ts';
+import { paymentOutage } from './incidents/outage.ts';
+import { restores } from './incidents/restores.ts';
+import { upgrade } from './incidents/upgrade.ts';
+import { installCurrent, installReleased } from './packages.ts';
+import { settle } from './settle.ts';
+import { confirm, openStage, type Stage, type StageOptions } from './stage.ts';
+import { readTables } from './tables.ts';
+
+export type RunOptions = Omit<StageOptions, 'first' | 'current'> & {
+  readonly control: FaultName | undefined;
+};
+
+const badMessages = (stage: Stage) =>
+  Promise.all([hangingMessage(stage), crashingMessage(stage), stage.traffic(16)]);
+
+const incidents: Readonly<Record<string, (stage: Stage) => Promise<unknown>>> = {
+  'a rolling upgrade from 0.3.0': upgrade,
+  'a new subscription': addSubscription,
+  kills,
+  'a payment outage': paymentOutage,
+  'a hanging and a crashing message': badMessages,
+  'a restore of each Postgres database': restores,
+};
+
+/**
+ * Runs the shop through all incidents, or through one control.
+ * @returns the ids of the orders with each fault, and what else went wrong
+ * @throws Error if an incident did not happen, or one command did not end it
+ */
+export async function runShop({ control, ...options }: RunOptions) {
+  const current = installCurrent();
+  const stage = await openStage({
+    ...options,
+    current,
+    first: control ? current : installReleased(),
+  });
+  try {
+    for (const [name, incident] of Object.entries(
+      control ? { [`the control ${control}`]: controls[control] } : incidents,
+    )) {
+      stage.say(`== ${name}, after ${stage.customers.accepted.length} orders`);
+      await incident(stage);
+    }
+    await stage.traffic('rest');
+    stage.say('== all orders are placed');
+    await settle(stage, control ? 10_000 : 180_000);
+    const complaints = control ? [] : await complaintsOf(stage);
+    const tables = await readTables(stage);
+    const cancelled = Object.values(tables.parcels).filter((one) => one.reminder === 'cancelled');
+    stage.say(
+      `${tables.payments.length} payments, ${tables.points.length} points, ${tables.shipments.length} parcels, ${cancelled.length} reminders cancelled and ${tables.mails.length} sent, ${stage.expected.rolledBack.size} orders rolled back`,
+    );
+    if (!control)
+      confirm(cancelled.length > 0 && tables.mails.length > 0, 'reminders are cancelled and sent');
+    return {
+      orders: stage.customers.accepted.length,
+      faults: check(tables, stage.expected),
+      commands: stage.operator.commandCount(),
+      complaints,
+    };
+  } finally {
+    await Promise.all(stage.added.map((service) => service.stop()));
+    await stage.stop();
+  }
+}
+
+/** What is wrong at the end, apart from the business tables. */
+async function complaintsOf({ operator, services, added, cloud, say }: Stage): Promise<string[]> {
+  const complaints: string[] = [];
+  for (const name of ['orders', 'billing', 'shipping'] as const)
+    for (const { what, why, deadLetters } of await operator.doctor(name)) {
+      const text = `doctor on ${name}: ${what}: ${why}`;
+      // docs/backups.md: these are the messages that a restore has rolled back.
+      if (/^(sequenceReused|oldEpoch)$/.test(deadLetters?.reason ?? '')) say(text);
+      else complaints.push(text);
+    }
+  for (const { name, deaths } of [...Object.values(services), ...added])
+    for (const how of deaths)
+      if (how !== 'SIGKILL') complaints.push(`a process of ${name} ended with ${how}`);
+  for (const { account, permission, resource } of cloud.emulator.permissionsDenied())
+    say(`${account} was denied ${permission} on ${resource}`);
+  return complaints;
+}

@@ -1,0 +1,30 @@
+import { subscriptionOf } from '../../examples/shop/local/cloud.ts';
+import { until } from '../support/until.ts';
+import { check } from './check.ts';
+import type { Stage } from './stage.ts';
+import { readTables } from './tables.ts';
+
+/**
+ * Waits until nothing is missing and every copy has been delivered, or until nothing has changed for
+ * `patienceMs`. The check then shows what is missing.
+ */
+export async function settle(stage: Stage, patienceMs: number): Promise<void> {
+  const { pubsub } = stage.cloud.emulator;
+  const names = ['billing', 'shipping', 'reminders', ...stage.added.map(({ name }) => name)];
+  let last = { state: '', atMs: Date.now() };
+  const isOver = async () => {
+    const tables = await readTables(stage);
+    const { lost, stuck } = check(tables, stage.expected);
+    const backlog = names.reduce((sum, name) => sum + pubsub.backlog(subscriptionOf(name)), 0);
+    const state = `${lost.length + stuck.length} orders unfinished, ${backlog} messages unacked`;
+    if (state !== last.state) last = { state, atMs: Date.now() };
+    // A cancelled reminder could still come until it is due.
+    const lastMs = Math.max(...Object.values(tables.parcels).map((one) => one.shippedAtMs));
+    if (Date.now() < lastMs + stage.expected.reminderDelayMs + 3_000) return false;
+    if (lost.length + stuck.length + backlog === 0) return !stage.customers.isCollecting();
+    if (Date.now() - last.atMs < patienceMs) return false;
+    stage.say(`nothing has changed for ${patienceMs / 1_000} s: ${state}`);
+    return true;
+  };
+  await until('the shop has settled', isOver, 1_800_000, 2_000);
+}

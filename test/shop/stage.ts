@@ -1,0 +1,85 @@
+import { seededRandom } from 'pubsub-toolkit/emulator';
+import type { Service } from '../../examples/shop/local/service.ts';
+import { startShop } from '../../examples/shop/local/shop.ts';
+import { until } from '../support/until.ts';
+import { createOperator } from './operator.ts';
+import type { Project } from './packages.ts';
+import { createPointsTable } from './tables.ts';
+
+export type StageOptions = {
+  readonly orders: number;
+  readonly seed: number;
+  /** The project that the services start from, and the one that the operator works in. */
+  readonly first: Project;
+  readonly current: Project;
+  readonly say: (text: string) => void;
+  readonly onLine: (instance: string, line: string) => void;
+};
+
+const reminderDelayMs = 20_000;
+/** Only a hang takes this long. A killed process can hold Firestore's locks for a minute. */
+const hangMs = 300_000;
+
+/** The running shop, its operator, and what the check needs to know of the incidents. */
+export async function openStage({ orders, seed, first, current, say, onLine }: StageOptions) {
+  const shop = await startShop({
+    ...first,
+    seed,
+    faults: [
+      { kind: 'duplicate', probability: 0.05 },
+      { kind: 'reorder', probability: 0.05, delayMs: 1_000 },
+      { kind: 'double-dispatch', probability: 0.05 },
+    ],
+    instances: { orders: 2, billing: 3, shipping: 2 },
+    customers: Math.max(5, Math.ceil(orders / 25)),
+    ordersPerSecond: Math.max(10, orders / 160),
+    reminderDelayMs,
+    onLine,
+  });
+  await createPointsTable(shop);
+  const random = seededRandom(seed + 3);
+  const added: Service[] = [];
+  let planned = 0;
+
+  return {
+    ...shop,
+    current,
+    say,
+    operator: createOperator(shop.environments, current, say),
+    onLine,
+    /** The services that were added later. They use billing's database. */
+    added,
+    expected: {
+      accepted: shop.customers.accepted,
+      rolledBack: new Set<string>(),
+      pointsFrom: Number.POSITIVE_INFINITY,
+      reminderDelayMs,
+    },
+    shuffled: <T>(items: readonly T[]): T[] =>
+      items
+        .map((item) => ({ item, rank: random() }))
+        .sort((a, b) => a.rank - b.rank)
+        .map(({ item }) => item),
+    until: (what: string, condition: () => boolean | Promise<boolean>) =>
+      until(what, condition, hangMs, 250),
+
+    /** Places a percentage of all orders, or all that remain. */
+    traffic(percent: number | 'rest'): Promise<void> {
+      const count = percent === 'rest' ? orders - planned : Math.floor((orders * percent) / 100);
+      planned += count;
+      return shop.customers.placeMany(count);
+    },
+    /** An order that the caller places itself. */
+    newOrder(customer?: string) {
+      planned += 1;
+      return shop.customers.newOrder(customer);
+    },
+  };
+}
+
+export type Stage = Awaited<ReturnType<typeof openStage>>;
+
+/** @throws Error unless an incident has really happened */
+export function confirm(isSo: boolean, what: string): void {
+  if (!isSo) throw new Error(`the run does not show that ${what}`);
+}

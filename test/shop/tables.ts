@@ -1,0 +1,35 @@
+import { query } from '../../examples/shop/local/databases.ts';
+import type { Shop } from '../../examples/shop/local/shop.ts';
+import type { Tables } from './check.ts';
+
+const statements = {
+  orders: ['orders', 'SELECT id FROM orders'],
+  payments: ['billing', 'SELECT order_id AS id FROM payments ORDER BY line'],
+  points: ['billing', 'SELECT order_id AS id FROM points ORDER BY line'],
+} as const;
+
+/** The order ids in one Postgres table. */
+export async function idsIn({ databases }: Shop, table: keyof typeof statements) {
+  const [database, sql] = statements[table];
+  return (await query<{ id: string }>(databases.urlOf(database), sql)).map(({ id }) => id);
+}
+
+export const createPointsTable = ({ databases }: Shop) =>
+  query(databases.urlOf('billing'), 'CREATE TABLE points (line bigserial, order_id text NOT NULL)');
+
+/** Reads the business tables, the last service first, so that no effect is seen without its cause. */
+export async function readTables(shop: Shop): Promise<Tables> {
+  const documents = <T>(path: string) =>
+    shop.cloud.emulator.firestore.collection(path) as unknown as Record<string, T>;
+  return {
+    mails: Object.values(documents<Tables['mails'][number]>('mails')),
+    parcels: documents<Tables['parcels'][string]>('parcels'),
+    shipments: Object.values(documents<{ parcels: string[] }>('customers')).flatMap(
+      ({ parcels }) => parcels,
+    ),
+    points: await idsIn(shop, 'points'),
+    payments: await idsIn(shop, 'payments'),
+    charges: shop.payments.charges().map(({ order }) => order),
+    orders: await idsIn(shop, 'orders'),
+  };
+}
