@@ -45,7 +45,7 @@ export async function runRestored(
       seekMs === undefined
         ? undefined
         : await Promise.all(subscriptions.map((name) => seekToBackup(runtime, name, seekMs)));
-    const unsought = seeks?.flatMap((seek) => ('reason' in seek ? seek.subscription : []));
+    const failedSeeks = seeks?.flatMap((seek) => ('reason' in seek ? seek.subscription : []));
     const toRun = (what: string, words: string): Remaining => ({
       what,
       commands: [located(toolkitCommand(words), shell.location)],
@@ -59,12 +59,12 @@ export async function runRestored(
           'Messages that held up the resumed streams become dead letters (conflict or oldEpoch). Run them too, or discard them.',
           'dead-letters list',
         ),
-      remainingSeeks(runtime, subscriptions, unsought),
+      remainingSeeks(runtime, subscriptions, failedSeeks),
     ].filter((step) => step !== false);
     const answer = { origin, restoredAtMs, resumed, refused, repaired, seeks, remaining };
     for (const line of flags.json ? [JSON.stringify({ restored: answer })] : linesOf(answer))
       print(line);
-    return refused.length > 0 || hasFailed || unsought?.length ? 1 : 0;
+    return refused.length > 0 || hasFailed || failedSeeks?.length ? 1 : 0;
   });
 }
 
@@ -112,18 +112,18 @@ async function subscriptionsOf({ registry }: OpenRuntime): Promise<string[]> {
 
 /**
  * Only the operator knows when the backup was taken, and which subscriptions it does not list.
- * @param unsought `undefined` without `--seek`
+ * @param failedSeeks the subscriptions whose seek failed; `undefined` without `--seek`
  */
 function remainingSeeks(
   { config }: OpenRuntime,
   registered: readonly string[],
-  unsought: readonly string[] | undefined,
+  failedSeeks: readonly string[] | undefined,
 ): Remaining {
-  const commands = (unsought ?? registered).map(
+  const commands = (failedSeeks ?? registered).map(
     seekCommandFor(config.projectId, config.emulators.pubsub),
   );
-  const what = unsought
-    ? `Seek any other subscription that uses this database, such as one that is newer than the backup${unsought.length > 0 ? ', and those that were not sought. BACKUP_TIME is the time of --seek' : ''}.`
+  const what = failedSeeks
+    ? `Seek any other subscription that uses this database, such as one that is newer than the backup${failedSeeks.length > 0 ? ', and those whose seek failed. BACKUP_TIME is the time that you gave to --seek' : ''}.`
     : 'If this database was restored, seek each subscription that uses it to BACKUP_TIME, a time before the backup, such as 2026-01-31T04:00:00Z; `restored --seek TIME` does that for all that are listed here. The subscription or its topic must retain acked messages.';
   return { what, commands };
 }
@@ -133,7 +133,7 @@ function linesOfSeeks(seeks: readonly Seek[]): string[] {
     return ['No subscription is registered in this database, so --seek has changed nothing.'];
   const details = seeks.map(
     (seek) =>
-      `${seek.subscription}: ${'reason' in seek ? `not sought: ${seek.reason}` : `sought to ${instant(seek.toMs)}`}`,
+      `${seek.subscription}: ${'reason' in seek ? `the seek failed: ${seek.reason}` : `delivers again from ${instant(seek.toMs)}`}`,
   );
   return ['Subscriptions:', ...fixLines({ details })];
 }

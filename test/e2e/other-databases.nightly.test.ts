@@ -242,7 +242,9 @@ test('restored --seek seeks every subscription, and fails for one that retains n
   await stage.catchUp();
   const { code, text } = await stage.cli('restored', '--seek', backupTime);
   expect(backlog()).toEqual(['after']);
-  expect(text).toMatch(/audit: not sought: .*retain acked messages.*billing: sought to /s);
+  expect(text).toMatch(
+    /audit: the seek failed: .*retain acked messages.*billing: delivers again from /s,
+  );
   expect(code).toBe(1);
 });
 

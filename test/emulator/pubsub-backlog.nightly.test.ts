@@ -226,7 +226,7 @@ describe('Pub/Sub backlog', () => {
     await fc.assert(property, { numRuns: searchSize({ usual: 250, nightly: 2_500 }), seed });
   });
 
-  test('under exactly-once delivery no message comes again after an ack that counted, unless it is sought', async () => {
+  test('under exactly-once delivery no message comes again after an ack that counted, except after a seek', async () => {
     const property = fc.asyncProperty(modes, steps, async (mode, script) => {
       const { run, pull, backlog } = world({ ...mode, exactlyOnce: true });
       const done = new Set<string>();

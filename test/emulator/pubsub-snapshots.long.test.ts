@@ -219,7 +219,7 @@ describe('Pub/Sub snapshots: manual time', () => {
   );
 
   test(
-    'a detached subscription has nothing for a snapshot and cannot be sought',
+    'a detached subscription has nothing for a snapshot and rejects a seek',
     withRawPubsub(target, async (raw) => {
       const { subscription, snapshot } = await worker(raw);
       await raw.call('DetachSubscription', { subscription });

@@ -5,7 +5,7 @@ import type { RuntimeContext } from '../context/context.ts';
 
 type Parts = Pick<RuntimeContext, 'broker' | 'resources' | 'system' | 'log'>;
 
-/** The time that a subscription was sought to, or why it was not. */
+/** The time from which a subscription delivers again, or why its seek failed. */
 export type Seek = { readonly subscription: string } & (
   | { readonly toMs: number }
   | { readonly reason: string }
@@ -27,12 +27,15 @@ export async function seekToBackup(
     // A seek acks every earlier message, so it must not start after the backlog does.
     const backlogMs = await broker.backlogStartMs?.(subscription).catch((error: unknown) => {
       throw new Error(
-        `a snapshot must show where its backlog starts. That needs roles/pubsub.editor, and a backlog younger than 7 days: ${textOf(error)}`,
+        `cannot find the oldest unacked message. That takes a snapshot, which needs roles/pubsub.editor, and a backlog younger than 7 days: ${textOf(error)}`,
       );
     });
     const toMs = backlogMs === undefined ? backupMs : Math.min(backupMs, backlogMs - seekMarginMs);
     await broker.seek(subscription, toMs);
-    log.info({ subscription, toMs }, 'subscription sought after a restore');
+    log.info(
+      { subscription, toMs },
+      'the subscription delivers its messages again after a restore',
+    );
     return { subscription, toMs };
   } catch (error) {
     return { subscription, reason: textOf(error) };
