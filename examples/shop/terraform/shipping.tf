@@ -13,7 +13,6 @@ module "shipping" {
     for name, topic in { shipping = module.billing.topics["payments"], reminders = "reminders" } : name => {
       topic                 = topic
       push_path             = "/pubsub/${name}"
-      ack_deadline_seconds  = 10 # No longer than the leases in shipping.mjs.
       retain_acked_messages = true
     }
   }
