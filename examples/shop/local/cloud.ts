@@ -17,7 +17,8 @@ export type Module = {
   /** The base URL of a Cloud Run service. */
   readonly url?: string;
   readonly hasQueue?: boolean;
-  readonly usesPostgres?: boolean;
+  /** The toolkit's schema in Postgres. Without one, the service uses Firestore. */
+  readonly schema?: string;
 };
 
 /** Google Cloud: the emulator in production mode, with Terraform and Cloud Scheduler imitated. */
@@ -33,9 +34,9 @@ export async function startCloud(faults: FaultPlan) {
       await pubsub.createSubscription(topic, subscription, {
         expirationPolicy: {},
         retryPolicy: { minimumBackoff: { seconds: 1 }, maximumBackoff: { seconds: 600 } },
-        ...(pushPath
-          ? { ackDeadlineSeconds: 60, pushConfig: { pushEndpoint: url + pushPath, oidcToken } }
-          : { ackDeadlineSeconds: 10, retainAckedMessages: true }),
+        ackDeadlineSeconds: pushPath ? 60 : 10,
+        retainAckedMessages: true,
+        ...(pushPath && { pushConfig: { pushEndpoint: url + pushPath, oidcToken } }),
       });
   }
 
@@ -52,7 +53,7 @@ export async function startCloud(faults: FaultPlan) {
 
   /** Creates a service's resources and account. @returns the module's `environment` output */
   async function apply(module: Module) {
-    const { name, subscriptions = {}, url, hasQueue, usesPostgres } = module;
+    const { name, subscriptions = {}, url, hasQueue, schema } = module;
     const [deadLetters, invoker] = [`${name}-dead-letter`, accountOf(`${name}-invoker`)];
     const topics = [...(module.topics ?? []), deadLetters];
     const queue = `${location}/queues/${name}`;
@@ -78,7 +79,7 @@ export async function startCloud(faults: FaultPlan) {
           ...(pushPath ? [] : ['pubsub.subscriber']),
         ),
       ),
-      ...(usesPostgres ? [] : on(project, 'datastore.user')),
+      ...(schema ? [] : on(project, 'datastore.user')),
       ...(hasQueue
         ? [
             ...on(queue, 'cloudtasks.enqueuer', 'cloudtasks.taskDeleter', 'cloudtasks.viewer'),
@@ -89,7 +90,7 @@ export async function startCloud(faults: FaultPlan) {
     const environment: Readonly<Record<string, string>> = {
       GOOGLE_CLOUD_PROJECT: projectId,
       DEAD_LETTER_TOPIC: topicOf(deadLetters),
-      ...(usesPostgres && { STORE: 'postgres', DATABASE_SCHEMA: 'pubsub_toolkit' }),
+      ...(schema && { STORE: 'postgres', DATABASE_SCHEMA: schema }),
       ...(url && { PUSH_AUDIENCE: url, PUSH_ACCOUNT: invoker }),
       ...(url && hasQueue && { TASK_QUEUES: queue, RELEASE_URL: url, RELEASE_ACCOUNT: invoker }),
       METADATA_SERVER_DETECTION: 'none',

@@ -14,6 +14,8 @@ export async function startLoadBalancer() {
     const { method, url: path, headers } = request;
     const outgoing = forward({ host: '127.0.0.1', port: backend.port, method, path, headers });
     outgoing.on('response', (answer) => {
+      // The caller may have given up, as Pub/Sub does at the ack deadline.
+      if (response.destroyed) return void answer.resume();
       if (answer.statusCode === 204 || answer.statusCode === 200) backend.served += 1;
       pipeline(answer, response.writeHead(answer.statusCode ?? 502, answer.headers), () => {});
     });

@@ -37,13 +37,13 @@ export async function startShop(plan: ShopPlan) {
     name: 'orders',
     topics: ['orders'],
     url: ordersFront.url,
-    usesPostgres: true,
+    schema: 'ptk_orders',
   });
   const billing = await cloud.apply({
     name: 'billing',
     topics: ['payments'],
     subscriptions: { billing: { topic: 'orders' } },
-    usesPostgres: true,
+    schema: 'ptk_billing',
   });
   const shipping = await cloud.apply({
     name: 'shipping',

@@ -7,7 +7,7 @@ export async function addSubscription(stage: Stage): Promise<void> {
   const { forService } = await cloud.apply({
     name: 'loyalty',
     subscriptions: { loyalty: { topic: 'orders' } },
-    usesPostgres: true,
+    schema: 'ptk_billing',
   });
   // No order is under way, so every later one must earn its points.
   stage.expected.pointsFrom = customers.accepted.length;

@@ -1,0 +1,67 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { expect, onTestFinished, test } from 'vitest';
+import { root } from '../package/archive.ts';
+import { faultNames } from '../shop/check.ts';
+import { seed } from '../support/seed.ts';
+
+/** Starts a script in a process group of its own, as a terminal does. */
+function start(script: string, ...args: readonly string[]) {
+  const child = spawn(process.execPath, [script, ...args], { cwd: root, detached: true });
+  onTestFinished(() => void child.kill('SIGTERM'));
+  let output = '';
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (text) => (output += text));
+  return {
+    output: () => output.trim(),
+    exitCode: once(child, 'close').then(([code]) => code),
+    pressCtrlC: () => process.kill(-Number(child.pid), 'SIGINT'),
+  };
+}
+
+/** What `npm run test:shop` runs after the build. */
+async function testShop(...args: readonly string[]) {
+  const run = start('test/shop/main.ts', '--seed', String(seed), ...args);
+  const [code, output] = [await run.exitCode, run.output()];
+  const lastLine = output.split('\n').at(-1) ?? '';
+  expect(lastLine, output).toMatch(/^\{"shop":/);
+  return { code, output, lastLine };
+}
+
+test('5,000 orders survive kills, an upgrade, an outage, bad messages and two restores', {
+  timeout: 3_600_000,
+}, async () => {
+  const { code, output, lastLine } = await testShop();
+  // Two migrations, the outage, two bad messages and two restores.
+  expect(lastLine, output).toBe(
+    '{"shop":{"orders":5000,"lost":0,"duplicated":0,"outOfOrder":0,"early":0,"stuck":0,"commands":7}}',
+  );
+  expect(code, output).toBe(0);
+});
+
+test.each(faultNames)(
+  'the check fails on a shop that a control has damaged: %s',
+  { timeout: 900_000 },
+  async (name) => {
+    const { code, output, lastLine } = await testShop('--control', name);
+    const { shop } = JSON.parse(lastLine);
+    expect(
+      faultNames.filter((fault) => shop[fault] > 0),
+      output,
+    ).toEqual([name]);
+    expect(code).toBe(1);
+  },
+);
+
+test('the example ships orders, serves a console for each service and stops on Ctrl-C', {
+  timeout: 600_000,
+}, async () => {
+  const example = start('examples/shop/local/run.ts');
+  await expect.poll(example.output, { timeout: 300_000 }).toMatch(/[1-9]\d* shipped/);
+  const urls = [...example.output().matchAll(/^Console of \w+: (\S+)$/gm)].map(([, url]) => url);
+  expect(urls).toHaveLength(3);
+  for (const url of urls) expect((await fetch(String(url))).status, url).toBe(200);
+
+  example.pressCtrlC();
+  expect(await example.exitCode, example.output()).toBe(0);
+  expect(example.output()).toMatch(/Stopped\.$/);
+});
