@@ -46,6 +46,8 @@ function say(text: string): void {
   record(text);
 }
 
+// Dozens of processes load the same clients.
+process.env.NODE_COMPILE_CACHE ??= join(tmpdir(), 'pubsub-toolkit-compiled');
 // The exit handlers end the services.
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1));
 say(`seed ${seed}; the services log to ${log}`);

@@ -39,6 +39,7 @@ export async function runShop({ control, ...options }: RunOptions) {
     current,
     first: control ? current : installReleased(),
   });
+  const progress = setInterval(() => stage.say(stage.progress()), 15_000);
   try {
     for (const [name, incident] of Object.entries(
       control ? { [`the control ${control}`]: controls[control] } : incidents,
@@ -64,6 +65,7 @@ export async function runShop({ control, ...options }: RunOptions) {
       complaints,
     };
   } finally {
+    clearInterval(progress);
     await Promise.all(stage.added.map((service) => service.stop()));
     await stage.stop();
   }

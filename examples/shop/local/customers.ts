@@ -8,13 +8,12 @@ export type CustomersPlan = {
   readonly random: () => number;
   readonly ordersUrl: string;
   readonly shippingUrl: string;
-  /** The ids of the orders that have been shipped. */
-  readonly parcels: () => readonly string[];
+  readonly isShipped: (order: string) => boolean;
 };
 
 /** Customers who order, and collect nine of ten parcels. They repeat each request until it works. */
 export function startCustomers(plan: CustomersPlan) {
-  const { count, ordersPerSecond, random, ordersUrl, shippingUrl, parcels } = plan;
+  const { count, ordersPerSecond, random, ordersUrl, shippingUrl, isShipped } = plan;
   const accepted: Order[] = [];
   const toCollect = new Set<string>();
   /** Each customer waits for one order to be accepted before placing the next. */
@@ -54,7 +53,8 @@ export function startCustomers(plan: CustomersPlan) {
 
   const collecting = new Set<Promise<unknown>>();
   const timer = setInterval(() => {
-    for (const id of parcels().filter((parcel) => toCollect.delete(parcel))) {
+    for (const id of [...toCollect].filter(isShipped)) {
+      toCollect.delete(id);
       const request = put(`${shippingUrl}/parcels/${id}/collected`);
       collecting.add(request);
       void request.then(() => collecting.delete(request));

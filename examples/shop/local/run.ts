@@ -35,14 +35,7 @@ for (const [name, environment] of Object.entries(shop.environments)) {
 }
 console.log('Press Ctrl-C to stop.');
 
-const countOf = (path: string) =>
-  Object.keys(shop.cloud.emulator.firestore.collection(path)).length;
-const progress = setInterval(() => {
-  const [ordered, charged] = [shop.customers.accepted.length, shop.payments.charges().length];
-  console.log(
-    `${ordered} ordered, ${charged} charged, ${countOf('parcels')} shipped, ${countOf('mails')} reminded`,
-  );
-}, 5_000);
+const progress = setInterval(() => console.log(shop.progress()), 5_000);
 
 await stopped;
 clearInterval(progress);

@@ -29,8 +29,8 @@ export async function startShop(plan: ShopPlan) {
     startDatabases(),
     startCloud({ seed, rules: plan.faults }),
     startPaymentApi(seededRandom(seed + 1)),
-    startLoadBalancer(),
-    startLoadBalancer(),
+    startLoadBalancer((line) => onLine('orders-front', line)),
+    startLoadBalancer((line) => onLine('shipping-front', line)),
   ]);
 
   const orders = await cloud.apply({
@@ -92,7 +92,7 @@ export async function startShop(plan: ShopPlan) {
     random: seededRandom(seed + 2),
     ordersUrl: ordersFront.url,
     shippingUrl: shippingFront.url,
-    parcels: () => Object.keys(cloud.emulator.firestore.collection('parcels')),
+    isShipped: (id) => cloud.emulator.firestore.document(`parcels/${id}`) !== undefined,
   });
 
   return {
@@ -102,6 +102,11 @@ export async function startShop(plan: ShopPlan) {
     services,
     environments,
     customers,
+    /** A line that shows how far each service has come. */
+    progress() {
+      const countOf = (path: string) => Object.keys(cloud.emulator.firestore.collection(path)).length;
+      return `${customers.accepted.length} ordered, ${payments.charges().length} charged, ${countOf('parcels')} shipped, ${countOf('mails')} reminded`;
+    },
     async stop() {
       customers.stop();
       await Promise.all(Object.values(services).map((service) => service.stop()));
