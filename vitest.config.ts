@@ -27,8 +27,11 @@ const redis = 'test/support/redis-server.ts';
 /** These files patch globals of their process for good, so each gets a process of its own. */
 const alone = ['test/unit/runtime/function-http.test.ts'];
 
-/** These files run a fleet with real timeouts in one process, so they run last, with every core. */
-const last = ['test/contract/postgres-pgbouncer-fleet.nightly.test.ts'];
+/** These files run a fleet with real timeouts, so they run last and in turn, with every core. */
+const last = {
+  fleet: 'test/contract/postgres-pgbouncer-fleet.nightly.test.ts',
+  shop: 'test/e2e/shop.nightly.test.ts',
+};
 
 const project = (
   name: string,
@@ -59,7 +62,7 @@ const onBothDatabases = (tier: Tier | undefined, name: string, globalSetup: read
   project(
     name,
     testFiles(name).filter(
-      (file) => runsOnFirestore(file) && isIn(tier, file) && !last.includes(file),
+      (file) => runsOnFirestore(file) && isIn(tier, file) && !Object.values(last).includes(file),
     ),
     { globalSetup },
   ),
@@ -145,10 +148,11 @@ function projects(tier: Tier | undefined) {
     project('terraform', filesOf('terraform'), { globalSetup: [build] }),
     ...onBothDatabases(tier, 'contract', [redis, postgres]),
     ...onBothDatabases(tier, 'emulator', [postgres, google]),
-    project(
-      'fleet',
-      last.filter((file) => isIn(tier, file)),
-      { sequence: { groupOrder: 1 } },
+    ...Object.entries(last).map(([name, file], index) =>
+      project(name, isIn(tier, file) ? [file] : [], {
+        globalSetup: [build],
+        sequence: { groupOrder: index + 1 },
+      }),
     ),
     ...exampleProjects(filesOf('examples'), tier === undefined || tier === 'nightly'),
     project('package', filesOf('package'), { globalSetup: [build, pack, postgres] }),

@@ -7,7 +7,9 @@ import { postgres } from 'pubsub-toolkit/postgres';
 const { DATABASE_URL, DATABASE_SCHEMA } = process.env;
 const pool = new pg.Pool({ connectionString: DATABASE_URL, query_timeout: 30_000 });
 pool.on('connect', (client) => client.on('error', (error) => console.error(error.message)));
-const ptk = await connect({ database: postgres(pool, { schema: DATABASE_SCHEMA }) });
+// It publishes nothing, and may not publish what is in billing's outbox.
+const database = postgres(pool, { schema: DATABASE_SCHEMA });
+const ptk = await connect({ database, relay: false });
 
 const award = (message, { transaction }) =>
   transaction.query('INSERT INTO points (order_id) VALUES ($1)', [message.json().id]);

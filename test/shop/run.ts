@@ -16,7 +16,7 @@ export type RunOptions = Omit<StageOptions, 'first' | 'current'> & {
 };
 
 const badMessages = (stage: Stage) =>
-  Promise.all([hangingMessage(stage), crashingMessage(stage), stage.traffic(16)]);
+  Promise.all([hangingMessage(stage), crashingMessage(stage), stage.traffic(24)]);
 
 const incidents: Readonly<Record<string, (stage: Stage) => Promise<unknown>>> = {
   'a rolling upgrade from 0.3.0': upgrade,
@@ -85,6 +85,6 @@ async function complaintsOf({ operator, services, added, cloud, say }: Stage): P
     for (const how of deaths)
       if (how !== 'SIGKILL') complaints.push(`a process of ${name} ended with ${how}`);
   for (const { account, permission, resource } of cloud.emulator.permissionsDenied())
-    say(`${account} was denied ${permission} on ${resource}`);
+    complaints.push(`${account} was denied ${permission} on ${resource}`);
   return complaints;
 }

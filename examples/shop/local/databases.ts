@@ -15,7 +15,7 @@ export async function query<Row extends object>(url: string, sql: string): Promi
 
 /** A Postgres server with the databases `orders` and `billing`, and their business tables. */
 export async function startDatabases() {
-  const server = await startPostgresServer({ settings: { max_connections: 300 } });
+  const server = await startPostgresServer({ durable: true, settings: { max_connections: 300 } });
   const urlOf = (name: string) => new URL(name, server.url).href;
   for (const name of ['orders', 'billing']) {
     await query(server.url, `CREATE DATABASE ${name}`);

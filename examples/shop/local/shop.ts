@@ -104,7 +104,8 @@ export async function startShop(plan: ShopPlan) {
     customers,
     /** A line that shows how far each service has come. */
     progress() {
-      const countOf = (path: string) => Object.keys(cloud.emulator.firestore.collection(path)).length;
+      const countOf = (path: string) =>
+        Object.keys(cloud.emulator.firestore.collection(path)).length;
       return `${customers.accepted.length} ordered, ${payments.charges().length} charged, ${countOf('parcels')} shipped, ${countOf('mails')} reminded`;
     },
     async stop() {
