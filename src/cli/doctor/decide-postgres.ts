@@ -81,7 +81,7 @@ const asOwner = (statements: readonly string[]) =>
 const identifier = (name: string) => `"${name.replaceAll('"', '""')}"`;
 
 function schemaOf(
-  { version, neededVersion, missingTables, pendingChanges }: DatabaseHealth,
+  { version, neededVersion, missingTables, pendingChanges = [] }: DatabaseHealth,
   { schema }: PostgresPlace,
   hint: string,
 ): Outcome {

@@ -50,7 +50,7 @@ export type DatabaseHealth = {
   /** Equals `version` if this package can use the schema. */
   readonly neededVersion: number;
   /** The compatible changes that `migrate` would apply to a usable schema. */
-  readonly pendingChanges: readonly string[];
+  readonly pendingChanges?: readonly string[];
   readonly mayUseSchema: boolean;
   readonly missingTables: readonly string[];
   readonly tables: readonly {
