@@ -18,6 +18,7 @@ const exceptions: Partial<Record<Rule, Readonly<Record<string, string>>>> = {
     'test/emulator/manual-time.long.test.ts':
       'it stalls its process on purpose, to stand in for a busy machine',
     'test/serverless/run.ts': 'it stands in for Cloud Scheduler',
+    'test/shop/run.ts': 'it prints the progress, on which no check depends',
     'test/support/freezing-host/instance.ts':
       'the idle time and the grace time are those of the platform that it stands in for',
     'test/support/upgrade/worker.ts':
@@ -45,6 +46,7 @@ const exceptions: Partial<Record<Rule, Readonly<Record<string, string>>>> = {
       'how the client reads the variables is the subject',
     'test/package/programs/once.cjs': ownProcess,
     'test/package/programs/once.mjs': ownProcess,
+    'test/shop/main.ts': ownProcess,
     'test/soak/main.ts': ownProcess,
     'test/support/own-environment.ts': 'it restores the environment after each file',
     'test/terraform/main.ts': ownProcess,

@@ -24,7 +24,10 @@ const exempt: Readonly<Record<string, string>> = {
   'under-faults.test.mjs': ownEmulator,
 };
 
-const examples = ourFiles('examples').map((path) => path.slice('examples/'.length));
+// test/e2e/shop.nightly.test.ts runs the shop as a whole.
+const examples = ourFiles('examples')
+  .map((path) => path.slice('examples/'.length))
+  .filter((path) => !path.startsWith('shop/'));
 const tested = nonEmpty(
   ourFiles('test/examples')
     .filter((path) => path.endsWith('.test.ts'))
