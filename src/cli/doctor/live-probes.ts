@@ -76,7 +76,11 @@ export function createProbes(
   const note = (fields: object, text: string) => void warnings.push({ ...fields, text });
   const log: Log = { debug() {}, info() {}, warn: note, error: note };
   let duplicates = 0;
-  const meter: Meter = { record: (name) => void (name === 'ptk.dedup.duplicates' && duplicates++) };
+  const meter: Meter = {
+    record: (name) => void (name === 'ptk.dedup.duplicates' && duplicates++),
+    // It never collects, so doctor does not take the lease of the gauges from the services.
+    observe: () => () => {},
+  };
   const runtime = openRuntime(config, { ...clients, log, meter });
 
   const handled: { readonly key: string; readonly message: Message }[] = [];
