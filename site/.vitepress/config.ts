@@ -30,6 +30,19 @@ function linkReadmes(markdown: MarkdownRenderer): void {
   });
 }
 
+/** The site has no source files, so a link to one keeps only its text. */
+function unlinkSourceFiles(markdown: MarkdownRenderer): void {
+  markdown.core.ruler.push('source-links', ({ tokens }) => {
+    const inline = tokens.flatMap(({ children }) => children ?? []);
+    for (const [index, token] of inline.entries()) {
+      const href = token.attrGet('href');
+      if (!href || URL.canParse(href) || !/^[^#]*\.(?!md$)\w+$/.test(href)) continue;
+      const close = inline.slice(index).find(({ type }) => type === 'link_close');
+      for (const one of [token, close]) if (one) Object.assign(one, { tag: 'span', attrs: null });
+    }
+  });
+}
+
 const styles = `
 .vp-doc table :is(th, td) { padding: 6px 8px; vertical-align: top }
 @media (min-width: 960px) {
@@ -73,7 +86,7 @@ export default defineConfig({
   markdown: {
     anchor: { slugify: (heading) => slug(heading) },
     attrs: { disable: true },
-    config: linkReadmes,
+    config: (markdown) => markdown.use(linkReadmes).use(unlinkSourceFiles),
   },
   themeConfig: {
     search: {
