@@ -12,14 +12,18 @@ const pool = new pg.Pool({ connectionString: DATABASE_URL, query_timeout: 30_000
 pool.on('connect', (client) => client.on('error', (error) => console.error(error.message)));
 const ptk = await connect({ database: postgres(pool, { schema: DATABASE_SCHEMA }) });
 
+// Reject here what a later service cannot store: there it would block the customer's stream.
+const isId = (id) => typeof id === 'string' && /^[a-z\d][\w-]{0,99}$/i.test(id);
+const isAmount = (cents) => Number.isInteger(cents) && cents > 0 && cents < 2 ** 31;
+
 const app = new Hono();
 
 // The client chooses a random id, and repeats the request until it succeeds.
 app.put('/orders/:id', async (c) => {
   const id = c.req.param('id');
-  const { customer, cents } = await c.req.json().catch(() => ({}));
-  if (!/^[\w-]+$/.test(customer ?? '') || !Number.isInteger(cents) || cents <= 0)
-    return c.text('An order needs a customer id and a positive number of cents.', 400);
+  const { customer, cents } = (await c.req.json().catch(() => null)) ?? {};
+  if (!isId(id) || !isId(customer) || !isAmount(cents))
+    return c.text('An order needs an id, a customer id and a positive number of cents.', 400);
 
   await ptk.transaction(async (transaction) => {
     const { rowCount } = await transaction.query(

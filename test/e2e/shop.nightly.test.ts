@@ -1,6 +1,8 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+import { startShop } from '../../examples/shop/local/shop.ts';
 import { root } from '../package/archive.ts';
 import { faultNames } from '../shop/check.ts';
 import { seed } from '../support/seed.ts';
@@ -64,4 +66,36 @@ test('the example ships orders, serves a console for each service and stops on C
   example.pressCtrlC();
   expect(await example.exitCode, example.output()).toBe(0);
   expect(example.output()).toMatch(/Stopped\.$/);
+});
+
+test('orders rejects what billing or shipping could not store, which would block the customer', {
+  timeout: 600_000,
+}, async () => {
+  const shop = await startShop({
+    folder: join(root, 'examples/shop'),
+    cli: join(root, 'dist/src/cli/main.js'),
+    seed,
+    faults: [],
+    instances: { orders: 1, billing: 0, shipping: 0 },
+    customers: 1,
+    ordersPerSecond: 1,
+    reminderDelayMs: 1,
+    onLine() {},
+  });
+  onTestFinished(shop.stop);
+  const url = `http://127.0.0.1:${shop.services.orders.instances()[0]?.port}/orders`;
+  const put = async (id: string, body: unknown) =>
+    (await fetch(`${url}/${id}`, { method: 'PUT', body: JSON.stringify(body) })).status;
+  const order = { customer: 'ada', cents: 100 };
+  const statuses = [
+    await put('a%2Fb', order),
+    await put('__a__', order),
+    await put('a'.repeat(2_000), order),
+    await put('a', { ...order, customer: '__ada__' }),
+    await put('b', { ...order, customer: 7 }),
+    await put('c', { ...order, cents: 2 ** 31 }),
+    await put('d', null),
+  ];
+  expect(statuses).toEqual(statuses.map(() => 400));
+  expect(await put(crypto.randomUUID(), order)).toBe(204);
 });
