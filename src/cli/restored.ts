@@ -45,10 +45,10 @@ export async function runRestored(
       seekMs === undefined
         ? undefined
         : await Promise.all(subscriptions.map((name) => seekToBackup(runtime, name, seekMs)));
-    const failedSeeks = seeks?.flatMap((seek) => ('reason' in seek ? seek.subscription : []));
-    const toRun = (what: string, words: string): Remaining => ({
+    const hasSeekFailed = seeks?.some((seek) => 'reason' in seek) ?? false;
+    const toRun = (what: string, words: string, given = {}): Remaining => ({
       what,
-      commands: [located(toolkitCommand(words), shell.location)],
+      commands: [located(toolkitCommand(words, given), shell.location)],
     });
     const remaining = [
       refused.length > 0 && toRun('Resume the streams that were refused.', 'restored'),
@@ -59,12 +59,14 @@ export async function runRestored(
           'Messages that held up the resumed streams become dead letters (conflict or oldEpoch). Run them too, or discard them.',
           'dead-letters list',
         ),
-      remainingSeeks(runtime, subscriptions, failedSeeks),
+      // A plain seek would ack the backlog that this command has declined to pass.
+      hasSeekFailed && toRun(afterFailedSeek, 'restored', { seek: flags.seek }),
+      seeks ? otherSeeks : remainingSeeks(runtime, subscriptions),
     ].filter((step) => step !== false);
     const answer = { origin, restoredAtMs, resumed, refused, repaired, seeks, remaining };
     for (const line of flags.json ? [JSON.stringify({ restored: answer })] : linesOf(answer))
       print(line);
-    return refused.length > 0 || hasFailed || failedSeeks?.length ? 1 : 0;
+    return refused.length > 0 || hasFailed || hasSeekFailed ? 1 : 0;
   });
 }
 
@@ -110,23 +112,19 @@ async function subscriptionsOf({ registry }: OpenRuntime): Promise<string[]> {
   return [...new Set((await registry()).subscriptions.flatMap(({ name }) => name || []))];
 }
 
-/**
- * Only the operator knows when the backup was taken, and which subscriptions it does not list.
- * @param failedSeeks the subscriptions whose seek failed; `undefined` without `--seek`
- */
-function remainingSeeks(
-  { config }: OpenRuntime,
-  registered: readonly string[],
-  failedSeeks: readonly string[] | undefined,
-): Remaining {
-  const commands = (failedSeeks ?? registered).map(
-    seekCommandFor(config.projectId, config.emulators.pubsub),
-  );
-  const what = failedSeeks
-    ? `Seek any other subscription that uses this database, such as one that is newer than the backup${failedSeeks.length > 0 ? ', and those whose seek failed. BACKUP_TIME is the time that you gave to --seek' : ''}.`
-    : 'If this database was restored, seek each subscription that uses it to BACKUP_TIME, a time before the backup, such as 2026-01-31T04:00:00Z; `restored --seek TIME` does that for all that are listed here. The subscription or its topic must retain acked messages.';
-  return { what, commands };
-}
+const afterFailedSeek =
+  'Fix the cause of each failed seek, and run this command again. If Pub/Sub no longer has the messages, `subscriptions skip-lost NAME` lets the streams continue without them. If a subscription is no longer needed, run `consumer remove`.';
+
+const otherSeeks: Remaining = {
+  what: 'Seek any other subscription that uses this database, such as one that is newer than the backup.',
+  commands: [],
+};
+
+/** Only the operator knows when the backup was taken. */
+const remainingSeeks = ({ config }: OpenRuntime, registered: readonly string[]): Remaining => ({
+  what: 'If this database was restored, seek each subscription that uses it to BACKUP_TIME, a time before the backup, such as 2026-01-31T04:00:00Z; `restored --seek TIME` does that for all that are listed here. The subscription or its topic must retain acked messages.',
+  commands: registered.map(seekCommandFor(config.projectId, config.emulators.pubsub)),
+});
 
 function linesOfSeeks(seeks: readonly Seek[]): string[] {
   if (seeks.length === 0)

@@ -246,6 +246,10 @@ test('restored --seek seeks every subscription, and fails for one that retains n
     /audit: the seek failed: .*retain acked messages.*billing: delivers again from /s,
   );
   expect(code).toBe(1);
+  // A plain seek would bring nothing back, and would ack a backlog that is older than the backup.
+  expect(text).not.toContain('BACKUP_TIME');
+  expect(text).toContain(`npx pubsub-toolkit restored --seek ${backupTime}`);
+  expect(text).toContain('subscriptions skip-lost');
 });
 
 test('restored --seek never acks a message that is still waiting', async () => {
