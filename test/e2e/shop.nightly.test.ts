@@ -1,7 +1,10 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { createService } from '../../examples/shop/local/service.ts';
 import { startShop } from '../../examples/shop/local/shop.ts';
 import { root } from '../package/archive.ts';
 import { faultNames } from '../shop/check.ts';
@@ -98,4 +101,19 @@ test('orders rejects what billing or shipping could not store, which would block
   ];
   expect(statuses).toEqual(statuses.map(() => 400));
   expect(await put(crypto.randomUUID(), order)).toBe(204);
+});
+
+test('a process that ignores SIGTERM is not taken for one that an incident has killed', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'shop-service-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const program = "process.on('SIGTERM', () => {}); process.stdin.resume(); console.log('ready')";
+  writeFileSync(join(folder, 'hung.mjs'), program);
+  const service = createService({ name: 'hung', count: 1, env: () => ({}), onLine() {} });
+  await service.start(folder);
+  vi.useFakeTimers({ toFake: ['setTimeout'] });
+  const stopped = service.stop();
+  vi.runAllTimers();
+  vi.useRealTimers();
+  await stopped;
+  expect(service.deaths).toEqual(['SIGKILL after it ignored SIGTERM']);
 });

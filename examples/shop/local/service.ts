@@ -33,6 +33,7 @@ export function createService({ name, count, env, balancer, onLine }: ServicePla
   const instances = new Set<Instance>();
   /** How the processes ended that were not asked to stop, or did not stop cleanly. */
   const deaths: (number | string | null)[] = [];
+  const hung = new WeakSet<Instance>();
   let started = 0;
 
   /** @param folder holds the service's file, and resolves its imports */
@@ -63,7 +64,8 @@ export function createService({ name, count, env, balancer, onLine }: ServicePla
       children.delete(child);
       balancer?.backends.delete(instance);
       const isUnasked = instances.delete(instance);
-      if (isUnasked || how !== 0) deaths.push(how);
+      if (hung.has(instance)) deaths.push('SIGKILL after it ignored SIGTERM');
+      else if (isUnasked || how !== 0) deaths.push(how);
       // A process that fails at startup is reported below.
       if (isUnasked && (isUp || how === 'SIGKILL')) void launch(folder, overrides);
     });
@@ -85,7 +87,10 @@ export function createService({ name, count, env, balancer, onLine }: ServicePla
     instances.delete(instance);
     balancer?.backends.delete(instance);
     instance.child.kill('SIGTERM');
-    const timer = setTimeout(() => instance.child.kill('SIGKILL'), 60_000);
+    const timer = setTimeout(() => {
+      hung.add(instance);
+      instance.child.kill('SIGKILL');
+    }, 60_000);
     await instance.ended;
     clearTimeout(timer);
   }
