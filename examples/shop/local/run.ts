@@ -33,7 +33,7 @@ for (const [name, environment] of Object.entries(shop.environments)) {
   app.use(`/${name}`, consoleHandler({ environment }));
   console.log(`Console of ${name}: ${consoles.url}/${name}/`);
 }
-console.log('Press Ctrl-C to stop.');
+console.log('Their charts of handled messages update every five minutes. Press Ctrl-C to stop.');
 
 const progress = setInterval(() => console.log(shop.progress()), 5_000);
 
