@@ -22,6 +22,7 @@ type Parts = ConsumerParts & {
 
 /**
  * The subscriptions that a consumer is known to have had, and what shows that it is still in use.
+ * A subscription that could not be looked up is in `unread`, and counts as existing.
  * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE
  */
 export async function readConsumerUse(parts: Parts, consumer: string) {
@@ -38,9 +39,12 @@ export async function readConsumerUse(parts: Parts, consumer: string) {
   const isGuessed = subscriptions.length === 0 && subscriptionName.test(consumer);
   const asked = isGuessed ? [fullSubscriptionName(consumer, parts.projectId)] : subscriptions;
   const existing: string[] = [];
-  for (const name of asked)
-    if (!(await parts.isDeleted(name).catch(() => false))) existing.push(name);
-  return { subscriptions, obstacles: obstaclesOf(consumer, facts, existing) };
+  const unread: string[] = [];
+  for (const name of asked) {
+    const isDeleted = await parts.isDeleted(name).catch(() => void unread.push(name));
+    if (!isDeleted) existing.push(name);
+  }
+  return { subscriptions, unread, obstacles: obstaclesOf(consumer, facts, existing) };
 }
 
 /** The consumers whose subscriptions are all known to be deleted. @throws STORE_UNAVAILABLE */

@@ -1,5 +1,6 @@
 import { invalid } from '../core/errors.ts';
 import { shortName } from '../core/names.ts';
+import { quoted } from '../core/quoted.ts';
 import { settledGet, settledPut } from '../core/records.ts';
 import { closed } from '../dead-letters/decide.ts';
 import type { StoredMessage } from '../dead-letters/store.ts';
@@ -29,6 +30,9 @@ export type ConsumerRemoval = Removal & {
   readonly isRefused: boolean;
 };
 
+const unreadReason = (subscription: string) =>
+  `Pub/Sub did not answer whether the subscription ${quoted(subscription)} exists, so its pause or replay was kept`;
+
 /**
  * Deletes everything that a store holds for a consumer (protocol 12). Its dedup records go too,
  * because they hold results and error details. It is safe to interrupt and to repeat.
@@ -44,7 +48,7 @@ export async function removeConsumer(
   const { store, system } = parts;
   const { scans } = store;
   const scope = consumerScope(consumer);
-  const { subscriptions, obstacles: found } = await readConsumerUse(parts, consumer);
+  const { subscriptions, unread, obstacles: found } = await readConsumerUse(parts, consumer);
   const obstacles = found.flatMap((one) => withOtherConsumer(one, consumer, parts.registered));
   // Protection: a consumer that is in use is not removed.
   const isRefused = obstacles.length > 0 && !force;
@@ -111,6 +115,9 @@ export async function removeConsumer(
       deleted.filter((name) => directed.has(name)),
       async (name) => () => changeDirective(directives, name, () => noDirective).then(() => true),
     );
+    const undecided = unread.map(shortName).filter((name) => directed.has(name));
+    await pass.page('registrations', undecided, async (name) => ({ left: unreadReason(name) }));
+    if (undecided.length > 0) return;
     // These go last, so that a repeated command can still check the subscriptions.
     await removeAll('registrations', scans.relays, expiryKeyOf(consumer));
     await removeAll(
