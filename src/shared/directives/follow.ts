@@ -116,8 +116,10 @@ export function followDirectives({ store, system: { clock }, log }: FollowParts)
 
   const check = (): Promise<void> | undefined => {
     if (!isOlderThan(stopWatch ? checkListenerMs : rereadMs)) return undefined;
+    // After an idle period, an old failure says nothing about the store.
+    const isOutage = failures > 0 && !isOlderThan(2 * rereadMs);
     const ended = read();
-    return stopWatch || failures > 0 ? undefined : ended;
+    return stopWatch || isOutage ? undefined : ended;
   };
 
   return {
@@ -126,7 +128,7 @@ export function followDirectives({ store, system: { clock }, log }: FollowParts)
     read: (): Promise<void> => reading?.then(read) ?? read(),
     /**
      * Call it for each delivery.
-     * @returns a read that the delivery must wait for. During an outage no delivery waits.
+     * @returns a read that the delivery must wait for. Directly after a failed read, no delivery waits.
      */
     check,
     hasFailed: (): boolean => failures > 0,
