@@ -1,3 +1,4 @@
+import { fullSubscriptionName } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import type { RetryOwner } from '../../shared/dead-letters/store.ts';
 import { createWakeUps } from '../background/wake-ups.ts';
@@ -26,10 +27,11 @@ export async function wakeSubscription<Transaction>(
       (one) => one.consumer === consumer && one.name === subscription,
     ) ?? {};
   if (delivery === 'pull') return true;
-  const push = await context.resources.pushConfig(subscription);
+  const { config } = context;
+  const name = fullSubscriptionName(subscription, service?.project ?? config.projectId);
+  const push = await context.resources.pushConfig(name);
   if (!push) return delivery === undefined;
   const endpoint = async () => endpointOf(push);
-  const { config } = context;
   // Data on an emulator must not cause a task on Google Cloud.
   const mayInfer = config.delays.namedQueues.length === 0 && !config.lacksTasksEmulator;
   const queues = mayInfer && service?.queues.length ? service.queues : undefined;
