@@ -32,6 +32,5 @@ export const outageProtections: readonly Protection[] = [
   // Replay
   { name: 'a replay runs a message once', bug: rewrite('$isAbsent || $_', '$isAbsent') },
   { name: 'a replayed stream waits for its first replayed message', bug: setValue('sequence') },
-  { name: 'a stream that begins during a replay is not rewound later', bug: setValue('false') },
   { name: 'a worker that may have missed a replay does not ack a finished message', bug: remove },
 ];

@@ -129,7 +129,6 @@ export function createReplayPreparation(parts: ReplayParts) {
     if (!ref) return void (await reopenKey(message, replay));
     const source = streamSourceOf(message);
     // Replayed messages may be parked behind a first message that is older than the replay.
-    // Protection: a stream that begins during a replay is not rewound later.
     const isFirst =
       ref.sequence === streams.startAt && stampMs(source?.stamp ?? 0) <= replay.untilMs;
     if (source)

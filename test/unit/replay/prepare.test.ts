@@ -13,15 +13,11 @@ const replay = { fromMs: 1_500, atMs: 20_000, untilMs: 30_000 };
 const replayed = (seq: number) =>
   numbered(seq, { 'ptk-source': `o=${origin} n=${seq} t=${stampOf(seq)} p=${stampOf(seq - 1)}` });
 
-/** A stream that has handled messages 1 to 4. */
-async function handledFour(more: Partial<Cursor> = {}) {
+function withoutCursor() {
   const world = fifoProcesses('park');
-  const source = { origin, epoch: 100, seq: 4, stamp: stampOf(4) };
-  const cursor = { ...freshCursor(100, 1), rev: 1, last: 4, started: 4, source, ...more };
-  await world.records.put('c~s', cursor, 'absent', 'forever');
   const prepare = createReplayPreparation({
     consumer: 'c',
-    system: world.system,
+    system: { ...world.system, clock: { ...world.system.clock, nowMs: () => replay.atMs } },
     log: silentLog,
     storeTimeoutMs: 1_000,
     keys: {} as never,
@@ -29,6 +25,27 @@ async function handledFour(more: Partial<Cursor> = {}) {
   });
   return { ...world, prepare: (seq: number) => prepare(replayed(seq), replay) };
 }
+
+/** A stream that has handled messages 1 to 4. */
+async function handledFour(more: Partial<Cursor> = {}) {
+  const world = withoutCursor();
+  const source = { origin, epoch: 100, seq: 4, stamp: stampOf(4) };
+  const cursor = { ...freshCursor(100, 1), rev: 1, last: 4, started: 4, source, ...more };
+  await world.records.put('c~s', cursor, 'absent', 'forever');
+  return world;
+}
+
+test.each([
+  ['its first message, which is older than the replay', 1],
+  ['a replayed message', 3],
+])('a stream without a cursor records the replay at %s', async (_, seq) => {
+  const { prepare, records } = withoutCursor();
+  await prepare(seq);
+  expect((await records.get('c~s'))?.record).toMatchObject({
+    last: 0,
+    replay: { atMs: replay.atMs },
+  });
+});
 
 test('a message that is ahead of the cursor rewinds a stream that has handled replayed ones', async () => {
   const { prepare, cursor } = await handledFour();
