@@ -26,7 +26,10 @@ export const outageProtections: readonly Protection[] = [
   { name: 'a removal leaves the messages of other consumers', bug: setValue('() => true') },
   {
     name: 'a removal leaves the cursors of a consumer with a longer name',
-    bug: rewrite('removeAll($place, $records, $_)', 'removeAll($place, $records, scope)'),
+    bug: rewrite(
+      '$remove($place, $records, $prefix)',
+      '$remove($place, $records, $prefix.slice(0, -1))',
+    ),
   },
   { name: 'a removal ends the pause of a deleted subscription', bug: remove },
   // Replay
