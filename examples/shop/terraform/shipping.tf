@@ -10,9 +10,14 @@ module "shipping" {
   firestore  = { name = "shipping" }
 
   subscriptions = {
-    for name, topic in { shipping = module.billing.topics["payments"], reminders = "reminders" } : name => {
-      topic                 = topic
-      push_path             = "/pubsub/${name}"
+    shipping = {
+      topic                 = module.billing.topics["payments"]
+      push_path             = "/pubsub/shipping"
+      retain_acked_messages = true
+    }
+    reminders = {
+      topic                 = "reminders"
+      push_path             = "/pubsub/reminders"
       retain_acked_messages = true
     }
   }
