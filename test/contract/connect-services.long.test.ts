@@ -219,7 +219,10 @@ describe.each([false, true])(
   "after the publisher's database is restored, with transaction: %s",
   (transaction) => {
     /** The backup has the message `a`. The publisher keeps running. */
-    async function restored(lost: readonly string[], fails?: string) {
+    async function restored(
+      lost: readonly string[] | ((shop: Toolkit) => Promise<void>),
+      fails?: string,
+    ) {
       const { service, pass } = world();
       const [shop, billing] = [await service('shop'), await service('billing')];
       const { got, failing } = await subscribe(billing.ptk, {
@@ -232,7 +235,7 @@ describe.each([false, true])(
       await shop.ptk.flush();
       const restore = await backUp(shop.database);
       await pass(minute);
-      await publish(shop.ptk, ...lost);
+      await (typeof lost === 'function' ? lost(shop.ptk) : publish(shop.ptk, ...lost));
       await pass(hour);
       await restore();
       return { shop: shop.ptk, billing: billing.ptk, got, failing, pass };
@@ -253,6 +256,23 @@ describe.each([false, true])(
       expect([got, await billing.streams.blocked()]).toEqual([['a', 'b', 'c'], []]);
       await pass(hour, 4);
       expect([got.slice(3), await deadLetters(billing)]).toEqual([['x', 'y', 'z'], []]);
+    });
+
+    test('a rolled-back message that is still parked does not show a gap', async () => {
+      const { shop, billing, got, pass } = await restored(async (before) => {
+        await publish(before, 'b');
+        await before.publish('orders', { stream: 's', text: 'c', delayMs: day });
+        await publish(before, 'd', 'e');
+      });
+      const status = () => billing.streams.status('billing', 's');
+      await publish(shop, 'x');
+      await pass(0);
+      expect(await status()).toMatchObject({ parked: 2, diagnosis: { cause: 'done' } });
+      await pass(20 * minute, 4);
+      expect([got, await deadLetters(billing)]).toEqual([
+        ['a', 'b', 'x'],
+        ['d sequenceReused', 'e sequenceReused'],
+      ]);
     });
 
     test('an operator can skip a missing first message, which then is a dead letter', async () => {

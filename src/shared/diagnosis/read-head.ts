@@ -9,6 +9,7 @@ import type { ConsumerStream, CounterRow, CursorRow, ParkedRow } from '../store/
 import { diagnose, nextOf, seesPublisher } from './decide.ts';
 import type { StreamFacts } from './facts.ts';
 import { readDelayAt } from './read-delay.ts';
+import { parkedAhead } from './read-parked.ts';
 import type { Reading } from './reading.ts';
 
 /** A stream's facts, with the rows that a page shows. */
@@ -57,8 +58,7 @@ async function readRecords(
   const { queries, sources } = reading;
   const stored = await queries.stream({ consumer, stream }, publishedNameOf(stream));
   const cursor = checkedCursor(stored.cursor, { consumer, stream });
-  const from = { epoch: cursor?.record.epoch ?? 0, seq: cursor ? cursor.record.last + 1 : 0 };
-  const waiting = await queries.parkedFrom({ consumer, stream, ...from }, parkedLimit);
+  const waiting = await parkedAhead(queries, { consumer, stream }, cursor?.record, parkedLimit);
   const limits = {
     gapTimeoutMs: fifoOptions.gapTimeoutMs.default,
     startAt: 1,

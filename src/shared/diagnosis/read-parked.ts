@@ -1,4 +1,27 @@
+import type { Cursor } from '../fifo/cursor.ts';
+import { relationToRestore } from '../fifo/decide-restore.ts';
 import type { ConsumerStream, LimitedRows, ParkedRow, Queries } from '../store/inspection.ts';
+
+/** How many further messages are read if the first ones were rolled back. */
+const mostRolledBack = 50;
+
+/**
+ * The first parked messages that wait for a cursor. A message that a restore of its publisher has
+ * rolled back waits only for a sweep to remove it, and so does not show a gap.
+ */
+export async function parkedAhead(
+  queries: Queries,
+  owner: ConsumerStream,
+  cursor: Cursor | undefined,
+  limit: number,
+): Promise<readonly ParkedRow[]> {
+  const next = { ...owner, epoch: cursor?.epoch ?? 0, seq: cursor ? cursor.last + 1 : 0 };
+  const waits = ({ epoch, seq: sequence, source }: ParkedRow): boolean =>
+    !cursor || !source || relationToRestore(cursor, { epoch, sequence, source }) !== 'rolledBack';
+  const first = await queries.parkedFrom(next, limit);
+  if (first.length < limit || first.every(waits)) return first.filter(waits);
+  return (await queries.parkedFrom(next, limit + mostRolledBack)).filter(waits).slice(0, limit);
+}
 
 /**
  * The lowest parked message in each of a consumer's streams after `after.stream`, by name: `wanted`
