@@ -71,9 +71,9 @@ export function rescheduledRetry(
   // The rest of another run's lease says little about when that run ends.
   const askedMs =
     verdict.kind === 'nack' && verdict.reason !== 'inProgress' ? (verdict.retryAfterMs ?? 0) : 0;
-  const dueAtMs = Math.ceil(
-    nowMs + Math.max(askedMs, backOffAfter(defaultBackOff, deferrals, random)),
-  );
+  // A worker that cannot look up its subscription has no policy, and continues the others' back-off.
+  const step = isFailure(verdict) ? Math.max(deferrals, failures) : deferrals;
+  const dueAtMs = Math.ceil(nowMs + Math.max(askedMs, backOffAfter(defaultBackOff, step, random)));
   return { dueAtMs, failures, deferrals, agedFromMs: before.agedFromMs };
 }
 
