@@ -275,6 +275,23 @@ describe.each([false, true])(
       ]);
     });
 
+    test('a gap before a new message is reported behind a rolled-back one', async () => {
+      const { shop, billing, pass } = await restored(async (before) => {
+        await publish(before, 'b');
+        await before.publish('orders', { stream: 's', text: 'c', delayMs: day });
+        await publish(before, 'd');
+      });
+      await publish(shop, 'x');
+      for (const text of ['y', 'z'])
+        await shop.publish('orders', { stream: 's', text, delayMs: hour });
+      await publish(shop, 'last');
+      await pass(0);
+      expect((await billing.streams.status('billing', 's')).diagnosis).toMatchObject({
+        cause: 'announced-delay',
+        dueAtMs: expect.toSatisfy((ms: number) => ms < emulator().time.nowMs() + 2 * hour),
+      });
+    });
+
     test('an operator can skip a missing first message, which then is a dead letter', async () => {
       const { shop, billing, got, pass } = await restored(['b', 'c']);
       await shop.publish('orders', { stream: 's', key: 'x', text: 'x', delayMs: minute });

@@ -2,8 +2,8 @@ import type { Cursor } from '../fifo/cursor.ts';
 import { relationToRestore } from '../fifo/decide-restore.ts';
 import type { ConsumerStream, LimitedRows, ParkedRow, Queries } from '../store/inspection.ts';
 
-/** How many further messages are read if the first ones were rolled back. */
-const mostRolledBack = 50;
+/** The further reads if all of the first messages were rolled back. A page diagnoses many streams. */
+const readsBehindRolledBack = 4;
 
 /**
  * The first parked messages that wait for a cursor. A message that a restore of its publisher has
@@ -19,8 +19,10 @@ export async function parkedAhead(
   const waits = ({ epoch, seq: sequence, source }: ParkedRow): boolean =>
     !cursor || !source || relationToRestore(cursor, { epoch, sequence, source }) !== 'rolledBack';
   const first = await queries.parkedFrom(next, limit);
-  if (first.length < limit || first.every(waits)) return first.filter(waits);
-  return (await queries.parkedFrom(next, limit + mostRolledBack)).filter(waits).slice(0, limit);
+  const last = first[limit - 1];
+  if (!last || first.some(waits)) return first.filter(waits);
+  const behind = { ...owner, epoch: last.epoch, seq: last.seq + 1 };
+  return (await queries.parkedFrom(behind, readsBehindRolledBack)).filter(waits).slice(0, limit);
 }
 
 /**
