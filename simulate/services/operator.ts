@@ -32,16 +32,15 @@ function give(world: World, command: Omit<Command, 'atMs'>): void {
   commands[action]().catch(() => {});
 }
 
-function follow(world: World, { consumer, stream, diagnosis }: Problem): void {
+function follow(world: World, { consumer, stream, key, diagnosis }: Problem): void {
   const { action, epoch, sequence: seq = 0, deadLetter, summary } = diagnosis;
   if (consumer === undefined || stream === undefined || deadLetter) return;
   world.seen.counts.diagnoses += 1;
   world.tell(() => `the diagnosis of ${stream} in ${consumer}: ${summary} (${action ?? 'wait'})`);
-  // A retry is of no use before the handler is repaired.
-  const isUnrepaired = world.seen.numberings.some(
-    (one) =>
-      one.epoch === epoch && one.seq === seq && world.sinceMs() < (one.item.failsUntilMs ?? 0),
-  );
+  // A retry is of no use before the handler is repaired. Two origins may share a position.
+  const isUnrepaired = world.seen.numberings
+    .filter((one) => one.epoch === epoch && one.seq === seq && one.key === (key ?? one.key))
+    .some(({ item }) => world.sinceMs() < (item.failsUntilMs ?? 0));
   const command = { reason: 'advice', subscription: consumer, stream, epoch, seq } as const;
   if (action === 'skip' || action === 'reset' || (action === 'retry' && !isUnrepaired))
     give(world, { ...command, action });
