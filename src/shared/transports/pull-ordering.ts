@@ -15,16 +15,21 @@ export const queueKeyOf = ({
 }: Pick<Message, 'orderingKey' | 'attributes'>): string =>
   orderingKey === attributes[attribute.stream] ? '' : orderingKey;
 
-/**
- * A key whose message was nacked, with the deliveries that have arrived since. `nextId`: the first
- * late delivery that was nacked in its turn.
- */
-type Failed = {
-  readonly messageId: string;
-  readonly nextId: string | undefined;
-  readonly late: PulledDelivery[];
-  cancel(): void;
+/** The redeliveries that a key expects after a nack. */
+type Expected = {
+  /** The nacked messages, in order. */
+  readonly ids: readonly string[];
+  /** How many of them have been redelivered. */
+  readonly redelivered: number;
+  /** The first late delivery that was nacked in its turn. */
+  readonly nextId?: string;
 };
+
+/** A key whose message was nacked, with the unexpected deliveries that have arrived since. */
+type Failed = Expected & { readonly late: PulledDelivery[]; cancel(): void };
+
+const idsOf = (deliveries: readonly PulledDelivery[]): string[] =>
+  deliveries.map(({ message }) => message.messageId);
 
 /**
  * A queue for each ordering key. Pub/Sub sends a batch of one key at once, and the client hands all
@@ -47,17 +52,34 @@ export function createKeyQueues(clock: Clock, admit: (delivery: PulledDelivery) 
     for (const delivery of deliveries) delivery.nack();
   };
   /**
-   * Another delivery that arrives now may belong to the old batch and must not overtake the failed
-   * message. It may also be new, if another worker handled that message. It is therefore nacked
-   * only once, after the timeout; immediate nacks would use up its delivery attempts.
+   * An unexpected delivery may belong to the old batch, which can still be in transit on another
+   * stream, and must not overtake a nacked message. It may also be new, if another worker handled
+   * those messages. It is therefore nacked only once, when the next expected message arrives or
+   * after the timeout; immediate nacks would use up its delivery attempts.
    */
-  const fail = (key: string, { messageId }: Pick<Message, 'messageId'>, nextId?: string) => {
-    if (isClosed) return;
+  const expectAgain = (key: string, { ids: given, ...progress }: Expected) => {
+    const ids = [...new Set([...given, ...idsOf(forget(key))])];
+    if (isClosed || progress.redelivered === ids.length) return;
     const cancel = clock.after(inTransitMs, () => {
-      const [first] = forget(key);
-      if (first) fail(key, { messageId }, first.message.messageId);
+      const late = idsOf(forget(key));
+      if (late[0]) expectAgain(key, { ...progress, ids: [...ids, ...late], nextId: late[0] });
     });
-    failed.set(key, { messageId, nextId, late: [], cancel });
+    failed.set(key, { ...progress, ids, late: [], cancel });
+  };
+  /** Notes the arrival of a delivery. @returns the list that holds it, if it is unexpected */
+  const lateListOf = (key: string, id: string): PulledDelivery[] | undefined => {
+    const state = failed.get(key);
+    if (!state) return undefined;
+    const { ids, redelivered, nextId, late } = state;
+    // Between redelivered messages, an unknown message may belong before the expected one.
+    const isNext =
+      id === ids[redelivered] &&
+      (redelivered === 0 || idsOf(late).every((one) => ids.includes(one)));
+    if (isNext) expectAgain(key, { ids, redelivered: redelivered + 1 });
+    // What arrives ahead of `nextId` may be an earlier message of the same batch.
+    else if (id === nextId && late.length === 0) forget(key);
+    else if (!ids.slice(0, redelivered).includes(id)) return late;
+    return undefined;
   };
   /** @returns the late deliveries, which it has nacked */
   const forget = (key: string): readonly PulledDelivery[] => {
@@ -71,12 +93,8 @@ export function createKeyQueues(clock: Clock, admit: (delivery: PulledDelivery) 
   return {
     add(delivery: PulledDelivery): void {
       const key = queueKeyOf(delivery.message);
-      const { messageId, nextId, late } = failed.get(key) ?? {};
-      const { messageId: id } = delivery.message;
-      // What arrives ahead of `nextId` may be an earlier message of the same batch.
-      if (id === messageId || (id === nextId && late?.length === 0)) forget(key);
       // Protection: a message waits for the one before it in its ordering key.
-      const behind = failed.get(key)?.late ?? queues.get(key);
+      const behind = lateListOf(key, delivery.message.messageId) ?? queues.get(key);
       if (behind) {
         behind.push(delivery);
         waiting.size += 1;
@@ -101,9 +119,11 @@ export function createKeyQueues(clock: Clock, admit: (delivery: PulledDelivery) 
       queues.delete(key);
       nackAll(queue);
       // A next delivery that is settled already was lost while it waited.
-      const nacked = isAcked ? next : delivery;
+      const nacked = idsOf(isAcked ? queue : [delivery, ...queue]);
+      const { ids = [], redelivered } = failed.get(key) ?? {};
+      const again = { ids: [...nacked, ...ids.slice(redelivered)], redelivered: 0 };
       // Protection: no late delivery overtakes a nacked one of its ordering key.
-      if (nacked) fail(key, nacked.message);
+      if (nacked.length > 0) expectAgain(key, again);
     },
     /** How many deliveries wait behind another message. */
     waiting,

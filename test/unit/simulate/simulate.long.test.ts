@@ -64,6 +64,8 @@ const seeds = (from: number, count: number) =>
  * 8000004371: a worker that was frozen during a replay runs the first message of a stream.
  * 8000000842: a forced removal cannot look up a subscription that was paused and deleted.
  * 8000001744: an idle receiver's last read of the pause has failed.
+ * 3998420613: the rest of an expired batch arrives between the redelivered messages of its key.
+ * 7999605818: two origins are blocked at one position, which the operator must tell apart.
  * 8000003020: a command's wake-up removes the parked copy of a message that it has republished.
  */
 const rare = [
@@ -74,7 +76,7 @@ const rare = [
   1_798_393_200_426, 7_000_125_491, 7_000_125_981, 7_000_125_994, 7_000_126_801, 7_000_127_189,
   7_000_128_588, 7_000_132_337, 7_000_250_961, 7_000_252_254, 7_000_255_625, 7_000_501_651,
   7_000_502_175, 2_005_446, 2_009_416, 7_000_506_718, 2_015_523, 2_017_351, 8_000_004_371,
-  8_000_000_842, 8_000_001_744, 8_000_003_020,
+  8_000_000_842, 8_000_001_744, 8_000_003_020, 3_998_420_613, 7_999_605_818,
 ];
 
 test('the runs that break a promise without one of the protections break none with all of them', {

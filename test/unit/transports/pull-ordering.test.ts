@@ -65,6 +65,65 @@ test.each([
   },
 );
 
+test.each([
+  ['was nacked with it', ['a1', 'a2', 'a3'], []],
+  ['arrived after the nack', ['a1'], ['a2', 'a3']],
+])(
+  'the rest of an old batch arrives behind the redelivered message, and does not pass one that %s',
+  async (_, before, after) => {
+    const { deliver, end, started } = ordered();
+    deliver(...before);
+    await end('a1', nack('failed'));
+    deliver(...after, 'a1', 'a3');
+    await end('a1');
+    deliver('a2', 'a3');
+    for (const id of ['a2', 'a3']) await end(id);
+    expect(started).toEqual(['a1', 'a1', 'a2', 'a3']);
+  },
+);
+
+test.each([
+  ['before', ['a3'], ['a1', 'a2', 'a3']],
+  ['after', ['a2'], ['a1', 'a3', 'a2']],
+])(
+  'an unknown message among redelivered ones keeps its place %s the expected one',
+  async (_, late, arrivals) => {
+    const { deliver, end, started, advance } = ordered();
+    deliver('a1');
+    await end('a1', nack('failed'));
+    deliver(...late, ...arrivals);
+    await end('a1');
+    await advance(inTransitMs);
+    deliver('a2', 'a3');
+    for (const id of ['a2', 'a3']) await end(id);
+    expect(started).toEqual(['a1', 'a1', 'a2', 'a3']);
+  },
+);
+
+test('a duplicate among redelivered messages causes no further nack', async () => {
+  const { deliver, end, fake } = ordered();
+  deliver('a1', 'a2', 'a3');
+  await end('a1', nack('failed'));
+  deliver('a1', 'a1', 'a2', 'a3', 'a4');
+  for (const id of ['a1', 'a1', 'a2', 'a3', 'a4']) await end(id);
+  expect(fake.done.slice(3)).toEqual(['ack a1', 'ack a1', 'ack a2', 'ack a3', 'ack a4']);
+});
+
+test('if another worker has handled the rest of a redelivered batch, the next message is nacked once', async () => {
+  const { deliver, end, started, fake, advance } = ordered();
+  deliver('a1', 'a2');
+  await end('a1', nack('failed'));
+  deliver('a1');
+  await end('a1');
+  deliver('a3');
+  await advance(inTransitMs);
+  deliver('a3');
+  expect([fake.done.slice(2), started]).toEqual([
+    ['ack a1', 'nack a3'],
+    ['a1', 'a1', 'a3'],
+  ]);
+});
+
 test('nothing passes a message whose nack is held back', async () => {
   const { deliver, end, started, fake, advance } = ordered();
   deliver('a1', 'a2');
