@@ -60,11 +60,17 @@ export function createKeyQueues(clock: Clock, admit: (delivery: PulledDelivery) 
   const expectAgain = (key: string, { ids: given, ...progress }: Expected) => {
     const ids = [...new Set([...given, ...idsOf(forget(key))])];
     if (isClosed || progress.redelivered === ids.length) return;
+    startTimeout(key, { ...progress, ids }, []);
+  };
+  const startTimeout = (key: string, expected: Expected, late: PulledDelivery[]) => {
+    failed.get(key)?.cancel();
     const cancel = clock.after(inTransitMs, () => {
-      const late = idsOf(forget(key));
-      if (late[0]) expectAgain(key, { ...progress, ids: [...ids, ...late], nextId: late[0] });
+      const ids = idsOf(forget(key));
+      const [nextId] = ids;
+      const { redelivered } = expected;
+      if (nextId) expectAgain(key, { redelivered, ids: [...expected.ids, ...ids], nextId });
     });
-    failed.set(key, { ...progress, ids, late: [], cancel });
+    failed.set(key, { ...expected, late, cancel });
   };
   /** Notes the arrival of a delivery. @returns the list that holds it, if it is unexpected */
   const lateListOf = (key: string, id: string): PulledDelivery[] | undefined => {
@@ -78,7 +84,11 @@ export function createKeyQueues(clock: Clock, admit: (delivery: PulledDelivery) 
     if (isNext) expectAgain(key, { ids, redelivered: redelivered + 1 });
     // What arrives ahead of `nextId` may be an earlier message of the same batch.
     else if (id === nextId && late.length === 0) forget(key);
-    else if (!ids.slice(0, redelivered).includes(id)) return late;
+    else if (!ids.slice(0, redelivered).includes(id)) {
+      // The rest of a redelivered batch must arrive before its start is nacked again.
+      if (late.length > 0 && ids.includes(id)) startTimeout(key, state, late);
+      return late;
+    }
     return undefined;
   };
   /** @returns the late deliveries, which it has nacked */

@@ -100,6 +100,25 @@ test.each([
   },
 );
 
+test('a batch that arrives just before the timeout is not nacked while its rest is in transit', async () => {
+  const { deliver, end, started, advance } = ordered();
+  deliver('a1', 'a2');
+  await end('a1', nack('failed'));
+  deliver('a1');
+  await end('a1');
+  // Of an expired batch.
+  deliver('a3');
+  await advance(inTransitMs - 100);
+  deliver('a2');
+  await advance(200);
+  deliver('a3');
+  await advance(inTransitMs);
+  expect(started).toEqual(['a1', 'a1']);
+  deliver('a2', 'a3');
+  for (const id of ['a2', 'a3']) await end(id);
+  expect(started).toEqual(['a1', 'a1', 'a2', 'a3']);
+});
+
 test('a duplicate among redelivered messages causes no further nack', async () => {
   const { deliver, end, fake } = ordered();
   deliver('a1', 'a2', 'a3');
