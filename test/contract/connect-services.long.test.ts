@@ -292,6 +292,21 @@ describe.each([false, true])(
       });
     });
 
+    test('a diagnosis that reads only rolled-back messages reports what it has not checked', async () => {
+      const { shop, billing, pass } = await restored(async (before) => {
+        await publish(before, 'b');
+        await before.publish('orders', { stream: 's', text: 'c', delayMs: day });
+        await publish(before, 'd', 'e', 'f', 'g', 'h', 'i');
+      });
+      const notChecked = async () =>
+        (await billing.streams.status('billing', 's')).diagnosis?.notChecked;
+      await publish(shop, 'x');
+      await pass(0);
+      expect(await notChecked()).toMatchObject([{ what: 'some parked messages' }]);
+      await pass(20 * minute, 4);
+      expect(await notChecked()).toBeUndefined();
+    });
+
     test('an operator can skip a missing first message, which then is a dead letter', async () => {
       const { shop, billing, got, pass } = await restored(['b', 'c']);
       await shop.publish('orders', { stream: 's', key: 'x', text: 'x', delayMs: minute });

@@ -58,7 +58,7 @@ async function readRecords(
   const { queries, sources } = reading;
   const stored = await queries.stream({ consumer, stream }, publishedNameOf(stream));
   const cursor = checkedCursor(stored.cursor, { consumer, stream });
-  const waiting = await parkedAhead(queries, { consumer, stream }, cursor?.record, parkedLimit);
+  const waiting = await parkedAhead(reading, { consumer, stream }, cursor?.record, parkedLimit);
   const limits = {
     gapTimeoutMs: fifoOptions.gapTimeoutMs.default,
     startAt: 1,

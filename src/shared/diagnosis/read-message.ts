@@ -223,7 +223,10 @@ export async function readMessage(
           delay?.messageId ||
           undefined,
         delayId: delay?.id,
-        diagnosis: { ...diagnose({ of: 'message', ...facts }), ...(notChecked && { notChecked }) },
+        diagnosis: reading.withNotChecked({
+          ...diagnose({ of: 'message', ...facts }),
+          ...(notChecked && { notChecked }),
+        }),
         steps: historyEventsOf({ ...found, record, isDeadLetter: letter !== undefined }),
         body:
           stored ??

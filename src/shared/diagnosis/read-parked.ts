@@ -1,6 +1,7 @@
 import type { Cursor } from '../fifo/cursor.ts';
 import { relationToRestore } from '../fifo/decide-restore.ts';
 import type { ConsumerStream, LimitedRows, ParkedRow, Queries } from '../store/inspection.ts';
+import type { Reading } from './reading.ts';
 
 /** The further reads if all of the first messages were rolled back. A page diagnoses many streams. */
 const readsBehindRolledBack = 4;
@@ -10,7 +11,7 @@ const readsBehindRolledBack = 4;
  * rolled back waits only for a sweep to remove it, and so does not show a gap.
  */
 export async function parkedAhead(
-  queries: Queries,
+  { queries, notChecked }: Reading,
   owner: ConsumerStream,
   cursor: Cursor | undefined,
   limit: number,
@@ -22,7 +23,13 @@ export async function parkedAhead(
   const last = first[limit - 1];
   if (!last || first.some(waits)) return first.filter(waits);
   const behind = { ...owner, epoch: last.epoch, seq: last.seq + 1 };
-  return (await queries.parkedFrom(behind, readsBehindRolledBack)).filter(waits).slice(0, limit);
+  const further = await queries.parkedFrom(behind, readsBehindRolledBack);
+  if (further.length === readsBehindRolledBack && !further.some(waits))
+    notChecked.set(
+      'some parked messages',
+      'they are behind messages that a restore has rolled back; check again when a sweep has removed those',
+    );
+  return further.filter(waits).slice(0, limit);
 }
 
 /**

@@ -59,9 +59,7 @@ export async function diagnoseStream(
   stream: string,
 ): Promise<Diagnosis> {
   const reading = beginReading(sources);
-  const diagnosis = diagnose(await readWithOrigins(reading, { consumer, stream }));
-  const notChecked = reading.listNotChecked();
-  return notChecked.length > 0 ? { ...diagnosis, notChecked } : diagnosis;
+  return reading.withNotChecked(diagnose(await readWithOrigins(reading, { consumer, stream })));
 }
 
 /**
@@ -84,7 +82,7 @@ export async function readStream(
     stream,
     numbering: numberingOf(head),
     position: head.cursor && positionOf(head.cursor),
-    diagnosis: diagnose(head),
+    diagnosis: reading.withNotChecked(diagnose(head)),
     key: head.key,
     squares: squaresOf(head),
     parked,

@@ -1,3 +1,4 @@
+import type { Diagnosis } from '../core/diagnosis.ts';
 import { errorCodeOf } from '../core/errors.ts';
 import { memoized } from '../core/lazy.ts';
 import { encodeName } from '../core/message.ts';
@@ -17,11 +18,12 @@ export const maxRowsPerKey = 10;
 
 export type Reading = ReturnType<typeof beginReading>;
 
-/** Tracks the reads for one response: their total cost, and the Cloud Tasks checks that failed. */
+/** Tracks the reads for one response: their total cost, and the checks that could not be made. */
 export function beginReading(sources: Sources) {
   const { store, redis, queues } = sources;
   const queries = store.inspect.begin();
   const notChecked = new Map<string, string>();
+  const listNotChecked = () => [...notChecked].map(([what, why]) => ({ what, why }));
   let otherReads = 0;
 
   /** The rest of a diagnosis is worth having without Cloud Tasks. */
@@ -60,7 +62,12 @@ export function beginReading(sources: Sources) {
     ofTasks,
     letterPage,
     notChecked,
-    listNotChecked: () => [...notChecked].map(([what, why]) => ({ what, why })),
+    listNotChecked,
+    /** Adds the checks that could not be made so far. */
+    withNotChecked: (diagnosis: Diagnosis): Diagnosis =>
+      notChecked.size > 0
+        ? { ...diagnosis, notChecked: [...(diagnosis.notChecked ?? []), ...listNotChecked()] }
+        : diagnosis,
     countReads(count: number): void {
       otherReads += count;
     },
