@@ -9,17 +9,20 @@ export type Fault = 'unavailable' | 'drop' | 'dropAnswer' | 'hang';
 /** @param caller the first segment of the URL's path */
 export type FaultOf = (order: string, caller: string) => Fault | undefined;
 
-/** A payment provider that charges once per idempotency key. One call in 50 fails. */
+/** A payment provider that charges once per idempotency key. One order in 50 fails at first. */
 export async function startPaymentApi(random: () => number) {
   const charges = new Map<string, Charge>();
   const faults = new Set<FaultOf>();
-  const flakiness = (): Fault | undefined =>
-    random() >= 0.02 ? undefined : random() < 0.5 ? 'unavailable' : 'dropAnswer';
+  const seen = new Set<string>();
+  // A retry never fails by chance, so only an injected fault can use up a message's attempts.
+  const flakiness = (order: string): Fault | undefined =>
+    seen.has(order) || random() >= 0.02 ? undefined : random() < 0.5 ? 'unavailable' : 'dropAnswer';
 
   const server = await listen((request, response) => {
     const charge = ({ order, cents }: Charge) => {
       const caller = request.url?.split('/')[1] ?? '';
-      const fault = [...faults].map((of) => of(order, caller)).find(Boolean) ?? flakiness();
+      const fault = [...faults].map((of) => of(order, caller)).find(Boolean) ?? flakiness(order);
+      seen.add(order);
       if (fault === 'hang') return;
       if (fault === 'unavailable') return void response.writeHead(503).end();
       if (fault === 'drop') return void response.destroy();
