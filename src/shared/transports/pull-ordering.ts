@@ -62,6 +62,7 @@ export function createKeyQueues(clock: Clock, admit: (delivery: PulledDelivery) 
     if (isClosed || progress.redelivered === ids.length) return;
     startTimeout(key, { ...progress, ids }, []);
   };
+  /** Replaces the key's timer. Each nacked message restarts the timeout at most once. */
   const startTimeout = (key: string, expected: Expected, late: PulledDelivery[]) => {
     failed.get(key)?.cancel();
     const cancel = clock.after(inTransitMs, () => {
@@ -86,7 +87,8 @@ export function createKeyQueues(clock: Clock, admit: (delivery: PulledDelivery) 
     else if (id === nextId && late.length === 0) forget(key);
     else if (!ids.slice(0, redelivered).includes(id)) {
       // The rest of a redelivered batch must arrive before its start is nacked again.
-      if (late.length > 0 && ids.includes(id)) startTimeout(key, state, late);
+      if (late.length > 0 && ids.includes(id) && !idsOf(late).includes(id))
+        startTimeout(key, state, late);
       return late;
     }
     return undefined;

@@ -106,7 +106,7 @@ test('a batch that arrives just before the timeout is not nacked while its rest 
   await end('a1', nack('failed'));
   deliver('a1');
   await end('a1');
-  // Of an expired batch.
+  // The ack deadline of this delivery expired in transit.
   deliver('a3');
   await advance(inTransitMs - 100);
   deliver('a2');
@@ -117,6 +117,17 @@ test('a batch that arrives just before the timeout is not nacked while its rest 
   deliver('a2', 'a3');
   for (const id of ['a2', 'a3']) await end(id);
   expect(started).toEqual(['a1', 'a1', 'a2', 'a3']);
+});
+
+test('repeated deliveries of one message do not postpone the timeout forever', async () => {
+  const { deliver, end, started, advance } = ordered();
+  deliver('a1', 'a2');
+  await end('a1', nack('failed'));
+  for (let copy = 0; copy < 3; copy++) {
+    deliver('a2');
+    await advance(inTransitMs - 1_000);
+  }
+  expect(started).toEqual(['a1', 'a2']);
 });
 
 test('a duplicate among redelivered messages causes no further nack', async () => {
