@@ -1,19 +1,24 @@
-import { afterAll, describe, expect, test } from 'vitest';
+import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { ConnectOptions, SubscribeOptions, Toolkit } from '../../src/connect/api.ts';
 import { connect } from '../../src/connect/connect.ts';
 import { manualTime } from '../../src/entry/emulator.ts';
 import { keyFingerprint } from '../../src/entry/keys.ts';
 import type { Delivered } from '../../src/runtime/context/message.ts';
+import { readProblems } from '../../src/shared/diagnosis/read-problems.ts';
+import { readStream } from '../../src/shared/diagnosis/read-stream.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { connections } from '../support/connected.ts';
 import { databaseOptions, onPostgres, type Project } from '../support/database-under-test.ts';
+import { patientSystem } from '../support/patient-system.ts';
 import { dropSchemas, schemaOf, testPool } from '../support/postgres-schemas.ts';
+import { storeUnderTest } from '../support/store-under-test.ts';
 import { storedIn } from '../support/stored-rows.ts';
 import { newProjectId } from '../support/unique-names.ts';
 
 // The run on Firestore uses Postgres too. This hook runs after the connections have closed.
 afterAll(dropSchemas);
-const { connected, emulator } = connections({ time: manualTime() });
+const time = manualTime();
+const { connected, emulator } = connections({ time });
 const [minute, hour, day] = [60_000, 3_600_000, 86_400_000];
 
 /** Services of one project, each with its own database. */
@@ -238,7 +243,8 @@ describe.each([false, true])(
       await (typeof lost === 'function' ? lost(shop.ptk) : publish(shop.ptk, ...lost));
       await pass(hour);
       await restore();
-      return { shop: shop.ptk, billing: billing.ptk, got, failing, pass };
+      const { projectId } = billing.database;
+      return { shop: shop.ptk, billing: billing.ptk, projectId, got, failing, pass };
     }
 
     test('new messages follow the rolled-back ones in order', async () => {
@@ -293,18 +299,35 @@ describe.each([false, true])(
     });
 
     test('a diagnosis that reads only rolled-back messages reports what it has not checked', async () => {
-      const { shop, billing, pass } = await restored(async (before) => {
+      const { shop, billing, projectId, pass } = await restored(async (before) => {
         await publish(before, 'b');
         await before.publish('orders', { stream: 's', text: 'c', delayMs: day });
-        await publish(before, 'd', 'e', 'f', 'g', 'h', 'i');
+        await publish(before, ...Array.from({ length: 55 }, (_, index) => `d${index}`));
       });
+      const firestore = () => billing.firestore;
+      const { store, close } = storeUnderTest({
+        projectId,
+        firestore,
+        time,
+        system: patientSystem,
+      });
+      onTestFinished(close);
+      const sources = { store, clock: patientSystem.clock };
       const notChecked = async () =>
-        (await billing.streams.status('billing', 's')).diagnosis?.notChecked;
+        [
+          (await billing.streams.status('billing', 's')).diagnosis,
+          (await readStream(sources, 'billing', 's')).diagnosis,
+          await readProblems(sources),
+        ].map((report) => report?.notChecked?.find(({ what }) => what.includes('parked'))?.why);
       await publish(shop, 'x');
       await pass(0);
-      expect(await notChecked()).toMatchObject([{ what: 'some parked messages' }]);
+      expect(await notChecked()).toEqual(
+        ['rolled back', 'rolled back', 's of consumer billing'].map((text) =>
+          expect.stringContaining(text),
+        ),
+      );
       await pass(20 * minute, 4);
-      expect(await notChecked()).toBeUndefined();
+      expect(await notChecked()).toEqual([undefined, undefined, undefined]);
     });
 
     test('an operator can skip a missing first message, which then is a dead letter', async () => {

@@ -22,7 +22,7 @@ import { retryNowRefusalOf } from '../retries/decide-now.ts';
 import { isStoredQueue } from '../retries/stored-tasks.ts';
 import type { CounterRow, DelayRow, RunningRow } from '../store/inspection.ts';
 import { withPauses } from './decide-paused.ts';
-import { described, type Finding } from './describe.ts';
+import { described, type Finding, parkedUnread } from './describe.ts';
 import type {
   DelayFacts,
   EntryFacts,
@@ -53,7 +53,11 @@ export function diagnose(facts: Facts): Diagnosis {
   if (facts.of === 'queue') return described(ofQueue(facts.queue, facts.state));
   const finding =
     facts.of === 'stream'
-      ? { ...ofStream(facts), furtherOrigins: facts.furtherOrigins }
+      ? {
+          ...ofStream(facts),
+          furtherOrigins: facts.furtherOrigins,
+          notChecked: facts.isParkedUnread ? [parkedUnread] : undefined,
+        }
       : ofMessage(facts);
   return described(withPauses(finding, facts));
 }

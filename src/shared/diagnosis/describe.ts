@@ -285,3 +285,8 @@ const texts: Readonly<
     skipping(finding),
   ],
 };
+
+export const parkedUnread = {
+  what: 'later parked messages, if any',
+  why: 'the first parked messages were rolled back by a restore of the publisher’s database. Check again when the subscriber has made them dead letters',
+};

@@ -75,6 +75,8 @@ export type StreamFacts = MessageRecords & {
     | undefined;
   /** The lowest parked message from the next sequence number on. */
   readonly lowest?: ParkedFacts | undefined;
+  /** All parked messages that were read are rolled back, and there may be more. */
+  readonly isParkedUnread?: boolean | undefined;
   /** The lowest message that was set aside after a restore of the publisher's database. */
   readonly aside?: (ParkedFacts & Partial<Pick<ParkedRow, 'stream'>>) | undefined;
   /** The filter of the subscription that receives the stream, if it has one. */

@@ -58,13 +58,13 @@ async function readRecords(
   const { queries, sources } = reading;
   const stored = await queries.stream({ consumer, stream }, publishedNameOf(stream));
   const cursor = checkedCursor(stored.cursor, { consumer, stream });
-  const waiting = await parkedAhead(reading, { consumer, stream }, cursor?.record, parkedLimit);
+  const ahead = await parkedAhead(queries, { consumer, stream }, cursor?.record, parkedLimit);
   const limits = {
     gapTimeoutMs: fifoOptions.gapTimeoutMs.default,
     startAt: 1,
     ...sources.limitsOf?.(consumer),
   };
-  const [lowest] = waiting;
+  const [lowest] = ahead.waiting;
   // A very long name is hashed in a derived name, and a user's own name may look like a derived one.
   const publishedAs = lowest?.publishedAs ?? publishedNameOf(stream);
   const { counter } =
@@ -77,7 +77,7 @@ async function readRecords(
     cursor,
     counter,
     lowest,
-    waiting,
+    ...ahead,
     nowMs: queries.nowMs(),
   } as const;
   if (lowest && isAsideName(stream) && publishedAs !== stream)

@@ -223,10 +223,7 @@ export async function readMessage(
           delay?.messageId ||
           undefined,
         delayId: delay?.id,
-        diagnosis: reading.withNotChecked({
-          ...diagnose({ of: 'message', ...facts }),
-          ...(notChecked && { notChecked }),
-        }),
+        diagnosis: { ...diagnose({ of: 'message', ...facts }), ...(notChecked && { notChecked }) },
         steps: historyEventsOf({ ...found, record, isDeadLetter: letter !== undefined }),
         body:
           stored ??

@@ -1,7 +1,6 @@
 import type { Cursor } from '../fifo/cursor.ts';
 import { relationToRestore } from '../fifo/decide-restore.ts';
 import type { ConsumerStream, LimitedRows, ParkedRow, Queries } from '../store/inspection.ts';
-import type { Reading } from './reading.ts';
 
 /** The further reads if all of the first messages were rolled back. A page diagnoses many streams. */
 const readsBehindRolledBack = 4;
@@ -11,25 +10,23 @@ const readsBehindRolledBack = 4;
  * rolled back waits only for a sweep to remove it, and so does not show a gap.
  */
 export async function parkedAhead(
-  { queries, notChecked }: Reading,
+  queries: Queries,
   owner: ConsumerStream,
   cursor: Cursor | undefined,
   limit: number,
-): Promise<readonly ParkedRow[]> {
+): Promise<{ readonly waiting: readonly ParkedRow[]; readonly isParkedUnread?: boolean }> {
   const next = { ...owner, epoch: cursor?.epoch ?? 0, seq: cursor ? cursor.last + 1 : 0 };
   const waits = ({ epoch, seq: sequence, source }: ParkedRow): boolean =>
     !cursor || !source || relationToRestore(cursor, { epoch, sequence, source }) !== 'rolledBack';
   const first = await queries.parkedFrom(next, limit);
   const last = first[limit - 1];
-  if (!last || first.some(waits)) return first.filter(waits);
+  if (!last || first.some(waits)) return { waiting: first.filter(waits) };
   const behind = { ...owner, epoch: last.epoch, seq: last.seq + 1 };
   const further = await queries.parkedFrom(behind, readsBehindRolledBack);
-  if (further.length === readsBehindRolledBack && !further.some(waits))
-    notChecked.set(
-      'some parked messages',
-      'they are behind messages that a restore has rolled back; check again when a sweep has removed those',
-    );
-  return further.filter(waits).slice(0, limit);
+  return {
+    waiting: further.filter(waits).slice(0, limit),
+    isParkedUnread: further.length === readsBehindRolledBack && !further.some(waits),
+  };
 }
 
 /**

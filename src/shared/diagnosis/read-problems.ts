@@ -2,6 +2,7 @@ import type { Cause, Problem, ProblemGroup, WaitState } from '../core/diagnosis.
 import { dedupIdOf } from '../dedup/run.ts';
 import type { ConsumerStream, DelayRow, EntryRow, LimitedRows } from '../store/inspection.ts';
 import { diagnose, graceMs } from './decide.ts';
+import { parkedUnread } from './describe.ts';
 import type { DelayFacts } from './facts.ts';
 import { readHead, unlessUnreadable } from './read-head.ts';
 import { originsWithCursor } from './read-origins.ts';
@@ -113,6 +114,12 @@ async function readStreams(
         diagnosis: diagnose(head),
       });
     else notChecked.set('some streams', 'a later version wrote their cursors');
+    // One example is enough, because a restore can affect thousands of streams.
+    if (head?.isParkedUnread)
+      notChecked.set(
+        parkedUnread.what,
+        `in streams such as ${stream} of consumer ${consumer}, ${parkedUnread.why}`,
+      );
   };
   /** @returns whether all were diagnosed */
   const diagnoseAll = async (candidates: readonly ConsumerStream[]): Promise<boolean> => {
