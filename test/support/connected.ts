@@ -27,11 +27,14 @@ export function connections<T extends Time = Time>(options: EmulatorOptions & { 
   let emulator: Emulator<T>;
   let projectId = newProjectId();
   const open: Toolkit[] = [];
+  /** These were given a client, which another connection may own and end when it closes. */
+  const borrowers: Toolkit[] = [];
   beforeAll(async () => {
     emulator = await startEmulator({ faults: { seed: 1, rules: [] }, ...options });
   });
   afterEach(async () => {
-    await Promise.all(open.splice(0).map((ptk) => ptk.close()));
+    for (const group of [borrowers.splice(0), open.splice(0)])
+      await Promise.all(group.map((ptk) => ptk.close()));
     emulator.faults.reset();
   });
   afterAll(() => emulator.close());
@@ -47,7 +50,7 @@ export function connections<T extends Time = Time>(options: EmulatorOptions & { 
       ...databaseOptions(given.projectId ?? projectId),
       ...given,
     });
-    open.push(ptk);
+    (given.firestore || given.pubsub ? borrowers : open).push(ptk);
     return ptk;
   };
   const anew =
