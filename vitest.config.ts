@@ -27,10 +27,14 @@ const redis = 'test/support/redis-server.ts';
 /** These files patch globals of their process for good, so each gets a process of its own. */
 const alone = ['test/unit/runtime/function-http.test.ts'];
 
-/** These files run a fleet with real timeouts, so they run last and in turn, with every core. */
+/**
+ * These files need every core, so they run last and in turn. The fleet and the shop have real
+ * timeouts, and the simulator would starve the tests beside it.
+ */
 const last = {
   fleet: 'test/contract/postgres-pgbouncer-fleet.nightly.test.ts',
   shop: 'test/e2e/shop.nightly.test.ts',
+  simulator: 'test/e2e/simulate.nightly.test.ts',
 };
 
 const project = (
