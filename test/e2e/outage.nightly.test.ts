@@ -86,7 +86,7 @@ test.each(recoveries)(
     expect([(await blocked()).selected, stage.effects]).toEqual([streams, []]);
 
     stage.provider.isDown = false;
-    await stage.catchUp();
+    await pass(stage, Math.max(Date.now() - stage.time.nowMs(), 0));
     await recover(stage);
     // Manual time stands still, so no periodic sweep helps.
     await expect
