@@ -6,7 +6,7 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { Firestore } from '@google-cloud/firestore';
-import { expect, inject, onTestFinished, vi } from 'vitest';
+import { expect, inject, onTestFinished } from 'vitest';
 import { runCli } from '../../src/cli/program.ts';
 import type { ConnectOptions, SubscribeOptions, Toolkit } from '../../src/connect/api.ts';
 import { connect } from '../../src/connect/connect.ts';
@@ -22,6 +22,7 @@ import {
   databaseOptions,
   onPostgres,
 } from '../support/database-under-test.ts';
+import { overrideSystemClock } from '../support/patient-system.ts';
 import { fetchPage } from '../support/plain-page.ts';
 import { newPool, schemaOf } from '../support/postgres-schemas.ts';
 import { newProjectId } from '../support/unique-names.ts';
@@ -53,18 +54,17 @@ export async function openStage(agoMs: number, databases: Databases = 'shared') 
   const emulator = await startEmulator({ time });
   let isPatient = true;
   // Lease renewals and signs of life follow manual time; timeouts expire only in a hang.
-  const timers = vi
-    .spyOn(system.clock, 'after')
-    .mockImplementation((ms, run) =>
+  const restoreTimers = overrideSystemClock({
+    after: (ms, run) =>
       ms > minute
         ? time.after(ms, run)
         : realAfter(ms < shortestTimeoutMs || !isPatient ? ms : hangMs, run),
-    );
+  });
   const projectId = newProjectId();
   const open: Toolkit[] = [];
   const clients: Firestore[] = [];
   onTestFinished(async () => {
-    timers.mockRestore();
+    restoreTimers();
     await Promise.all(open.map((ptk) => ptk.close()));
     await Promise.all(clients.map((client) => client.terminate()));
     await emulator.close();

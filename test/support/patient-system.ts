@@ -1,16 +1,16 @@
-import { onTestFinished, vi } from 'vitest';
+import { onTestFinished } from 'vitest';
 import { type ManualTime, manualTime } from '../../src/emulator/core/time.ts';
 import type { Clock, System } from '../../src/shared/core/ports.ts';
 import { system } from '../../src/shared/core/time.ts';
 import { hangMs } from './until.ts';
 
-const realAfter = system.clock.after;
+const realClock: Clock = { ...system.clock };
 /** The product's pauses between retries are shorter than this, and its default timeouts are not. */
 const shortestTimeoutMs = 2_000;
 const stretchedFrom =
   (fromMs: number): Clock['after'] =>
   (delayMs, run) =>
-    realAfter(delayMs < fromMs ? delayMs : Math.max(delayMs, hangMs), run);
+    realClock.after(delayMs < fromMs ? delayMs : Math.max(delayMs, hangMs), run);
 
 /**
  * Keeps the readings of the given clock. Pauses between retries pass in real time, and timeouts
@@ -30,14 +30,22 @@ export const patient = (base: System, fromMs = shortestTimeoutMs): System => ({
 export const patientSystem: System = patient(system);
 
 /**
+ * Replaces methods of the system clock, until the test ends or calls the result. A spy would record
+ * every timer's callback, and so keep each store call of the test in memory.
+ */
+export function overrideSystemClock(methods: Partial<Clock>): () => void {
+  const restore = () => void Object.assign(system.clock, realClock);
+  Object.assign(system.clock, methods);
+  onTestFinished(restore);
+  return restore;
+}
+
+/**
  * For code that takes no clock as an argument: timeouts on the system clock expire only in a hang,
  * until the test ends or calls the result.
  */
 export function stretchSystemTimeouts(fromMs = shortestTimeoutMs): () => void {
-  const spy = vi.spyOn(system.clock, 'after').mockImplementation(stretchedFrom(fromMs));
-  const restore = () => spy.mockRestore();
-  onTestFinished(restore);
-  return restore;
+  return overrideSystemClock({ after: stretchedFrom(fromMs) });
 }
 
 /**
@@ -46,12 +54,6 @@ export function stretchSystemTimeouts(fromMs = shortestTimeoutMs): () => void {
  */
 export function takeOverSystemTimers(): ManualTime {
   const time = manualTime();
-  const spies = [
-    vi.spyOn(system.clock, 'after').mockImplementation(time.after),
-    vi.spyOn(system.clock, 'monotonicMs').mockImplementation(time.monotonicMs),
-  ];
-  onTestFinished(() => {
-    for (const spy of spies) spy.mockRestore();
-  });
+  overrideSystemClock({ after: time.after, monotonicMs: time.monotonicMs });
   return time;
 }
