@@ -35,11 +35,11 @@ const nightlyOnPostgres = [
   /^test\/(e2e|emulator)\//,
   /^test\/contract\/(console-[a-z-]+|overview|registry)\./,
   /^test\/contract\/connect-(adoption|controls|flush|forwarding|joining|later|logs|many-publishes|missing|options|parts)\./,
-  /^test\/contract\/connect-(processes|publish-order|pull|receive-later|release|retry-now|schema|settled|setup|tracing|types)\./,
+  /^test\/contract\/connect-(processes|publish-order|pull|receive-later|release|retry-now|schema|setup|tracing|types)\./,
   /^test\/contract\/connect-renaming\./,
-  /^test\/contract\/(subscription-recovery|stats)\./,
+  /^test\/contract\/stats\./,
   // The behaviour table runs their main cases on Postgres.
-  /^test\/contract\/connect-(batches|dead-letters|failure-records|receive|retries|services)\./,
+  /^test\/contract\/connect-(batches|dead-letters)\./,
 ];
 
 /** The tier of a file's run on Postgres. The second run of a file is never quick. */

@@ -1,0 +1,44 @@
+import { expect, test } from 'vitest';
+import { situations as outageSituations } from '../../../simulate/outage/situations.ts';
+import { situations as retriesSituations } from '../../../simulate/retries/situations.ts';
+import { rolloutPromise } from '../../../simulate/rollout/promises.ts';
+import { pullSituations, pushSituations } from '../../../simulate/rollout/situations.ts';
+import { scenarios } from '../../../simulate/scenarios.ts';
+import { runsOf, scenarioNameOf } from '../../../simulate/seeds.ts';
+import { situations as serverlessSituations } from '../../../simulate/serverless/situations.ts';
+import { situations as servicesSituations } from '../../../simulate/services/situations.ts';
+import { situations as teamsSituations } from '../../../simulate/teams/situations.ts';
+
+/** Too rare to be expected within 200 runs. */
+const rareSituation = 'without a schedule, a last tick removes copies';
+
+test.for([
+  ['teams', teamsSituations, scenarios.teams.rows],
+  ['retries', retriesSituations, scenarios.retries.rows],
+  ['serverless', serverlessSituations, scenarios.serverless.rows],
+  ['pull-rollout', pullSituations, [rolloutPromise.row]],
+  ['push-rollout', pushSituations, [rolloutPromise.row]],
+  ['services', servicesSituations, scenarios.services.rows],
+  ['outage', outageSituations, scenarios.outage.rows],
+] as const)(
+  'the runs of %s reach every situation, check every guarantee, and violate none',
+  { timeout: 240_000 },
+  async ([name, situations, rows]) => {
+    const missing = new Set([...Object.keys(situations), ...rows]);
+    missing.delete(rareSituation);
+    for (const seed of runsOf(1, 6_400)
+      .filter((one) => scenarioNameOf(one) === name)
+      .slice(0, 200)) {
+      const report = await scenarios[name].run(seed);
+      expect(
+        report.checks.flatMap(({ broken }) => broken),
+        `seed ${seed}`,
+      ).toEqual([]);
+      for (const [situation, times] of Object.entries(report.situations))
+        if (times > 0) missing.delete(situation);
+      for (const { row, tests } of report.checks) if (tests > 0) missing.delete(row);
+      if (missing.size === 0) break;
+    }
+    expect([...missing]).toEqual([]);
+  },
+);
