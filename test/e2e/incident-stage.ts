@@ -106,7 +106,17 @@ export async function openStage(agoMs: number, databases: Databases = 'shared') 
       });
     effects.push(message.text());
   };
-  const catchUp = () => time.advance(Math.max(Date.now() - time.nowMs(), 0));
+  /** `time.advance` waits only a minute for handlers, and thousands of retries can take longer. */
+  const advance = async (ms: number): Promise<void> => {
+    const untilMs = time.nowMs() + ms;
+    try {
+      await time.advance(ms);
+    } catch (error) {
+      if (!String(error).includes('still waits for')) throw error;
+      await advance(untilMs - time.nowMs());
+    }
+  };
+  const catchUp = () => advance(Math.max(Date.now() - time.nowMs(), 0));
 
   return {
     projectId,
@@ -152,6 +162,7 @@ export async function openStage(agoMs: number, databases: Databases = 'shared') 
       await ptk.subscribe('billing', charge, { topic: 'orders', ...options });
       return ptk;
     },
+    advance,
     catchUp,
     /**
      * On Postgres a fix makes work due by the real clock, and a service waits out its lead over

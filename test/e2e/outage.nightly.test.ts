@@ -1,23 +1,11 @@
 import { expect, test } from 'vitest';
 import type { SubscribeOptions } from '../../src/connect/api.ts';
 import { runCommand } from '../support/command.ts';
-import { longProbe } from '../support/long-probe.ts';
 import { minute, openStage, type Stage } from './incident-stage.ts';
 
 const streams = 5_000;
 const sequence = [1, 2, 3];
 const limitMs = 30 * minute;
-
-/** One advance waits only a minute for handlers, and 5,000 retries at one instant can take longer. */
-async function pass({ time }: Pick<Stage, 'time'>, ms: number): Promise<void> {
-  const untilMs = time.nowMs() + ms;
-  try {
-    await time.advance(ms);
-  } catch (error) {
-    if (!String(error).includes('still waits for')) throw error;
-    await pass({ time }, untilMs - time.nowMs());
-  }
-}
 
 type Recovery = {
   readonly by: string;
@@ -32,8 +20,8 @@ const recoveries: readonly Recovery[] = [
       const { findings } = (await json('doctor')).doctor;
       expect(findings).toMatchObject([{ blockedStreams: { count: streams } }]);
       const [, , ...args] = findings[0].command.split(' ');
-      const [code, printed, errors] = await runCommand(args, { ...environment, ...longProbe });
-      expect([code, printed.split('\n').at(-2), errors]).toEqual([
+      const [code, printed, errors] = await runCommand(args, environment);
+      expect([code, printed.split('\n').at(-2), errors], printed).toEqual([
         0,
         `Resumed ${streams} streams.`,
         '',
@@ -59,7 +47,7 @@ const recoveries: readonly Recovery[] = [
   {
     by: "itself with onPoison: 'retry'",
     options: { fifo: { onPoison: 'retry' } },
-    recover: (stage) => pass(stage, 12 * minute),
+    recover: (stage) => stage.advance(12 * minute),
   },
 ];
 
@@ -79,20 +67,20 @@ test.each(recoveries)(
         );
     await ptk.settled({ timeoutMs: limitMs });
     for (const minutes of [15, 45]) {
-      await pass(stage, minutes * minute);
+      await stage.advance(minutes * minute);
       await ptk.settled({ timeoutMs: limitMs });
     }
     const blocked = async () => (await stage.json('fifo', 'resume', '--all', '--dry-run')).fifo;
     expect([(await blocked()).selected, stage.effects]).toEqual([streams, []]);
 
     stage.provider.isDown = false;
-    await pass(stage, Math.max(Date.now() - stage.time.nowMs(), 0));
+    await stage.catchUp();
     await recover(stage);
     // Manual time stands still, so no periodic sweep helps.
     await expect
       .poll(() => stage.effects.length, { timeout: limitMs })
       .toBeGreaterThanOrEqual(streams * sequence.length);
-    await pass(stage, 15 * minute);
+    await stage.advance(15 * minute);
     await ptk.settled({ timeoutMs: limitMs });
     const byStream = Map.groupBy(stage.effects, (effect) => effect.split(' ')[0]);
     const wrong = names.filter(
