@@ -186,3 +186,9 @@ test('no contract or end-to-end test takes the real system, whose timeouts a bus
   expect(importsRealSystem(realSystem)).toBe(true);
   expect(tests.filter((path) => importsRealSystem(textOf(path)))).toEqual([]);
 });
+
+test('no test spies on the timers of the system clock, because a spy keeps every store call in memory', () => {
+  const spiesOnTimers = (text: string) => /spyOn\(\s*system\.clock,\s*'after'/.test(text);
+  expect(spiesOnTimers("vi.spyOn(system.clock, 'after')")).toBe(true);
+  expect(files.filter((path) => spiesOnTimers(textOf(path)))).toEqual([]);
+});
