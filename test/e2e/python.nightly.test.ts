@@ -1,9 +1,11 @@
+import { text as readText } from 'node:stream/consumers';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { Toolkit } from '../../src/connect/api.ts';
 import { connect } from '../../src/connect/connect.ts';
 import { type Emulator, startEmulator } from '../../src/entry/emulator.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { idVectors } from '../support/id-vectors.ts';
+import { served } from '../support/pushes.ts';
 import { runPython } from '../support/python.ts';
 
 // The protocol of docs/other-languages.md, against a `connect` subscriber. test/examples/ runs the
@@ -25,6 +27,35 @@ const publishInOrder = (topic: string, key: string, text: string) =>
     '-c',
     `from streams import *; print(publish_in_order("${topic}", "${stream}", "${key}", b"${text}"))`,
   );
+
+/**
+ * Runs `streams.py` through a proxy that replaces the response to the first call of `method`, after
+ * Firestore has run the call. The response ends early if `length` exceeds its body.
+ */
+async function publishThroughFailure(
+  method: string,
+  { status, body, length = body.length }: { status: number; body: string; length?: number },
+) {
+  let hasFailed = false;
+  const proxy = await served(async (request, response) => {
+    const forwarded = await fetch(`http://${emulator.env.FIRESTORE_EMULATOR_HOST}${request.url}`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: await readText(request),
+    });
+    const result = await forwarded.text();
+    if (hasFailed || !request.url?.endsWith(`:${method}`)) {
+      response.writeHead(forwarded.status).end(result);
+      return;
+    }
+    hasFailed = true;
+    response.writeHead(status, { 'content-length': length, connection: 'close' }).end(body);
+  });
+  const env = { ...environment(), FIRESTORE_EMULATOR_HOST: new URL(proxy).host };
+  const printed = await runPython(env, 'streams.py');
+  expect(hasFailed).toBe(true);
+  return printed;
+}
 
 beforeEach(async () => {
   emulator = await startEmulator();
@@ -54,6 +85,35 @@ test('a stream is handled in order, and retries keep their sequence numbers', as
   expect(await publishInOrder('orders', 'order-17-returned', 'returned')).toEqual(['4']);
   await expect.poll(texts).toEqual(['created', 'paid', 'shipped', 'returned']);
 });
+
+const transientFailures = {
+  // Google's emulator sends this response under load.
+  'UNKNOWN without a message': { status: 500, body: '{"error":{"code":500,"status":"UNKNOWN"}}' },
+  RESOURCE_EXHAUSTED: {
+    status: 429,
+    body: '{"error":{"status":"RESOURCE_EXHAUSTED","message":"quota"}}',
+  },
+  'an error in a streamed response': {
+    status: 409,
+    body: '[{"error":{"status":"ABORTED","message":"lock timeout"}}]',
+  },
+  "a proxy's error page": { status: 502, body: '<h1>Bad Gateway</h1>' },
+  'a truncated response': { status: 200, body: '[{"found":', length: 100 },
+};
+
+for (const method of ['commit', 'batchGet']) {
+  test.each(Object.entries(transientFailures))(`${method} recovers from %s`, async (_, failure) => {
+    expect(await publishThroughFailure(method, failure)).toEqual(['1', '2', '3']);
+    await expect.poll(texts).toEqual(['created', 'paid', 'shipped']);
+  });
+
+  test(`${method} reports a permanent error`, async () => {
+    const body = '{"error":{"status":"PERMISSION_DENIED","message":"no role"}}';
+    await expect(publishThroughFailure(method, { status: 403, body })).rejects.toThrow(
+      'ApiError: PERMISSION_DENIED: no role',
+    );
+  });
+}
 
 test('concurrent publishers continue a stream that Node began, without a gap', async () => {
   await ptk.publish('orders', { stream, key: 'first', text: 'first' });
