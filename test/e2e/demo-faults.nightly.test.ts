@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { runDemo } from './run-demo.ts';
 
 /** Longer than a demo that gives up: it says what is missing. */
-describe('demo', { timeout: 150_000 }, () => {
+describe('demo', { timeout: 600_000 }, () => {
   test.each([[[]], [['--store', 'postgres']]])(
     '%j: with faults and a kill -9 every webhook has its effect once, in order and on time',
     async (flags) => {

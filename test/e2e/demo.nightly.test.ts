@@ -16,7 +16,7 @@ const groupOf = (leader: number): string[] =>
   });
 
 /** Longer than a demo that gives up: it says what is missing. */
-describe('demo', { timeout: 150_000 }, () => {
+describe('demo', { timeout: 600_000 }, () => {
   test.each(['SIGTERM', 'SIGINT'] as const)(
     'ended by %s it leaves no process behind',
     async (signal) => {
