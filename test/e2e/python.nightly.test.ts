@@ -98,6 +98,7 @@ const transientFailures = {
     body: '[{"error":{"status":"ABORTED","message":"lock timeout"}}]',
   },
   "a proxy's error page": { status: 502, body: '<h1>Bad Gateway</h1>' },
+  "a proxy's JSON error": { status: 502, body: '{"error":"Bad Gateway"}' },
   'a truncated response': { status: 200, body: '[{"found":', length: 100 },
 };
 
@@ -107,13 +108,20 @@ for (const method of ['commit', 'batchGet']) {
     await expect.poll(texts).toEqual(['created', 'paid', 'shipped']);
   });
 
-  test(`${method} reports a permanent error`, async () => {
-    const body = '{"error":{"status":"PERMISSION_DENIED","message":"no role"}}';
-    await expect(publishThroughFailure(method, { status: 403, body })).rejects.toThrow(
-      'ApiError: PERMISSION_DENIED: no role',
-    );
+  test.each([
+    [403, '{"error":{"status":"PERMISSION_DENIED","message":"no role"}}', 'DENIED: no role'],
+    [413, 'Too Large', `${method} returned HTTP 413`],
+  ])(`${method} reports the permanent error %i`, async (status, body, message) => {
+    await expect(publishThroughFailure(method, { status, body })).rejects.toThrow(message);
   });
 }
+
+test('a publish with a key is retried after a lost response, and handled once', async () => {
+  emulator.faults.add({ kind: 'answer-lost', rpc: 'Publisher.Publish', times: 1 });
+  await python('keys.py');
+  await ptk.settled();
+  expect(texts()).toEqual(['paid']);
+});
 
 test('concurrent publishers continue a stream that Node began, without a gap', async () => {
   await ptk.publish('orders', { stream, key: 'first', text: 'first' });
