@@ -1,15 +1,18 @@
 import { PGlite } from '@electric-sql/pglite';
 import { afterAll, describe, expect, inject, onTestFinished, test } from 'vitest';
 import { postgres } from '../../src/entry/postgres.ts';
-import { migrationScript } from '../../src/shared/postgres/migration-sql.ts';
+import { migrationScript, migrationSql } from '../../src/shared/postgres/migration-sql.ts';
+import { migrationsOf } from '../../src/shared/postgres/migrations.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { patientSystem } from '../support/patient-system.ts';
 import { startPgBouncer } from '../support/pgbouncer.ts';
+import { begun } from '../support/postgres-connections.ts';
 import {
   differencesFromNew,
   holding,
   migrating,
   rows,
+  serviceRoleUrl,
   versionOne,
   versionOneScript,
 } from '../support/postgres-migrations.ts';
@@ -82,11 +85,66 @@ describe('an index build that waits for an old snapshot', () => {
     expect(await differencesFromNew(schema)).toEqual([]);
   });
 
+  test("is repeated, with advice, if a pooler keeps the role's lock_timeout", async () => {
+    const schema = await versionOne();
+    const pooler = await startPgBouncer(await serviceRoleUrl(schema), { serverConnections: 1 });
+    onTestFinished(pooler.stop);
+    await rows(`alter role ${schema} superuser; alter role ${schema} set lock_timeout = 100`);
+    const endSnapshot = await holding('set transaction isolation level repeatable read; select 1');
+    const { done, lines } = migrating(schema, newPool({ connectionString: pooler.url }));
+    await expect
+      .poll(() => lines)
+      .toContainEqual(expect.stringContaining('lock_timeout; migrate without a pooler'))
+      .finally(endSnapshot);
+    await done;
+    expect(await differencesFromNew(schema)).toEqual([]);
+  });
+
   test('says what to do if it is cancelled', async () => {
     const { schema, done, endSnapshot } = await waitingBuild();
     const [{ pid }] = await buildsIn(schema);
     await rows(`select pg_cancel_backend(${pid})`);
     await expect(done.finally(endSnapshot)).rejects.toThrow('migrate again, without a pooler');
+  });
+});
+
+/** A concurrent build unlocks its table shortly before it commits the index as valid. */
+async function endingBuild() {
+  const schema = await versionOne();
+  const [migration] = migrationsOf(schema).slice(1);
+  const sql = migrationSql(schema);
+  const index = migration?.steps.find((step) => step.kind === 'index');
+  if (!migration || !index) throw new Error('version 2 has no index');
+  for (const step of migration.steps)
+    if (step.kind === 'columns') await rows(sql.addColumns(migration, step));
+  await rows(sql.buildIndex(index));
+  const name = `'${schema}.${index.name}'::regclass`;
+  await rows(`update pg_index set indisvalid = false where indexrelid = ${name}`);
+  const { client, commit, rollback } = await begun();
+  await client.query(`update pg_index set indisvalid = true where indexrelid = ${name}`);
+  return { schema, commit, rollback, indexId: () => rows(`select ${name}::oid`) };
+}
+
+describe.each([
+  ['migration', (schema: string): Promise<unknown> => migrating(schema).done],
+  ['script', (schema: string) => rows(migrationScript(schema))],
+])('a %s waits for the end of a build', (_, migrate) => {
+  test.each([
+    ['keeps the index after a commit', 'commit'],
+    ['rebuilds the index after a rollback', 'rollback'],
+  ] as const)('and %s', async (_, ending) => {
+    const { schema, indexId, ...build } = await endingBuild();
+    const before = await indexId();
+    const waiting = () =>
+      rows(`select from pg_stat_activity
+        where wait_event in ('PgSleep', 'transactionid') and query like '%migrate ${schema}%'`);
+    await Promise.all([
+      migrate(schema),
+      expect.poll(waiting).toHaveLength(1).finally(build[ending]),
+    ]);
+    if (ending === 'commit') expect(await indexId()).toEqual(before);
+    else expect(await indexId()).not.toEqual(before);
+    expect(await differencesFromNew(schema)).toEqual([]);
   });
 });
 

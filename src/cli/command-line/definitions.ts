@@ -679,6 +679,7 @@ Exit code 1: nothing is stored under the key, or the retry was refused; 2: it co
     about: "creates or upgrades the toolkit's schema in Postgres",
     flags: migrateFlags,
     notes: `It needs no project. It is safe to run again, and from several processes at once; so is the SQL that --print gives.
+If that SQL overlaps with this command or a starting service, it can roll back with a deadlock: run it again.
 Exit code 0: the schema is current; 2: it could not run, or the schema is newer than this version.`,
     examples: [
       ['pubsub-toolkit migrate', 'in the database at DATABASE_URL'],

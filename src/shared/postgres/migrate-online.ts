@@ -109,6 +109,10 @@ export async function migrateOnline(
       await transact(sql.dropInvalidIndex(migration, index));
       report(`building the index ${index.name}, which waits for older transactions`);
       await run(sql.buildIndex(index)).catch((error: unknown) => {
+        if (sqlStateOf(error) === sqlState.lockNotAvailable)
+          report(
+            `the build of ${index.name} exceeded this role's lock_timeout; migrate without a pooler if this repeats`,
+          );
         if (sqlStateOf(error) !== sqlState.cancelled) throw error;
         throw new ToolkitError(
           'STORE_UNAVAILABLE',

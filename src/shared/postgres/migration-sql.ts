@@ -58,8 +58,19 @@ export function migrationSql(name: string) {
     `UPDATE ${schema}.${table} SET ${set} WHERE (${where})`;
   const findIndex = (index: AddIndex) =>
     `FROM pg_catalog.pg_index WHERE indexrelid = to_regclass('${schema}.${index.name}')`;
-  const dropIfInvalid = (index: AddIndex) =>
-    `IF EXISTS (SELECT ${findIndex(index)} AND NOT indisvalid) THEN DROP INDEX ${schema}.${index.name}; END IF`;
+  /**
+   * A concurrent build unlocks its table before it commits the index as valid. Until that commit,
+   * the index looks abandoned, but the build's transaction is the `xmax` of its catalog row. The
+   * second check is a separate statement, so that its snapshot includes the commit.
+   */
+  const dropIfInvalid = (index: AddIndex) => {
+    const invalidIndex = `SELECT ${findIndex(index)} AND NOT indisvalid`;
+    return when(`EXISTS (${invalidIndex})`, [
+      `LOCK ${schema}.${index.table} IN SHARE UPDATE EXCLUSIVE MODE`,
+      `WHILE EXISTS (${invalidIndex} AND xmax IN (SELECT transactionid FROM pg_catalog.pg_locks)) LOOP PERFORM pg_sleep(0.01); END LOOP`,
+      `IF EXISTS (${invalidIndex}) THEN DROP INDEX ${schema}.${index.name}; END IF`,
+    ]);
+  };
   const indexClauses = (index: AddIndex) =>
     `IF NOT EXISTS ${index.name} ON ${schema}.${index.table} ${index.definition}`;
 
