@@ -281,6 +281,19 @@ describe.each([false, true])(
       ]);
     });
 
+    test('a new message at the position of a rolled-back one does not wait for a periodic sweep', async () => {
+      const { shop, got, pass } = await restored(async (before) => {
+        await publish(before, 'b');
+        await before.publish('orders', { stream: 's', text: 'c', delayMs: day });
+        await publish(before, 'd');
+      });
+      await publish(shop, 'x');
+      await shop.publish('orders', { stream: 's', text: 'y', delayMs: 5_000 });
+      await publish(shop, 'z');
+      await pass(20_000, 4);
+      expect(got).toEqual(['a', 'b', 'x', 'y', 'z']);
+    });
+
     test('a gap before a new message is reported behind a rolled-back one', async () => {
       const { shop, billing, pass } = await restored(async (before) => {
         await publish(before, 'b');

@@ -110,6 +110,23 @@ export function rewoundTo(cursor: Cursor, { epoch, sequence, source }: Stamped):
   };
 }
 
+/** The first message after a restore usually arrives within this time of the next. */
+export const firstAsideCheckMs = 1_000;
+
+/**
+ * When to redeliver messages that remain set aside. No run looks for them when it frees their
+ * stream or completes their predecessor, so they are checked whenever their age has doubled.
+ * @param ageMs the age of the lowest message; negative if its writer's clock is ahead
+ * @returns `undefined` once periodic sweeps are as frequent
+ */
+export function nextAsideCheckMs(
+  { ageMs, hasProgress }: { readonly ageMs: number; readonly hasProgress: boolean },
+  sweepAfterMs: number,
+): number | undefined {
+  if (hasProgress) return firstAsideCheckMs;
+  return Math.abs(ageMs) < sweepAfterMs ? Math.max(Math.abs(ageMs), firstAsideCheckMs) : undefined;
+}
+
 /**
  * Plans the skip of a missing message from after a restore.
  * @param next the lowest message that is set aside

@@ -6,6 +6,7 @@ import { waitFor } from '../core/wait.ts';
 import { differsFromParked } from './conflicts.ts';
 import { cursorKeyOf, cursorOf } from './cursor.ts';
 import { streamLeaseRemainingMs } from './decide.ts';
+import { firstAsideCheckMs } from './decide-restore.ts';
 import type { FifoLayer } from './options.ts';
 import { keepWaiting, otherNameOf } from './origins.ts';
 import { parkedFor, type StreamPosition } from './store.ts';
@@ -15,8 +16,6 @@ import { asideNameOf } from './stream-names.ts';
 // name of another origin's cursor. A sweep delivers such a message again, and the parked copy
 // stands in for Pub/Sub's until that delivery is settled (protocol 4.14, 4.15).
 
-/** The first message after a restore usually arrives within this time of the next. */
-const firstCheckMs = 1_000;
 /** A sweep leaves the rest of the messages under one name after this many could not move. */
 const maxUnmoved = 20;
 
@@ -27,19 +26,19 @@ export async function setAside(
   message: Message,
 ): Promise<Verdict> {
   const { store, clock, sweepAfterMs } = layer;
-  if (layer.early !== 'park') return nack('early', firstCheckMs);
+  if (layer.early !== 'park') return nack('early', firstAsideCheckMs);
   const place = { ...position, stream: asideNameOf(position.stream) };
   try {
     const there = await store.park(parkedFor(place, message, 'early', clock.nowMs(), sweepAfterMs));
     if (there && differsFromParked(layer, there, { place, message }))
-      return nack('early', firstCheckMs);
+      return nack('early', firstAsideCheckMs);
   } catch (error) {
     if (errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') throw error;
-    return nack('early', firstCheckMs);
+    return nack('early', firstAsideCheckMs);
   }
   layer.telemetry.count('ptk.fifo.parked', { reason: 'restore' });
   // Without the timer, the next periodic sweep finds it.
-  await layer.wake?.(place.stream, waitFor(firstCheckMs));
+  await layer.wake?.(place.stream, waitFor(firstAsideCheckMs));
   return ack('parked');
 }
 

@@ -10,6 +10,7 @@ import { limitImmediateRetries } from '../scheduling/immediate-retries.ts';
 import { conflictWithPassed, deadLetterOfLost } from './conflicts.ts';
 import { type Cursor, cursorKeyOf } from './cursor.ts';
 import { arrivalOf, blockedRetryMs, decideSequence, restOfWaitMs } from './decide.ts';
+import { nextAsideCheckMs } from './decide-restore.ts';
 import { createCloseGap, missingMs, reportIfStuck } from './gaps.ts';
 import { createMisplaced, type Redeliver } from './misplaced.ts';
 import type { FifoLayer } from './options.ts';
@@ -147,13 +148,16 @@ export function createSweep(
         const { moved, unmoved } = await misplaced.fromAside(stream, bounds);
         found.run += moved;
         if (!bounds.mayContinue()) break;
-        if (unmoved > 0 && moved > 0) await wakeIn(afterNackMs);
+        if (unmoved === 0) return;
         const dueAtMs = Math.max(parkedAtMs, streamSourceOf(parked)?.late?.untilMs ?? 0);
-        if (unmoved > 0 && clock.nowMs() - dueAtMs >= gapTimeoutMs)
+        if (clock.nowMs() - dueAtMs >= gapTimeoutMs)
           log.error(
             { stream },
             "messages from after a restore of their publisher's database still wait",
           );
+        const ageMs = clock.nowMs() - parkedAtMs;
+        const inMs = nextAsideCheckMs({ ageMs, hasProgress: moved > 0 }, sweepAfterMs);
+        if (inMs !== undefined) await wakeIn(inMs);
         return;
       }
       // The cursor under the stream's own name may have expired while a further origin began.
