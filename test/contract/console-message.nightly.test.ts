@@ -1,9 +1,11 @@
 import { createClient } from 'redis';
 import { describe, expect, inject, onTestFinished, test } from 'vitest';
 import { readBody } from '../../src/console/reads/body.ts';
+import { readDelay, readDelayed } from '../../src/console/reads/delayed.ts';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
 import { hash } from '../../src/shared/core/message.ts';
 import { readMessage } from '../../src/shared/diagnosis/read-message.ts';
+import { readStream } from '../../src/shared/diagnosis/read-stream.ts';
 import { deadLetterRecordOf } from '../../src/testing/contracts/dead-letter-store.ts';
 import { startConsole } from '../support/console-world.ts';
 import { onFirestore } from '../support/database-under-test.ts';
@@ -176,6 +178,27 @@ describe('the life of a message', () => {
     expect(lives).toMatchObject([
       { diagnosis: { cause: 'cancelled' }, steps: [{ what: 'delayed' }, { what: 'cancelled' }] },
     ]);
+  });
+
+  test('every report on a delayed message says that its queue could not be read', async () => {
+    const { sequencer, consumer, delays, publisher, sources } = open();
+    const { publish, flush } = sequencer();
+    for (const key of ['a', 'b']) await publish(draft(key));
+    await flush();
+    const attributes = publisher.published[0]?.message.attributes ?? {};
+    await delays().schedule({ key: 'a', data: 'a', attributes }, { id: 'call-17', inMs: minute });
+    await consumer('billing').deliver('b');
+    const stateOf = () => Promise.reject(new ToolkitError('SERVICE_UNAVAILABLE', 'denied'));
+    const denied = { ...sources, queues: { names: [], stateOf } };
+    const reports = {
+      stream: await readStream(denied, 'billing', 's'),
+      message: (await readMessage(denied, 'a')).lives[0],
+      nextMessage: (await readMessage(denied, 'b')).lives[0],
+      delay: (await readDelay(denied, 'call-17')).found,
+      listedDelay: (await readDelayed(denied)).rows[0],
+    };
+    for (const [name, report] of Object.entries(reports))
+      expect.soft(report?.diagnosis.notChecked, name).toEqual([{ what: 'queue q', why: 'denied' }]);
   });
 
   test('one without a stream is told by whoever has handled it', async () => {

@@ -25,13 +25,14 @@ export async function readDelayed(
   after?: string,
   topic?: string,
 ): Promise<Page<DiagnosedDelay>> {
-  const { queries, stateOf, summary } = beginReading(sources);
+  const { queries, stateOf, withNotChecked, summary } = beginReading(sources);
   const page = topic
     ? { ...(await queries.delaysOfTopic([topic, shortName(topic)], delaysInPage)), next: undefined }
     : await queries.pendingDelays(delaysInPage, { after });
   const diagnosed = async (row: DelayRow) => {
     const delay = { ...row, queueState: await stateOf(row.queue) };
-    return { ...row, diagnosis: diagnose({ of: 'message', delay, nowMs: queries.nowMs() }) };
+    const diagnosis = diagnose({ of: 'message', delay, nowMs: queries.nowMs() });
+    return { ...row, diagnosis: withNotChecked(diagnosis) };
   };
   const rows = await Promise.all(
     page.rows.toSorted((a, b) => a.dueAtMs - b.dueAtMs).map(diagnosed),
@@ -47,11 +48,13 @@ export async function readDelay(
   sources: Sources,
   id: string,
 ): Promise<ReadResult & { readonly found: DiagnosedDelay | undefined }> {
-  const { queries, withQueue, summary } = beginReading(sources);
+  const { queries, withQueue, withNotChecked, summary } = beginReading(sources);
   const row = await queries.delayById(id);
   const found = row && {
     ...row,
-    diagnosis: diagnose({ of: 'message', delay: await withQueue(row), nowMs: queries.nowMs() }),
+    diagnosis: withNotChecked(
+      diagnose({ of: 'message', delay: await withQueue(row), nowMs: queries.nowMs() }),
+    ),
   };
   return { found, ...summary() };
 }

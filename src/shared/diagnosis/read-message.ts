@@ -210,6 +210,10 @@ export async function readMessage(
         ...pausesOf(consumer),
         nowMs,
       };
+      const diagnosis = {
+        ...diagnose({ of: 'message', ...facts }),
+        ...(notChecked && { notChecked }),
+      };
       const stored = parked?.body ?? (delay && isWaiting(delay) ? delay.body : undefined);
       lives.push({
         consumer,
@@ -223,7 +227,8 @@ export async function readMessage(
           delay?.messageId ||
           undefined,
         delayId: delay?.id,
-        diagnosis: { ...diagnose({ of: 'message', ...facts }), ...(notChecked && { notChecked }) },
+        // The other checks that can fail concern the queues and tasks of delayed messages.
+        diagnosis: queued || head?.delay ? reading.withNotChecked(diagnosis) : diagnosis,
         steps: historyEventsOf({ ...found, record, isDeadLetter: letter !== undefined }),
         body:
           stored ??
