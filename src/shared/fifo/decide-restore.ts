@@ -112,6 +112,8 @@ export function rewoundTo(cursor: Cursor, { epoch, sequence, source }: Stamped):
 
 /** The first message after a restore usually arrives within this time of the next. */
 export const firstAsideCheckMs = 1_000;
+/** A shorter `sweepAfterMs` does not make periodic sweeps more frequent. */
+const usualSweepIntervalMs = 60_000;
 
 /**
  * When to redeliver messages that remain set aside. No run looks for them when it frees their
@@ -124,7 +126,8 @@ export function nextAsideCheckMs(
   sweepAfterMs: number,
 ): number | undefined {
   if (hasProgress) return firstAsideCheckMs;
-  return Math.abs(ageMs) < sweepAfterMs ? Math.max(Math.abs(ageMs), firstAsideCheckMs) : undefined;
+  const waitMs = Math.max(Math.abs(ageMs), firstAsideCheckMs);
+  return waitMs < Math.max(sweepAfterMs, usualSweepIntervalMs) ? waitMs : undefined;
 }
 
 /**

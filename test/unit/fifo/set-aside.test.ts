@@ -12,10 +12,11 @@ const stamped = (seq: number, stamp: number, previous: number) =>
   });
 
 /** A worker with stream timers and no periodic sweep. The handler of `slowStamp` waits for `finish`. */
-function workerWithTimers(slowStamp?: number) {
+function workerWithTimers(slowStamp?: number, sweepAfterMs = 60_000) {
   const { system, process } = fifoProcesses('park');
   const [slow, runs, timersMs] = [gate(), [] as number[], [] as number[]];
   const worker = process({
+    options: { sweepAfterMs },
     async wake(stream, { forMs }) {
       timersMs.push(forMs);
       system.clock.after(forMs, () => void worker.sweep(stream));
@@ -44,15 +45,23 @@ function workerWithTimers(slowStamp?: number) {
 }
 
 describe('a message that is set aside after a restore', () => {
-  test('runs soon after the slow handler that held its stream', async () => {
-    const { deliver, wait, finish, runs } = workerWithTimers(20);
-    await deliver(stamped(1, 10, 0), stamped(2, 20, 10), stamped(2, 120, 10), stamped(3, 130, 120));
-    await wait(5);
-    expect(runs).toEqual([10, 20]);
-    finish();
-    await wait(5);
-    expect(runs).toEqual([10, 20, 120, 130]);
-  });
+  test.each([60_000, 1_000])(
+    'runs soon after the slow handler that held its stream, with sweepAfterMs %i',
+    async (sweepAfterMs) => {
+      const { deliver, wait, finish, runs } = workerWithTimers(20, sweepAfterMs);
+      await deliver(
+        stamped(1, 10, 0),
+        stamped(2, 20, 10),
+        stamped(2, 120, 10),
+        stamped(3, 130, 120),
+      );
+      await wait(5);
+      expect(runs).toEqual([10, 20]);
+      finish();
+      await wait(5);
+      expect(runs).toEqual([10, 20, 120, 130]);
+    },
+  );
 
   test('runs soon after its late predecessor, if a rolled-back message is parked at its position', async () => {
     const { deliver, wait, runs } = workerWithTimers();
