@@ -1,7 +1,7 @@
 import { createClient } from 'redis';
 import { describe, expect, inject, onTestFinished, test } from 'vitest';
 import { readBody } from '../../src/console/reads/body.ts';
-import { readDelay, readDelayed } from '../../src/console/reads/delayed.ts';
+import { readDelay } from '../../src/console/reads/delayed.ts';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
 import { hash } from '../../src/shared/core/message.ts';
 import { readMessage } from '../../src/shared/diagnosis/read-message.ts';
@@ -195,10 +195,30 @@ describe('the life of a message', () => {
       message: (await readMessage(denied, 'a')).lives[0],
       nextMessage: (await readMessage(denied, 'b')).lives[0],
       delay: (await readDelay(denied, 'call-17')).found,
-      listedDelay: (await readDelayed(denied)).rows[0],
     };
     for (const [name, report] of Object.entries(reports))
       expect.soft(report?.diagnosis.notChecked, name).toEqual([{ what: 'queue q', why: 'denied' }]);
+  });
+
+  test('an unreadable queue is not reported for a cancelled message with the same key', async () => {
+    const { sequencer, delays, publisher, sources } = open();
+    const { publish, flush } = sequencer();
+    for (const stream of ['s', 't']) await publish(draft('a', { stream }));
+    await flush();
+    for (const {
+      message: { attributes },
+    } of [...publisher.published])
+      await delays().schedule(
+        { key: 'a', data: 'a', attributes },
+        { id: attributes['ptk-stream'], inMs: minute },
+      );
+    await delays().cancel('t');
+    const stateOf = () => Promise.reject(new ToolkitError('SERVICE_UNAVAILABLE', 'denied'));
+    const { lives } = await readMessage({ ...sources, queues: { names: [], stateOf } }, 'a');
+    expect(lives.map(({ delayId, diagnosis }) => [delayId, diagnosis.notChecked?.length])).toEqual([
+      ['s', 1],
+      ['t', undefined],
+    ]);
   });
 
   test('one without a stream is told by whoever has handled it', async () => {

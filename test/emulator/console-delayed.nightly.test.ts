@@ -1,4 +1,5 @@
-import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
+import { CloudTasksClient } from '@google-cloud/tasks';
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { connections, recorder } from '../support/connected.ts';
 import { onPostgres } from '../support/database-under-test.ts';
@@ -7,7 +8,7 @@ import { schemaOf, testPool } from '../support/postgres-schemas.ts';
 import { consolePages } from './console-page.ts';
 
 const hourMs = 3_600_000;
-const { emulator, backlog, connected, connectedAnew } = connections({
+const { emulator, backlog, connected, connectedAnew, withQueue } = connections({
   time: manualTime(Date.UTC(2026, 0, 1)),
 });
 afterEach(() => emulator().reset());
@@ -61,6 +62,18 @@ describe('a delayed message, from its page', () => {
     await advance(3 * hourMs);
     expect([backlog('reminders'), got]).toEqual([0, ['call back']]);
     expect(await pages.text('delayed')).toContain('No delayed messages.');
+  });
+
+  test('and the list say once that its queue could not be read', async () => {
+    const ptk = await withQueue.connectedAnew();
+    for (const id of ['a', 'b']) await ptk.publish('calls', { id, text: id, delayMs: hourMs });
+    // The emulator's injected faults are transient, and the client would retry them.
+    const denied = Object.assign(new Error('denied'), { code: 7 });
+    const getQueue = vi.spyOn(CloudTasksClient.prototype, 'getQueue').mockRejectedValue(denied);
+    onTestFinished(() => getQueue.mockRestore());
+    const pages = consolePages(`http://${emulator().tasks.address}/console/`);
+    for (const page of ['delayed?id=a', 'delayed'])
+      expect((await pages.text(page)).match(/Not checked: queue /g), page).toHaveLength(1);
   });
 
   test('comes at another time', async () => {

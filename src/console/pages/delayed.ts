@@ -9,7 +9,7 @@ import {
   readDueTimes,
   readLateness,
 } from '../reads/delayed.ts';
-import { diagnosisOf, toneOf } from '../view/diagnosis.ts';
+import { diagnosisOf, notCheckedHints, toneOf } from '../view/diagnosis.ts';
 import { hiddenFields } from '../view/fields.ts';
 import { type Html, html } from '../view/html.ts';
 import {
@@ -42,7 +42,7 @@ const page: Page = async (view, query) => {
   const id = query.get('id');
   if (id !== null) return one(view, id);
   const topic = query.get('topic') || undefined;
-  const { rows, next, isMore, nowMs } = await view.read(
+  const { rows, next, isMore, notChecked, nowMs } = await view.read(
     readDelayed,
     query.get('after') ?? undefined,
     topic,
@@ -56,7 +56,7 @@ const page: Page = async (view, query) => {
   return html`
 <h1>Delayed</h1>
 <div id="delayed" data-live>
-${problemsOf(view, rows, nowMs)}
+${problemsOf(view, rows, nowMs)}${notCheckedHints(notChecked).map((hint) => html`<p>${hint}</p>`)}
 ${filter || (rows.length > 0 && (await dueTimes(view)))}
 ${rows.length > 0 ? list : empty('No delayed messages.')}
 ${filter && isMore ? cut : pager('delayed', query, next)}

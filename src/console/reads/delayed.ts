@@ -24,20 +24,19 @@ export async function readDelayed(
   sources: Sources,
   after?: string,
   topic?: string,
-): Promise<Page<DiagnosedDelay>> {
-  const { queries, stateOf, withNotChecked, summary } = beginReading(sources);
+): Promise<Page<DiagnosedDelay> & Pick<Diagnosis, 'notChecked'>> {
+  const { queries, stateOf, listNotChecked, summary } = beginReading(sources);
   const page = topic
     ? { ...(await queries.delaysOfTopic([topic, shortName(topic)], delaysInPage)), next: undefined }
     : await queries.pendingDelays(delaysInPage, { after });
   const diagnosed = async (row: DelayRow) => {
     const delay = { ...row, queueState: await stateOf(row.queue) };
-    const diagnosis = diagnose({ of: 'message', delay, nowMs: queries.nowMs() });
-    return { ...row, diagnosis: withNotChecked(diagnosis) };
+    return { ...row, diagnosis: diagnose({ of: 'message', delay, nowMs: queries.nowMs() }) };
   };
   const rows = await Promise.all(
     page.rows.toSorted((a, b) => a.dueAtMs - b.dueAtMs).map(diagnosed),
   );
-  return { ...page, rows, ...summary() };
+  return { ...page, rows, notChecked: listNotChecked(), ...summary() };
 }
 
 /**

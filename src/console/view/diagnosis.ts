@@ -32,7 +32,7 @@ export function diagnosisOf(
   nowMs: number,
   more: readonly (readonly [string, Shown])[] = [],
 ): Html {
-  const { summary, advice, cause, failure, behind, sinceMs, dueAtMs, notChecked = [] } = diagnosis;
+  const { summary, advice, cause, failure, behind, sinceMs, dueAtMs, notChecked } = diagnosis;
   const rows = [
     ['Last error', failure && failureLine(failure)],
     [`Error at ${behind?.sequence}`, behind?.failure && failureLine(behind.failure)],
@@ -41,6 +41,9 @@ export function diagnosisOf(
     ...more,
   ] as const;
   return html`<p>${diagnosisBadge(diagnosis)} ${summary}</p>
-${advice !== '' && html`<span class="hint">${advice}</span>`}${notChecked.map(({ what, why }) => html`<span class="hint">Not checked: ${what}: ${why}</span>`)}
+${advice !== '' && html`<span class="hint">${advice}</span>`}${notCheckedHints(notChecked)}
 ${rows.some(([, value]) => value !== undefined) && facts(rows)}`;
 }
+
+export const notCheckedHints = (checks: Diagnosis['notChecked'] = []): readonly Html[] =>
+  checks.map(({ what, why }) => html`<span class="hint">Not checked: ${what}: ${why}</span>`);

@@ -214,6 +214,7 @@ export async function readMessage(
         ...diagnose({ of: 'message', ...facts }),
         ...(notChecked && { notChecked }),
       };
+      const dependsOnTask = [delay, head?.delay].some((one) => one && isWaiting(one));
       const stored = parked?.body ?? (delay && isWaiting(delay) ? delay.body : undefined);
       lives.push({
         consumer,
@@ -227,8 +228,7 @@ export async function readMessage(
           delay?.messageId ||
           undefined,
         delayId: delay?.id,
-        // The other checks that can fail concern the queues and tasks of delayed messages.
-        diagnosis: queued || head?.delay ? reading.withNotChecked(diagnosis) : diagnosis,
+        diagnosis: dependsOnTask ? reading.withNotChecked(diagnosis) : diagnosis,
         steps: historyEventsOf({ ...found, record, isDeadLetter: letter !== undefined }),
         body:
           stored ??
