@@ -210,7 +210,7 @@ describe('the life of a message', () => {
     } of [...publisher.published])
       await delays().schedule(
         { key: 'a', data: 'a', attributes },
-        { id: attributes['ptk-stream'], inMs: minute },
+        { id: String(attributes['ptk-stream']), inMs: minute },
       );
     await delays().cancel('t');
     const stateOf = () => Promise.reject(new ToolkitError('SERVICE_UNAVAILABLE', 'denied'));
