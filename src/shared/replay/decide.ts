@@ -80,9 +80,14 @@ export function firstCursorOf(
   return freshCursor(epoch, startAt);
 }
 
-/** Whether a stream has found its first replayed message, or has moved on since it was rewound. */
-export const isRewound = ({ replay, last }: Cursor, { atMs }: Replay): boolean =>
-  replay?.atMs === atMs && (replay.isFinal || last > replay.last);
+/**
+ * Whether a stream has found its first replayed message, or has moved on since it was rewound. A
+ * worker that was frozen may still act on a replay that a later replay has replaced.
+ */
+export function isRewound({ replay, last }: Cursor, { atMs }: Replay): boolean {
+  if (!replay || replay.atMs < atMs) return false;
+  return replay.atMs > atMs || replay.isFinal || last > replay.last;
+}
 
 /**
  * Moves a cursor back for a replayed message. Messages arrive in any order, and each knows only when

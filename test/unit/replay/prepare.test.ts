@@ -71,3 +71,10 @@ test('a further rewind removes the parked message that would otherwise run befor
   await prepare(4);
   expect([(await cursor())?.last, parked()]).toEqual([2, [5]]);
 });
+
+test('a worker that knows only an earlier replay does not rewind the stream again', async () => {
+  const later = { atMs: replay.atMs + 20_000, last: 1, isFinal: true };
+  const { prepare, cursor } = await handledFour({ replay: later });
+  await prepare(2);
+  expect(await cursor()).toMatchObject({ last: 4, replay: later });
+});
