@@ -215,7 +215,7 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
     if (toRecord.length > 0 && (await Promise.all(toRecord.map(record))).includes(false))
       return notStarted;
     // Protection: a lease is checked again after the wait for a slot.
-    for (const { lease } of holds) if (lease.isOver() && !(await lease.regain())) return notStarted;
+    for (const { lease } of holds) if (lease.isLost() && !(await lease.regain())) return notStarted;
     return undefined;
   };
 
@@ -277,7 +277,7 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
         },
       };
       if (isTransactional) transactions.add(slot);
-      if (!pool && holds.every(({ phase, lease }) => !phase && !lease.isOver())) {
+      if (!pool && holds.every(({ phase, lease }) => !phase && !lease.isLost())) {
         releases.push(occupy());
         if (takesTurns) slot.turn = turns().enter();
         return slot;

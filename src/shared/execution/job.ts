@@ -19,7 +19,7 @@ export type Phased = { readonly phase?: { readonly runId: string; readonly name:
 
 /** A lease under which a handler runs: on its key, or on its stream. */
 export type Hold = {
-  readonly lease: Pick<Lease<Leased>, 'isLost' | 'isOver' | 'regain' | 'lockRow'>;
+  readonly lease: Pick<Lease<Leased>, 'isLost' | 'regain' | 'lockRow'>;
   /**
    * Absent if the lease does not count this job's attempts, or its record already counts this one.
    */

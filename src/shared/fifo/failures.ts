@@ -53,8 +53,11 @@ export type SequenceStopped = {
   readonly wait?: Wait;
 };
 
-/** Carries out what `decideNext` says about a stream's message that is not done. */
-export function createFailures(layer: FifoLayer) {
+/**
+ * Carries out what `decideNext` says about a stream's message that is not done.
+ * @param checkLease rejects if another run has taken the stream
+ */
+export function createFailures(layer: FifoLayer, checkLease: () => Promise<void>) {
   const {
     clock,
     system,
@@ -217,6 +220,8 @@ export function createFailures(layer: FifoLayer) {
     const wait = waitOf(verdict) ?? (parkedMs === undefined ? undefined : waitFor(parkedMs));
     // Protection: a stream stops at a message that waits.
     if (kind !== 'block' && verdict.kind === 'nack') return stops(verdict, change, wait);
+    // A run that has taken over decides the outcome, because this run may have been interrupted.
+    await checkLease();
     if (isRestore) return blockForRestore(item, restore);
     const bury = () => deadLetters.publish(item.message, verdict as DeadLetter);
     const end = await (kind === 'block'

@@ -140,10 +140,13 @@ export async function continueLater(
   return (await wake(stream, waitFor(inMs))) === false ? nacked : guard.verdict;
 }
 
-/** A process that was frozen may have lost the stream before the next handler begins. */
+/**
+ * A process that was frozen may have lost its stream. This check precedes the effects that the
+ * cursor's conditional write cannot undo: a handler call, a dead letter and a diverted message.
+ */
 async function checkLease(lease: Lease<Cursor>): Promise<void> {
   try {
-    if (lease.isOver() && !(await lease.regain())) throw streamLostError();
+    if (lease.isLost() && !(await lease.regain())) throw streamLostError();
   } catch (error) {
     await lease.drop();
     throw error;
@@ -189,13 +192,14 @@ export async function performGroup(
   run: (item: StreamItem) => Promise<Outcome | undefined>,
   onEnd?: (item: StreamItem, end: SequenceDone | SequenceStopped) => void,
 ): Promise<Performed> {
+  const failures = () => createFailures(layer, () => checkLease(group.lease));
   const perform = async (
     item: StreamItem,
     head: HeadState,
   ): Promise<SequenceDone | SequenceStopped | undefined> => {
     const isEmpty = isPlaceholder(group, item);
     if (!mayRun(layer, head))
-      return createFailures(layer).inPlaceOfRun(
+      return failures().inPlaceOfRun(
         isEmpty ? asTombstone(item) : item,
         head,
         group.lease.record(),
@@ -204,7 +208,7 @@ export async function performGroup(
     const outcome = await run(item);
     if (outcome?.kind === 'done')
       return { kind: 'passes', verdict: outcome.verdict, blocked: head.blocked };
-    return outcome && createFailures(layer).afterRun(item, head, outcome, group.lease.record());
+    return outcome && failures().afterRun(item, head, outcome, group.lease.record());
   };
   const passed: Performed['passed'][number][] = [];
   let { attempts, blocked } = group;

@@ -6,7 +6,6 @@ import type { Hold, Phase } from '../../../src/shared/execution/job.ts';
 const holdIn = (phase: Phase | undefined, isLastAttempt: boolean): Hold => ({
   lease: {
     isLost: () => false,
-    isOver: () => false,
     regain: async () => true,
     lockRow: async () => undefined,
   },

@@ -17,7 +17,7 @@ function consumer() {
   const seen = { runs: 0, commits: 0, nacks: 0, open: 0, mostOpen: 0 };
   const handle = async (document: unknown, takesMs = 50) => {
     const hold = {
-      lease: { isOver: () => false },
+      lease: { isLost: () => false },
       phase: executor.phaseOfClaim(false),
       recordStart: async () => true,
     } as unknown as Hold;

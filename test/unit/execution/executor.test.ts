@@ -65,7 +65,7 @@ test('a handler that blocks the event loop beyond its timeout fails', async () =
 
 test('a handler does not start if its lease was lost during validation', async () => {
   const handler = vi.fn();
-  const lease = { isOver: () => false, isLost: () => false, regain: async () => true };
+  const lease = { isLost: () => false, regain: async () => true };
   const executor = createExecutor({ consumer: 'c', system, log: silentLog }, handler, {
     async prepare({ message }) {
       lease.isLost = () => true;

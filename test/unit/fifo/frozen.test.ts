@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { ack, type Handler, nack } from '../../../src/shared/core/delivery.ts';
+import { ack, deadLetter, type Handler, nack } from '../../../src/shared/core/delivery.ts';
 import { hash } from '../../../src/shared/core/message.ts';
 import type { RecordStore } from '../../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
@@ -18,20 +18,21 @@ function setUp() {
   const frozen = freezingClock(manual.time);
   const records = memoryRecordStore<Cursor>(frozen);
   const effects: string[] = [];
+  const deadLetters = keptDeadLetters();
   const process = (store: RecordStore<Cursor>, handle: Handler) =>
     createFifo({
       consumer: 'c',
       store: memoryFifoStore(frozen, store),
       system: { ...manual, clock: frozen },
       log: silentLog,
-      deadLetters: keptDeadLetters(),
+      deadLetters,
       options: { leaseMs },
     })(handle)(numbered(1), context());
   const other = () => process(records, async () => void effects.push('other'));
   const keys = memoryRecordStore<DedupRecord>(frozen);
   const dedup = (store: RecordStore<DedupRecord>) =>
     createDedup({ consumer: 'c', store, system: { ...manual, clock: frozen }, log: silentLog });
-  return { frozen, records, effects, process, other, keys, dedup };
+  return { time: manual.time, frozen, records, effects, deadLetters, process, other, keys, dedup };
 }
 
 test('a handler of a stream that was frozen finds its signal aborted before it goes on', async () => {
@@ -132,6 +133,36 @@ test('a process that loses its stream while claiming the dedup key does not call
     state: 'failed',
     attempts: 0,
   });
+});
+
+test('a process whose renewal finds its stream taken while it claims the dedup key does not call the handler', async () => {
+  const { time, frozen, records, effects, process, other, keys, dedup } = setUp();
+  const freezing: RecordStore<DedupRecord> = {
+    get: keys.get,
+    async put(...args) {
+      if (effects.length === 0) {
+        frozen.freeze(leaseMs);
+        await other();
+        await time.advance(leaseMs / 3);
+      }
+      return keys.put(...args);
+    },
+  };
+  const verdict = await process(
+    records,
+    dedup(freezing)(async () => void effects.push('thawed')),
+  );
+  expect([verdict, effects]).toEqual([nack('leaseLost'), ['other']]);
+});
+
+test('a process that has lost its stream publishes no dead letter of a message that another process has handled', async () => {
+  const { frozen, records, process, other, deadLetters } = setUp();
+  const verdict = await process(records, async () => {
+    frozen.freeze(leaseMs);
+    expect(await other()).toEqual(ack('processed'));
+    return deadLetter('refused', 'the order exists already');
+  });
+  expect([verdict, deadLetters.kept.length]).toEqual([nack('leaseLost'), 0]);
 });
 
 test('a takeover in the same process counts a failing handler call once', async () => {
