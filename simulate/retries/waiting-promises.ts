@@ -1,3 +1,4 @@
+import { lookUpPauseMs } from '../../src/runtime/context/decide-look-ups.ts';
 import { each, type SimulatedPromise, together } from '../checks.ts';
 import { isCurrent } from '../library.ts';
 import { byDelivery, nameOf } from '../once.ts';
@@ -67,11 +68,21 @@ function mayBeUnrecorded(outcome: Outcome, run: Run, next: Run): boolean {
   );
 }
 
+/** Whether the process may have received the message before it could read the subscription. */
+const mayBeUnchecked = ({ machine, subscriber, beganAtMs }: Run): boolean =>
+  machine.badCalls.some(({ what, atMs }) => {
+    const sinceMs = startMs + beganAtMs - atMs;
+    const isLookUp = what.startsWith('a look-up of') && what.endsWith(`/${subscriber.name}`);
+    return isLookUp && sinceMs >= 0 && sinceMs <= lookUpPauseMs.longest + recordedMs;
+  });
+
 /**
  * The least wait after the failure of an attempt; 0 where the subscription's own policy decides.
  */
-function leastBackOffMs({ subscriber: { retry, hasNoPolicy }, stream, attempt }: Run): number {
-  if (!retry && !hasNoPolicy && stream === undefined) return 0;
+function leastBackOffMs(run: Run): number {
+  const { subscriber, stream, attempt } = run;
+  const { retry, hasNoPolicy } = subscriber;
+  if (!retry && stream === undefined && (!hasNoPolicy || mayBeUnchecked(run))) return 0;
   const { minMs = 1_000, maxMs = 10 * minute } = retry ?? {};
   return Math.max(minMs, Math.min(minMs * 2 ** (attempt - 1), maxMs / 1.25));
 }

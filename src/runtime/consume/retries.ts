@@ -76,7 +76,8 @@ type Start = (parts: WaitParts) => RetryListener;
 
 /**
  * Without the option `retry`: the subscription's own policies apply; if it has none, Pub/Sub would
- * redeliver a failed message at once.
+ * redeliver a failed message at once. An unknown subscription gets no default, because a stored
+ * retry could run before the subscription's own back-off ends.
  */
 export function defaultPolicyOf(
   context: Pick<RuntimeContext, 'emulator'>,
