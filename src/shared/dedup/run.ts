@@ -150,7 +150,7 @@ export type WorkEnd<T> = { readonly value: T } & (
 );
 
 export type RunOutcome<T> =
-  /** `isOutlived`: it did not succeed, and another run has taken its key. */
+  /** `isOutlived`: it did not succeed, and another run has taken its key, or may have. */
   | { readonly kind: 'ended'; readonly ended: WorkEnd<T>; readonly isOutlived?: boolean }
   | { readonly kind: 'threw'; readonly error: unknown }
   | { readonly kind: 'leaseLost' }
@@ -279,8 +279,11 @@ export function createRunner<
       await free({ failure: keptFailureOf(error), retrying: null });
       return { kind: 'threw', error };
     }
-    if (ended.state === 'released')
-      return { kind: 'ended', ended, isOutlived: (await free(ended)) === 'lost' };
+    if (ended.state === 'released') {
+      const wasLost = lease.isLost();
+      const end = await free(ended);
+      return { kind: 'ended', ended, isOutlived: end ? end === 'lost' : wasLost };
+    }
     if (ended.state === 'dropped') return lease.drop().then(() => ({ kind: 'ended', ended }));
     const { result } = ended;
     const finish = () => lease.end((record) => ({ ...record, state: 'done', result }), claim.ttlMs);

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { ack, type Handler, nack } from '../../../src/shared/core/delivery.ts';
+import { ack, deadLetter, type Handler, nack } from '../../../src/shared/core/delivery.ts';
+import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { RecordStore } from '../../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../../src/shared/dedup/dedup.ts';
@@ -29,7 +30,7 @@ function setUp() {
     })(handle);
   const other = () =>
     worker(records, async () => void charges.push('other'))(testMessage(), context());
-  return { frozen, records, charges, worker, other };
+  return { time: manual.time, frozen, records, charges, worker, other };
 }
 
 test('a process that was frozen between its claim and the answer begins nothing that another one has done', async () => {
@@ -111,4 +112,20 @@ test('a run that goes on after its message became a dead letter holds its key ag
   };
   const verdict = await worker(freezing, handle)(testMessage(), context());
   expect([leases, verdict, charges]).toEqual([[3_000, 3_000], ack('processed'), ['thawed']]);
+});
+
+test('a process whose lease has expired returns no dead letter if it cannot find out who holds the key', async () => {
+  const { time, frozen, records, charges, worker, other } = setUp();
+  const down = () => Promise.reject(new ToolkitError('STORE_UNAVAILABLE', 'down'));
+  const cutOff: RecordStore<DedupRecord> = {
+    get: (key) => (charges.length > 0 ? down() : records.get(key)),
+    put: (...args) => (charges.length > 0 ? down() : records.put(...args)),
+  };
+  const verdict = worker(cutOff, async () => {
+    frozen.freeze(3_000);
+    await other();
+    return deadLetter('refused', 'the order exists already');
+  })(testMessage(), context());
+  await time.advance(60_000);
+  expect([await verdict, charges]).toEqual([nack('leaseLost'), ['other']]);
 });
