@@ -7,6 +7,7 @@ import {
   isSameDirective,
   paused,
   resumed,
+  withReplay,
 } from '../../shared/directives/decide.ts';
 import { changeDirective } from '../../shared/directives/store.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
@@ -173,7 +174,7 @@ export function createSubscriptionCommands<Transaction>(
     /**
      * Handles the messages from a time on again. Once the workers know of the replay, it seeks the
      * subscription.
-     * @throws NOT_FOUND, INVALID_SETTINGS, STORE_UNAVAILABLE, SERVICE_UNAVAILABLE
+     * @throws NOT_FOUND, INVALID_SETTINGS, IN_PROGRESS, STORE_UNAVAILABLE, SERVICE_UNAVAILABLE
      */
     async replay(
       subscription: string,
@@ -196,7 +197,7 @@ export function createSubscriptionCommands<Transaction>(
       const waitMs = context.emulator && !takesProductionPaths(context) ? 0 : effectiveWithinMs;
       const atMs = await storeNowMs();
       const replay = { fromMs, atMs, untilMs: Math.max(atMs, clock.nowMs()) + waitMs };
-      await change(name, (directive) => ({ ...directive, replay }));
+      await change(name, (directive) => withReplay(directive, replay));
       log.info({ subscription: name, fromMs }, 'replay requested by an operator');
       if (waitMs > 0) await pause(clock, waitMs + publishMarginMs);
       await broker

@@ -42,6 +42,9 @@ const keptMs = 60_000;
 /** Messages wait only for so many failed reads, because a worker may be unable to read directives. */
 const isBrief = (failedReads: number): boolean => failedReads > 0 && failedReads <= 2;
 
+const withKnownReplay = (context: DeliveryContext, { replay }: Directive): DeliveryContext =>
+  replay ? extendContext(context, { replayAtMs: replay.atMs }) : context;
+
 const nearExpiry = (reason: string) =>
   `it was not handled (${reason}), and the retention of its subscription is about to end`;
 
@@ -96,9 +99,8 @@ export function createDelivery(
         (!deliverEarly && hasDueTime(message)
           ? await waitUntilDue(system.clock, message, context)
           : undefined);
-      verdict =
-        refusal ??
-        (await layers(message, checkOnly ? extendContext(context, { checkOnly }) : context));
+      const given = checkOnly ? extendContext(context, { checkOnly }) : context;
+      verdict = refusal ?? (await layers(message, withKnownReplay(given, known)));
       const hasNotRun =
         verdict.kind === 'ack' && ['old', 'duplicate', 'parked'].includes(verdict.reason);
       // Protection: a worker that may have missed a replay does not ack a finished message.
@@ -131,10 +133,11 @@ export function createDelivery(
   };
 
   const fromStore: VerdictHandler = async (message, context) => {
+    const given = withKnownReplay(context, directive());
     const preparing = prepareReplay(message)?.catch(verdictOfError);
     return unlessUndeliverable(
       message,
-      (preparing && (await preparing)) ?? (await layers(message, context)),
+      (preparing && (await preparing)) ?? (await layers(message, given)),
     );
   };
   return { fromBroker, fromStore };

@@ -1,3 +1,4 @@
+import { ToolkitError } from '../core/errors.ts';
 import type { RelayLease } from '../outbox/decide.ts';
 
 /** A replay of a subscription (**wire**, protocol 11.4). Times are by the store's clock. */
@@ -56,6 +57,17 @@ export const paused = (directive: Directive, nowMs: number): Directive => ({
 
 export const resumed = ({ pausedMs, ...directive }: Directive, nowMs: number): Directive =>
   pausedMs === undefined ? directive : { ...directive, resumedMs: nowMs };
+
+/** @throws IN_PROGRESS if a later replay was stored first, because streams would ignore this one */
+export function withReplay(directive: Directive, replay: Replay): Directive {
+  const storedMs = directive.replay?.atMs ?? 0;
+  if (storedMs > replay.atMs)
+    throw new ToolkitError(
+      'IN_PROGRESS',
+      `another replay was requested at ${new Date(storedMs).toISOString()}, after this one; run this replay again when the other has ended`,
+    );
+  return { ...directive, replay };
+}
 
 /** Whether a pause may have left stored messages behind. */
 export const wasPaused = ({ pausedMs, resumedMs }: Directive): boolean =>

@@ -1,5 +1,11 @@
-import { nack, nackRunningDuplicate, type Verdict, verdictOfError } from '../core/delivery.ts';
-import { errorCodeOf, textOf } from '../core/errors.ts';
+import {
+  type DeliveryContext,
+  nack,
+  nackRunningDuplicate,
+  type Verdict,
+  verdictOfError,
+} from '../core/delivery.ts';
+import { errorCodeOf, ToolkitError, textOf } from '../core/errors.ts';
 import { Lease } from '../core/lease.ts';
 import { attribute, type Message } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
@@ -22,6 +28,7 @@ import {
 import {
   type Arrival,
   arrivalOf,
+  awaitsUnknownReplay,
   decideSequence,
   type FifoDecision,
   guardedMs,
@@ -74,6 +81,8 @@ export type TakeTurn = (
     readonly isParked: boolean;
     readonly waitingMs?: number;
   },
+  /** The context of the message's delivery; absent for a message that was found parked. */
+  context?: DeliveryContext,
 ) => Promise<TurnTaken>;
 
 /** @returns the message that was already parked at the position */
@@ -147,7 +156,7 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
     await layer.wake?.(asideNameOf(stream), waitFor(0));
   };
 
-  return async (place, message, by, seen) => {
+  return async (place, message, by, seen, context) => {
     const key = cursorKeyOf(consumer, place.stream);
     const taking = {
       runId: peers.newId(),
@@ -189,6 +198,8 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
       }
       switch (decision.kind) {
         case 'process': {
+          if (current && context && awaitsUnknownReplay(current, context.replayAtMs ?? 0))
+            throw new ToolkitError('IN_PROGRESS', 'a replay of the stream has begun meanwhile');
           const { write } = decision;
           const mayFollowExpiry = arrival.source?.retentionDays && write.last < write.start;
           if (mayFollowExpiry) warnOfShortRetention(layer, arrival);

@@ -1,9 +1,15 @@
 import { expect, test } from 'vitest';
-import { nack } from '../../../src/shared/core/delivery.ts';
+import { ack, nack } from '../../../src/shared/core/delivery.ts';
 import { type Cursor, freshCursor } from '../../../src/shared/fifo/cursor.ts';
 import { createReplayPreparation } from '../../../src/shared/replay/prepare.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
-import { fifoProcesses, leaseMs, numbered } from '../../support/memory-fifo-processes.ts';
+import {
+  context,
+  fifoProcesses,
+  leaseMs,
+  numbered,
+  recording,
+} from '../../support/memory-fifo-processes.ts';
 
 const origin = '0123456789ab';
 /** Message n was numbered at second n, so the replay begins with message 2. */
@@ -77,4 +83,28 @@ test('a worker that knows only an earlier replay does not rewind the stream agai
   const { prepare, cursor } = await handledFour({ replay: later });
   await prepare(2);
   expect(await cursor()).toMatchObject({ last: 4, replay: later });
+});
+
+test.each([
+  ['no replay', {}],
+  ['an earlier replay', { replayAtMs: replay.atMs - 1 }],
+])(
+  'a delivery that was prepared for %s does not run the message that a stream waits for',
+  async (_, known) => {
+    const { prepare, process } = await handledFour();
+    const handler = recording();
+    const deliver = process()(handler);
+    await prepare(4);
+    expect(await deliver(replayed(3), { ...context(), ...known })).toEqual(nack('inProgress'));
+    await prepare(2);
+    expect(await deliver(replayed(2), { ...context(), ...known })).toEqual(ack('processed'));
+    expect(handler.runs).toEqual([2]);
+  },
+);
+
+test('a worker that cannot know of a replay continues a waiting stream after five minutes', async () => {
+  const { prepare, process, system } = await handledFour();
+  await prepare(4);
+  await system.time.advance(300_000);
+  expect(await process()(recording())(replayed(3), context())).toEqual(ack('processed'));
 });
