@@ -287,6 +287,8 @@ export function createFifoHandler(
     const head = { ...place, seq: place.seq - delta + 1 };
     const { cursor, parked } = await lookAfterParking(head, isHeld);
     const taken = await take(place, message, place.seq, { cursor, isParked: true }, context);
+    // A parked message runs without a check for a replay.
+    if (taken.kind === 'unknownReplay' && !there) await store.unpark(place);
     if (taken.kind === 'early' && taken.isHeld) peers.onBacklog(place, taken.delta);
     else peers.forgetBacklog(place.stream);
     if (!reasonToPark(taken, message)) return taken;
@@ -413,6 +415,7 @@ export function createFifoHandler(
         case 'backOff':
           return nack('inProgress', taken.retryAfterMs);
         case 'waiting':
+        case 'unknownReplay':
           return nackWithWait(waitOfMs(taken.retryAfterMs));
         case 'blocked':
         case 'newEpoch':

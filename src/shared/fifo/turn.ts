@@ -5,7 +5,7 @@ import {
   type Verdict,
   verdictOfError,
 } from '../core/delivery.ts';
-import { errorCodeOf, ToolkitError, textOf } from '../core/errors.ts';
+import { errorCodeOf, textOf } from '../core/errors.ts';
 import { Lease } from '../core/lease.ts';
 import { attribute, type Message } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
@@ -14,6 +14,7 @@ import { pause } from '../core/time.ts';
 import { createTimedOutClaims } from '../core/timed-out-claims.ts';
 import { waitFor } from '../core/wait.ts';
 import { claimLeaseMs } from '../dedup/decide.ts';
+import { rereadMs } from '../directives/decide.ts';
 import { phaseOf, withPhase } from '../execution/decide.ts';
 import {
   type Cursor,
@@ -56,6 +57,8 @@ export type TurnTaken =
   | (Extract<FifoDecision, { kind: 'old' | 'lost' }> & { readonly cursor: Cursor | undefined })
   /** Earlier messages are parked under the name that the stream had before it expired. */
   | { readonly kind: 'renamed'; readonly formerName: string }
+  /** The stream was rewound for a replay that the delivery was not prepared for. */
+  | { readonly kind: 'unknownReplay'; readonly retryAfterMs: number }
   /** The message has its cursor under another name. */
   | { readonly kind: 'elsewhere'; readonly stream: string }
   /**
@@ -199,7 +202,7 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
       switch (decision.kind) {
         case 'process': {
           if (current && context && awaitsUnknownReplay(current, context.replayAtMs ?? 0))
-            throw new ToolkitError('IN_PROGRESS', 'a replay of the stream has begun meanwhile');
+            return { kind: 'unknownReplay', retryAfterMs: rereadMs };
           const { write } = decision;
           const mayFollowExpiry = arrival.source?.retentionDays && write.last < write.start;
           if (mayFollowExpiry) warnOfShortRetention(layer, arrival);

@@ -1,5 +1,7 @@
 import { expect, test } from 'vitest';
-import { ack, nack } from '../../../src/shared/core/delivery.ts';
+import { ack, nack, nackWithWait } from '../../../src/shared/core/delivery.ts';
+import type { Stored } from '../../../src/shared/core/ports.ts';
+import { waitFor } from '../../../src/shared/core/wait.ts';
 import { type Cursor, freshCursor } from '../../../src/shared/fifo/cursor.ts';
 import { createReplayPreparation } from '../../../src/shared/replay/prepare.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
@@ -85,6 +87,9 @@ test('a worker that knows only an earlier replay does not rewind the stream agai
   expect(await cursor()).toMatchObject({ last: 4, replay: later });
 });
 
+/** A plain nack would use up the delivery attempts of a dead-letter policy. */
+const storedWait = nackWithWait(waitFor(5_000));
+
 test.each([
   ['no replay', {}],
   ['an earlier replay', { replayAtMs: replay.atMs - 1 }],
@@ -95,12 +100,26 @@ test.each([
     const handler = recording();
     const deliver = process()(handler);
     await prepare(4);
-    expect(await deliver(replayed(3), { ...context(), ...known })).toEqual(nack('inProgress'));
+    expect(await deliver(replayed(3), { ...context(), ...known })).toEqual(storedWait);
     await prepare(2);
     expect(await deliver(replayed(2), { ...context(), ...known })).toEqual(ack('processed'));
     expect(handler.runs).toEqual([2]);
   },
 );
+
+test('a delivery that was parked while its stream was rewound removes its parked copy', async () => {
+  const { prepare, process, store, records, parked } = await handledFour({ last: 1, started: 1 });
+  const deliver = process({
+    options: { holdMs: 0 },
+    async park(message) {
+      const { record, version } = (await records.get('c~s')) as Stored<Cursor>;
+      await records.put('c~s', { ...record, rev: 2, last: 4, started: 4 }, version, 'forever');
+      await prepare(4);
+      return store.park(message);
+    },
+  })(recording());
+  expect([await deliver(replayed(3), context()), parked()]).toEqual([storedWait, []]);
+});
 
 test('a worker that cannot know of a replay continues a waiting stream after five minutes', async () => {
   const { prepare, process, system } = await handledFour();
