@@ -42,9 +42,6 @@ const keptMs = 60_000;
 /** Messages wait only for so many failed reads, because a worker may be unable to read directives. */
 const isBrief = (failedReads: number): boolean => failedReads > 0 && failedReads <= 2;
 
-const withKnownReplay = (context: DeliveryContext, { replay }: Directive): DeliveryContext =>
-  replay ? extendContext(context, { replayAtMs: replay.atMs }) : context;
-
 const nearExpiry = (reason: string) =>
   `it was not handled (${reason}), and the retention of its subscription is about to end`;
 
@@ -99,8 +96,9 @@ export function createDelivery(
         (!deliverEarly && hasDueTime(message)
           ? await waitUntilDue(system.clock, message, context)
           : undefined);
-      const given = checkOnly ? extendContext(context, { checkOnly }) : context;
-      verdict = refusal ?? (await layers(message, withKnownReplay(given, known)));
+      verdict =
+        refusal ??
+        (await layers(message, checkOnly ? extendContext(context, { checkOnly }) : context));
       const hasNotRun =
         verdict.kind === 'ack' && ['old', 'duplicate', 'parked'].includes(verdict.reason);
       // Protection: a worker that may have missed a replay does not ack a finished message.
@@ -133,11 +131,10 @@ export function createDelivery(
   };
 
   const fromStore: VerdictHandler = async (message, context) => {
-    const given = withKnownReplay(context, directive());
     const preparing = prepareReplay(message)?.catch(verdictOfError);
     return unlessUndeliverable(
       message,
-      (preparing && (await preparing)) ?? (await layers(message, given)),
+      (preparing && (await preparing)) ?? (await layers(message, context)),
     );
   };
   return { fromBroker, fromStore };

@@ -297,8 +297,6 @@ export type DeliveryContext = Context & {
   readonly original?: Message;
   /** Set for a pulled delivery: the time since its receipt. A layer may have another clock. */
   readonly heldMs?: () => number;
-  /** Identifies the replay that the worker knew of when it received this message. */
-  readonly replayAtMs?: number;
   /** The async context of the request or caller that brought this message. */
   readonly scope?: AsyncResource;
 };
@@ -359,7 +357,6 @@ const internalFields = [
   'agedFromMs',
   'original',
   'heldMs',
-  'replayAtMs',
   'scope',
 ] satisfies (keyof DeliveryContext)[];
 

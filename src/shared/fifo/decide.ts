@@ -209,23 +209,6 @@ export const streamLeaseRemainingMs = (current: Stored<CursorProgress> | undefin
     ? Math.max(current.writtenAtMs + current.record.leaseMs - current.nowMs, 0)
     : 0;
 
-/** The workers of a renamed subscription never learn of the old subscription's replay. */
-const unknownReplayMs = 300_000;
-
-/**
- * Whether a stream is looking for the first message of a replay that a delivery was not prepared
- * for. To run that delivery would end the search, and leave earlier messages out of the replay.
- */
-export const awaitsUnknownReplay = (
-  { record: { replay, last }, writtenAtMs, nowMs }: Stored<Cursor>,
-  knownAtMs: number,
-): boolean =>
-  replay !== undefined &&
-  replay.atMs > knownAtMs &&
-  !replay.isFinal &&
-  last <= replay.last &&
-  nowMs - writtenAtMs < unknownReplayMs;
-
 /**
  * Whether another worker holds a stream, or has written its cursor since this worker started. An
  * older write may come from the process that this worker replaced.

@@ -200,7 +200,7 @@ export function createFifoHandler(
       const isBehind =
         deliveries.isRunning(place) || deliveries.messageOf({ ...place, seq: place.seq - 1 });
       const looks = isWoken || leftMs() <= 0 || !isBehind;
-      const taken = looks ? await take(place, message, place.seq, undefined, context) : undefined;
+      const taken = looks ? await take(place, message, place.seq) : undefined;
       const waitMs = taken ? waitFor(taken, leftMs(), context, isStopped()) : leftMs();
       if (taken && waitMs <= 0) return taken;
       const waiting = delivery.wait(waitMs, room());
@@ -269,11 +269,11 @@ export function createFifoHandler(
     reason: ParkReason,
     before: TurnTaken,
   ): Promise<TurnTaken | DeadLetter | 'parked' | 'passed'> => {
-    const { place, message, context } = delivery;
+    const { place, message } = delivery;
     // Protection: an early message is acked only after it is stored.
     const there = await park(layer, delivery, reason);
     if (there && haveOtherSources(arrivalOf(there, place), arrivalOf(message, place))) {
-      const taken = await take(place, message, place.seq, undefined, context);
+      const taken = await take(place, message, place.seq);
       // Protection: a message whose position is taken after a restore is not dropped.
       return reasonToPark(taken, message) ? { kind: 'aside' } : taken;
     }
@@ -286,9 +286,7 @@ export function createFifoHandler(
     }
     const head = { ...place, seq: place.seq - delta + 1 };
     const { cursor, parked } = await lookAfterParking(head, isHeld);
-    const taken = await take(place, message, place.seq, { cursor, isParked: true }, context);
-    // A parked message runs without a check for a replay.
-    if (taken.kind === 'unknownReplay' && !there) await store.unpark(place);
+    const taken = await take(place, message, place.seq, { cursor, isParked: true });
     if (taken.kind === 'early' && taken.isHeld) peers.onBacklog(place, taken.delta);
     else peers.forgetBacklog(place.stream);
     if (!reasonToPark(taken, message)) return taken;
@@ -415,7 +413,6 @@ export function createFifoHandler(
         case 'backOff':
           return nack('inProgress', taken.retryAfterMs);
         case 'waiting':
-        case 'unknownReplay':
           return nackWithWait(waitOfMs(taken.retryAfterMs));
         case 'blocked':
         case 'newEpoch':

@@ -1,10 +1,4 @@
-import {
-  type DeliveryContext,
-  nack,
-  nackRunningDuplicate,
-  type Verdict,
-  verdictOfError,
-} from '../core/delivery.ts';
+import { nack, nackRunningDuplicate, type Verdict, verdictOfError } from '../core/delivery.ts';
 import { errorCodeOf, textOf } from '../core/errors.ts';
 import { Lease } from '../core/lease.ts';
 import { attribute, type Message } from '../core/message.ts';
@@ -14,7 +8,6 @@ import { pause } from '../core/time.ts';
 import { createTimedOutClaims } from '../core/timed-out-claims.ts';
 import { waitFor } from '../core/wait.ts';
 import { claimLeaseMs } from '../dedup/decide.ts';
-import { rereadMs } from '../directives/decide.ts';
 import { phaseOf, withPhase } from '../execution/decide.ts';
 import {
   type Cursor,
@@ -29,13 +22,13 @@ import {
 import {
   type Arrival,
   arrivalOf,
-  awaitsUnknownReplay,
   decideSequence,
   type FifoDecision,
   guardedMs,
   isShortBackOff,
   streamLeaseRemainingMs,
 } from './decide.ts';
+import { rewoundInsteadOfRun, withSearchEnded } from './decide-replay.ts';
 import { confirmsRestore } from './decide-restore.ts';
 import { meetNewEpoch, unfinishedFormerNameOf, warnOfShortRetention } from './epochs.ts';
 import type { FifoLayer } from './options.ts';
@@ -57,13 +50,11 @@ export type TurnTaken =
   | (Extract<FifoDecision, { kind: 'old' | 'lost' }> & { readonly cursor: Cursor | undefined })
   /** Earlier messages are parked under the name that the stream had before it expired. */
   | { readonly kind: 'renamed'; readonly formerName: string }
-  /** The stream was rewound for a replay that the delivery was not prepared for. */
-  | { readonly kind: 'unknownReplay'; readonly retryAfterMs: number }
   /** The message has its cursor under another name. */
   | { readonly kind: 'elsewhere'; readonly stream: string }
   /**
-   * `hasPassed`: earlier sequence numbers were just skipped. `isUndecided`: the next one may be
-   * skipped later. `isHeld`: a run holds the stream.
+   * `hasPassed`: the cursor was just moved, by a skip or a replay. `isUndecided`: the next sequence
+   * number may be skipped later. `isHeld`: a run holds the stream.
    */
   | {
       readonly kind: 'early';
@@ -84,8 +75,6 @@ export type TakeTurn = (
     readonly isParked: boolean;
     readonly waitingMs?: number;
   },
-  /** The context of the message's delivery; absent for a message that was found parked. */
-  context?: DeliveryContext,
 ) => Promise<TurnTaken>;
 
 /** @returns the message that was already parked at the position */
@@ -159,7 +148,7 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
     await layer.wake?.(asideNameOf(stream), waitFor(0));
   };
 
-  return async (place, message, by, seen, context) => {
+  return async (place, message, by, seen) => {
     const key = cursorKeyOf(consumer, place.stream);
     const taking = {
       runId: peers.newId(),
@@ -201,8 +190,19 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
       }
       switch (decision.kind) {
         case 'process': {
-          if (current && context && awaitsUnknownReplay(current, context.replayAtMs ?? 0))
-            return { kind: 'unknownReplay', retryAfterMs: rereadMs };
+          const expected = current?.version ?? 'absent';
+          const rewound = current && rewoundInsteadOfRun(current.record, arrival, taking.runId);
+          if (rewound) {
+            const put = await settledPut(layer, key, rewound, expected, 'forever');
+            if (put.kind === 'applied')
+              return {
+                kind: 'early',
+                delta: place.seq - rewound.last,
+                hasPassed: true,
+                isHeld: false,
+              };
+            break;
+          }
           const { write } = decision;
           const mayFollowExpiry = arrival.source?.retentionDays && write.last < write.start;
           if (mayFollowExpiry) warnOfShortRetention(layer, arrival);
@@ -213,8 +213,8 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
           const cursor = withClockRevision(layer, {
             ...write,
             ...withPhase(write, write.runId, phaseOf(write) ?? phaseOfNextRun(layer)),
+            ...(current && withSearchEnded(current.record)),
           });
-          const expected = current?.version ?? 'absent';
           const put = await settledPut(layer, key, cursor, expected, 'forever').catch(
             (error: unknown) => {
               if (errorCodeOf(error) === 'STORE_UNAVAILABLE')

@@ -17,16 +17,16 @@ import type { Replay } from '../directives/decide.ts';
 import { cursorKeyOf, cursorOf, originOf } from '../fifo/cursor.ts';
 import type { StartAt } from '../fifo/decide.ts';
 import { streamLeaseRemainingMs } from '../fifo/decide.ts';
+import {
+  firstCursorOf,
+  mayRewind,
+  needsNoRewind,
+  rewoundForReplay,
+} from '../fifo/decide-replay.ts';
 import type { FifoStore } from '../fifo/store.ts';
 import { cursorNamesOf } from '../fifo/stream-names.ts';
 import { stampMs } from '../outbox/decide-source.ts';
-import {
-  firstCursorOf,
-  isRewound,
-  mayRewind,
-  reopenedForReplay,
-  rewoundForReplay,
-} from './decide.ts';
+import { reopenedForReplay } from './decide.ts';
 
 type ReplayParts = {
   readonly consumer: string;
@@ -105,18 +105,13 @@ export function createReplayPreparation(parts: ReplayParts) {
           : firstCursorOf(ref, streams.startAt, system.clock.nowMs());
         if (!cursor) return undefined;
         if (cursor.epoch !== epoch || (originOf(cursor) ?? source.origin) !== source.origin) break;
-        if (isRewound(cursor, replay)) return void ready.set(id, replay.atMs);
+        if (needsNoRewind(cursor, replay)) return void ready.set(id, replay.atMs);
         // A replay does not rewind a stream that is held.
         if (streamLeaseRemainingMs(current) > 0) return nack('inProgress', 1_000);
         const first = await firstInOutbox(ref, source.origin, cursor.start, replay.fromMs);
         const write = rewoundForReplay(cursor, ref, replay, system.randomId(), first);
         if (!write) return undefined;
-        // It would run before the first replayed message has arrived. The seek brings it again.
-        // A rewind removes a parked copy of the message that it waits for.
-        const isAwaited = write.last < cursor.last && !write.replay?.isFinal;
-        const unpark = isAwaited ? [{ consumer, stream: name, epoch, seq: write.last + 1 }] : [];
-        const records = { ...cursors, store: cursors.store.beside({ unpark }) };
-        const put = await settledPut(records, key, write, current?.version ?? 'absent', 'forever');
+        const put = await settledPut(cursors, key, write, current?.version ?? 'absent', 'forever');
         if (put.kind === 'applied') return undefined;
         ({ current } = put);
       }

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { createDelivery } from '../../../src/runtime/consume/delivery.ts';
-import { ack, type DeliveryContext, nack } from '../../../src/shared/core/delivery.ts';
+import { ack, nack } from '../../../src/shared/core/delivery.ts';
 import { noDirective, withReplay } from '../../../src/shared/directives/decide.ts';
 import { followDirectives } from '../../../src/shared/directives/follow.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
@@ -41,36 +41,6 @@ test('a worker that has failed to check for a replay moves no stream until a che
 });
 
 const replayAt = (atMs: number) => ({ fromMs: 0, atMs, untilMs: atMs + 10_000 });
-
-test('a delivery names the replay that it was prepared for, not a replay that began meanwhile', async () => {
-  const [system, log] = [manualSystem(), silentLog];
-  const directives = followDirectives({ store: async () => undefined, system, log });
-  let replay = replayAt(1_000);
-  const named: unknown[] = [];
-  const { fromBroker, fromStore } = createDelivery(
-    { system, log, directives },
-    {
-      async layers(_, { replayAtMs }: DeliveryContext) {
-        named.push(replayAtMs);
-        return ack('processed');
-      },
-      retries: {} as never,
-      deadLetters: {} as never,
-      async prepareReplay() {
-        replay = replayAt(replay.atMs + 1_000);
-        return undefined;
-      },
-      directive: () => ({ replay }),
-      mustHold: () => false,
-      isExpiring: () => false,
-      isInStream: () => true,
-      deliverEarly: false,
-    },
-  );
-  await fromBroker(numbered(1), context());
-  await fromStore(numbered(2), context());
-  expect(named).toEqual([1_000, 2_000]);
-});
 
 test('a replay replaces an earlier request, and is refused after a later request', () => {
   const stored = { pausedMs: 5, replay: replayAt(2_000) };

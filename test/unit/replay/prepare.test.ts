@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { ack, nack, nackWithWait } from '../../../src/shared/core/delivery.ts';
+import { ack, nack } from '../../../src/shared/core/delivery.ts';
 import type { Stored } from '../../../src/shared/core/ports.ts';
-import { waitFor } from '../../../src/shared/core/wait.ts';
 import { type Cursor, freshCursor } from '../../../src/shared/fifo/cursor.ts';
+import type { FifoHandler } from '../../../src/shared/fifo/fifo.ts';
 import { createReplayPreparation } from '../../../src/shared/replay/prepare.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import {
@@ -68,62 +68,67 @@ test('a stream is not rewound while a run holds it', async () => {
   expect([await prepare(2), (await cursor())?.last]).toEqual([undefined, 1]);
 });
 
-test('a further rewind removes the parked message that would otherwise run before the first one', async () => {
-  const { prepare, parked, cursor, store } = await handledFour();
-  await prepare(5);
-  for (const seq of [3, 5]) {
-    const place = { consumer: 'c', stream: 's', epoch: 100, seq };
-    const times = { parkedAtMs: 0, dueAtMs: 0 };
-    await store.park({ ...place, ...times, reason: 'early', message: replayed(seq) });
-  }
-  await prepare(4);
-  expect([(await cursor())?.last, parked()]).toEqual([2, [5]]);
-});
-
 test('a worker that knows only an earlier replay does not rewind the stream again', async () => {
-  const later = { atMs: replay.atMs + 20_000, last: 1, isFinal: true };
+  const later = { ...replay, atMs: replay.atMs + 20_000, last: 1, isFinal: true };
   const { prepare, cursor } = await handledFour({ replay: later });
   await prepare(2);
   expect(await cursor()).toMatchObject({ last: 4, replay: later });
 });
 
-/** A plain nack would use up the delivery attempts of a dead-letter policy. */
-const storedWait = nackWithWait(waitFor(5_000));
+const withoutHold = { options: { holdMs: 0 } };
+
+test('a delivery that arrived before its worker knew of the replay rewinds the stream further', async () => {
+  const { prepare, process, cursor } = await handledFour();
+  const handler = recording();
+  const deliver = process(withoutHold)(handler);
+  await prepare(4);
+  expect(await deliver(replayed(3), context())).toEqual(ack('parked'));
+  expect([handler.runs, (await cursor())?.last]).toEqual([[], 1]);
+  await deliver(replayed(2), context());
+  expect(handler.runs).toEqual([2, 3]);
+});
 
 test.each([
-  ['no replay', {}],
-  ['an earlier replay', { replayAtMs: replay.atMs - 1 }],
-])(
-  'a delivery that was prepared for %s does not run the message that a stream waits for',
-  async (_, known) => {
-    const { prepare, process } = await handledFour();
+  ['a sweep', (deliver) => deliver.sweep('s')],
+  ['a duplicate of an older message', (deliver) => deliver(replayed(1), context())],
+  ['a later message', (deliver) => deliver(replayed(4), context())],
+] satisfies [string, (deliver: FifoHandler) => unknown][])(
+  'a parked message that %s finds does not run before the first replayed message',
+  async (_, find) => {
+    const { prepare, process, store, parked } = await handledFour();
     const handler = recording();
-    const deliver = process()(handler);
+    const deliver = process(withoutHold)(handler);
     await prepare(4);
-    expect(await deliver(replayed(3), { ...context(), ...known })).toEqual(storedWait);
+    const place = { consumer: 'c', stream: 's', epoch: 100, seq: 3 };
+    const times = { parkedAtMs: 0, dueAtMs: 0 };
+    await store.park({ ...place, ...times, reason: 'early', message: replayed(3) });
+    await find(deliver);
+    expect([handler.runs, parked()[0]]).toEqual([[], 3]);
     await prepare(2);
-    expect(await deliver(replayed(2), { ...context(), ...known })).toEqual(ack('processed'));
-    expect(handler.runs).toEqual([2]);
+    await deliver(replayed(2), context());
+    expect(handler.runs.slice(0, 2)).toEqual([2, 3]);
   },
 );
 
-test('a delivery that was parked while its stream was rewound removes its parked copy', async () => {
+test('a delivery that was parked while its stream was rewound keeps its parked copy', async () => {
   const { prepare, process, store, records, parked } = await handledFour({ last: 1, started: 1 });
+  const handler = recording();
   const deliver = process({
-    options: { holdMs: 0 },
+    ...withoutHold,
     async park(message) {
       const { record, version } = (await records.get('c~s')) as Stored<Cursor>;
       await records.put('c~s', { ...record, rev: 2, last: 4, started: 4 }, version, 'forever');
       await prepare(4);
       return store.park(message);
     },
-  })(recording());
-  expect([await deliver(replayed(3), context()), parked()]).toEqual([storedWait, []]);
+  })(handler);
+  expect(await deliver(replayed(3), context())).toEqual(ack('parked'));
+  expect([handler.runs, parked()]).toEqual([[], [3]]);
 });
 
-test('a worker that cannot know of a replay continues a waiting stream after five minutes', async () => {
-  const { prepare, process, system } = await handledFour();
-  await prepare(4);
-  await system.time.advance(300_000);
-  expect(await process()(recording())(replayed(3), context())).toEqual(ack('processed'));
+test('the run of a message ends the search, so a cursor that is set back later is not rewound', async () => {
+  const { prepare, process, cursor } = await handledFour();
+  await prepare(3);
+  expect(await process()(recording())(replayed(2), context())).toEqual(ack('processed'));
+  expect(await cursor()).toMatchObject({ last: 2, replay: { isFinal: true } });
 });
