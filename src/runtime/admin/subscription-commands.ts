@@ -2,6 +2,7 @@ import { invalid, ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { forEachConcurrently, pause, withStoreTimeouts } from '../../shared/core/time.ts';
 import {
+  checkNotReplaced,
   type Directive,
   effectiveWithinMs,
   isSameDirective,
@@ -200,6 +201,9 @@ export function createSubscriptionCommands<Transaction>(
       await change(name, (directive) => withReplay(directive, replay));
       log.info({ subscription: name, fromMs }, 'replay requested by an operator');
       if (waitMs > 0) await pause(clock, waitMs + publishMarginMs);
+      // A failed read does not prevent the seek, because streams may already wait for the seek.
+      await context.directives.read();
+      checkNotReplaced(context.directives.of(name), replay);
       await broker
         .seek(subscription, Math.min(fromMs, backlogMs ?? fromMs) - seekMarginMs)
         .catch((error: unknown) => {

@@ -58,14 +58,19 @@ export const paused = (directive: Directive, nowMs: number): Directive => ({
 export const resumed = ({ pausedMs, ...directive }: Directive, nowMs: number): Directive =>
   pausedMs === undefined ? directive : { ...directive, resumedMs: nowMs };
 
-/** @throws IN_PROGRESS if a later replay was stored first, because streams would ignore this one */
-export function withReplay(directive: Directive, replay: Replay): Directive {
+/** @throws IN_PROGRESS if a later replay is stored, because workers follow only the latest replay */
+export function checkNotReplaced(directive: Directive, { atMs }: Replay): void {
   const storedMs = directive.replay?.atMs ?? 0;
-  if (storedMs > replay.atMs)
+  if (storedMs > atMs)
     throw new ToolkitError(
       'IN_PROGRESS',
-      `another replay was requested at ${new Date(storedMs).toISOString()}, after this one; run this replay again when the other has ended`,
+      `another replay was requested at ${new Date(storedMs).toISOString()}, and has replaced this replay; if you still need this replay, run it again when the other has ended`,
     );
+}
+
+/** @throws IN_PROGRESS if a later replay was stored first */
+export function withReplay(directive: Directive, replay: Replay): Directive {
+  checkNotReplaced(directive, replay);
   return { ...directive, replay };
 }
 
