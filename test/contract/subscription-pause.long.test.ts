@@ -96,6 +96,21 @@ test('pushes under a dead-letter policy are stored during a pause, and run once 
   expect([waitingKeys('dead'), await ptk.deadLetters.count()]).toEqual([[], 0]);
 });
 
+test('a receiver that gets only ticks after a pause runs its stored messages', async () => {
+  const operator = await connectedAnew();
+  await createWithPolicy(operator);
+  await operator.subscriptions.pause('crm');
+  const { got, handle } = recorder();
+  const worker = await connected();
+  const { listener } = await worker.receive('crm', handle, { token: 'platform' });
+  const message = { messageId: '1', data: 'eA==', attributes: { 'ptk-key': 'a' } };
+  expect(await post(await served(listener), { message, deliveryAttempt: 1 })).toBe(204);
+  await worker.tick();
+  expect(got).toEqual([]);
+  await operator.subscriptions.resume('crm');
+  expect([await worker.tick(), got]).toMatchObject([{ retries: 1 }, ['x']]);
+});
+
 test('a stream continues past a message that was erased while a pause held it', async () => {
   const ptk = await connectedAnew();
   const { got, handle } = recorder();

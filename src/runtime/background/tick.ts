@@ -32,9 +32,7 @@ export async function tick(
   subscriptions: Iterable<RunningSubscription>,
 ): Promise<Tick> {
   // Protection: a tick runs the stored work of receivers.
-  const passes = [...subscriptions].flatMap((one) =>
-    one.work && !one.work.isPaused() ? one.tick() : [],
-  );
+  const passes = [...subscriptions].flatMap((one) => (one.work ? one.tick() : []));
   const results = (await allEnded([shared, ...passes])).flat();
   const total = { published: 0, tasksCreated: 0, retries: 0, parked: 0, failed: 0, more: false };
   for (const { counts, done, failed, more } of results) {

@@ -204,8 +204,11 @@ export async function receive<Transaction>(
       return result;
     }, share?.waitedMs());
 
+  /** A receiver has no listener, so each request that runs stored work checks the pause first. */
+  const checkPause = () => (controls.isPausedForAll() ? directives.read() : directives.check());
+
   const wake = async (wakeUp: WakeUp | undefined): Promise<HttpReply> => {
-    await (controls.isPausedForAll() ? directives.read() : directives.check());
+    await checkPause();
     if (controls.isPausedForAll() && !slots.isClosing()) {
       // The queue would give a rejected task up after its last attempt.
       // Protection: wake-ups continue during a pause.
@@ -289,7 +292,7 @@ export async function receive<Transaction>(
         return { status: 503, text: failing.answerText };
       }),
     async sweepAll() {
-      await directives.check();
+      await checkPause();
       return (!controls.isPaused() && (await current.sweep?.())) || noSweep;
     },
     wake,
@@ -311,6 +314,7 @@ export async function receive<Transaction>(
     },
     ...(first.sweep && {
       async sweep(stream) {
+        await checkPause();
         // The caller may be the handler that holds the last concurrency slot.
         const found =
           slots.hasFreeSlot() &&
@@ -325,7 +329,8 @@ export async function receive<Transaction>(
     wakeNow: wakes.now,
     checkRetries: () => wakes.orNextTick(wakes.check()),
     async tick() {
-      await Promise.all([refresh(false), directives.check()]);
+      await Promise.all([refresh(false), checkPause()]);
+      if (slots.isPaused()) return [];
       return current.passes.tick().finally(parts.beforeAnswer);
     },
     work: {

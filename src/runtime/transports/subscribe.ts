@@ -145,7 +145,7 @@ export async function subscribe<Transaction>(
     knownLater: knownLater.promise,
     controls: ownControls,
     // Timers run retried dead letters, of which there may be too many for one request to wait for.
-    tick: () => runDue(sources.isOfDeadLetters).then(() => []),
+    tick: async () => (pull.isPaused() ? [] : runDue(sources.isOfDeadLetters).then(() => [])),
     work: {
       calls: controls.admission.calls,
       isIdle: pull.isIdle,
