@@ -56,7 +56,7 @@ export const renderErrors = (): string =>
         remedies[name as ErrorCode],
       ]),
     ),
-    'A push endpoint responds with status 503 for `STORE_UNAVAILABLE` and `RECORD_UNREADABLE`. `IN_PROGRESS`, `LEASE_LOST`, `KEY_CONFLICT` and `OUTCOME_UNKNOWN` are thrown by the function that `createIdempotent` returns; `publish` can also throw `KEY_CONFLICT`. `subscriptions.replay` throws `IN_PROGRESS` if a later replay replaces it before its seek.',
+    'A push endpoint responds with status 503 for `STORE_UNAVAILABLE` and `RECORD_UNREADABLE`. `IN_PROGRESS`, `LEASE_LOST`, `KEY_CONFLICT` and `OUTCOME_UNKNOWN` are thrown by the function that `createIdempotent` returns; `publish` can also throw `KEY_CONFLICT`. `subscriptions.replay` throws `IN_PROGRESS` if a later replay replaces it before it returns.',
     '## Handler failures',
     'Any other error is a handler failure: the attempt is counted and the message is [retried](../retries.md). These errors are also handler failures, regardless of their code:',
     [

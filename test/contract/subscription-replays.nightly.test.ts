@@ -5,7 +5,7 @@ import { connections } from '../support/connected.ts';
 // Only in production mode, and in real time, does a replay wait before its seek.
 const { connectedAnew } = connections({ production: true });
 
-test('a replay fails if a later replay replaces it before its seek', async () => {
+test('a replay fails if a later replay replaces it before it returns', async () => {
   const requested = Promise.withResolvers<void>();
   const info = vi.fn((_, text) => text.startsWith('replay requested') && requested.resolve());
   const ptk = await connectedAnew({ create: true, log: { ...silentLog, info } });

@@ -9,7 +9,7 @@ import type { RecordStore } from '../../src/shared/core/ports.ts';
 import { createFifoCommands, type FifoCommandParts } from '../../src/shared/fifo/commands.ts';
 import type { Cursor } from '../../src/shared/fifo/cursor.ts';
 import { createFifo } from '../../src/shared/fifo/fifo.ts';
-import type { FifoParts } from '../../src/shared/fifo/options.ts';
+import type { FifoParts, RuntimeFifoParts } from '../../src/shared/fifo/options.ts';
 import type { FifoStore, Parked } from '../../src/shared/fifo/store.ts';
 import { keptDeadLetters, silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { memoryFifoStore, memoryRecordStore } from '../../src/testing/memory.ts';
@@ -48,7 +48,7 @@ export function recording(...answers: (Error | Verdict)[]): Handler & { readonly
   return Object.assign(handle, { runs });
 }
 
-type ProcessParts = Partial<Omit<FifoParts, 'store'>> & {
+type ProcessParts = Partial<Omit<RuntimeFifoParts, 'store'>> & {
   readonly store?: RecordStore<Cursor>;
   /** What happens to what is to be parked, where it is not just parked. */
   readonly park?: FifoStore['park'];

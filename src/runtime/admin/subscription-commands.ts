@@ -201,9 +201,6 @@ export function createSubscriptionCommands<Transaction>(
       await change(name, (directive) => withReplay(directive, replay));
       log.info({ subscription: name, fromMs }, 'replay requested by an operator');
       if (waitMs > 0) await pause(clock, waitMs + publishMarginMs);
-      // A failed read does not prevent the seek, because streams may already wait for the seek.
-      await context.directives.read();
-      checkNotReplaced(context.directives.of(name), replay);
       await broker
         .seek(subscription, Math.min(fromMs, backlogMs ?? fromMs) - seekMarginMs)
         .catch((error: unknown) => {
@@ -213,6 +210,9 @@ export function createSubscriptionCommands<Transaction>(
             error,
           );
         });
+      // Even a replaced replay must seek, because streams may already wait for its messages.
+      await context.directives.read();
+      checkNotReplaced(context.directives.of(name), replay);
       return { subscription: name, isChanged: true, warnings };
     },
   };

@@ -2,7 +2,6 @@ import { type Failure, ToolkitError } from '../core/errors.ts';
 import { attribute, documentId, encodeName, type StreamSource } from '../core/message.ts';
 import { refuseUnreadable } from '../core/records.ts';
 import type { Wait } from '../core/wait.ts';
-import type { Replay } from '../directives/decide.ts';
 import { withPhase, withSuspectKept } from '../execution/decide.ts';
 import type { Phase, Phased } from '../execution/job.ts';
 
@@ -148,7 +147,7 @@ export type Cursor = Phased & {
    * The replay of the subscription that last rewound the stream, and to where. `isFinal`: the first
    * replayed message has arrived.
    */
-  readonly replay?: Replay & { readonly last: number; readonly isFinal: boolean };
+  readonly replay?: { readonly atMs: number; readonly last: number; readonly isFinal: boolean };
 };
 
 /**

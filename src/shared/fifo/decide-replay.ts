@@ -1,5 +1,6 @@
 import type { SequenceRef, StreamSource } from '../core/message.ts';
-import type { Replay } from '../directives/decide.ts';
+import type { Stored } from '../core/ports.ts';
+import { type Replay, rereadMs } from '../directives/decide.ts';
 import { stampMs } from '../outbox/decide-source.ts';
 import { type Cursor, freshCursor, replayedFrom, sourceOf } from './cursor.ts';
 import type { Arrival, StartAt } from './decide.ts';
@@ -62,8 +63,7 @@ export function rewoundForReplay(
   const limit = handled && stampMs(handled.stamp) >= replay.fromMs ? handled.seq : cursor.last + 1;
   const from = Math.min(Math.max(Math.min(wanted, limit), cursor.start), cursor.last + 1);
   const isFinal = first !== undefined || !hasEarlier || from === cursor.start;
-  const { fromMs, atMs, untilMs } = replay;
-  const marked = { replay: { fromMs, atMs, untilMs, last: from - 1, isFinal } };
+  const marked = { replay: { atMs: replay.atMs, last: from - 1, isFinal } };
   // A stream that has handled none of these messages stays as it is, even if it is blocked.
   if (from > cursor.last)
     return isBegun && !isFinal
@@ -72,21 +72,35 @@ export function rewoundForReplay(
   return { ...replayedFrom(cursor, writeId, from), started: 0, ...marked };
 }
 
+/** The workers of a renamed subscription never learn of the old subscription's replay. */
+const unknownReplayMs = 300_000;
+
 /**
- * The rewind that must replace the run of a stream's next message, because the stream is still
- * looking for its first replayed message. The cursor names the replay, so this also holds for a
- * parked message, and in a worker that does not know of the replay.
+ * What must happen instead of the run of a stream's next message, while the stream is looking for
+ * its first replayed message. A parked message was never checked against the replay, and a run would
+ * leave earlier messages out of the replay.
+ * @param known the latest replay that this worker knows of
  */
-export function rewoundInsteadOfRun(
-  cursor: Cursor,
+export function replayStepBeforeRun(
+  { record: cursor, writtenAtMs, nowMs }: Stored<Cursor>,
   { epoch, sequence, source }: Arrival,
+  known: Replay | undefined,
   writeId: string,
-): Cursor | undefined {
+):
+  | { readonly kind: 'rewind'; readonly write: Cursor }
+  | { readonly kind: 'waiting'; readonly retryAfterMs: number }
+  | undefined {
   const { replay, last } = cursor;
-  const isNext = epoch === cursor.epoch && sequence === last + 1;
-  if (!replay || !source || !isNext || !mayRewind(source, replay)) return undefined;
-  const write = rewoundForReplay(cursor, { sequence, source }, replay, writeId);
-  return write && write.last < last ? write : undefined;
+  if (!replay || replay.isFinal || last > replay.last) return undefined;
+  if (!source || epoch !== cursor.epoch || sequence !== last + 1) return undefined;
+  if (!known || known.atMs < replay.atMs)
+    return nowMs - writtenAtMs < unknownReplayMs
+      ? { kind: 'waiting', retryAfterMs: rereadMs }
+      : undefined;
+  // The earlier messages of a replaced replay are acked as duplicates, so they will not come.
+  if (known.atMs > replay.atMs || !mayRewind(source, known)) return undefined;
+  const write = rewoundForReplay(cursor, { sequence, source }, known, writeId);
+  return write && write.last < last ? { kind: 'rewind', write } : undefined;
 }
 
 /** A run ends the search for good, even if a command or a new epoch lowers `last` afterwards. */

@@ -28,7 +28,7 @@ import {
   isShortBackOff,
   streamLeaseRemainingMs,
 } from './decide.ts';
-import { rewoundInsteadOfRun, withSearchEnded } from './decide-replay.ts';
+import { replayStepBeforeRun, withSearchEnded } from './decide-replay.ts';
 import { confirmsRestore } from './decide-restore.ts';
 import { meetNewEpoch, unfinishedFormerNameOf, warnOfShortRetention } from './epochs.ts';
 import type { FifoLayer } from './options.ts';
@@ -191,17 +191,15 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
       switch (decision.kind) {
         case 'process': {
           const expected = current?.version ?? 'absent';
-          const rewound = current && rewoundInsteadOfRun(current.record, arrival, taking.runId);
-          if (rewound) {
-            const put = await settledPut(layer, key, rewound, expected, 'forever');
-            if (put.kind === 'applied')
-              return {
-                kind: 'early',
-                delta: place.seq - rewound.last,
-                hasPassed: true,
-                isHeld: false,
-              };
-            break;
+          const step =
+            current?.record.replay &&
+            replayStepBeforeRun(current, arrival, layer.directive?.().replay, taking.runId);
+          if (step?.kind === 'waiting') return step;
+          if (step) {
+            const put = await settledPut(layer, key, step.write, expected, 'forever');
+            if (put.kind === 'lost') break;
+            const delta = place.seq - step.write.last;
+            return { kind: 'early', delta, hasPassed: true, isHeld: false };
           }
           const { write } = decision;
           const mayFollowExpiry = arrival.source?.retentionDays && write.last < write.start;
@@ -347,7 +345,7 @@ export function createDrain(layer: FifoLayer, take: TakeTurn, run: RunStream): D
       if (!guard.mayContinue()) return continueLater(layer, guard, place, nack('inProgress'));
       const taken = await take(place, parked, guard.place.seq, { cursor, isParked: true });
       if (taken.kind === 'turn') return taken.turn;
-      if (taken.kind === 'renamed') return guard.verdict;
+      if (taken.kind === 'renamed' || taken.kind === 'waiting') return guard.verdict;
     }
   };
 

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { ack, nack } from '../../../src/shared/core/delivery.ts';
 import type { Stored } from '../../../src/shared/core/ports.ts';
+import type { Replay } from '../../../src/shared/directives/decide.ts';
 import { type Cursor, freshCursor } from '../../../src/shared/fifo/cursor.ts';
 import type { FifoHandler } from '../../../src/shared/fifo/fifo.ts';
 import { createReplayPreparation } from '../../../src/shared/replay/prepare.ts';
@@ -69,18 +70,21 @@ test('a stream is not rewound while a run holds it', async () => {
 });
 
 test('a worker that knows only an earlier replay does not rewind the stream again', async () => {
-  const later = { ...replay, atMs: replay.atMs + 20_000, last: 1, isFinal: true };
+  const later = { atMs: replay.atMs + 20_000, last: 1, isFinal: true };
   const { prepare, cursor } = await handledFour({ replay: later });
   await prepare(2);
   expect(await cursor()).toMatchObject({ last: 4, replay: later });
 });
 
-const withoutHold = { options: { holdMs: 0 } };
+const workerThatKnows = (known: Replay | undefined) => ({
+  options: { holdMs: 0 },
+  directive: () => ({ ...(known && { replay: known }) }),
+});
 
 test('a delivery that arrived before its worker knew of the replay rewinds the stream further', async () => {
   const { prepare, process, cursor } = await handledFour();
   const handler = recording();
-  const deliver = process(withoutHold)(handler);
+  const deliver = process(workerThatKnows(replay))(handler);
   await prepare(4);
   expect(await deliver(replayed(3), context())).toEqual(ack('parked'));
   expect([handler.runs, (await cursor())?.last]).toEqual([[], 1]);
@@ -97,7 +101,7 @@ test.each([
   async (_, find) => {
     const { prepare, process, store, parked } = await handledFour();
     const handler = recording();
-    const deliver = process(withoutHold)(handler);
+    const deliver = process(workerThatKnows(replay))(handler);
     await prepare(4);
     const place = { consumer: 'c', stream: 's', epoch: 100, seq: 3 };
     const times = { parkedAtMs: 0, dueAtMs: 0 };
@@ -114,7 +118,7 @@ test('a delivery that was parked while its stream was rewound keeps its parked c
   const { prepare, process, store, records, parked } = await handledFour({ last: 1, started: 1 });
   const handler = recording();
   const deliver = process({
-    ...withoutHold,
+    ...workerThatKnows(replay),
     async park(message) {
       const { record, version } = (await records.get('c~s')) as Stored<Cursor>;
       await records.put('c~s', { ...record, rev: 2, last: 4, started: 4 }, version, 'forever');
@@ -129,6 +133,34 @@ test('a delivery that was parked while its stream was rewound keeps its parked c
 test('the run of a message ends the search, so a cursor that is set back later is not rewound', async () => {
   const { prepare, process, cursor } = await handledFour();
   await prepare(3);
-  expect(await process()(recording())(replayed(2), context())).toEqual(ack('processed'));
+  expect(await process(workerThatKnows(replay))(recording())(replayed(2), context())).toEqual(
+    ack('processed'),
+  );
   expect(await cursor()).toMatchObject({ last: 2, replay: { isFinal: true } });
+});
+
+test.each([
+  ['no replay', undefined],
+  ['an earlier replay', { ...replay, atMs: replay.atMs - 1 }],
+])('a worker that knows %s parks the awaited message for five minutes', async (_, known) => {
+  const { prepare, process, system, cursor } = await handledFour();
+  const handler = recording();
+  const deliver = process(workerThatKnows(known))(handler);
+  await prepare(4);
+  expect(await deliver(replayed(3), context())).toEqual(ack('parked'));
+  await system.time.advance(299_000);
+  await deliver(replayed(1), context());
+  await deliver.sweep('s');
+  expect([handler.runs, (await cursor())?.last]).toEqual([[], 2]);
+  await system.time.advance(1_000);
+  await deliver.sweep('s');
+  expect(handler.runs).toEqual([3]);
+});
+
+test('a stream stops looking for the first message of a replay that was replaced', async () => {
+  const { prepare, process } = await handledFour();
+  await prepare(4);
+  const later = { fromMs: 4_500, atMs: 40_000, untilMs: 50_000 };
+  const deliver = process(workerThatKnows(later))(recording());
+  expect(await deliver(replayed(3), context())).toEqual(ack('processed'));
 });
