@@ -4,10 +4,12 @@ import type { Toolkit } from '../../src/connect/api.ts';
 import { manualTime } from '../../src/entry/emulator.ts';
 import { connections, recorder } from '../support/connected.ts';
 import { onPostgres } from '../support/database-under-test.ts';
+import { userData } from '../support/user-data.ts';
 
 const { connected, connectedAnew, emulator, environment } = connections({ time: manualTime() });
 
 type Text = { text(): string };
+type Keyed = { key: string; stream?: string };
 
 const [minute, hour, day] = [60_000, 3_600_000, 86_400_000];
 const pass = async (ptk: Toolkit, ms: number, steps = 1) => {
@@ -88,13 +90,41 @@ describe('replay', () => {
     return ptk;
   }
 
+  /**
+   * Replays while no worker runs, and leases the first messages, so that later messages overtake
+   * them. The emulator's `reorder` fault does not apply to a seek.
+   */
+  async function replayOutOfOrder(ptk: Toolkit, from: Date, overtaken: number) {
+    await ptk.subscriptions.replay('crm', { from });
+    const { PUBSUB_EMULATOR_HOST: host } = emulator().env;
+    const url = `http://${host}/v1/projects/${ptk.projectId}/subscriptions/crm:pull`;
+    const body = JSON.stringify({ maxMessages: overtaken });
+    const headers = { 'content-type': 'application/json' };
+    const pulled = await (await fetch(url, { method: 'POST', headers, body })).json();
+    expect(pulled).toHaveProperty('receivedMessages.length', overtaken);
+    // A replayed run is recognized by a record that is at least a millisecond newer than the replay.
+    await emulator().time.advance(1);
+  }
+
   test.each([false, true])(
     'handles the messages from a time on again, once and in order (transaction: %s)',
     async (transaction) => {
       const ptk = await retaining();
-      const { got, handle } = recorder();
-      for (const worker of [ptk, await connected()])
-        await worker.subscribe('crm', handle, { transaction } as never);
+      // A transaction's handler may run several times, so only its committed writes count.
+      const data = userData(ptk);
+      const effectsOf = async (name: string, within?: never) =>
+        ((await data.get(`effects/${name}`, within))?.keys ?? []) as string[];
+      const handle = async ({ key, stream }: Keyed, context: { transaction?: never }) => {
+        const name = stream ?? key;
+        const keys = [...(await effectsOf(name, context.transaction)), key];
+        await data.set(`effects/${name}`, { keys }, context.transaction);
+      };
+      const workers = [ptk, await connected()];
+      const subscribe = () =>
+        Promise.all(
+          workers.map((one) => one.subscribe('crm', handle as never, { transaction } as never)),
+        );
+      const running = await subscribe();
       await ptk.publish('orders', [...inStream('s', 's1'), { key: 'old', text: 'old' }]);
       await pass(ptk, 10_000);
       const from = now();
@@ -103,16 +133,17 @@ describe('replay', () => {
       for (const key of later) await ptk.publish('orders', inStream('s', key));
       await ptk.publish('orders', { key: 'new', text: 'new' });
       await pass(ptk, hour);
-      got.length = 0;
 
-      emulator().faults.add({ kind: 'reorder', probability: 0.7, delayMs: 5_000 });
-      emulator().faults.add({ kind: 'duplicate', probability: 0.5 });
-      await ptk.subscriptions.replay('crm', { from });
+      await Promise.all(running.map((one) => one.close()));
+      emulator().faults.add({ kind: 'redeliver-after-ack', probability: 0.5 });
+      await replayOutOfOrder(ptk, from, 4);
+      await subscribe();
       await pass(ptk, 1_000);
       await ptk.publish('orders', inStream('s', 's7'));
       await pass(ptk, 5 * minute, 5);
-      expect(got.filter((key) => key !== 'new')).toEqual([...later, 's7']);
-      expect([got.length, await ptk.deadLetters.count()]).toEqual([7, 0]);
+      expect(await effectsOf('s')).toEqual(['s1', ...later, ...later, 's7']);
+      expect([await effectsOf('old'), await effectsOf('new')]).toEqual([['old'], ['new', 'new']]);
+      expect(await ptk.deadLetters.count()).toBe(0);
     },
   );
 
@@ -130,7 +161,7 @@ describe('replay', () => {
   test('finds the first message of a stream behind a filter', async () => {
     const ptk = await retaining({ retainAckedMessages: true, filter: 'attributes.type = "a"' });
     const { got, handle } = recorder();
-    await ptk.subscribe('crm', handle);
+    const running = await ptk.subscribe('crm', handle);
     await pass(ptk, hour);
     const from = now();
     await pass(ptk, 1_000);
@@ -140,8 +171,9 @@ describe('replay', () => {
         attributes: { type },
       } as never);
     await pass(ptk, hour, 2);
-    emulator().faults.add({ kind: 'reorder', times: 2, delayMs: 5_000 });
-    await ptk.subscriptions.replay('crm', { from });
+    await running.close();
+    await replayOutOfOrder(ptk, from, 2);
+    await ptk.subscribe('crm', handle);
     await pass(ptk, 5 * minute, 5);
     expect(got.join(' ')).toBe('s0 s2 s4 s6 s0 s2 s4 s6');
   });
