@@ -102,8 +102,6 @@ describe('replay', () => {
     const headers = { 'content-type': 'application/json' };
     const pulled = await (await fetch(url, { method: 'POST', headers, body })).json();
     expect(pulled).toHaveProperty('receivedMessages.length', overtaken);
-    // A replayed run is recognized by a record that is at least a millisecond newer than the replay.
-    await emulator().time.advance(1);
   }
 
   test.each([false, true])(
@@ -146,6 +144,24 @@ describe('replay', () => {
       expect(await ptk.deadLetters.count()).toBe(0);
     },
   );
+
+  test('runs a message once per replay, even if the clock stands still', async () => {
+    const ptk = await retaining();
+    const { got, handle } = recorder();
+    await ptk.subscribe('crm', handle);
+    const from = now();
+    await pass(ptk, 1_000);
+    await ptk.publish('orders', { key: 'a', text: 'a' });
+    await ptk.settled();
+    for (const runs of [2, 3]) {
+      await ptk.subscriptions.replay('crm', { from });
+      await ptk.settled();
+      expect(got).toHaveLength(runs);
+      await ptk.pubsub.subscription('crm').seek(from);
+      await ptk.settled();
+      expect(got).toHaveLength(runs);
+    }
+  });
 
   test('keeps a backlog that is older than the replay', async () => {
     const ptk = await retaining();

@@ -83,6 +83,8 @@ export type Stored<R> = {
   readonly record: R;
   readonly version: Version;
   readonly writtenAtMs: number;
+  /** `writtenAtMs` with microseconds, if the store has them. */
+  readonly preciseWrittenAtMs?: number;
   readonly nowMs: number;
 };
 

@@ -1,4 +1,4 @@
-import type { DocumentSnapshot, Firestore, WriteBatch } from '@google-cloud/firestore';
+import type { DocumentSnapshot, Firestore, Timestamp, WriteBatch } from '@google-cloud/firestore';
 import { ToolkitError } from '../core/errors.ts';
 import type { Message } from '../core/message.ts';
 import type { Clock, RecordStore, Revised, Stored } from '../core/ports.ts';
@@ -101,6 +101,10 @@ export function checkedRecord<R extends Revised>(path: string, stored: Stored<R>
   );
 }
 
+/** With microseconds, which order the writes of one millisecond. */
+export const preciseMs = ({ seconds, nanoseconds }: Timestamp): number =>
+  seconds * 1_000 + nanoseconds / 1e6;
+
 /** A document as a stored record, with the store's own clock. */
 export function storedOf<R>(snapshot: DocumentSnapshot): Stored<R> | undefined {
   const fields = snapshot.data();
@@ -109,6 +113,7 @@ export function storedOf<R>(snapshot: DocumentSnapshot): Stored<R> | undefined {
     record: fromWire<R>(fields, (value) => (isTimestamp(value) ? value.toMillis() : undefined)),
     version: versionSeen(snapshot.ref.firestore, snapshot.updateTime),
     writtenAtMs: snapshot.updateTime.toMillis(),
+    preciseWrittenAtMs: preciseMs(snapshot.updateTime),
     nowMs: snapshot.readTime.toMillis(),
   };
 }

@@ -1,10 +1,4 @@
-import type {
-  DocumentSnapshot,
-  Firestore,
-  Query,
-  Timestamp,
-  Transaction,
-} from '@google-cloud/firestore';
+import type { DocumentSnapshot, Firestore, Query, Transaction } from '@google-cloud/firestore';
 import { ToolkitError } from '../core/errors.ts';
 import { attribute, encodeName, keyHashOf, shardOf } from '../core/message.ts';
 import type { Clock } from '../core/ports.ts';
@@ -33,7 +27,14 @@ import { createContention } from './contention.ts';
 import { watchingField } from './due-order.ts';
 import { unlessConflict, withStoreErrors } from './errors.ts';
 import { withWorkarounds } from './internals.ts';
-import { attributesOf, fieldsOf, recordsIn, storedAttributes, storedOf } from './records.ts';
+import {
+  attributesOf,
+  fieldsOf,
+  preciseMs,
+  recordsIn,
+  storedAttributes,
+  storedOf,
+} from './records.ts';
 import { sharedCallsOf, slowWriteMs } from './shared-calls.ts';
 import { instantOfCommit, streamClockOf } from './store-clock.ts';
 import { committed, unchangedSince } from './versions.ts';
@@ -81,10 +82,6 @@ export const entriesOfEpoch = (outbox: Query, stream: string, epoch: number): Qu
     .where('epoch', '==', epoch);
 
 export const rejectedEntries = (outbox: Query): Query => outbox.where('nextAttemptAt', '==', null);
-
-/** With microseconds, which order the writes of one millisecond. */
-const preciseMs = ({ seconds, nanoseconds }: Timestamp): number =>
-  seconds * 1_000 + nanoseconds / 1e6;
 
 /**
  * Stores stream counters in the collection `ptk-streams` and outbox entries in `ptk-outbox`, both

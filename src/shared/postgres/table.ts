@@ -234,6 +234,7 @@ export function storedOfRow<R>(found: Found<R> | undefined): Stored<R> | undefin
       record: found.record,
       version: found.version,
       writtenAtMs: found.writtenAtMs,
+      preciseWrittenAtMs: found.preciseMs.writtenAtMs,
       nowMs: found.nowMs,
     }
   );

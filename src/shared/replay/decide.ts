@@ -26,6 +26,10 @@ export function replayRefusalOf(
     : undefined;
 }
 
+/** In an emulator's manual time, a run, a replay and the replayed run can share a millisecond. */
+const isWrittenAfter = ({ writtenAtMs, preciseWrittenAtMs }: Stored<unknown>, atMs: number) =>
+  preciseWrittenAtMs === undefined ? writtenAtMs >= atMs : preciseWrittenAtMs > atMs;
+
 /**
  * The write that lets a replayed message without a stream run again. The record of that run is newer
  * than the replay, so further copies are duplicates.
@@ -37,7 +41,7 @@ export function reopenedForReplay(
   runId: string,
 ): DedupRecord | undefined {
   // Protection: a replay runs a message once.
-  if (!current || current.writtenAtMs >= atMs) return undefined;
+  if (!current || isWrittenAfter(current, atMs)) return undefined;
   const { record } = current;
   const isFinished = record.state === 'done' || (record.state === 'failed' && record.givenUp);
   if (!isFinished || formatFault(record) !== undefined || !isSameContent(record, content))
