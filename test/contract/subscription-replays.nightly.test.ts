@@ -2,28 +2,58 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../src/connect/connect.ts';
 import { startEmulator } from '../../src/entry/emulator.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
+import { overrideSystemClock, patientSystem } from '../support/patient-system.ts';
 
-test('a replay fails if a later replay replaces it before it returns', async () => {
-  const requested = Promise.withResolvers<void>();
-  const info = vi.fn((_, text) => text.startsWith('replay requested') && requested.resolve());
-  // Only in production mode, and in real time, does a replay wait before its seek.
+const seekWaitMs = 15_000;
+
+/** Only in production mode does a replay wait before its seek. The test decides when a wait ends. */
+async function withHeldSeeks() {
   const emulator = await startEmulator({ production: true });
   onTestFinished(() => emulator.close());
-  const ptk = await connect({
-    projectId: 'shop',
-    emulator,
-    create: true,
-    log: { ...silentLog, info },
+  const hold = vi.fn<(endWait: () => void) => void>();
+  overrideSystemClock({
+    after(delayMs, run) {
+      if (delayMs !== seekWaitMs) return patientSystem.clock.after(delayMs, run);
+      hold(run);
+      return () => {};
+    },
   });
+  const log = { ...silentLog, warn: vi.fn() };
+  const ptk = await connect({ projectId: 'shop', emulator, create: true, log });
   onTestFinished(() => ptk.close());
   await ptk.pubsub.createTopic('orders');
   await ptk.pubsub.createSubscription('orders', 'crm', { retainAckedMessages: true });
-  const replay = (agoMs: number) =>
-    ptk.subscriptions.replay('crm', { from: Date.now() - agoMs }).then(
-      () => 'replayed',
-      ({ code }) => code,
-    );
-  const first = replay(3_600_000);
-  await requested.promise;
-  expect(await Promise.all([first, replay(60_000)])).toEqual(['IN_PROGRESS', 'replayed']);
+
+  /** Resolves once the replay is stored, to a function that lets the replay finish. */
+  const requestReplay = (agoMs: number) =>
+    new Promise<() => Promise<void>>((resolve, reject) => {
+      const result = ptk.subscriptions.replay('crm', { from: Date.now() - agoMs });
+      result.catch(reject);
+      hold.mockImplementationOnce((endWait) =>
+        resolve(() => {
+          endWait();
+          return result;
+        }),
+      );
+    });
+  return { ptk, log, requestReplay };
+}
+
+const unchecked = expect.stringContaining('another replay may have replaced this replay');
+
+test('a replay fails if a later replay replaces it before it returns', async () => {
+  const { log, requestReplay } = await withHeldSeeks();
+  const finishFirst = await requestReplay(3_600_000);
+  const finishSecond = await requestReplay(60_000);
+  await expect(finishFirst()).rejects.toMatchObject({ code: 'IN_PROGRESS' });
+  await finishSecond();
+  expect(log.warn).not.toHaveBeenCalledWith({ subscription: 'crm' }, unchecked);
+});
+
+test('a replay warns if it cannot check for a later replay', async () => {
+  const { ptk, log, requestReplay } = await withHeldSeeks();
+  const finish = await requestReplay(60_000);
+  vi.spyOn(ptk.firestore, 'getAll').mockRejectedValue(new Error('unavailable'));
+  await finish();
+  expect(log.warn).toHaveBeenCalledWith({ subscription: 'crm' }, unchecked);
 });

@@ -943,7 +943,7 @@ Exit code 0: done, or a preview; 1: it refused, or records were left; 2: it coul
       replay: subscriptionVerb(
         'handles the messages from a time on again, once each and in order',
         ['from', 'dry-run'],
-        'The topic or the subscription must retain acked messages, and you need roles/pubsub.editor. It seeks the subscription after 15 seconds; if it is interrupted before then, run it again. Each run is a new replay.',
+        'The topic or the subscription must retain acked messages, and you need roles/pubsub.editor. It seeks the subscription after 15 seconds; if it is interrupted before then, run it again with the same --from time, or streams can stall. Each run is a new replay.',
         ['pubsub-toolkit subscriptions replay crm --from 2026-01-31T09:30:00Z', 'after a bug fix'],
       ),
     },

@@ -213,6 +213,10 @@ export function createSubscriptionCommands<Transaction>(
       // Even a replaced replay must seek, because streams may already wait for its messages.
       await context.directives.read();
       checkNotReplaced(context.directives.of(name), replay);
+      if (context.directives.hasFailed())
+        warnings.push(
+          'the database could not be read after the seek, so another replay may have replaced this replay; if another was requested meanwhile, run this replay again when the other has ended',
+        );
       return { subscription: name, isChanged: true, warnings };
     },
   };
