@@ -24,7 +24,7 @@ function findingOf(first: Problem, all: readonly Problem[], subscription: string
       isUnseen
         ? 'Their publisher uses another database; run doctor there. If this database was restored, seek the subscription to before the backup.'
         : 'Check the backlog of the subscription and its dead-letter topic.',
-      'Skip the messages only if they expired, or the subscription was purged or recreated. A skipped message that still arrives becomes a dead letter.',
+      'Skip the messages only if they expired or are older than the subscription, or the subscription was purged or recreated. A skipped message that still arrives becomes a dead letter.',
     ],
     command: isUnseen ? inspectionOf(first) : skip,
     otherCommands: [

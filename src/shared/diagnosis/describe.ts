@@ -249,7 +249,7 @@ const texts: Readonly<
   ],
   'publisher-unseen': (_, subject) => [
     `${subject} is missing, and the publisher’s outbox cannot be seen from this database.`,
-    'It may be delayed or unpublished at the publisher, be in the backlog or the dead-letter topic of the subscription, or have expired. Run doctor on the publisher’s database.',
+    'It may be delayed or unpublished at the publisher, be in the backlog or the dead-letter topic of the subscription, be older than the subscription, or have expired. Run doctor on the publisher’s database.',
     seeking,
     lastResort,
   ],
