@@ -50,6 +50,10 @@ function follow(world: World, { consumer, stream, key, diagnosis }: Problem): vo
   else give(world, { ...command, action: 'retry' });
 }
 
+/** A delayed message is expected until it is due, and then until it is released. */
+const expectedUntilMs = ({ item, publications }: Numbering): number =>
+  Math.max(item.dueMs ?? 0, item.change?.toMs ?? 0, ...publications.map(({ atMs }) => atMs));
+
 /**
  * Whether a message predates a new subscription, which cannot tell it from a delayed message of the
  * same stream that was still expected (protocol 4.13).
@@ -64,7 +68,7 @@ function isHiddenByDelay({ seen }: World, awaited: Numbering, { name, late }: Su
   );
   return (
     delayed.some((one) => one.seq >= seq && one.atMs < (seen.subscribedAtMs.get(name) ?? 0)) &&
-    delayed.some(({ item }) => Math.max(item.dueMs ?? 0, item.change?.toMs ?? 0) > createdAtMs)
+    delayed.some((one) => expectedUntilMs(one) > createdAtMs)
   );
 }
 
