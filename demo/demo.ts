@@ -5,13 +5,14 @@ import { pubsubPublisher } from '../src/shared/google/pubsub.ts';
 import { checkEffects } from './check.ts';
 import { readDeliveries } from './input.ts';
 import { demoDatabase } from './open-database.ts';
+import { trackProgress } from './progress.ts';
 import { publishAll } from './publish.ts';
 import { type DemoResult, progressBar, table } from './report.ts';
 import { prepare } from './resources.ts';
 import { projectId, type Stack, type StackOptions, startStack, topics } from './stack.ts';
 import { unrulyPublisher } from './unruly-publisher.ts';
 
-/** The demo gives up when no new effect has come for so long; Google's emulators are slow. */
+/** The demo gives up after this long without progress; Google's emulators are slow. */
 const giveUpAfterMs = { embedded: 90_000, official: 300_000 };
 const pollMs = 200;
 const scheduleEveryMs = 2_000;
@@ -103,7 +104,7 @@ async function pushThrough(
   const cutAt = options.chaos > 0 ? Math.floor(deliveries.length * 0.6) : Number.POSITIVE_INFINITY;
   let killed = 0;
   let cut: number | undefined;
-  let progress = { done: 0, atMs: performance.now() };
+  const stalledMs = trackProgress(deliveries.length);
   /** Doubled effects may make up the count while messages still wait for the relay or the sweep. */
   const hasEveryKey = async () =>
     new Set((await db.effects()).map(({ key }) => key)).size >= deliveries.length;
@@ -117,14 +118,9 @@ async function pushThrough(
     }
     if (done >= cutAt) cut ??= await db.cutConnections?.();
     if (done >= deliveries.length && (await stack.idle()) && (await hasEveryKey())) break;
-    // Bounded, so that effects that keep doubling do not count as progress for ever.
-    if (done > progress.done && progress.done < deliveries.length)
-      progress = { done, atMs: performance.now() };
-    if (
-      performance.now() - progress.atMs >
-      giveUpAfterMs[options.official ? 'official' : 'embedded']
-    )
-      break;
+    const backlog = await stack.emulators.backlog();
+    const limitMs = giveUpAfterMs[options.official ? 'official' : 'embedded'];
+    if (stalledMs({ effects: done, backlog, nowMs: performance.now() }) > limitMs) break;
     await new Promise((resolve) => setTimeout(resolve, pollMs));
   }
   stopSchedule();
