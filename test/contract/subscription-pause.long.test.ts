@@ -4,7 +4,7 @@ import { runCli } from '../../src/cli/program.ts';
 import type { Toolkit } from '../../src/connect/api.ts';
 import { manualTime } from '../../src/entry/emulator.ts';
 import { connections, recorder } from '../support/connected.ts';
-import { post } from '../support/deployables.ts';
+import { post, pushBody } from '../support/deployables.ts';
 import { served } from '../support/pushes.ts';
 
 const { connected, connectedAnew, emulator, environment, waitingKeys } = connections({
@@ -109,6 +109,25 @@ test('a receiver that gets only ticks after a pause runs its stored messages', a
   expect(got).toEqual([]);
   await operator.subscriptions.resume('crm');
   expect([await worker.tick(), got]).toMatchObject([{ retries: 1 }, ['x']]);
+});
+
+test('a stream command in an idle receiver starts no handler during a pause', async () => {
+  const operator = await connectedAnew();
+  await createWithPolicy(operator);
+  const { got, handle } = recorder();
+  const worker = await connected();
+  const { listener } = await worker.receive('crm', handle, { token: 'platform' });
+  const attributes = { 'ptk-key': 'b', 'ptk-stream': 's', 'ptk-epoch': '1', 'ptk-seq': '2' };
+  expect(await post(await served(listener), pushBody(attributes))).toBe(204);
+  await operator.subscriptions.pause('crm');
+  // The receiver's copy of the pause is outdated, and no push makes it read the pause.
+  await emulator().time.advance(10_000);
+  await worker.streams.skip('crm', 's', 1);
+  expect(got).toEqual([]);
+  await operator.subscriptions.resume('crm');
+  await worker.tick();
+  await pass(worker, 2 * minute);
+  expect(got).toEqual(['x']);
 });
 
 test('a stream continues past a message that was erased while a pause held it', async () => {

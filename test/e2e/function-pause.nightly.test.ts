@@ -39,3 +39,19 @@ describe.each([
     expect([waitingKeys('dead'), await ptk.deadLetters.count()]).toEqual([[], 0]);
   });
 });
+
+test('the first sweep after a pause runs the stored messages of a function without a queue', async () => {
+  const { ptk, keys, sweep } = await deployed(
+    'fifo',
+    () => 200,
+    { TASK_QUEUES: '' },
+    { maxDeliveryAttempts: 5, beforeStart: (operator) => operator.subscriptions.pause('billing') },
+  );
+  await ptk.publish('orders', { key: 'a', text: 'a', stream: 's' });
+  await expect.poll(() => waitingKeys('billing')).toEqual([]);
+  await sweep();
+  expect(keys()).toEqual([]);
+  await ptk.subscriptions.resume('billing');
+  await sweep();
+  expect(keys()).toEqual(['a']);
+});
