@@ -4,6 +4,7 @@ import type { Toolkit } from '../../src/connect/api.ts';
 import { manualTime } from '../../src/entry/emulator.ts';
 import { connections, recorder } from '../support/connected.ts';
 import { onPostgres } from '../support/database-under-test.ts';
+import { served } from '../support/pushes.ts';
 import { userData } from '../support/user-data.ts';
 
 const { connected, connectedAnew, emulator, environment } = connections({ time: manualTime() });
@@ -162,6 +163,40 @@ describe('replay', () => {
       expect(got).toHaveLength(runs);
     }
   });
+
+  test('reaches a busy push receiver of another connection', async () => {
+    let listener: Parameters<typeof served>[0] = () => {};
+    const pushEndpoint = await served((...call) => listener(...call));
+    const ptk = await retaining({ retainAckedMessages: true, pushConfig: { pushEndpoint } });
+    const { got, handle } = recorder();
+    ({ listener } = await (await connected()).receive('crm', handle, { token: 'platform' }));
+    const from = now();
+    await pass(ptk, 1_000);
+    await ptk.publish('orders', [...inStream('s', 's1', 's2'), { key: 'a', text: 'a' }]);
+    await ptk.settled();
+    await ptk.subscriptions.replay('crm', { from });
+    await ptk.publish('orders', inStream('s', 's3'));
+    await pass(ptk, minute, 2);
+    expect(got.filter((key) => key !== 'a')).toEqual(['s1', 's2', 's1', 's2', 's3']);
+    expect(got.filter((key) => key === 'a')).toHaveLength(2);
+  });
+
+  if (onPostgres)
+    test('asks for time to advance if Postgres cannot order the writes of this millisecond', async () => {
+      const ptk = await retaining();
+      const { got, handle } = recorder();
+      await ptk.subscribe('crm', handle);
+      const from = now();
+      await pass(ptk, 1_000);
+      await ptk.publish('orders', inStream('s', 's1'));
+      await ptk.settled();
+      for (let read = 0; read < 1_000; read++) await ptk.streams.status('crm', 's');
+      await expect(ptk.subscriptions.replay('crm', { from })).rejects.toThrow('time.advance(1)');
+      await emulator().time.advance(1);
+      await ptk.subscriptions.replay('crm', { from });
+      await ptk.settled();
+      expect(got).toEqual(['s1', 's1']);
+    });
 
   test('keeps a backlog that is older than the replay', async () => {
     const ptk = await retaining();

@@ -6,7 +6,7 @@ import { overrideSystemClock, patientSystem } from '../support/patient-system.ts
 
 const seekWaitMs = 15_000;
 
-/** Only in production mode does a replay wait before its seek. The test decides when a wait ends. */
+/** In production mode, a replay waits before its seek. The test decides when a wait ends. */
 async function withHeldSeeks() {
   const emulator = await startEmulator({ production: true });
   onTestFinished(() => emulator.close());
@@ -20,7 +20,10 @@ async function withHeldSeeks() {
   });
   const log = { ...silentLog, warn: vi.fn() };
   const ptk = await connect({ projectId: 'shop', emulator, create: true, log });
-  onTestFinished(() => ptk.close());
+  onTestFinished(() => {
+    for (const [endWait] of hold.mock.calls) endWait();
+    return ptk.close();
+  });
   await ptk.pubsub.createTopic('orders');
   await ptk.pubsub.createSubscription('orders', 'crm', { retainAckedMessages: true });
 

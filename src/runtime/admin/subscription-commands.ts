@@ -12,7 +12,7 @@ import {
 } from '../../shared/directives/decide.ts';
 import { changeDirective } from '../../shared/directives/store.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
-import { replayRefusalOf, seekMarginMs } from '../../shared/replay/decide.ts';
+import { replayRefusalOf, replayWaitsOf, seekMarginMs } from '../../shared/replay/decide.ts';
 import { factsOf } from '../../shared/transports/subscription.ts';
 import { takesProductionPaths } from '../config/emulation.ts';
 import type { RunningSubscription } from '../consume/subscription.ts';
@@ -31,8 +31,8 @@ export type SubscriptionChange = {
 type DryRun = { readonly dryRun?: boolean | undefined };
 
 const storeTimeoutMs = fifoOptions.storeTimeoutMs.default;
-/** Covers the messages that were being published while the last worker learnt of a replay. */
-const publishMarginMs = 5_000;
+/** An operator's clock may be this far ahead. */
+const clockMarginMs = 5_000;
 /** Longer than any postponement of a stream that waits for a missing message. */
 const postponedMs = 3_600_000;
 const streamsAtOnce = 50;
@@ -106,9 +106,26 @@ export function createSubscriptionCommands<Transaction>(
 
   /** @throws INVALID_SETTINGS */
   const checkPast = (what: string, atMs: number, nowMs: number): void => {
-    if (atMs > Math.max(nowMs, clock.nowMs()) + publishMarginMs)
+    if (atMs > Math.max(nowMs, clock.nowMs()) + clockMarginMs)
       throw invalid(
         `${what} is ${new Date(atMs).toISOString()}, which is in the future; the database's time is ${new Date(nowMs).toISOString()}`,
+      );
+  };
+
+  /**
+   * In manual time, Postgres orders the statements of a millisecond by microseconds. Once those are
+   * used up, a replayed run cannot be told from an earlier run.
+   * @throws INVALID_SETTINGS
+   */
+  const checkOrdersWrites = (name: string, atMs: number): void => {
+    const isManual = context.emulator !== undefined && 'advance' in context.emulator.time;
+    if (
+      isManual &&
+      context.config.database === 'postgres' &&
+      Math.round((atMs % 1) * 1_000) === 999
+    )
+      throw invalid(
+        `${name} cannot be replayed yet: Postgres has used all 1,000 timestamps of this millisecond of manual time; call time.advance(1) first`,
       );
   };
 
@@ -195,12 +212,14 @@ export function createSubscriptionCommands<Transaction>(
           error,
         );
       });
-      const waitMs = context.emulator && !takesProductionPaths(context) ? 0 : effectiveWithinMs;
+      const isEmbedded = context.emulator !== undefined && !takesProductionPaths(context);
+      const { knownAfterMs, seekAfterMs } = replayWaitsOf(isEmbedded, facts.isPush);
       const atMs = await storeNowMs();
-      const replay = { fromMs, atMs, untilMs: Math.max(atMs, clock.nowMs()) + waitMs };
+      checkOrdersWrites(name, atMs);
+      const replay = { fromMs, atMs, untilMs: Math.max(atMs, clock.nowMs()) + knownAfterMs };
       await change(name, (directive) => withReplay(directive, replay));
       log.info({ subscription: name, fromMs }, 'replay requested by an operator');
-      if (waitMs > 0) await pause(clock, waitMs + publishMarginMs);
+      if (seekAfterMs > 0) await pause(clock, seekAfterMs);
       await broker
         .seek(subscription, Math.min(fromMs, backlogMs ?? fromMs) - seekMarginMs)
         .catch((error: unknown) => {
