@@ -575,7 +575,8 @@ export type Toolkit<Transaction = FirestoreTransaction> = {
     ): Promise<void>;
     /**
      * Handles the messages `from` a time on again, once each and in order. Pub/Sub must retain them.
-     * It takes 15 seconds.
+     * It takes 15 seconds. On an embedded emulator, in the default mode or in manual time, it waits
+     * only for a push subscription, for five seconds of real time.
      */
     replay(subscription: string, how: { readonly from: Date | string | number }): Promise<void>;
   };
