@@ -105,8 +105,10 @@ export async function performRemoval(
     case 'removeInUse': {
       await retired.started;
       const lost = watchLosses(world, consumer);
-      const { isRefused } = await remove(false);
-      removal.inUse.push({ isRefused, lost: lost() });
+      const hasRecords = documentsOf(world, consumer).length > 0;
+      const { isRefused, deleted } = await remove(false);
+      // A worker that has stored nothing yet is invisible to the command, and has nothing to lose.
+      if (hasRecords || deleted > 0) removal.inUse.push({ isRefused, lost: lost() });
       break;
     }
     case 'retire':
