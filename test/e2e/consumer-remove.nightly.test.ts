@@ -1,6 +1,7 @@
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import type { Finding } from '../../src/cli/doctor/facts.ts';
 import { deadLetter, retry } from '../../src/entry/index.ts';
+import * as consumerUse from '../../src/shared/erase/consumer-use.ts';
 import { placesWith, rawRecordsOf, recordsWith } from '../support/raw-database.ts';
 import { control, day, failing, large, marked, secret } from './erase-stage.ts';
 import { minute, openStage, type Stage } from './incident-stage.ts';
@@ -90,6 +91,45 @@ test.each([
   expect(await rawRecordsOf(ptk)).toEqual(before);
   expect((await stage.cli('consumer', 'remove', 'retired', '--yes', '--force')).code).toBe(0);
   expect(await placesWith(ptk, secret)).toEqual([]);
+});
+
+test('a worker that starts after the check for use keeps its messages', async () => {
+  const stage = await openStage(minute);
+  const ptk = await stage.start();
+  await ptk.publish('orders', { key: 'before', text: 'before' });
+  const handled: string[] = [];
+  stage.provider.isDown = true;
+  let stored: unknown;
+  const { readConsumerUse } = consumerUse;
+  const check = vi.spyOn(consumerUse, 'readConsumerUse');
+  onTestFinished(() => check.mockRestore());
+  check.mockImplementationOnce(async (...call) => {
+    const unused = await readConsumerUse(...call);
+    await stage.catchUp();
+    await ptk.subscribe(
+      'legacy',
+      ({ key }) => (stage.provider.isDown ? retry({ delayMs: day }) : void handled.push(key)),
+      { topic: 'orders', consumer: 'crm' },
+    );
+    await ptk.publish('orders', [
+      { key: 'plain', text: large(secret) },
+      ...['first', 'second'].map((key) => ({ key, text: key, stream: 'account' })),
+    ]);
+    await ptk.settled();
+    stored = await rawRecordsOf(ptk);
+    return unused;
+  });
+
+  const { code, text } = await stage.cli('consumer', 'remove', 'crm', '--yes');
+  expect([code, text]).toEqual([1, expect.stringContaining('used while this command ran')]);
+  expect(await rawRecordsOf(ptk)).toEqual(stored);
+  expect((await stage.json('consumer', 'remove', 'crm', '--yes')).consumerRemove).toMatchObject({
+    isRefused: true,
+  });
+  stage.provider.isDown = false;
+  await stage.advance(day + minute);
+  await ptk.settled();
+  expect(handled.toSorted()).toEqual(['first', 'plain', 'second']);
 });
 
 test('a renamed subscription of the same consumer is not reported as retired', async () => {

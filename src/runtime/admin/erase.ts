@@ -2,8 +2,8 @@ import type { PubSub } from '@google-cloud/pubsub';
 import { textOf } from '../../shared/core/errors.ts';
 import { isNotFound } from '../../shared/core/not-found.ts';
 import { withTimeout } from '../../shared/core/time.ts';
-import type { ConsumerParts } from '../../shared/erase/consumer-use.ts';
 import type { EraseParts } from '../../shared/erase/erase.ts';
+import type { ConsumerRemovalParts } from '../../shared/erase/remove-consumer.ts';
 import type { RunningSubscription } from '../consume/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { RuntimeDelays } from '../delays/delays.ts';
@@ -20,8 +20,9 @@ const lookUpMs = 30_000;
 /** The dependencies of `eraseMessages` and `removeConsumer`. @throws STORE_UNAVAILABLE */
 export async function removalPartsOf<Transaction>(
   runtime: Parts<Transaction>,
-): Promise<EraseParts & ConsumerParts> {
+): Promise<EraseParts & ConsumerRemovalParts> {
   const { system, log, broker, publisher, resources, config } = runtime;
+  const startedAtMs = system.clock.monotonicMs();
   const [store, registry] = await Promise.all([runtime.store(), runtime.registry()]);
 
   const readFilters = async (topic: string): Promise<string[]> => {
@@ -37,6 +38,7 @@ export async function removalPartsOf<Transaction>(
     system,
     log,
     publisher,
+    startedAtMs,
     registered: registry.subscriptions,
     projectId: config.projectId,
     isDeleted: resources.isDeleted,

@@ -1,5 +1,6 @@
 import { fullSubscriptionName } from '../core/message.ts';
 import { shortName } from '../core/names.ts';
+import type { Stored } from '../core/ports.ts';
 import { type OwnerFacts, recordedIn } from '../diagnosis/decide-unowned.ts';
 
 /** The full names of all subscriptions that a consumer is known to have had. */
@@ -62,3 +63,9 @@ export function obstaclesOf(
     ),
   ];
 }
+
+export type WriteTimes = Pick<Stored<unknown>, 'writtenAtMs' | 'nowMs'>;
+
+/** Compares two durations, so the clocks of the database and of this process may differ. */
+export const isWrittenWithin = ({ writtenAtMs, nowMs }: WriteTimes, elapsedMs: number): boolean =>
+  nowMs - writtenAtMs < elapsedMs;

@@ -17,6 +17,8 @@ type PayloadChoice = {
   hasLetter(letter: DeadLetterRecord): boolean;
   hasCopy(id: string, head: PayloadHead): boolean;
   hasDelayed?: ((head: PayloadHead) => boolean) | undefined;
+  /** May replace the deletion of a chosen payload with a reason for leaving it. */
+  guard?(payload: ListedPayload, remove: Plan): Plan;
 };
 
 const pageSize = 200;
@@ -65,8 +67,11 @@ export async function removePayloads(
     const head: PayloadHead = Object(tryParseJson(line));
     return kind === 'copy' ? choice.hasCopy(recordId, head) : Boolean(choice.hasDelayed?.(head));
   };
-  const planOf = async (one: ListedPayload): Promise<Plan> =>
-    (await isChosen(one)) ? () => payloads.remove(one.id, one.version) : undefined;
+  const planOf = async (one: ListedPayload): Promise<Plan> => {
+    if (!(await isChosen(one))) return undefined;
+    const remove = () => payloads.remove(one.id, one.version);
+    return choice.guard ? choice.guard(one, remove) : remove;
+  };
 
   for (let page = await payloads.list(pageSize); page.length > 0; ) {
     await pass.page('payloads', page, planOf);

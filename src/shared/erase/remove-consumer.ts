@@ -13,10 +13,16 @@ import type { Listed, ListedRecords } from '../fifo/stream-records.ts';
 import { copyIdOf } from '../retries/decide.ts';
 import { registrationIn } from '../services/decide.ts';
 import { type ConsumerParts, readConsumerUse } from './consumer-use.ts';
-import { type Obstacle, withOtherConsumer } from './decide-retired.ts';
+import {
+  isWrittenWithin,
+  type Obstacle,
+  type WriteTimes,
+  withOtherConsumer,
+} from './decide-retired.ts';
 import {
   callTimeoutMs,
   type Place,
+  type Plan,
   type Removal,
   type RemovalParts,
   timed,
@@ -30,6 +36,14 @@ export type ConsumerRemoval = Removal & {
   readonly isRefused: boolean;
 };
 
+export type ConsumerRemovalParts = RemovalParts &
+  ConsumerParts & {
+    /** The monotonic time before `registered` was read. */
+    readonly startedAtMs: number;
+  };
+
+const usedMeanwhile = { left: 'the consumer was used while this command ran' } as const;
+
 const unreadReason = (subscription: string) =>
   `Pub/Sub did not answer whether the subscription ${quoted(subscription)} exists, so its pause or replay was kept`;
 
@@ -39,7 +53,7 @@ const unreadReason = (subscription: string) =>
  * @throws INVALID_SETTINGS, STORE_UNAVAILABLE, RECORD_UNREADABLE
  */
 export async function removeConsumer(
-  parts: RemovalParts & ConsumerParts,
+  parts: ConsumerRemovalParts,
   consumer: string,
   { isPreview, force = false }: { readonly isPreview: boolean; readonly force?: boolean },
 ): Promise<ConsumerRemoval> {
@@ -58,6 +72,15 @@ export async function removeConsumer(
   );
   const leftBehind = new Set<string>();
 
+  // A worker can start after the check above. Its first record ends the removal.
+  const stopsOnUse = !force && !isPreview && !isRefused;
+  let isUsed = false;
+  const unlessUsed = (stored: WriteTimes, change: Plan): Plan => {
+    const elapsedMs = system.clock.monotonicMs() - parts.startedAtMs;
+    isUsed ||= stopsOnUse && isWrittenWithin(stored, elapsedMs);
+    return isUsed ? usedMeanwhile : change;
+  };
+
   /** The payload goes first: without the record, nothing says whose it is. */
   const removeBody = async (message: StoredMessage | null) =>
     message?.payload && timed(parts, scans.payloads).remove(message.payload.id);
@@ -74,7 +97,8 @@ export async function removeConsumer(
         await before?.(record);
         return timed(parts, records).remove(id, version);
       };
-      const planOf = (listed: Listed<R>) => (isChosen(listed) ? () => remove(listed) : undefined);
+      const planOf = (listed: Listed<R>) =>
+        isChosen(listed) ? unlessUsed(listed, () => remove(listed)) : undefined;
       return pass.each(place, records, planOf, prefix);
     };
     // Protection: a removal leaves the messages of other consumers.
@@ -89,11 +113,11 @@ export async function removeConsumer(
       if (!isOwn(listed) || (record.topic && record.state === 'closed')) return undefined;
       const write = closed({ ...record, rev: record.rev + 1, opId: system.randomId() });
       const letters = { store: store.deadLetters, system, storeTimeoutMs: callTimeoutMs };
-      return async () => {
+      return unlessUsed(listed, async () => {
         await timed(parts, scans.payloads).remove(`dead-${id}`);
         if (!record.topic) return timed(parts, scans.deadLetters).remove(id, version);
         return (await settledPut(letters, id, write, version, write.keepMs)).kind === 'applied';
-      };
+      });
     });
     await removeAll('dedup', scans.dedup, `${scope}~`, undefined, (record) => {
       for (const id of retryPayloadsOf(record, consumer, names)) leftBehind.add(id);
@@ -103,9 +127,11 @@ export async function removeConsumer(
       hasLetter: (letter) => letter.consumer === consumer,
       hasCopy: (id, { messageId = '', subscription = '' }) =>
         id === copyIdOf({ consumer, subscription: shortName(subscription) }, { messageId }),
+      guard: unlessUsed,
     });
     // Protection: a removal leaves the cursors of a consumer with a longer name.
     await removeAll('cursors', store.streamRecords.cursors, `${scope}~`);
+    if (isUsed) return;
     // A pause would otherwise apply to a later subscription of the same name.
     const directives = { store: store.relayLeases, system, storeTimeoutMs: callTimeoutMs };
     const directed = directivesIn((await settledGet(directives, directivesKey))?.record);
