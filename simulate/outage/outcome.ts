@@ -30,7 +30,11 @@ export type Command = {
 /** What became of the second consumer. Documents are given by their paths. */
 type Removal = {
   /** The commands that were given while it was in use. */
-  readonly inUse: { readonly isRefused: boolean; readonly lost: readonly string[] }[];
+  readonly inUse: {
+    readonly isRefused: boolean;
+    readonly deleted: number;
+    readonly lost: readonly string[];
+  }[];
   /** `deletedAgain`: what a repetition of the finished command counted. */
   readonly done: (Readonly<Record<'found' | 'left' | 'lostByOther', readonly string[]>> & {
     readonly deletedAgain: number;

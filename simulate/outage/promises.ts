@@ -182,8 +182,9 @@ function staysErased(outcome: Outcome) {
 }
 
 const refusesInUse = ({ removal }: Outcome) =>
-  each(removal.inUse, ({ isRefused, lost }) => {
+  each(removal.inUse, ({ isRefused, deleted, lost }) => {
     if (lost.length > 0) return `a consumer in use lost ${lost}`;
+    if (deleted > 0) return `a removal deleted ${deleted} records of a consumer in use`;
     return !isRefused && 'the removal of a consumer in use was not refused';
   });
 

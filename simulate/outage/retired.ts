@@ -91,13 +91,15 @@ export async function performRemoval(
   const { broker, time } = world;
   const { removal } = world.seen;
   const remove = async (force: boolean) => {
-    let result = { isRefused: false, deleted: 0 };
+    const result = { isRefused: false, deleted: 0 };
     await repeat(async (_, runtime) => {
       const pubsub = () => Promise.reject(new Error('this account may not list subscriptions'));
       const parts = await removalPartsOf({ ...runtime, pubsub });
       const answer = await removeConsumer(parts, consumer, { isPreview: false, force });
-      if (!answer.isRefused && answer.left[0]) throw new Error(answer.left[0].why);
-      result = { isRefused: answer.isRefused, deleted: totalOf(answer) };
+      result.isRefused = answer.isRefused;
+      if (answer.isRefused) return;
+      result.deleted += totalOf(answer);
+      if (answer.left[0]) throw new Error(answer.left[0].why);
     });
     return result;
   };
@@ -108,7 +110,7 @@ export async function performRemoval(
       const hasRecords = documentsOf(world, consumer).length > 0;
       const { isRefused, deleted } = await remove(false);
       // A worker that has stored nothing yet is invisible to the command, and has nothing to lose.
-      if (hasRecords || deleted > 0) removal.inUse.push({ isRefused, lost: lost() });
+      if (hasRecords || deleted > 0) removal.inUse.push({ isRefused, deleted, lost: lost() });
       break;
     }
     case 'retire':
