@@ -4,11 +4,10 @@ import { startEmulator } from '../../src/entry/emulator.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { overrideSystemClock, patientSystem } from '../support/patient-system.ts';
 
-const seekWaitMs = 15_000;
-
-/** In production mode, a replay waits before its seek. The test decides when a wait ends. */
-async function withHeldSeeks() {
-  const emulator = await startEmulator({ production: true });
+/** A replay waits before its seek. The test decides when a wait ends. */
+async function withHeldSeeks({ production } = { production: true }) {
+  const seekWaitMs = production ? 15_000 : 5_100;
+  const emulator = await startEmulator({ production });
   onTestFinished(() => emulator.close());
   const hold = vi.fn<(endWait: () => void) => void>();
   overrideSystemClock({
@@ -31,7 +30,7 @@ async function withHeldSeeks() {
   const requestReplay = (agoMs: number) =>
     new Promise<() => Promise<void>>((resolve, reject) => {
       const result = ptk.subscriptions.replay('crm', { from: Date.now() - agoMs });
-      result.catch(reject);
+      result.then(() => reject(new Error('the replay did not wait')), reject);
       hold.mockImplementationOnce((endWait) =>
         resolve(() => {
           endWait();
@@ -39,7 +38,7 @@ async function withHeldSeeks() {
         }),
       );
     });
-  return { ptk, log, requestReplay };
+  return { emulator, ptk, log, requestReplay };
 }
 
 const unchecked = expect.stringContaining('another replay may have replaced this replay');
@@ -59,4 +58,15 @@ test('a replay warns if it cannot check for a later replay', async () => {
   vi.spyOn(ptk.firestore, 'getAll').mockRejectedValue(new Error('unavailable'));
   await finish();
   expect(log.warn).toHaveBeenCalledWith({ subscription: 'crm' }, unchecked);
+});
+
+test('on an embedded emulator, a replay also gives pull workers time to learn of it', async () => {
+  const { emulator, ptk, requestReplay } = await withHeldSeeks({ production: false });
+  const backlog = () => emulator.pubsub.backlog('projects/shop/subscriptions/crm');
+  await ptk.pubsub.topic('orders').publishMessage({ json: {} });
+  await ptk.pubsub.subscription('crm').seek(new Date(Date.now() + 60_000));
+  const finish = await requestReplay(60_000);
+  expect(backlog()).toBe(0);
+  await finish();
+  expect(backlog()).toBe(1);
 });

@@ -213,7 +213,7 @@ export function createSubscriptionCommands<Transaction>(
         );
       });
       const isEmbedded = context.emulator !== undefined && !takesProductionPaths(context);
-      const { knownAfterMs, seekAfterMs } = replayWaitsOf(isEmbedded, facts.isPush);
+      const { knownAfterMs, seekAfterMs } = replayWaitsOf(isEmbedded);
       const atMs = await storeNowMs();
       checkOrdersWrites(name, atMs);
       const replay = { fromMs, atMs, untilMs: Math.max(atMs, clock.nowMs()) + knownAfterMs };

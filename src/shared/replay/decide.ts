@@ -8,12 +8,8 @@ export const seekMarginMs = 60_000;
 /** Covers the messages that were being published while the last worker learnt of a replay. */
 const publishMarginMs = { remote: 5_000, embedded: 100 };
 
-/**
- * How long after its request all workers know of a replay, and the seek may follow. On an embedded
- * emulator, only a push subscription needs a wait, because receivers have no listener.
- */
-export function replayWaitsOf(isEmbedded: boolean, isPush: boolean) {
-  if (isEmbedded && !isPush) return { knownAfterMs: 0, seekAfterMs: 0 };
+/** How long after its request all workers know of a replay, and the seek may follow. */
+export function replayWaitsOf(isEmbedded: boolean) {
   return isEmbedded
     ? { knownAfterMs: rereadMs, seekAfterMs: rereadMs + publishMarginMs.embedded }
     : { knownAfterMs: effectiveWithinMs, seekAfterMs: effectiveWithinMs + publishMarginMs.remote };
