@@ -1,5 +1,5 @@
 import pg from 'pg';
-import { connect } from 'pubsub-toolkit';
+import { connect, deadLetter } from 'pubsub-toolkit';
 import { postgres } from 'pubsub-toolkit/postgres';
 
 // Charges each order. The payment row, the `paid` message and the stream's position commit together.
@@ -20,6 +20,8 @@ async function charge(message, { transaction, send, signal, idempotencyKey }) {
     body: JSON.stringify({ order: id, cents }),
     signal,
   });
+  // A retry cannot change a declined card, and would hold up the customer's later orders.
+  if (response.status === 402) return deadLetter('declined');
   if (!response.ok) throw new Error(`the payment API answered ${response.status}`);
   const { chargeId } = await response.json();
 

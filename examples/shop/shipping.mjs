@@ -11,7 +11,8 @@ const db = ptk.firestore;
 async function ship(message, { transaction, send }) {
   const { id, customer } = message.json();
   const history = await transaction.get(db.doc(`customers/${customer}`));
-  transaction.set(history.ref, { parcels: [...(history.get('parcels') ?? []), id] });
+  // A document holds at most 1 MiB, so it lists only the latest parcels.
+  transaction.set(history.ref, { parcels: [...(history.get('parcels') ?? []), id].slice(-1_000) });
   transaction.set(db.doc(`parcels/${id}`), { customer, shippedAtMs: Date.now() });
   await send({
     topic: 'reminders',

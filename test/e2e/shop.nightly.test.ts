@@ -3,7 +3,9 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Firestore } from '@google-cloud/firestore';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { projectId } from '../../examples/shop/local/cloud.ts';
 import { createService } from '../../examples/shop/local/service.ts';
 import { startShop } from '../../examples/shop/local/shop.ts';
 import { root } from '../package/archive.ts';
@@ -71,21 +73,51 @@ test('the example ships orders, serves a console for each service and stops on C
   expect(example.output()).toMatch(/Stopped\.$/);
 });
 
-test('orders rejects what billing or shipping could not store, which would block the customer', {
-  timeout: 600_000,
-}, async () => {
+async function startSmallShop(instances: Parameters<typeof startShop>[0]['instances']) {
   const shop = await startShop({
     folder: join(root, 'examples/shop'),
     cli: join(root, 'dist/src/cli/main.js'),
     seed,
     faults: [],
-    instances: { orders: 1, billing: 0, shipping: 0 },
+    instances,
     customers: 1,
     ordersPerSecond: 1,
     reminderDelayMs: 1,
     onLine() {},
   });
   onTestFinished(shop.stop);
+  return shop;
+}
+
+test("a declined card does not block the customer's next order", { timeout: 600_000 }, async () => {
+  const { customers, payments } = await startSmallShop({ orders: 1, billing: 1, shipping: 0 });
+  const [declined, next] = [customers.newOrder(), customers.newOrder()];
+  payments.inject((order) => (order === declined.id ? 'declined' : undefined));
+  await Promise.all([customers.place(declined), customers.place(next)]);
+  await expect.poll(() => payments.charges().map(({ order }) => order)).toEqual([next.id]);
+});
+
+test("a customer's document stays small, however many parcels are shipped", {
+  timeout: 600_000,
+}, async () => {
+  const { cloud, customers } = await startSmallShop({ orders: 1, billing: 1, shipping: 1 });
+  const { firestore } = cloud.emulator;
+  const order = customers.newOrder();
+  const path = `customers/${order.customer}`;
+  const earlier = Array.from({ length: 1_000 }, (_, n) => `parcel-${n}`);
+  const client = new Firestore({ projectId, host: firestore.address, ssl: false });
+  onTestFinished(() => client.terminate());
+  await client.doc(path).set({ parcels: earlier });
+  await customers.place(order);
+  await expect
+    .poll(() => firestore.document(path))
+    .toEqual({ parcels: [...earlier.slice(1), order.id] });
+});
+
+test('orders rejects what billing or shipping could not store, which would block the customer', {
+  timeout: 600_000,
+}, async () => {
+  const shop = await startSmallShop({ orders: 1, billing: 0, shipping: 0 });
   const url = `http://127.0.0.1:${shop.services.orders.instances()[0]?.port}/orders`;
   const put = async (id: string, body: unknown) =>
     (await fetch(`${url}/${id}`, { method: 'PUT', body: JSON.stringify(body) })).status;

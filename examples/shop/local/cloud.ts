@@ -2,7 +2,7 @@ import { PubSub } from '@google-cloud/pubsub';
 import { type FaultPlan, type Grant, startEmulator } from 'pubsub-toolkit/emulator';
 import { cloudTasksClient } from 'pubsub-toolkit/tasks';
 
-const projectId = 'shop-project';
+export const projectId = 'shop-project';
 const project = `projects/${projectId}`;
 const location = `${project}/locations/europe-west1`;
 const topicOf = (name: string) => `${project}/topics/${name}`;

@@ -4,7 +4,7 @@ import { listen } from './listen.ts';
 export type Charge = { readonly chargeId: string; readonly order: string; readonly cents: number };
 
 /** `drop` closes the connection without charging, and `dropAnswer` after charging. */
-export type Fault = 'unavailable' | 'drop' | 'dropAnswer' | 'hang';
+export type Fault = 'unavailable' | 'declined' | 'drop' | 'dropAnswer' | 'hang';
 
 /** @param caller the first segment of the URL's path */
 export type FaultOf = (order: string, caller: string) => Fault | undefined;
@@ -25,6 +25,7 @@ export async function startPaymentApi(random: () => number) {
       seen.add(order);
       if (fault === 'hang') return;
       if (fault === 'unavailable') return void response.writeHead(503).end();
+      if (fault === 'declined') return void response.writeHead(402).end();
       if (fault === 'drop') return void response.destroy();
       const key = String(request.headers['idempotency-key']);
       if (!charges.has(key)) charges.set(key, { chargeId: `ch_${charges.size}`, order, cents });
