@@ -5,7 +5,8 @@ import { minute, openStage, type Stage } from './incident-stage.ts';
 
 const streams = 5_000;
 const sequence = [1, 2, 3];
-const limitMs = 30 * minute;
+/** One test on Firestore can take 20 minutes of CPU time. */
+const limitMs = 60 * minute;
 
 type Recovery = {
   readonly by: string;
