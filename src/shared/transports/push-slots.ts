@@ -1,3 +1,4 @@
+import { ToolkitError } from '../core/errors.ts';
 import type { Clock } from '../core/ports.ts';
 import { requestRunMs, waitAtMost } from '../core/time.ts';
 import type { Scope } from '../scheduling/due-source.ts';
@@ -8,9 +9,11 @@ export type PushSlots = ReturnType<typeof createPushSlots>;
 /** How long a handler has to stop once its signal has aborted. */
 const stopMs = 1_000;
 
+type OpenRequest = { readonly stop: AbortController; readonly reject: (error: Error) => void };
+
 /**
  * Limits how much work the requests of one push subscription do at once. No work outlives its
- * request, after which the process may have no CPU.
+ * request, after which the process may have no CPU, unless `close` abandons the work.
  * @param during wraps each request
  */
 export function createPushSlots(
@@ -20,7 +23,7 @@ export function createPushSlots(
   during = <T>(request: Promise<T>) => request,
 ) {
   const waiting = new Set<(hasPlace: boolean) => void>();
-  const requests = new Map<Promise<unknown>, AbortController>();
+  const requests = new Map<Promise<unknown>, OpenRequest>();
   let taken = 0;
   let isPaused = false;
   let isClosing = false;
@@ -63,6 +66,7 @@ export function createPushSlots(
      * Resolves once `answer` and all work that it started have ended. Work that gets no slot in
      * time is skipped.
      * @param waitedMs how long the request has waited already
+     * @throws the error of `answer`; SERVICE_UNAVAILABLE if `close` abandons the request
      */
     inRequest<T>(answer: (scope: Scope) => Promise<T>, waitedMs = 0): Promise<T> {
       const stop = new AbortController();
@@ -94,8 +98,10 @@ export function createPushSlots(
           isAnswered = true;
         }
       };
-      const request: Promise<T> = during(run()).finally(() => requests.delete(request));
-      requests.set(request, stop);
+      const { promise, resolve, reject } = Promise.withResolvers<T>();
+      run().then(resolve, reject);
+      const request: Promise<T> = during(promise).finally(() => requests.delete(request));
+      requests.set(request, { stop, reject });
       return request;
     },
     hasFreeSlot: () => taken < concurrency && !isPaused && !isClosing,
@@ -112,9 +118,10 @@ export function createPushSlots(
       isPaused = false;
     },
     /**
-     * Stops starting work and waits for open requests. Their signals abort after `timeoutMs`.
+     * Stops starting work and waits for open requests. Their signals abort after `timeoutMs`, and
+     * a second later the requests that are still open fail, so that the server can close.
      * @param arriving the ends of requests whose bodies are still being read
-     * @returns the number of requests still running a second later
+     * @returns the number of those abandoned requests
      */
     async close(timeoutMs: number, arriving: readonly Promise<unknown>[] = []): Promise<number> {
       isClosing = true;
@@ -122,11 +129,14 @@ export function createPushSlots(
       refuseWaiting();
       await endedWithin(timeoutMs, arriving);
       isDraining = false;
-      for (const stop of requests.values())
+      for (const { stop } of requests.values())
         stop.abort(
           new Error(`the receiver is closing, and its ${timeoutMs} ms timeout has expired`),
         );
       await endedWithin(stopMs);
+      // A read on a terminated Firestore client never settles, so these might never end.
+      for (const { reject } of requests.values())
+        reject(new ToolkitError('SERVICE_UNAVAILABLE', 'the receiver has closed'));
       return requests.size;
     },
   };

@@ -3,6 +3,8 @@ import { pause } from '../../../src/shared/core/time.ts';
 import { runSources } from '../../../src/shared/scheduling/request-driver.ts';
 import { createPushSlots } from '../../../src/shared/transports/push-slots.ts';
 import { manualSystem } from '../../support/manual-system.ts';
+import { virtualService } from '../../support/memory-runtimes.ts';
+import { envelope, numbered, push } from '../../support/pushes.ts';
 
 test('a request that is answered begins no more work', async () => {
   const scope = await createPushSlots(1, manualSystem().clock).inRequest(async (given) => given);
@@ -25,4 +27,39 @@ test('a pass whose sweep fails still waits for its retries', async () => {
   await system.time.advance(1_000);
   await ticking;
   expect(events).toEqual(['retried', 'no index']);
+});
+
+test.each([
+  { stream: false, transaction: false },
+  { stream: false, transaction: true },
+  { stream: true, transaction: false },
+  { stream: true, transaction: true },
+])('close nacks a push whose handler never ends: %o', async ({ stream, transaction }) => {
+  const service = virtualService();
+  const worker = service.start();
+  const handle = vi.fn(() => new Promise<void>(() => {}));
+  const options = { transaction, fifo: { startAt: 1 }, token: 'platform' } as const;
+  const receiver = await service.settled(worker.ptk.receive('orders', handle, options as never));
+  const onStatus = vi.fn();
+  void push(receiver, stream ? numbered(1) : envelope('a')).then(onStatus);
+  await service.advance(2_000);
+  expect(handle).toHaveBeenCalledOnce();
+  // As with a Firestore client that was terminated, no call is answered any more.
+  worker.afterCall = () => new Promise(() => {});
+  void worker.ptk.close();
+  await service.advance(4_000);
+  expect(onStatus).not.toHaveBeenCalled();
+  await service.advance(8_000);
+  expect(onStatus.mock.calls).toEqual([[503]]);
+});
+
+test('close ends what wraps an abandoned request, so that no timer keeps the process alive', async () => {
+  const system = manualSystem();
+  const onEnd = vi.fn();
+  const slots = createPushSlots(1, system.clock, undefined, (request) => request.finally(onEnd));
+  const request = slots.inRequest(() => new Promise(() => {})).catch((error: unknown) => error);
+  const closed = slots.close(1_000);
+  await system.time.advance(2_000);
+  expect([await closed, onEnd.mock.calls.length]).toEqual([1, 1]);
+  expect(await request).toMatchObject({ code: 'SERVICE_UNAVAILABLE' });
 });
