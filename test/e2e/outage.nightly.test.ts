@@ -5,7 +5,7 @@ import { minute, openStage, type Stage } from './incident-stage.ts';
 
 const streams = 5_000;
 const sequence = [1, 2, 3];
-/** One test on Firestore can take 20 minutes of CPU time. */
+/** One test on Firestore has taken 28 minutes on a busy machine. */
 const limitMs = 60 * minute;
 
 type Recovery = {
