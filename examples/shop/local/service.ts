@@ -23,6 +23,8 @@ export type Instance = Backend & {
   isReady: boolean;
 };
 
+export const ignoredSigterm = 'SIGKILL after it ignored SIGTERM';
+
 const children = new Set<ChildProcess>();
 process.once('exit', () => {
   for (const child of children) child.kill('SIGKILL');
@@ -64,7 +66,7 @@ export function createService({ name, count, env, balancer, onLine }: ServicePla
       children.delete(child);
       balancer?.backends.delete(instance);
       const isUnasked = instances.delete(instance);
-      if (hung.has(instance)) deaths.push('SIGKILL after it ignored SIGTERM');
+      if (hung.has(instance)) deaths.push(ignoredSigterm);
       else if (isUnasked || how !== 0) deaths.push(how);
       // A process that fails at startup is reported below.
       if (isUnasked && (isUp || how === 'SIGKILL')) void launch(folder, overrides);

@@ -1,4 +1,4 @@
-import type { Instance } from '../../../examples/shop/local/service.ts';
+import { type Instance, ignoredSigterm } from '../../../examples/shop/local/service.ts';
 import type { ServiceName } from '../operator.ts';
 import { confirm, type Stage } from '../stage.ts';
 
@@ -26,6 +26,10 @@ async function upgradeService(stage: Stage, name: ServiceName): Promise<void> {
   const replace = async (old: Instance | undefined) => {
     await service.launch(current.folder);
     if (old) await service.retire(old);
+    // A busy receiver of 0.3.0 may never exit, and is then killed. No other process is excused.
+    if (name !== 'shipping' || service.deaths.at(-1) !== ignoredSigterm) return;
+    service.deaths.pop();
+    stage.say(`${old?.name} of 0.3.0 ignored SIGTERM, and was killed`);
   };
   const migrate = async () => {
     if (name === 'shipping') return;
