@@ -107,9 +107,8 @@ export function startInstance(world: World, place: number): Instance {
     for (const run of seen.runs.filter(
       (one) => one.machine === machine && !one.end && !isCovered(one),
     )) {
-      // `close` rolls back the transaction of a handler that ignores its signal, and answers the
-      // request.
-      if (state !== 'open' && run.subscriber.transaction && run.signal.aborted)
+      // `close` abandons a handler that ignores its signal, and answers the request.
+      if (state !== 'open' && run.signal.aborted)
         Object.assign(run, { end: 'interrupted', endedAtMs: sinceMs() });
       else seen.strays.push({ run, what: 'went on' });
     }

@@ -65,6 +65,7 @@ const seeds = (from: number, count: number) =>
  * which the check must allow.
  * 7171847596: a delayed message is due before a subscription is created, and released afterwards.
  * 8307014370: a consumer is removed while its only worker is frozen before its first write.
+ * 2456108372: `close` abandons a handler and nacks its push, which uses an attempt.
  */
 const rare = [
   664, 5_226, 9_171, 15_553, 17_820, 24_489, 504_065, 1_005_768, 1_013_036, 1_015_416, 1_017_364,
@@ -75,7 +76,7 @@ const rare = [
   7_000_128_588, 7_000_132_337, 7_000_250_961, 7_000_252_254, 7_000_255_625, 7_000_501_651,
   7_000_502_175, 2_005_446, 2_009_416, 7_000_506_718, 2_015_523, 2_017_351, 8_000_004_371,
   8_000_000_842, 8_000_001_744, 8_000_003_020, 3_998_420_613, 7_999_605_818, 8_074_318_743,
-  594_550_369, 594_553_564, 594_554_165, 7_171_847_596, 8_307_014_370,
+  594_550_369, 594_553_564, 594_554_165, 7_171_847_596, 8_307_014_370, 2_456_108_372,
 ];
 
 test('the runs that break a promise without one of the protections break none with all of them', {
