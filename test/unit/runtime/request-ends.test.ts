@@ -53,7 +53,7 @@ test.each([
   expect(onStatus.mock.calls).toEqual([[503]]);
 });
 
-test('close ends what wraps an abandoned request, so that no timer keeps the process alive', async () => {
+test('close runs the cleanup of an abandoned request, so that no timer keeps the process alive', async () => {
   const system = manualSystem();
   const onEnd = vi.fn();
   const slots = createPushSlots(1, system.clock, undefined, (request) => request.finally(onEnd));

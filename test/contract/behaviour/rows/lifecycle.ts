@@ -84,6 +84,23 @@ export const lifecycleRows: readonly Row[] = [
     },
   },
   {
+    title: 'close abandons a handler that ignores its signal, and another worker continues',
+    tier: 'nightly',
+    async run({ start, publish, advance, expectResult, newWorker, calls, hang, release }) {
+      const first = await start(() => hang().then(fail), { ...threeAttempts, closeTimeoutMs: 1 });
+      await publish('a');
+      await expect.poll(() => calls.length).toBe(1);
+      await first.close();
+      await start(undefined, threeAttempts, await newWorker());
+      // Time advances only once the delivery has been acked or nacked.
+      await advance(15 * second);
+      release();
+      await publish('b');
+      await advance(3 * minute);
+      await expectResult(['a', 'b']);
+    },
+  },
+  {
     title: "a worker's first retry runs on time elsewhere, although it was stored during close",
     tier: 'long',
     async run({ start, publish, advance, expectResult, newWorker, calls, hang, release }) {
