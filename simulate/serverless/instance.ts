@@ -1,4 +1,5 @@
 import type { Receiver, Toolkit } from '../../src/connect/api.ts';
+import { shutdownLimits } from '../../src/runtime/shutdown.ts';
 import type { Log } from '../../src/shared/core/ports.ts';
 import { connectOn } from '../connect.ts';
 import { untilStarted } from '../platform.ts';
@@ -71,6 +72,7 @@ export function startInstance(world: World, place: number): Instance {
   const unanswered = new Set<Purpose>();
   let state: 'open' | 'closing' | 'closed' = 'open';
   let isRouted = true;
+  let handlersEndAtMs = Number.POSITIVE_INFINITY;
   const isCovered = (run: Run) => [...unanswered].some((purpose) => mayStart(purpose, run));
 
   const receivers = new Map<string, Receiver>();
@@ -107,8 +109,9 @@ export function startInstance(world: World, place: number): Instance {
     for (const run of seen.runs.filter(
       (one) => one.machine === machine && !one.end && !isCovered(one),
     )) {
-      // `close` abandons a handler that ignores its signal, and answers the request.
-      if (state !== 'open' && run.signal.aborted)
+      // After its timeout, `close` abandons a handler that ignores its signal, and answers the
+      // request.
+      if (sinceMs() >= handlersEndAtMs && run.signal.aborted)
         Object.assign(run, { end: 'interrupted', endedAtMs: sinceMs() });
       else seen.strays.push({ run, what: 'went on' });
     }
@@ -123,6 +126,7 @@ export function startInstance(world: World, place: number): Instance {
 
   const sendSigterm = () => {
     state = 'closing';
+    handlersEndAtMs = sinceMs() + shutdownLimits.handlersMs;
     const close: World['seen']['closes'][number] = {
       machine,
       atMs: sinceMs(),
