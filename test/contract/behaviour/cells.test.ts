@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest';
 import { allCells, alternatingCells, type Cell, pairwiseCells } from './cells.ts';
 import { rows, rowsOf } from './rows.ts';
-import { testTable } from './table.ts';
 
 function pairsOf(cell: Cell): string[] {
   const values = Object.entries(cell).map(([axis, value]) => `${axis}: ${value}`);
@@ -35,5 +34,3 @@ test('a stream crosses from each kind of database to the other in a selected cel
 test('every row runs in a selected cell', () => {
   expect(new Set(pairwiseCells.flatMap(rowsOf))).toEqual(new Set(rows));
 });
-
-testTable(pairwiseCells, ({ tier }) => tier === undefined);

@@ -1,0 +1,3 @@
+import { testPairwiseCellsOf } from './pairwise.ts';
+
+testPairwiseCellsOf('postgres');
