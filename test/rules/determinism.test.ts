@@ -36,7 +36,7 @@ const exceptions: Partial<Record<Rule, Readonly<Record<string, string>>>> = {
       'only `npm run conformance` asserts it, and expects Google’s emulator to be slower',
   },
   'changes the environment of its process': {
-    'test/contract/connect-later.long.test.ts': 'reading the variables is the subject',
+    'test/contract/connect-later.nightly.test.ts': 'reading the variables is the subject',
     'test/crash/delay/stage.ts': ownProcess,
     'test/crash/emulator-process.ts': ownProcess,
     'test/e2e/console-http-access.nightly.test.ts':

@@ -28,24 +28,8 @@ export const runsOnFirestore = (path: string): boolean =>
   !(path.includes('/postgres-') && runsOnPostgres(path));
 
 /**
- * Tests of the console, of commands, and of the parts of `connect` whose store calls the store
- * contracts also cover.
+ * The tier of a file's run on Postgres. The second run of a file is nightly, because the behaviour
+ * table and the `postgres-*` files cover Postgres in the earlier tiers.
  */
-const nightlyOnPostgres = [
-  /^test\/(e2e|emulator)\//,
-  /^test\/contract\/(console-[a-z-]+|overview|registry)\./,
-  /^test\/contract\/connect-(adoption|controls|flush|forwarding|joining|later|logs|many-publishes|missing|options|parts)\./,
-  /^test\/contract\/connect-(processes|publish-order|pull|receive-later|release|retry-now|schema|setup|tracing|types)\./,
-  /^test\/contract\/connect-renaming\./,
-  /^test\/contract\/stats\./,
-  // The behaviour table runs their main cases on Postgres.
-  /^test\/contract\/connect-(batches|dead-letters)\./,
-];
-
-/** The tier of a file's run on Postgres. The second run of a file is never quick. */
-export function postgresTierOf(path: string): Tier {
-  if (!runsOnFirestore(path)) return tierOf(path);
-  return tierOf(path) === 'nightly' || nightlyOnPostgres.some((pattern) => pattern.test(path))
-    ? 'nightly'
-    : 'long';
-}
+export const postgresTierOf = (path: string): Tier =>
+  runsOnFirestore(path) ? 'nightly' : tierOf(path);
