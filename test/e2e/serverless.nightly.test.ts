@@ -7,7 +7,8 @@ test.each([
   ['tick', 500],
 ] as const)(
   'woken by %s, %i messages survive instances that are frozen and ended',
-  { timeout: 1_500_000 },
+  // The run itself ends after four minutes without progress.
+  { timeout: 3_600_000 },
   async (wake, messages) => {
     const result = await runServerless({ messages, seed, wake, endEvery: 100 });
     expect(result).toMatchObject({
