@@ -25,17 +25,21 @@ app.put('/orders/:id', async (c) => {
   if (!isId(id) || !isId(customer) || !isAmount(cents))
     return c.text('An order needs an id, a customer id and a positive number of cents.', 400);
 
-  await ptk.transaction(async (transaction) => {
+  const isStored = await ptk.transaction(async (transaction) => {
     const { rowCount } = await transaction.query(
       'INSERT INTO orders (id, customer, cents) VALUES ($1, $2, $3) ON CONFLICT DO NOTHING',
       [id, customer, cents],
     );
-    if (rowCount === 0) return;
+    if (rowCount === 0) {
+      const { rows } = await transaction.query('SELECT * FROM orders WHERE id = $1', [id]);
+      return rows[0].customer === customer && rows[0].cents === cents;
+    }
     // One stream per customer: their orders are charged and shipped in sequence.
     const message = { key: `${id}/placed`, stream: customer, json: { id, customer, cents } };
     await ptk.publish('orders', message, { transaction });
+    return true;
   });
-  return c.body(null, 204);
+  return isStored ? c.body(null, 204) : c.text('Another order has this id.', 409);
 });
 
 // Cloud Scheduler calls this, to publish what a crashed instance left in the outbox.

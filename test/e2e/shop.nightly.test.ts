@@ -70,7 +70,7 @@ test('the example ships orders, serves a console for each service and stops on C
 
   example.pressCtrlC();
   expect(await example.exitCode, example.output()).toBe(0);
-  expect(example.output()).toMatch(/Stopped\.$/);
+  expect(example.output()).toMatch(/Stopping\.\nStopped\.$/);
 });
 
 async function startSmallShop(instances: Parameters<typeof startShop>[0]['instances']) {
@@ -114,13 +114,29 @@ test("a customer's document stays small, however many parcels are shipped", {
     .toEqual({ parcels: [...earlier.slice(1), order.id] });
 });
 
+/** @returns a function that places an order, and resolves to the HTTP status */
+async function startOrders() {
+  const shop = await startSmallShop({ orders: 1, billing: 0, shipping: 0 });
+  const url = `http://127.0.0.1:${shop.services.orders.instances()[0]?.port}/orders`;
+  return async (id: string, body: unknown) =>
+    (await fetch(`${url}/${id}`, { method: 'PUT', body: JSON.stringify(body) })).status;
+}
+
+test('orders accepts a repeated request, and rejects another order with the same id', {
+  timeout: 600_000,
+}, async () => {
+  const put = await startOrders();
+  const order = { customer: 'ada', cents: 100 };
+  expect(await Promise.all([put('a', order), put('a', order)])).toEqual([204, 204]);
+  expect(await put('a', { ...order, cents: 200 })).toBe(409);
+  expect(await put('a', { ...order, customer: 'bob' })).toBe(409);
+  expect(await put('a', order)).toBe(204);
+});
+
 test('orders rejects what billing or shipping could not store, which would block the customer', {
   timeout: 600_000,
 }, async () => {
-  const shop = await startSmallShop({ orders: 1, billing: 0, shipping: 0 });
-  const url = `http://127.0.0.1:${shop.services.orders.instances()[0]?.port}/orders`;
-  const put = async (id: string, body: unknown) =>
-    (await fetch(`${url}/${id}`, { method: 'PUT', body: JSON.stringify(body) })).status;
+  const put = await startOrders();
   const order = { customer: 'ada', cents: 100 };
   const statuses = [
     await put('a%2Fb', order),

@@ -9,6 +9,15 @@ import { startShop } from './shop.ts';
 // The listeners stay, because npm passes Ctrl-C on, so that it arrives twice.
 const stopped = new Promise((stop) => process.on('SIGINT', stop).on('SIGTERM', stop));
 
+let isStopping = false;
+
+function onLine(source: string, line: string): void {
+  // Everything stops at once, so refused pushes and lost connections are expected.
+  if (isStopping) return;
+  const { message = line, reason = '' } = line.startsWith('{') ? JSON.parse(line) : {};
+  console.log(`${source}: ${message} ${reason}`);
+}
+
 console.log('Starting Postgres, the emulator and six processes.');
 const shop = await startShop({
   folder: join(import.meta.dirname, '..'),
@@ -19,18 +28,18 @@ const shop = await startShop({
   customers: 50,
   ordersPerSecond: 5,
   reminderDelayMs: 15_000,
-  onLine(instance, line) {
-    const { message = line, reason = '' } = line.startsWith('{') ? JSON.parse(line) : {};
-    console.log(`${instance}: ${message} ${reason}`);
-  },
+  onLine,
 });
 void shop.customers.placeMany(Number.POSITIVE_INFINITY);
 
-// A console shows one database.
+// A console shows one database. Orders comes last, because it has no subscription to show.
 const app = express();
 const consoles = await listen(app);
-for (const [name, environment] of Object.entries(shop.environments)) {
-  app.use(`/${name}`, consoleHandler({ environment }));
+for (const name of ['shipping', 'billing', 'orders'] as const) {
+  const write = (fields: object, message: string) =>
+    onLine(`${name}-console`, JSON.stringify({ ...fields, message }));
+  const log = { debug() {}, info: write, warn: write, error: write };
+  app.use(`/${name}`, consoleHandler({ environment: shop.environments[name], log }));
   console.log(`Console of ${name}: ${consoles.url}/${name}/`);
 }
 console.log('Their charts of handled messages update every five minutes. Press Ctrl-C to stop.');
@@ -38,6 +47,8 @@ console.log('Their charts of handled messages update every five minutes. Press C
 const progress = setInterval(() => console.log(shop.progress()), 5_000);
 
 await stopped;
+isStopping = true;
+console.log('Stopping.');
 clearInterval(progress);
 consoles.close();
 await shop.stop();
