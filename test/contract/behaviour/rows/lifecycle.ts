@@ -84,7 +84,7 @@ export const lifecycleRows: readonly Row[] = [
     },
   },
   {
-    title: 'close abandons a handler that ignores its signal, and another worker continues',
+    title: 'close abandons a handler that ignores its signal, and its late failure is retried',
     tier: 'nightly',
     async run({ start, publish, advance, expectResult, newWorker, calls, hang, release }) {
       const first = await start(() => hang().then(fail), { ...threeAttempts, closeTimeoutMs: 1 });
@@ -96,6 +96,35 @@ export const lifecycleRows: readonly Row[] = [
       await advance(15 * second);
       release();
       await publish('b');
+      await advance(3 * minute);
+      await expectResult(['a', 'b']);
+    },
+  },
+  {
+    title: 'another worker continues once the leases of an abandoned handler have expired',
+    tier: 'nightly',
+    async run({
+      ptk,
+      subscription,
+      start,
+      publish,
+      advance,
+      expectResult,
+      newWorker,
+      calls,
+      hang,
+    }) {
+      // A lease lasts at least as long as the ack deadline.
+      await ptk.pubsub.subscription(subscription).setMetadata({ ackDeadlineSeconds: 60 });
+      const worker = await newWorker();
+      const first = await start(hang, { ...threeAttempts, closeTimeoutMs: 1 }, worker);
+      await publish('a');
+      await expect.poll(() => calls.length).toBe(1);
+      await Promise.all([first.close(), worker.close()]);
+      await start(undefined, threeAttempts);
+      await publish('b');
+      // Renewals follow the real clock, so the leases expire. Then the redelivery's back-off ends.
+      await advance(70 * second);
       await advance(3 * minute);
       await expectResult(['a', 'b']);
     },
