@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import { expect, onTestFinished, test } from 'vitest';
 import { startPaymentApi } from '../../examples/shop/local/payment-api.ts';
 
@@ -12,4 +13,15 @@ test('chance never fails a retry, which could be the last attempt after an outag
   expect(await statusOf('a')).toBe(503);
   endOutage();
   expect([await statusOf('a'), await statusOf('b'), await statusOf('b')]).toEqual([200, 503, 200]);
+});
+
+test('connections are accepted while the thread that runs the emulator is busy', async () => {
+  const api = await startPaymentApi(() => 1);
+  onTestFinished(() => api.close());
+  const client = `require('node:http')
+    .request(process.argv[1], { method: 'POST', headers: { expect: '100-continue' } })
+    .on('continue', () => process.stdout.write('accepted', () => process.exit()))`;
+  // This call blocks the thread until the client has exited.
+  const output = execFileSync(process.execPath, ['-e', client, api.url], { timeout: 60_000 });
+  expect(String(output)).toBe('accepted');
 });

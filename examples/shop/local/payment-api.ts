@@ -1,5 +1,6 @@
-import { json } from 'node:stream/consumers';
-import { listen } from './listen.ts';
+import { once } from 'node:events';
+import { Worker } from 'node:worker_threads';
+import type { PaymentReply, PaymentRequest } from './payment-server.ts';
 
 export type Charge = { readonly chargeId: string; readonly order: string; readonly cents: number };
 
@@ -18,24 +19,27 @@ export async function startPaymentApi(random: () => number) {
   const flakiness = (order: string): Fault | undefined =>
     seen.has(order) || random() >= 0.02 ? undefined : random() < 0.5 ? 'unavailable' : 'dropAnswer';
 
-  const server = await listen((request, response) => {
-    const charge = ({ order, cents }: Charge) => {
-      const caller = request.url?.split('/')[1] ?? '';
-      const fault = [...faults].map((of) => of(order, caller)).find(Boolean) ?? flakiness(order);
-      seen.add(order);
-      if (fault === 'hang') return;
-      if (fault === 'unavailable') return void response.writeHead(503).end();
-      if (fault === 'declined') return void response.writeHead(402).end();
-      if (fault === 'drop') return void response.destroy();
-      const key = String(request.headers['idempotency-key']);
-      if (!charges.has(key)) charges.set(key, { chargeId: `ch_${charges.size}`, order, cents });
-      if (fault === 'dropAnswer') return void response.destroy();
-      response.end(JSON.stringify(charges.get(key)));
-    };
-    (json(request) as Promise<Charge>).then(charge, () => response.destroy());
+  function charge(request: PaymentRequest): PaymentReply | 'hang' {
+    const { order, cents, caller, idempotencyKey: key } = request;
+    const fault = [...faults].map((of) => of(order, caller)).find(Boolean) ?? flakiness(order);
+    seen.add(order);
+    if (fault === 'hang' || fault === 'drop') return fault;
+    if (fault === 'unavailable') return { status: 503 };
+    if (fault === 'declined') return { status: 402 };
+    const body = charges.get(key) ?? { chargeId: `ch_${charges.size}`, order, cents };
+    charges.set(key, body);
+    return fault === 'dropAnswer' ? 'drop' : { status: 200, body };
+  }
+
+  const server = new Worker(new URL('./payment-server.ts', import.meta.url));
+  const [url] = (await once(server, 'message')) as [string];
+  server.on('message', (request: PaymentRequest) => {
+    const reply = charge(request);
+    if (reply !== 'hang') server.postMessage({ id: request.id, reply });
   });
   return {
-    ...server,
+    url,
+    close: () => void server.terminate(),
     charges: () => [...charges.values()],
     /** Asks `faultOf` at every call. @returns a function that ends this */
     inject(faultOf: FaultOf) {
