@@ -18,7 +18,7 @@ const isAmount = (cents) => Number.isInteger(cents) && cents > 0 && cents < 2 **
 
 const app = new Hono();
 
-// The client chooses a random id, and repeats the request until it succeeds.
+// The client chooses a random id, and repeats the request after a network error or a 5xx.
 app.put('/orders/:id', async (c) => {
   const id = c.req.param('id');
   const { customer, cents } = (await c.req.json().catch(() => null)) ?? {};
