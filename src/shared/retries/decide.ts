@@ -1,4 +1,4 @@
-import { type Verdict, waitOf } from '../core/delivery.ts';
+import { isRunningDuplicate, type Verdict, waitOf } from '../core/delivery.ts';
 import { hash, type Message } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
 import { backOffAfter, defaultBackOff, isFailure } from '../core/retry-policy.ts';
@@ -47,6 +47,18 @@ export const queuedSlackMs = 60_000;
 type Schedule = Pick<RetryRecord, 'dueAtMs' | 'failures' | 'deferrals' | 'agedFromMs'>;
 
 /**
+ * A duplicate may be the only copy that survives a crash of the running handler, so its back-off
+ * ends with that handler's lease. The minimum limits the cost of a short lease that is renewed.
+ */
+function backOffLimitMs(verdict: Verdict): number {
+  const waitsForLease =
+    verdict.kind === 'nack' &&
+    verdict.reason === 'inProgress' &&
+    (verdict.retryAfterMs !== undefined || isRunningDuplicate(verdict));
+  return waitsForLease ? Math.max(verdict.retryAfterMs ?? 0, 60_000) : Number.POSITIVE_INFINITY;
+}
+
+/**
  * When a stored message runs next, after a nack. One that asks for no wait, such as a message in
  * progress elsewhere, gets the default back-off.
  */
@@ -73,7 +85,8 @@ export function rescheduledRetry(
     verdict.kind === 'nack' && verdict.reason !== 'inProgress' ? (verdict.retryAfterMs ?? 0) : 0;
   // A worker that cannot look up its subscription has no policy, and continues the others' back-off.
   const step = isFailure(verdict) ? Math.max(deferrals, failures) : deferrals;
-  const dueAtMs = Math.ceil(nowMs + Math.max(askedMs, backOffAfter(defaultBackOff, step, random)));
+  const backOffMs = Math.min(backOffAfter(defaultBackOff, step, random), backOffLimitMs(verdict));
+  const dueAtMs = Math.ceil(nowMs + Math.max(askedMs, backOffMs));
   return { dueAtMs, failures, deferrals, agedFromMs: before.agedFromMs };
 }
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { nack, type Verdict } from '../../../src/shared/core/delivery.ts';
+import { nack, nackRunningDuplicate, type Verdict } from '../../../src/shared/core/delivery.ts';
 import { rescheduledRetry } from '../../../src/shared/retries/decide.ts';
 
 const backOffMs = (verdict: Verdict) =>
@@ -11,4 +11,24 @@ test('a failure in a worker without a retry policy does not restart the back-off
 
 test('earlier failures do not lengthen the wait for a message that runs elsewhere', () => {
   expect(backOffMs(nack('inProgress'))).toBe(1_000);
+});
+
+test.each([
+  { deferrals: 0, leaseLeftMs: 600_000, waitMs: 1_000 },
+  { deferrals: 9, leaseLeftMs: 90_000, waitMs: 90_000 },
+  { deferrals: 9, leaseLeftMs: 100, waitMs: 60_000 },
+  { deferrals: 9, leaseLeftMs: undefined, waitMs: 60_000 },
+])(
+  'a duplicate backs off until the lease ends, or for up to a minute: %o',
+  ({ deferrals, leaseLeftMs, waitMs }) => {
+    const before = { failures: 0, deferrals, agedFromMs: 0 };
+    expect(rescheduledRetry(before, nackRunningDuplicate(leaseLeftMs), 0, 0).dueAtMs).toBe(waitMs);
+  },
+);
+
+test('the lease of a busy stream also limits the back-off, but an outage does not', () => {
+  const before = { failures: 0, deferrals: 9, agedFromMs: 0 };
+  const waitMs = (verdict: Verdict) => rescheduledRetry(before, verdict, 0, 0).dueAtMs;
+  expect(waitMs(nack('inProgress', 90_000))).toBe(90_000);
+  expect(waitMs(nack('storeUnavailable', 90_000))).toBe(480_000);
 });
