@@ -1,5 +1,6 @@
 import { failOwnCall, ToolkitError } from '../shared/core/errors.ts';
 import { shortName } from '../shared/core/names.ts';
+import { createTimerGroup } from '../shared/core/time.ts';
 import type { UserHandler } from '../shared/execution/executor.ts';
 import { publicStatsOf } from '../shared/overview/stats.ts';
 import { pullOptions } from '../shared/transports/pull.ts';
@@ -42,8 +43,10 @@ export type Runtime<Transaction = unknown> = ReturnType<typeof createRuntime<Tra
 export function createRuntime<Transaction>(config: Config, ports: Ports<Transaction>) {
   const context = createRuntimeContext(config, ports);
   const { store, records, registration, system, log } = context;
+  const subscriptionTimers = createTimerGroup(system);
   const contextOf = ({ name }: SubscriptionConfig) => ({
     ...context,
+    system: subscriptionTimers.system,
     log: name === '' ? log : withFields(log, { subscription: shortName(name) }),
   });
   const receivers = new Set<RunningReceiver>();
@@ -122,9 +125,12 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
   };
 
   const closeWith = (closeClients?: () => Promise<void>) => {
+    // An abandoned handler keeps its leases and its timeout, which must not keep the process alive.
+    const close = (handlersMs?: number) =>
+      shutDown(closeClients, handlersMs).finally(subscriptionTimers.unref);
     closing ??= platform.isKilledSoon()
-      ? beforeKill(system.clock, log, shutDown(closeClients, shutdownLimits.handlersMs))
-      : shutDown(closeClients);
+      ? beforeKill(system.clock, log, close(shutdownLimits.handlersMs))
+      : close();
     return closing;
   };
 

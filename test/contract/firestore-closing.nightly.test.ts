@@ -22,3 +22,13 @@ test.each([
   outage();
   expect([stdout, stderr]).toEqual(['closed\n', '']);
 });
+
+test('a process exits after close, although its handlers never end', async ({ signal }) => {
+  const script = fileURLToPath(new URL('../support/abandoning-process.ts', import.meta.url));
+  const { stdout, stderr } = await promisify(execFile)(
+    process.execPath,
+    ['--no-warnings', '--conditions=source', script],
+    { signal },
+  );
+  expect([stdout, stderr]).toEqual(['closed\n', '']);
+});

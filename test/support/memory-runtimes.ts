@@ -112,6 +112,8 @@ export function virtualService({
     const state = {
       reads: 0,
       listeners: 0,
+      /** The pending timers that would keep a real process alive. */
+      timers: new Set<unknown>(),
       /** While set, listeners report nothing. */
       isDeaf: false,
       isDead: false,
@@ -123,7 +125,17 @@ export function virtualService({
     const clock: Clock = {
       nowMs: time.nowMs,
       monotonicMs: time.nowMs,
-      after: (delayMs, run) => time.at(time.nowMs() + delayMs, () => state.isDead || run()),
+      after(delayMs, run, options) {
+        const cancel = time.at(time.nowMs() + delayMs, () => {
+          state.timers.delete(cancel);
+          if (!state.isDead) run();
+        });
+        if (options?.ref !== false) state.timers.add(cancel);
+        return () => {
+          state.timers.delete(cancel);
+          cancel();
+        };
+      },
     };
     const system = { clock, randomId: () => `id-${++ids}`, random };
     const pause = (ms: number) => new Promise<void>((resolve) => void clock.after(ms, resolve));

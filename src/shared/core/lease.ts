@@ -2,6 +2,7 @@ import { recheckOnRead } from './delivery.ts';
 import { ToolkitError, textOf } from './errors.ts';
 import type { Log, RecordStore, Revised, Version } from './ports.ts';
 import { getWithRetries, isWrite, type StoreParts, settledGet, settledPut } from './records.ts';
+import { untilClose } from './time.ts';
 
 export type Leased = Revised & { readonly leaseMs: number };
 
@@ -114,6 +115,7 @@ export class Lease<R extends Leased> {
     this.#stopBeat = clock.after(
       Math.max(sentAtMs + record.leaseMs / 3 - clock.monotonicMs(), 0),
       () => this.#beat(),
+      untilClose,
     );
   }
 
@@ -397,7 +399,7 @@ export class Lease<R extends Leased> {
 
   #beatAfter(delayMs: number): void {
     this.#stopBeat();
-    this.#stopBeat = this.#parts.system.clock.after(delayMs, () => this.#beat());
+    this.#stopBeat = this.#parts.system.clock.after(delayMs, () => this.#beat(), untilClose);
   }
 
   /** Expiry is measured on the local clock, from when the last confirmed write was sent. */
@@ -405,7 +407,7 @@ export class Lease<R extends Leased> {
     const { clock } = this.#parts.system;
     this.#stopDeadline?.();
     const leftMs = this.#sentAtMs + this.#record.leaseMs - clock.monotonicMs();
-    this.#stopDeadline = clock.after(Math.max(leftMs, 0), () => this.#loseToTime());
+    this.#stopDeadline = clock.after(Math.max(leftMs, 0), () => this.#loseToTime(), untilClose);
   }
 
   // Protection: a signal aborts when its lease expires.

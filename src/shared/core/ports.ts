@@ -11,8 +11,15 @@ export type Clock = {
   nowMs(): number;
   /** Monotonic time in ms, used to track lease expiry locally. */
   monotonicMs(): number;
-  /** Calls `run` once after the delay. Returns a function that cancels the timer. */
-  after(delayMs: number, run: () => void): () => void;
+  /**
+   * Calls `run` once after the delay. Returns a function that cancels the timer. With `ref: false`,
+   * the timer does not keep the process alive; with `'untilClose'`, only until `ptk.close()` ends.
+   */
+  after(
+    delayMs: number,
+    run: () => void,
+    options?: { readonly ref: false | 'untilClose' },
+  ): () => void;
   /**
    * Runs once the event loop has handled the input that is ready now. Without it, only requests of
    * one microtask checkpoint share a call.

@@ -15,8 +15,10 @@ export const system: System = {
   clock: {
     nowMs: () => Date.now(),
     monotonicMs: () => performance.now(),
-    after(delayMs, run) {
+    after(delayMs, run, options) {
       const timer = setTimeout(run, Math.max(delayMs, 0));
+      // In a test with fake or DOM timers, a timer may be a number.
+      if (options?.ref === false) timer.unref?.();
       return () => clearTimeout(timer);
     },
     afterTurn(run) {
@@ -61,10 +63,64 @@ export function withStoreClock(
     clock: {
       nowMs,
       monotonicMs: () => clock.monotonicMs(),
-      after: (delayMs, run) => clock.after(delayMs, run),
+      after: (...timer) => clock.after(...timer),
     },
     randomId: () => system.randomId(),
     random: () => system.random(),
+  };
+}
+
+/**
+ * For a timer that only watches a handler, which may never end. The retries of a write must not use
+ * this option, because the process would exit before it has recorded a late result.
+ */
+export const untilClose = { ref: 'untilClose' } as const;
+
+type Timer = { readonly dueAtMs: number; readonly run: () => void; cancel: () => void };
+
+/** A system whose `untilClose` timers can be unreferenced together, like Node's `timer.unref`. */
+export function createTimerGroup(base: System): { readonly system: System; unref(): void } {
+  const { clock } = base;
+  const pending = new Set<Timer>();
+  let isReferenced = true;
+
+  const after: Clock['after'] = (delayMs, run, options) => {
+    if (options?.ref !== 'untilClose') return clock.after(delayMs, run, options);
+    if (!isReferenced) return clock.after(delayMs, run, { ref: false });
+    const fire = () => {
+      pending.delete(timer);
+      run();
+    };
+    const dueAtMs = clock.monotonicMs() + delayMs;
+    const timer: Timer = { dueAtMs, run, cancel: clock.after(delayMs, fire) };
+    pending.add(timer);
+    return () => {
+      pending.delete(timer);
+      timer.cancel();
+    };
+  };
+
+  return {
+    system: {
+      clock: {
+        nowMs: () => clock.nowMs(),
+        monotonicMs: () => clock.monotonicMs(),
+        after,
+        ...(clock.afterTurn && { afterTurn: (run) => clock.afterTurn?.(run) }),
+      },
+      randomId: () => base.randomId(),
+      random: () => base.random(),
+    },
+    /** The timers still fire on time, but no longer keep the process alive. */
+    unref() {
+      isReferenced = false;
+      for (const timer of pending) {
+        timer.cancel();
+        const leftMs = Math.max(timer.dueAtMs - clock.monotonicMs(), 0);
+        timer.cancel = clock.after(leftMs, timer.run, { ref: false });
+      }
+      pending.clear();
+    },
   };
 }
 

@@ -12,6 +12,7 @@ import {
 } from '../core/delivery.ts';
 import { failureOf, invalid, isStoreFault } from '../core/errors.ts';
 import { logIdsOf, type Message, positionOf } from '../core/message.ts';
+import { untilClose } from '../core/time.ts';
 import { longestWaitMs } from '../core/wait.ts';
 import { type Admission, createAdmission, type RunningCall, type Slot } from './admission.ts';
 import { matchVerdicts } from './batch-results.ts';
@@ -237,7 +238,7 @@ export function createExecutor(
         { key: jobs[0].key, messageId: running.messageId, runMs: ms },
         `handler exceeded ${option}; its key is released when the lease expires`,
       );
-      cancel = clock.after(graceMs, () => abandon(reason));
+      cancel = clock.after(graceMs, () => abandon(reason), untilClose);
       stop.abort(reason);
     };
     const settle = (result: Result) => {
@@ -252,7 +253,7 @@ export function createExecutor(
       end(result);
     };
     // Protection: a handler that hangs loses its key.
-    let cancel = limit && clock.after(limit.ms, () => timeOut(limit));
+    let cancel = limit && clock.after(limit.ms, () => timeOut(limit), untilClose);
     slot.abandon = abandon;
     calls.running.add(running);
     Promise.resolve(work(() => signalOf(jobs, stop.signal))).then(

@@ -3,7 +3,7 @@ import { ToolkitError, textOf } from '../core/errors.ts';
 import { attribute, streamSourceOf } from '../core/message.ts';
 import type { Stored, SweepPlaces } from '../core/ports.ts';
 import { type Formatted, refuseUnreadable } from '../core/records.ts';
-import { forEachConcurrently, requestTimeLimit } from '../core/time.ts';
+import { forEachConcurrently, requestTimeLimit, untilClose } from '../core/time.ts';
 import { waitFor } from '../core/wait.ts';
 import { noDirective, outsidePauseMs } from '../directives/decide.ts';
 import { limitImmediateRetries } from '../scheduling/immediate-retries.ts';
@@ -319,7 +319,8 @@ export function createSweep(
      */
     const lookOrLeave = (lowest: Listed): Promise<void> =>
       new Promise((resolve, reject) => {
-        inPlace(() => look(lowest).finally(clock.after(streamMs, resolve))).then(resolve, reject);
+        const timedLook = () => look(lowest).finally(clock.after(streamMs, resolve, untilClose));
+        inPlace(timedLook).then(resolve, reject);
       });
     do {
       // The streams before `from` come in the next round.

@@ -1,0 +1,86 @@
+import { describe, expect, test, vi } from 'vitest';
+import { virtualService } from '../../support/memory-runtimes.ts';
+import { envelope, numbered, push } from '../../support/pushes.ts';
+
+const hang = () => new Promise<void>(() => {});
+const pushOptions = { fifo: { startAt: 1 }, token: 'platform' } as const;
+
+describe.each([
+  { name: 'without a stream', stream: undefined, body: envelope('a') },
+  { name: 'in a stream', stream: 'account', body: numbered(1) },
+])('$name', ({ stream, body }) => {
+  describe.each(['pull', 'push'])('by %s', (transport) => {
+    test.each([
+      { failures: 0, options: {} },
+      { failures: 0, options: { timeoutMs: 600_000 } },
+      { failures: 0, options: { transaction: true } },
+      { failures: 1, options: { retry: { attempts: 3, minMs: 20_000 } } },
+    ])('no timer keeps the process alive after close: %j', async ({ failures, options }) => {
+      const service = virtualService({ redeliverMs: 1_000 });
+      const { ptk, timers } = service.start({ cpu: 'always' });
+      const handle = vi.fn(hang);
+      if (failures > 0) handle.mockRejectedValueOnce(new Error('down'));
+      if (transport === 'pull') {
+        await service.settled(ptk.subscribe('orders', handle, options as never));
+        await service.settled(ptk.publish('orders', { key: 'a', text: 'a', stream }));
+      } else {
+        const receiving = ptk.receive('orders', handle, { ...pushOptions, ...options } as never);
+        void push(await service.settled(receiving), body);
+      }
+      await service.advance(35_000);
+      expect(handle).toHaveBeenCalledTimes(failures + 1);
+      await service.settled(ptk.close());
+      await service.advance(1_000);
+      expect(timers.size).toBe(0);
+      await service.advance(70_000);
+      expect(timers.size).toBe(0);
+    });
+  });
+
+  /** The handler hangs in the first of two workers, and the second has stored a duplicate. */
+  async function withStoredDuplicate() {
+    const service = virtualService({ metadata: { ackDeadlineSeconds: 600 } });
+    const [first, second] = [service.start({ cpu: 'always' }), service.start({ cpu: 'always' })];
+    const result = Promise.withResolvers<void>();
+    const handleDuplicate = vi.fn();
+    const hanging = first.ptk.receive('orders', () => result.promise, pushOptions);
+    void push(await service.settled(hanging), body);
+    await service.advance(1_000);
+    const other = await service.settled(second.ptk.receive('orders', handleDuplicate, pushOptions));
+    expect(await service.settled(push(other, body))).toBe(204);
+    return { service, first, finish: result.resolve, handleDuplicate };
+  }
+
+  test('while its database client is open, an abandoned handler keeps its lease and its success is recorded', async () => {
+    const { service, first, finish, handleDuplicate } = await withStoredDuplicate();
+    await service.settled(first.ptk.close());
+    await service.advance(1_200_000);
+    finish();
+    await service.advance(1_200_000);
+    expect(handleDuplicate).not.toHaveBeenCalled();
+  });
+
+  test('the process stays alive while it retries the record of a handler that ended after close', async () => {
+    const { service, first, finish, handleDuplicate } = await withStoredDuplicate();
+    await service.settled(first.ptk.close());
+    first.isStoreDown = true;
+    finish();
+    for (let ms = 0; ms < 3_000; ms += 10) {
+      await service.advance(10);
+      expect(first.timers.size).toBeGreaterThan(0);
+    }
+    first.isStoreDown = false;
+    await service.advance(1_200_000);
+    expect(handleDuplicate).not.toHaveBeenCalled();
+    expect(first.timers.size).toBe(0);
+  });
+
+  test('after a crash, a stored duplicate runs within a minute of the end of the lease', async () => {
+    const { service, first, handleDuplicate } = await withStoredDuplicate();
+    first.isDead = true;
+    await service.advance(580_000);
+    expect(handleDuplicate).not.toHaveBeenCalled();
+    await service.advance(85_000);
+    expect(handleDuplicate).toHaveBeenCalledOnce();
+  });
+});
