@@ -51,11 +51,11 @@ type Schedule = Pick<RetryRecord, 'dueAtMs' | 'failures' | 'deferrals' | 'agedFr
  * ends with that handler's lease. The minimum limits the cost of a short lease that is renewed.
  */
 function backOffLimitMs(verdict: Verdict): number {
-  const waitsForLease =
+  const waitsForOtherRun =
     verdict.kind === 'nack' &&
     verdict.reason === 'inProgress' &&
     (verdict.retryAfterMs !== undefined || isRunningDuplicate(verdict));
-  return waitsForLease ? Math.max(verdict.retryAfterMs ?? 0, 60_000) : Number.POSITIVE_INFINITY;
+  return waitsForOtherRun ? Math.max(verdict.retryAfterMs ?? 0, 60_000) : Number.POSITIVE_INFINITY;
 }
 
 /**
