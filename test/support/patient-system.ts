@@ -9,8 +9,8 @@ const realClock: Clock = { ...system.clock };
 const shortestTimeoutMs = 2_000;
 const stretchedFrom =
   (fromMs: number): Clock['after'] =>
-  (delayMs, run) =>
-    realClock.after(delayMs < fromMs ? delayMs : Math.max(delayMs, hangMs), run);
+  (delayMs, run, options) =>
+    realClock.after(delayMs < fromMs ? delayMs : Math.max(delayMs, hangMs), run, options);
 
 /**
  * Keeps the readings of the given clock. Pauses between retries pass in real time, and timeouts

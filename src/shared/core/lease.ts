@@ -1,8 +1,8 @@
 import { recheckOnRead } from './delivery.ts';
 import { ToolkitError, textOf } from './errors.ts';
-import type { Log, RecordStore, Revised, Version } from './ports.ts';
+import type { Log, RecordStore, Revised, System, Version } from './ports.ts';
 import { getWithRetries, isWrite, type StoreParts, settledGet, settledPut } from './records.ts';
-import { untilClose } from './time.ts';
+import { untilClose, withTimersUntilClose } from './time.ts';
 
 export type Leased = Revised & { readonly leaseMs: number };
 
@@ -175,10 +175,10 @@ export class Lease<R extends Leased> {
   }
 
   /** Writes now; false when another run has taken over. */
-  async renew(): Promise<boolean> {
-    while (this.#renewing !== undefined) await this.#renewing;
+  async renew(system = this.#parts.system): Promise<boolean> {
+    while (this.#renewing !== undefined) await this.#writeInFlight();
     if (this.#state !== 'held') return this.#state === 'ended';
-    return await this.#inTurn(this.#renew());
+    return await this.#inTurn(this.#renew(system));
   }
 
   /**
@@ -188,11 +188,11 @@ export class Lease<R extends Leased> {
    * @throws STORE_UNAVAILABLE, after which renewals stop
    */
   async write(change: (record: R) => R, store?: RecordStore<R>): Promise<LeaseEnd> {
-    while (this.#renewing !== undefined) await this.#renewing;
+    while (this.#renewing !== undefined) await this.#writeInFlight();
     if (this.#state !== 'held') return 'lost';
     this.#stopBeat();
     try {
-      const end = await this.#inTurn(this.#settle(change, this.#keepMs, store));
+      const end = await this.#inTurn(this.#settle(change, this.#keepMs, store && { store }));
       if (end === 'lost') this.#taken();
       else if (this.#state === 'held') this.#beatAfter(this.#record.leaseMs / 3);
       return end;
@@ -213,7 +213,18 @@ export class Lease<R extends Leased> {
     store?: RecordStore<R>,
   ): Promise<LeaseEnd> {
     await this.drop();
-    return this.#state === 'taken' ? 'lost' : this.#settle(last, keepMs, store);
+    return this.#state === 'taken' ? 'lost' : this.#settle(last, keepMs, store && { store });
+  }
+
+  /**
+   * After `close`, a periodic renewal does not keep the process alive, so a write that waits for the
+   * renewal must.
+   */
+  #writeInFlight(): Promise<void> | undefined {
+    const { system, storeTimeoutMs } = this.#parts;
+    // A renewal can take a write, a read and a second write.
+    if (!this.#pause) void this.#renewing?.then(system.clock.after(3 * storeTimeoutMs, () => {}));
+    return this.#renewing;
   }
 
   #inTurn<T>(write: Promise<T>): Promise<T> {
@@ -252,7 +263,7 @@ export class Lease<R extends Leased> {
    */
   async lockRow(): Promise<RowLock | undefined> {
     if (this.isOver() && !(await this.regain())) return undefined;
-    while (this.#renewing !== undefined) await this.#renewing;
+    while (this.#renewing !== undefined) await this.#writeInFlight();
     if (this.#state !== 'held') return undefined;
     const resume = this.#pauseWrites();
     this.#isRowLocked = true;
@@ -268,7 +279,7 @@ export class Lease<R extends Leased> {
    * when another run has taken over.
    */
   async lock(): Promise<LeaseLock<R> | undefined> {
-    while (this.#renewing !== undefined && !this.#isRowLocked) await this.#renewing;
+    while (this.#renewing !== undefined && !this.#isRowLocked) await this.#writeInFlight();
     if (this.#state !== 'held') return undefined;
     const sentAtMs = this.#parts.system.clock.monotonicMs();
     const version = this.#version;
@@ -306,7 +317,7 @@ export class Lease<R extends Leased> {
   async drop(): Promise<void> {
     this.#stopBeat();
     if (this.#state === 'held') this.#state = 'ended';
-    while (this.#renewing !== undefined) await this.#renewing;
+    while (this.#renewing !== undefined) await this.#writeInFlight();
     this.#stopDeadline?.();
   }
 
@@ -317,10 +328,10 @@ export class Lease<R extends Leased> {
   async #settle(
     change: (record: R) => R,
     keepMs: number | 'forever',
-    store?: RecordStore<R>,
+    overrides?: Partial<StoreParts<R>>,
     revives = true,
   ): Promise<LeaseEnd> {
-    const parts = store ? { ...this.#parts, store } : this.#parts;
+    const parts = overrides ? { ...this.#parts, ...overrides } : this.#parts;
     for (;;) {
       const next = change({ ...this.#record, rev: this.#nextRev() });
       const put = await settledPut(parts, this.#key, next, this.#version, keepMs);
@@ -361,10 +372,10 @@ export class Lease<R extends Leased> {
     return end;
   }
 
-  async #renew(): Promise<boolean> {
+  async #renew(system: System): Promise<boolean> {
     // A lost record is not a takeover. The end of the run recreates the record and reports the
     // loss.
-    const end = await this.#settle((record) => record, this.#keepMs, undefined, false);
+    const end = await this.#settle((record) => record, this.#keepMs, { system }, false);
     if (end === 'lost') this.#taken();
     else if (end === 'applied') this.#watchDeadline();
     return end !== 'lost';
@@ -387,7 +398,7 @@ export class Lease<R extends Leased> {
   #beat(): void {
     this.#watchDeadline();
     // Protection: a lease is renewed while its handler runs.
-    this.renew()
+    this.renew(withTimersUntilClose(this.#parts.system))
       .catch((error: unknown) =>
         this.#log.warn({ key: this.#key, reason: textOf(error) }, 'lease not renewed'),
       )

@@ -12,8 +12,8 @@ export type Clock = {
   /** Monotonic time in ms, used to track lease expiry locally. */
   monotonicMs(): number;
   /**
-   * Calls `run` once after the delay. Returns a function that cancels the timer. With `ref: false`,
-   * the timer does not keep the process alive; with `'untilClose'`, only until `ptk.close()` ends.
+   * Calls `run` once after the delay. Returns a function that cancels the timer. `ref` is a hint
+   * that a clock may ignore: the timer need not keep the process alive, at all or after `close`.
    */
   after(
     delayMs: number,

@@ -71,10 +71,28 @@ export function withStoreClock(
 }
 
 /**
- * For a timer that only watches a handler, which may never end. The retries of a write must not use
- * this option, because the process would exit before it has recorded a late result.
+ * For a timer that only watches a handler, which may never end. The write of a result must not use
+ * this option, because the process would exit between its retries.
  */
 export const untilClose = { ref: 'untilClose' } as const;
+
+function withTimers(base: System, after: Clock['after']): System {
+  const { clock } = base;
+  return {
+    clock: {
+      nowMs: () => clock.nowMs(),
+      monotonicMs: () => clock.monotonicMs(),
+      after,
+      ...(clock.afterTurn && { afterTurn: (run) => clock.afterTurn?.(run) }),
+    },
+    randomId: () => base.randomId(),
+    random: () => base.random(),
+  };
+}
+
+/** Applies `untilClose` to every timer. */
+export const withTimersUntilClose = (base: System): System =>
+  withTimers(base, (delayMs, run) => base.clock.after(delayMs, run, untilClose));
 
 type Timer = { readonly dueAtMs: number; readonly run: () => void; cancel: () => void };
 
@@ -101,16 +119,7 @@ export function createTimerGroup(base: System): { readonly system: System; unref
   };
 
   return {
-    system: {
-      clock: {
-        nowMs: () => clock.nowMs(),
-        monotonicMs: () => clock.monotonicMs(),
-        after,
-        ...(clock.afterTurn && { afterTurn: (run) => clock.afterTurn?.(run) }),
-      },
-      randomId: () => base.randomId(),
-      random: () => base.random(),
-    },
+    system: withTimers(base, after),
     /** The timers still fire on time, but no longer keep the process alive. */
     unref() {
       isReferenced = false;

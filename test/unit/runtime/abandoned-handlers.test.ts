@@ -60,10 +60,14 @@ describe.each([
     expect(handleDuplicate).not.toHaveBeenCalled();
   });
 
-  test('the process stays alive while it retries the record of a handler that ended after close', async () => {
+  test.each([
+    ['its first write', 0],
+    ['a renewal before it', 193_000],
+  ])('the process stays alive to record a late result, while %s fails', async (_, outageMs) => {
     const { service, first, finish, handleDuplicate } = await withStoredDuplicate();
     await service.settled(first.ptk.close());
     first.isStoreDown = true;
+    await service.advance(outageMs);
     finish();
     for (let ms = 0; ms < 3_000; ms += 10) {
       await service.advance(10);
@@ -83,4 +87,24 @@ describe.each([
     await service.advance(85_000);
     expect(handleDuplicate).toHaveBeenCalledOnce();
   });
+});
+
+test('failing renewals do not keep the process alive, even if several overlap', async () => {
+  const service = virtualService();
+  const worker = service.start({ cpu: 'always' });
+  await service.settled(worker.ptk.subscribe('orders', hang));
+  for (let n = 0; n < 8; n++) {
+    await service.settled(worker.ptk.publish('orders', { key: `k${n}`, text: 'a' }));
+    await service.advance(2_500);
+  }
+  await service.settled(worker.ptk.close());
+  worker.isStoreDown = true;
+  let idleSeconds = 0;
+  for (let second = 0; second < 60; second++) {
+    await service.advance(1_000);
+    if (worker.timers.size === 0) idleSeconds += 1;
+  }
+  expect(service.warnings).toContain('lease not renewed');
+  // The store's calls are timers too.
+  expect(idleSeconds).toBeGreaterThan(50);
 });
