@@ -1,6 +1,7 @@
 import type { Toolkit } from '../../src/connect/api.ts';
 import type { DeadLetterRecord } from '../../src/shared/dead-letters/store.ts';
 import type { Cursor } from '../../src/shared/fifo/cursor.ts';
+import type { Registration } from '../../src/shared/services/store.ts';
 import type { Dice } from '../chance.ts';
 import { minute } from '../plan.ts';
 import type { App } from './apps.ts';
@@ -50,8 +51,16 @@ async function eachMinute(
   }
 }
 
+/** With keys in Redis, 0.3.0 registers that it runs no stored retries. */
+const needsRepublishing = ({ all }: World, name: string): boolean =>
+  all<Registration>('ptk-services').some(
+    ({ service, subscription }) =>
+      service.version === '0.3.0' && subscription?.name === name && !subscription.storesDeadLetters,
+  );
+
 /** Discards what can never be handled, and retries the rest: by id, or by a filter. */
-const workOffLetters: Work = async ({ seen, items, sinceMs, tell }, { deadLetters }, dice) => {
+const workOffLetters: Work = async (world, { deadLetters }, dice) => {
+  const { seen, items, sinceMs, tell } = world;
   for await (const { id, key, subscription, reason, message } of deadLetters.list()) {
     const { flaw } = items.get(message.text()) ?? {};
     const action =
@@ -65,6 +74,7 @@ const workOffLetters: Work = async ({ seen, items, sinceMs, tell }, { deadLetter
       action,
       atMs: sinceMs(),
       isConfirmed: false,
+      mayRepublish: needsRepublishing(world, subscription),
     };
     seen.letters.push(letter);
     tell(
@@ -73,6 +83,8 @@ const workOffLetters: Work = async ({ seen, items, sinceMs, tell }, { deadLetter
     );
     letter.isConfirmed =
       (await deadLetters[action](dice.isBelow(0.5) ? id : { key, subscription })) > 0;
+    // The registration may have changed before the command read the registry.
+    letter.mayRepublish ||= needsRepublishing(world, subscription);
   }
 };
 

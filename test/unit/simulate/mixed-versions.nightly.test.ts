@@ -104,6 +104,15 @@ test.for([
   },
 );
 
+test('a retry republishes a dead letter while 0.3.0 with keys in Redis is registered', async () => {
+  const seed = 100_887_550;
+  const { publications, effects } = await simulateTeams({ ...teamsPlanOf(seed), isMixed: true });
+  expect(publications.filter(({ id }) => id === 'b1').map(({ seq }) => seq)).toEqual([1, 2]);
+  expect(effects.filter(({ id }) => id === 'b1')).toHaveLength(1);
+  const { checks } = await scenarios.teams.run(seed, false, true);
+  expect(checks.flatMap(({ broken }) => broken)).toEqual([]);
+});
+
 const rollouts = {
   'pull-rollout': (seed: number) => simulateRetries({ ...pullPlanOf(seed), isMixed: true }),
   'push-rollout': (seed: number) => simulateServerless({ ...pushPlanOf(seed), isMixed: true }),
