@@ -1,5 +1,5 @@
 import { withoutSecret } from '../src/runtime/config/settings.ts';
-import { anySignal, type Handler } from '../src/shared/core/delivery.ts';
+import type { Handler } from '../src/shared/core/delivery.ts';
 import { invalid, ToolkitError, textOf } from '../src/shared/core/errors.ts';
 import { gcloudIn } from '../src/shared/core/gcloud.ts';
 import { dedupKeyOf, hash } from '../src/shared/core/message.ts';
@@ -11,11 +11,7 @@ import { isRefusal, retryDelayOf } from './decide-sink.ts';
 export type HttpSinkSettings = {
   /** The audience of the OIDC token; without one, no token is sent. */
   readonly audience?: string;
-  /** Whether the executor limits each call, by `SINK_TIMEOUT_MS`. */
-  readonly hasTimeout?: boolean;
 };
-
-const defaultTimeoutMs = 60_000;
 
 const loopback = new Set(['localhost', '127.0.0.1', '[::1]']);
 
@@ -52,7 +48,7 @@ function accessAdvice(audience: string, authorization: string | undefined): stri
 export function httpSink(
   sink: string,
   isQuoted: boolean,
-  { audience = '', hasTimeout }: HttpSinkSettings,
+  { audience = '' }: HttpSinkSettings,
 ): Handler {
   const url = URL.canParse(sink) ? new URL(sink) : undefined;
   if (!url || url.username || url.password)
@@ -63,9 +59,6 @@ export function httpSink(
     throw invalid(`SINK is "${withoutSecret(sink)}"; http:// is allowed for loopback only`);
   const authorize = audience === '' ? undefined : idTokens(audience, system.clock);
   return async (message, context) => {
-    const signal = hasTimeout
-      ? context.signal
-      : anySignal(context.signal, AbortSignal.timeout(defaultTimeoutMs));
     const authorization = await authorize?.();
     const response = await fetch(url, {
       method: 'POST',
@@ -78,7 +71,7 @@ export function httpSink(
         ...(authorization !== undefined && { authorization }),
       },
       body: JSON.stringify(envelopeOf(message)),
-      signal,
+      signal: context.signal,
       // The message and the token are for this URL alone.
       redirect: 'manual',
     }).catch((error: unknown) => {

@@ -18,15 +18,13 @@ export async function loadSink(
   { config, publisher }: Pick<Runtime, 'config' | 'publisher'>,
   folder: string,
 ): Promise<LoadedSink> {
-  const { SINK, SINK_AUDIENCE, SINK_IDEMPOTENCY_KEY, SINK_TIMEOUT_MS, DEDUP_MODE } =
-    config.settings;
+  const { SINK, SINK_AUDIENCE, SINK_IDEMPOTENCY_KEY, DEDUP_MODE } = config.settings;
   if (DEDUP_MODE === 'inbox' && !SINK.startsWith('module:'))
     throw invalid(
       `SINK is "${withoutSecret(SINK)}"; DEDUP_MODE=inbox needs a module, whose writes join the transaction`,
     );
   const handle = await createSink(SINK, publisher, folder, SINK_IDEMPOTENCY_KEY, {
     audience: SINK_AUDIENCE,
-    hasTimeout: SINK_TIMEOUT_MS !== '',
   });
   return {
     handle,

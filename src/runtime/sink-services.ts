@@ -67,7 +67,7 @@ async function sinkService<Transaction>(
   { handle }: LoadedSink,
 ): Promise<PushService> {
   const { config, system, log, isReady } = runtime;
-  const { SUBSCRIPTION, SINK_TIMEOUT_MS, SINK_RATE_PER_SECOND } = config.settings;
+  const { SUBSCRIPTION, SINK_RATE_PER_SECOND } = config.settings;
   const name = SUBSCRIPTION && fullSubscriptionName(SUBSCRIPTION, config.projectId);
   // Every message will need the client, and the first one would wait for it under its lease.
   if (sinkTopicOf(runtime)) await runtime.broker.load();
@@ -82,7 +82,7 @@ async function sinkService<Transaction>(
       token: 'platform',
       // The delay function, if there is one, comes before this one.
       deliverEarly: true,
-      timeoutMs: Number(SINK_TIMEOUT_MS) || undefined,
+      timeoutMs: sinkTimeoutMsOf(config),
       perSecond: Number(SINK_RATE_PER_SECOND) || undefined,
       readMessage: createPushReader({ strays, system, log, subscription: name || undefined }),
     },
@@ -123,6 +123,15 @@ type Configured = Pick<Runtime, 'config' | 'publisher' | 'log'>;
 
 const sinkTopicOf = ({ config }: Configured): string | undefined =>
   /^topic:(.+)$/s.exec(config.settings.SINK)?.[1];
+
+const httpSinkTimeoutMs = 60_000;
+
+/** The `timeoutMs` of the sink, which replaces `DEDUP_MAX_RUN_MS`. Only an HTTP sink has a default. */
+export function sinkTimeoutMsOf({ settings, tuning }: Runtime['config']): number | undefined {
+  if (settings.SINK_TIMEOUT_MS !== '') return Number(settings.SINK_TIMEOUT_MS);
+  if (!/^https?:/i.test(settings.SINK)) return undefined;
+  return Math.min(httpSinkTimeoutMs, readOptions(dedupOptions, {}, tuning).maxRunMs);
+}
 
 /** The consumer that the variables describe. @throws INVALID_SETTINGS */
 function consumerOf({ config, log }: Configured, { reconcile }: LoadedSink): ConsumerConfig {

@@ -309,12 +309,15 @@ export async function openSubscriptionConsumer<Transaction>(
   await warnIfKeyStoreChanged(context, consumer, resources.hasCreated(name));
   const retryParts = lazy(() => retryPartsOf(context, consumer.mode === 'inbox'));
   if (!opensOnDemand) await retryParts();
-  /** A pull gets a message once as a pause begins, but pushes continue throughout. */
   const mustHold = ({ deliveryAttempt = 0 }: Message): boolean => {
-    if (!controls.isPausedForAll() || name === '') return false;
+    if (name === '') return false;
+    const isLastDelivery =
+      deliveryAttempt >= (known?.facts.maxDeliveryAttempts ?? fewestDeliveryAttempts);
+    if (!controls.isPausedForAll()) return isLastDelivery && controls.isClosing() && !storesNothing;
+    // A pull gets a message once as a pause begins, but pushes continue throughout.
     return given.isPushed
       ? deliveryAttempt > 0 || known?.deadLetterTopic !== undefined
-      : deliveryAttempt >= (known?.facts.maxDeliveryAttempts ?? fewestDeliveryAttempts);
+      : isLastDelivery;
   };
   const prepareReplay = replayPreparationOf(context, resolved, keyed.keys);
   const delivery = createDelivery(context, {
@@ -346,7 +349,7 @@ export async function openSubscriptionConsumer<Transaction>(
     sweep: layers.sweep,
     membership: rules?.receives?.membership,
     handsOver: handover.applies,
-    /** Whether a nack during a pause could let the dead-letter policy take the message. */
+    /** Whether a nack during a pause or close could let the dead-letter policy take the message. */
     mustHold,
     forgetRetention,
     deadLetters,

@@ -58,10 +58,8 @@ export function createBatches(
       );
       return jobs.map(() => outcomeOf(verdictOfError(error)));
     });
-    // After a timeout, external effects are reconciled instead of repeated.
-    const mayRepeat = !outcomes[0]?.isAbandoned || !first.job.hasExternalEffects;
     // Protection: a batch that fails is split.
-    if (outcomes[0]?.needsSplit && mayRepeat) {
+    if (outcomes[0]?.needsSplit) {
       executor.report(outcomes[0], 'retry', jobs);
       return 'split';
     }
@@ -71,11 +69,14 @@ export function createBatches(
       outcome: outcomes[index] ?? notStarted,
     }));
     const unsuccessful = results.filter(({ outcome }) => outcome.kind !== 'done');
-    if (inTransaction && rest.length > 0 && unsuccessful.length > 0) {
+    const isInterrupted = outcomes.every((outcome) => outcome.isInterrupted);
+    if (inTransaction && rest.length > 0 && unsuccessful.length > 0 && !isInterrupted) {
       // A failure or dead letter is confirmed alone, because the rolled-back work of another
       // message may have caused it.
-      for (const { entry, outcome } of headsOf(unsuccessful))
-        Object.assign(entry, { isAlone: true }, outcome.kind === 'deferred' && { outcome });
+      for (const { entry, outcome } of headsOf(unsuccessful)) {
+        entry.isAlone = true;
+        if (outcome.kind === 'deferred' || outcome.isInterrupted) entry.outcome = outcome;
+      }
       return 'done';
     }
     if (isOvertaking(entries, outcomes))

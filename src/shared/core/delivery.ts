@@ -391,7 +391,13 @@ const asking = (look: () => void, answer: (() => unknown) | undefined): Property
   },
 });
 
-/** Aborts when any of the signals does. Reading the result re-checks each of them. */
+/** The reason of a signal that was aborted because its worker closes or pauses. */
+export class ShutdownError extends Error {}
+
+/**
+ * Aborts when any of the signals does. Reading the result re-checks each of them. A listener keeps
+ * the result in memory until the listener is removed.
+ */
 export const anySignal = (...signals: readonly AbortSignal[]): AbortSignal =>
   recheckOnRead(AbortSignal.any([...signals]), () => {
     for (const signal of signals) if (signal.aborted) return;

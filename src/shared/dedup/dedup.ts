@@ -332,6 +332,7 @@ export function createKeyLayer(
       documentId,
       hasExternalEffects:
         lease !== undefined && claim.effects === 'external' && !strategy.commitsRecord,
+      hasOneAttempt: claim.maxAttempts === 1 || turn?.hasOneAttempt,
       lease,
       turn,
       resultOf: ({ returned }) =>
@@ -363,9 +364,8 @@ export function createKeyLayer(
     }
 
     const number = job.context.attempt ?? 1;
-    // The external effects of a handler that has not stopped are unknown, so the next claim
-    // decides, as after a crash.
-    const isUnknown = outcome.isAbandoned && job.hasExternalEffects;
+    // The key stays claimed, so that the next claim decides, as after a crash.
+    const isUnknown = outcome.hasUnknownEffects;
     if (isUnknown && !parts.reconcile) outcome = { ...outcome, isGivenUp: true };
     const policy = turn
       ? undefined

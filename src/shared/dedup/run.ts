@@ -276,7 +276,9 @@ export function createRunner<
     try {
       ended = await work(asked, lease, effectKeyOf(claimed.record));
     } catch (error) {
-      await free({ failure: keptFailureOf(error), retrying: null });
+      // As in `decideAfterAbort`: the error may come from the abort, after the effect has happened.
+      if (claim.effects === 'external' && lease.signal().aborted) await lease.drop();
+      else await free({ failure: keptFailureOf(error), retrying: null });
       return { kind: 'threw', error };
     }
     if (ended.state === 'released') {

@@ -7,7 +7,6 @@ import type { CursorMove, RowLocks } from './transactions.ts';
 /** A job whose key is leased, unless it runs without deduplication. */
 export type KeyJob = Job & {
   readonly documentId: string;
-  readonly hasExternalEffects: boolean;
   readonly lease: HeldKey | undefined;
   readonly turn: StreamTurn | undefined;
   /**
@@ -41,6 +40,8 @@ export type Strategy = {
 export type StreamTurn = {
   readonly hold: Hold;
   readonly work: KeyedWork | undefined;
+  /** Whether the stream limits its messages to one attempt. */
+  readonly hasOneAttempt: boolean;
   /** The message has a single attempt that the cursor does not count, so its dedup record must. */
   readonly runsOnce: boolean;
   /** Set if the cursor is saved after each message, and so can replace the dedup record. */

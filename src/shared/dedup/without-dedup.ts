@@ -7,9 +7,11 @@ import type { StreamTurn } from './strategy.ts';
 
 /** Replaces the key layer where every delivery runs. */
 export function withoutDedup(consumer: string, executor: Executor): KeyLayer {
-  const run = async (message: Message, context: DeliveryContext, turn?: StreamTurn) =>
-    (await executor.execute([{ message, context, holds: turn ? [turn.hold] : [] }]))[0] ??
-    notStarted;
+  const run = async (message: Message, context: DeliveryContext, turn?: StreamTurn) => {
+    const holds = turn ? [turn.hold] : [];
+    const job = { message, context, holds, hasOneAttempt: turn?.hasOneAttempt };
+    return (await executor.execute([job]))[0] ?? notStarted;
+  };
   return {
     rules: { consumer },
     executor,

@@ -1,4 +1,4 @@
-import { nackWithWait, verdictOfError } from '../core/delivery.ts';
+import { nackWithWait, ShutdownError, verdictOfError } from '../core/delivery.ts';
 import type { Lease, Leased } from '../core/lease.ts';
 import type { Clock } from '../core/ports.ts';
 import { waitFor } from '../core/wait.ts';
@@ -311,7 +311,9 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
       if (transactions.size === 0) return;
       cancelRollback = clock.after(rollBackAfterMs, () => {
         for (const slot of transactions)
-          slot.abandon?.(new Error('the subscription has closed, and the handler did not stop'));
+          slot.abandon?.(
+            new ShutdownError('the subscription has closed, and the handler did not stop'),
+          );
       });
     },
   };

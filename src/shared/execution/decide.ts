@@ -109,6 +109,42 @@ function classifyError(
   };
 }
 
+/**
+ * Why the toolkit aborted a handler. A `fault` is a timeout, or the loss of a lease, a delivery or
+ * a transaction.
+ */
+export type AbortCause = 'shutdown' | 'fault';
+
+/** A separate object, so that an enclosing layer can tell this nack from a handler's own nack. */
+const interrupted = nack('inProgress', 0);
+
+/**
+ * The rule for an unsuccessful call whose signal the toolkit has aborted. The call's error may come
+ * from the abort, so it proves neither that the message is at fault nor that nothing has happened.
+ *
+ * - External effects are unknown, so the next claim reconciles them, as after a crash.
+ * - A shutdown uses no attempt, unless the message has only one: its handler must not run twice.
+ * - A dead letter that the handler chose for this message stands.
+ */
+export function decideAfterAbort(outcome: Outcome, job: Job, cause: AbortCause): Outcome {
+  const { kind, verdict, needsSplit, thrown, isAbandoned = false } = outcome;
+  if (kind === 'rejected' && !needsSplit) return outcome;
+  const hasUnknownEffects = job.hasExternalEffects === true;
+  if (cause === 'fault' && !hasUnknownEffects) return outcome;
+
+  const facts = { job, isAbandoned, hasUnknownEffects, isInterrupted: cause === 'shutdown' };
+  if (kind === 'deferred' && !thrown && verdict !== interrupted) return { kind, verdict, ...facts };
+  // Protection: a shutdown uses no attempt.
+  if (cause === 'shutdown' && !job.hasOneAttempt)
+    return { kind: 'deferred', verdict: interrupted, ...facts };
+  return {
+    kind: 'failed',
+    verdict: kind === 'failed' ? verdict : verdictOfFailure(thrown?.failure),
+    ...(thrown && { thrown }),
+    ...facts,
+  };
+}
+
 export type Policy = {
   /** 0 means no limit. */
   readonly attempts: number;

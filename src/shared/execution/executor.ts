@@ -6,6 +6,7 @@ import {
   handlerContextOf,
   type LayerParts,
   lazyContext,
+  ShutdownError,
   type Verdict,
   type VerdictHandler,
   verdictOf,
@@ -16,8 +17,17 @@ import { untilClose } from '../core/time.ts';
 import { longestWaitMs } from '../core/wait.ts';
 import { type Admission, createAdmission, type RunningCall, type Slot } from './admission.ts';
 import { matchVerdicts } from './batch-results.ts';
+import { forwardAborts } from './call-signal.ts';
 import { createConflictRetries } from './conflicts.ts';
-import { classify, type Next, notStarted, outcomeOf, type ResultRules } from './decide.ts';
+import {
+  type AbortCause,
+  classify,
+  decideAfterAbort,
+  type Next,
+  notStarted,
+  outcomeOf,
+  type ResultRules,
+} from './decide.ts';
 import { callThrough, type FailedCall, type HandlerCall, type Middleware } from './hooks.ts';
 import type { Hold, Job, Outcome } from './job.ts';
 import type { Semaphore } from './semaphore.ts';
@@ -65,7 +75,15 @@ export type ExecutorOptions = Partial<ResultRules> & {
 
 export type Executor = ReturnType<typeof createExecutor>;
 
-type Result = PromiseSettledResult<unknown> & { readonly isAbandoned?: boolean };
+type Result = PromiseSettledResult<unknown>;
+
+/** What applies to all messages of a call. */
+type CallEnd = {
+  /** The executor stopped waiting for the handler. */
+  readonly isAbandoned: boolean;
+  /** A function, because it creates signals that a successful call does not need. */
+  abortCause(): AbortCause | undefined;
+};
 
 /**
  * The only code that calls a user's handler. A commit strategy claims a message, and then takes
@@ -123,7 +141,9 @@ export function createExecutor(
       // The process may have been frozen while it began the transaction or validated the message.
       const hasWaited = transaction !== undefined || preparing !== undefined;
       const isLost = hasWaited && holdsOf(jobs).some(({ lease }) => lease.isLost());
-      return isInTime && !isStopped && !isLost
+      // A handler that started with an aborted signal would leave its effects unknown for nothing.
+      const isAborted = jobs[0].hasExternalEffects && abortedSignalOf(jobs) !== undefined;
+      return isInTime && !isStopped && !isLost && !isAborted
         ? call(jobs, slot, transaction)
         : jobs.map(() => notStarted);
     };
@@ -192,7 +212,7 @@ export function createExecutor(
     if (!result.isAbandoned && calls.abandoned.size > 0) calls.abandoned.clear();
     const own = result.status === 'fulfilled' ? perMessage : undefined;
     const outcomes = jobs.map((job, index) =>
-      classified(own?.[index] ?? result, job, !own && jobs.length > 1),
+      classified(own?.[index] ?? result, job, !own && jobs.length > 1, result),
     );
     if (sends && outcomes.every(({ kind }) => kind === 'done')) await sends.write();
     return outcomes;
@@ -206,26 +226,32 @@ export function createExecutor(
     jobs: Jobs,
     slot: Pick<Slot, 'abandon'>,
     work: (signal: () => AbortSignal) => unknown,
-  ): Promise<Result> {
-    const { promise, resolve } = Promise.withResolvers<Result>();
+  ): Promise<Result & CallEnd> {
+    const { promise, resolve } = Promise.withResolvers<Result & CallEnd>();
     const stop = new AbortController();
-    const isAborted = () =>
-      stop.signal.aborted || jobs.some(({ context }) => context.signal.aborted);
+    let unlink: (() => void) | undefined;
+    const signal = () => {
+      if (calls.running.has(running)) unlink ??= forwardAborts(signalOf(jobs), stop);
+      return stop.signal;
+    };
+    const abortCause = () =>
+      abortCauseOf(stop.signal.aborted ? stop.signal : abortedSignalOf(jobs));
     const running: RunningCall = {
       messageId: jobs[0].message.messageId,
       sinceMs: clock.monotonicMs(),
-      isAborted,
+      isAborted: () => abortCause() !== undefined,
     };
-    const end = (result: Result) => {
+    const end = (result: Result, isAbandoned = false) => {
       cancel?.();
+      unlink?.();
       slot.abandon = undefined;
       calls.running.delete(running);
       calls.endedCount += 1;
-      resolve(result);
+      resolve(Object.assign(result, { isAbandoned, abortCause }));
     };
     const abandon = (reason: Error) => {
       // Protection: a result after the timeout is ignored.
-      end({ status: 'rejected', reason, isAbandoned: true });
+      end({ status: 'rejected', reason }, true);
       if (calls.abandoned.size < maxAbandoned) calls.abandoned.add(running);
       // Protection: a timeout aborts the signal.
       stop.abort(reason);
@@ -256,7 +282,7 @@ export function createExecutor(
     let cancel = limit && clock.after(limit.ms, () => timeOut(limit), untilClose);
     slot.abandon = abandon;
     calls.running.add(running);
-    Promise.resolve(work(() => signalOf(jobs, stop.signal))).then(
+    Promise.resolve(work(signal)).then(
       (value) => settle({ status: 'fulfilled', value }),
       (reason: unknown) => settle({ status: 'rejected', reason }),
     );
@@ -264,7 +290,7 @@ export function createExecutor(
   }
 
   /** @param isShared the result belongs to several messages */
-  function classified(result: Result, job: Job, isShared: boolean): Outcome {
+  function classified(result: Result, job: Job, isShared: boolean, end: CallEnd): Outcome {
     const outcome = classify(result, job, rules);
     if (outcome.kind === 'done') return outcome;
     const askedMs = Object(
@@ -275,11 +301,10 @@ export function createExecutor(
         { messageId: job.message.messageId, askedMs },
         'the requested retry delay exceeds the limit; the message is retried after 366 days',
       );
-    return {
-      ...outcome,
-      isAbandoned: result.isAbandoned === true,
-      needsSplit: isShared && outcome.kind !== 'deferred',
-    };
+    const needsSplit = isShared && outcome.kind !== 'deferred';
+    const unsuccessful = { ...outcome, isAbandoned: end.isAbandoned, needsSplit };
+    const cause = end.abortCause();
+    return cause ? decideAfterAbort(unsuccessful, job, cause) : unsuccessful;
   }
 
   /**
@@ -297,6 +322,13 @@ export function createExecutor(
       log.info(
         { consumer, messages: batch.length, ...about },
         'batch failed; its halves are handled separately',
+      );
+    if (job && outcome.isInterrupted && kind === 'deferred')
+      log.warn(
+        { key: job.key, ...logIdsOf(job.message) },
+        outcome.hasUnknownEffects
+          ? 'handler aborted by a shutdown; its external effects are unknown, as after a crash'
+          : 'handler aborted by a shutdown; its message runs again without using an attempt',
       );
     if (!job || !thrown || next === 'ack') return;
     const { key, message, context } = job;
@@ -342,8 +374,9 @@ export function createExecutor(
      */
     commitFailed(jobs: Jobs, error: unknown): Outcome[] {
       if (isStoreFault(error)) throw error;
+      const end = { isAbandoned: false, abortCause: () => abortCauseOf(abortedSignalOf(jobs)) };
       return jobs.map((job) =>
-        classified({ status: 'rejected', reason: error }, job, jobs.length > 1),
+        classified({ status: 'rejected', reason: error }, job, jobs.length > 1, end),
       );
     },
   };
@@ -371,8 +404,13 @@ export const inCallersScope = <Layers extends VerdictHandler>(layers: Layers): L
 export const holdsOf = (jobs: Jobs): readonly Hold[] =>
   jobs.length === 1 ? jobs[0].holds : jobs.flatMap(({ holds }) => holds);
 
-const signalOf = (jobs: Jobs, ...more: AbortSignal[]) =>
-  anySignal(...jobs.map(({ context }) => context.signal), ...more);
+const signalOf = (jobs: Jobs) => anySignal(...jobs.map(({ context }) => context.signal));
+
+const abortedSignalOf = (jobs: Jobs): AbortSignal | undefined =>
+  jobs.find(({ context }) => context.signal.aborted)?.context.signal;
+
+const abortCauseOf = (aborted: AbortSignal | undefined): AbortCause | undefined =>
+  aborted && (aborted.reason instanceof ShutdownError ? 'shutdown' : 'fault');
 
 const keyUsage =
   'idempotencyKeyOf takes one of the messages of this batch; pass the original object, not a copy';

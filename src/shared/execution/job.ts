@@ -43,6 +43,10 @@ export type Job = {
    */
   readonly context: DeliveryContext;
   readonly holds: readonly Hold[];
+  /** Whether the handler has effects that no rollback undoes, and that must not be repeated. */
+  readonly hasExternalEffects?: boolean;
+  /** Whether the options limit the message to one attempt. */
+  readonly hasOneAttempt?: boolean | undefined;
   /** The message in the form that the handler receives, once it is validated. */
   input?: Message;
 };
@@ -63,6 +67,10 @@ export type Outcome = {
   readonly thrown?: { readonly error: unknown; readonly failure: Failure };
   /** The executor stopped waiting for the handler, which may still be running. */
   readonly isAbandoned?: boolean;
+  /** A shutdown aborted the handler. */
+  readonly isInterrupted?: boolean;
+  /** The handler was aborted, and its external effects may or may not have happened. */
+  readonly hasUnknownEffects?: boolean;
   /** The next delivery makes the message a dead letter, without running it. */
   readonly isGivenUp?: boolean;
   /** The result of a whole batch, which says nothing about this message. */

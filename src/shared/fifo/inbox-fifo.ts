@@ -180,6 +180,7 @@ export function transactionalFifoWith<Transaction>(
       key: claim.key,
       context: extendContext(context, { idempotencyKey }),
       holds: [turn.hold],
+      hasOneAttempt: turn.hasOneAttempt,
     };
     one.record = async ({ kind, verdict, thrown }) => {
       if (!claimed || kind === 'deferred') return;

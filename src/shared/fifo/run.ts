@@ -542,6 +542,7 @@ export function createRunBy(layer: FifoLayer, commit: Commit): RunStream {
         {
           hold: isHead ? hold : { ...hold, phase: undefined, isLastAttempt: false },
           work: one.work,
+          hasOneAttempt: crashLimitOf(layer) === 1,
           runsOnce,
           cursor: turnOf(one),
         },

@@ -1,6 +1,12 @@
 import type { Message as PubsubMessage } from '@google-cloud/pubsub';
 import { logDeadLetter } from '../core/dead-letter-log.ts';
-import { nack, transportVerdictOf, type Verdict, type VerdictHandler } from '../core/delivery.ts';
+import {
+  nack,
+  ShutdownError,
+  transportVerdictOf,
+  type Verdict,
+  type VerdictHandler,
+} from '../core/delivery.ts';
 import { failureOf, textOf } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
 import { logIdsOf, type Message } from '../core/message.ts';
@@ -401,7 +407,7 @@ export function startSharedPull(
     void closing?.closed.then(() => draining.delete(closing));
     for (const delivery of waiting.splice(0)) decline(delivery);
     for (const release of held) release();
-    asides.close(new Error(why));
+    asides.close(new ShutdownError(why));
     fillSlots();
   };
   /** Without streams nothing else may keep the process alive. */
@@ -443,7 +449,9 @@ export function startSharedPull(
     const clients = [...draining];
     keyQueues.close();
     await waitAtMost(clock, timeoutMs, idle.promise);
-    const why = new Error(`the pull is closing, and its ${timeoutMs} ms timeout has expired`);
+    const why = new ShutdownError(
+      `the pull is closing, and its ${timeoutMs} ms timeout has expired`,
+    );
     for (const delivery of running.keys()) delivery.stop(why);
     stopSweep.abort(why);
     await waitAtMost(clock, stopMs, idle.promise);

@@ -1,3 +1,4 @@
+import { ShutdownError } from '../core/delivery.ts';
 import { ToolkitError } from '../core/errors.ts';
 import type { Clock } from '../core/ports.ts';
 import { requestRunMs, waitAtMost } from '../core/time.ts';
@@ -131,7 +132,7 @@ export function createPushSlots(
       isDraining = false;
       for (const { stop } of requests.values())
         stop.abort(
-          new Error(`the receiver is closing, and its ${timeoutMs} ms timeout has expired`),
+          new ShutdownError(`the receiver is closing, and its ${timeoutMs} ms timeout has expired`),
         );
       await endedWithin(stopMs);
       // A read on a terminated Firestore client never settles, so these might never end.
