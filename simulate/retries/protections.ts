@@ -73,7 +73,7 @@ export const retriesProtections: readonly Protection[] = [
   { name: 'a timeout aborts the signal', bug: remove },
   { name: 'a result after the timeout is ignored', bug: remove },
   { name: 'a shutdown uses no attempt', bug: remove },
-  { name: 'suspects run one at a time', bug: rewrite('1', '1_000') },
+  { name: 'suspects run one at a time', bug: force(false) },
   {
     name: 'the start of a handler that had to wait is recorded',
     bug: setValue('Promise.resolve(true)'),

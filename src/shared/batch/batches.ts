@@ -4,6 +4,7 @@ import { textOf } from '../core/errors.ts';
 import { warnOnce } from '../core/warn-once.ts';
 import type { RunJobs } from '../dedup/commit.ts';
 import type { KeyJob, Line, Strategy } from '../dedup/strategy.ts';
+import { hasSuspect } from '../execution/admission.ts';
 import { notStarted, outcomeOf } from '../execution/decide.ts';
 import type { Executor } from '../execution/executor.ts';
 import type { Outcome } from '../execution/job.ts';
@@ -111,13 +112,16 @@ export function createBatches(
     async run(job) {
       const gate = job.turn?.batch;
       // Protection: a suspect does not join a batch.
-      const isSuspect = job.holds.some(({ phase }) => phase === 'suspect');
+      const isSuspect = hasSuspect(job.holds);
       // Protection: a batch has the messages of a stream in order.
       await gate?.earlier;
       // A suspect is validated in isolation, because its validation may be what crashes.
       const refusal = isSuspect || gate?.line.isStopped ? undefined : await executor.prepare(job);
       if (gate?.line.isStopped || executor.isStopped()) return notStarted;
       if (refusal) return refusal;
+      // Only the suspect that has the turn is queued, so that no batch waits behind the others.
+      const endTurn = isSuspect ? executor.takeSuspectTurn(job.holds) : undefined;
+      if (typeof endTurn === 'object') return endTurn;
       return new Promise((resolve) => {
         const entry: Entry = {
           job,
@@ -126,6 +130,7 @@ export function createBatches(
           isEnded: false,
           end(outcome) {
             entry.isEnded = true;
+            endTurn?.();
             resolve(outcome);
             return outcome.kind === 'done' ? undefined : gate?.decided;
           },

@@ -13,9 +13,11 @@ import type { Lease } from '../core/lease.ts';
 import { attribute, type Message, traceIdOf } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
 import { isReadable, refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
+import type { DedupRecord } from '../dedup/decide.ts';
 import { markingGivenUp } from '../dedup/given-up.ts';
 import { decideRedrive, decideResend } from '../dedup/redrive.ts';
 import { dedupIdOf } from '../dedup/run.ts';
+import { phaseOfRun } from '../execution/decide.ts';
 import { evidenceOf } from '../redrive/parse.ts';
 import { withoutSequence } from '../redrive/restore.ts';
 import {
@@ -202,6 +204,10 @@ async function verdictOfRetry(
 const isExhausted = (verdict: DeadLetter): boolean =>
   verdict.reason === 'attempts' && evidenceOf(verdict.reason, verdict.detail) !== undefined;
 
+/** Its attempts were reset when its retry began, and must keep counting its crashes. */
+const isPostponedSuspect = (record: DedupRecord): boolean =>
+  record.state === 'failed' && !record.givenUp && phaseOfRun(record) === 'suspect';
+
 /**
  * Resets the attempts of the message's key; after a conflict, lets it run in place of what is done.
  * @returns why it cannot run now, if so
@@ -211,6 +217,7 @@ async function freeKey(parts: RetryParts, record: DeadLetterRecord): Promise<Ver
   const id = dedupIdOf(record);
   const { fingerprint } = evidenceOf(record.reason, record.detail) ?? {};
   for (let current = await settledGet(keyParts, id); ; ) {
+    if (current && isPostponedSuspect(current.record)) return undefined;
     const runId = parts.system.randomId();
     const decision = fingerprint
       ? decideRedrive(current, { fingerprint, runId, as: 'accept-new' })

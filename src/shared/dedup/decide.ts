@@ -6,10 +6,12 @@ import { endOfWait, restOfWait, type Wait, waitFor } from '../core/wait.ts';
 import {
   crashCounts,
   mayHaveStarted,
-  phaseOf,
+  crashesAfterExpiry,
+  crashesOf,
+  isSuspectAfter,
   phaseOfRun,
   withPhase,
-  withSuspectKept,
+  withoutCrashes,
 } from '../execution/decide.ts';
 import type { Phase, Phased } from '../execution/job.ts';
 
@@ -189,9 +191,8 @@ export function decideClaim(current: Stored<DedupRecord> | undefined, claim: Cla
       // Enforce the limit here, because a crashed process cannot record its own failure.
       // Protection: a crash counts as an attempt.
       if (isUsedUp(attempts)) return { kind: 'exhausted', record };
-      // A run that was only waiting is a suspect too, because its validation may have crashed the
-      // process.
-      return { kind: 'run', write: running(claim, record, attempts + 1, true) };
+      const crashes = crashesAfterExpiry(record);
+      return { kind: 'run', write: running(claim, record, attempts + 1, crashes) };
     }
     return record.runId === claim.runId
       ? { kind: 'claimed', record, version }
@@ -261,7 +262,7 @@ export function releasedRecord(
     state: 'failed',
     // Protection: a requested wait is not an attempt.
     attempts: failure || record.state === 'failed' ? record.attempts : record.attempts - 1,
-    ...(failure ? { failure: { ...failure, failedAtMs: nowMs } } : withSuspectKept(record)),
+    ...(failure && { failure: { ...failure, failedAtMs: nowMs }, ...withoutCrashes(record) }),
     ...(retrying !== undefined && { retrying }),
     ...(givenUp && { givenUp, retrying: null }),
     ...(wait && {
@@ -306,7 +307,7 @@ export function decideExtension({
 /** What carries over from an expired record: the revision, and the markers that must be cleared. */
 const leftBy = ({ rev, givenUp, retrying, phase }: DedupRecord): Partial<DedupRecord> => ({
   rev,
-  ...(phase && { phase }),
+  ...(phase && { phase: { ...phase, crashes: 0 } }),
   ...(givenUp && { givenUp }),
   ...(retrying && { retrying: null }),
 });
@@ -316,9 +317,9 @@ function running(
   claim: Claim,
   before: Partial<DedupRecord> | undefined,
   attempts: number,
-  hasCrashed = false,
+  crashes = before ? crashesOf(before) : 0,
 ): DedupRecord {
-  const isSuspect = hasCrashed || (before !== undefined && phaseOf(before) === 'suspect');
+  const phase = claim.execution && (isSuspectAfter(crashes) ? 'suspect' : claim.execution.phase);
   const { runId, key, seqRef, messageId, originId, leaseMs, ttlMs, seenAtMs } = claim;
   return {
     v: 1,
@@ -340,7 +341,7 @@ function running(
     firstSeenAtMs: before?.firstSeenAtMs ?? seenAtMs,
     result: null,
     ...(before && carriedOver(before, claim)),
-    ...withPhase(before, runId, claim.execution && (isSuspect ? 'suspect' : claim.execution.phase)),
+    ...withPhase(before, runId, phase, claim.execution && crashes),
   };
 }
 

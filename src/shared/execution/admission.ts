@@ -2,22 +2,16 @@ import { nackWithWait, ShutdownError, verdictOfError } from '../core/delivery.ts
 import type { Lease, Leased } from '../core/lease.ts';
 import type { Clock } from '../core/ports.ts';
 import { waitFor } from '../core/wait.ts';
-import { notStarted, outcomeOf, phaseOf, withPhase } from './decide.ts';
+import { crashesOf, inPhase, needsIsolation, notStarted, outcomeOf, phaseOfRun } from './decide.ts';
 import type { Hold, Outcome, Phase, Phased } from './job.ts';
 import { createRate } from './rate.ts';
-import { createSemaphore, type Semaphore } from './semaphore.ts';
+import type { Semaphore } from './semaphore.ts';
+import { createSuspectTurns } from './suspects.ts';
 import { createTurns, type Turn } from './turns.ts';
 
 /**
- * A suspect that gets no turn within this time is postponed, which frees its delivery for other
- * messages.
- */
-const suspectWaitMs = 20_000;
-/** A suspect that hangs stops holding up other suspects after this time. */
-const suspectTurnMs = 300_000;
-/**
- * The last attempt of a suspect waits this long for other handlers to end, and then keeps them out
- * for as long again.
+ * An isolated run waits this long for other handlers to end, and then keeps them out for as long
+ * again.
  */
 const exclusiveMs = 10_000;
 /** A claim that has not asked for its connection by then was probably a duplicate. */
@@ -26,11 +20,10 @@ const reservationMs = 1_000;
 /** What the consumers of one process share, because any of their handlers can crash it. */
 export function createIsolation() {
   return {
-    // Protection: suspects run one at a time.
-    suspects: createSemaphore(1),
+    takeSuspectTurn: createSuspectTurns(),
     /** The slots in use. */
     slots: 0,
-    /** Set during the last attempt of a suspect. */
+    /** Set during an isolated run. */
     exclusive: undefined as { readonly waiters: Set<() => void>; onIdle?: () => void } | undefined,
   };
 }
@@ -74,13 +67,14 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
    */
   const recordingRate = perSecond === undefined ? undefined : createRate(clock, perSecond);
   const refusals = new Set<() => void>();
-  const transactions = new Set<Slot>();
+  /** For each slot in use, what `close` does if the handler does not stop. */
+  const onCloseTimeout = new Map<Slot, () => void>();
   /** Only a consumer with transactions has them. */
   let ownTurns: ReturnType<typeof createTurns> | undefined;
   const turns = () => (ownTurns ??= createTurns(clock));
   let reservedAtMs: number[] = [];
   let state: 'open' | 'paused' | 'flushing' | 'closed' = 'open';
-  let cancelRollback = () => {};
+  let cancelCloseTimeout = () => {};
 
   // Protection: no handler starts after close.
   // Protection: a pause also stops messages that were already received.
@@ -166,6 +160,12 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
     return () => --isolation.slots === 0 && isolation.exclusive?.onIdle?.();
   };
 
+  /** @returns a function that ends the turn, or the outcome of a suspect that must come back later */
+  const takeSuspectTurn = (holds: readonly Hold[]): (() => void) | Outcome => {
+    const turn = isolation.takeSuspectTurn(holds, clock);
+    return 'release' in turn ? turn.release : outcomeOf(nackWithWait(waitFor(turn.retryAfterMs)));
+  };
+
   /**
    * Takes everything that a call needs, and adds the matching releases.
    * @returns why the handler must not start, if so
@@ -177,13 +177,14 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
     releases: (() => void)[],
     takesTurns: Slot | undefined,
   ) => {
-    const isSuspect = holds.some(({ phase }) => phase === 'suspect');
+    const isSuspect = hasSuspect(holds);
+    const isIsolated = isSuspect && needsIsolation(holds);
     const isQueued = holds.some(({ phase }) => phase !== undefined);
     if (isSuspect) {
-      if (!(await waitIn((grant) => isolation.suspects.acquire(refusals, grant), suspectWaitMs)))
-        return isStopped() ? notStarted : outcomeOf(nackWithWait(waitFor(suspectWaitMs)));
-      releases.push(releaseWithin(suspectTurnMs, isolation.suspects.release));
-      if (holds.some(({ isLastAttempt }) => isLastAttempt)) releases.push(await exclude());
+      const turn = takeSuspectTurn(holds);
+      if (typeof turn !== 'function') return turn;
+      releases.push(turn);
+      if (isIsolated) releases.push(await exclude());
     } else if (isQueued && isolation.exclusive) {
       const { waiters } = isolation.exclusive;
       const untilOpen = (grant: () => void) => {
@@ -207,10 +208,12 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
     }
     if (takesTurns && !isQueued) takesTurns.turn = turns().enter();
     else if (takesTurns && !(await waitForTurn(takesTurns, false))) return notStarted;
+    // The crash of a batch counts for none of its messages, so they can share a batch again.
+    const started = isIsolated ? 'isolated' : isSingle ? undefined : 'queued';
     const record = (hold: Hold) => {
       hold.phase = undefined;
       // Protection: the start of a handler that had to wait is recorded.
-      return hold.recordStart(isSuspect ? 'isolated' : undefined);
+      return hold.recordPhase(started);
     };
     if (toRecord.length > 0 && (await Promise.all(toRecord.map(record))).includes(false))
       return notStarted;
@@ -222,6 +225,7 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
   return {
     rate,
     isStopped,
+    takeSuspectTurn,
     /**
      * Kept by the executor. An abandoned call stays here until it returns, or until a later call
      * shows that the handler works.
@@ -273,10 +277,14 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
           slot.abandon?.(new Error('the transaction has ended'));
           endTurn(slot, false);
           for (const release of releases.splice(0)) release();
-          if (transactions.delete(slot) && transactions.size === 0) cancelRollback();
+          if (onCloseTimeout.delete(slot) && onCloseTimeout.size === 0) cancelCloseTimeout();
         },
       };
-      if (isTransactional) transactions.add(slot);
+      onCloseTimeout.set(slot, () => {
+        if (isTransactional)
+          slot.abandon?.(new ShutdownError('the subscription has closed, and the handler did not stop'));
+        else if (slot.abandon) recordInterruption(holds);
+      });
       if (!pool && holds.every(({ phase, lease }) => !phase && !lease.isLost())) {
         releases.push(occupy());
         if (takesTurns) slot.turn = turns().enter();
@@ -299,24 +307,35 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
       if (isPaused) for (const refuse of refusals) refuse();
     },
     /**
-     * @param rollBackAfterMs when transactions that are still open are rolled back
+     * @param timeoutMs when open transactions are rolled back, and other handlers that still run
+     * are recorded as interrupted
      * @param flush starts the batches that are not full
      */
-    close(rollBackAfterMs: number, flush?: () => void): void {
+    close(timeoutMs: number, flush?: () => void): void {
       if (state === 'closed') return;
       if (state === 'open' && !rate) state = 'flushing';
       flush?.();
       state = 'closed';
       for (const refuse of refusals) refuse();
-      if (transactions.size === 0) return;
-      cancelRollback = clock.after(rollBackAfterMs, () => {
-        for (const slot of transactions)
-          slot.abandon?.(
-            new ShutdownError('the subscription has closed, and the handler did not stop'),
-          );
+      if (onCloseTimeout.size === 0) return;
+      cancelCloseTimeout = clock.after(timeoutMs, () => {
+        for (const giveUp of onCloseTimeout.values()) giveUp();
       });
     },
   };
+}
+
+export const hasSuspect = (holds: readonly Hold[]): boolean =>
+  holds.some(({ phase }) => phase === 'suspect');
+
+/**
+ * Keeps the exit that follows from counting as a crash. The handler keeps its leases, because it
+ * may still finish. If a write fails, its lease expires as after a crash.
+ */
+function recordInterruption(holds: readonly Hold[]): void {
+  // The messages of a batch may share the lease of their stream.
+  for (const hold of new Map(holds.map((one) => [one.lease, one])).values())
+    hold.recordPhase('interrupted').catch(() => {});
 }
 
 /** The hold of a lease whose record counts the attempts of a job. */
@@ -326,10 +345,9 @@ export const holdOn = <R extends Leased & Phased>(
   isLastAttempt: boolean,
 ): Hold => ({
   lease,
-  phase: phaseOf(lease.record()),
+  phase: phaseOfRun(lease.record()),
+  crashes: crashesOf(lease.record()),
   recordsStart,
   isLastAttempt,
-  recordStart: async (phase) =>
-    (await lease.write((record) => ({ ...record, ...withPhase(record, record.runId, phase) }))) !==
-    'lost',
+  recordPhase: async (phase) => (await lease.write((record) => inPhase(record, phase))) !== 'lost',
 });

@@ -14,7 +14,7 @@ import { isToolkitError, keptFailureOf } from '../core/errors.ts';
 import type { Revised } from '../core/ports.ts';
 import { backOffAfter, type RetryPolicy } from '../core/retry-policy.ts';
 import { longestWaitMs, waitFor } from '../core/wait.ts';
-import type { Job, Outcome, Phase, Phased } from './job.ts';
+import type { Hold, Job, Outcome, Phase, Phased } from './job.ts';
 
 /** The outcome that a verdict stands for. */
 export function outcomeOf(verdict: Verdict): Outcome {
@@ -205,30 +205,75 @@ export function decideNext(
   };
 }
 
+type PhasedRecord = Phased & Partial<Revised>;
+
 /** The phase that a record's own run has written. */
-export const phaseOfRun = ({ phase, runId }: Phased & Partial<Revised>): Phase | undefined =>
-  phase && phase.runId === runId ? phase.name : undefined;
+export const phaseOfRun = ({ phase, runId }: PhasedRecord): Phase | undefined =>
+  phase && phase.runId === runId && phase.name !== 'started' ? phase.name : undefined;
+
+/** Version 0.4.0 stores no count, and uses these two phases from the first crash on. */
+export const crashesOf = ({ phase }: Phased): number =>
+  phase?.crashes ?? Number(phase?.name === 'suspect' || phase?.name === 'isolated');
 
 /**
- * Like `phaseOfRun`, but a message stays a suspect until its handler starts again, whichever run
- * holds it.
+ * The crashes of a message whose lease has expired. A run that was only `waiting` counts too,
+ * because its validation may have crashed the process.
  */
-export const phaseOf = (record: Phased & Partial<Revised>): Phase | undefined =>
-  record.phase?.name === 'suspect' ? 'suspect' : phaseOfRun(record);
+export function crashesAfterExpiry(record: PhasedRecord): number {
+  const phase = phaseOfRun(record);
+  return crashesOf(record) + Number(phase !== 'suspect' && phase !== 'interrupted');
+}
+
+/**
+ * One crash is usually a kill or an outage, which hits every message of a worker. Running those
+ * messages one at a time would turn seconds of work into many minutes.
+ */
+const crashesOfSuspect = 2;
+
+export const isSuspectAfter = (crashes: number): boolean => crashes >= crashesOfSuspect;
+
+/**
+ * Whether a suspect runs without any other handler, so that a crash can use up its last attempt.
+ * That delays other messages, so the suspect must first have crashed as the only running suspect.
+ */
+export const needsIsolation = (holds: readonly Hold[]): boolean =>
+  holds.some(({ isLastAttempt }) => isLastAttempt) &&
+  holds.some(({ crashes }) => crashes > crashesOfSuspect);
+
+const suspectDelayMs = { min: 1_000, max: 300_000, minGap: 100 };
+
+/**
+ * When a suspect without a turn comes back. Suspects are spaced by a little more than a turn, so
+ * that most find the turn free. A schedule that reaches the longest delay starts over.
+ * @param lastAtMs the result for the previous suspect
+ */
+export function nextSuspectAtMs(lastAtMs: number, turnMs: number, nowMs: number): number {
+  const { min, max, minGap } = suspectDelayMs;
+  const gapMs = Math.min(Math.max(1.25 * turnMs, minGap), max / 10);
+  const firstAtMs = nowMs + Math.max(gapMs, min);
+  return lastAtMs + gapMs > nowMs + max ? firstAtMs : Math.max(lastAtMs + gapMs, firstAtMs);
+}
 
 /** The field that sets or clears a phase. A Firestore write keeps omitted fields. */
-export const withPhase = (
+export function withPhase(
   before: Phased | undefined,
   runId: string,
   name: Phase | undefined,
-): Phased => (name ? { phase: { runId, name } } : before?.phase ? { phase: null } : {});
+  crashes = 0,
+): Phased {
+  if (crashes > 0) return { phase: { runId, name: name ?? 'started', crashes } };
+  return name ? { phase: { runId, name } } : before?.phase ? { phase: null } : {};
+}
 
-/**
- * The field for a run that ends without a result. Its start was recorded, but its handler may not
- * have run, so the message stays a suspect.
- */
-export const withSuspectKept = (record: Phased & Revised): Phased =>
-  phaseOfRun(record) === 'isolated' ? withPhase(record, record.runId, 'suspect') : {};
+/** A record whose run has reached another phase. */
+export const inPhase = <R extends Phased & Revised>(record: R, name: Phase | undefined): R => ({
+  ...record,
+  ...withPhase(record, record.runId, name, crashesOf(record)),
+});
+
+/** The field for a handler that has failed, and so has ended without a crash. */
+export const withoutCrashes = (record: Phased): Phased =>
+  crashesOf(record) > 0 ? { phase: null } : {};
 
 export const mayHaveStarted = (phase: Phase | undefined): boolean =>
   phase !== 'waiting' && phase !== 'suspect';
@@ -245,5 +290,5 @@ export function crashCounts(phase: Phase | undefined, attempt: number, limit: nu
   // Protection: a crash in isolation counts as an attempt.
   if (limit === 1 || phase === 'isolated') return true;
   // Protection: a crash beside other handlers does not use the last attempt.
-  return phase !== 'queued' && attempt !== limit;
+  return phase !== 'queued' && phase !== 'interrupted' && attempt !== limit;
 }

@@ -23,6 +23,7 @@ import {
   type AbortCause,
   classify,
   decideAfterAbort,
+  isSuspectAfter,
   type Next,
   notStarted,
   outcomeOf,
@@ -128,6 +129,7 @@ export function createExecutor(
    * messages that the handler sent
    */
   function run(jobs: Jobs, slot: Slot, transaction?: unknown): Promise<Outcome[]> {
+    warnOfSuspect(jobs[0]);
     const steps = async (): Promise<Outcome[]> => {
       // The messages of a batch are prepared before they join it. Nothing else is awaited
       // needlessly, because every message pays for that.
@@ -148,6 +150,16 @@ export function createExecutor(
         : jobs.map(() => notStarted);
     };
     return inScope(jobs[0], () => options.trace?.(jobs, steps) ?? steps());
+  }
+
+  /** If the process crashes again, this is the last trace of the message that caused the crash. */
+  function warnOfSuspect({ holds, key, message }: Job): void {
+    const crashes = holds.find((hold) => isSuspectAfter(hold.crashes))?.crashes;
+    if (crashes !== undefined)
+      log.warn(
+        { key, ...logIdsOf(message), crashes },
+        'message was running in several crashes; such messages run one at a time',
+      );
   }
 
   /**
@@ -348,6 +360,7 @@ export function createExecutor(
 
   return {
     acquire,
+    takeSuspectTurn: admission.takeSuspectTurn,
     run,
     repeatOnConflict: createConflictRetries(parts),
     report,

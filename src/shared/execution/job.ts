@@ -9,13 +9,22 @@ import type { Message } from '../core/message.ts';
  *
  * - `waiting`: the handler has not started.
  * - `queued`: the run had to wait, and its handler may have started since.
- * - `suspect`: an earlier run crashed, and the handler has not started again.
- * - `isolated`: the handler of a suspect has started, and no other suspect is running.
+ * - `suspect`: earlier runs crashed repeatedly, and the handler has not started again.
+ * - `isolated`: the handler of a suspect has started, and the process keeps other handlers out.
+ * - `interrupted`: the handler was still running at the end of a shutdown.
  */
-export type Phase = 'waiting' | 'queued' | 'suspect' | 'isolated';
+export type Phase = 'waiting' | 'queued' | 'suspect' | 'isolated' | 'interrupted';
 
-/** The phase names its run, because older versions keep the field when they take over a record. */
-export type Phased = { readonly phase?: { readonly runId: string; readonly name: Phase } | null };
+export type Phased = {
+  readonly phase?: {
+    /** Older versions keep the field when they take over a record. */
+    readonly runId: string;
+    /** `started` means the same as no phase, for a record that must keep `crashes`. */
+    readonly name: Phase | 'started';
+    /** How many earlier runs have crashed since the handler last failed. */
+    readonly crashes?: number;
+  } | null;
+};
 
 /** A lease under which a handler runs: on its key, or on its stream. */
 export type Hold = {
@@ -27,8 +36,10 @@ export type Hold = {
   /** Whether the start of a `queued` job that has a call to itself is worth a write. */
   readonly recordsStart: boolean;
   readonly isLastAttempt: boolean;
+  /** See `Phased`. */
+  readonly crashes: number;
   /** @returns false if another run has taken over @throws STORE_UNAVAILABLE */
-  recordStart(phase: 'isolated' | undefined): Promise<boolean>;
+  recordPhase(phase: Phase | undefined): Promise<boolean>;
 };
 
 /** One attempt at one message, which a commit strategy has claimed for the executor. */

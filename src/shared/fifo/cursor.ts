@@ -2,7 +2,7 @@ import { type Failure, ToolkitError } from '../core/errors.ts';
 import { attribute, documentId, encodeName, type StreamSource } from '../core/message.ts';
 import { refuseUnreadable } from '../core/records.ts';
 import type { Wait } from '../core/wait.ts';
-import { withPhase, withSuspectKept } from '../execution/decide.ts';
+import { withoutCrashes, withPhase } from '../execution/decide.ts';
 import type { Phase, Phased } from '../execution/job.ts';
 
 /**
@@ -374,16 +374,14 @@ export const keptFor = (
   ...withAttemptStarted(cursor, nowMs, key),
 });
 
-const released = (cursor: Cursor): Cursor =>
-  cursor.runId === '' ? cursor : freed(cursor, cursor.runId);
-
 /** Releases the stream without moving the cursor. */
 export const withLeaseReleased = (cursor: Cursor): Cursor =>
-  released({ ...cursor, ...withSuspectKept(cursor) });
+  cursor.runId === '' ? cursor : freed(cursor, cursor.runId);
 
 /** Releases the stream and counts a failed attempt. */
 export const failed = (cursor: Cursor, failure?: Failure): Cursor => ({
-  ...released(cursor),
+  ...withLeaseReleased(cursor),
+  ...withoutCrashes(cursor),
   attempts: cursor.attempts + 1,
   ...(failure && cursor.tried?.seq === cursor.last + 1 && { tried: { ...cursor.tried, failure } }),
 });

@@ -17,7 +17,7 @@ import {
   isSameContent,
 } from '../dedup/decide.ts';
 import { isSameNumber } from '../dedup/outcomes.ts';
-import { crashCounts, phaseOf, phaseOfRun, withPhase } from '../execution/decide.ts';
+import { crashCounts, crashesAfterExpiry, crashesOf, isSuspectAfter, phaseOfRun, withPhase } from '../execution/decide.ts';
 import {
   type Cursor,
   cursorOf,
@@ -445,7 +445,7 @@ function decideHead(
   const outlived = Number(
     hasCrashed && crashCounts(phaseOfRun(cursor), cursor.attempts + 1, maxAttempts ?? 0),
   );
-  const isSuspect = maxAttempts !== undefined && (hasCrashed || phaseOf(cursor) === 'suspect');
+  const crashes = maxAttempts === undefined ? 0 : crashesOfHead(cursor);
   const restMs = restOfWaitMs(current);
   // Protection: a parked message waits for its retry.
   if (restMs !== undefined && restMs > 0) return { kind: 'waiting', retryAfterMs: restMs };
@@ -465,10 +465,14 @@ function decideHead(
     ...withoutWait(cursor),
     attempts: cursor.attempts + outlived,
   };
-  return {
-    kind: 'process',
-    write: { ...write, ...withPhase(cursor, holder.runId, isSuspect ? 'suspect' : undefined) },
-  };
+  const phase = isSuspectAfter(crashes) ? 'suspect' : undefined;
+  return { kind: 'process', write: { ...write, ...withPhase(cursor, holder.runId, phase, crashes) } };
+}
+
+/** The crashes of the next message, in a stream that is free or whose lease has expired. */
+function crashesOfHead(cursor: Cursor): number {
+  if (cursor.started !== cursor.last + 1) return 0;
+  return cursor.runId === '' ? crashesOf(cursor) : crashesAfterExpiry(cursor);
 }
 
 /**

@@ -16,7 +16,7 @@ import { waitFor } from '../core/wait.ts';
 import { validWorkOf } from '../dedup/dedup.ts';
 import type { CursorTurn, StreamTurn } from '../dedup/strategy.ts';
 import { holdOn } from '../execution/admission.ts';
-import { phaseOf } from '../execution/decide.ts';
+import { crashesOf } from '../execution/decide.ts';
 import type { Hold, Outcome } from '../execution/job.ts';
 import { hasParkedCopy, isPositionTaken, withoutConflicts } from './conflicts.ts';
 import {
@@ -474,7 +474,7 @@ export function createRunBy(layer: FifoLayer, commit: Commit): RunStream {
     let { attempts, blocked } = cursor;
     // After a crash, run one message at a time, so that a crash is not blamed on the first message
     // of the group.
-    let size = attempts > 0 || phaseOf(cursor) === 'suspect' ? 1 : layer.commitEvery;
+    let size = attempts > 0 || crashesOf(cursor) > 0 ? 1 : layer.commitEvery;
     let guard = first;
     let count = 0;
     let begun = 0;
@@ -540,7 +540,7 @@ export function createRunBy(layer: FifoLayer, commit: Commit): RunStream {
           ...(round > 0 && { round }),
         }),
         {
-          hold: isHead ? hold : { ...hold, phase: undefined, isLastAttempt: false },
+          hold: isHead ? hold : { ...hold, phase: undefined, isLastAttempt: false, crashes: 0 },
           work: one.work,
           hasOneAttempt: crashLimitOf(layer) === 1,
           runsOnce,

@@ -8,7 +8,7 @@ import { pause } from '../core/time.ts';
 import { createTimedOutClaims } from '../core/timed-out-claims.ts';
 import { waitFor } from '../core/wait.ts';
 import { claimLeaseMs } from '../dedup/decide.ts';
-import { phaseOf, withPhase } from '../execution/decide.ts';
+import { inPhase, phaseOfRun } from '../execution/decide.ts';
 import {
   type Cursor,
   cursorKeyOf,
@@ -209,8 +209,7 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
           // Protection: a stream that changes its name waits for its earlier messages.
           if (formerName) return { kind: 'renamed', formerName };
           const cursor = withClockRevision(layer, {
-            ...write,
-            ...withPhase(write, write.runId, phaseOf(write) ?? phaseOfNextRun(layer)),
+            ...inPhase(write, phaseOfRun(write) ?? phaseOfNextRun(layer)),
             ...(current && withSearchEnded(current.record)),
           });
           const put = await settledPut(layer, key, cursor, expected, 'forever').catch(
