@@ -3,6 +3,7 @@ import { invalid, textOf } from '../shared/core/errors.ts';
 import { lazy } from '../shared/core/lazy.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { system as machine } from '../shared/core/time.ts';
+import { isTerminated } from '../shared/firestore/internals.ts';
 import { closeFirestore, type FirestoreClient, loadFirestore } from '../shared/firestore/open.ts';
 import { restKeyStore } from '../shared/firestore/rest.ts';
 import { firestoreStore } from '../shared/firestore/store.ts';
@@ -96,11 +97,13 @@ export function openRuntime(config: Config, given: RuntimeDependencies) {
     return opened;
   });
 
+  let callersFirestore: FirestoreClient | undefined;
   const store = async (): Promise<Store<unknown>> => {
     const other = await otherStore();
     if (other && preset.checksStores) await reach(other.name, other.ready());
     if (other) return other;
-    if (given.firestore) return firestoreStore(given.firestore(), system.clock, prefix);
+    callersFirestore = given.firestore?.();
+    if (callersFirestore) return firestoreStore(callersFirestore, system.clock, prefix);
     const db = (await loadFirestore(settings.DEDUP_MODE === 'inbox'))({
       ...databaseOf(config),
       ...auth,
@@ -173,7 +176,10 @@ export function openRuntime(config: Config, given: RuntimeDependencies) {
   });
   closers.push(tasks.close, broker.close);
   const close = async () => void (await Promise.all(closers.map((closeClient) => closeClient())));
-  const stores = { store, lightStore, readTerraformStore, redis };
+  // An open Redis client keeps the process alive by itself.
+  const hasClosedStore = () =>
+    !callersFirestore || isTerminated(callersFirestore) || (redis !== undefined && !given.redis?.isOpen);
+  const stores = { store, lightStore, readTerraformStore, redis, hasClosedStore };
   const ports = { ...given, ...stores, broker, tasks, system, close };
   return Object.assign(createRuntime(config, ports), {
     pubsub,

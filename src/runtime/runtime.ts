@@ -43,7 +43,7 @@ export type Runtime<Transaction = unknown> = ReturnType<typeof createRuntime<Tra
 export function createRuntime<Transaction>(config: Config, ports: Ports<Transaction>) {
   const context = createRuntimeContext(config, ports);
   const { store, records, registration, system, log } = context;
-  const subscriptionTimers = createTimerGroup(system);
+  const subscriptionTimers = createTimerGroup(system, ports.hasClosedStore);
   const contextOf = ({ name }: SubscriptionConfig) => ({
     ...context,
     system: subscriptionTimers.system,

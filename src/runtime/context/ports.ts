@@ -27,6 +27,8 @@ export type Ports<Transaction> = {
   readonly emulator?: EmbeddedEmulator | undefined;
   /** Closes the clients, after the runtime's last call. */
   readonly close?: () => Promise<void>;
+  /** After `close`: whether the client of a store is closed. A caller's client may still be open. */
+  readonly hasClosedStore?: () => boolean;
 };
 
 export type SchemaValidators = {

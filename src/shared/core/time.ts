@@ -96,15 +96,24 @@ export const withTimersUntilClose = (base: System): System =>
 
 type Timer = { readonly dueAtMs: number; readonly run: () => void; cancel: () => void };
 
-/** A system whose `untilClose` timers can be unreferenced together, like Node's `timer.unref`. */
-export function createTimerGroup(base: System): { readonly system: System; unref(): void } {
+/**
+ * A system whose `untilClose` timers can be unreferenced together, like Node's `timer.unref`.
+ * @param hasClosedStore if true after `unref`, new timers of every kind are unreferenced, because
+ * they can only retry calls that will never succeed
+ */
+export function createTimerGroup(
+  base: System,
+  hasClosedStore = () => false,
+): { readonly system: System; unref(): void } {
   const { clock } = base;
   const pending = new Set<Timer>();
   let isReferenced = true;
 
   const after: Clock['after'] = (delayMs, run, options) => {
-    if (options?.ref !== 'untilClose') return clock.after(delayMs, run, options);
-    if (!isReferenced) return clock.after(delayMs, run, { ref: false });
+    const endsWithClose = options?.ref === 'untilClose';
+    if (!isReferenced && (endsWithClose || hasClosedStore()))
+      return clock.after(delayMs, run, { ref: false });
+    if (!endsWithClose) return clock.after(delayMs, run, options);
     const fire = () => {
       pending.delete(timer);
       run();

@@ -73,6 +73,10 @@ export function withWorkarounds(db: Firestore): Firestore {
   return db;
 }
 
+/** Whether `terminate` was called. A read on such a client never settles. */
+export const isTerminated = (db: Firestore): boolean =>
+  Reflect.get(db, '_clientPool')?.terminated === true;
+
 const returned = new WeakSet<Transaction>();
 
 /** Work to run after a transaction, collected across all its attempts. */
