@@ -10,12 +10,12 @@ import type { Clock } from './ports.ts';
 export function timedTransaction<Given extends readonly unknown[], Writes, Outcome>(
   clock: Clock,
   timeoutMs: number,
-  transact: (work: (...given: Given) => Promise<Writes | undefined>) => Promise<Outcome>,
-  work: (...given: Given) => Promise<Writes | undefined>,
+  transact: (work: (...given: Given) => Promise<Writes>) => Promise<Outcome>,
+  work: (...given: Given) => Promise<Writes>,
   store?: { isBusy?(): boolean },
 ): Promise<Outcome> {
   return new Promise((resolve, reject) => {
-    let isOver = false;
+    let timeout: ToolkitError | undefined;
     let hasBegun = false;
     const watch = (): (() => void) =>
       clock.after(timeoutMs, () => {
@@ -23,17 +23,15 @@ export function timedTransaction<Given extends readonly unknown[], Writes, Outco
           cancel = watch();
           return;
         }
-        isOver = true;
-        reject(
-          new ToolkitError(
-            'STORE_UNAVAILABLE',
-            `the transaction gave no answer within ${timeoutMs} ms`,
-          ),
+        timeout = new ToolkitError(
+          'STORE_UNAVAILABLE',
+          `the transaction gave no answer within ${timeoutMs} ms`,
         );
+        reject(timeout);
       });
     let cancel = watch();
     const inTime = async (...given: Given) => {
-      if (isOver) return undefined;
+      if (timeout) throw timeout;
       hasBegun = true;
       cancel();
       try {

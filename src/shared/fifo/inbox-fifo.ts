@@ -11,6 +11,7 @@ import { attribute, type Message } from '../core/message.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type { RecordStore } from '../core/ports.ts';
 import { settledPut } from '../core/records.ts';
+import { timedTransaction } from '../core/timed-transaction.ts';
 import {
   type DedupRecord,
   decideClaimInStream,
@@ -275,10 +276,14 @@ export function transactionalFifoWith<Transaction>(
       working = running.catch(() => {});
       return running;
     };
+    const cursorKey = cursorKeyOf(consumer, group.guard.place.stream);
     const transact = (opening?: StreamOpening) =>
-      transactions
-        .transact(cursorKeyOf(consumer, group.guard.place.stream), tracked, opening, slot)
-        .catch((error: unknown) => ({ error }));
+      timedTransaction(
+        system.clock,
+        layer.storeTimeoutMs,
+        (timed: typeof tracked) => transactions.transact(cursorKey, timed, opening, slot),
+        tracked,
+      ).catch((error: unknown) => ({ error }));
     const leases = { records: [], cursors: [group.lease] };
     const answer = layer.locksRows
       ? await withRowLocks(leases, async (lock) =>
