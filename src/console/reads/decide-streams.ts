@@ -1,7 +1,7 @@
 import { encodeName } from '../../shared/core/message.ts';
 import { isCounterRowOf } from '../../shared/diagnosis/decide.ts';
 import { originOf } from '../../shared/fifo/cursor.ts';
-import { streamLeaseRemainingMs } from '../../shared/fifo/decide.ts';
+import { type StreamState, streamState } from '../../shared/fifo/decide-state.ts';
 import { publishedNameOf } from '../../shared/fifo/stream-names.ts';
 import type { CounterRow, ProgressRow, RowPage } from '../../shared/store/inspection.ts';
 
@@ -10,7 +10,7 @@ export type Progress = {
   readonly consumer: string;
   readonly last: number;
   /** `following`: it continues in a newer epoch by itself. */
-  readonly state: 'idle' | 'held' | 'blocked' | 'diverted' | 'following';
+  readonly state: StreamState | 'following';
   /**
    * Sequence numbers that were assigned and are not done; `undefined` if no counter in the list
    * numbers the consumer's epoch.
@@ -66,9 +66,5 @@ function progressOf(
   return { consumer, last, state: stateOf(cursor), behind };
 }
 
-function stateOf(cursor: ProgressRow): Progress['state'] {
-  const { blocked } = cursor.record;
-  if (!blocked) return streamLeaseRemainingMs(cursor) > 0 ? 'held' : 'idle';
-  if (blocked.untilMs !== undefined) return 'following';
-  return blocked.lane === undefined ? 'blocked' : 'diverted';
-}
+const stateOf = (cursor: ProgressRow): Progress['state'] =>
+  cursor.record.blocked?.untilMs === undefined ? streamState(cursor) : 'following';

@@ -10,10 +10,10 @@ import { type Blocked, type Cursor, originOf } from '../fifo/cursor.ts';
 import {
   isAwaitingRedelivery,
   restOfWaitMs,
-  retryBackOffMs,
   streamLeaseRemainingMs,
   triedMs,
 } from '../fifo/decide.ts';
+import { streamRetryAtMs } from '../fifo/decide-state.ts';
 import { lateUntilMs } from '../fifo/decide-missing.ts';
 import { missingMs } from '../fifo/gaps.ts';
 import type { Parked } from '../fifo/store.ts';
@@ -239,10 +239,8 @@ function ofCursor(
   const action = head && 'retry';
   if (runId !== '' && started > last && isRetried)
     return { ...ofDeadRun(cursor.writtenAtMs + leaseMs, nowMs), attempts: attempts + 1, action };
-  if (!isRetried || (attempts === 0 && restMs === undefined)) return undefined;
-  const dueAtMs = Math.ceil(
-    restMs === undefined ? cursor.writtenAtMs + retryBackOffMs(attempts) : nowMs + restMs,
-  );
+  const dueAtMs = streamRetryAtMs(cursor);
+  if (!isRetried || dueAtMs === undefined) return undefined;
   const isStalled =
     nowMs - Math.max(dueAtMs, head?.dueAtMs ?? 0) >= (head ? sweepLateMs : redeliveryMs);
   // A last attempt is not counted if its dead letter could not be published.

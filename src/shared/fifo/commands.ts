@@ -19,8 +19,9 @@ import {
   skippedNext,
   withLeaseReleased,
 } from './cursor.ts';
-import { restOfWaitMs, resumeWarningOf, streamLeaseRemainingMs, triedMs } from './decide.ts';
+import { resumeWarningOf, streamLeaseRemainingMs, triedMs } from './decide.ts';
 import { decideSkipAfterRestore } from './decide-restore.ts';
+import { streamRetryAtMs, streamState } from './decide-state.ts';
 import { fifoOptions } from './options.ts';
 import { type FifoStore, type StreamPosition, sweepSoon } from './store.ts';
 import { asideNameOf, cursorNameOf, cursorNamesOf, isAsideName } from './stream-names.ts';
@@ -247,27 +248,21 @@ function openCommands(parts: FifoCommandParts) {
     ]);
     const cursor = current ? cursorOf(current.record, `of stream ${stream}`) : freshCursor(0, 1);
     const { last, epoch, round, attempts, blocked } = cursor;
-    const held = streamLeaseRemainingMs(current);
-    const waits = lowest !== undefined && (lowest.epoch !== epoch || lowest.seq > last + 1);
-    const restMs = restOfWaitMs(current);
-    const retry = current &&
-      restMs !== undefined && { retryAtMs: Math.ceil(current.nowMs + restMs) };
-    const active = held > 0 ? 'held' : waits || retry ? 'waiting' : 'idle';
-    const stopped = blocked && (blocked.lane === undefined ? 'blocked' : 'diverted');
+    const retryAtMs = current && streamRetryAtMs(current);
     const lowestParked = lowest
       ? { epoch: lowest.epoch, seq: lowest.seq, parkedAtMs: lowest.parkedAtMs }
       : null;
     return {
       consumer,
       stream,
-      state: current ? (stopped ?? active) : 'unknown',
+      state: current ? streamState(current, lowest) : 'unknown',
       last,
       epoch,
       round,
       attempts,
-      heldMs: held,
+      heldMs: streamLeaseRemainingMs(current),
       triedMs: current ? triedMs(current) : 0,
-      ...retry,
+      ...(retryAtMs !== undefined && { retryAtMs }),
       blocked,
       skipped: cursor.skipped.length,
       parked,
