@@ -178,7 +178,9 @@ export function openRuntime(config: Config, given: RuntimeDependencies) {
   const close = async () => void (await Promise.all(closers.map((closeClient) => closeClient())));
   // An open Redis client keeps the process alive by itself.
   const hasClosedStore = () =>
-    !callersFirestore || isTerminated(callersFirestore) || (redis !== undefined && !given.redis?.isOpen);
+    !callersFirestore ||
+    isTerminated(callersFirestore) ||
+    (redis !== undefined && !given.redis?.isOpen);
   const stores = { store, lightStore, readTerraformStore, redis, hasClosedStore };
   const ports = { ...given, ...stores, broker, tasks, system, close };
   return Object.assign(createRuntime(config, ports), {

@@ -5,13 +5,13 @@ import { firstRev, refuseUnreadable } from '../core/records.ts';
 import { endOfWait, restOfWait, type Wait, waitFor } from '../core/wait.ts';
 import {
   crashCounts,
-  mayHaveStarted,
   crashesAfterExpiry,
   crashesOf,
   isSuspectAfter,
+  mayHaveStarted,
   phaseOfRun,
-  withPhase,
   withoutCrashes,
+  withPhase,
 } from '../execution/decide.ts';
 import type { Phase, Phased } from '../execution/job.ts';
 

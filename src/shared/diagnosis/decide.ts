@@ -13,8 +13,8 @@ import {
   streamLeaseRemainingMs,
   triedMs,
 } from '../fifo/decide.ts';
-import { streamRetryAtMs } from '../fifo/decide-state.ts';
 import { lateUntilMs } from '../fifo/decide-missing.ts';
+import { streamRetryAtMs } from '../fifo/decide-state.ts';
 import { missingMs } from '../fifo/gaps.ts';
 import type { Parked } from '../fifo/store.ts';
 import { isCounterOf } from '../outbox/decide.ts';

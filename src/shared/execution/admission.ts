@@ -282,7 +282,9 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
       };
       onCloseTimeout.set(slot, () => {
         if (isTransactional)
-          slot.abandon?.(new ShutdownError('the subscription has closed, and the handler did not stop'));
+          slot.abandon?.(
+            new ShutdownError('the subscription has closed, and the handler did not stop'),
+          );
         else if (slot.abandon) recordInterruption(holds);
       });
       if (!pool && holds.every(({ phase, lease }) => !phase && !lease.isLost())) {

@@ -17,7 +17,14 @@ import {
   isSameContent,
 } from '../dedup/decide.ts';
 import { isSameNumber } from '../dedup/outcomes.ts';
-import { crashCounts, crashesAfterExpiry, crashesOf, isSuspectAfter, phaseOfRun, withPhase } from '../execution/decide.ts';
+import {
+  crashCounts,
+  crashesAfterExpiry,
+  crashesOf,
+  isSuspectAfter,
+  phaseOfRun,
+  withPhase,
+} from '../execution/decide.ts';
 import {
   type Cursor,
   cursorOf,
@@ -466,7 +473,10 @@ function decideHead(
     attempts: cursor.attempts + outlived,
   };
   const phase = isSuspectAfter(crashes) ? 'suspect' : undefined;
-  return { kind: 'process', write: { ...write, ...withPhase(cursor, holder.runId, phase, crashes) } };
+  return {
+    kind: 'process',
+    write: { ...write, ...withPhase(cursor, holder.runId, phase, crashes) },
+  };
 }
 
 /** The crashes of the next message, in a stream that is free or whose lease has expired. */

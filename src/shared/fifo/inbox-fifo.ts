@@ -11,6 +11,7 @@ import { attribute, type Message } from '../core/message.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type { RecordStore } from '../core/ports.ts';
 import { settledPut } from '../core/records.ts';
+import { withTimeout } from '../core/time.ts';
 import { timedTransaction } from '../core/timed-transaction.ts';
 import {
   type DedupRecord,
@@ -128,6 +129,8 @@ export function transactionalFifoWith<Transaction>(
   const records = { store: parts.records, system, storeTimeoutMs };
   const senders = createSenderKeys(records, claimOf);
   const withRun = createFifoHandler({ ...parts, fencesByCursor: true });
+  /** A transaction writes dedup records and a cursor, so the timeouts of both apply. */
+  const timeoutMsOf = (layer: FifoLayer) => Math.min(layer.storeTimeoutMs, storeTimeoutMs);
 
   /**
    * Runs a message in its step, unless it is a duplicate.
@@ -144,11 +147,13 @@ export function transactionalFifoWith<Transaction>(
     const { message, place } = one.item;
     const [context, turn] = group.begin(one.item);
     const work = turn.work ?? claimedBy(message, parts);
+    const timed = <T>(read: T | Promise<T>) =>
+      withTimeout(system.clock, timeoutMsOf(layer), 'the dedup record', Promise.resolve(read));
     const delivery = {
       message,
       context,
       ...claimOf(
-        isSent(message) ? await senders.resolveIn(step, message, work) : work,
+        isSent(message) ? await timed(senders.resolveIn(step, message, work)) : work,
         context.round,
       ),
     };
@@ -158,8 +163,10 @@ export function transactionalFifoWith<Transaction>(
       const key = next && validWorkOf(next, parts)?.key;
       return key === undefined ? [] : dedupIdOf({ consumer, key, round: context.round });
     };
-    const marker = await step.marker(documentId, () =>
-      Array.from({ length: prefetch }, (_, n) => idAt(place.seq + 1 + n)).flat(),
+    const marker = await timed(
+      step.marker(documentId, () =>
+        Array.from({ length: prefetch }, (_, n) => idAt(place.seq + 1 + n)).flat(),
+      ),
     );
     // Protection: a finished key does not run again in a stream's transaction.
     const decision = decideClaimInStream(marker, claim, (context.attempt ?? 1) - 1);
@@ -280,7 +287,7 @@ export function transactionalFifoWith<Transaction>(
     const transact = (opening?: StreamOpening) =>
       timedTransaction(
         system.clock,
-        layer.storeTimeoutMs,
+        timeoutMsOf(layer),
         (timed: typeof tracked) => transactions.transact(cursorKey, timed, opening, slot),
         tracked,
       ).catch((error: unknown) => ({ error }));
