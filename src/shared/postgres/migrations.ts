@@ -1,5 +1,5 @@
 import type { Migration, Step } from './migration-steps.ts';
-import { viewStatements } from './views.ts';
+import { retriesViewWithNullTimes, viewStatements } from './views.ts';
 
 /**
  * A table with the common columns. Names are compared by bytes, whatever the collation of the
@@ -202,6 +202,13 @@ const compatibility = (schema: string): Migration => ({
   ],
 });
 
+const queuedRetries = (schema: string): Migration => ({
+  version: 2,
+  change: 'queued-retries',
+  steps: [],
+  statements: [retriesViewWithNullTimes(schema)],
+});
+
 /** The version that this package needs. It works without any of the compatible changes. */
 export const latestVersion = 2;
 
@@ -211,4 +218,4 @@ export const latestVersion = 2;
  * @param name matches `schemaName`
  */
 export const migrationsOf = (name: string): Migration[] =>
-  [first, second, views, compatibility].map((migration) => migration(`"${name}"`));
+  [first, second, views, compatibility, queuedRetries].map((migration) => migration(`"${name}"`));

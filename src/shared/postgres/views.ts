@@ -1,7 +1,8 @@
 import { grantedAsOn } from './migration-steps.ts';
 
-// The views belong to a released migration, so they must never change. Strings with backslashes
-// are written as E'…', which means the same with any `standard_conforming_strings`.
+// The SQL of a released migration must never change, so a correction replaces its view.
+// Strings with backslashes are written as E'…', which means the same with any
+// `standard_conforming_strings`.
 
 /**
  * Parses a record, or returns null if it is not JSON. Postgres rejects the escapes of NUL and of
@@ -39,12 +40,43 @@ const time = (path: string): string => `to_timestamp(${integer(path, 15)} / 1000
 const errorAt = (path: string): string =>
   `${text(`${path},name`)} AS error_name, nullif(${text(`${path},code`)}, '') AS error_code`;
 
+const recordsIn = (schema: string, table: string): string =>
+  `${schema}.${table} t, ${schema}.view_record(t.record) r`;
+
+/**
+ * A message that waits in the database has a stored retry, and one that waits in Pub/Sub or in a
+ * stream has only a dedup record. A stored retry without a subscription releases a delayed message.
+ */
+const retriesQuery = (schema: string, nextAttemptAt: string): string =>
+  `SELECT coalesce(stored.consumer, run.consumer) AS consumer, stored.subscription, coalesce(run.key, stored.key) AS key,
+        nullif(coalesce(stored.message_id, run.message_id), '') AS message_id, run.stream, coalesce(run.attempts, stored.attempts) AS attempts,
+        stored.next_attempt_at, run.error_name, run.error_code, greatest(stored.written_at, run.written_at) AS updated_at
+      FROM (
+        SELECT ${text('consumer')} AS consumer, ${text('subscription')} AS subscription, ${text('message,messageId')} AS message_id,
+          ${schema}.view_record(${text('message,attributes')}) ->> 'ptk-key' AS key, ${integer('failures')} AS attempts,
+          ${nextAttemptAt} AS next_attempt_at, t.written_at
+        FROM ${recordsIn(schema, 'retries')}
+        WHERE jsonb_typeof(r -> 'message') = 'object' AND ${text('subscription')} <> '' AND r -> 'isCopy' IS NULL
+      ) stored FULL JOIN (
+        SELECT t.retrying_consumer AS consumer, ${text('key')} AS key, ${text('messageId')} AS message_id, ${text('seqRef,stream')} AS stream,
+          ${integer('attempts')} AS attempts, ${errorAt('failure')}, t.written_at
+        FROM ${recordsIn(schema, 'dedup')} WHERE t.retrying_kind IN ('failed', 'waiting') AND t.retrying_until > now()
+      ) run ON run.consumer = stored.consumer AND run.message_id = stored.message_id`;
+
+/**
+ * A message that waits behind its ordering key stores 0 as its due time, which the view shows as
+ * null. Replacing a view keeps its grants, and the views that users have built on it.
+ */
+export const retriesViewWithNullTimes = (schema: string): string =>
+  `CREATE OR REPLACE VIEW ${schema}.retries_view AS
+      ${retriesQuery(schema, `nullif(${time('waitsUntilMs')}, to_timestamp(0))`)}`;
+
 /**
  * The read-only views (`docs/internals/postgres-schema.md`). Postgres writes through a view only if
  * it selects from a single table, and each of these also selects from a function.
  */
 export function viewStatements(schema: string): string[] {
-  const recordsOf = (table: string) => `${schema}.${table} t, ${schema}.view_record(t.record) r`;
+  const recordsOf = (table: string) => recordsIn(schema, table);
   const nameIn = (encoded: string) => `${schema}.view_name(${encoded})`;
   const view = (table: string, query: string) => [
     `CREATE VIEW ${schema}.${table}_view AS\n      ${query}`,
@@ -71,26 +103,7 @@ export function viewStatements(schema: string): string[] {
         t.blocked_at, ${text('blocked,reason')} AS blocked_reason, ${errorAt('blocked,failure')}, t.written_at AS updated_at
       FROM ${recordsOf('cursors')} WHERE t.record IS NOT NULL`,
     ),
-    // A message that waits in the database has a stored retry, and one that waits in Pub/Sub or in
-    // a stream has only a dedup record. A stored retry without a subscription releases a delayed
-    // message.
-    ...view(
-      'retries',
-      `SELECT coalesce(stored.consumer, run.consumer) AS consumer, stored.subscription, coalesce(run.key, stored.key) AS key,
-        nullif(coalesce(stored.message_id, run.message_id), '') AS message_id, run.stream, coalesce(run.attempts, stored.attempts) AS attempts,
-        stored.next_attempt_at, run.error_name, run.error_code, greatest(stored.written_at, run.written_at) AS updated_at
-      FROM (
-        SELECT ${text('consumer')} AS consumer, ${text('subscription')} AS subscription, ${text('message,messageId')} AS message_id,
-          ${schema}.view_record(${text('message,attributes')}) ->> 'ptk-key' AS key, ${integer('failures')} AS attempts,
-          ${time('waitsUntilMs')} AS next_attempt_at, t.written_at
-        FROM ${recordsOf('retries')}
-        WHERE jsonb_typeof(r -> 'message') = 'object' AND ${text('subscription')} <> '' AND r -> 'isCopy' IS NULL
-      ) stored FULL JOIN (
-        SELECT t.retrying_consumer AS consumer, ${text('key')} AS key, ${text('messageId')} AS message_id, ${text('seqRef,stream')} AS stream,
-          ${integer('attempts')} AS attempts, ${errorAt('failure')}, t.written_at
-        FROM ${recordsOf('dedup')} WHERE t.retrying_kind IN ('failed', 'waiting') AND t.retrying_until > now()
-      ) run ON run.consumer = stored.consumer AND run.message_id = stored.message_id`,
-    ),
+    ...view('retries', retriesQuery(schema, time('waitsUntilMs'))),
     ...view(
       'delays',
       `SELECT ${text('id')} AS id, ${text('key')} AS key, t.target AS topic, ${text('seqRef,stream')} AS stream, t.state, t.due_at,
