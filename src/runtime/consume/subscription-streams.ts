@@ -184,6 +184,7 @@ async function subscriptionPartsOf<Transaction>(
     ...(!known && isUnread && { isUnread }),
     keepsEarlierGaps: config.preset.sharesEndpoint,
     hasFilter: filter !== '',
+    hasOpaqueFilter: Boolean(known?.filter) && (filter === '' || !parseFilter(filter)),
     topic,
     filter,
     hasKnownBackOff: known !== undefined,

@@ -141,6 +141,16 @@ export type Cursor = Phased & {
   readonly wait?: (Wait & { readonly seq: number }) | null;
   /** Sequence numbers that were skipped without handling their messages. */
   readonly skipped: readonly number[];
+  /**
+   * Every sequence number in this range that was not handled was assumed to be excluded by the
+   * subscription's filter. Valid only for its `epoch` and `round`.
+   */
+  readonly filtered?: {
+    readonly epoch: number;
+    readonly round: number;
+    readonly from: number;
+    readonly to: number;
+  };
   readonly recent: readonly Recent[];
   readonly source?: CursorSource;
   /**

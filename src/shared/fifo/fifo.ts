@@ -42,6 +42,7 @@ import {
   isShortBackOff,
   streamLeaseRemainingMs,
 } from './decide.ts';
+import { isLateMessage, runLateMessage } from './late-messages.ts';
 import { type Redeliver, setAside } from './misplaced.ts';
 import { type FifoLayer, type FifoParts, fifoOptions, type RuntimeFifoParts } from './options.ts';
 import { createPassOver } from './pass-over.ts';
@@ -397,6 +398,10 @@ export function createFifoHandler(
           return await drained(conflict ?? ack('old'));
         }
         case 'lost': {
+          if (isLateMessage(layer, taken.cursor, delivery.place))
+            return await drained(
+              await runLateMessage(layer, delivery, delivery.context, taken.cursor?.round),
+            );
           const letter = await deadLetterOfLost(layer, taken, taken.cursor, delivery.message);
           return await drained(letter ?? ack('old'));
         }

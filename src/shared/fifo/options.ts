@@ -213,6 +213,8 @@ export type SubscriptionParts = {
    */
   readonly keepsEarlierGaps?: boolean;
   readonly hasFilter: boolean;
+  /** Whether the subscription has a filter that this consumer cannot evaluate. */
+  readonly hasOpaqueFilter?: boolean;
   /** The full name of the subscription's topic; empty if the subscription cannot be read. */
   readonly topic?: string;
   /** The subscription's filter, for the log. */

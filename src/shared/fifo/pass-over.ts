@@ -8,6 +8,7 @@ import { noDirective, outsidePauseMs } from '../directives/decide.ts';
 import type { DatedEntry } from '../outbox/store.ts';
 import { type Cursor, cursorKeyOf, cursorOf, freshCursor, originOf, passedOver } from './cursor.ts';
 import { streamLeaseRemainingMs } from './decide.ts';
+import { passedAsFiltered } from './decide-filtered.ts';
 import { lossOf, mayHaveLost } from './decide-lost.ts';
 import {
   creationLagMs,
@@ -26,7 +27,7 @@ import {
 import { parseFilter } from './filter.ts';
 import type { FifoLayer, PassOver, SubscriptionParts } from './options.ts';
 import type { StreamPosition } from './store.ts';
-import { publishedNameOf } from './stream-names.ts';
+import { isDerivedName, publishedNameOf } from './stream-names.ts';
 
 /**
  * Entries are read in pages of these sizes, so a stream that must wait costs few reads. After the
@@ -58,7 +59,9 @@ export function createPassOver(
 ): PassOver {
   const { consumer, store, clock, deliveries, gapTimeoutMs } = layer;
   const { log } = layer.telemetry;
-  const { membership, hasFilter } = subscription;
+  const { membership, hasFilter, hasOpaqueFilter = false } = subscription;
+  const isFilteredAndDerived = (stream: string) =>
+    (hasFilter || hasOpaqueFilter) && isDerivedName(stream);
   const directive = () => layer.directive?.() ?? noDirective;
   const history: SubscriptionParts['history'] = (range, limit) =>
     subscription.history({ ...range, stream: publishedNameOf(range.stream) }, limit);
@@ -230,6 +233,17 @@ export function createPassOver(
     return message === undefined || streamSourceOf(message)?.origin === origin;
   };
 
+  /**
+   * Whether the message after a gap has been parked for `gapTimeoutMs`. The time does not restart
+   * at each gap, or a stream with many gaps would fall further and further behind.
+   */
+  const hasGapTimedOut = async (stream: string, parkedAtMs = clock.nowMs()): Promise<boolean> => {
+    const nowMs = clock.nowMs();
+    const leftMs = gapTimeoutMs - outsidePauseMs(nowMs - parkedAtMs, directive(), nowMs);
+    if (leftMs > 0) await layer.wake?.(stream, waitFor(Math.max(leftMs, 1_000)));
+    return leftMs <= 0;
+  };
+
   const pass = async (
     place: StreamPosition,
     cursor: Cursor,
@@ -238,10 +252,11 @@ export function createPassOver(
   ) => {
     const { stream, epoch } = place;
     const from = cursor.last + 1;
-    const mayBeJoining = mayJoinOrHaveLost(cursor);
+    const isDerived = isFilteredAndDerived(stream);
     // Never skip a message that has arrived. A parked duplicate of a completed message hides later
     // ones until a sweep removes it.
-    const parked = mayBeJoining ? await store.lowest(consumer, stream) : undefined;
+    const parked =
+      isDerived || mayJoinOrHaveLost(cursor) ? await store.lowest(consumer, stream) : undefined;
     if (parked && (parked.epoch < epoch || (parked.epoch === epoch && parked.seq <= from)))
       return 'expected';
     const lowestHere = deliveries.lowestAfter({ ...place, seq: cursor.last });
@@ -258,6 +273,22 @@ export function createPassOver(
     if (origin !== undefined && (originOf(cursor) ?? origin) !== origin) return 'expected';
     if (origin !== undefined && (await hasMisplaced({ ...place, seq }, from, origin)))
       return 'expected';
+    const assumesFilter = isDerived && (hasOpaqueFilter || !publisher.isOwn);
+    const skipTo = async (next: number, level: 'debug' | 'info' | 'warn') => {
+      const passed = assumesFilter ? passedAsFiltered : passedOver;
+      const write = passed(cursor, layer.peers.newId(), next - 1, origin);
+      const key = cursorKeyOf(consumer, stream);
+      const put = await settledPut(layer, key, write, current?.version ?? 'absent', 'forever');
+      if (put.kind === 'applied')
+        log[level](
+          { stream, epoch, from, to: next - 1 },
+          'skipped sequence numbers that this subscription cannot receive',
+        );
+      deliveries.wake(stream, next);
+      return 'changed' as const;
+    };
+    if (assumesFilter && (await hasGapTimedOut(stream, parked?.parkedAtMs)))
+      return skipTo(seq, 'debug');
     const reach = await reachOf(place, cursor, waitingMs, publisher);
     if (!reach.joins && !hasFilter && !reach.loss) return 'expected';
     // The margin covers the clock of the process that parked the message.
@@ -270,16 +301,7 @@ export function createPassOver(
     if (fate === 'undecided' && isJustCreated(reach))
       await layer.wake?.(stream, waitFor(creationWaitMs));
     if (next === from) return fate === 'undecided' ? fate : 'expected';
-    const write = passedOver(cursor, layer.peers.newId(), next - 1, origin);
-    const key = cursorKeyOf(consumer, stream);
-    const put = await settledPut(layer, key, write, current?.version ?? 'absent', 'forever');
-    if (put.kind === 'applied')
-      log[reach.loss ? 'warn' : reach.joins ? 'info' : 'debug'](
-        { stream, epoch, from, to: next - 1 },
-        'skipped sequence numbers that this subscription cannot receive',
-      );
-    deliveries.wake(stream, next);
-    return 'changed';
+    return skipTo(next, reach.loss ? 'warn' : reach.joins ? 'info' : 'debug');
   };
 
   return {
@@ -297,7 +319,8 @@ export function createPassOver(
       // A message that was nacked before the loss may be among the lost ones.
       const mayBeGone = current && current.writtenAtMs < (directive().lostBeforeMs ?? 0);
       if ((hasHeadArrived && !mayBeGone) || streamLeaseRemainingMs(current) > 0) return 'expected';
-      if (!hasFilter && !mayJoinOrHaveLost(cursor)) return 'expected';
+      if (!hasFilter && !isFilteredAndDerived(stream) && !mayJoinOrHaveLost(cursor))
+        return 'expected';
       // Deliveries that see the same cursor share one look-up.
       const head = `${epoch} ${cursor.last} ${current?.version}`;
       const before = lookUps.get(stream);

@@ -46,3 +46,7 @@ export function cursorNamesOf(message: Pick<Message, 'attributes'>, stream: stri
   const origin = streamSourceOf(message)?.origin;
   return origin === undefined ? [stream] : [stream, nameOfOrigin(stream, origin)];
 }
+
+/** Whether the name has the form that `decideForward` gives to a derived stream. */
+export const isDerivedName = (name: string): boolean =>
+  /@[^@]+~[\da-f]{12}$|^forwarded-[\da-f]{64}$/.test(publishedNameOf(name));

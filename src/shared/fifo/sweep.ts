@@ -12,6 +12,7 @@ import { type Cursor, cursorKeyOf } from './cursor.ts';
 import { arrivalOf, blockedRetryMs, decideSequence, restOfWaitMs } from './decide.ts';
 import { nextAsideCheckMs } from './decide-restore.ts';
 import { createCloseGap, missingMs, reportIfStuck } from './gaps.ts';
+import { isLateMessage, runParkedLateMessage } from './late-messages.ts';
 import { createMisplaced, type Redeliver } from './misplaced.ts';
 import type { FifoLayer } from './options.ts';
 import { otherNameOf } from './origins.ts';
@@ -203,6 +204,12 @@ export function createSweep(
           return;
         case 'old':
         case 'lost': {
+          if (isLateMessage(layer, taken.cursor, place)) {
+            const verdict = await runParkedLateMessage(layer, place, bounds.context);
+            if (verdict?.kind !== 'nack') continue;
+            await run(place);
+            return await wakeIn(Math.max(verdict.retryAfterMs ?? sweepAfterMs, afterNackMs));
+          }
           // The cursor may have skipped thousands of parked messages, so the next message does not
           // wait for their cleanup.
           const beside = run({ ...place, epoch: cursor?.record.epoch ?? place.epoch });
@@ -345,7 +352,7 @@ export async function clearPassed(layer: FifoLayer, place: StreamPosition): Prom
     cursorKeyOf(consumer, place.stream),
     place,
   );
-  if (!parked) return false;
+  if (!parked || isLateMessage(layer, cursor?.record, place)) return false;
   const decision = decideSequence(
     cursor,
     arrivalOf(parked, place),
