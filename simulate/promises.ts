@@ -248,8 +248,10 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
       // Version 0.3.0 does not isolate a last attempt, so the current version repeats it in
       // isolation.
       const unisolated = Number(deadly.some(({ machine }) => !isCurrent(machine)));
+      // Beside other handlers, only a fourth crash can use the last attempt.
+      const crashes = setup.maxAttempts === 1 ? 1 : Math.max(setup.maxAttempts, 4);
       const most =
-        (setup.maxAttempts + unisolated) * (1 + (setup.store === 'redis' ? failovers.length : 0));
+        (crashes + unisolated) * (1 + (setup.store === 'redis' ? failovers.length : 0));
       // A death within a group of numbers counts for the first of them.
       const uncounted = deadly[0]?.stream === undefined ? 0 : setup.commitEvery - 1;
       return each(

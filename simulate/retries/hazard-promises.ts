@@ -14,18 +14,11 @@ import {
   type Run,
 } from './outcome.ts';
 
-/** A crash outside an isolated run may count no attempt. */
-const uncountedCrashes = 1;
+/** The crashes that make a message a suspect may count no attempt. */
+const uncountedCrashes = 2;
 
 /** Version 0.3.0 isolates no suspects, and does not count every crash. */
 const isAllCurrent = ({ machines }: Outcome): boolean => machines.every(isCurrent);
-
-/** Such a batch has failed, and is split like a batch whose handler throws. */
-const isBatchRolledBackByClose = ({ closing }: Outcome, run: Run): boolean =>
-  run.end === undefined &&
-  run.call.length > 1 &&
-  run.subscriber.transaction &&
-  closing.some(({ machine }) => machine === run.machine);
 
 /** Nothing stops a process or fails a call, except the message that crashes. */
 const hasOnlyCrashes = (outcome: Outcome): boolean =>
@@ -37,16 +30,26 @@ const startsMs = 40;
 const wasCutOff = ({ end = 'crashed' }: Run): boolean => end === 'crashed';
 
 /**
- * The runs that follow a crash of their message. Streams are left out, because only the first
+ * The runs that follow two crashes of their message. Streams are left out, because only the first
  * message of a group becomes a suspect.
  */
-const suspectsIn = ({ runs, crashes, closing }: Outcome): Run[] =>
-  byDelivery(runs.filter(({ stream }) => stream === undefined))
+function suspectsIn({ runs, crashes, closing }: Outcome): Run[] {
+  const hasCrashed = (run: Run) => {
+    const isThere = ({ machine }: Pick<Run, 'machine'>) => machine === run.machine;
+    return wasCutOff(run) && crashes.some(isThere) && !closing.some(isThere);
+  };
+  return byDelivery(runs.filter(({ stream }) => stream === undefined)).flatMap((all) =>
+    all.filter((_, index) => index >= 2 && all.slice(index - 2, index).every(hasCrashed)),
+  );
+}
+
+/** Each run that a shutdown has aborted, with the next run of its message. */
+const abortedByShutdownIn = ({ runs }: Outcome) =>
+  byDelivery(runs)
     .flatMap(pairsOf)
-    .flatMap(([before, run]) => {
-      const isThere = ({ machine }: Pick<Run, 'machine'>) => machine === before.machine;
-      return wasCutOff(before) && crashes.some(isThere) && !closing.some(isThere) ? [run] : [];
-    });
+    .filter(
+      ([{ end, signal }]) => end === 'interrupted' && /is closing/.test(signal.reason?.message),
+    );
 
 function faultOfSuspect(run: Run, suspects: readonly Run[]): string | false {
   if (run.call.length > 1) return `the suspect ${nameOf(run)} ran in a batch`;
@@ -130,6 +133,17 @@ export const hazardPromises: readonly SimulatedPromise<Outcome>[] = [
     },
   },
   {
+    row: 'A shutdown uses no attempt',
+    check: (outcome) =>
+      each(
+        isAllCurrent(outcome) && isCalm(outcome.plan) ? abortedByShutdownIn(outcome) : [],
+        ([run, next]) =>
+          run.subscriber.retry?.attempts === 1
+            ? `${nameOf(run)} ran again after a shutdown, although it has one attempt`
+            : next.attempt > run.attempt && `${nameOf(run)} lost an attempt in a shutdown`,
+      ),
+  },
+  {
     row: 'With `attempts: 1`, a handler that crashed does not run again',
     check: (outcome) =>
       each(
@@ -139,7 +153,6 @@ export const hazardPromises: readonly SimulatedPromise<Outcome>[] = [
         ),
         (run) =>
           outcome.runs.findLast(isOf(run)) !== run &&
-          !isBatchRolledBackByClose(outcome, run) &&
           `${nameOf(run)} ran again after ${run.machine.name} had crashed`,
       ),
   },

@@ -28,7 +28,7 @@ function withCrashInBacklog<Given extends Plan>(plan: Given): Given {
   const subscribers = plan.setup.subscribers
     .slice(0, 1)
     .map(({ batch, concurrency, perSecond, ...rest }) => ({ ...rest, ...options, retry }));
-  const steps: Step[] = failures > 0 ? [{ kind: 'fail' }, { kind: 'crash' }] : [{ kind: 'crash' }];
+  const steps: Step[] = [{ kind: failures > 0 ? 'fail' : 'crash' }, { kind: 'crash' }];
   const items = plan.items.slice(0, 1).flatMap(({ stream, orderingKey, ...rest }) =>
     [1, 2, 3].map((number) => ({
       ...rest,

@@ -67,3 +67,19 @@ test('existing roles may read the views, and not even the owner can write throug
       });
   }
 });
+
+test('after a migration, a message that waits behind its ordering key has no next attempt', async () => {
+  const schema = newSchema();
+  await rows(migrationScript(schema, 4));
+  const service = newPool({ connectionString: await serviceRoleUrl(schema) });
+  await rows(`create view ${schema}.due as select next_attempt_at from ${schema}.retries_view`);
+  for (const waitsUntilMs of [0, 5_000])
+    await testPool().query(
+      `insert into ${schema}.retries (id, record, version, created_at, written_at)
+      values ($1, $2, gen_random_uuid(), now(), now())`,
+      [waitsUntilMs, JSON.stringify({ subscription: 'a', message: {}, waitsUntilMs })],
+    );
+  await migrating(schema).done;
+  const found = await service.query(`select next_attempt_at from ${schema}.retries_view order by 1`);
+  expect(found.rows).toEqual([{ next_attempt_at: new Date(5_000) }, { next_attempt_at: null }]);
+});

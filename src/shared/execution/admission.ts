@@ -2,7 +2,7 @@ import { nackWithWait, ShutdownError, verdictOfError } from '../core/delivery.ts
 import type { Lease, Leased } from '../core/lease.ts';
 import type { Clock } from '../core/ports.ts';
 import { waitFor } from '../core/wait.ts';
-import { crashesOf, inPhase, needsIsolation, notStarted, outcomeOf, phaseOfRun } from './decide.ts';
+import { crashesOf, inPhase, decideIsolation, notStarted, outcomeOf, phaseOfRun } from './decide.ts';
 import type { Hold, Outcome, Phase, Phased } from './job.ts';
 import { createRate } from './rate.ts';
 import type { Semaphore } from './semaphore.ts';
@@ -17,6 +17,13 @@ const exclusiveMs = 10_000;
 /** A claim that has not asked for its connection by then was probably a duplicate. */
 const reservationMs = 1_000;
 
+type IsolatedRun = {
+  readonly waiters: Set<() => void>;
+  onIdle?: () => void;
+  /** Asks the run to let other handlers in. Absent if its isolation is required. */
+  giveWay?: (() => void) | undefined;
+};
+
 /** What the consumers of one process share, because any of their handlers can crash it. */
 export function createIsolation() {
   return {
@@ -24,11 +31,9 @@ export function createIsolation() {
     /** The slots in use. */
     slots: 0,
     /** Set during an isolated run. */
-    exclusive: undefined as { readonly waiters: Set<() => void>; onIdle?: () => void } | undefined,
+    exclusive: undefined as IsolatedRun | undefined,
   };
 }
-
-type Isolation = ReturnType<typeof createIsolation>;
 
 /** Permission to call the handler, once or repeatedly, until `release`. */
 export type Slot = {
@@ -137,23 +142,43 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
     return once;
   };
 
-  /**
-   * Keeps new handlers out, and waits for the running ones.
-   * @returns a function that lets handlers in again
-   */
-  const exclude = async (): Promise<() => void> => {
-    const exclusive: Isolation['exclusive'] = { waiters: new Set() };
-    isolation.exclusive = exclusive;
+  /** @returns a function that lets other handlers in again */
+  const endOfIsolation = (run: IsolatedRun) =>
+    releaseWithin(exclusiveMs, () => {
+      isolation.exclusive = undefined;
+      for (const grant of run.waiters) grant();
+    });
+
+  /** Keeps new handlers out, and waits for the running ones. */
+  const isolate = async (): Promise<() => void> => {
+    const run: IsolatedRun = { waiters: new Set() };
+    isolation.exclusive = run;
     const untilIdle = (onIdle: () => void) => {
-      exclusive.onIdle = onIdle;
+      run.onIdle = onIdle;
       return () => {};
     };
     if (isolation.slots > 0) await waitIn(untilIdle, exclusiveMs);
-    return releaseWithin(exclusiveMs, () => {
-      isolation.exclusive = undefined;
-      for (const grant of exclusive.waiters) grant();
-    });
+    return endOfIsolation(run);
   };
+
+  /** @param revoke takes the isolation out of the run's records, before another handler starts */
+  const isolateWhileAlone = (revoke: () => Promise<unknown>): (() => void) => {
+    const run: IsolatedRun = { waiters: new Set() };
+    isolation.exclusive = run;
+    const end = endOfIsolation(run);
+    run.giveWay = () => {
+      run.giveWay = undefined;
+      void revoke().then(end);
+    };
+    return end;
+  };
+
+  const waitForIsolatedRun = (run: IsolatedRun) =>
+    waitIn((grant) => {
+      run.waiters.add(grant);
+      run.giveWay?.();
+      return () => void run.waiters.delete(grant);
+    });
 
   const occupy = () => {
     isolation.slots += 1;
@@ -178,26 +203,31 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
     takesTurns: Slot | undefined,
   ) => {
     const isSuspect = hasSuspect(holds);
-    const isIsolated = isSuspect && needsIsolation(holds);
     const isQueued = holds.some(({ phase }) => phase !== undefined);
+    const isAlone = isSingle && isolation.slots === 0 && !isolation.exclusive;
+    const wanted = decideIsolation(holds);
     if (isSuspect) {
       const turn = takeSuspectTurn(holds);
       if (typeof turn !== 'function') return turn;
       releases.push(turn);
-      if (isIsolated) releases.push(await exclude());
-    } else if (isQueued && isolation.exclusive) {
-      const { waiters } = isolation.exclusive;
-      const untilOpen = (grant: () => void) => {
-        waiters.add(grant);
-        return () => void waiters.delete(grant);
-      };
-      if (!(await waitIn(untilOpen))) return notStarted;
     }
+    while (isolation.exclusive && holds.some(mayWait))
+      if (!(await waitForIsolatedRun(isolation.exclusive))) return notStarted;
+
+    let isIsolated = wanted === 'required' || (wanted === 'whileAlone' && isAlone);
+    const recorded: Hold[] = [];
+    const revoke = () => {
+      isIsolated = false;
+      return Promise.allSettled(recorded.map((hold) => hold.recordPhase(undefined)));
+    };
+    if (isIsolated)
+      releases.push(wanted === 'required' ? await isolate() : isolateWhileAlone(revoke));
     releases.push(occupy());
 
     const toRecord = holds.filter(
-      ({ phase, recordsStart }) =>
-        phase && (phase !== 'queued' || isSuspect || (recordsStart && isSingle)),
+      ({ phase, recordsStart, isLastAttempt }) =>
+        (isIsolated && isLastAttempt) ||
+        (phase && (phase !== 'queued' || isSuspect || (recordsStart && isSingle))),
     );
     if (recordingRate && toRecord.length > 0 && !(await waitIn(recordingRate.acquire)))
       return notStarted;
@@ -212,6 +242,7 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
     const started = isIsolated ? 'isolated' : isSingle ? undefined : 'queued';
     const record = (hold: Hold) => {
       hold.phase = undefined;
+      recorded.push(hold);
       // Protection: the start of a handler that had to wait is recorded.
       return hold.recordPhase(started);
     };
@@ -287,7 +318,8 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
           );
         else if (slot.abandon) recordInterruption(holds);
       });
-      if (!pool && holds.every(({ phase, lease }) => !phase && !lease.isLost())) {
+      if (!hasSuspect(holds)) isolation.exclusive?.giveWay?.();
+      if (!pool && holds.every((hold) => !mayWait(hold) && !hold.lease.isLost())) {
         releases.push(occupy());
         if (takesTurns) slot.turn = turns().enter();
         return slot;
@@ -326,6 +358,9 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
     },
   };
 }
+
+/** A first run without a phase is recorded as started, so waiting could cost it an attempt. */
+const mayWait = ({ phase, crashes }: Hold): boolean => phase !== undefined || crashes > 0;
 
 export const hasSuspect = (holds: readonly Hold[]): boolean =>
   holds.some(({ phase }) => phase === 'suspect');

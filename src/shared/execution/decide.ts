@@ -233,12 +233,17 @@ const crashesOfSuspect = 2;
 export const isSuspectAfter = (crashes: number): boolean => crashes >= crashesOfSuspect;
 
 /**
- * Whether a suspect runs without any other handler, so that a crash can use up its last attempt.
- * That delays other messages, so the suspect must first have crashed as the only running suspect.
+ * Whether a call runs without any other handler, so that a crash can use up its last attempt.
+ *
+ * - `required` delays other messages, so the message must have crashed as the only running suspect.
+ * - `whileAlone` applies only in an idle process, and ends when another message arrives.
  */
-export const needsIsolation = (holds: readonly Hold[]): boolean =>
-  holds.some(({ isLastAttempt }) => isLastAttempt) &&
-  holds.some(({ crashes }) => crashes > crashesOfSuspect);
+export function decideIsolation(holds: readonly Hold[]): 'required' | 'whileAlone' | undefined {
+  if (!holds.some(({ isLastAttempt }) => isLastAttempt)) return undefined;
+  if (holds.some(({ phase, crashes }) => phase === 'suspect' && crashes > crashesOfSuspect))
+    return 'required';
+  return holds.some(({ crashes }) => crashes > 0) ? 'whileAlone' : undefined;
+}
 
 const suspectDelayMs = { min: 1_000, max: 300_000, minGap: 100 };
 

@@ -10,7 +10,7 @@ import type { Message } from '../core/message.ts';
  * - `waiting`: the handler has not started.
  * - `queued`: the run had to wait, and its handler may have started since.
  * - `suspect`: earlier runs crashed repeatedly, and the handler has not started again.
- * - `isolated`: the handler of a suspect has started, and the process keeps other handlers out.
+ * - `isolated`: the handler has started after a crash, and no other handler is running.
  * - `interrupted`: the handler was still running at the end of a shutdown.
  */
 export type Phase = 'waiting' | 'queued' | 'suspect' | 'isolated' | 'interrupted';

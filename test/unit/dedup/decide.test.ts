@@ -155,7 +155,7 @@ describe('decideClaim', () => {
   });
 });
 
-test('a run that crashed while it was waiting becomes a suspect, and keeps its only attempt', () => {
+test('a run that crashed while it was waiting counts the crash, and keeps its only attempt', () => {
   const crashed = stored({ attempts: 1, phase: { runId: 'other', name: 'waiting' } }, 500);
   const decision = decideClaim(crashed, {
     ...claim,
@@ -164,6 +164,6 @@ test('a run that crashed while it was waiting becomes a suspect, and keeps its o
   });
   expect(decision).toMatchObject({
     kind: 'run',
-    write: { attempts: 1, phase: { name: 'suspect' } },
+    write: { attempts: 1, phase: { name: 'waiting', crashes: 1 } },
   });
 });

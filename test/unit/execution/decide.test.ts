@@ -68,6 +68,8 @@ test.each([
   ['suspect', 2, 3, false],
   [undefined, 1, 1, true],
   ['queued', 1, 1, true],
+  ['interrupted', 1, 3, false],
+  ['interrupted', 1, 1, true],
   ['waiting', 1, 1, false],
 ] as const)(
   'a crash in phase %s during attempt %i of %i counts: %s',

@@ -159,7 +159,7 @@ describe('a store that applies writes late, under fifo', () => {
       system,
       log: silentLog,
       deadLetters: keptDeadLetters(),
-      options,
+      options: { ...options, storeTimeoutMs: 2_500 },
     })(async (_, { transaction }) => {
       const cursor = await records.get(cursorKeyOf('c', 's'));
       isHeld.push(

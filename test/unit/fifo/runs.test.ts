@@ -162,8 +162,8 @@ describe('a run', () => {
     const deliver = worker(recording());
     const deliveries = [2, 3, 1].map((number) => deliver(numbered(number), context()));
     await settled(system, Promise.all(deliveries));
-    // The claim, the start of the suspect, and one commit for each message.
-    expect(calls.put).toBe(2 + 3);
+    // The claim, and one commit for each message.
+    expect(calls.put).toBe(1 + 3);
   });
 
   test('goes on with what is parked, read ahead, for one write each', async () => {

@@ -13,6 +13,7 @@ import {
 import { freePort } from '../../../demo/processes.ts';
 import { createSink, loadSink } from '../../../functions/sink.ts';
 import { configOf } from '../../../src/runtime/config/config.ts';
+import { sinkTimeoutMsOf } from '../../../src/runtime/sink-services.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
@@ -181,19 +182,14 @@ describe('an HTTP sink', () => {
     });
   });
 
-  test('is limited to a minute only without SINK_TIMEOUT_MS', async () => {
-    answer = { status: 200, headers: {} };
-    const timeout = vi.spyOn(AbortSignal, 'timeout').mockReturnValue(AbortSignal.abort());
-    onTestFinished(() => timeout.mockRestore());
-    const callWith = async (variables: object) => {
-      const required = { GOOGLE_CLOUD_PROJECT: 'p', CONSUMER: 'c', SINK: url };
-      const config = configOf('dedup', { ...required, ...variables });
-      const { handle } = await loadSink({ config, publisher: {} as never }, '.');
-      return handle(testMessage(), context as never);
-    };
-    await expect(callWith({})).rejects.toThrow('gave no answer');
-    await expect(callWith({ SINK_TIMEOUT_MS: '120000' })).resolves.toBeUndefined();
-    expect(timeout.mock.calls).toEqual([[60_000]]);
+  test.each([
+    [{}, 60_000],
+    [{ SINK_TIMEOUT_MS: '120000' }, 120_000],
+    [{ DEDUP_MAX_RUN_MS: '5000' }, 5_000],
+    [{ SINK: 'topic:orders' }, undefined],
+  ])('with %j, the executor limits a call to %s ms', (variables, timeoutMs) => {
+    const required = { GOOGLE_CLOUD_PROJECT: 'p', CONSUMER: 'c', SINK: url };
+    expect(sinkTimeoutMsOf(configOf('dedup', { ...required, ...variables }))).toBe(timeoutMs);
   });
 
   test('is left alone once the run must stop', async () => {

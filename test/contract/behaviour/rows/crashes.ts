@@ -7,6 +7,7 @@ import {
   deadAfter,
   fail,
   minute,
+  namesIn,
   oneHandlerPool,
   type Row,
   unrelated,
@@ -25,33 +26,30 @@ const waits = [
 
 export const crashRows: readonly Row[] = [
   {
-    title: 'after a crash, the messages that were running run alone, one at a time',
+    title: 'after one crash, the messages that were running run together again',
     tier: 'nightly',
-    async run({ start, advance, expectResult, attemptsOf, cell, crash, roundTrip }) {
-      await crash(3, { ...deadAfter(2), ...batchesOf(3, cell) }, unrelated(...abc));
-      const { handle, mostAtOnce } = countingOverlap(roundTrip);
-      await start(handle, deadAfter(2));
+    async run({ start, advance, expectResult, calls, cell, crash, hang, release }) {
+      const options = { ...deadAfter(3), ...batchesOf(3, cell) };
+      await crash(3, options, unrelated(...abc));
+      await start(() => (namesIn(calls).length === 3 ? release() : hang()), options);
       await advance(2 * minute);
       await expectResult(abc);
-      expect(mostAtOnce()).toBe(1);
       // The crash of a batch counts for none of its messages.
-      expect(abc.map(attemptsOf)).toEqual(abc.map(() => [cell.batch ? 1 : 2]));
+      expect(calls.map(({ context }) => context.attempt)).toEqual(cell.batch ? [1] : [2, 2, 2]);
     },
   },
   {
-    title: 'a second crash does not give up the neighbours of the message that caused it',
+    title: 'after two crashes, the messages that were running run alone, one at a time',
     tier: 'nightly',
-    async run({ start, advance, expectResult, cell, crash }) {
-      await crash(3, { ...deadAfter(2), ...batchesOf(3, cell) }, unrelated(...abc));
-      const suspects = await crash(1, deadAfter(2));
-      expect(suspects).toHaveLength(1);
-      await start(undefined, deadAfter(2));
-      await advance(2 * minute);
-      const dead = cell.batch ? [] : suspects;
-      await expectResult(
-        abc.filter((name) => !dead.includes(name)),
-        givenUp(dead),
-      );
+    async run({ start, advance, expectResult, calls, cell, crash, roundTrip }) {
+      const options = { ...deadAfter(3), ...batchesOf(3, cell) };
+      await crash(3, options, unrelated(...abc));
+      await crash(3, options);
+      const { handle, mostAtOnce } = countingOverlap(roundTrip);
+      await start(handle, deadAfter(3));
+      await advance(5 * minute);
+      await expectResult(abc);
+      expect([calls.length, mostAtOnce()]).toEqual([3, 1]);
     },
   },
   {

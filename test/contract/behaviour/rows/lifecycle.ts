@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { expect } from 'vitest';
+import { expect, vi } from 'vitest';
 import type { Call } from '../consumer.ts';
 import {
   abc,
@@ -20,6 +20,9 @@ import {
 } from '../row.ts';
 
 const stops = ['pause', 'close'] as const;
+
+const untilAborted = ({ context: { signal } }: Call) =>
+  signal.aborted ? fail() : once(signal, 'abort').then(fail);
 
 export const lifecycleRows: readonly Row[] = [
   {
@@ -67,20 +70,54 @@ export const lifecycleRows: readonly Row[] = [
     },
   },
   {
-    title: 'close aborts a handler that outlasts its timeout, and another worker continues',
+    title: 'close aborts a handler that outlasts its timeout, which uses no attempt',
     tier: 'long',
-    async run({ start, publish, advance, expectResult, newWorker, calls }) {
-      const untilAborted = ({ context: { signal } }: Call) =>
-        signal.aborted ? fail() : once(signal, 'abort').then(fail);
-      const first = await start(untilAborted, { ...threeAttempts, closeTimeoutMs: 1 });
+    async run({ start, publish, advance, expectResult, newWorker, calls, attemptsOf, cell }) {
+      const onError = vi.fn();
+      const first = await start(untilAborted, { ...deadAfter(2), closeTimeoutMs: 1, onError });
       await publish('a');
       await expect.poll(() => calls.length).toBe(1);
       await first.close();
       expect(calls[0]?.context.signal.aborted).toBe(true);
       await publish('b');
-      await start(undefined, threeAttempts, await newWorker());
+      await start(undefined, { ...deadAfter(2), ...batchesOf(1, cell) }, await newWorker());
       await advance(2 * minute);
       await expectResult(['a', 'b']);
+      expect(attemptsOf('a')).toEqual([1, 1]);
+      expect(onError).not.toHaveBeenCalled();
+    },
+  },
+  {
+    title: 'with one attempt, no handler that close has aborted runs again',
+    tier: 'long',
+    async run({ start, publish, advance, expectResult, newWorker, calls, cell }) {
+      const options = { ...deadAfter(1), ...batchesOf(2, cell) };
+      const first = await start(untilAborted, { ...options, closeTimeoutMs: 1 });
+      await publish(...unrelated('a', 'b'));
+      await expect.poll(() => namesIn(calls)).toHaveLength(2);
+      await first.close();
+      await start(undefined, options, await newWorker());
+      await advance(2 * minute);
+      await expectResult([], { a: 'attempts', b: 'attempts' });
+      expect(namesIn(calls)).toHaveLength(2);
+    },
+  },
+  {
+    title: 'after close has aborted a handler, external effects are reconciled instead of repeated',
+    where: ({ transaction }) => !transaction,
+    tier: 'long',
+    async run({ start, publish, advance, expectResult, newWorker, calls, cell }) {
+      const reconcile = vi.fn(async () => 'done' as const);
+      const options = { ...deadAfter(2), ...batchesOf(2, cell), effects: 'external', reconcile } as const;
+      const first = await start(untilAborted, { ...options, closeTimeoutMs: 1 });
+      await publish(...unrelated('a', 'b'));
+      await expect.poll(() => namesIn(calls)).toHaveLength(2);
+      await first.close();
+      await advance(11 * minute);
+      await start(undefined, options, await newWorker());
+      await advance(2 * minute);
+      await expectResult([]);
+      expect([namesIn(calls).length, reconcile.mock.calls.length]).toEqual([2, 2]);
     },
   },
   {
