@@ -1,6 +1,8 @@
 import { v1 } from '@google-cloud/pubsub';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { manualTime } from '../../src/entry/emulator.ts';
+import { deniedMs } from '../../src/shared/core/denials.ts';
+import { silentLog } from '../../src/testing/doubles.ts';
 import { connections, createSubscription } from '../support/connected.ts';
 import { onFirestore } from '../support/database-under-test.ts';
 import { storedIn } from '../support/stored-rows.ts';
@@ -72,6 +74,92 @@ describe('delayed messages without a queue', () => {
     expect(waitingKeys('calls')).toEqual([]);
     await advance(1);
     await expect.poll(() => waitingKeys('calls')).toEqual(['a']);
+  });
+
+  /** A process that may not publish to `calls` during `deniedTick`. */
+  async function deniedCalls() {
+    const warn = vi.fn();
+    const log = { ...silentLog, warn };
+    const ptk = await connected({ emulator: withoutTasks(), cpu: 'requests', relay: false, log });
+    await createSubscription(ptk, 'bills');
+    const { publish } = v1.PublisherClient.prototype;
+    const denied = vi.fn(() => Promise.reject(Object.assign(new Error('denied'), { code: 7 })));
+    const whileDenied = <T>(work: () => Promise<T>, topic = 'calls') => {
+      const spy = vi.spyOn(v1.PublisherClient.prototype, 'publish').mockImplementation(function (
+        this: unknown,
+        ...call
+      ) {
+        return call[0].topic?.endsWith(`/${topic}`) ? denied() : publish.apply(this, call);
+      });
+      return work().finally(() => spy.mockRestore());
+    };
+    return { ptk, warn, denied, whileDenied, deniedTick: () => whileDenied(() => ptk.tick()) };
+  }
+
+  test('of a denied topic stay due for other processes, and hide no message of another topic', async () => {
+    const { ptk, tickAfter } = await started();
+    const neighbour = await deniedCalls();
+    await ptk.publish(
+      'calls',
+      Array.from({ length: 110 }, () => ({ text: 'a', delayMs: minute })),
+    );
+    await ptk.publish('bills', { text: 'a', delayMs: 2 * minute });
+    await advance(minute);
+    await neighbour.deniedTick();
+    neighbour.denied.mockClear();
+    await advance(minute);
+    expect(await neighbour.deniedTick()).toMatchObject({ published: 1, failed: 0 });
+    await ptk.publish('bills', { text: 'a', deliverAt: emulator().time.nowMs() - 10 * minute });
+    await advance(1);
+    expect(await neighbour.deniedTick()).toMatchObject({ published: 1, failed: 0 });
+    expect(neighbour.denied).not.toHaveBeenCalled();
+    expect(neighbour.warn).toHaveBeenCalledOnce();
+    expect(await tickAfter(1)).toBe(110);
+  });
+
+  test('get no back-off from a denial, and are published by the denied process after a grant', async () => {
+    const { ptk, tickAfter } = await started();
+    const neighbour = await deniedCalls();
+    await ptk.publish(
+      'calls',
+      [1, 2].map((count) => ({ text: 'a', delayMs: count * minute })),
+    );
+    await advance(minute);
+    expect(await neighbour.deniedTick()).toMatchObject({ failed: 1 });
+    expect(await tickAfter(1)).toBe(1);
+    await advance(2 * minute);
+    await neighbour.deniedTick();
+    const now = performance.now.bind(performance);
+    const later = vi.spyOn(performance, 'now').mockImplementation(() => now() + deniedMs);
+    onTestFinished(() => later.mockRestore());
+    expect(await neighbour.ptk.tick()).toMatchObject({ published: 1 });
+  });
+
+  test('get their tasks from a process that was denied the tombstone of another topic', async () => {
+    const { ptk } = await started();
+    const neighbour = await deniedCalls();
+    // A publisher that cannot publish a tombstone leaves the task's mark to other processes.
+    const leaveMark = async (topic: string) => {
+      const message = { id: topic, stream: topic, text: 'a', delayMs: minute };
+      await ptk.publish(topic, message);
+      await neighbour.whileDenied(() => ptk.publish(topic, message), topic);
+      await advance(10_000);
+    };
+    await leaveMark('calls');
+    expect(await neighbour.deniedTick()).toMatchObject({ failed: 1 });
+    await leaveMark('bills');
+    expect(await neighbour.deniedTick()).toMatchObject({ tasksCreated: 1 });
+  });
+
+  test("do not move to another service's queue during a long wait", async () => {
+    const { ptk, tickAfter } = await started();
+    const day = 1_440 * minute;
+    await ptk.publish('calls', { text: 'a', delayMs: 20 * day });
+    const neighbour = await withQueue.connected({ relay: false });
+    await neighbour.delays.get('opens the queue');
+    await advance(19 * day);
+    await neighbour.tick();
+    expect([tasks(), await tickAfter(day)]).toEqual([[], 1]);
   });
 
   if (onFirestore)

@@ -7,6 +7,8 @@ import type { Log, Scheduler } from '../../shared/core/ports.ts';
 import { withStoreTimeouts } from '../../shared/core/time.ts';
 import { createDelays } from '../../shared/delay/client.ts';
 import type { ReleaseParts } from '../../shared/delay/dispatch.ts';
+import type { QueueChoice } from '../../shared/delay/entries.ts';
+import { createIdWarnings } from '../../shared/delay/id-warnings.ts';
 import { createMissingTasks } from '../../shared/delay/missing-tasks.ts';
 import { delayOptions } from '../../shared/delay/options.ts';
 import { timedPayloads } from '../../shared/delay/payloads.ts';
@@ -93,7 +95,9 @@ export function createRuntimeDelays<Transaction>(
   });
 
   /** Handles the requests of due tasks. */
-  const taskCalls = async (more?: Pick<ReleaseParts, 'onPublished'>): Promise<TaskCallsParts> => {
+  const taskCalls = async (
+    more?: Partial<Pick<ReleaseParts, 'onPublished' | 'publisher'>> & QueueChoice,
+  ): Promise<TaskCallsParts> => {
     const [parts, store] = await Promise.all([services(), context.records()]);
     const release = createRelease({
       ...parts,
@@ -121,8 +125,15 @@ export function createRuntimeDelays<Transaction>(
   );
   // The probes of `doctor --live` must leave nothing behind.
   const countsLateness = config.registers || config.service.program === 'relay';
-  const ownCalls = lazy(async () =>
-    taskCalls(countsLateness ? { onPublished: (await lateness()).add } : {}),
+  const counting = async () => (countsLateness ? { onPublished: (await lateness()).add } : {});
+  const storedTaskCalls = lazy(async () =>
+    taskCalls({
+      ...(await counting()),
+      publisher: (await storedTasks()).observing((await services()).publisher),
+      // The next hop stays in the database: the message may belong to another service, and the
+      // release service of this process's queue may be denied its topic.
+      queueOf: ({ queue }) => queue,
+    }),
   );
 
   /**
@@ -180,7 +191,7 @@ export function createRuntimeDelays<Transaction>(
       transactions: (await context.store()).delayTransactions,
       storeTimeoutMs: parts.options.storeTimeoutMs,
     });
-    const answer = createTaskCalls(await ownCalls());
+    const answer = createTaskCalls(await taskCalls(await counting()));
     const server = config.isLocal && !storesTasks ? await serve(false) : undefined;
     registration.delays(parts.release);
     return { transactional, answer, server, client: createDelays(parts) };
@@ -211,13 +222,20 @@ export function createRuntimeDelays<Transaction>(
     taskCalls,
     release,
     missingTasks,
+    idWarnings: createIdWarnings(async () =>
+      withStoreTimeouts(
+        (await context.store()).inspect.begin(),
+        system.clock,
+        (await services()).options.storeTimeoutMs,
+      ),
+    ),
     /**
      * Publishes the due messages that wait in the database, also in a process with a queue: they
      * may be from before it had one, or from a program that has ended.
      */
     async storedSource(): Promise<DueSource> {
       const source = (await storedTasks()).sourceOf(
-        async (task) => (await ownCalls()).release(task),
+        async (task) => (await storedTaskCalls()).release(task),
         alarmOf(context, (work) => work),
       );
       return storesTasks ? source : { ...source, nextDueAtMs: async () => undefined };

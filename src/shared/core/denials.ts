@@ -1,4 +1,4 @@
-import type { Clock } from './ports.ts';
+import type { Clock, Publisher } from './ports.ts';
 
 /**
  * How long a process avoids a topic or queue after a permission error. A new grant takes minutes to
@@ -35,3 +35,15 @@ export function createDenials(clock: Pick<Clock, 'monotonicMs'>) {
     },
   };
 }
+
+/** Wraps a publisher to report each denied topic, which the error itself does not identify. */
+export const reportingDenials = (
+  publisher: Publisher,
+  onDenied: (topic: string, error: unknown) => void,
+): Publisher => ({
+  publish: (topic, messages) =>
+    publisher.publish(topic, messages).catch((error: unknown) => {
+      if (isPermissionDenied(error)) onDenied(topic, error);
+      throw error;
+    }),
+});

@@ -1,5 +1,5 @@
 import { exponentialBackOff } from '../core/back-off.ts';
-import { createDenials, deniedMs, isPermissionDenied } from '../core/denials.ts';
+import { createDenials, deniedMs, isPermissionDenied, reportingDenials } from '../core/denials.ts';
 import { textOf } from '../core/errors.ts';
 import type { Scheduler } from '../core/ports.ts';
 import { isReadable, settledGet } from '../core/records.ts';
@@ -50,6 +50,13 @@ export function createMissingTasks(parts: MissingTasksParts) {
   const { clock } = withStoreClock(parts.transactions, parts.system);
   const transactions = withStoreTimeouts(parts.transactions, clock, parts.storeTimeoutMs);
   const denials = createDenials(clock);
+  const publisher = reportingDenials(parts.publisher, (topic, error) => {
+    if (denials.add(topic))
+      log.warn(
+        { topic, reason: textOf(error) },
+        'this account may not publish to a topic, and leaves the tombstones of its delayed messages to other processes; if this service uses the topic, grant roles/pubsub.publisher on it',
+      );
+  });
   /**
    * Queues in which this process has created a task. A claim hides a mark from others, so it claims
    * no mark of any other queue.
@@ -101,11 +108,15 @@ export function createMissingTasks(parts: MissingTasksParts) {
       );
     }
     if (!scheduler || denials.has(queue)) return skip(mark);
-    const isClaimed = usable.has(queue);
+    // Tombstones need permission for their topic, which a usable queue does not imply.
+    const isTopicDenied = () => record.owed.some(({ target }) => denials.has(target));
+    if (isTopicDenied()) return skip(mark);
+    const isClaimed = usable.has(queue) && record.owed.length === 0;
     if (isClaimed && !(await claim(mark))) return 'none';
     try {
-      await createMarkedTask({ ...parts, transactions, scheduler }, record, mark.id);
+      await createMarkedTask({ ...parts, transactions, scheduler, publisher }, record, mark.id);
     } catch (error) {
+      if (isTopicDenied()) return skip(mark);
       if (!isPermissionDenied(error)) {
         // A claim is the back-off of all processes, so for another service's queue this process
         // backs off alone.

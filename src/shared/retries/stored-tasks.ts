@@ -10,6 +10,7 @@ import { createLimiter } from '../outbox/limiter.ts';
 import type { DueSource, Scope } from '../scheduling/due-source.ts';
 import { type Alarm, createLeasedRunner, type RunEnd } from '../scheduling/leased-runner.ts';
 import { retryIdOf } from './decide.ts';
+import { createDeniedTasks } from './denied-tasks.ts';
 import type { WaitParts } from './parts.ts';
 import { recordOnce } from './record.ts';
 import { storedRetries } from './run.ts';
@@ -29,6 +30,9 @@ const leaseMs = 60_000;
 const stopMs = 3_000;
 const releasesAtOnce = 20;
 
+/** Frees a task at once, and counts no failure. */
+const leftToOthers = nackWithWait({ forMs: 0, untilMs: 0 });
+
 type Release = (task: DispatchedTask) => Promise<Released>;
 
 /** A name is free again once its task has run. The ledger makes a second dispatch harmless. */
@@ -36,6 +40,7 @@ export function createStoredTasks(given: Omit<WaitParts, 'owner' | 'checkEveryMs
   // A task is due before its first check.
   const parts = { ...given, owner, checkEveryMs: 2 * hopMs };
   const { store, log } = parts;
+  const denied = createDeniedTasks(parts);
   const find = async ({ id }: TaskName) => {
     const recordId = retryIdOf(owner, { messageId: id });
     return { recordId, stored: await settledGet(parts, recordId) };
@@ -62,13 +67,17 @@ export function createStoredTasks(given: Omit<WaitParts, 'owner' | 'checkEveryMs
     stateOf: async () => 'running',
   };
 
-  /** Dispatches due tasks. A task that fails backs off. */
+  /**
+   * Dispatches due tasks. A task that fails backs off, unless its topic is denied.
+   * @param release must publish through `observing`
+   */
   const sourceOf = (release: Release, alarm: Alarm | undefined): DueSource => {
     const handle = async (
       { messageId: id, data }: Message,
       { failures = 0, checkOnly = false },
     ): Promise<Verdict> => {
       if (checkOnly) return nack('early');
+      if (denied.isDenied(data)) return leftToOthers;
       try {
         const { kind } = await release({
           id,
@@ -80,6 +89,7 @@ export function createStoredTasks(given: Omit<WaitParts, 'owner' | 'checkEveryMs
           ? nack('inProgress')
           : ack(kind === 'published' ? 'processed' : 'skipped');
       } catch (error) {
+        if (denied.isDenied(data)) return leftToOthers;
         log.warn({ task: id, attempt: failures + 1, reason: textOf(error) }, 'not released');
         return nack('failed');
       }
@@ -98,7 +108,15 @@ export function createStoredTasks(given: Omit<WaitParts, 'owner' | 'checkEveryMs
       mayBegin: () => !isStopped,
     };
     const { source, ended } = createLeasedRunner(
-      { ...records, name: 'the release of delayed messages', countOf },
+      {
+        ...records,
+        name: 'the release of delayed messages',
+        countOf,
+        due: denied.due,
+        // A denied task cannot run in a loop, because `due` skips it.
+        claim: (id, run) =>
+          records.claim(id, { ...run, limitDelay: (_id, _rev, askedMs) => askedMs }),
+      },
       {
         inRequest: (pass) => pass({ ...scope, mayBegin: requestTimeLimit(clock) }),
         timers: { alarm, scope },
@@ -118,8 +136,12 @@ export function createStoredTasks(given: Omit<WaitParts, 'owner' | 'checkEveryMs
     return { ...source, counts: 'published', start };
   };
 
-  return { scheduler, sourceOf };
+  return { scheduler, sourceOf, observing: denied.observing };
 }
 
 const countOf = ({ verdict }: RunEnd) =>
-  verdict?.reason === 'processed' ? 'done' : verdict?.reason === 'failed' ? 'failed' : undefined;
+  verdict?.reason === 'processed'
+    ? 'done'
+    : verdict?.reason === 'failed' || verdict === leftToOthers
+      ? 'failed'
+      : undefined;
