@@ -1,5 +1,6 @@
 import { type ResumedStreams, resumeAfterRestore } from '../runtime/admin/restored.ts';
 import { type Seek, seekToBackup } from '../runtime/admin/seek-to-backup.ts';
+import { pubsubNameOf } from '../runtime/admin/subscription-projects.ts';
 import { decideDatabase } from '../runtime/config/decide-database.ts';
 import type { OpenRuntime } from '../runtime/open.ts';
 import { pastTimestampOf } from '../shared/core/due.ts';
@@ -108,8 +109,9 @@ async function repairDelays(runtime: OpenRuntime): Promise<Repair> {
   }
 }
 
-async function subscriptionsOf({ registry }: OpenRuntime): Promise<string[]> {
-  return [...new Set((await registry()).subscriptions.flatMap(({ name }) => name || []))];
+async function subscriptionsOf(runtime: OpenRuntime): Promise<string[]> {
+  const named = (await runtime.registry()).subscriptions.filter(({ name }) => name !== '');
+  return [...new Set(await Promise.all(named.map((one) => pubsubNameOf(runtime, one))))];
 }
 
 const afterFailedSeek =

@@ -53,15 +53,12 @@ function actOf({ verb, flags }: Invocation<'subscriptions'>, name: string): Act 
       const text = change.isChanged
         ? 'is paused: every worker stops within ten seconds'
         : 'was paused already';
-      return [change, `${change.subscription} ${text}`];
+      return [change, `${name} ${text}`];
     };
   if (verb === 'resume')
     return async (commands) => {
       const change = await commands.resume(name);
-      return [
-        change,
-        `${change.subscription} ${change.isChanged ? 'is resumed' : 'was not paused'}`,
-      ];
+      return [change, `${name} ${change.isChanged ? 'is resumed' : 'was not paused'}`];
     };
   if (verb === 'skip-lost') {
     const beforeMs = timeOf('before');
@@ -69,7 +66,7 @@ function actOf({ verb, flags }: Invocation<'subscriptions'>, name: string): Act 
       const change = await commands.skipLost(name, { beforeMs, dryRun });
       return [
         change,
-        `Streams of ${change.subscription} ${dryRun ? 'would skip' : 'now skip'} missing messages that were published before ${instant(change.beforeMs)}. Streams that wait now: ${change.waiting}. Others skip theirs when their next message arrives.`,
+        `Streams of ${name} ${dryRun ? 'would skip' : 'now skip'} missing messages that were published before ${instant(change.beforeMs)}. Streams that wait now: ${change.waiting}. Others skip theirs when their next message arrives.`,
       ];
     };
   }
@@ -79,7 +76,7 @@ function actOf({ verb, flags }: Invocation<'subscriptions'>, name: string): Act 
     const change = await commands.replay(name, { fromMs, dryRun });
     return [
       change,
-      `${change.subscription} ${dryRun ? 'would handle' : 'now handles'} its messages from ${instant(fromMs)} on again`,
+      `${name} ${dryRun ? 'would handle' : 'now handles'} its messages from ${instant(fromMs)} on again`,
     ];
   };
 }

@@ -520,7 +520,8 @@ export type Toolkit<Transaction = FirestoreTransaction> = {
   readonly delays: {
     /**
      * Cancels a delayed message. `cancelled` means that it was not and will not be published;
-     * `tooLate` that it was, or is about to be.
+     * `tooLate` that it was, or is about to be. Pass the `id` that `publish` or `schedule` returned.
+     * An unknown id is `cancelled` too, with a warning if it is the key of a pending message.
      */
     cancel(id: string): Promise<'cancelled' | 'tooLate'>;
     /** Changes the due time of a delayed message, to an absolute time or a delay from now. */

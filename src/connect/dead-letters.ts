@@ -1,8 +1,10 @@
+import { checkDeadLetterProject } from '../runtime/admin/subscription-projects.ts';
 import { toDelivered } from '../runtime/context/message.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import { invalid, ToolkitError, textOf } from '../shared/core/errors.ts';
 import {
   type DeadLetterFilter,
+  type DeadLetterSelection,
   explicitSelectionOf,
   selectionOf,
 } from '../shared/dead-letters/filter.ts';
@@ -12,25 +14,32 @@ const unavailable = (error: unknown) =>
   Promise.reject(new ToolkitError('STORE_UNAVAILABLE', textOf(error), error));
 
 /** Each argument is checked and copied before the store opens. */
-export function deadLetterCallsOf<Transaction>({
-  storesDeadLetters,
-  deadLetterCommands,
-  whileOpen,
-}: Runtime<Transaction>): Toolkit['deadLetters'] {
-  const open = async () => {
-    if (await storesDeadLetters().catch(unavailable)) return deadLetterCommands();
-    throw invalid(
-      'dead letters are not stored without a database: create a Firestore database and grant access to it, or use deadLetterTopic',
-    );
+export function deadLetterCallsOf<Transaction>(
+  runtime: Runtime<Transaction>,
+): Toolkit['deadLetters'] {
+  const { storesDeadLetters, deadLetterCommands, whileOpen } = runtime;
+  const open = async (
+    subscription: string | undefined,
+    selection: DeadLetterSelection,
+    purpose: 'read' | 'change',
+  ) => {
+    if (!(await storesDeadLetters().catch(unavailable)))
+      throw invalid(
+        'dead letters are not stored without a database: create a Firestore database and grant access to it, or use deadLetterTopic',
+      );
+    await checkDeadLetterProject(runtime, subscription, selection, purpose);
+    return deadLetterCommands();
   };
   const changing = (name: 'retry' | 'discard') => async (idOrFilter: string | DeadLetterFilter) => {
     const selection = explicitSelectionOf(`deadLetters.${name}`, idOrFilter);
-    return whileOpen(async () => (await open())[name](selection));
+    const subscription = typeof idOrFilter === 'string' ? undefined : idOrFilter.subscription;
+    return whileOpen(async () => (await open(subscription, selection, 'change'))[name](selection));
   };
   return {
     async *list(filter) {
       const selection = selectionOf('deadLetters.list', filter);
-      const letters = (await whileOpen(open)).list(selection);
+      const commands = await whileOpen(() => open(filter?.subscription, selection, 'read'));
+      const letters = commands.list(selection);
       for (;;) {
         const next = await whileOpen(() => letters.next());
         if (next.done) return;
@@ -39,7 +48,9 @@ export function deadLetterCallsOf<Transaction>({
     },
     async count(filter) {
       const selection = selectionOf('deadLetters.count', filter);
-      return whileOpen(async () => (await open()).count(selection));
+      return whileOpen(async () =>
+        (await open(filter?.subscription, selection, 'read')).count(selection),
+      );
     },
     retry: changing('retry'),
     discard: changing('discard'),

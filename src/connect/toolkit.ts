@@ -1,3 +1,4 @@
+import { checkProject } from '../runtime/admin/subscription-projects.ts';
 import { type Config, configOf } from '../runtime/config/config.ts';
 import type { Hooks } from '../runtime/consume/hooks.ts';
 import { NoDeadLetterTopic, noTopic } from '../runtime/context/dead-letters.ts';
@@ -7,12 +8,13 @@ import type { Runtime } from '../runtime/runtime.ts';
 import type { ReceiverConfig } from '../runtime/transports/receive.ts';
 import { failOwnCall, invalid, malformed } from '../shared/core/errors.ts';
 import { checkHandler } from '../shared/core/guards.ts';
-import { attribute, fullTopicName } from '../shared/core/message.ts';
+import { attribute, fullSubscriptionName, fullTopicName } from '../shared/core/message.ts';
 import { shortName } from '../shared/core/names.ts';
 import { checkValue, is } from '../shared/core/option-checks.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { type Warn, warnOnce } from '../shared/core/warn-once.ts';
 import type { CheckedDelays, Delayed } from '../shared/delay/client.ts';
+import { wasScheduled } from '../shared/delay/decide-id-warnings.ts';
 import { createKeyedSchedules } from '../shared/delay/keyed-schedules.ts';
 import type { UserHandler } from '../shared/execution/executor.ts';
 import { adoptionOf, idleInShadow } from './adoption.ts';
@@ -125,11 +127,11 @@ export function toolkitOf<Transaction>(
     },
     async retryNow(subscription, key, given) {
       const { attempts } = checkedRetryNow(subscription, key, given);
-      const here = findSubscription(runtime.subscriptions, subscription);
       return runtime.whileOpen(async () => {
-        const found =
-          here ?? findSubscription((await runtime.registry()).subscriptions, subscription);
-        const consumer = found?.consumer ?? shortName(subscription);
+        const consumer =
+          (await resolveSubscription(runtime, subscription)).consumer ??
+          findSubscription((await runtime.registry()).subscriptions, subscription)?.consumer ??
+          shortName(subscription);
         return runtime.retryNow({ consumer, key, attempts });
       });
     },
@@ -175,6 +177,22 @@ export function toolkitOf<Transaction>(
 
 const findSubscription = <One extends { name: string }>(all: Iterable<One>, name: string) =>
   [...all].find((one) => shortName(one.name) === shortName(name));
+
+/**
+ * The subscription of this connection that a call names, and its consumer if that is known.
+ * @throws INVALID_SETTINGS for the full name of a subscription that uses another database
+ */
+async function resolveSubscription<Transaction>(runtime: Runtime<Transaction>, name: string) {
+  const running = [...runtime.subscriptions];
+  const exact = running.find(
+    (one) => fullSubscriptionName(one.name, runtime.config.projectId) === name,
+  );
+  if (exact) return { here: exact, consumer: exact.consumer };
+  const { warning, consumer } = await checkProject(runtime, running, name);
+  if (warning) warnOnce(runtime.log, warning);
+  const here = consumer === undefined ? findSubscription(running, name) : undefined;
+  return { here, consumer: consumer ?? here?.consumer };
+}
 
 function subscriptionOf(name: string, options: AnySubscribeOptions): ReceiverConfig {
   const batch = batchConfigOf(options);
@@ -225,17 +243,36 @@ function delaysOf<Transaction>(
   { config, delays: parts, forwarding, log, resources, system, whileOpen }: Runtime<Transaction>,
   warn: Warn,
 ): Toolkit['delays'] {
-  const scheduleByKey = createKeyedSchedules(log);
+  const { idWarnings } = parts;
+  const scheduleByKey = createKeyedSchedules(log, idWarnings);
+  const warnAbout = (delayId: string, warning: string | undefined) => {
+    if (warning) log.warn({ delayId }, warning);
+  };
   const on = <T>(call: (delays: CheckedDelays) => Promise<T>): Promise<T> =>
     whileOpen(async () => call(await parts.client()));
   const dated = (delayed: Delayed) => ({ ...delayed, dueAt: new Date(delayed.dueAtMs) });
   return {
-    cancel: (id) => on(async (delays) => (await delays.cancel(id)).outcome),
+    cancel: (id) =>
+      on(async (delays) => {
+        const { outcome } = await delays.cancel(id);
+        warnAbout(id, await idWarnings.afterCancel(id));
+        return outcome;
+      }),
     async reschedule(id, when) {
       const instant = dueTimeIn(when, system.clock.nowMs(), warn);
-      return on(async (delays) => (await delays.reschedule(id, instant)).outcome);
+      return on(async (delays) => {
+        const { outcome } = await delays.reschedule(id, instant);
+        if (outcome === 'unknown' || outcome === 'cancelled')
+          warnAbout(id, await idWarnings.afterMiss(id));
+        return outcome;
+      });
     },
-    get: (id) => on((delays) => delays.get(id)).then((delayed) => delayed && dated(delayed)),
+    get: (id) =>
+      on(async (delays) => {
+        const delayed = await delays.get(id);
+        if (!wasScheduled(delayed)) warnAbout(id, await idWarnings.afterMiss(id));
+        return delayed && dated(delayed);
+      }),
     async *list(given) {
       const state = checkedState(given);
       for await (const delayed of await on(async (delays) => delays.list(state)))
@@ -297,10 +334,10 @@ function streamsOf<Transaction>(runtime: Runtime<Transaction>, warn: Warn): Tool
     return isConsumer ? name : latest?.consumer;
   };
   const commandsOf = async (subscription: string) => {
-    const here = findSubscription(subscriptions, subscription);
+    const { here, consumer } = await resolveSubscription(runtime, subscription);
     const sweep = here?.sweep;
     return streamCommands(
-      here?.consumer ?? (await registeredConsumerOf(subscription)) ?? shortName(subscription),
+      consumer ?? (await registeredConsumerOf(subscription)) ?? shortName(subscription),
       { options: here?.fifoOptions ?? {}, ...(sweep ? { sweep } : { bring: redeliver }) },
       here?.name ?? subscription,
       here?.startAt,
@@ -343,9 +380,9 @@ function streamsOf<Transaction>(runtime: Runtime<Transaction>, warn: Warn): Tool
     },
     async resumeAll(subscription, given) {
       const { cause } = checkedResumeAll(subscription, given);
-      const own = findSubscription(subscriptions, subscription);
       return runtime.whileOpen(async () => {
-        const known = own?.consumer ?? (await registeredConsumerOf(subscription));
+        const { here: own, consumer: named } = await resolveSubscription(runtime, subscription);
+        const known = named ?? (await registeredConsumerOf(subscription));
         const consumer = known ?? shortName(subscription);
         const count = await resumeAll(runtime, { consumer, cause, own });
         if (count === 0 && known === undefined)

@@ -33,13 +33,15 @@ describe.each(releases)('a delayed message that $by releases', ({ connected, con
     const dueAt = new Date(time.nowMs() + 3_600_000);
     expect(await ptk.publish('calls', { key: 'a', text: 'by date', deliverAt: dueAt })).toEqual({
       key: 'a',
+      id: 'calls/a',
       dueAt,
     });
     expect(
       await ptk.publish('calls', { key: 'b', text: 'by text', deliverAt: dueAt.toISOString() }),
-    ).toEqual({ key: 'b', dueAt });
+    ).toEqual({ key: 'b', id: 'calls/b', dueAt });
     expect(await ptk.publish('calls', { key: 'c', text: 'by wait', delayMs: 3_600_000 })).toEqual({
       key: 'c',
+      id: 'calls/c',
       dueAt,
     });
     await time.advance(3_599_999);

@@ -1,11 +1,14 @@
 import { expect, test, vi } from 'vitest';
+import { runCli } from '../../src/cli/program.ts';
 import type { Toolkit } from '../../src/connect/api.ts';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { collected } from '../support/collected.ts';
 import { connections } from '../support/connected.ts';
 
-const { connectedAnew, connected } = connections({ time: manualTime(Date.UTC(2031, 0, 1)) });
+const { connectedAnew, connected, environment } = connections({
+  time: manualTime(Date.UTC(2031, 0, 1)),
+});
 const message = { key: 'digest', text: 'a' };
 const at = (ptk: Toolkit, hour: number) =>
   ptk.delays.schedule('mails', message, { cron: `0 ${hour} * * *` });
@@ -79,6 +82,47 @@ test('a single due time does not end the schedule with its key', async () => {
   await at(ptk, 8);
   await ptk.delays.schedule('mails', message, { at: Date.UTC(2031, 0, 1, 17) } as never);
   expect(await hoursOf(ptk)).toEqual([8, 17]);
+});
+
+/** Another process, and a function that returns its warnings since the last call. */
+async function observed() {
+  const texts: string[] = [];
+  const ptk = await connected({ log: { ...silentLog, warn: (_, text) => void texts.push(text) } });
+  return { ptk, warnings: () => texts.splice(0) };
+}
+const naming = (id: string | undefined) => [expect.stringContaining(`its id: "${id}"`)];
+
+test('a cancel that leaves a schedule of its key warns, and so does a schedule that joins it', async () => {
+  const first = await connectedAnew();
+  const [, second] = [await at(first, 8), await at(first, 9)];
+  await first.delays.schedule('reports', message, { everyMs: 60_000 });
+  const { ptk, warnings } = await observed();
+  expect(await ptk.delays.cancel('mails/digest')).toBe('cancelled');
+  expect(warnings()).toEqual(naming(second.id));
+  await at(ptk, 10);
+  expect(warnings()).toEqual(naming(second.id));
+  await ptk.delays.cancel(second.id);
+  expect(warnings()).toEqual(naming('mails/digest'));
+  await ptk.delays.cancel('mails/digest');
+  expect(warnings()).toEqual([]);
+});
+
+test('a key in place of an id gets a warning with the id that publish returned', async () => {
+  const topic = (await connectedAnew()).topic('mails');
+  const { id } = await topic.publish({}, { key: 'order/17', id: 'reminder', delayMs: 60_000 });
+  const { ptk, warnings } = await observed();
+  const { get, cancel, reschedule } = ptk.delays;
+  const move = (id: string) => reschedule(id, { delayMs: 1 });
+  for (const mistaken of ['order/17', 'mails/order/17'])
+    for (const call of [get, move, cancel, cancel, move, get]) {
+      await call(mistaken);
+      expect(warnings()).toEqual(naming(id));
+    }
+  const lines: string[] = [];
+  await runCli(['delay', 'cancel', 'order/17'], environment(), (line) => lines.push(line));
+  expect(lines.slice(1)).toEqual(naming(id));
+  for (const silent of ['not-arrived', 'reports/order/17', 'reminder', 'order/17'])
+    expect([await cancel(silent), warnings()]).toEqual(['cancelled', []]);
 });
 
 const inAnHour = { id: 'daily', key: 'a', text: 'a', delayMs: 3_600_000 };

@@ -33,9 +33,9 @@ describe('what is published in a transaction', () => {
     expect(published).toEqual([
       { key: 'a' },
       { key: 'b', sequence: 1 },
-      { key: 'c', sequence: 2, dueAt: expect.any(Date) },
+      { key: 'c', id: 'orders/c', sequence: 2, dueAt: expect.any(Date) },
       { key: 'd', sequence: 3 },
-      { key: 'e', dueAt: expect.any(Date) },
+      { key: 'e', id: 'orders/e', dueAt: expect.any(Date) },
     ]);
     await until(5);
     expect(got.filter((text) => 'bcd'.includes(text))).toEqual(['b', 'c', 'd']);

@@ -67,7 +67,7 @@ describe('connect', () => {
     expect(published).toEqual([
       { key: 'a', messageId: expect.any(String) },
       { key: 'b', messageId: expect.any(String), sequence: 1 },
-      { key: 'c', dueAt: expect.any(Date) },
+      { key: 'c', id: 'orders/c', dueAt: expect.any(Date) },
       { key: 'd', messageId: expect.any(String) },
     ]);
     expect(await ptk.publish('orders', [])).toEqual([]);

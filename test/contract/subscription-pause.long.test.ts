@@ -3,7 +3,7 @@ import { commandConfig, withRuntime } from '../../src/cli/command-line/with-runt
 import { runCli } from '../../src/cli/program.ts';
 import type { Toolkit } from '../../src/connect/api.ts';
 import { manualTime } from '../../src/entry/emulator.ts';
-import { connections, recorder } from '../support/connected.ts';
+import { connections, createSubscription, recorder } from '../support/connected.ts';
 import { post, pushBody } from '../support/deployables.ts';
 import { served } from '../support/pushes.ts';
 
@@ -175,6 +175,59 @@ test('a mistyped subscription is an error, and the command reports a repeated pa
     'crm is resumed',
     'crm was not paused',
   ]);
+});
+
+const crmOf = ({ projectId }: Toolkit) => `projects/${projectId}/subscriptions/crm`;
+
+test("every call refuses the full name of another project's subscription", async () => {
+  const staging = await connectedAnew();
+  await createSubscription(staging, 'crm');
+  const [worker, name] = [await connectedAnew(), crmOf(staging)];
+  const fail = () => Promise.reject(new Error('down'));
+  await worker.subscribe('crm', fail, { consumer: 'sync', retry: { attempts: 1 } });
+  await worker.publish('crm', keyed('a'));
+  await worker.settled();
+  for (const { subscriptions, streams, deadLetters, retryNow } of [worker, await connected()])
+    for (const call of [
+      () => subscriptions.pause(name),
+      () => subscriptions.resume(name),
+      () => subscriptions.skipLost(name),
+      () => subscriptions.replay(name, { from: emulator().time.nowMs() }),
+      () => streams.status(name, 's'),
+      () => streams.skip(name, 's', 1),
+      () => streams.resumeAll(name),
+      () => retryNow(name, 'a'),
+      () => deadLetters.count({ subscription: name }),
+      () => deadLetters.discard({ subscription: name }),
+    ])
+      await expect.soft(call(), String(call)).rejects.toThrow(crmOf(worker));
+  const discard = ['dead-letters', 'discard', '--subscription', name, '--yes'];
+  for (const command of [discard, ['doctor', '--subscription', name]])
+    await expect(runCli(command, environment(), () => {})).rejects.toThrow(crmOf(worker));
+  expect(await stateOf(worker)).toBe('running');
+  expect(await worker.deadLetters.discard({ subscription: crmOf(worker) })).toBe(1);
+});
+
+test("commands reach the workers of another project's subscription, also before they start", async () => {
+  const owner = await connectedAnew();
+  await createWithPolicy(owner, { retainAckedMessages: true });
+  const [operator, worker, name] = [await connectedAnew(), await connected(), crmOf(owner)];
+  await operator.subscriptions.pause(name);
+  const { handle, until } = recorder();
+  await worker.subscribe(name, handle);
+  expect(await stateOf(worker)).toBe('paused');
+  await createSubscription(operator, 'crm');
+  await expect.soft(operator.subscriptions.resume(crmOf(operator))).rejects.toThrow(name);
+  await operator.subscriptions.resume(name);
+  const from = emulator().time.nowMs();
+  await owner.publish('orders', keyed('a'));
+  await until(1);
+  await pass(worker, minute);
+  await operator.subscriptions.replay('crm', { from });
+  await until(2);
+  const lines: string[] = [];
+  await runCli(['restored'], environment(), (line) => lines.push(line));
+  expect(lines.join('\n')).toContain(name);
 });
 
 test('the registration sums the counts of all workers, and shows both kinds of pause', async () => {

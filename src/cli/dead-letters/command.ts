@@ -3,6 +3,7 @@ import {
   defaultDeadLetterSubscription,
   prepareImport,
 } from '../../runtime/admin/dead-letter-topics.ts';
+import { checkDeadLetterProject } from '../../runtime/admin/subscription-projects.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
 import { invalid } from '../../shared/core/errors.ts';
 import { shortName } from '../../shared/core/names.ts';
@@ -98,6 +99,8 @@ const list: Runner = (call, { print }) => {
   const [choice, limit, { json }] = [choiceOf(call), checkedLimit(call.flags.limit), call.flags];
   return async (runtime) => {
     const queries = (await runtime.store()).inspect.begin();
+    if ('query' in choice)
+      await checkDeadLetterProject(runtime, call.flags.subscription, choice, 'read');
     const target = await targetOf(queries, choice);
     const show = withHeader(print, json ? undefined : letterHeader);
     let [listed, isMore] = [0, false];
@@ -172,6 +175,8 @@ const changing =
         (await runtime.store()).inspect.begin(),
       ];
       const batch = { id: runtime.system.randomId(), untilMs: await queries.fetchNowMs() };
+      if ('query' in choice)
+        await checkDeadLetterProject(runtime, call.flags.subscription, choice, 'change');
       const of = await targetOf(queries, choice);
       const isListed = verb === 'discard' && id === undefined;
       const causes =

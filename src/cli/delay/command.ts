@@ -48,7 +48,14 @@ export async function runDelay(
   return withRuntime(config, async (runtime) => {
     const delays = await runtime.delays.commands();
     await checkSettings(command.verb, runtime);
-    return execute(command, delays, report);
+    const exitCode = await execute(command, delays, report);
+    if ('id' in command) {
+      const { afterCancel, afterMiss } = runtime.delays.idWarnings;
+      const warning = await (command.verb === 'cancel' ? afterCancel : afterMiss)(command.id);
+      if (warning && command.json) runtime.log.warn({ delayId: command.id }, warning);
+      else if (warning) print(`warning: ${warning}`);
+    }
+    return exitCode;
   });
 }
 

@@ -18,6 +18,7 @@ import { takesProductionPaths } from '../config/emulation.ts';
 import type { RunningSubscription } from '../consume/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { RuntimeDelays } from '../delays/delays.ts';
+import { checkProject, pubsubNameOf } from './subscription-projects.ts';
 import { wakeSubscription } from './wake-subscription.ts';
 
 /** `warnings` name the workers that cannot follow the command, and the fix. */
@@ -46,20 +47,21 @@ export function createSubscriptionCommands<Transaction>(
   const { broker, resources, system, log } = context;
   const { clock } = system;
 
-  /** A mistyped name must not look like a pause. @throws NOT_FOUND */
+  /** A mistyped name must not look like a pause. @throws NOT_FOUND, INVALID_SETTINGS */
   const find = async (given: string, mayBeGone = false) => {
     const name = shortName(given);
     const { subscriptions } = await context.registry();
     const registered = subscriptions.filter((one) => (one.name || one.consumer) === name);
     const here = [...running].filter((one) => shortName(one.name) === name);
     const consumers = [...new Set([...here, ...registered].map(({ consumer }) => consumer))];
-    const warnings: string[] = [];
+    const { warning } = await checkProject(context, running, given);
+    const warnings = warning ? [warning] : [];
     if (consumers.length === 0 && !mayBeGone) {
       const known = subscriptions.slice(0, 10).map((one) => one.name || one.consumer);
       if (await resources.isDeleted(given))
         throw new ToolkitError(
           'NOT_FOUND',
-          `subscription ${JSON.stringify(name)} does not exist${known.length > 0 ? `; this database knows ${JSON.stringify(known)}` : ''}`,
+          `subscription ${JSON.stringify(given)} does not exist${known.length > 0 ? `; this database knows ${JSON.stringify(known)}` : ''}`,
         );
       warnings.push(
         `no worker of ${name} has registered in this database, and only workers that use this database follow the command; check the database with pubsub-toolkit status`,
@@ -75,7 +77,16 @@ export function createSubscriptionCommands<Transaction>(
           `the function of ${name} does not know its subscription, so it only rejects pushes during a pause, which a dead-letter policy counts, and skips no lost message; set SUBSCRIPTION`,
         );
     }
-    return { name, consumers, warnings };
+    const pubsubName = async (): Promise<string> => {
+      if (given !== name) return given;
+      const named = registered.filter((one) => one.name === name);
+      const names = [
+        ...here.map((one) => one.name),
+        ...(await Promise.all(named.map((one) => pubsubNameOf(context, one)))),
+      ];
+      return names.includes(name) ? name : (names[0] ?? name);
+    };
+    return { name, consumers, warnings, pubsubName };
   };
 
   const storeNowMs = async (): Promise<number> => {
@@ -130,7 +141,7 @@ export function createSubscriptionCommands<Transaction>(
   };
 
   return {
-    /** @throws NOT_FOUND, STORE_UNAVAILABLE */
+    /** @throws NOT_FOUND, INVALID_SETTINGS, STORE_UNAVAILABLE */
     async pause(subscription: string): Promise<SubscriptionChange> {
       const [{ name, warnings }, nowMs] = await Promise.all([find(subscription), storeNowMs()]);
       const isChanged = await change(name, (directive) => paused(directive, Math.floor(nowMs)));
@@ -138,7 +149,7 @@ export function createSubscriptionCommands<Transaction>(
       return { subscription: name, isChanged, warnings };
     },
 
-    /** @throws NOT_FOUND, STORE_UNAVAILABLE */
+    /** @throws NOT_FOUND, INVALID_SETTINGS, STORE_UNAVAILABLE */
     async resume(subscription: string): Promise<SubscriptionChange> {
       const [nowMs] = await Promise.all([storeNowMs(), context.directives.read()]);
       const isPaused = context.directives.of(shortName(subscription)).pausedMs !== undefined;
@@ -195,11 +206,15 @@ export function createSubscriptionCommands<Transaction>(
      * @throws NOT_FOUND, INVALID_SETTINGS, IN_PROGRESS, STORE_UNAVAILABLE, SERVICE_UNAVAILABLE
      */
     async replay(
-      subscription: string,
+      given: string,
       { fromMs, dryRun }: { readonly fromMs: number } & DryRun,
     ): Promise<SubscriptionChange> {
-      const [{ name, warnings }, nowMs] = await Promise.all([find(subscription), storeNowMs()]);
+      const [{ name, warnings, pubsubName }, nowMs] = await Promise.all([
+        find(given),
+        storeNowMs(),
+      ]);
       checkPast('from', fromMs, nowMs);
+      const subscription = await pubsubName();
       const facts = factsOf(await resources.settings(subscription));
       const refusal = replayRefusalOf(facts, fromMs, clock.nowMs());
       if (refusal !== undefined) throw invalid(`${name} cannot be replayed: ${refusal}`);

@@ -6,6 +6,7 @@ import type { RunningSubscription } from '../consume/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { RuntimeDelays } from '../delays/delays.ts';
 import { endpointOf } from '../transports/push-subscription.ts';
+import { pubsubNameOf } from './subscription-projects.ts';
 
 /**
  * Makes a subscription run its stored work. A pull watches the store. A push service has CPU only in
@@ -22,13 +23,16 @@ export async function wakeSubscription<Transaction>(
     (one) => one.consumer === consumer && shortName(one.name) === subscription,
   );
   if (own) return (await own.wakeNow?.()) ?? true;
-  const { delivery, service } =
-    (await context.registry()).subscriptions.find(
-      (one) => one.consumer === consumer && one.name === subscription,
-    ) ?? {};
+  const registered = (await context.registry()).subscriptions.find(
+    (one) => one.consumer === consumer && one.name === subscription,
+  );
+  const { delivery, service } = registered ?? {};
   if (delivery === 'pull') return true;
   const { config } = context;
-  const name = fullSubscriptionName(subscription, service?.project ?? config.projectId);
+  const name = fullSubscriptionName(
+    registered ? await pubsubNameOf(context, registered) : subscription,
+    service?.project ?? config.projectId,
+  );
   const push = await context.resources.pushConfig(name);
   if (!push) return delivery === undefined;
   const endpoint = async () => endpointOf(push);

@@ -131,7 +131,7 @@ export function createTransactionWriter<Transaction>(
           'a delayed message replaces the schedule with the same id; to keep both, give each an id',
         );
       requests.push({ found, request: { ...request, message } });
-      published.push({ ...one, dueAt: new Date(request.dueAtMs) });
+      published.push({ ...one, id: request.id, dueAt: new Date(request.dueAtMs) });
     }
     if (keptEntries.length > 0)
       await allEnded(

@@ -8,7 +8,9 @@ import {
   recurrenceOf,
   type Schedule,
 } from './client.ts';
+import { isActive } from './decide.ts';
 import { decideScheduleId, derivedScheduleId, dueTimesOf } from './decide-schedule-id.ts';
+import type { IdWarnings } from './id-warnings.ts';
 
 /** Bounds memory in a process that creates a schedule for each user. */
 const rememberedIds = 10_000;
@@ -17,9 +19,14 @@ const rememberedIds = 10_000;
  * @returns a function that schedules a message with a key and no id, so that neither a restart adds
  * a copy nor a second recurrence ends the first
  */
-export function createKeyedSchedules(log: Log) {
+export function createKeyedSchedules(log: Log, idWarnings: IdWarnings) {
   const declared = new BoundedCache<string, string>(rememberedIds);
   const lastCalls = new Map<string, Promise<Delayed>>();
+
+  const warnIfAdded = async (scheduled: Delayed): Promise<void> => {
+    const warning = await idWarnings.afterSchedule(scheduled);
+    if (warning) log.warn({ delayId: scheduled.id }, warning);
+  };
 
   const schedule = async (
     delays: CheckedDelays,
@@ -28,11 +35,14 @@ export function createKeyedSchedules(log: Log) {
     when: Schedule,
   ): Promise<Delayed> => {
     const recurrence = recurrenceOf(when);
-    if (!recurrence)
-      return delays.schedule(draft, {
+    if (!recurrence) {
+      const single = await delays.schedule(draft, {
         ...when,
         id: declared.has(defaultId) ? derivedScheduleId(defaultId, 'once') : defaultId,
       });
+      await warnIfAdded(single);
+      return single;
+    }
     const at = 'at' in when ? when.at : undefined;
     const times = dueTimesOf(recurrence, at === undefined ? undefined : dueTimestampOf({ at }, 0));
     const derivedId = derivedScheduleId(defaultId, times);
@@ -55,6 +65,7 @@ export function createKeyedSchedules(log: Log) {
         'a schedule replaced another with the same topic and key; to keep both, give each an id',
       );
     declared.set(defaultId, times);
+    if (decision.replaces || !isActive(held)) await warnIfAdded(scheduled);
     return scheduled;
   };
 
