@@ -252,7 +252,7 @@ export function changeFor(
   if (text.startsWith('retryPolicy')) return fixes.changeSubscription(name);
   if (text.startsWith('a dead-letter policy')) return fixes.keepDeadLetters(name);
   // Ordering is for good.
-  return `${fixes.deleteSubscription(name)} && ${fixes.createSubscription(name, shortOf(topic))}`;
+  return `${fixes.deleteSubscription(name)} && ${fixes.createSubscription(name, topic)}`;
 }
 
 /** Without the database there is no import, and only `redrive` can show them. */

@@ -1,8 +1,10 @@
 import { dirname, join } from 'node:path';
 import type { PubSub } from '@google-cloud/pubsub';
+import { checkProject } from '../../runtime/admin/subscription-projects.ts';
 import { configOf } from '../../runtime/config/config.ts';
 import type { Settings } from '../../runtime/config/settings.ts';
 import { type OpenRuntime, openRuntime } from '../../runtime/open.ts';
+import { errorCodeOf } from '../../shared/core/errors.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { quoted } from '../../shared/core/quoted.ts';
 import { system, waitAtMost } from '../../shared/core/time.ts';
@@ -83,6 +85,11 @@ export async function gatherFacts({
         (postgres ? 'the tables in Postgres cannot be read' : 'Firestore was not reached'),
     };
     const resolved = hasDatabase ? await told(place, runtime.resolvedSettings) : unread;
+    // The findings about stored work would otherwise be those of a namesake in another project.
+    for (const name of 'value' in resolved && isPubsub ? named : [])
+      await checkProject(runtime, [], name).catch((error: unknown) => {
+        if (errorCodeOf(error) === 'INVALID_SETTINGS') throw error;
+      });
     const registered = ('value' in resolved ? resolved.value.registry.subscriptions : []).filter(
       ({ name, consumer }) =>
         named.length > 0

@@ -56,9 +56,10 @@ const cancel: Action = (view, form) =>
     const { outcome } = await view.delays.cancelSeen(id, { generation });
     if (outcome !== 'cancelled')
       return { kind: 'refused', text: outcome === 'changed' ? changedSince : tooLate };
+    const warning = await view.runtime.delays.idWarnings.afterCancel(id);
     return {
       kind: 'done',
-      text: html`${named(key || id)} was cancelled, and will not be published.`,
+      text: html`${named(key || id)} was cancelled, and will not be published.${warning ? ` Warning: ${warning}.` : ''}`,
       about: { after: { state: 'cancelled' } },
     };
   });

@@ -46,6 +46,8 @@ export type Published = {
   readonly messageId?: string;
   /** The message's sequence number in its stream. */
   readonly sequence?: number;
+  /** The id of a delayed message, for `delays.cancel`, `delays.reschedule` and `delays.get`. */
+  readonly id?: string;
   /** When a delayed message is due. */
   readonly dueAt?: Date;
 };
