@@ -183,6 +183,7 @@ async function subscriptionPartsOf<Transaction>(
     joins: fifo.startAt === undefined,
     ...(!known && isUnread && { isUnread }),
     keepsEarlierGaps: config.preset.sharesEndpoint,
+    isPushed,
     hasFilter: filter !== '',
     hasOpaqueFilter: Boolean(known?.filter) && (filter === '' || !parseFilter(filter)),
     topic,

@@ -204,6 +204,23 @@ export class Lease<R extends Leased> {
   }
 
   /**
+   * Updates the record while a handler runs. If the write fails, the lease stays held, and the next
+   * renewal carries the change. It never rejects.
+   */
+  async amend(change: (record: R) => R): Promise<void> {
+    while (this.#renewing !== undefined) await this.#writeInFlight();
+    if (this.#state !== 'held') return;
+    this.#record = change(this.#record);
+    await this.#renewOrWarn();
+  }
+
+  #renewOrWarn(): Promise<unknown> {
+    return this.renew(withTimersUntilClose(this.#parts.system)).catch((error: unknown) =>
+      this.#log.warn({ key: this.#key, reason: textOf(error) }, 'lease not renewed'),
+    );
+  }
+
+  /**
    * Stops renewing and writes this run's final record, unless another run now holds the key.
    * @param store an alternative store that commits other writes together with the record
    */
@@ -398,10 +415,7 @@ export class Lease<R extends Leased> {
   #beat(): void {
     this.#watchDeadline();
     // Protection: a lease is renewed while its handler runs.
-    this.renew(withTimersUntilClose(this.#parts.system))
-      .catch((error: unknown) =>
-        this.#log.warn({ key: this.#key, reason: textOf(error) }, 'lease not renewed'),
-      )
+    void this.#renewOrWarn()
       .finally(() => {
         // Protection: a lease that has ended is not renewed.
         if (this.#state === 'held') this.#beatAfter(this.#record.leaseMs / 3);

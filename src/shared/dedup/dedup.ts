@@ -12,6 +12,7 @@ import {
   extendContext,
   nack,
   nackRunningDuplicate,
+  nackWithWait,
   notHandled,
   telemetry,
   waitOf,
@@ -39,8 +40,9 @@ import type { Meter, RecordStore, Stored } from '../core/ports.ts';
 import { getWithRetries, meteredStore } from '../core/records.ts';
 import type { RetryPolicy } from '../core/retry-policy.ts';
 import { withTimeout } from '../core/time.ts';
+import { waitFor } from '../core/wait.ts';
 import { holdOn } from '../execution/admission.ts';
-import { decideNext, notStarted, outcomeOf, type Policy } from '../execution/decide.ts';
+import { decideNext, inPhase, notStarted, outcomeOf, type Policy } from '../execution/decide.ts';
 import { createExecutor, type Executor, inCallersScope } from '../execution/executor.ts';
 import type { Outcome } from '../execution/job.ts';
 import { type DedupRecord, decideClaim, type Retrying } from './decide.ts';
@@ -366,6 +368,8 @@ export function createKeyLayer(
     const number = job.context.attempt ?? 1;
     // The key stays claimed, so that the next claim decides, as after a crash.
     const isUnknown = outcome.hasUnknownEffects;
+    if (isUnknown && outcome.isInterrupted && lease)
+      outcome = await leaveToReconcile(outcome, lease, message);
     if (isUnknown && !parts.reconcile) outcome = { ...outcome, isGivenUp: true };
     const policy = turn
       ? undefined
@@ -564,6 +568,18 @@ export function createKeyLayer(
     runInStream: run,
     deliver: async (message, context) => (await run(message, context)).verdict,
   };
+}
+
+/**
+ * After a shutdown, keeps the expiry of the lease from counting as a crash. Under a dead-letter
+ * policy, the message also waits for that expiry, which could outlast its delivery attempts.
+ */
+async function leaveToReconcile(outcome: Outcome, lease: HeldKey, { deliveryAttempt }: Message) {
+  await lease.amend((record) => inPhase(record, 'interrupted'));
+  const { verdict, thrown } = outcome;
+  if (deliveryAttempt === undefined || verdict.kind !== 'nack' || verdict.wait) return outcome;
+  const wait = waitFor(lease.record().leaseMs);
+  return { ...outcome, verdict: nackWithWait(wait, verdict.reason, thrown?.failure) };
 }
 
 const isInStream = (context: Context): boolean => context.attempt !== undefined;

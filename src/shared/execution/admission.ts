@@ -130,46 +130,33 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
     if (turn) turns().end(turn, hasConflicted);
   };
 
-  /** @returns a function that calls `release` now, unless the timer already has */
-  const releaseWithin = (timeoutMs: number, release: () => void) => {
-    let isHeld = true;
-    const once = () => {
+  /**
+   * Keeps new handlers out. A required isolation first waits for the running handlers.
+   * @param revoke takes the isolation out of the run's records, before the run gives way
+   * @returns a function that lets other handlers in again
+   */
+  const isolate = async (isRequired: boolean, revoke: () => Promise<unknown>) => {
+    const run: IsolatedRun = { waiters: new Set() };
+    isolation.exclusive = run;
+    let cancel = () => {};
+    const end = () => {
       cancel();
-      if (isHeld) release();
-      isHeld = false;
-    };
-    const cancel = clock.after(timeoutMs, once);
-    return once;
-  };
-
-  /** @returns a function that lets other handlers in again */
-  const endOfIsolation = (run: IsolatedRun) =>
-    releaseWithin(exclusiveMs, () => {
-      isolation.exclusive = undefined;
+      if (isolation.exclusive === run) isolation.exclusive = undefined;
       for (const grant of run.waiters) grant();
-    });
-
-  /** Keeps new handlers out, and waits for the running ones. */
-  const isolate = async (): Promise<() => void> => {
-    const run: IsolatedRun = { waiters: new Set() };
-    isolation.exclusive = run;
-    const untilIdle = (onIdle: () => void) => {
-      run.onIdle = onIdle;
-      return () => {};
     };
-    if (isolation.slots > 0) await waitIn(untilIdle, exclusiveMs);
-    return endOfIsolation(run);
-  };
-
-  /** @param revoke takes the isolation out of the run's records, before another handler starts */
-  const isolateWhileAlone = (revoke: () => Promise<unknown>): (() => void) => {
-    const run: IsolatedRun = { waiters: new Set() };
-    isolation.exclusive = run;
-    const end = endOfIsolation(run);
-    run.giveWay = () => {
-      run.giveWay = undefined;
-      void revoke().then(end);
-    };
+    if (isRequired) {
+      const untilIdle = (onIdle: () => void) => {
+        run.onIdle = onIdle;
+        return () => {};
+      };
+      if (isolation.slots > 0) await waitIn(untilIdle, exclusiveMs);
+      cancel = clock.after(exclusiveMs, end);
+    } else
+      run.giveWay = () => {
+        run.giveWay = undefined;
+        cancel = clock.after(exclusiveMs, end);
+        void revoke().then(end);
+      };
     return end;
   };
 
@@ -204,7 +191,8 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
   ) => {
     const isSuspect = hasSuspect(holds);
     const isQueued = holds.some(({ phase }) => phase !== undefined);
-    const isAlone = isSingle && isolation.slots === 0 && !isolation.exclusive;
+    // A transaction on a pool locks its records, so their isolation could not be revoked.
+    const isAlone = isSingle && !pool && isolation.slots === 0 && !isolation.exclusive;
     const wanted = decideIsolation(holds);
     if (isSuspect) {
       const turn = takeSuspectTurn(holds);
@@ -218,10 +206,10 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
     const recorded: Hold[] = [];
     const revoke = () => {
       isIsolated = false;
-      return Promise.allSettled(recorded.map((hold) => hold.recordPhase(undefined)));
+      return Promise.all(recorded.map((hold) => hold.changePhase(undefined)));
     };
     if (isIsolated)
-      releases.push(wanted === 'required' ? await isolate() : isolateWhileAlone(revoke));
+      releases.push(await isolate(wanted === 'required', revoke));
     releases.push(occupy());
 
     const toRecord = holds.filter(
@@ -244,7 +232,7 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
       hold.phase = undefined;
       recorded.push(hold);
       // Protection: the start of a handler that had to wait is recorded.
-      return hold.recordPhase(started);
+      return hold.recordStart(started);
     };
     if (toRecord.length > 0 && (await Promise.all(toRecord.map(record))).includes(false))
       return notStarted;
@@ -367,12 +355,12 @@ export const hasSuspect = (holds: readonly Hold[]): boolean =>
 
 /**
  * Keeps the exit that follows from counting as a crash. The handler keeps its leases, because it
- * may still finish. If a write fails, its lease expires as after a crash.
+ * may still finish.
  */
 function recordInterruption(holds: readonly Hold[]): void {
   // The messages of a batch may share the lease of their stream.
   for (const hold of new Map(holds.map((one) => [one.lease, one])).values())
-    hold.recordPhase('interrupted').catch(() => {});
+    void hold.changePhase('interrupted');
 }
 
 /** The hold of a lease whose record counts the attempts of a job. */
@@ -386,5 +374,6 @@ export const holdOn = <R extends Leased & Phased>(
   crashes: crashesOf(lease.record()),
   recordsStart,
   isLastAttempt,
-  recordPhase: async (phase) => (await lease.write((record) => inPhase(record, phase))) !== 'lost',
+  changePhase: (phase) => lease.amend((record) => inPhase(record, phase)),
+  recordStart: async (phase) => (await lease.write((record) => inPhase(record, phase))) !== 'lost',
 });

@@ -158,7 +158,7 @@ export function createExecutor(
     if (crashes !== undefined)
       log.warn(
         { key, ...logIdsOf(message), crashes },
-        'message was running in several crashes; such messages run one at a time',
+        'message was held by a worker in several crashes; such messages run one at a time',
       );
   }
 

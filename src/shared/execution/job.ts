@@ -39,7 +39,9 @@ export type Hold = {
   /** See `Phased`. */
   readonly crashes: number;
   /** @returns false if another run has taken over @throws STORE_UNAVAILABLE */
-  recordPhase(phase: Phase | undefined): Promise<boolean>;
+  recordStart(phase: Phase | undefined): Promise<boolean>;
+  /** Changes the phase of a handler that has started; see `Lease.amend`. */
+  changePhase(phase: Phase | undefined): Promise<void>;
 };
 
 /** One attempt at one message, which a commit strategy has claimed for the executor. */

@@ -438,6 +438,7 @@ export function createFifoHandler(
       const delivery = deliveries.enter(place, message, context);
       delivery.isHoldOver = isStored;
       peers.onMessage(place.seq);
+      layer.passOver?.onDelivery(place);
       let displaced: Displaced;
       try {
         const isHandedOver = dedup.executor.isStopped() && handover?.applies(message);

@@ -17,7 +17,7 @@ export const isLateMessage = (
   cursor !== undefined && dedup.store !== undefined && wasPassedAsFiltered(cursor, place);
 
 /** Runs a late message like a message without a stream. Its key keeps it from running twice. */
-export function runLateMessage(
+export async function runLateMessage(
   { dedup, log }: FifoLayer,
   {
     place: { stream, seq },
@@ -26,11 +26,12 @@ export function runLateMessage(
   context: Context,
   round = 0,
 ): Promise<Verdict> {
-  log.warn(
+  const verdict = await dedup.deliver(message, round > 0 ? extendContext(context, { round }) : context);
+  if (verdict.reason === 'processed') log.warn(
     { stream, seq },
-    'message arrived after its gap was passed as filtered, and runs out of order; raise fifo.gapTimeoutMs to wait longer',
+    'message arrived after its gap was passed as filtered, and ran out of order; raise fifo.gapTimeoutMs to wait longer',
   );
-  return dedup.deliver(message, round > 0 ? extendContext(context, { round }) : context);
+  return verdict;
 }
 
 /**

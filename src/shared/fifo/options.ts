@@ -212,6 +212,7 @@ export type SubscriptionParts = {
    * may have received from the same subscription for years without registering it.
    */
   readonly keepsEarlierGaps?: boolean;
+  readonly isPushed?: boolean | undefined;
   readonly hasFilter: boolean;
   /** Whether the subscription has a filter that this consumer cannot evaluate. */
   readonly hasOpaqueFilter?: boolean;
@@ -232,6 +233,8 @@ export type SubscriptionParts = {
 };
 
 export type PassOver = {
+  /** Call it for each delivery. Reads nothing. */
+  onDelivery(place: StreamPosition): void;
   /**
    * Messages numbered by this instant may predate the subscription; `undefined` if it does not join
    * running streams. Reads nothing.

@@ -25,6 +25,7 @@ import {
   withLateFrom,
 } from './decide-missing.ts';
 import { parseFilter } from './filter.ts';
+import { createGapTimer } from './filtered-gaps.ts';
 import type { FifoLayer, PassOver, SubscriptionParts } from './options.ts';
 import type { StreamPosition } from './store.ts';
 import { isDerivedName, publishedNameOf } from './stream-names.ts';
@@ -62,6 +63,7 @@ export function createPassOver(
   const { membership, hasFilter, hasOpaqueFilter = false } = subscription;
   const isFilteredAndDerived = (stream: string) =>
     (hasFilter || hasOpaqueFilter) && isDerivedName(stream);
+  const gapTimer = createGapTimer(layer, subscription.isPushed);
   const directive = () => layer.directive?.() ?? noDirective;
   const history: SubscriptionParts['history'] = (range, limit) =>
     subscription.history({ ...range, stream: publishedNameOf(range.stream) }, limit);
@@ -233,17 +235,6 @@ export function createPassOver(
     return message === undefined || streamSourceOf(message)?.origin === origin;
   };
 
-  /**
-   * Whether the message after a gap has been parked for `gapTimeoutMs`. The time does not restart
-   * at each gap, or a stream with many gaps would fall further and further behind.
-   */
-  const hasGapTimedOut = async (stream: string, parkedAtMs = clock.nowMs()): Promise<boolean> => {
-    const nowMs = clock.nowMs();
-    const leftMs = gapTimeoutMs - outsidePauseMs(nowMs - parkedAtMs, directive(), nowMs);
-    if (leftMs > 0) await layer.wake?.(stream, waitFor(Math.max(leftMs, 1_000)));
-    return leftMs <= 0;
-  };
-
   const pass = async (
     place: StreamPosition,
     cursor: Cursor,
@@ -287,9 +278,10 @@ export function createPassOver(
       deliveries.wake(stream, next);
       return 'changed' as const;
     };
-    if (assumesFilter && (await hasGapTimedOut(stream, parked?.parkedAtMs)))
+    if (assumesFilter && (await gapTimer.hasTimedOut(from, { ...place, seq }, parked?.parkedAtMs)))
       return skipTo(seq, 'debug');
     const reach = await reachOf(place, cursor, waitingMs, publisher);
+    if (assumesFilter && !reach.joins && !reach.loss) return 'undecided';
     if (!reach.joins && !hasFilter && !reach.loss) return 'expected';
     // The margin covers the clock of the process that parked the message.
     const waitedBefore = parked && parked.parkedAtMs < reach.existedMs - creationLagMs;
@@ -305,6 +297,9 @@ export function createPassOver(
   };
 
   return {
+    onDelivery(place) {
+      if (isFilteredAndDerived(place.stream)) gapTimer.onDelivery(place);
+    },
     joinsUntilMs: () =>
       subscription.joins ? (membership.existedMs() ?? Number.POSITIVE_INFINITY) : undefined,
     isLikely: (cursor) =>

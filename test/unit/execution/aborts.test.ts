@@ -83,6 +83,41 @@ describe.each([undefined, 'order'])('stream: %s', (stream) => {
     expect(result).toEqual({ attempts: [1], dead: ['abandoned'] });
   });
 
+  test('deploys use no attempt if reconcile finds that the effect has not happened', async () => {
+    const options = { effects: 'external', reconcile: async () => 'runAgain', retry: { attempts: 2 } };
+    expect(await deployThreeTimes(untilAborted, options)).toEqual({ attempts: [1, 1, 1, 1], dead: [] });
+  });
+
+  test('a message uses no delivery attempts while it waits for reconcile', async () => {
+    const service = virtualService({ hasDeadLetterPolicy: true, redeliverMs: 1_000 });
+    const [old, next] = [service.start(), service.start()];
+    const reconcile = vi.fn(async () => 'done' as const);
+    const options = { effects: 'external', reconcile } as const;
+    await service.settled(old.ptk.subscribe('orders', untilAborted, options));
+    await service.settled(old.ptk.publish('orders', message));
+    await service.settled(next.ptk.subscribe('orders', untilAborted, options));
+    await service.advance(5_000);
+    await service.settled(old.ptk.close());
+    await service.advance(120_000);
+    expect([reconcile.mock.calls.length, service.nacked]).toEqual([1, []]);
+  });
+
+  test('an abandoned handler keeps its lease if its interruption cannot be recorded', async () => {
+    const service = virtualService({ redeliverMs: 5_000 });
+    const [old, next] = [service.start(), service.start()];
+    const subscribed = await service.settled(old.ptk.subscribe('orders', hang, { pull: { closeTimeoutMs: 1 } }));
+    await service.settled(old.ptk.publish('orders', message));
+    await service.advance(1_000);
+    old.isStoreDown = true;
+    void subscribed.close();
+    await service.advance(15_000);
+    old.isStoreDown = false;
+    const handle = vi.fn();
+    await service.settled(next.ptk.subscribe('orders', handle));
+    await service.advance(180_000);
+    expect(handle).not.toHaveBeenCalled();
+  });
+
   test('a listener that a handler leaves behind is not reachable from the worker', async () => {
     // Node retains a combined signal for as long as it has a listener.
     const combine = vi.spyOn(AbortSignal, 'any');

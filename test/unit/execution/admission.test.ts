@@ -13,7 +13,8 @@ const holdIn = (phase: Phase | undefined, isLastAttempt: boolean, crashes = 0): 
   recordsStart: false,
   isLastAttempt,
   crashes,
-  recordPhase: vi.fn(async () => true),
+  recordStart: vi.fn(async () => true),
+  changePhase: vi.fn(async () => {}),
 });
 
 test("a message that waits for a suspect's last attempt records its start, so that its crash counts", async () => {
@@ -21,10 +22,10 @@ test("a message that waits for a suspect's last attempt records its start, so th
   const suspect = await admission.acquire([holdIn('suspect', true, 3)], true, undefined, false);
   const next = holdIn(admission.phaseOfClaim(false, false, undefined), false);
   const acquiring = admission.acquire([next], true, undefined, false);
-  expect(next.recordPhase).not.toHaveBeenCalled();
+  expect(next.recordStart).not.toHaveBeenCalled();
   (suspect as Slot).release();
   await acquiring;
-  expect(next.recordPhase).toHaveBeenCalledExactlyOnceWith(undefined);
+  expect(next.recordStart).toHaveBeenCalledExactlyOnceWith(undefined);
 });
 
 test('a last attempt that runs alone gives up its isolation before another handler starts', async () => {
@@ -32,16 +33,18 @@ test('a last attempt that runs alone gives up its isolation before another handl
   const admission = createAdmission(time);
   const last = holdIn(undefined, true, 1);
   await admission.acquire([last], true, undefined, false);
-  const written = Promise.withResolvers<boolean>();
-  vi.mocked(last.recordPhase).mockReturnValue(written.promise);
+  const written = Promise.withResolvers<void>();
+  vi.mocked(last.changePhase).mockReturnValue(written.promise);
+  await time.advance(60_000);
   const onSlot = vi.fn();
   const next = holdIn(undefined, true, 1);
   void Promise.resolve(admission.acquire([next], true, undefined, false)).then(onSlot);
   await time.advance(1);
-  expect(vi.mocked(last.recordPhase).mock.calls).toEqual([['isolated'], [undefined]]);
+  expect(last.recordStart).toHaveBeenCalledExactlyOnceWith('isolated');
+  expect(last.changePhase).toHaveBeenCalledExactlyOnceWith(undefined);
   expect(onSlot).not.toHaveBeenCalled();
-  written.resolve(true);
+  written.resolve();
   await time.advance(1);
   expect(onSlot).toHaveBeenCalledWith(expect.objectContaining({ release: expect.any(Function) }));
-  expect(next.recordPhase).not.toHaveBeenCalled();
+  expect(next.recordStart).not.toHaveBeenCalled();
 });

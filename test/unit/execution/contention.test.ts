@@ -19,7 +19,7 @@ function consumer() {
     const hold = {
       lease: { isLost: () => false },
       phase: executor.phaseOfClaim(false),
-      recordPhase: async () => true,
+      recordStart: async () => true,
     } as unknown as Hold;
     const slot = await executor.acquire([hold]);
     if ('kind' in slot) return slot.kind;

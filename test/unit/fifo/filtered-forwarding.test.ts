@@ -50,7 +50,7 @@ async function subscriber(options: object, stream = derivedFrom('order'), metada
     await service.advance(thenMs);
   };
   const deadLetters = () => service.settled(collected(worker.ptk.deadLetters.list()));
-  return { service, worker, stream, messages, handled, failOnce, deliver, deadLetters };
+  return { service, worker, stream, messages, handle, handled, failOnce, deliver, deadLetters };
 }
 
 describe.each([{}, { transaction: true }, { batch: { size: 3 } }])('%j', (options) => {
@@ -82,6 +82,27 @@ describe.each([{}, { transaction: true }, { batch: { size: 3 } }])('%j', (option
 test('a message that arrives within the timeout keeps its order', async () => {
   const { handled, deliver } = await subscriber({});
   await deliver([1, 3], gapTimeoutMs - 1_000);
+  await deliver([2]);
+  expect(handled).toEqual([1, 2, 3]);
+});
+
+test('a message that is nacked during a long outage keeps its order', async () => {
+  const { worker, handled, deliver } = await subscriber({});
+  await deliver([1, 3], 30_000);
+  worker.isStoreDown = true;
+  await deliver([2], gapTimeoutMs + 63_000);
+  worker.isStoreDown = false;
+  await deliver([4]);
+  expect(handled).toEqual([1, 2, 3, 4]);
+});
+
+test('a message that waited in Pub/Sub while no worker ran keeps its order', async () => {
+  const { service, worker, handle, handled, deliver } = await subscriber({});
+  await deliver([1, 3], 30_000);
+  await service.settled(worker.ptk.close());
+  await service.advance(gapTimeoutMs);
+  await service.settled(service.start().ptk.subscribe('mails', handle));
+  await service.advance(10_000);
   await deliver([2]);
   expect(handled).toEqual([1, 2, 3]);
 });

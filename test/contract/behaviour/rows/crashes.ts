@@ -56,10 +56,11 @@ export const crashRows: readonly Row[] = [
     title:
       'a message that crashes alone on every attempt is given up, also without the retry option',
     tier: 'nightly',
-    async run({ start, publish, advance, expectResult, crash }) {
+    async run({ start, publish, advance, expectResult, crash, cell }) {
       const options = { dedup: { maxAttempts: 2 } };
       await crash(1, options, ['a']);
-      await crash(1, options);
+      // A transaction that locks its row is isolated only after it has crashed as a suspect.
+      for (let more = usesPool(cell) ? 3 : 1; more > 0; more--) await crash(1, options);
       await start(undefined, options);
       await publish('b');
       await advance(2 * minute);
