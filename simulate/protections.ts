@@ -15,7 +15,7 @@ const shopProtections: readonly Protection[] = [
   },
   {
     name: 'a lease is renewed while its handler runs',
-    bug: rewrite('$_.renew($system)', 'Promise.resolve()'),
+    bug: rewrite('$_.finally($next)', 'Promise.resolve().finally($next)'),
   },
   { name: 'no revision is used twice', bug: rewrite('Math.max($_, $stored)', '$stored') },
   { name: 'a result never overwrites the record of another run', bug: remove },
