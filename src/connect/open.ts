@@ -100,7 +100,7 @@ export async function loadConnect(
     };
     const { database } = options;
     const log = options.log ?? ownLog(config);
-    const tracing = options.trace === false ? undefined : otelTracing(config.projectId);
+    const tracing = options.trace === false ? undefined : otelTracing(config.projectId, log);
     const runtime = openRuntime(config, {
       ...options,
       log,
@@ -111,7 +111,7 @@ export async function loadConnect(
       loadSchemaValidators: () => import('../shared/schemas/validator.ts'),
     });
     if (environment.STORE?.trim() === 'postgres' && config.database !== 'postgres')
-      log.warn(
+      runtime.log.warn(
         {},
         'STORE=postgres has no effect on connect, which uses Firestore; pass database: postgres(pool)',
       );

@@ -28,7 +28,7 @@ export async function openDeployable(
     log,
     database,
     meter: otelMeter(),
-    tracing: otelTracing(config.projectId),
+    tracing: otelTracing(config.projectId, log),
     restIn: deployable === 'dedup' ? environment : undefined,
     lookUpRestIn: deployable === 'fifo' ? environment : undefined,
   });

@@ -1,6 +1,7 @@
 import type { PubSub } from '@google-cloud/pubsub';
 import { invalid, textOf } from '../shared/core/errors.ts';
 import { lazy } from '../shared/core/lazy.ts';
+import { withGuardedObservers } from '../shared/core/observers.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { system as machine } from '../shared/core/time.ts';
 import { closeFirestore, type FirestoreClient, loadFirestore } from '../shared/firestore/open.ts';
@@ -53,7 +54,8 @@ export type OpenRuntime = ReturnType<typeof openRuntime>;
  * A runtime on Google's services, or on their emulators. Each client is loaded and created at its
  * first use.
  */
-export function openRuntime(config: Config, given: RuntimeDependencies) {
+export function openRuntime(config: Config, dependencies: RuntimeDependencies) {
+  const given = withGuardedObservers(dependencies);
   const { projectId, settings, emulators, preset } = config;
   const { log, emulator, restIn } = given;
   const { COLLECTION_PREFIX: prefix, RELEASE_ACCOUNT: account } = settings;

@@ -42,7 +42,8 @@ export function otelMeter(meter?: OtelMeter): Meter {
     record(name, attributes, value) {
       const give = instruments.get(name) ?? instrument(name);
       instruments.set(name, give);
-      give(attributes, value);
+      // The caller's guard handles an instrument that returns a rejected promise.
+      return give(attributes, value);
     },
     observe: (collect) => observeGauges(current(), collect),
   };

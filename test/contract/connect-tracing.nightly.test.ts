@@ -353,7 +353,7 @@ test('a batch has one span, in a trace of its own, with a link to each message t
   const insert = () => trace.getTracer('app').startSpan('insert').end();
   const { execute } = createExecutor({ consumer: 'rows', system, log: console }, insert, {
     isBatched: true,
-    trace: otelTracing('shop').processing('rows', true),
+    trace: otelTracing('shop', silentLog).processing('rows', true),
   });
   const messages = [testMessage({ messageId: '7', attributes: { traceparent } }), testMessage({})];
   await inTrace('other', () =>

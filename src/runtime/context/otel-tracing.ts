@@ -17,12 +17,15 @@ import {
 import { keptFailureOf } from '../../shared/core/errors.ts';
 import { type Message, type OutgoingMessage, positionOf } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
+import { createGuard } from '../../shared/core/observers.ts';
+import type { Log } from '../../shared/core/ports.ts';
 import {
   parseTraceparent,
   type TraceContext,
   traceContextIn,
   withoutContextsOf,
 } from '../../shared/core/trace-context.ts';
+import { guardedSpan, runOnceWithin } from '../../shared/google/guarded-tracer.ts';
 import { type Tracing, withTraceContext } from './tracing.ts';
 
 const scope = 'pubsub-toolkit';
@@ -41,9 +44,10 @@ function registeredTracer(): Tracer | undefined {
 
 /**
  * Creates spans that follow OpenTelemetry's messaging conventions. Like Google's clients, it uses
- * W3C Trace Context regardless of the propagator.
+ * W3C Trace Context regardless of the propagator. Every call into the user's SDK is guarded.
  */
-export function otelTracing(projectId: string): Tracing {
+export function otelTracing(projectId: string, log: Log): Tracing {
+  const guard = createGuard('tracer', log);
   const operation = (name: 'send' | 'process', destination: string): Attributes => ({
     'messaging.system': 'gcp_pubsub',
     'messaging.operation.name': name,
@@ -57,12 +61,12 @@ export function otelTracing(projectId: string): Tracing {
 
   return {
     sending(messages, write) {
-      const tracer = registeredTracer();
+      const tracer = guard(registeredTracer);
       const [first] = messages;
       if (!tracer || !first) return write(messages);
       const { topic, message, stream } = first.unnumbered;
       const isSingle = messages.length === 1;
-      const span = tracer.startSpan(`send ${shortName(topic)}`, {
+      const options = {
         kind: SpanKind.PRODUCER,
         attributes: {
           ...operation('send', topic),
@@ -71,8 +75,10 @@ export function otelTracing(projectId: string): Tracing {
             : { 'messaging.batch.message_count': messages.length }),
         },
         links: messages.flatMap(({ unnumbered }) => linkTo(unnumbered.message)),
-      });
-      const context = traceContextOf(span.spanContext());
+      };
+      const started = guard(() => tracer.startSpan(`send ${shortName(topic)}`, options));
+      const span = guardedSpan(guard, started);
+      const context = guard(() => traceContextOf(span.spanContext()));
       // The span is not made active: timers and listeners that this publish happens to start would
       // stay in it.
       return ending(span, async () => {
@@ -90,7 +96,7 @@ export function otelTracing(projectId: string): Tracing {
     },
 
     processing: (name, isBatched) => (jobs, run) => {
-      const tracer = registeredTracer();
+      const tracer = guard(registeredTracer);
       if (!tracer) return run();
       const [{ message, context }] = jobs;
       const subscription = name || message.subscription;
@@ -107,13 +113,16 @@ export function otelTracing(projectId: string): Tracing {
           : ROOT_CONTEXT;
       const attributes = { ...operation('process', subscription), ...about };
       const options = { kind: SpanKind.CONSUMER, attributes, links };
-      const span = tracer.startSpan(`process ${shortName(subscription)}`, options, parent);
+      const started = guard(() =>
+        tracer.startSpan(`process ${shortName(subscription)}`, options, parent),
+      );
+      if (!started) return run();
+      const span = guardedSpan(guard, started);
       const received = jobs.map(({ message }) => message.attributes);
       return ending(span, async () => {
-        const outcomes = await contexts.with(
-          trace.setSpan(ROOT_CONTEXT, span).setValue(receivedKey, received),
-          run,
-        );
+        // The handler gets the SDK's own span, because an SDK may recognise its spans by identity.
+        const active = trace.setSpan(ROOT_CONTEXT, started).setValue(receivedKey, received);
+        const outcomes = await runOnceWithin(guard, (enter) => contexts.with(active, enter), run);
         const { verdict, thrown } = outcomes.find(({ kind }) => kind !== 'done') ?? {};
         if (thrown) recordError(span, thrown.error);
         else span.setAttribute('ptk.verdict', verdict?.kind ?? 'ack');
@@ -123,7 +132,8 @@ export function otelTracing(projectId: string): Tracing {
     },
 
     withoutReceived(attributes) {
-      const received = contexts.active().getValue(receivedKey) as
+      const active = guard(() => contexts.active());
+      const received = guard(() => active?.getValue(receivedKey)) as
         | readonly Message['attributes'][]
         | undefined;
       return received ? withoutContextsOf(received, attributes) : attributes;

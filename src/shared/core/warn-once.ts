@@ -1,3 +1,4 @@
+import { guardedLog } from './observers.ts';
 import type { Log } from './ports.ts';
 
 export type Warn = (text: string) => void;
@@ -16,7 +17,7 @@ export function warnOnce(
   text: string,
   fields: object = {},
 ): void {
-  const output = typeof log?.warn === 'function' ? log : nodeWarnings;
+  const output = typeof log?.warn === 'function' ? guardedLog(log as Log) : nodeWarnings;
   const warned = warnedByLog.get(output) ?? new Set();
   warnedByLog.set(output, warned);
   if (warned.has(text) || warned.size >= maxWarnings) return;

@@ -7,6 +7,7 @@ import { deadLetterRows } from './rows/dead-letters.ts';
 import { deliveryRows } from './rows/delivery.ts';
 import { hookRows } from './rows/hooks.ts';
 import { lifecycleRows } from './rows/lifecycle.ts';
+import { observerRows } from './rows/observers.ts';
 import { reportingRows } from './rows/reporting.ts';
 import { retryRows } from './rows/retries.ts';
 import { timeoutRows } from './rows/timeouts.ts';
@@ -26,6 +27,7 @@ export const rows: readonly Row[] = [
   ...crashRows,
   ...hookRows,
   ...reportingRows,
+  ...observerRows,
   ...contextRows,
 ];
 
