@@ -3,6 +3,7 @@ import type { Emulator } from '../emulator/server.ts';
 import type { DatabaseFlags } from '../runtime/config/decide-database.ts';
 import { lineLog } from '../runtime/context/log.ts';
 import { failureOf, textOf } from '../shared/core/errors.ts';
+import { guardedLog } from '../shared/core/observers.ts';
 import { checkedOptions, is, type Shape } from '../shared/core/option-checks.ts';
 import type { Environment } from '../shared/core/options.ts';
 import type { Log } from '../shared/core/ports.ts';
@@ -71,9 +72,10 @@ export function listenerOf(
     emulator,
     database,
     databaseFlags,
-    log = lineLog((line) => process.stderr.write(line)),
+    log: givenLog = lineLog((line) => process.stderr.write(line)),
     ...rules
   } = options;
+  const log = guardedLog(givenLog);
   const open = async () =>
     (await import('./connection.ts')).openConnection({
       environment,

@@ -21,6 +21,7 @@ import {
   type Message,
   senderOf,
 } from '../shared/core/message.ts';
+import { withGuardedObservers } from '../shared/core/observers.ts';
 import { type Options, readOptions } from '../shared/core/options.ts';
 import type { Clock, Version } from '../shared/core/ports.ts';
 import { type Formatted, isReadable } from '../shared/core/records.ts';
@@ -111,6 +112,7 @@ export function createVersioned<D extends object>(
   parts: VersionedParts<D>,
 ): (apply: Apply<D>) => VerdictHandler {
   checkParts('createVersioned', parts, { documents: 'documents', system: 'system', log: 'log' });
+  parts = withGuardedObservers(parts);
   const { consumer, documentOf, orderOf = firstPublishedMs, keyOf, system, log } = parts;
   const { clock } = system;
   const { maxEvents, conflictTries, storeTimeoutMs } = readOptions(versionedOptions, parts.options);

@@ -4,6 +4,7 @@ import { parseItem } from 'structured-headers';
 import type { Context } from '../shared/core/delivery.ts';
 import { type ErrorCode, errorCodeOf, ToolkitError, textOf } from '../shared/core/errors.ts';
 import { warnOfIgnored } from '../shared/core/ignored-members.ts';
+import { withGuardedObservers } from '../shared/core/observers.ts';
 import type { Log } from '../shared/core/ports.ts';
 import {
   type Answer,
@@ -143,6 +144,7 @@ export function idempotencyKey<R extends HttpRequest = HttpRequest>(
   parts: IdempotencyKeyParts<R>,
 ): Middleware<R> {
   warnOfIgnored('idempotencyKey', parts);
+  parts = withGuardedObservers(parts);
   const { idempotent, log, scopeOf } = parts;
   const { maxBodyBytes, methods } = checked(parts);
 

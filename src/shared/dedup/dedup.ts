@@ -34,6 +34,7 @@ import {
   senderOf,
   sequenceRefOf,
 } from '../core/message.ts';
+import { withGuardedObservers } from '../core/observers.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type { Meter, RecordStore, Stored } from '../core/ports.ts';
 import { getWithRetries, meteredStore } from '../core/records.ts';
@@ -202,6 +203,7 @@ export const isNumberedOnce = ({ attributes }: Message, key: string): boolean =>
  */
 export function createDedup(parts: DedupParts): (handle: Handler) => VerdictHandler {
   checkParts('createDedup', parts, { store: 'records', system: 'system', log: 'log' });
+  parts = withGuardedObservers(parts);
   const limit = runLimitOf(parts, parts.options);
   return (handle) => {
     checkHandler('dedup', handle, true);

@@ -2,6 +2,7 @@ import { type Context, type LayerParts, lazyContext, telemetry } from '../core/d
 import { ToolkitError } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
 import { checkedKey } from '../core/message.ts';
+import { withGuardedObservers } from '../core/observers.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type { RecordStore } from '../core/ports.ts';
 import { meteredStore } from '../core/records.ts';
@@ -46,6 +47,7 @@ export type Idempotent = <T>(
  */
 export function createIdempotent(parts: IdempotentParts): Idempotent {
   checkParts('createIdempotent', parts, { store: 'records', system: 'system', log: 'log' });
+  parts = withGuardedObservers(parts);
   const { system, log, meter } = parts;
   const { maxResultBytes, storeTimeoutMs, maxRunMs, ...options } = readOptions(
     dedupOptions,

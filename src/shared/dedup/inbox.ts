@@ -1,6 +1,7 @@
 import type { Context, Handler, LayerParts, VerdictHandler } from '../core/delivery.ts';
 import { failOwnCall, invalid } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
+import { withGuardedObservers } from '../core/observers.ts';
 import type { Options } from '../core/options.ts';
 import type { RecordStore, Stored } from '../core/ports.ts';
 import type { WithBody } from '../core/publishing.ts';
@@ -102,6 +103,7 @@ export function createInbox<Transaction>(
   parts: InboxParts<Transaction>,
 ): (handle: Handler<InboxContext<Transaction>>) => VerdictHandler {
   checkParts('createInbox', parts, { store: 'inbox', system: 'system', log: 'log' });
+  parts = withGuardedObservers(parts);
   runLimitOf(parts, parts.options);
   return (handle) => inCallersScope(createInboxLayer(parts, handle).deliver);
 }

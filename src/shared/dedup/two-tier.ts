@@ -1,5 +1,6 @@
 import { ToolkitError, textOf } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
+import { withGuardedObservers } from '../core/observers.ts';
 import type { Log, PutResult, RecordStore, Stored, System } from '../core/ports.ts';
 import { withTimeout } from '../core/time.ts';
 import type { DedupRecord } from './decide.ts';
@@ -54,6 +55,7 @@ export function twoTierRecordStore<R extends DedupRecord = DedupRecord>(
     system: 'system',
     log: 'log',
   });
+  parts = withGuardedObservers(parts);
   const { fast, truth, log, fastTimeoutMs = 250 } = parts;
   const { clock } = parts.system;
   if (!Number.isInteger(fastTimeoutMs) || fastTimeoutMs < 1 || fastTimeoutMs > 10_000)

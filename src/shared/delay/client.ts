@@ -6,6 +6,7 @@ import { checkParts } from '../core/guards.ts';
 import { warnOfIgnored } from '../core/ignored-members.ts';
 import { attribute, hash, sequenceRefOf } from '../core/message.ts';
 import { checkedText } from '../core/message-limits.ts';
+import { withGuardedObservers } from '../core/observers.ts';
 import type { Calendar, Recurrence, Stored } from '../core/ports.ts';
 import { type Draft, stamped, type WithBody } from '../core/publishing.ts';
 import { isReadable } from '../core/records.ts';
@@ -143,6 +144,7 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
     system: 'system',
     log: 'log',
   });
+  parts = withGuardedObservers(parts);
   const resolved = resolveDelayParts(parts);
   const { scheduler, payloads, calendar, system, log, storeTimeoutMs } = resolved;
   const ledger = withStoreTimeouts(parts.ledger, system.clock, storeTimeoutMs);

@@ -18,6 +18,7 @@ import {
 } from '../core/message.ts';
 import { refuseUnpublishable } from '../core/message-limits.ts';
 import { delayConsumer } from '../core/names.ts';
+import { withGuardedObservers } from '../core/observers.ts';
 import type { PayloadStore, RecordStore, Scheduler } from '../core/ports.ts';
 import { pause } from '../core/time.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
@@ -104,6 +105,7 @@ export function createDelay(parts: DelayParts): VerdictHandler {
     system: 'system',
     log: 'log',
   });
+  parts = withGuardedObservers(parts);
   const resolved = resolveDelayParts(parts);
   const { publisher, scheduler, queues, ledger, payloads, system, log } = resolved;
   const { defaultMs, holdMs, leaseMs, storeTimeoutMs } = resolved;

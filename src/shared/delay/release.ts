@@ -11,6 +11,7 @@ import {
 import { checkParts } from '../core/guards.ts';
 import { attribute, type OutgoingMessage } from '../core/message.ts';
 import { grpcNames } from '../core/names.ts';
+import { withGuardedObservers } from '../core/observers.ts';
 import type { PayloadRef, Stored, Version } from '../core/ports.ts';
 import { createIdempotent, type Idempotent } from '../dedup/idempotent.ts';
 import { messageToRelease } from './attributes.ts';
@@ -82,6 +83,7 @@ export function createRelease(parts: ReleaseParts): (task: DispatchedTask) => Pr
     system: 'system',
     log: 'log',
   });
+  parts = withGuardedObservers(parts);
   const { system, meter, onPublished } = parts;
   const resolved = resolveDelayParts(parts);
   const { leaseMs, storeTimeoutMs, maxAttempts } = resolved;

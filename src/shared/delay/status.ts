@@ -2,6 +2,7 @@ import { errorCodeOf, textOf } from '../core/errors.ts';
 import { warnOfIgnored } from '../core/ignored-members.ts';
 import { hash } from '../core/message.ts';
 import { latenessBoundsMs } from '../core/metrics.ts';
+import { withGuardedObservers } from '../core/observers.ts';
 import { readOptions } from '../core/options.ts';
 import type { Log, QueueState, Scheduler, System } from '../core/ports.ts';
 import { withStoreTimeouts, withTimeout } from '../core/time.ts';
@@ -114,6 +115,7 @@ const closeMs = 1_000;
  */
 export function createLateness(parts: LatenessParts, level: 'info' | 'debug' = 'info'): Lateness {
   warnOfIgnored('createLateness', parts);
+  parts = withGuardedObservers(parts);
   const { store, system, log } = parts;
   const { clock } = system;
   const counter = system.randomId();

@@ -1,6 +1,7 @@
 import type { Diagnosis } from '../core/diagnosis.ts';
 import { textOf } from '../core/errors.ts';
 import { attribute, type Message, streamSourceOf } from '../core/message.ts';
+import { withGuardedObservers } from '../core/observers.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type { DeadLetters, Log, RecordStore, Stored, System } from '../core/ports.ts';
 import { isReadable, settledGet, settledPut } from '../core/records.ts';
@@ -219,7 +220,7 @@ const divertedOf = ({ blocked, last }: Cursor): DivertedSequences | undefined =>
  * `await createFifoCommands({ consumer: 'billing', store, system, log, deadLetters }).skip('order-17', 4)`
  */
 export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
-  return openCommands(parts).commands;
+  return openCommands(withGuardedObservers(parts)).commands;
 }
 
 export const createStreamChanges = (parts: FifoCommandParts): StreamChanges =>

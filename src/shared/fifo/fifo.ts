@@ -18,6 +18,7 @@ import {
   sequenceRefOf,
   streamSourceOf,
 } from '../core/message.ts';
+import { withGuardedObservers } from '../core/observers.ts';
 import { readOptions } from '../core/options.ts';
 import type { SweepPlaces } from '../core/ports.ts';
 import { settledGet } from '../core/records.ts';
@@ -94,6 +95,7 @@ export const requiredFifoParts = {
  */
 export function createFifo(parts: FifoParts): (handle: Handler) => FifoHandler {
   checkParts('createFifo', parts, requiredFifoParts);
+  parts = withGuardedObservers(parts);
   const withRun = createFifoHandler(parts);
   return (handle) => {
     checkHandler('fifo', handle);

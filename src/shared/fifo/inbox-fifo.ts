@@ -8,6 +8,7 @@ import {
 import { ToolkitError, textOf } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
 import { attribute, type Message } from '../core/message.ts';
+import { withGuardedObservers } from '../core/observers.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type { RecordStore } from '../core/ports.ts';
 import { settledPut } from '../core/records.ts';
@@ -84,6 +85,7 @@ export function createInboxFifo<Transaction>(
   parts: InboxFifoParts<Transaction>,
 ): (handle: Handler<InboxContext<Transaction>>) => FifoHandler {
   checkParts('createInboxFifo', parts, { ...requiredFifoParts, inbox: 'inbox' });
+  parts = withGuardedObservers(parts);
   runLimitOf(parts, parts.dedup);
   const withKeys = transactionalFifoWith({ ...parts, records: recordsOf(parts.inbox) });
   return (handle) =>

@@ -1,5 +1,6 @@
 import type { Settings } from '@google-cloud/firestore';
 import { keepalive } from '../google/grpc.ts';
+import { guardedTracerProvider } from '../google/guarded-tracer.ts';
 
 /**
  * Calls with a streamed response. When the stream breaks, the client's transport would repeat the
@@ -21,6 +22,7 @@ type InterfaceConfig = {
  * - a read in an aborted transaction fails at once, not after seconds
  * - a query returns no duplicates when its stream breaks
  * - a connection that stops responding is detected after 35 s, not after 15 minutes
+ * - an error in an OpenTelemetry span processor does not fail a call
  *
  * @param own your settings, which take precedence
  * @example
@@ -30,6 +32,7 @@ type InterfaceConfig = {
 export function firestoreSettings(own: Settings = {}): Settings {
   return {
     gaxServerStreamingRetries: true,
+    openTelemetry: { tracerProvider: guardedTracerProvider },
     ...keepalive,
     ...own,
     clientConfig: withoutStreamRetries(own.clientConfig),

@@ -1,6 +1,7 @@
 import { createDenials, deniedMs } from '../core/denials.ts';
 import { textOf } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
+import { withGuardedObservers } from '../core/observers.ts';
 import { readOptions } from '../core/options.ts';
 import type { Clock } from '../core/ports.ts';
 import { forEachConcurrently, requestRunMs, waitAtMost, withStoreClock } from '../core/time.ts';
@@ -115,7 +116,7 @@ export function startRuntimeRelay(
   parts: Parameters<typeof startRelay>[0],
   fleet?: { readonly alwaysListens: boolean; readonly watchLease: WatchRelayLease | undefined },
 ): RuntimeRelay {
-  const { streams, leases, log, onPass } = parts;
+  const { streams, leases, log, onPass } = withGuardedObservers(parts);
   const { relayPollMs } = readOptions(outboxOptions, parts.options);
   const { idlePollMs = relayPollMs, watchesCounters } = parts;
   const { round, committed, atWork, denials, headStart, system } = createRounds(
@@ -235,6 +236,7 @@ function createRounds(
     system: 'system',
     log: 'log',
   });
+  given = withGuardedObservers(given);
   const { clock } = withStoreClock(given.streams, given.system);
   const denials = createDenials(clock);
   const headStart = own && createHeadStart(own, clock);

@@ -1,5 +1,6 @@
 import { invalid, ToolkitError, textOf } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
+import { withGuardedObservers } from '../core/observers.ts';
 import { readOptions } from '../core/options.ts';
 import type { RecordStore } from '../core/ports.ts';
 import type { WithBody } from '../core/publishing.ts';
@@ -155,6 +156,7 @@ export function createRuntimeSequencer<Transaction>(
     system: 'system',
     log: 'log',
   });
+  parts = withGuardedObservers(parts);
   const { publisher, system, log } = parts;
   const { handoffMs, storeTimeoutMs, stubTtlSeconds } = readOptions(outboxOptions, parts.options);
   const isDirect = parts.mode === 'direct';

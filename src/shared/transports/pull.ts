@@ -4,6 +4,7 @@ import { nack, transportVerdictOf, type Verdict, type VerdictHandler } from '../
 import { failureOf, textOf } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
 import { logIdsOf, type Message } from '../core/message.ts';
+import { withGuardedObservers } from '../core/observers.ts';
 import { type Options, type OptionTable, readOptions } from '../core/options.ts';
 import type { DeadLetters, Log, Meter, SweepPlaces, System } from '../core/ports.ts';
 import type { PulledSubscription } from '../core/pubsub-client.ts';
@@ -159,6 +160,7 @@ export function startSharedPull(
     system: 'system',
     log: 'log',
   });
+  parts = withGuardedObservers(parts);
   checkHandler('startPull', parts.handle);
   checkClient(parts.subscription);
   const { subscription, handle, deadLetters, system, log, meter, options, extraStream } = parts;

@@ -10,6 +10,7 @@ import { errorCodeOf, failureOf, invalid, malformed, textOf } from '../core/erro
 import { checkHandler, checkParts } from '../core/guards.ts';
 import { tryParseJson } from '../core/json.ts';
 import { instantMsOf, logIdsOf, type Message } from '../core/message.ts';
+import { withGuardedObservers } from '../core/observers.ts';
 import type { DeadLetters, Log, System } from '../core/ports.ts';
 import { isWithoutMetadata, type PushHeaders, unwrappedMessage } from './push-unwrapped.ts';
 
@@ -60,6 +61,7 @@ const statusOfVerdict = (verdict: Verdict): number => {
  */
 export function createPush(parts: PushParts): (request: PushRequest) => Promise<PushAnswer> {
   checkParts('createPush', parts, { deadLetters: 'deadLetters', log: 'log' });
+  parts = withGuardedObservers(parts);
   checkHandler('createPush', parts.handle);
   const read = createPushReader(parts);
   return async (request) => {

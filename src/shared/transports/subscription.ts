@@ -1,6 +1,7 @@
 import { exponentialBackOff } from '../core/back-off.ts';
 import { invalid, textOf } from '../core/errors.ts';
 import { warnOfIgnored } from '../core/ignored-members.ts';
+import { guardedLog } from '../core/observers.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type { Log } from '../core/ports.ts';
 import type { ReadSubscription, SubscriptionMetadata } from '../core/pubsub-client.ts';
@@ -252,6 +253,7 @@ async function checked(
   what: string,
   findingsOf: (facts: SubscriptionFacts) => readonly Finding[],
 ): Promise<SubscriptionFacts | undefined> {
+  log = guardedLog(log);
   const { name } = subscription;
   let facts: SubscriptionFacts;
   try {
