@@ -31,7 +31,7 @@ export function commandsOfGroup({ consumer, cause }: BlockedGroup) {
   };
 }
 
-function findingOf(group: BlockedGroup): Finding {
+function findingOf(group: BlockedGroup, problems: readonly Problem[]): Finding {
   const { consumer, cause, count, oldestAtMs, examples } = group;
   const { summary, advice } = blockExplanations[cause.reason];
   const more = count > examples.length ? [`${count - examples.length} more`] : [];
@@ -46,6 +46,8 @@ function findingOf(group: BlockedGroup): Finding {
       advice,
     ],
     ...commandsOfGroup(group),
+    ...problems[0],
+    problems,
     consumer,
     blockedStreams: { cause: cause.id, reason: cause.reason, count },
   };
@@ -72,12 +74,14 @@ export function foldBlocked(blocked: readonly BlockedStream[], problems: readonl
         !all.every((one) => diagnosed.has(nameOf(one))),
     )
     .flat();
-  const covered = new Set(folded.map(nameOf));
+  const causeIds = new Map(folded.map((one) => [nameOf(one), one.cause.id]));
+  const causeIdOf = (problem: Problem) =>
+    problem.diagnosis.state === 'blocked' ? causeIds.get(nameOf(problem)) : undefined;
+  const problemsOf = ({ consumer, cause }: BlockedGroup) =>
+    problems.filter((one) => one.consumer === consumer && causeIdOf(one) === cause.id);
   return {
-    findings: groupBlocked(folded).map(findingOf),
-    others: problems.filter(
-      (problem) => problem.diagnosis.state !== 'blocked' || !covered.has(nameOf(problem)),
-    ),
+    findings: groupBlocked(folded).map((group) => findingOf(group, problemsOf(group))),
+    others: problems.filter((problem) => causeIdOf(problem) === undefined),
   };
 }
 

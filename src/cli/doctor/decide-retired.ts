@@ -1,9 +1,16 @@
+import type { Problem } from '../../shared/core/diagnosis.ts';
 import { quoted } from '../../shared/core/quoted.ts';
 import { describeUnowned } from '../../shared/diagnosis/describe-unowned.ts';
 import { located } from '../command-line/location.ts';
 import { type Shell, toolkitCommand } from './action-commands.ts';
 import type { Finding } from './facts.ts';
 import type { Attention } from './read-attention.ts';
+
+function problemsIn(finding: Finding): readonly Problem[] {
+  const { level, what, why, command, otherCommands, details, problems, diagnosis, ...subject } =
+    finding;
+  return problems ?? (diagnosis ? [{ ...subject, diagnosis }] : []);
+}
 
 /**
  * Replaces all findings about a consumer that has no subscription left by one. Their own fixes need
@@ -21,7 +28,13 @@ export function withRetiredConsumers(
       unowned?.work.filter((one) => one.consumer === consumer).map(describeUnowned) ?? [];
     const removal = (flags = {}) =>
       located(toolkitCommand('consumer remove', flags, consumer), shell.location ?? {});
+    const replaced = findings.filter((one) => one.consumer === consumer);
+    const problems = replaced.flatMap(problemsIn);
+    const { deadLetters } = replaced.find((one) => one.deadLetters) ?? {};
     return {
+      ...problems[0],
+      problems,
+      ...(deadLetters && { deadLetters }),
       level: 'error',
       what: `stored work of ${quoted(consumer)}`,
       why:

@@ -162,6 +162,11 @@ export type Finding = Partial<Problem> & {
   readonly otherCommands?: Commands['otherCommands'];
   /** Lines with the last error and the advice. */
   readonly details?: readonly string[];
+  /**
+   * The problems that this finding replaces, as far as they were diagnosed. The finding has the
+   * subject and diagnosis of the first.
+   */
+  readonly problems?: readonly Problem[];
   readonly blockedStreams?: {
     readonly cause: string;
     readonly reason: string;

@@ -32,6 +32,8 @@ function findingOf(first: Problem, all: readonly Problem[], subscription: string
         ? { action: 'skip', command: skip }
         : { action: 'status', command: inspectionOf(first) },
     ],
+    ...first,
+    problems: all,
     consumer,
   };
 }

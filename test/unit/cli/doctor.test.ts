@@ -306,6 +306,24 @@ describe('doctor', () => {
     });
   });
 
+  test.each([
+    ['missing messages of billing', 'not-delivered', []],
+    ['stored work of billing', 'not-delivered', ['billing']],
+    ['stored work of billing', 'attempts-exhausted', ['billing']],
+  ] as const)(
+    'the finding "%s" keeps the streams and diagnoses of %s',
+    (what, cause, retiredConsumers) => {
+      const subjects = ['a', 'b'].map((stream) => ({ consumer: 'billing', stream }));
+      const { findings } = decideAttention(
+        { ...nothing, ...withProblems(subjects, { cause }), retiredConsumers },
+        { projectId: 'shop', tasksEmulator: undefined },
+      );
+      expect(findings).toMatchObject([
+        { what, stream: 'a', diagnosis: { cause }, problems: subjects },
+      ]);
+    },
+  );
+
   test('dead letters whose retry has not finished are not passed over as "none is stored"', () => {
     const letters = {
       groups: [],

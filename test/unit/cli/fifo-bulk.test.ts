@@ -38,6 +38,8 @@ test('doctor has one finding for a group, and keeps the diagnosis of a single st
   expect(others).toEqual([problemOf('single')]);
   expect(findings).toMatchObject([
     {
+      ...problemOf('s0'),
+      problems: ['s0', 's1'].map(problemOf),
       blockedStreams: { count: 150 },
       command: `npx pubsub-toolkit fifo resume --all --cause ${many[0]?.cause.id} --consumer crm`,
     },
