@@ -338,7 +338,10 @@ export async function receive<Transaction>(
       isIdle: slots.isIdle,
       isPaused: slots.isPaused,
       flush: () => current.flush(),
-      runDue: () => current.passes.runDue(),
+      async runDue() {
+        await checkPause();
+        if (!slots.isPaused()) await current.passes.runDue();
+      },
     },
     close,
   };
