@@ -1,10 +1,11 @@
 import { expect, test, vi } from 'vitest';
 import type { ConnectOptions, Receiver, Toolkit } from '../../src/connect/api.ts';
+import { recordIdOfCopy } from '../../src/shared/dead-letters/copies.ts';
 import { connections } from '../support/connected.ts';
 import { envelope, lines, numbered, push, served } from '../support/pushes.ts';
 import { storedIn } from '../support/stored-rows.ts';
 
-const { connectedAnew, connected, waitingKeys } = connections({ production: true });
+const { connectedAnew, connected, emulator, waitingKeys } = connections({ production: true });
 
 type Handle = Parameters<Toolkit['receive']>[1];
 const queues = ['projects/shop/locations/here/queues/retries'];
@@ -67,6 +68,45 @@ test.each(wakers)(
     }).toEqual({ attempts: [1, 2, 3, 4, 5], statuses: [204], other: [], warned: [] });
   },
 );
+
+test("a stored retry has a deliveryAttempt, and its dead letter has Pub/Sub's attributes", async () => {
+  const counts: unknown[] = [];
+  const fail: Handle = ({ deliveryAttempt }) => {
+    counts.push(deliveryAttempt);
+    throw new Error('down');
+  };
+  const { ptk } = await service(fail, { cpu: 'always' });
+  await ptk.publish('orders', { key: 'a', text: 'a' });
+  await expect.poll(() => waitingKeys('of-policy'), { interval: 100 }).toEqual(['a']);
+  const [letter] = emulator().pubsub.messages(ptk.pubsub.subscription('of-policy').name);
+  const attributes = letter?.message.attributes ?? {};
+  expect(counts).toEqual([1, 2, 3, 4, 5]);
+  expect(attributes).toMatchObject({
+    'ptk-dead-reason': 'attempts',
+    CloudPubSubDeadLetterSourceDeliveryCount: '5',
+    CloudPubSubDeadLetterSourceSubscription: 'shipping',
+    CloudPubSubDeadLetterSourceSubscriptionProject: ptk.projectId,
+    CloudPubSubDeadLetterSourceTopicPublishTime: attributes['ptk-origin-time'],
+  });
+  // An import skips this copy, unless Pub/Sub has dead-lettered the message again.
+  const again = { ...attributes, CloudPubSubDeadLetterSourceSubscription: 'of-policy' };
+  expect([attributes, again].map(recordIdOfCopy)).toEqual([expect.any(String), undefined]);
+});
+
+test.each([
+  ['alone', {}],
+  ['in a transaction', { transaction: true }],
+  ['in a batch', { batch: { size: 1 } }],
+])('a parked message of a stream has a deliveryAttempt %s', async (_, options) => {
+  const counts: unknown[] = [];
+  const handle: Handle = (input) => {
+    if (counts.push([input].flat()[0]?.deliveryAttempt) < 2) throw new Error('down');
+  };
+  const { receivers } = await service(handle, { cpu: 'always' }, options);
+  await push(receivers[0], { ...numbered(1), deliveryAttempt: 1 });
+  await expect.poll(() => counts).toHaveLength(2);
+  expect(counts).toEqual([1, 2]);
+});
 
 test('a lower dedup.maxAttempts still limits a stored retry', async () => {
   const fail = vi.fn(() => Promise.reject(new Error('down')));

@@ -201,3 +201,43 @@ test('the registration sums the counts of all workers, and shows both kinds of p
     activity: { lastHandledAtMs: expect.any(Number), buckets: [{ handled: 4, failed: 2 }] },
   });
 });
+
+test('a push that was stored during a pause has a deliveryAttempt', async () => {
+  const ptk = await connectedAnew();
+  const counts: unknown[] = [];
+  let listener: Parameters<typeof served>[0] = () => {};
+  const pushEndpoint = await served((...call) => listener(...call));
+  await createWithPolicy(ptk, { pushConfig: { pushEndpoint } });
+  ({ listener } = await ptk.receive('crm', (message) => void counts.push(message.deliveryAttempt), {
+    token: 'platform',
+  }));
+  await ptk.subscriptions.pause('crm');
+  await ptk.publish('orders', keyed('a'));
+  await expect.poll(() => waitingKeys('crm')).toEqual([]);
+  await ptk.subscriptions.resume('crm');
+  await pass(ptk, 2 * minute);
+  expect(counts).toEqual([1]);
+});
+
+test.each<[string, (ptk: Toolkit) => Promise<unknown>]>([
+  ['time.advance', () => emulator().time.advance(1_000)],
+  ['settled', (ptk) => ptk.settled()],
+])('%s runs no stored work of a receiver that starts during a pause', async (_, wait) => {
+  const first = await connectedAnew();
+  const retry = { minMs: minute };
+  await first.subscribe('crm', () => Promise.reject(new Error('down')), { retry });
+  await first.publish('crm', [{ text: 'plain' }, { text: 'parked', stream: 's' }]);
+  await first.settled();
+  await first.subscriptions.pause('crm');
+  await first.close();
+  await emulator().time.advance(10 * minute);
+
+  const { got, handle } = recorder();
+  const next = await connected({ cpu: 'requests' });
+  await next.receive('crm', handle, { retry, token: 'platform' });
+  await wait(next);
+  expect(got).toEqual([]);
+  await next.subscriptions.resume('crm');
+  await wait(next);
+  expect(got.toSorted()).toEqual(['parked', 'plain']);
+});

@@ -5,6 +5,21 @@ import { type Answer, sinkFunctions } from '../support/sink-functions.ts';
 const { deployed, waitingKeys } = sinkFunctions();
 
 describe.each(['dedup', 'fifo'] as const)('the %s function', (name) => {
+  test('gives its sink the deliveryAttempt of a stored retry', async () => {
+    const plan = { maxDeliveryAttempts: 100 };
+    const answer: Answer = (_, earlier) => (earlier < 2 ? 503 : 200);
+    const { ptk, deliveryAttempts, logged } = await deployed(
+      name,
+      answer,
+      { LOG_LEVEL: 'debug' },
+      plan,
+    );
+    await ptk.publish('orders', { key: 'a', stream: 's', text: '' });
+    await expect.poll(() => deliveryAttempts).toHaveLength(3);
+    expect(deliveryAttempts).toEqual([1, 2, 3]);
+    expect([...logged('not acked'), ...logged('permission not checked')]).toEqual([]);
+  });
+
   test('stores a failed or timed-out message and a dead letter, and runs them again', async () => {
     const answer: Answer = (key, earlier) => {
       if (earlier > 0) return 200;

@@ -6,7 +6,10 @@ import { onPostgres } from './database-under-test.ts';
 import { post, startFunction } from './deployables.ts';
 import { served } from './pushes.ts';
 
-type Pushed = { readonly message: { readonly attributes: Readonly<Record<string, string>> } };
+type Pushed = {
+  readonly deliveryAttempt?: number;
+  readonly message: { readonly attributes: Readonly<Record<string, string>> };
+};
 /** The sink's status for a key, given how often it has been called with that key before. */
 export type Answer = (key: string, earlier: number) => number | Promise<number>;
 type SubscriptionPlan = {
@@ -32,11 +35,15 @@ export function sinkFunctions() {
   ) {
     const { beforeSubscription, ackDeadlineSeconds = 60, isOrdered = false, filter = '' } = plan;
     const calls: Readonly<Record<string, string>>[] = [];
+    const deliveryAttempts: unknown[] = [];
     const keys = () => calls.map((attributes) => attributes['ptk-key']);
     const sink = await served(async (request, response) => {
-      const { message }: Pushed = JSON.parse(Buffer.concat(await request.toArray()).toString());
+      const { message, deliveryAttempt }: Pushed = JSON.parse(
+        Buffer.concat(await request.toArray()).toString(),
+      );
       const key = message.attributes['ptk-key'] ?? '';
       const earlier = keys().filter((one) => one === key).length;
+      deliveryAttempts.push(deliveryAttempt);
       calls.push(message.attributes);
       response.writeHead(await answer(key, earlier)).end();
     });
@@ -81,7 +88,7 @@ export function sinkFunctions() {
     const logged = (text: string) =>
       running.log.filter(({ message }) => String(message).startsWith(text));
     const sweep = async () => (await fetch(`${running.url}/sweep`, { method: 'POST' })).json();
-    return { ptk, running, calls, keys, logged, sweep, startInstance };
+    return { ptk, running, calls, deliveryAttempts, keys, logged, sweep, startInstance };
   }
 
   return { ...shared, deployed };

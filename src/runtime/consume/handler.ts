@@ -70,11 +70,14 @@ export type InputRules = {
 /**
  * Turns a message into the argument of a `subscribe` handler, unless it is early or fails the
  * schema.
+ * @param followsPolicy a dead-letter policy applies, so a stored message, which Pub/Sub no longer
+ * counts, gets its attempt as `deliveryAttempt`
  */
 export const inputBy =
   (
     { system, config }: Pick<RuntimeContext, 'system' | 'config'>,
     { schema, deliverEarly }: InputRules,
+    followsPolicy: boolean,
     onRun?: (message: Message) => void,
   ): NonNullable<ExecutorOptions['prepare']> =>
   ({ message, key, context }) => {
@@ -84,6 +87,8 @@ export const inputBy =
     // A sink may forward a retried dead letter, and the next consumer has passed its sequence number.
     const isUnnumbered = config.preset.isFunction && context.original !== undefined;
     const { attributes } = isUnnumbered ? withoutSequence(message) : message;
-    const input = toDelivered(copyOf(isUnnumbered ? { ...message, attributes } : message), key);
+    const deliveryAttempt =
+      message.deliveryAttempt ?? (followsPolicy && !context.original ? context.attempt : undefined);
+    const input = toDelivered(copyOf({ ...message, attributes, deliveryAttempt }), key);
     return schema ? withValue(schema, input) : input;
   };

@@ -171,6 +171,7 @@ export async function openSubscriptionConsumer<Transaction>(
     );
   const isInStream = ({ attributes }: Message) =>
     consumer.fifo !== undefined && attribute.stream in attributes;
+  const policyLimit = consumer.retry ? undefined : known?.facts.maxDeliveryAttempts;
   // Protection: a function publishes its dead letters to the configured topic.
   const route = deadLettersOf(context, {
     consumer: consumer.name,
@@ -178,6 +179,7 @@ export async function openSubscriptionConsumer<Transaction>(
     mode: consumer.mode,
     keepsPolicyTopic: (message) =>
       storesInsteadOfNack && consumer.retry === undefined && !isInStream(message),
+    policyLimitOf: (message) => (isInStream(message) ? undefined : policyLimit),
   });
   if (route.topic !== undefined && !opensOnDemand) await resources.topic(route.topic);
   const dedup = { ...lifetimesFor(known), ...consumer.dedup };
@@ -270,7 +272,7 @@ export async function openSubscriptionConsumer<Transaction>(
     count: controls.activity.count,
     isBatched: batch !== undefined,
     ...(timeoutMs !== undefined && { limit: { ms: timeoutMs, graceMs: 0, option: 'timeoutMs' } }),
-    prepare: inputBy(context, config, shadow?.checkKeys),
+    prepare: inputBy(context, config, policyLimit !== undefined, shadow?.checkKeys),
     trace: context.tracing.processing(name, batch !== undefined),
     track: context.forwarding.handling,
   });

@@ -16,6 +16,7 @@ import { withStoreTimeouts } from '../../shared/core/time.ts';
 import { copyMarkOf } from '../../shared/dead-letters/copies.ts';
 import { deadLetterIdOf } from '../../shared/dead-letters/decide.ts';
 import type { DeadLetterParts, LetterStoreParts } from '../../shared/dead-letters/parts.ts';
+import { policyAttributesOf } from '../../shared/dead-letters/policy-attributes.ts';
 import { recordDeadLetter } from '../../shared/dead-letters/record.ts';
 import type { DedupRecord } from '../../shared/dedup/decide.ts';
 import { markingGivenUp } from '../../shared/dedup/given-up.ts';
@@ -63,6 +64,8 @@ type DeadLetterSource = {
    * attempt it then goes to the policy's topic, even if another topic is configured.
    */
   readonly keepsPolicyTopic?: (message: Message) => boolean;
+  /** The attempt limit of that policy, unless a stream or the option `retry` replaces it. */
+  readonly policyLimitOf?: (message: Message) => number | undefined;
   /** How the consumer deduplicates; absent for an operator's command. */
   readonly mode?: 'lease' | 'inbox' | 'off';
   /** Whether the program may run with an account that can only read the database. */
@@ -93,7 +96,14 @@ export type DeadLetterContext = Pick<
  */
 export function deadLettersOf(
   context: DeadLetterContext,
-  { consumer = '', policyTopic, keepsPolicyTopic, mode, mayBeReadOnly }: DeadLetterSource = {},
+  {
+    consumer = '',
+    policyTopic,
+    keepsPolicyTopic,
+    policyLimitOf,
+    mode,
+    mayBeReadOnly,
+  }: DeadLetterSource = {},
 ): DeadLetterRoute {
   const { config, publisher, log, meter } = context;
   const { clock } = context.system;
@@ -152,8 +162,9 @@ export function deadLettersOf(
         );
       try {
         await create();
+        const ofPolicy = policyAttributesOf(message, verdict, policyLimitOf?.(message));
         const copyTo = (name: string) =>
-          deadLetterCopies(publisher, name, isStored ? markOf : undefined).publish(
+          deadLetterCopies(publisher, name, isStored ? markOf : undefined, ofPolicy).publish(
             message,
             verdict,
           );

@@ -5,7 +5,7 @@ import { decideLookUpError, pauseAfterMs } from './decide-look-ups.ts';
 import type { Ports } from './ports.ts';
 
 /** Google's clients would repeat a look-up for a minute or more. */
-const answerMs = 10_000;
+export const answerMs = 10_000;
 
 type Outage = {
   readonly error: unknown;

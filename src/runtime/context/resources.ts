@@ -5,6 +5,7 @@ import { fullTopicName } from '../../shared/core/message.ts';
 import { shortName, topicName } from '../../shared/core/names.ts';
 import type { TaskEndpoint } from '../../shared/core/ports.ts';
 import type { SubscriptionMetadata } from '../../shared/core/pubsub-client.ts';
+import { withTimeout } from '../../shared/core/time.ts';
 import { schemaSettingsOf } from '../../shared/google/broker.ts';
 import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
 import {
@@ -17,7 +18,7 @@ import {
 } from '../../shared/google/safe-resources.ts';
 import { factsOf, type SubscriptionFacts } from '../../shared/transports/subscription.ts';
 import type { Config } from '../config/config.ts';
-import { createLookUps } from './look-ups.ts';
+import { answerMs, createLookUps } from './look-ups.ts';
 import type { Ports } from './ports.ts';
 
 /** The settings of a subscription that this account may read. */
@@ -219,6 +220,18 @@ export function createResources(
         : invalid(
             `this account may not read subscription ${name}; \`${gcloud.grant('pubsub.viewer')}\` grants the permission`,
           );
+    },
+
+    /** Whether this account is known to lack the permission to publish. It never rejects. */
+    async isPublishDenied(fullName: string): Promise<boolean> {
+      if (!broker.mayPublish) return false;
+      try {
+        const asking = broker.mayPublish(fullName);
+        return !(await withTimeout(system.clock, answerMs, 'the service', asking));
+      } catch (error) {
+        log.debug({ topic: fullName, reason: textOf(error) }, 'permission not checked');
+        return false;
+      }
     },
 
     /** Whether a subscription is known not to exist. @throws SERVICE_UNAVAILABLE */

@@ -11,6 +11,8 @@ export type PushRetryFacts = {
   readonly hasEndpoint: boolean;
   /** Whether the subscription's back-off and attempt limit are known, or replaced by `retry`. */
   readonly hasPolicy: boolean;
+  /** The topic of the dead-letter policy, if only Pub/Sub could publish a dead letter. */
+  readonly deniedTopic?: string | undefined;
 };
 
 /** @returns what the user must change for retries to be stored; `undefined` if they are stored */
@@ -32,5 +34,7 @@ export function missingForStoredRetries(facts: PushRetryFacts): string | undefin
     return isFunction
       ? 'use a push subscription that no Eventarc trigger manages, and restart the function if its endpoint was set later'
       : 'pass the endpoint option to receive, or release: { url, account } to connect';
+  if (facts.deniedTopic !== undefined)
+    return `grant ${isFunction ? 'the function' : 'this account'} roles/pubsub.publisher on ${facts.deniedTopic}, and restart the ${isFunction ? 'function' : 'service'}`;
   return undefined;
 }

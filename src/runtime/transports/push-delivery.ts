@@ -6,7 +6,7 @@ import {
 } from '../../shared/core/delivery.ts';
 import { isPermissionDenied } from '../../shared/core/denials.ts';
 import { errorCodeOf, textOf } from '../../shared/core/errors.ts';
-import type { Message } from '../../shared/core/message.ts';
+import { fullTopicName, type Message } from '../../shared/core/message.ts';
 import { isFailure } from '../../shared/core/retry-policy.ts';
 import { captureScope } from '../../shared/execution/executor.ts';
 import { answerPush } from '../../shared/transports/push.ts';
@@ -33,6 +33,18 @@ type PushDeliveryParts<Transaction> = SubscriptionConsumerParts<Transaction> &
     readonly onAvoidableNack: (fix: string) => void;
   };
 
+/** The policy's topic, if this account may publish neither to it nor to the configured topic. */
+async function deniedTopicOf(
+  { config, resources }: Pick<RuntimeContext, 'config' | 'resources'>,
+  policyTopic: string | undefined,
+): Promise<string | undefined> {
+  if (policyTopic === undefined) return undefined;
+  const fallback = fullTopicName(config.deadLetterTopic ?? policyTopic, config.projectId);
+  for (const topic of new Set([policyTopic, fallback]))
+    if (!(await resources.isPublishDenied(topic))) return undefined;
+  return policyTopic;
+}
+
 /**
  * The layers of a receiver, based on its subscription's known settings.
  * @throws INVALID_SETTINGS, NOT_FOUND
@@ -54,7 +66,7 @@ export async function openPushDelivery<Transaction>(
   };
   const { hasQueue } = context.config.wakeUps;
   const { isFunction, hasTicks } = context.config.preset;
-  const fix = missingForStoredRetries({
+  const facts = {
     isFunction,
     hasDatabase:
       consumer.mode === 'off'
@@ -64,7 +76,12 @@ export async function openPushDelivery<Transaction>(
     hasQueue,
     hasEndpoint: parts.hasEndpoint(known),
     hasPolicy: known !== undefined || consumer.retry !== undefined,
-  });
+  };
+  const policyTopic = consumer.retry ? undefined : known?.deadLetterTopic;
+  // The permission costs a request, so it is checked only if nothing else is missing.
+  const fix =
+    missingForStoredRetries(facts) ??
+    missingForStoredRetries({ ...facts, deniedTopic: await deniedTopicOf(context, policyTopic) });
   const storesInsteadOfNack = fix === undefined && !retriesAtOnce(context, known);
   const consuming = await openSubscriptionConsumer(
     context,

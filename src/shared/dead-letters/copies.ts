@@ -7,10 +7,11 @@ import {
   hash,
   type Message,
 } from '../core/message.ts';
-import { asDelivered, deadLetterPolicyAttributes, parseDeadLetter } from '../redrive/parse.ts';
+import { asDelivered, parseDeadLetter } from '../redrive/parse.ts';
 import { restoreMessage } from '../redrive/restore.ts';
 import type { DeadLetterMessage } from '../redrive/subscription.ts';
 import type { Loaded } from './messages.ts';
+import { isForwardedByPubSub } from './policy-attributes.ts';
 import type { DeadLetterRecord } from './store.ts';
 
 /** Maps between stored dead letters and their copies on a dead-letter topic. */
@@ -27,9 +28,7 @@ export function recordIdOfCopy(attributes: Message['attributes']): string | unde
   const [mark = '', source = ''] = [attributes[deadRecord], attributes[attribute.deadSource]];
   const [id] = /^[\da-f]{32}/.exec(mark) ?? [];
   // If Pub/Sub's dead-letter policy forwarded the message, it failed again after it was marked.
-  return id !== undefined &&
-    mark === copyMarkOf(id, source) &&
-    attributes[deadLetterPolicyAttributes.attempts] === undefined
+  return id !== undefined && mark === copyMarkOf(id, source) && !isForwardedByPubSub(attributes)
     ? id
     : undefined;
 }

@@ -64,6 +64,20 @@ export const restSubscription = (rest: Rest, name: string): ReadSubscription => 
   },
 });
 
+/** Whether the caller has a permission on a topic or subscription. */
+export async function restHasPermission(
+  rest: Rest,
+  resource: string,
+  permission: string,
+): Promise<boolean> {
+  const { permissions = [] } = await rest<{ permissions?: string[] }>({
+    path: `${resource}:testIamPermissions`,
+    body: { permissions: [permission] },
+    retryOn: ['UNAVAILABLE'],
+  });
+  return permissions.includes(permission);
+}
+
 /** JSON spells a duration as `1.5s`. */
 const withDurations = (fields: object): object =>
   Object.fromEntries(

@@ -11,6 +11,7 @@ import {
   traceIdOf,
 } from '../core/message.ts';
 import { maxMessageBytes, messageLimits, sizeOf } from '../core/message-limits.ts';
+import { guardedLog } from '../core/observers.ts';
 import type { DeadLetters, Log, Publisher } from '../core/ports.ts';
 
 /**
@@ -24,11 +25,15 @@ export function deadLetterTopic(publisher: Publisher, topic: string): DeadLetter
   return deadLetterCopies(publisher, topic);
 }
 
-/** @param markOf the value of `ptk-dead-record`, for a message that is also stored */
+/**
+ * @param markOf the value of `ptk-dead-record`, for a message that is also stored
+ * @param policyAttributes added only if there is room for all of them
+ */
 export function deadLetterCopies(
   publisher: Publisher,
   topic: string,
   markOf?: (message: Message) => string | undefined,
+  policyAttributes?: Message['attributes'],
 ): DeadLetters {
   const publish = async (
     message: Message,
@@ -55,7 +60,10 @@ export function deadLetterCopies(
       .flatMap(([name, value]) => (value === undefined ? [] : [[name, value]]))
       .slice(0, Math.max(messageLimits.attributes - count, 0));
     const { [deadRecord]: _, ...own } = letter.attributes;
-    const attributes = withinSize(message, fitting({ ...own, ...Object.fromEntries(optional) }));
+    const marked = { ...own, ...Object.fromEntries(optional) };
+    const all = { ...marked, ...policyAttributes };
+    const hasRoom = cut === '' && Object.keys(all).length <= messageLimits.attributes;
+    const attributes = withinSize(message, fitting(hasRoom ? all : marked));
     await publisher.publish(topic, [{ ...letter, attributes }]);
   };
   return {
@@ -165,6 +173,7 @@ function withinSize(message: Message, attributes: Record<string, string>): Recor
  */
 export function rejectedDeadLetters(log: Log): DeadLetters {
   checkParts('rejectedDeadLetters', { log }, { log: 'log' });
+  log = guardedLog(log);
   return {
     async publish({ messageId, subscription, attributes }, { reason, detail }) {
       const about = { messageId, traceId: traceIdOf({ attributes }), subscription };

@@ -21,6 +21,7 @@ test.each([
   [{ hasQueue: false }, 'pass queues', 'TASK_QUEUES and SUBSCRIPTION'],
   [{ hasPolicy: false }, 'or pass the retry option', 'pubsub.viewer on SUBSCRIPTION'],
   [{ hasEndpoint: false }, 'the endpoint option', 'a push subscription'],
+  [{ deniedTopic: 'dead' }, 'account roles/pubsub.publisher on dead', 'restart the function'],
 ])('%j has a fix for receive, and one for a function', (facts, ofReceive, ofFunction) => {
   expect(missingForStoredRetries({ ...complete, ...facts })).toContain(ofReceive);
   expect(missingForStoredRetries({ ...complete, ...facts, isFunction: true })).toContain(
