@@ -200,6 +200,18 @@ export function deadLettersOf(
   };
 }
 
+/** The policy's topic, if this account may publish neither to it nor to the configured topic. */
+export async function deniedTopicOf(
+  { config, resources }: Pick<RuntimeContext, 'config' | 'resources'>,
+  policyTopic: string | undefined,
+): Promise<string | undefined> {
+  if (policyTopic === undefined) return undefined;
+  const fallback = fullTopicName(config.deadLetterTopic ?? policyTopic, config.projectId);
+  for (const topic of new Set([policyTopic, fallback]))
+    if (!(await resources.isPublishDenied(topic))) return undefined;
+  return policyTopic;
+}
+
 /** Marks the dedup record of each dead letter. */
 function markingRecords(
   context: DeadLetterContext,

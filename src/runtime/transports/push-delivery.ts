@@ -6,7 +6,7 @@ import {
 } from '../../shared/core/delivery.ts';
 import { isPermissionDenied } from '../../shared/core/denials.ts';
 import { errorCodeOf, textOf } from '../../shared/core/errors.ts';
-import { fullTopicName, type Message } from '../../shared/core/message.ts';
+import type { Message } from '../../shared/core/message.ts';
 import { isFailure } from '../../shared/core/retry-policy.ts';
 import { captureScope } from '../../shared/execution/executor.ts';
 import { answerPush } from '../../shared/transports/push.ts';
@@ -21,6 +21,7 @@ import {
 } from '../consume/subscription.ts';
 import { retriesAtOnce } from '../consume/subscription-streams.ts';
 import type { RuntimeContext } from '../context/context.ts';
+import { deniedTopicOf } from '../context/dead-letters.ts';
 import type { KnownSubscription } from '../context/resources.ts';
 import { missingForStoredRetries } from './decide-push-retries.ts';
 
@@ -32,18 +33,6 @@ type PushDeliveryParts<Transaction> = SubscriptionConsumerParts<Transaction> &
     /** Called with the fix for each nack that a stored retry would have avoided. */
     readonly onAvoidableNack: (fix: string) => void;
   };
-
-/** The policy's topic, if this account may publish neither to it nor to the configured topic. */
-async function deniedTopicOf(
-  { config, resources }: Pick<RuntimeContext, 'config' | 'resources'>,
-  policyTopic: string | undefined,
-): Promise<string | undefined> {
-  if (policyTopic === undefined) return undefined;
-  const fallback = fullTopicName(config.deadLetterTopic ?? policyTopic, config.projectId);
-  for (const topic of new Set([policyTopic, fallback]))
-    if (!(await resources.isPublishDenied(topic))) return undefined;
-  return policyTopic;
-}
 
 /**
  * The layers of a receiver, based on its subscription's known settings.
