@@ -3,6 +3,7 @@ import {
   createDedup,
   createFifo,
   createIdempotent,
+  type DedupRecord,
   deadLetter,
   rejectedDeadLetters,
 } from '../../../src/entry/index.ts';
@@ -19,7 +20,11 @@ import { failingObservers, failures } from '../../support/failing-observers.ts';
 import { manualSystem } from '../../support/manual-system.ts';
 
 const system = manualSystem();
-const newParts = () => ({ consumer: 'billing', system, store: memoryRecordStore(system.clock) });
+const newParts = () => ({
+  consumer: 'billing',
+  system,
+  store: memoryRecordStore<DedupRecord>(system.clock),
+});
 
 beforeEach(() => void vi.spyOn(console, 'error').mockImplementation(() => {}));
 afterEach(() => void vi.restoreAllMocks());
