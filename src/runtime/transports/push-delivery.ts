@@ -21,6 +21,7 @@ import {
 } from '../consume/subscription.ts';
 import { retriesAtOnce } from '../consume/subscription-streams.ts';
 import type { RuntimeContext } from '../context/context.ts';
+import { deniedTopicOf } from '../context/dead-letters.ts';
 import type { KnownSubscription } from '../context/resources.ts';
 import { missingForStoredRetries } from './decide-push-retries.ts';
 
@@ -54,7 +55,7 @@ export async function openPushDelivery<Transaction>(
   };
   const { hasQueue } = context.config.wakeUps;
   const { isFunction, hasTicks } = context.config.preset;
-  const fix = missingForStoredRetries({
+  const facts = {
     isFunction,
     hasDatabase:
       consumer.mode === 'off'
@@ -64,7 +65,12 @@ export async function openPushDelivery<Transaction>(
     hasQueue,
     hasEndpoint: parts.hasEndpoint(known),
     hasPolicy: known !== undefined || consumer.retry !== undefined,
-  });
+  };
+  const policyTopic = consumer.retry ? undefined : known?.deadLetterTopic;
+  // The permission costs a request, so it is checked only if nothing else is missing.
+  const fix =
+    missingForStoredRetries(facts) ??
+    missingForStoredRetries({ ...facts, deniedTopic: await deniedTopicOf(context, policyTopic) });
   const storesInsteadOfNack = fix === undefined && !retriesAtOnce(context, known);
   const consuming = await openSubscriptionConsumer(
     context,
