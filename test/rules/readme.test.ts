@@ -46,12 +46,12 @@ describe('docs/reference/options.md', () => {
   const sectionOf = (call: string) => sections.find((text) => text.startsWith(`${call}\n`)) ?? '';
 
   /** An unknown name in `release` is only a warning. */
-  const throwingLog = {
-    debug() {},
-    info() {},
-    warn: (_: object, text: string) => expect.fail(text),
-    error() {},
-  };
+  function checkConnectStrictly(options: object): void {
+    const warnings: string[] = [];
+    const warn = (_: object, text: string) => void warnings.push(text);
+    checkedConnect({ log: { debug() {}, info() {}, warn, error() {} }, ...options });
+    if (warnings.length > 0) throw new Error(warnings[0]);
+  }
 
   /**
    * The options that a call lists when it rejects an unknown name. The page is generated from the
@@ -69,7 +69,7 @@ describe('docs/reference/options.md', () => {
   }
 
   test.each<[call: string, sample: string, validate: (options: object) => unknown]>([
-    ['connect', 'release.url', (options) => checkedConnect({ log: throwingLog, ...options })],
+    ['connect', 'release.url', checkConnectStrictly],
     ['subscribe', 'fifo.onPoison', (options) => checkedSubscribe('any', options)],
     ['receive', 'token.audience', (options) => checkedSubscribe('any', options, 'receive')],
     ['publish', 'delayMs', draftOf],
