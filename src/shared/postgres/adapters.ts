@@ -1,6 +1,7 @@
 import { invalid } from '../core/errors.ts';
 import { checkValue, is } from '../core/option-checks.ts';
 import { sqlStateOf } from './decide.ts';
+import { snakeCaseOf } from './rows.ts';
 
 /** An ORM transaction, adapted for the `transaction` option of `publish`. */
 export type AdaptedTransaction = {
@@ -328,9 +329,7 @@ type RawRows = readonly (readonly (Buffer | null)[])[] & {
  * and the toolkit's columns are text with names in snake case.
  */
 function untransformed(rows: RawRows): Record<string, unknown>[] {
-  const names = (rows.columns ?? []).map(({ name }) =>
-    name.replace(/-|(?<=[a-z\d])(?=[A-Z])/g, '_').toLowerCase(),
-  );
+  const names = (rows.columns ?? []).map(({ name }) => snakeCaseOf(name));
   return Array.from(rows, (row) =>
     Object.fromEntries(names.map((name, index) => [name, row[index]?.toString() ?? null])),
   );

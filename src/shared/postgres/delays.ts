@@ -14,7 +14,7 @@ import { postgresPayloadsWithin } from './payloads.ts';
 import { checkedRecord, postgresRecordStore } from './records.ts';
 import { transactionIdColumn } from './scope.ts';
 import type { Server } from './server.ts';
-import { always, instant, sql } from './sql.ts';
+import { always, instant, sql, withQueries } from './sql.ts';
 import { hasId, newVersion, storedOfRow, type Write } from './table.ts';
 import type { StoredMark, Tables } from './tables.ts';
 import { gathering, transactionScopeOf } from './transaction-scope.ts';
@@ -56,10 +56,12 @@ export function postgresDelayTransactions(
     const version = newVersion();
     const entries = [...new Map(changes.map(({ entry }) => [entry.id, entry])).values()];
     const newMarks = changes.map(({ mark }) => mark);
-    await inside.write(
-      (isOpen) => sql`WITH entries AS (${delays.insert(entries, version, 'replace', isOpen)}),
-        marks AS (${marks.insert(newMarks, version, 'fail', isOpen)})
-        SELECT ${transactionIdColumn} WHERE ${isOpen}`,
+    await inside.write((isOpen) =>
+      withQueries(
+        sql`entries AS (${delays.insert(entries, version, 'replace', isOpen)}),
+        marks AS (${marks.insert(newMarks, version, 'fail', isOpen)})`,
+        sql`SELECT ${transactionIdColumn} WHERE ${isOpen}`,
+      ),
     );
     server.announceAfterCommit(inside, marks.tableName);
   });

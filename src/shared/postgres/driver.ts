@@ -1,7 +1,7 @@
 import { createSemaphore, type Semaphore } from '../execution/semaphore.ts';
 import type { Isolation } from '../store/store.ts';
 
-/** Every column is selected as text, so a client's type parsers change nothing. */
+/** Every column is selected as text, and named in snake case. `rows.ts` keeps both intact. */
 export type Row = Readonly<Record<string, string | null>>;
 
 /** Each placeholder appears once, in the order of the values. */

@@ -3,7 +3,7 @@ import { isReadable, refuseUnreadable } from '../core/records.ts';
 import { isPayload } from '../delay/payloads.ts';
 import { type TransactionScope, transactionIdColumn } from './scope.ts';
 import { defaultLockTimeout, type Server } from './server.ts';
-import { type Sql, sql } from './sql.ts';
+import { type Sql, sql, withQueries } from './sql.ts';
 import { hasId, newVersion } from './table.ts';
 import type { Tables } from './tables.ts';
 
@@ -54,9 +54,11 @@ export const postgresPayloadsWithin = (
 ): PayloadStore => ({
   ...postgresPayloadStore(server, tables),
   async put(...payload) {
-    await inside.write(
-      (isOpen) =>
-        sql`WITH put AS (${putting(tables.payloads, ...payload)(isOpen)}) SELECT ${transactionIdColumn} FROM put`,
+    await inside.write((isOpen) =>
+      withQueries(
+        sql`put AS (${putting(tables.payloads, ...payload)(isOpen)})`,
+        sql`SELECT ${transactionIdColumn} FROM put`,
+      ),
     );
   },
 });

@@ -14,6 +14,7 @@ import type { PostgresSettings } from './options.ts';
 import { watchScript } from './pglite-journal.ts';
 import type { PGliteConnection } from './pglite-protocol.ts';
 import { type OwnSession, sessionsOf } from './pglite-sessions.ts';
+import { textType } from './rows.ts';
 import { postgresStore } from './store.ts';
 
 /** The part of a PGlite transaction that the toolkit uses. */
@@ -27,6 +28,9 @@ export type PGliteInstance<Transaction> = PGliteConnection & {
 };
 
 type Statements<Client> = Pick<Session<Client>, 'client' | 'query' | 'script'>;
+
+/** Overrides a parser that the user has given to the instance. */
+const unparsed = { parsers: { [textType]: String } };
 
 async function runEach({ query, script }: Statements<unknown>, commands: readonly Command[]) {
   const rows: (readonly Row[])[] = [];
@@ -63,7 +67,7 @@ export function pgliteDriver<Client extends PGliteTransaction>(
         query: ({ text, values }) =>
           sessions
             .restore()
-            .then(async () => (await client.query(text, values)).rows as readonly Row[]),
+            .then(async () => (await Object(client).query(text, values, unparsed)).rows),
       });
       // Fails with 25P02 if a statement has aborted the transaction.
       await client.exec('SELECT 1');

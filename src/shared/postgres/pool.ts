@@ -132,7 +132,7 @@ export function poolDriver(
         comments.set(client, rowCount ? '' : `/* pubsub-toolkit ${randomId()} */ `);
       }
       const comment = comments.get(client);
-      const { rows } = await execute(
+      const rows = await execute(
         client,
         comment ? { text: comment + statement.text, values: statement.values } : statement,
       );
@@ -224,7 +224,7 @@ export function poolDriver(
       const session: Session<PoolClient> = {
         client,
         script: async (text) => void (await send(() => client.query(text))),
-        query: async (statement) => (await send(() => execute(client, statement))).rows,
+        query: (statement) => send(() => execute(client, statement)),
         opened: rows.slice(begin.length),
         closing: [],
       };

@@ -1,8 +1,9 @@
-import type { PoolClient, QueryResult } from 'pg';
+import type { PoolClient } from 'pg';
 import { hash } from '../core/message.ts';
 import type { Clock, Log, System } from '../core/ports.ts';
 import { isPreparedStatementLost, postgresStoreError, sqlStateOf } from './decide.ts';
 import type { Command, Row, Statement } from './driver.ts';
+import { queryRows } from './rows.ts';
 import { scriptOf } from './scripts.ts';
 
 /**
@@ -67,11 +68,14 @@ export function createPreparedStatements(
     async execute(
       client: PoolClient,
       { text, values, isPrepared }: Statement,
-    ): Promise<QueryResult> {
+    ): Promise<readonly Row[]> {
       const prepares = isPrepared && isEnabled && (direct.get(client) ?? (await inspect(client)));
-      if (!prepares) return client.query(text, values);
+      if (!prepares) return (await queryRows(client, { text, values })).at(-1) ?? [];
       if (arePlansOld(client)) await client.query('DISCARD PLANS');
-      return client.query({ name: nameOf(text), text, values }).catch(disableIfLost);
+      const [rows = []] = await queryRows(client, { name: nameOf(text), text, values }).catch(
+        disableIfLost,
+      );
+      return rows;
     },
     /**
      * Sends commands in one round trip.
@@ -84,11 +88,9 @@ export function createPreparedStatements(
       // Last, because an isolation level must come before any other statement.
       const last = prepares && arePlansOld(client) ? ['DISCARD PLANS'] : [];
       const script = scriptOf([...commands, ...last], prepares ? { client, randomId } : undefined);
-      const results: QueryResult<Row>[] = [
-        await client.query(script.text).catch(disableIfLost),
-      ].flat();
+      const results = await queryRows(client, { text: script.text }).catch(disableIfLost);
       script.confirm();
-      return script.indexes.slice(0, commands.length).map((index) => results[index]?.rows ?? []);
+      return script.indexes.slice(0, commands.length).map((index) => results[index] ?? []);
     },
   };
 }

@@ -4,6 +4,8 @@ import type { Row, Statement } from './driver.ts';
 export type Sql = {
   readonly parts: readonly (string | { readonly value: string | null } | Sql)[];
   readonly isPrepared?: true;
+  /** Set by `withQueries`. */
+  readonly clauses?: { readonly queries: Sql; readonly main: Sql };
 };
 
 /** SQL text that the toolkit has written. Never pass it a user's string. */
@@ -54,7 +56,16 @@ export const millis = (timestamp: Sql | string): Sql =>
  * Marks a whole statement that a driver may prepare. Only for statements that find their rows by
  * primary key, whose plan suits all parameters.
  */
-export const prepared = ({ parts }: Sql): Sql => ({ parts, isPrepared: true });
+export const prepared = (statement: Sql): Sql => ({ ...statement, isPrepared: true });
+
+/**
+ * `WITH queries main`, for a statement in the user's transaction. A query that writes must stay at
+ * the top level when `withEncodedRows` wraps the statement.
+ */
+export const withQueries = (queries: Sql, main: Sql): Sql => ({
+  ...sql`WITH ${queries} ${main}`,
+  clauses: { queries, main },
+});
 
 export function statementOf(statement: Sql): Statement {
   const values: Statement['values'] = [];

@@ -9,7 +9,7 @@ import { storedName } from './decide.ts';
 import type { Queryable, Row } from './driver.ts';
 import { transactionIdColumn } from './scope.ts';
 import type { Server } from './server.ts';
-import { always, instant, list, millis, prepared, raw, type Sql, sql } from './sql.ts';
+import { always, instant, list, millis, prepared, raw, type Sql, sql, withQueries } from './sql.ts';
 import { hasId, newVersion, type Write } from './table.ts';
 import type { Tables } from './tables.ts';
 import { gathering, transactionScopeOf } from './transaction-scope.ts';
@@ -99,9 +99,11 @@ export function postgresStreamsWithin(server: Server, tables: Tables): StreamsWi
         counters.length > 0
           ? sql`counted AS (${streams.insert(counters, version, 'replace', mayWrite)}), `
           : raw('');
-      return sql`WITH checked AS (SELECT ${counters.length > 0 ? areUnchanged(counters) : always} AS is_current),
-        ${counting}written AS (${outbox.insert(entries, version, 'replace', mayWrite)})
-        SELECT is_current::text, ${transactionIdColumn} FROM checked WHERE ${isOpen}`;
+      return withQueries(
+        sql`checked AS (SELECT ${counters.length > 0 ? areUnchanged(counters) : always} AS is_current),
+        ${counting}written AS (${outbox.insert(entries, version, 'replace', mayWrite)})`,
+        sql`SELECT is_current::text, ${transactionIdColumn} FROM checked WHERE ${isOpen}`,
+      );
     });
     if (row?.is_current !== 'true')
       throw new ToolkitError(
@@ -147,11 +149,15 @@ export function postgresStreamsWithin(server: Server, tables: Tables): StreamsWi
           );
     const isCounted = raw('EXISTS (SELECT FROM counted)');
     const writes = entries.map((entry) => newEntry(entryIdOf(entry), entry));
-    return prepared(sql`WITH locked AS (SELECT * FROM ${streams.name} t WHERE ${hasId([id])} AND ${isOpen} FOR UPDATE),
-      counted AS (${counting}), written AS (${outbox.insert(writes, version, 'replace', isCounted)})
-      SELECT CASE WHEN ${isCounted} THEN 'written' WHEN t.version = (SELECT version FROM ${streams.name} t WHERE ${hasId([id])}) THEN 'read' ELSE 'outdated' END AS result,
+    return prepared(
+      withQueries(
+        sql`locked AS (SELECT * FROM ${streams.name} t WHERE ${hasId([id])} AND ${isOpen} FOR UPDATE),
+      counted AS (${counting}), written AS (${outbox.insert(writes, version, 'replace', isCounted)})`,
+        sql`SELECT CASE WHEN ${isCounted} THEN 'written' WHEN t.version = (SELECT version FROM ${streams.name} t WHERE ${hasId([id])}) THEN 'read' ELSE 'outdated' END AS result,
         ${transactionIdColumn}, ${streams.fields()} FROM (SELECT) one LEFT JOIN locked t ON true WHERE ${isOpen}
-      UNION ALL SELECT 'entry', ${transactionIdColumn}, ${outbox.fields()} FROM ${outbox.name} t WHERE ${hasId(ids)} AND ${isOpen}`);
+      UNION ALL SELECT 'entry', ${transactionIdColumn}, ${outbox.fields()} FROM ${outbox.name} t WHERE ${hasId(ids)} AND ${isOpen}`,
+      ),
+    );
   };
 
   return {

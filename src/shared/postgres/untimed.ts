@@ -1,5 +1,6 @@
 import type { Pool } from 'pg';
-import type { Row, RunScript } from './driver.ts';
+import type { RunScript } from './driver.ts';
+import { queryRows } from './rows.ts';
 
 /** `pg` takes 0 to mean the timeout of the pool, so this is the longest delay of a timer. */
 const longestTimeoutMs = 2 ** 31 - 1;
@@ -33,7 +34,7 @@ export async function onUntimedConnection<T>(
       await set(['client_connection_check_interval'], '1000').catch(() => {});
       return await work(async (text) => {
         const query = { text, query_timeout: longestTimeoutMs };
-        return [await client.query<Row>(query)].flat().at(-1)?.rows ?? [];
+        return (await queryRows(client, query)).at(-1) ?? [];
       });
     } finally {
       client.release(true);

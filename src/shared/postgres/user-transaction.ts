@@ -3,6 +3,7 @@ import { afterMicrotasks } from '../core/time.ts';
 import { createTransactionCalls } from '../outbox/transaction-calls.ts';
 import { adapterAdviceFor, allAdapters } from './adapter-names.ts';
 import type { Queryable, Row } from './driver.ts';
+import { decodeRow, withEncodedRows } from './rows.ts';
 import { oneAtATime, type TransactionScope, transactionIdColumn } from './scope.ts';
 import { always, type RunStatement, type Sql, sql, statementOf } from './sql.ts';
 
@@ -58,9 +59,9 @@ type Call = {
 export function withinUsers(client: Queryable): TransactionScope {
   const calls = createTransactionCalls();
   const send: RunStatement = async (given) => {
-    const { text, values } = statementOf(given);
+    const { text, values } = statementOf(withEncodedRows(given));
     const { rows } = Object(await client.query(text, values));
-    if (rows) return rows;
+    if (rows) return Array.from(rows, decodeRow);
     // Only the result tells TypeORM's `query` from that of a user's wrapper with the same members.
     throw invalid(
       adapterAdviceFor(client) ??
