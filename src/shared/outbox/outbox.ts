@@ -121,17 +121,36 @@ export function createOutbox<Transaction>(parts: OutboxParts<Transaction>): Outb
     },
     within(transaction, sender) {
       const calls = () => callsIn(parts.streams, transaction);
-      const collection = collectedIn(transaction, parts, sender);
+      let collection = collectedIn(transaction, parts, sender);
+      let sent: { readonly unnumbered: Unnumbered; isRolledBack(): boolean }[] = [];
+      /** The messages are buffered, so the rollback of a savepoint does not remove them by itself. */
+      const dropRolledBack = async () => {
+        const kept = sent.filter(({ isRolledBack }) => !isRolledBack());
+        if (kept.length === sent.length) return;
+        const rebuilt = collectedIn(transaction, parts, sender);
+        await rebuilt.add(kept.map(({ unnumbered }) => unnumbered));
+        [collection, sent] = [rebuilt, kept];
+      };
       return {
         async send(draft) {
           const name: string | undefined = Reflect.get(draft, derivedBy);
           const prepared = prepareUnsequenced(draft, parts);
           const unnumbered = name === undefined ? prepared : withSender(prepared, name);
-          await calls().run(() => collection.add([unnumbered]));
+          const isRolledBack = calls().watchRollback?.();
+          await calls().run(
+            isRolledBack
+              ? async () => {
+                  await dropRolledBack();
+                  sent.push({ unnumbered, isRolledBack });
+                  await collection.add([unnumbered]);
+                }
+              : () => collection.add([unnumbered]),
+          );
           return { key: collection.stored(unnumbered).key };
         },
         async write() {
           await calls().finish();
+          if (sent.length > 0) await calls().run(dropRolledBack);
           await calls().run(collection.write);
         },
       };

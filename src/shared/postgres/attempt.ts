@@ -1,5 +1,4 @@
 import { errorCodeOf, textOf } from '../core/errors.ts';
-import { createTransactionCalls } from '../outbox/transaction-calls.ts';
 import {
   isContention,
   isOutageInTransaction,
@@ -9,6 +8,7 @@ import {
 } from './decide.ts';
 import type { Beginning, Owner, Queryable, Session } from './driver.ts';
 import { endedError, lendClient } from './lent-client.ts';
+import { createLentOrder } from './lent-order.ts';
 import { oneAtATime, type TransactionScope } from './scope.ts';
 import type { Server } from './server.ts';
 import { always, statementOf } from './sql.ts';
@@ -18,7 +18,8 @@ type BorrowedClient<Client> = {
   readonly transaction: Client;
   /**
    * Waits for the toolkit's calls that were not awaited.
-   * @throws the error of such a call, or because a nested transaction is still open
+   * @throws the error of such a call, or because a nested transaction is still open or has
+   * rolled back an earlier message
    */
   finish(): Promise<void>;
   /** After this the client rejects statements: they would land in a later transaction. */
@@ -103,7 +104,8 @@ export async function attempt<Client extends Queryable, T>(
       isOver ? Promise.reject(endedError()) : session.query(statementOf(statement)).catch(failOwn),
     );
     const lend = (): BorrowedClient<Client> => {
-      const calls = createTransactionCalls();
+      const order = createLentOrder((statement) => inside.run(statement));
+      const { calls } = order;
       let isEnded = false;
       let unconfirmed = 0;
       const onEnd = (error: unknown) => {
@@ -125,13 +127,14 @@ export async function attempt<Client extends Queryable, T>(
       };
       const { transaction, checkNesting } = lendClient(session.client, {
         scope: inside,
+        order,
         isEnded: () => isEnded || isOver,
         onStatement,
       });
       return {
         transaction,
         haveAllSucceeded: () => unconfirmed === 0,
-        finish: () => calls.finish().then(checkNesting),
+        finish: () => calls.finish().then(checkNesting).then(order.checkLateCalls),
         async end() {
           await calls.finish().catch(() => {});
           isEnded = true;

@@ -99,6 +99,45 @@ export function nestedCommandOf(text: string): 'begin' | 'commit' | 'rollback' |
   return rollback ? 'rollback' : undefined;
 }
 
+export type SavepointCommand = {
+  readonly kind: 'savepoint' | 'release' | 'rollback';
+  readonly name: string;
+};
+
+/** The second alternative skips quoted names in other statements. */
+const savepointCommand =
+  /(?:^|;)\s*(savepoint|release|rollback(?:\s+(?:work|transaction))?\s+to)\b(?:\s+savepoint(?=[\s"]))?\s*((?:"[^"]*")+|[^\s;]+)|"[^"]*"/gi;
+
+/** The statements in a string that set, release or roll back to a savepoint. */
+export function savepointCommandsOf(text: string): SavepointCommand[] {
+  if (!/savepoint|release|rollback/i.test(text)) return [];
+  const code = text.replace(notStatements, (part) => (part.startsWith('"') ? part : ' '));
+  return [...code.matchAll(savepointCommand)].flatMap(([, verb, name]) =>
+    verb && name
+      ? {
+          kind: verb.toLowerCase().split(/\s/)[0] as SavepointCommand['kind'],
+          name: name.startsWith('"') ? name.slice(1, -1) : name.toLowerCase(),
+        }
+      : [],
+  );
+}
+
+/** The command that has set the savepoint which `ROLLBACK TO name` means after these commands. */
+export function savepointUndoneBy<Command extends SavepointCommand>(
+  history: readonly Command[],
+  name: string,
+): Command | undefined {
+  const last = history.at(-1);
+  if (last?.kind === 'savepoint' && last.name === name) return last;
+  const open: Command[] = [];
+  for (const command of history) {
+    if (command.kind === 'savepoint') open.push(command);
+    const index = open.findLastIndex((savepoint) => savepoint.name === command.name);
+    if (index !== -1) open.length = command.kind === 'release' ? index : index + 1;
+  }
+  return open.findLast((savepoint) => savepoint.name === name);
+}
+
 /**
  * A name as a `text` column holds it (**wire**). Postgres rejects NUL, so NUL and U+0001 are
  * escaped, in a way that keeps the order.

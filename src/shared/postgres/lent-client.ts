@@ -1,10 +1,12 @@
 import { controlsTransaction, nestedCommandOf } from './decide.ts';
 import type { Queryable } from './driver.ts';
+import type { LentOrder } from './lent-order.ts';
 import type { TransactionScope } from './scope.ts';
 import { transactionScopeKey } from './transaction-scope.ts';
 
 type Loan = {
   readonly scope: TransactionScope;
+  readonly order: LentOrder;
   isEnded(): boolean;
   /** Called when a statement is sent. @returns a function for its error, or `undefined` on success */
   onStatement(): (error: unknown) => void;
@@ -41,6 +43,30 @@ function sendTracked(
   return result;
 }
 
+/** Returns at once what `query` would return: a stream, nothing for a callback, or else a promise. */
+function sendLater(
+  client: Queryable,
+  args: unknown[],
+  send: () => unknown,
+  inTurn: (send: () => void) => void,
+): unknown {
+  const { promise, resolve, reject } = Promise.withResolvers();
+  const query = Object(args[0]);
+  const isStream = typeof query.submit === 'function';
+  const callback = [args.at(-1), query.callback].find((value) => typeof value === 'function');
+  inTurn(() => {
+    try {
+      resolve(send());
+    } catch (error) {
+      if (callback) callback(error);
+      else if (isStream) query.handleError(error, Object(client).connection);
+      else reject(error);
+    }
+  });
+  if (isStream) return query;
+  return callback ? undefined : promise;
+}
+
 /**
  * Wraps a transaction's client for the user's code. It tracks statements, turns an ORM's nested
  * transaction into a savepoint, and rejects any other call that would end the transaction.
@@ -74,13 +100,27 @@ export function lendClient<Client extends Queryable>(client: Client, loan: Loan)
       return Promise.reject(text);
     }
     const onEnd = loan.onStatement();
-    if (text === undefined) return sendTracked(send, args, onEnd);
-    const translated =
-      typeof query === 'string' ? text : { ...Object(query), text, name: undefined };
-    return sendTracked(send, args.with(0, translated), (error) => {
-      // The ORM rolls back after a failed commit.
-      if (error && text === savepointCommands.commit && nested === 'none') nested = 'aborted';
-      onEnd(error);
+    const sent =
+      text === undefined
+        ? args
+        : args.with(
+            0,
+            typeof query === 'string' ? text : { ...Object(query), text, name: undefined },
+          );
+    const sendNow = (onError: () => void) => {
+      if (loan.isEnded()) throw endedError();
+      return sendTracked(send, sent, (error) => {
+        if (error) onError();
+        // The ORM rolls back after a failed commit.
+        if (error && text === savepointCommands.commit && nested === 'none') nested = 'aborted';
+        onEnd(error);
+      });
+    };
+    return loan.order.add({
+      // PGlite's `sql` takes a template.
+      text: String(Array.isArray(query) ? query.join('?') : textIn(sent[0])),
+      send: sendNow,
+      hold: (onError, inTurn) => sendLater(client, sent, () => sendNow(onError), inTurn),
     });
   };
 

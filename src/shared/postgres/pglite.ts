@@ -141,8 +141,8 @@ export function pgliteStore<Client extends PGliteTransaction>(
       ...store.streams,
       // Every call in a transaction passes through here, even if the driver has not begun it.
       callsIn(client) {
-        const { run, finish } = callsIn(store.streams, client);
-        return { finish, run: (call) => run(() => restore().then(call)) };
+        const calls = callsIn(store.streams, client);
+        return { ...calls, run: (call) => calls.run(() => restore().then(call)) };
       },
     },
   };

@@ -3,9 +3,11 @@ import { afterMicrotasks } from '../core/time.ts';
 import { createTransactionCalls } from '../outbox/transaction-calls.ts';
 import { adapterAdviceFor, allAdapters } from './adapter-names.ts';
 import type { Queryable, Row } from './driver.ts';
+import { lookUpLender } from './lender-lookup.ts';
 import { decodeRow, withEncodedRows } from './rows.ts';
+import { savepointPosition } from './savepoints.ts';
 import { oneAtATime, type TransactionScope, transactionIdColumn } from './scope.ts';
-import { always, type RunStatement, type Sql, sql, statementOf } from './sql.ts';
+import { always, type RunStatement, raw, type Sql, sql, statementOf } from './sql.ts';
 
 /** Only a `pg` client can tell without a round trip that its next statement runs in a transaction. */
 function isIdleInTransaction(client: Queryable): boolean {
@@ -44,7 +46,31 @@ type Call = {
   ready?: Promise<void>;
   readonly ended: PromiseWithResolvers<void>;
   isOver: boolean;
+  readonly position: number;
+  /** Set if the object leads to a client that the toolkit has lent. Its result becomes `run`. */
+  lentTurn?: Promise<RunStatement>;
+  run?: RunStatement;
 };
+
+/**
+ * Reads the id of a call's transaction. If the statement arrives at a lent client, the call takes
+ * its turn there instead. It then does not wait for the row, which a wrapper may return only after
+ * another statement that waits for the call.
+ */
+const identify = (send: RunStatement, call: Call) =>
+  new Promise<readonly Row[] | 'lent'>((resolve, reject) => {
+    const { comment, end } = lookUpLender((lender) => {
+      call.lentTurn ??= lender(call.position, call.ended.promise);
+      // The call awaits its turn only after the calls before it.
+      call.lentTurn.catch(() => {});
+      resolve('lent');
+    });
+    void send(
+      sql`SELECT ${raw(comment)} ${transactionIdColumn}, pg_backend_pid() || ' ' || pg_postmaster_start_time() AS session`,
+    )
+      .then(resolve, reject)
+      .finally(end);
+  });
 
 /**
  * A transaction that the user has begun. Errors of the client pass through, for the user's own
@@ -54,7 +80,8 @@ type Call = {
  * the client's next transaction. So a call either sends its write before any I/O and before any
  * other statement, or it reads the id of its transaction by then and writes only under that id.
  * If the user's statements came first, `unlessEnded` checks that the id is still the call's.
- * A later `ROLLBACK TO` keeps the id, so only awaiting the call protects against it.
+ * A later `ROLLBACK TO` keeps the id, so only awaiting the call protects against it, unless the
+ * object leads to a lent client.
  */
 export function withinUsers(client: Queryable): TransactionScope {
   const calls = createTransactionCalls();
@@ -71,37 +98,39 @@ export function withinUsers(client: Queryable): TransactionScope {
   const sendInOrder = oneAtATime(send);
   let id: string | null = null;
   let current: Call | undefined;
-  let reading: Promise<readonly Row[]> | undefined;
+  let reading: ReturnType<typeof identify> | undefined;
   /**
    * It waits for nothing, so the client gets it before the user's next statement. Calls share a read
-   * that is in progress.
+   * that is in progress. They never share a lent client: a wrapper may choose a client for each call.
    */
-  const readId = () => {
-    if (reading !== undefined) return reading;
+  const readId = (call: Call): Promise<readonly Row[]> => {
+    const own =
+      reading?.then((found) => (found === 'lent' ? identify(send, call) : found)) ??
+      identify(send, call);
+    if (call.lentTurn === undefined) reading = own;
     const forget = () => {
-      reading = undefined;
+      if (reading === own) reading = undefined;
     };
-    reading = send(
-      sql`SELECT ${transactionIdColumn}, pg_backend_pid() || ' ' || pg_postmaster_start_time() AS session`,
-    );
-    reading.then(forget, forget);
-    return reading;
+    own.then(forget, forget);
+    const rows = own.then((found) => (found === 'lent' ? [] : found));
+    rows.catch(() => {});
+    return rows;
   };
 
   /** For a call that was made while the client was idle, in this turn of the event loop. */
-  const readIdLater = () => {
-    const identity = unlessEnded(client, readId());
+  const readIdLater = (call: Call) => {
+    const identity = unlessEnded(client, readId(call));
     // The call may await it only after other I/O, or never.
     identity.catch(() => {});
     return identity;
   };
 
   const ready = (call: Call): Promise<void> => {
-    call.identity ??= readIdLater();
-    call.ready ??= call.identity.then(([row]) => {
+    call.identity ??= readIdLater(call);
+    call.ready ??= call.identity.then(async ([row]) => {
       id = row?.transaction_id ?? null;
-      if (row?.session) return takeTurn(`${row.session} ${id}`, call.ended.promise);
-      return undefined;
+      if (call.lentTurn !== undefined) call.run = await call.lentTurn;
+      else if (row?.session) await takeTurn(`${row.session} ${id}`, call.ended.promise);
     });
     return call.ready;
   };
@@ -114,23 +143,32 @@ export function withinUsers(client: Queryable): TransactionScope {
       return call.identity;
     }
     if (call) await ready(call);
+    if (call?.run) {
+      const rows = await call.run(statement(always));
+      id = rows[0]?.transaction_id ?? null;
+      return rows;
+    }
     return sendInOrder(statement(sql`pg_current_xact_id()::text = ${id}`));
   };
 
   return {
     async run(statement) {
       if (current) await ready(current);
-      return sendInOrder(statement);
+      return (current?.run ?? sendInOrder)(statement);
     },
     calls: {
       finish: calls.finish,
       run(work) {
-        const call: Call = { ended: Promise.withResolvers(), isOver: false };
+        const call: Call = {
+          ended: Promise.withResolvers(),
+          isOver: false,
+          position: savepointPosition(),
+        };
         if (calls.isIdle() && isIdleInTransaction(client))
           afterMicrotasks(() => {
-            if (!call.isOver) call.identity ??= readIdLater();
+            if (!call.isOver) call.identity ??= readIdLater(call);
           });
-        else call.identity = readId();
+        else call.identity = readId(call);
         return calls.run(async () => {
           current = call;
           id = null;
