@@ -72,6 +72,8 @@ describe('time, chance and environment', () => {
         'src/shared/firestore/open.ts',
         // The version of a row is a UUID, as its column demands.
         'src/shared/postgres/table.ts',
+        // The id of this copy of the package, in an SQL comment. The simulator never runs Postgres.
+        'src/shared/postgres/lender-lookup.ts',
       ]),
     ).toEqual([]);
   });
