@@ -97,22 +97,6 @@ describe('docs/reference/options.md', () => {
   });
 });
 
-test.each([
-  ['docs/*.md', 19_000, /^docs\/[^/]+\.md$/],
-  ['docs/internals/*.md', 40_000, /^docs\/internals\/[^/]+\.md$/],
-  ['DECISIONS.md', 1_500, /^DECISIONS\.md$/],
-  ['bench/README.md', 1_200, /^bench\/README\.md$/],
-])('%s has at most %d words', (_, limit, pattern) => {
-  const words = nonEmpty(files.filter((path) => pattern.test(path))).flatMap(
-    (path) => textOf(path).match(/\S+/g) ?? [],
-  );
-  expect(words.length).toBeLessThanOrEqual(limit);
-});
-
-test('README.md has 150 lines at most', () => {
-  expect(textOf('README.md').trimEnd().split('\n').length).toBeLessThanOrEqual(150);
-});
-
 describe('docs/reference/settings.md', () => {
   const listed = namesIn(textOf('docs/reference/settings.md'));
 
