@@ -3,6 +3,7 @@ import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { postgresTierOf, runsOnFirestore, runsOnPostgres } from './test/support/both-databases.ts';
+import { requirementTags } from './test/support/requirements.ts';
 import {
   isSeeded,
   type Tier,
@@ -14,7 +15,7 @@ import {
 } from './test/support/tiers.ts';
 
 /** Node keeps what it has compiled: hundreds of processes of one run load the same clients. */
-process.env.NODE_COMPILE_CACHE ??= join(tmpdir(), 'pubsub-toolkit-compiled');
+process.env.NODE_COMPILE_CACHE ??= join(tmpdir(), `pubsub-toolkit-compiled-${process.getuid?.()}`);
 
 const build = 'test/support/build.ts';
 const chromium = 'test/support/chromium.ts';
@@ -47,6 +48,7 @@ const project = (
   test: {
     name,
     include: [...include],
+    tags: requirementTags,
     environment: 'node',
     env: { METADATA_SERVER_DETECTION: 'none', GOOGLE_CLOUD_PROJECT: 'ptk-test' },
     // A file leaves nothing behind, so one process takes many: Google's clients alone take longer

@@ -10,7 +10,7 @@ import { ways } from './cost/ways.ts';
 import { type Benchmark, type Figures, measureParts } from './measure/figures.ts';
 
 // Some thirty processes load the same clients.
-process.env.NODE_COMPILE_CACHE ??= join(tmpdir(), 'pubsub-toolkit-compiled');
+process.env.NODE_COMPILE_CACHE ??= join(tmpdir(), `pubsub-toolkit-compiled-${process.getuid?.()}`);
 
 /** Documents written or deleted for one numbered message, in order and once. */
 const headlines = ways

@@ -5,17 +5,16 @@ import {
   chownSync,
   existsSync,
   globSync,
-  mkdirSync,
   mkdtempSync,
   readFileSync,
   rmSync,
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { delimiter, dirname, join } from 'node:path';
+import { delimiter, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
-import { install } from './debian-packages.ts';
+import { findProgram } from './find-program.ts';
 import { freePort } from './processes.ts';
 
 export type PostgresServer = {
@@ -47,8 +46,8 @@ export type PostgresServerOptions = {
 };
 
 /**
- * An empty Postgres on a free loopback port, installed where the machine lets us. It ends with this
- * process, however that ends.
+ * An empty Postgres on a free loopback port. The server stops when this process ends.
+ * @throws Error if Postgres is not installed
  */
 export async function startPostgresServer({
   durable = false,
@@ -115,10 +114,10 @@ type Cluster = {
 };
 
 function newCluster(): Cluster {
-  const binaries = findBinaries() ?? installBinaries();
+  const binaries = findBinaries();
   if (!binaries)
     throw new Error(
-      'No Postgres server is installed: install Debian’s package postgresql. Tests also take POSTGRES_URL.',
+      'No Postgres server was found: install the package postgresql, or add the directory of initdb to PATH.',
     );
   const options = unprivileged('ptk-postgres-');
   return { binaries, data: join(options.cwd, 'data'), options };
@@ -136,28 +135,17 @@ export function unprivileged(prefix: string): Cluster['options'] {
   return { cwd, env: { PATH: process.env.PATH, LC_ALL: 'C' }, ...user };
 }
 
-/** The directory of the newest Debian installation, or else one on PATH. */
-export function findBinaries(): string | undefined {
-  const debian = globSync('/usr/lib/postgresql/*/bin').sort((a, b) =>
-    b.localeCompare(a, 'en', { numeric: true }),
-  );
-  return [...debian, ...(process.env.PATH ?? '').split(delimiter)].find((directory) =>
-    existsSync(join(directory, 'initdb')),
-  );
-}
-
 /**
- * By default Debian's package creates a cluster and runs it as a system service. A setting turns
- * that off during the installation.
+ * Returns the directory of the server's programs. Debian and Ubuntu put only wrappers such as
+ * `pg_ctlcluster` on PATH, and there the newest installed version is chosen.
  */
-function installBinaries(): string | undefined {
-  if (!install('postgresql-common')) return undefined;
-  const setting = '/etc/postgresql-common/createcluster.d/pubsub-toolkit-tests.conf';
-  mkdirSync(dirname(setting), { recursive: true });
-  writeFileSync(setting, 'create_main_cluster = false\n');
-  install('postgresql');
-  rmSync(setting, { force: true });
-  return findBinaries();
+export function findBinaries(): string | undefined {
+  const debian = findProgram('pg_ctlcluster') ? globSync('/usr/lib/postgresql/*/bin') : [];
+  debian.sort((a, b) => b.localeCompare(a, 'en', { numeric: true }));
+  // A package of client programs may contain initdb without the server.
+  return [...debian, ...(process.env.PATH ?? '').split(delimiter)].find((directory) =>
+    ['initdb', 'postgres'].every((name) => findProgram(name, directory)),
+  );
 }
 
 /**

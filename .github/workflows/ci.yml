@@ -13,6 +13,9 @@ concurrency:
   group: ci-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
+env:
+  FAIL_ON_SKIP: 1
+
 # The commands of .ci/run, in parallel.
 jobs:
   quick:

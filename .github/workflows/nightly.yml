@@ -28,6 +28,8 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/setup
+        with:
+          tier: nightly
       # Google's emulators are the reference for the embedded emulator.
       - uses: actions/setup-java@v5
         with:

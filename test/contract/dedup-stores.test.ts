@@ -23,14 +23,6 @@ const stores = {
     firestoreRecordStore<DedupRecord>(databases.open().client(), system.clock, 'ptk-dedup'),
 };
 
-beforeAll(async () => {
-  redis = await connectRedis();
-});
-
-afterAll(async () => {
-  await redis.close();
-});
-
 /** Each worker has its own memory of what is running, as a process has. */
 const worker = (store: RecordStore<DedupRecord>, more: Partial<DedupParts> = {}) =>
   createDedup({ consumer: 'c', store, system, log: silentLog, ...more });
@@ -38,7 +30,7 @@ const worker = (store: RecordStore<DedupRecord>, more: Partial<DedupParts> = {})
 const context = () => ({ signal: new AbortController().signal });
 const message = testMessage({ attributes: { 'ptk-key': 'k' } });
 
-describe.each(['memory', 'redis', 'firestore'] as const)('dedup on %s', (name) => {
+function testDedupOn(name: keyof typeof stores): void {
   test('of 50 deliveries at once on 10 workers one runs, and none of the others is acked before it is done', async () => {
     const store = stores[name]();
     const [entered, hold] = [gate(), gate()];
@@ -103,6 +95,16 @@ describe.each(['memory', 'redis', 'firestore'] as const)('dedup on %s', (name) =
     expect(await outlived).toMatchObject({ kind: 'nack', reason: 'leaseLost' });
     expect(await worker(store)(async () => 'third')(message, context())).toEqual(ack('duplicate'));
   });
+}
+
+describe.each(['memory', 'firestore'] as const)('dedup on %s', testDedupOn);
+
+describe('dedup on redis', { tags: 'redis' }, () => {
+  beforeAll(async () => {
+    redis = await connectRedis();
+  });
+  afterAll(() => redis.close());
+  testDedupOn('redis');
 });
 
 describe('dedup on firestore, when the service applies a commit and its answer is lost', () => {

@@ -1,3 +1,4 @@
+/** @module-tag postgres */
 import { connect, type Socket } from 'node:net';
 import { afterAll, expect, inject, test } from 'vitest';
 import { postgres } from '../../src/entry/postgres.ts';

@@ -58,7 +58,7 @@ async function expectUnreadable(
   expect(runs).toBe(0);
 }
 
-describe('a Redis key that is no record', () => {
+describe('a Redis key that is no record', { tags: 'redis' }, () => {
   let client: Awaited<ReturnType<typeof connect>>;
   const connect = () => createClient({ url: inject('redisUrl') }).connect();
   const prefix = newKeyPrefix();

@@ -1,3 +1,4 @@
+/** @module-tag redis */
 import { errorMonitor } from 'node:events';
 import { expect, inject, test, vi } from 'vitest';
 import { connectedRedis } from '../support/redis-client.ts';

@@ -1,3 +1,4 @@
+/** @module-tag redis */
 import { Redis } from 'ioredis';
 import { createClient, createClientPool, createCluster, RESP_TYPES } from 'redis';
 import { afterAll, beforeAll, describe, expect, inject, test } from 'vitest';
@@ -9,9 +10,13 @@ import { note } from './record-store.ts';
 const url = inject('redisUrl');
 
 describe('a client that is none', () => {
-  const io = new Redis(url);
-  const node = createClient({ url });
-  beforeAll(async () => void (await node.connect()));
+  const connect = () => createClient({ url }).connect();
+  let io: Redis;
+  let node: Awaited<ReturnType<typeof connect>>;
+  beforeAll(async () => {
+    io = new Redis(url);
+    node = await connect();
+  });
   afterAll(async () => {
     await io.quit();
     await node.close();
@@ -23,25 +28,25 @@ describe('a client that is none', () => {
     checkRedis: (client: unknown) => checkRedis(client as never, 'ptk:none:'),
     ioredisClient: (client: unknown) => ioredisClient(client as never),
   };
-  const closed = createClient({ url });
+  const closed = () => createClient({ url });
   test.each([
-    ['redisRecordStore', null, 'null'],
-    ['redisRecordStore', undefined, 'undefined'],
-    ['redisRecordStore', url, 'string'],
-    ['redisRecordStore', { get: () => null, set: () => 'OK' }, 'object'],
-    ['redisRecordStore', io, 'ioredisClient(client)'],
-    ['redisDoneCache', io, 'ioredisClient(client)'],
-    ['checkRedis', io, 'ioredisClient(client)'],
+    ['redisRecordStore', () => null, 'null'],
+    ['redisRecordStore', () => undefined, 'undefined'],
+    ['redisRecordStore', () => url, 'string'],
+    ['redisRecordStore', () => ({ get: () => null, set: () => 'OK' }), 'object'],
+    ['redisRecordStore', () => io, 'ioredisClient(client)'],
+    ['redisDoneCache', () => io, 'ioredisClient(client)'],
+    ['checkRedis', () => io, 'ioredisClient(client)'],
     ['redisRecordStore', closed, 'await its connect()'],
-    ['redisRecordStore', createCluster({ rootNodes: [{ url }] }), 'await its connect()'],
-    ['redisRecordStore', Promise.resolve(closed), 'await it'],
-    ['ioredisClient', null, 'null'],
-    ['ioredisClient', {}, 'object'],
-    ['ioredisClient', node, 'pass it to redisRecordStore as it is'],
+    ['redisRecordStore', () => createCluster({ rootNodes: [{ url }] }), 'await its connect()'],
+    ['redisRecordStore', () => Promise.resolve(closed()), 'await it'],
+    ['ioredisClient', () => null, 'null'],
+    ['ioredisClient', () => ({}), 'object'],
+    ['ioredisClient', () => node, 'pass it to redisRecordStore as it is'],
   ] as const)(
     'is refused at once by %s, which says what to pass (%#)',
     async (taker, client, told) => {
-      const take = async () => takers[taker](client);
+      const take = async () => takers[taker](client());
       await expect(take()).rejects.toMatchObject({
         code: 'INVALID_SETTINGS',
         message: expect.stringContaining(told),

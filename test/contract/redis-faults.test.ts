@@ -1,3 +1,4 @@
+/** @module-tag redis-server */
 import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ack } from '../../src/shared/core/delivery.ts';

@@ -1,3 +1,4 @@
+/** @module-tag redis-server */
 import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, inject, onTestFinished, test } from 'vitest';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
@@ -6,13 +7,11 @@ import type { RedisClient } from '../../src/shared/redis/client.ts';
 import { checkRedis, redisRecordStore } from '../../src/shared/redis/records.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { manualSystem } from '../support/manual-system.ts';
-import { startRedisServer, startValkeyServer } from '../support/redis-server.ts';
+import { type RedisServer, startRedisServer, startValkeyServer } from '../support/redis-server.ts';
 import { newKeyPrefix } from '../support/unique-names.ts';
 import { type Note, note, recordStoreSuite } from './record-store.ts';
 
 const connect = (url = inject('redisUrl')) => createClient({ url }).connect();
-const valkey = await startValkeyServer();
-afterAll(() => valkey?.kill());
 
 function contractOn(name: string, url: () => string): void {
   recordStoreSuite(name, async () => {
@@ -25,11 +24,15 @@ function contractOn(name: string, url: () => string): void {
 }
 
 contractOn('redis', () => inject('redisUrl'));
-if (valkey) contractOn('valkey', () => valkey.url);
-else
-  console.log(
-    'RecordStore on Valkey is not run: no valkey-server on PATH, and apt offers no package of it.',
-  );
+
+describe('Valkey', { tags: 'valkey-server' }, () => {
+  let valkey: RedisServer;
+  beforeAll(async () => {
+    valkey = await startValkeyServer();
+  });
+  afterAll(() => valkey.kill());
+  contractOn('valkey', () => valkey.url);
+});
 
 describe('redisRecordStore', () => {
   let client: Awaited<ReturnType<typeof connect>>;

@@ -1,3 +1,4 @@
+/** @module-tag redis */
 import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, inject, test } from 'vitest';
 import { configOf } from '../../src/runtime/config/config.ts';

@@ -20,16 +20,21 @@ let client: Awaited<ReturnType<typeof connect>>;
 const connect = () => createClient({ url: inject('redisUrl') }).connect();
 const memory = (): Store => memoryRecordStore(system.clock);
 
-beforeAll(async () => {
-  client = await connect();
-});
-afterAll(() => client.close());
+function testPassing(stores: Record<string, () => Store>): void {
+  test.each(Object.entries(stores))('%s passes, every time', async (_, open) => {
+    const store = open();
+    await checkStore(store, system);
+    await checkStore(store, system);
+  });
+}
 
-describe('checkStore', () => {
-  const good: Record<string, () => Store> = {
-    memory,
+describe('checkStore on Redis', { tags: 'redis' }, () => {
+  beforeAll(async () => {
+    client = await connect();
+  });
+  afterAll(() => client.close());
+  testPassing({
     redis: () => redisRecordStore(client, newKeyPrefix()),
-    firestore: () => firestoreRecordStore(db, system.clock, 'ptk-dedup'),
     'two tiers': () =>
       twoTierRecordStore({
         fast: redisDoneCache(client, newKeyPrefix()),
@@ -37,13 +42,15 @@ describe('checkStore', () => {
         system,
         log: silentLog,
       }),
+  });
+});
+
+describe('checkStore', () => {
+  testPassing({
+    memory,
+    firestore: () => firestoreRecordStore(db, system.clock, 'ptk-dedup'),
     'a store that reports its own claim as a conflict': () =>
       faultyStore(memory(), ['own-conflict']),
-  };
-  test.each(Object.keys(good))('%s passes, every time', async (name) => {
-    const store = good[name]?.() ?? memory();
-    await checkStore(store, system);
-    await checkStore(store, system);
   });
 
   const versionOf = async (store: Store, key: string) =>

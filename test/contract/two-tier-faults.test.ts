@@ -22,7 +22,7 @@ const connect = (url: string) =>
     .on('error', () => undefined)
     .connect();
 
-describe('two tiers under dedup', () => {
+describe('two tiers under dedup', { tags: 'redis-server' }, () => {
   let redis: RedisServer;
   let client: Awaited<ReturnType<typeof connect>>;
   beforeAll(async () => {

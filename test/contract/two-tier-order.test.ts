@@ -1,3 +1,4 @@
+/** @module-tag redis */
 import { createClient } from 'redis';
 import { afterAll, beforeAll, beforeEach, describe, expect, inject, test } from 'vitest';
 import type { RecordStore } from '../../src/shared/core/ports.ts';

@@ -1,3 +1,4 @@
+/** @module-tag redis */
 import { createClient } from 'redis';
 import { inject } from 'vitest';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';

@@ -74,6 +74,31 @@ test('.ci/run and the CI workflow run the same commands', () => {
   expect(scripts.check).toContain('npm run rules');
 });
 
+test('.ci/run and the CI workflow install the same programs, and fail if a test is skipped', () => {
+  for (const path of ['.ci/run', '.github/actions/setup/action.yml'])
+    expect(textOf(path)).toContain('$(.ci/install');
+  expect(textOf('.ci/run')).toContain('export FAIL_ON_SKIP=1');
+  expect(textOf('.github/workflows/ci.yml')).toContain('FAIL_ON_SKIP: 1');
+});
+
+test('no test, demo or example installs system packages', () => {
+  const programs = nonEmpty(ourFiles().filter((path) => /\.(ts|mjs)$/.test(path)));
+  expect(programs.filter((path) => /['"`](apt-get|micromamba)\b/.test(textOf(path)))).toEqual([]);
+});
+
+test.each([
+  ['postgres', /'postgresUrl'|support\/postgres-|^test\/contract\/postgres-/],
+  ['redis', /'redisUrl'/],
+  ['redis-server', /support\/redis-(server|faults|cluster)/],
+  ['bash', /\('bash'/],
+])('quick tests that need %s have that tag, so that they can be skipped', (tag, usage) => {
+  const users = all
+    .filter((path) => tierOf(path) === 'quick' && !path.startsWith('test/rules/'))
+    .filter((path) => usage.test(path) || usage.test(textOf(path)));
+  const tagged = new RegExp(`(@module-tag |tags: .*')${tag}`);
+  expect(nonEmpty(users).filter((path) => !tagged.test(textOf(path)))).toEqual([]);
+});
+
 test('a release is published only after every tier has passed', () => {
   const release = textOf('.github/workflows/release.yml');
   for (const name of ['ci', 'nightly'])

@@ -47,7 +47,7 @@ function say(text: string): void {
 }
 
 // Dozens of processes load the same clients.
-process.env.NODE_COMPILE_CACHE ??= join(tmpdir(), 'pubsub-toolkit-compiled');
+process.env.NODE_COMPILE_CACHE ??= join(tmpdir(), `pubsub-toolkit-compiled-${process.getuid?.()}`);
 // The exit handlers end the services.
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1));
 say(`seed ${seed}; the services log to ${log}`);

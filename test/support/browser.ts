@@ -21,7 +21,9 @@ export function useBrowser() {
     if (executablePath)
       browser = await chromium.launch({ executablePath, args: quietChromium, timeout: hangMs });
   });
-  beforeEach(({ skip }) => skip(!executablePath, 'there is no chromium'));
+  beforeEach(({ skip }) =>
+    skip(!executablePath, 'need Chromium (install chromium, or set CHROMIUM)'),
+  );
   afterAll(() => browser?.close());
   return async function open(url: string): Promise<Page & { readonly faults: Faults }> {
     const context: BrowserContext = await browser.newContext({ baseURL: url });

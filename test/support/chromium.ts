@@ -1,6 +1,5 @@
-import { spawnSync } from 'node:child_process';
 import type { TestProject } from 'vitest/node';
-import { installed } from '../../demo/debian-packages.ts';
+import { findProgram } from '../../demo/find-program.ts';
 
 declare module 'vitest' {
   export interface ProvidedContext {
@@ -20,21 +19,15 @@ export const quietChromium: string[] = [
 ];
 
 /**
- * By `CHROMIUM`, or on PATH, where Debian's package is installed if the machine lets us. The
- * headless shell comes first: it draws no browser window around each page.
+ * Finds Chromium by `CHROMIUM`, or on PATH. The headless shell is preferred, because it draws no
+ * browser window around each page.
  */
 export function chromiumPath(): string | undefined {
   if (process.env.CHROMIUM) return process.env.CHROMIUM;
-  const command = (['chromium-headless-shell', 'chromium'] as const).find(installed);
-  return command && spawnSync('which', [command], { encoding: 'utf8' }).stdout.trim();
+  return findProgram('chromium-headless-shell') ?? findProgram('chromium');
 }
 
 /** Looks for it once, for the tests of all files. */
 export default function setup(project: TestProject): void {
-  const path = chromiumPath();
-  if (path === undefined)
-    console.log(
-      'The web console is not looked at: there is no chromium on PATH. Install Debian’s package, or set CHROMIUM to the path of one.',
-    );
-  project.provide('chromium', path ?? '');
+  project.provide('chromium', chromiumPath() ?? '');
 }

@@ -1,23 +1,18 @@
 import { spawn } from 'node:child_process';
-import { existsSync, rmSync, writeFileSync } from 'node:fs';
-import { delimiter, join } from 'node:path';
-import { install } from '../../demo/debian-packages.ts';
+import { rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { findProgram } from '../../demo/find-program.ts';
 import { unprivileged } from '../../demo/postgres-server.ts';
 import { freePort } from '../../demo/processes.ts';
 
 export type PgBouncer = { readonly url: string; stop(): Promise<void> };
-
-const findBinary = () =>
-  [...(process.env.PATH ?? '').split(delimiter), '/usr/sbin']
-    .map((directory) => join(directory, 'pgbouncer'))
-    .find(existsSync);
 
 /** PgBouncer in transaction mode on a free loopback port, in front of the server at `serverUrl`. */
 export async function startPgBouncer(
   serverUrl: string,
   { serverConnections }: { readonly serverConnections: number },
 ): Promise<PgBouncer> {
-  const binary = findBinary() ?? (install('pgbouncer') ? findBinary() : undefined);
+  const binary = findProgram('pgbouncer') ?? findProgram('pgbouncer', '/usr/sbin');
   if (!binary) throw new Error('This test needs PgBouncer: install Debian’s package pgbouncer.');
   const options = unprivileged('ptk-pgbouncer-');
   const url = new URL(serverUrl);

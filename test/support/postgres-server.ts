@@ -1,5 +1,6 @@
 import type { TestProject } from 'vitest/node';
 import { type PostgresServer, startPostgresServer } from '../../demo/postgres-server.ts';
+import { urlIfMissing } from './requirements.ts';
 
 export {
   type PostgresServer,
@@ -17,8 +18,9 @@ let shared: Promise<PostgresServer> | undefined;
 
 /** A real Postgres for all projects of a test run: `POSTGRES_URL`, or a server of our own. */
 export default async function setup(project: TestProject): Promise<() => Promise<void>> {
-  if (process.env.POSTGRES_URL) {
-    project.provide('postgresUrl', process.env.POSTGRES_URL);
+  const url = process.env.POSTGRES_URL || urlIfMissing('postgres');
+  if (url) {
+    project.provide('postgresUrl', url);
     return async () => {};
   }
   shared ??= startPostgresServer({ settings: { max_connections: 500 } });

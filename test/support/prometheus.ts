@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { onTestFinished } from 'vitest';
-import { installed } from '../../demo/debian-packages.ts';
+import { findProgram } from '../../demo/find-program.ts';
 import { freePort, runProgram } from '../../demo/processes.ts';
 import { until } from './until.ts';
 
@@ -13,7 +13,7 @@ export const rulesFile = fileURLToPath(
 
 /** Older releases of Debian have `promtool` in the package `prometheus`. */
 export function needPrometheus(): void {
-  if (!installed('prometheus') || !installed('promtool'))
+  if (!findProgram('prometheus') || !findProgram('promtool'))
     throw new Error(
       'This test needs Prometheus and promtool: install Debian’s package prometheus.',
     );

@@ -3,8 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { TestProject } from 'vitest/node';
-import { installed } from '../../demo/debian-packages.ts';
+import { findProgram } from '../../demo/find-program.ts';
 import { freePort, runProgram } from '../../demo/processes.ts';
+import { urlIfMissing } from './requirements.ts';
 
 declare module 'vitest' {
   interface ProvidedContext {
@@ -14,8 +15,9 @@ declare module 'vitest' {
 
 /** A real Redis for all contract tests: `REDIS_URL`, or a server of our own. */
 export default async function setup(project: TestProject): Promise<() => Promise<void>> {
-  if (process.env.REDIS_URL) {
-    project.provide('redisUrl', process.env.REDIS_URL);
+  const url = process.env.REDIS_URL || urlIfMissing('redis');
+  if (url) {
+    project.provide('redisUrl', url);
     return async () => {};
   }
   const server = await startRedisServer();
@@ -31,20 +33,11 @@ export type RedisServer = {
   restart(): Promise<void>;
 };
 
-/**
- * A `redis-server` on a free port that keeps nothing on disk, installed where the machine lets us.
- */
-export async function startRedisServer(...args: string[]): Promise<RedisServer> {
-  if (!installed('redis-server'))
-    throw new Error(
-      'The contract tests need a Redis: install Debian’s package redis-server, or set REDIS_URL.',
-    );
-  return start('redis-server', args);
-}
+/** A `redis-server` on a free port that keeps nothing on disk. */
+export const startRedisServer = (...args: string[]): Promise<RedisServer> =>
+  start('redis-server', args);
 
-/** Undefined where this machine has no Valkey and no package of it. */
-export const startValkeyServer = async (): Promise<RedisServer | undefined> =>
-  installed('valkey-server') ? start('valkey-server', []) : undefined;
+export const startValkeyServer = (): Promise<RedisServer> => start('valkey-server', []);
 
 /**
  * What a client must trust of a server with TLS: made once, valid until 2124, for `localhost` and
@@ -105,11 +98,12 @@ function pemOf(name: 'ca' | Certificate | `${Certificate}-key`): string {
 }
 
 async function start(command: string, args: readonly string[]): Promise<RedisServer> {
+  if (!findProgram(command)) throw new Error(`${command} is not on PATH: install that package.`);
   const port = await freePort();
   let begun = Promise.withResolvers<void>();
   // A server that has had a replica leaves its data where it ran, and the next one there would
   // begin with it.
-  const file = `ptk-redis-${port}.rdb`;
+  const file = `ptk-redis-${process.pid}-${port}.rdb`;
   const { kill, restart } = await runProgram({
     name: command,
     command,

@@ -1,16 +1,17 @@
 import type { Reporter, TestCase, TestModule } from 'vitest/node';
+import { skipReasonOf } from './requirements.ts';
 import { seedOf } from './seed.ts';
 
 /** Why tests did not run, and how many for each reason; empty where all ran. */
-function reasonsOf(tests: readonly TestCase[]): string {
+function reasonsOf(tests: readonly TestCase[]): string[] {
   const reasons = new Map<string, number>();
   for (const test of tests) {
     const result = test.result();
     if (result.state !== 'skipped') continue;
-    const reason = result.note ?? 'without a reason';
+    const reason = result.note ?? skipReasonOf(test.tags) ?? 'without a reason';
     reasons.set(reason, (reasons.get(reason) ?? 0) + 1);
   }
-  return [...reasons].map(([reason, count]) => `${count} ${reason}`).join(', ');
+  return [...reasons].map(([reason, count]) => `${count} ${reason}`);
 }
 
 const countOf = (tests: readonly TestCase[], state: string) =>
@@ -29,7 +30,7 @@ function officialTotals(tests: readonly TestCase[]): string {
     (test) => targetOf(test) === 'google' || (test.meta().target && !asked.has(keyOf(test))),
   );
   const totals = `${countOf(own, 'passed')} passed, ${countOf(own, 'failed')} failed, ${countOf(own, 'skipped')} not run`;
-  return `On Google's emulators: ${totals} (${reasonsOf(own)})`;
+  return `On Google's emulators: ${totals} (${reasonsOf(own).join(', ')})`;
 }
 
 /** Read late: the configuration draws the nightly seed. */
@@ -54,7 +55,11 @@ export default class TotalsReporter implements Reporter {
     ];
     const skipped = tests.length - passed - countOf(tests, 'failed');
     if (process.env.EMULATORS === 'official') console.log(officialTotals(tests));
-    else if (skipped > 0) console.log(`Not run: ${reasonsOf(tests)}`);
+    else if (skipped > 0) console.log(['Skipped tests:', ...reasonsOf(tests)].join('\n  '));
+    if (skipped > 0 && process.env.FAIL_ON_SKIP) {
+      console.log(' FAIL  Tests were skipped, and FAIL_ON_SKIP is set.');
+      process.exitCode = 1;
+    }
     if (failed > 0) console.log(seedLine());
     console.log(`${passed} passed, ${failed} failed, ${skipped} skipped`);
   }

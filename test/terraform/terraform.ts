@@ -1,21 +1,8 @@
 import { spawn } from 'node:child_process';
-import { accessSync, constants } from 'node:fs';
-import { delimiter, join } from 'node:path';
+import { findProgram } from '../../demo/find-program.ts';
 
 /** Terraform on this machine, or nothing. */
-export function findTerraform(path = process.env.PATH ?? ''): string | undefined {
-  return path
-    .split(delimiter)
-    .map((folder) => join(folder, 'terraform'))
-    .find((file) => {
-      try {
-        accessSync(file, constants.X_OK);
-        return true;
-      } catch {
-        return false;
-      }
-    });
-}
+export const findTerraform = (path?: string): string | undefined => findProgram('terraform', path);
 
 export type Outcome = { readonly code: number; readonly stdout: string; readonly stderr: string };
 

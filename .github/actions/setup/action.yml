@@ -1,5 +1,9 @@
 name: Set up
 description: Installs Node.js and the programs that the tests start.
+inputs:
+  tier:
+    description: Set to nightly to add the programs of the nightly tier.
+    default: ""
 runs:
   using: composite
   steps:
@@ -11,7 +15,10 @@ runs:
       with:
         terraform_wrapper: false
     - shell: bash
+      env:
+        TIER: ${{ inputs.tier }}
       run: |
-        sudo apt-get update
-        sudo apt-get install --yes --no-install-recommends redis-server postgresql pgbouncer prometheus
-        echo "CHROMIUM=$(command -v google-chrome)" >> "$GITHUB_ENV"
+        export CHROMIUM=$(command -v google-chrome)
+        echo "CHROMIUM=$CHROMIUM" >> "$GITHUB_ENV"
+        programs=$(.ci/install "$TIER")
+        echo "PATH=$PATH:$programs" >> "$GITHUB_ENV"

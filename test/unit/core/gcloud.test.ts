@@ -81,7 +81,7 @@ test('the location of a database is left to the user', () => {
   );
 });
 
-test('a shell passes every name on unchanged', () => {
+test('a shell passes every name on unchanged', { tags: 'bash' }, () => {
   const name = `it's $(echo a) \`echo b\` "c" *;\n~`;
   const own = gcloudIn(name);
   const commands = {

@@ -1,3 +1,4 @@
+/** @module-tag bash */
 import { execFileSync } from 'node:child_process';
 import { expect, test } from 'vitest';
 import { quoted } from '../../../src/shared/core/quoted.ts';
