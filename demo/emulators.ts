@@ -39,8 +39,12 @@ export async function startEmulators({
     official ? startGoogles() : undefined,
   ]);
   const { pubsub = '', firestore = '', tasks = '' } = { ...own.addresses, ...google?.addresses };
-  const ask = async (path: string, init?: RequestInit) =>
-    (await fetch(`http://${tasks}${path}`, init)).json() as Promise<Record<string, unknown>>;
+  const ask = async (path: string, init?: RequestInit) => {
+    // On a busy machine, the emulator can close a reused connection as idle before reading from it.
+    const headers = { connection: 'close' };
+    const response = await fetch(`http://${tasks}${path}`, { ...init, headers });
+    return (await response.json()) as Record<string, unknown>;
+  };
   return {
     env: {
       PUBSUB_EMULATOR_HOST: pubsub,
