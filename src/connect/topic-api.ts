@@ -11,8 +11,8 @@ export type TopicOptions<Input, Output = Input> = {
   readonly schema?: StandardSchema<Input, Output> | undefined;
   /** Derives the deduplication key from a value. */
   readonly key?: ((value: NoInfer<Output>) => string) | undefined;
-  /** Derives the stream from a value. */
-  readonly stream?: ((value: NoInfer<Output>) => string) | undefined;
+  /** Derives the stream from a value. Return `undefined` to publish the value without a stream. */
+  readonly stream?: ((value: NoInfer<Output>) => string | undefined) | undefined;
 };
 
 /** On Postgres, `transaction` may be any client or ORM adapter. */

@@ -6,6 +6,7 @@ import { invalid, malformed } from '../shared/core/errors.ts';
 import { checkedAttributes, checkedText, typeNameOf } from '../shared/core/message-limits.ts';
 import { checkedOptions, is, type Shape } from '../shared/core/option-checks.ts';
 import { jsonTextOf } from '../shared/core/publishing.ts';
+import { warnOnce } from '../shared/core/warn-once.ts';
 import type { SubscribeOptions, Toolkit, Topic } from './api.ts';
 import { connectOptionHints, rejectingExtraOptions, transactionIn } from './options.ts';
 import type { TopicOptions, TopicPublishOptions } from './topic-api.ts';
@@ -27,9 +28,16 @@ const publishShape: Shape<TopicPublishOptions<unknown>> = {
   transaction: is.any,
 };
 
+/** As in other options, `null` means that the option is not set. A caller may expect "none". */
+const nullWarnings = {
+  key: "topic.publish: key: null has no effect, and the topic's key function applies. Pass a string, or omit the option",
+  stream:
+    "topic.publish: stream: null has no effect, and the topic's stream function applies. To publish a value without a stream, return undefined from that function",
+};
+
 /** Creates `ptk.topic`. */
 export function topicCallOf<Transaction>(
-  runtime: Pick<Runtime<Transaction>, 'publish'>,
+  runtime: Pick<Runtime<Transaction>, 'publish' | 'log'>,
   toolkit: Pick<Toolkit<Transaction>, 'subscribe' | 'receive'>,
 ): Toolkit<Transaction>['topic'] {
   const topic = (name: string, given?: Rules) => {
@@ -69,6 +77,9 @@ export function topicCallOf<Transaction>(
           throw invalid(
             `topic.publish: ${shared} identifies one message, and ${values.length} were given; publish them separately`,
           );
+        for (const option of ['key', 'stream'] as const)
+          if (rules[option] && options?.[option] === null)
+            warnOnce(runtime.log, nullWarnings[option], { topic: name });
         const messages = messagesOf(rules, values, head);
         // A closed connection refuses the call without looking at its messages.
         messages.catch(() => undefined);
@@ -113,11 +124,16 @@ async function messagesOf(rules: Rules, given: unknown, options: Head): Promise<
     : values.map((value) => ({ value }));
   return results.map((result, index) => {
     if ('paths' in result) throw misfit(result.paths, isList ? index : undefined);
-    const derived = (name: 'key' | 'stream') =>
-      head[name] ??
-      (rules[name] && checkedText(rules[name](result.value), `the ${name} of the value`));
-    return { ...head, text: texts[index], key: derived('key'), stream: derived('stream') };
+    const key =
+      head.key ?? (rules.key && checkedText(rules.key(result.value), 'the key of the value'));
+    const stream = head.stream ?? derivedStream(rules, result.value);
+    return { ...head, text: texts[index], key, stream };
   });
+}
+
+function derivedStream(rules: Rules, value: unknown): string | undefined {
+  const stream = rules.stream?.(value);
+  return stream === undefined ? undefined : checkedText(stream, 'the stream of the value');
 }
 
 function misfit(paths: string, index: number | undefined) {

@@ -4,6 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import { billOrders } from '../../examples/typed-topic.ts';
 import type { Delivered, StandardSchema, Toolkit } from '../../src/entry/index.ts';
+import { silentLog } from '../../src/testing/doubles.ts';
 import { connections, createSubscription } from '../support/connected.ts';
 import { onPostgres } from '../support/database-under-test.ts';
 import { userData } from '../support/user-data.ts';
@@ -128,6 +129,39 @@ describe('a typed topic', () => {
       ]);
   });
 
+  test('publishes a value outside any stream if the stream function returns undefined', async () => {
+    const ptk = await connectedAnew();
+    const orders = ptk.topic<string>('orders', {
+      key: (step) => step,
+      stream: (step) => (step === 'reminded' ? undefined : 'order-17'),
+    });
+    const got: unknown[] = [];
+    await orders.subscribe('billing', ({ key, sequence }) => void got.push([key, sequence]));
+    await orders.publish('reminded', { delayMs: 86_400_000 });
+    await orders.publish('paid');
+    await expect.poll(() => got).toEqual([['paid', 1]]);
+  });
+
+  test.each(['stream', 'key'])(
+    'keeps the derived %s despite null, and warns once',
+    async (name) => {
+      const warnings: string[] = [];
+      const ptk = await connectedAnew({
+        log: { ...silentLog, warn: (_: object, text: string) => void warnings.push(text) },
+      });
+      await createSubscription(ptk, 'orders');
+      await ptk.topic('orders').publish('no functions', { [name]: null });
+      expect(warnings).toEqual([]);
+      const orders = ptk.topic('orders', { key: String, stream: () => 'order-17' });
+      for (const n of [1, 2])
+        expect(await orders.publish(n, { [name]: null })).toMatchObject({
+          key: `${n}`,
+          sequence: n,
+        });
+      expect(warnings).toEqual([expect.stringContaining(`${name}: null has no effect`)]);
+    },
+  );
+
   test('publishes nothing of a call that it refuses', async () => {
     const ptk = await connectedAnew();
     await createSubscription(ptk, 'orders');
@@ -146,6 +180,10 @@ describe('a typed topic', () => {
       [
         () => ptk.topic('orders', { key: (value) => value.missing }).publish({}),
         'the key of the value is of type undefined',
+      ],
+      [
+        () => ptk.topic('orders', { stream: (value) => value.id }).publish({ id: null }),
+        'the stream of the value is of type null',
       ],
       // Subscribers would get a string.
       [
