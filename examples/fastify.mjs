@@ -3,7 +3,7 @@ import { connect } from 'pubsub-toolkit';
 
 const ptk = await connect();
 const ship = (message) => console.log('shipped', message.key, message.data.length);
-const shipping = await ptk.receive('shipping', ship, { topic: 'orders' });
+const shipping = await ptk.receive('shipping', ship, { topic: 'orders', closeTimeoutMs: 5_000 });
 
 const app = Fastify();
 // `onRequest` runs before Fastify reads the body, so the route's own handler is never called.
@@ -15,4 +15,12 @@ mount('/pubsub', shipping.listener);
 mount('/tasks/release', ptk.release); // delayed messages
 mount('/work', ptk.work); // Cloud Scheduler, every minute
 await app.listen({ port: Number(process.env.PORT), host: process.env.HOST ?? '0.0.0.0' });
-process.once('SIGTERM', () => Promise.all([ptk.close(), app.close()]));
+
+// Requests in flight still need `ptk`, so close the server first. Cloud Run allows 10 seconds.
+process.once('SIGTERM', async () => {
+  setTimeout(() => app.server.closeAllConnections(), 7_000).unref();
+  // A keep-alive connection would stay open after its last response.
+  setInterval(() => app.server.closeIdleConnections(), 100).unref();
+  await Promise.all([shipping.close(), app.close()]);
+  await ptk.close();
+});

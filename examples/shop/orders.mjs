@@ -17,6 +17,11 @@ const isId = (id) => typeof id === 'string' && /^[a-z\d][\w-]{0,99}$/i.test(id);
 const isAmount = (cents) => Number.isInteger(cents) && cents > 0 && cents < 2 ** 31;
 
 const app = new Hono();
+app.use(async (c, next) => {
+  await next();
+  // A keep-alive connection would delay the shutdown.
+  if (!server.listening) c.header('connection', 'close');
+});
 
 // The client chooses a random id, and repeats the request after a network error or a 5xx.
 app.put('/orders/:id', async (c) => {
@@ -46,7 +51,11 @@ app.put('/orders/:id', async (c) => {
 app.post('/work', (c) => ptk.work.fetch(c.req.raw));
 
 const server = serve({ fetch: app.fetch, port: Number(PORT), hostname: HOST });
+
+// Requests in flight still need `ptk`, so close the server first. Cloud Run allows 10 seconds.
 process.once('SIGTERM', async () => {
-  await Promise.all([ptk.close(), new Promise((closed) => server.close(closed))]);
+  setTimeout(() => server.closeAllConnections(), 7_000).unref();
+  await new Promise((closed) => server.close(closed));
+  await ptk.close();
   await pool.end();
 });

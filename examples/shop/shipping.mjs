@@ -27,12 +27,22 @@ async function ship(message, { transaction, send }) {
 const remind = (message, { transaction }) =>
   transaction.create(db.collection('mails').doc(), { ...message.json(), sentAtMs: Date.now() });
 
-// After a crash, another instance takes a stream over when its lease ends.
-const options = { transaction: true, retry: { attempts: 10 }, fifo: { leaseMs: 10_000 } };
+const options = {
+  transaction: true,
+  retry: { attempts: 10 },
+  // After a crash, another instance takes a stream over when its lease ends.
+  fifo: { leaseMs: 10_000 },
+  closeTimeoutMs: 5_000,
+};
 const shipping = await ptk.receive('shipping', ship, { topic: 'payments', ...options });
 const reminders = await ptk.receive('reminders', remind, { topic: 'reminders', ...options });
 
 const app = new Hono();
+app.use(async (c, next) => {
+  await next();
+  // A keep-alive connection would delay the shutdown.
+  if (!server.listening) c.header('connection', 'close');
+});
 app.put('/parcels/:id/collected', async (c) => {
   const parcel = await db.doc(`parcels/${c.req.param('id')}`).get();
   if (!parcel.exists) return c.notFound();
@@ -46,6 +56,14 @@ app.post('/tasks/release', (c) => ptk.release.fetch(c.req.raw)); // Cloud Tasks,
 app.post('/work', (c) => ptk.work.fetch(c.req.raw)); // Cloud Scheduler
 
 const server = serve({ fetch: app.fetch, port: Number(PORT), hostname: HOST });
-process.once('SIGTERM', () =>
-  Promise.all([ptk.close(), new Promise((closed) => server.close(closed))]),
-);
+
+// Requests in flight still need `ptk`, so close the server first. Cloud Run allows 10 seconds.
+process.once('SIGTERM', async () => {
+  setTimeout(() => server.closeAllConnections(), 7_000).unref();
+  await Promise.all([
+    shipping.close(),
+    reminders.close(),
+    new Promise((closed) => server.close(closed)),
+  ]);
+  await ptk.close();
+});

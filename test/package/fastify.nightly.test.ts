@@ -1,6 +1,10 @@
-import { copyFileSync } from 'node:fs';
+import { copyFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, inject, test } from 'vitest';
+import { afterAll, beforeAll, expect, inject, onTestFinished, test } from 'vitest';
+import { freePort } from '../../demo/processes.ts';
+import { startEmulator } from '../../src/entry/emulator.ts';
+import { startNode } from '../support/node-process.ts';
+import { isListening, openRequest } from '../support/open-request.ts';
 import { freshProject, installMs } from './fresh-project.ts';
 import { root } from './installed.ts';
 import { startPushedService } from './pushed-service.ts';
@@ -53,4 +57,32 @@ test('in production mode, the server of the manual ships each order of a burst o
   await expect
     .poll(() => lines.toSorted())
     .toEqual(orders.map(({ key }) => `shipped ${key} 1`).sort());
+});
+
+test('after SIGTERM, the server of the manual finishes a request in flight, closes the keep-alive connection and exits', async () => {
+  const emulator = await startEmulator();
+  onTestFinished(emulator.close);
+  const port = await freePort();
+  const route = `app.addContentTypeParser('*', { parseAs: 'string' }, async (_, body) => body);
+    app.put('/orders', ({ body }) => ptk.publish('orders', { text: body }));`;
+  // The test must not race with the timer that closes all connections.
+  const code = readFileSync(join(folder, script), 'utf8')
+    .replace('7_000', '600_000')
+    .replace('await app.listen', `${route} $&`);
+  const env = {
+    ...emulator.env,
+    METADATA_SERVER_DETECTION: 'none',
+    GOOGLE_CLOUD_PROJECT: 'shop',
+    HOST: '127.0.0.1',
+    PORT: `${port}`,
+  };
+  const args = ['--input-type=module', '--eval', code];
+  const { child, ended } = startNode({ args, env, cwd: folder }, console.log);
+  onTestFinished(() => void child.kill('SIGKILL'));
+  await expect.poll(() => isListening(port)).toBe(true);
+  const request = await openRequest(port, 'PUT /orders', 'order-17');
+  child.kill('SIGTERM');
+  await expect.poll(() => isListening(port)).toBe(false);
+  expect(await request.finish()).toMatch(/^HTTP\/1.1 200/);
+  expect(await ended).toEqual({ code: 0, signal: null });
 });
