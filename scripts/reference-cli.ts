@@ -65,7 +65,7 @@ export function renderCli(): string {
   const all = Object.entries<CommandDefinition>(commands);
   return generatedPage(
     'Command line',
-    'In a project that has the package installed, run `npx pubsub-toolkit COMMAND`. Every command accepts `--help`. See [troubleshooting](../operate.md) for when to use each, and [settings](settings.md) for the environment variables.',
+    'In a project that has the package [installed](../install.md), run `npx pubsub-toolkit COMMAND`. Every command accepts `--help`. See [troubleshooting](../operate.md) for when to use each, and [settings](settings.md) for the environment variables.',
     table(
       ['Command', 'Description'],
       all.map(([name, { about }]) => [`[${code(name)}](#${name})`, markdownOf(about)]),

@@ -1,7 +1,10 @@
 services:
   emulator:
     image: node:24
-    command: npx --yes pubsub-toolkit emulator --host 0.0.0.0
+    # The project in which the package is installed.
+    volumes: [".:/project:ro"]
+    working_dir: /project
+    command: node_modules/.bin/pubsub-toolkit emulator --host 0.0.0.0
     healthcheck:
       test: curl -fs localhost:8085/ready
       interval: 1s

@@ -3,7 +3,14 @@
  * its first heading.
  */
 export const sections: Readonly<Record<string, readonly string[]>> = {
-  Introduction: ['README', 'docs/why', 'docs/concepts', 'docs/guarantees', 'examples/shop/README'],
+  Introduction: [
+    'README',
+    'docs/why',
+    'docs/install',
+    'docs/concepts',
+    'docs/guarantees',
+    'examples/shop/README',
+  ],
   Messaging: [
     'docs/publishing',
     'docs/subscribing',

@@ -17,7 +17,7 @@ async function printedBy(script: string): Promise<string> {
   const here = script
     .replace(/:(8085|8080)\b/g, (_, port) => `:${port === '8085' ? pubsub : firestore}`)
     .replace(
-      /npx (?:--yes )?pubsub-toolkit (emulator(?: env)?)/g,
+      /(?:npx |node_modules\/\.bin\/)pubsub-toolkit (emulator(?: env)?)/g,
       `"${process.execPath}" "${resolve('dist/src/cli/main.js')}" $1 ${ports}`,
     )
     .replace('0.0.0.0', '127.0.0.1');

@@ -69,6 +69,9 @@ async function watch(deployment: Deployment, topic: string) {
   return { ptk, keys, close };
 }
 
+/** The reminder has no stream, so it has no order relative to the other steps. */
+const orderedSteps = [['placed', 'paid'], ['reminded']];
+
 const calls = suffixes.map((suffix) => `call-17${suffix}`).sort();
 
 example(
@@ -81,8 +84,8 @@ example(
       (await ptk.firestore.collection('ledger').get()).docs
         .toSorted((a, b) => (a.createTime < b.createTime ? -1 : 1))
         .map((row): string => row.get('key'));
-    const steps = suffixes.map((suffix) =>
-      ['placed', 'paid', 'reminded'].map((step) => `order-17${suffix}/${step}${suffix}`),
+    const steps = suffixes.flatMap((suffix) =>
+      orderedSteps.map((list) => list.map((step) => `order-17${suffix}/${step}${suffix}`)),
     );
     await eventually(async () => (await booked()).length).toBeGreaterThanOrEqual(
       steps.flat().length,
@@ -145,21 +148,21 @@ example('worker.mjs', 'bills a burst, ten orders at a time at most', async (depl
 
 example('postgres.mjs', 'the ledger has the steps of each order in order', async (deployment) => {
   // Only the program can read its database, so its handler reports the progress.
-  const last = "if (step === 'reminded') resolve();";
+  const first = 'const { id, step } = message.json();';
   const text = replaced(
     textOf('examples/postgres.mjs'),
-    last,
-    `${last} console.log('ran', id, step);`,
+    first,
+    `${first} console.log('ran', id, step);`,
   );
-  const program = startBurst(deployment, text, /const id =.*(?=await reminded)/s);
+  const program = startBurst(deployment, text, /const id =.*(?=while )/s);
   const isProgress = (line: string) => line.startsWith('ran ');
   await eventually(() => new Set(program.printed.filter(isProgress)).size).toBe(
     3 * suffixes.length,
   );
   expectInterleaved(
     (await program.finish()).filter((line) => !isProgress(line)),
-    suffixes.map((suffix) =>
-      ['placed', 'paid', 'reminded'].map((step) => `order-17${suffix} ${step}${suffix}`),
+    suffixes.flatMap((suffix) =>
+      orderedSteps.map((list) => list.map((step) => `order-17${suffix} ${step}${suffix}`)),
     ),
   );
 });

@@ -32,7 +32,7 @@ function example(name: string): Promise<string> {
 beforeAll(async () => {
   await tool.install('pnpm@12.31.0');
   const manual = readFileSync(join(root, 'docs/reference/frameworks.md'), 'utf8');
-  const [, flag = ''] = /^pnpm add pubsub-toolkit '(\S+)'$/m.exec(manual) ?? [];
+  const [, flag = ''] = /^pnpm add \S+\.tgz '(\S+)'$/m.exec(manual) ?? [];
   await pnpm(['add', inject('archive'), flag]);
   await pnpm(['add', pinned('pg'), pinned('@electric-sql/pglite')]);
 }, installMs);
