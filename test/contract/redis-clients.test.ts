@@ -28,8 +28,8 @@ describe('a client that is none', () => {
     checkRedis: (client: unknown) => checkRedis(client as never, 'ptk:none:'),
     ioredisClient: (client: unknown) => ioredisClient(client as never),
   };
-  const closed = () => createClient({ url });
-  test.each([
+  const closed = (): unknown => createClient({ url });
+  test.each<[keyof typeof takers, () => unknown, string]>([
     ['redisRecordStore', () => null, 'null'],
     ['redisRecordStore', () => undefined, 'undefined'],
     ['redisRecordStore', () => url, 'string'],
@@ -43,19 +43,16 @@ describe('a client that is none', () => {
     ['ioredisClient', () => null, 'null'],
     ['ioredisClient', () => ({}), 'object'],
     ['ioredisClient', () => node, 'pass it to redisRecordStore as it is'],
-  ] as const)(
-    'is refused at once by %s, which says what to pass (%#)',
-    async (taker, client, told) => {
-      const take = async () => takers[taker](client());
-      await expect(take()).rejects.toMatchObject({
-        code: 'INVALID_SETTINGS',
-        message: expect.stringContaining(told),
-      });
-      await expect(take()).rejects.toThrow(
-        `${taker === 'checkRedis' ? 'redisRecordStore' : taker} takes a`,
-      );
-    },
-  );
+  ])('is refused at once by %s, which says what to pass (%#)', async (taker, client, told) => {
+    const take = async () => takers[taker](client());
+    await expect(take()).rejects.toMatchObject({
+      code: 'INVALID_SETTINGS',
+      message: expect.stringContaining(told),
+    });
+    await expect(take()).rejects.toThrow(
+      `${taker === 'checkRedis' ? 'redisRecordStore' : taker} takes a`,
+    );
+  });
 
   test('of ioredis that is closed for good is refused', async () => {
     const ended = new Redis(url);
