@@ -87,7 +87,7 @@ test('no test, demo or example installs system packages', () => {
 });
 
 test.each([
-  ['postgres', /'postgresUrl'|support\/postgres-|^test\/contract\/postgres-/],
+  ['postgres', /'postgresUrl'|support\/postgres-(schemas|server)|^test\/contract\/postgres-/],
   ['redis', /'redisUrl'/],
   ['redis-server', /support\/redis-(server|faults|cluster)/],
   ['bash', /\('bash'/],
