@@ -1,20 +1,12 @@
 import { type ChildProcess, execFile, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import {
-  chownSync,
-  existsSync,
-  globSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
+import { chownSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { delimiter, join } from 'node:path';
+import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
-import { findProgram } from './find-program.ts';
+import { findPostgresDirectory } from './find-program.ts';
 import { freePort } from './processes.ts';
 
 export type PostgresServer = {
@@ -114,7 +106,7 @@ type Cluster = {
 };
 
 function newCluster(): Cluster {
-  const binaries = findBinaries();
+  const binaries = findPostgresDirectory();
   if (!binaries)
     throw new Error(
       'No Postgres server was found: install the package postgresql, or add the directory of initdb to PATH.',
@@ -133,19 +125,6 @@ export function unprivileged(prefix: string): Cluster['options'] {
   const user = process.getuid?.() === 0 ? { uid: idOf('-u'), gid: idOf('-g') } : undefined;
   if (user) chownSync(cwd, user.uid, user.gid);
   return { cwd, env: { PATH: process.env.PATH, LC_ALL: 'C' }, ...user };
-}
-
-/**
- * Returns the directory of the server's programs. Debian and Ubuntu put only wrappers such as
- * `pg_ctlcluster` on PATH, and there the newest installed version is chosen.
- */
-export function findBinaries(): string | undefined {
-  const debian = findProgram('pg_ctlcluster') ? globSync('/usr/lib/postgresql/*/bin') : [];
-  debian.sort((a, b) => b.localeCompare(a, 'en', { numeric: true }));
-  // A package of client programs may contain initdb without the server.
-  return [...debian, ...(process.env.PATH ?? '').split(delimiter)].find((directory) =>
-    ['initdb', 'postgres'].every((name) => findProgram(name, directory)),
-  );
 }
 
 /**

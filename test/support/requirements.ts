@@ -1,5 +1,4 @@
-import { findProgram } from '../../demo/find-program.ts';
-import { findBinaries } from '../../demo/postgres-server.ts';
+import { findPostgresDirectory, findProgram } from '../../demo/find-program.ts';
 
 /**
  * What quick tests need besides Node.js. Each name is a Vitest tag, and the tests with that tag are
@@ -7,7 +6,7 @@ import { findBinaries } from '../../demo/postgres-server.ts';
  */
 const requirements = {
   postgres: {
-    find: () => process.env.POSTGRES_URL || findBinaries(),
+    find: () => process.env.POSTGRES_URL || findPostgresDirectory(),
     advice: 'Postgres (install postgresql, or set POSTGRES_URL)',
   },
   redis: {
@@ -33,7 +32,7 @@ export const requirementTags = Object.entries(requirements).map(([name, { find, 
 
 /** Says why the tests with these tags are skipped, or returns undefined if they run. */
 export const skipReasonOf = (tags: readonly string[]): string | undefined =>
-  requirementTags.find(({ name, skip }) => skip && tags.includes(name))?.description;
+  requirementTags.findLast(({ name, skip }) => skip && tags.includes(name))?.description;
 
 /**
  * Returns an invalid URL if the server is missing. A test that lacks its tag then fails, whereas a

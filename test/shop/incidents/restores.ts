@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { findBinaries } from '../../../demo/postgres-server.ts';
+import { findPostgresDirectory } from '../../../demo/find-program.ts';
 import { subscriptionOf } from '../../../examples/shop/local/cloud.ts';
 import { query } from '../../../examples/shop/local/databases.ts';
 import { confirm, type Stage } from '../stage.ts';
@@ -10,7 +10,7 @@ import { idsIn } from '../tables.ts';
 type Database = 'orders' | 'billing';
 
 const postgresProgram = (name: string, ...args: string[]) =>
-  promisify(execFile)(join(findBinaries() ?? '', name), args);
+  promisify(execFile)(join(findPostgresDirectory() ?? '', name), args);
 
 /**
  * Dumps both databases while orders flow, and later restores one after the other. The second restore
