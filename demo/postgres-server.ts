@@ -1,21 +1,12 @@
 import { type ChildProcess, execFile, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import {
-  chownSync,
-  existsSync,
-  globSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
+import { chownSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { delimiter, dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
-import { install } from './debian-packages.ts';
+import { findPostgresDirectory } from './find-program.ts';
 import { freePort } from './processes.ts';
 
 export type PostgresServer = {
@@ -47,8 +38,8 @@ export type PostgresServerOptions = {
 };
 
 /**
- * An empty Postgres on a free loopback port, installed where the machine lets us. It ends with this
- * process, however that ends.
+ * An empty Postgres on a free loopback port. The server stops when this process ends.
+ * @throws Error if Postgres is not installed
  */
 export async function startPostgresServer({
   durable = false,
@@ -115,10 +106,10 @@ type Cluster = {
 };
 
 function newCluster(): Cluster {
-  const binaries = findBinaries() ?? installBinaries();
+  const binaries = findPostgresDirectory();
   if (!binaries)
     throw new Error(
-      'No Postgres server is installed: install Debian’s package postgresql. Tests also take POSTGRES_URL.',
+      'No Postgres server was found: install the package postgresql, or add the directory of initdb to PATH.',
     );
   const options = unprivileged('ptk-postgres-');
   return { binaries, data: join(options.cwd, 'data'), options };
@@ -134,30 +125,6 @@ export function unprivileged(prefix: string): Cluster['options'] {
   const user = process.getuid?.() === 0 ? { uid: idOf('-u'), gid: idOf('-g') } : undefined;
   if (user) chownSync(cwd, user.uid, user.gid);
   return { cwd, env: { PATH: process.env.PATH, LC_ALL: 'C' }, ...user };
-}
-
-/** The directory of the newest Debian installation, or else one on PATH. */
-export function findBinaries(): string | undefined {
-  const debian = globSync('/usr/lib/postgresql/*/bin').sort((a, b) =>
-    b.localeCompare(a, 'en', { numeric: true }),
-  );
-  return [...debian, ...(process.env.PATH ?? '').split(delimiter)].find((directory) =>
-    existsSync(join(directory, 'initdb')),
-  );
-}
-
-/**
- * By default Debian's package creates a cluster and runs it as a system service. A setting turns
- * that off during the installation.
- */
-function installBinaries(): string | undefined {
-  if (!install('postgresql-common')) return undefined;
-  const setting = '/etc/postgresql-common/createcluster.d/pubsub-toolkit-tests.conf';
-  mkdirSync(dirname(setting), { recursive: true });
-  writeFileSync(setting, 'create_main_cluster = false\n');
-  install('postgresql');
-  rmSync(setting, { force: true });
-  return findBinaries();
 }
 
 /**
