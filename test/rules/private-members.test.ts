@@ -9,11 +9,13 @@ const owners = {
     '_committed',
     '_ops',
     '_prevTransactionId',
+    '_queryOptions',
     '_settings',
     '_transactionIdPromise',
     '_writeBatch',
     'activeClients',
     'failedClients',
+    'getInequalityFilterFields',
     'snapshot_',
   ],
   'src/shared/google/pubsub-internals.ts': [

@@ -5,7 +5,6 @@ import { imports, type Tier, tierOf } from './tiers.ts';
  * reason.
  */
 export const firestoreOnly: Readonly<Record<string, string>> = {
-  'test/contract/broken-queries.nightly.test.ts': "It breaks the streams of Firestore's queries",
   'test/contract/connect-contention.test.ts': 'Only Firestore gives a transaction a priority',
   'test/contract/connect-production.long.test.ts': 'Production mode changes nothing in Postgres',
   'test/contract/console-indexes.test.ts': 'On Postgres a migration creates every index',

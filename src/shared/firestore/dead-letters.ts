@@ -13,6 +13,7 @@ import {
   withoutOrders,
 } from './due-order.ts';
 import { withStoreErrors } from './errors.ts';
+import { runQuery } from './queries.ts';
 import { firestoreRecordStore, recordsIn } from './records.ts';
 
 const pathOf: Readonly<Record<string, string>> = {
@@ -57,13 +58,13 @@ export function firestoreDeadLetterStore(
       withStoreErrors(async () => {
         const ordered = matching(collection, query).orderBy('__name__').limit(limit);
         const page = after === undefined ? ordered : ordered.startAfter(after);
-        return recordsIn<DeadLetterRecord>(await page.get()).map(withoutOrders);
+        return recordsIn<DeadLetterRecord>(await runQuery(page)).map(withoutOrders);
       }),
     count: (query) =>
       withStoreErrors(async () => (await matching(collection, query).count().get()).data().count),
     due: (owner, nowMs, limit, fromMs) =>
       withStoreErrors(async () =>
-        (await dueBy(collection, owner, nowMs, fromMs).limit(limit).select().get()).docs.map(
+        (await runQuery(dueBy(collection, owner, nowMs, fromMs).limit(limit).select())).docs.map(
           ({ id }) => id,
         ),
       ),

@@ -7,6 +7,7 @@ import { type LatenessStore, latenessKeepMs, readHistogram } from '../delay/stat
 import { withStoreErrors } from './errors.ts';
 import { hourlyCounts } from './hourly-counts.ts';
 import { withWorkarounds } from './internals.ts';
+import { runQuery } from './queries.ts';
 import { firestoreRecordStore, idField, recordsIn, storedOf } from './records.ts';
 
 export const withKeyHash = (record: DelayRecord): DelayRecord & { readonly keyHash: string } => ({
@@ -45,7 +46,7 @@ export function firestoreDelayLedger(
       withStoreErrors(async () => {
         const ordered = inStateByDueTime(collection, state).orderBy(idField).limit(limit);
         const page = after ? ordered.startAfter(new Date(after.dueAtMs), after.key) : ordered;
-        const found = recordsIn<DelayRecord>(await page.get());
+        const found = recordsIn<DelayRecord>(await runQuery(page));
         return found.map(({ id, ...stored }) => ({ key: id, stored }));
       }),
     count: (state, dueBeforeMs) =>
@@ -75,7 +76,7 @@ export function firestoreLatenessStore(db: Firestore, prefix = ''): LatenessStor
       ),
     since: (fromMs) =>
       withStoreErrors(async () => {
-        const { docs } = await collection.where('hourAt', '>=', new Date(fromMs)).get();
+        const { docs } = await runQuery(collection.where('hourAt', '>=', new Date(fromMs)));
         return docs
           .filter((document) => isReadable({ v: document.get('v') }))
           .map((document) => readHistogram(document.get('counts')));

@@ -18,6 +18,7 @@ import {
 import { unlessConflict, withStoreErrors } from './errors.ts';
 import { createKnownRecords } from './known-records.ts';
 import { oldestFirst } from './oldest-first.ts';
+import { runQuery } from './queries.ts';
 import {
   attributesOf,
   fieldsOf,
@@ -96,12 +97,7 @@ export function firestoreFifoStore(
       .where('epoch', '==', epoch)
       .orderBy('seq');
     // Bounded, because any number of messages may be parked behind a gap.
-    return (
-      await inOrder
-        .startAt(seq)
-        .endBefore(seq + limit)
-        .get()
-    ).docs;
+    return (await runQuery(inOrder.startAt(seq).endBefore(seq + limit))).docs;
   };
   return {
     ...cursorsWith(),
@@ -160,13 +156,14 @@ export function firestoreFifoStore(
     async *due(consumer, nowMs, after) {
       const dueTimes = ofConsumer(consumer).select('dueAt');
       // Most sweeps find nothing, and a single read is enough to check.
-      if ((await withStoreErrors(() => earliestOf(consumer)(dueTimes, nowMs, 1))).empty) return;
+      const earliest = await withStoreErrors(() => earliestOf(consumer)(dueTimes, nowMs, 1));
+      if (earliest.docs.length === 0) return;
       // Ids begin with a hash of the stream, so starting at a hash of the current time picks an
       // arbitrary stream.
       const chance = hash(String(nowMs));
       const any = park.orderBy('__name__').startAt(chance).limit(1).select('stream');
       let last: string =
-        after ?? (await withStoreErrors(() => any.get())).docs[0]?.get('stream') ?? '';
+        after ?? (await withStoreErrors(() => runQuery(any))).docs[0]?.get('stream') ?? '';
       const all = byStream(consumer).select('consumer', 'stream', 'epoch', 'seq', 'dueAt', 'v');
       for (const range of after === undefined ? [all, all.where('stream', '<=', last)] : [all]) {
         // Skips from stream to stream, because a stream that stalled for a weekend may have a
@@ -174,7 +171,7 @@ export function firestoreFifoStore(
         // previous page, so each stream costs about two reads.
         for (let limit = 2; limit > 0; ) {
           const page = await withStoreErrors(() =>
-            range.where('stream', '>', last).limit(limit).get(),
+            runQuery(range.where('stream', '>', last).limit(limit)),
           );
           let streams = 0;
           for (const { record: lowest } of recordsIn<Parked>(page)) {
@@ -192,14 +189,14 @@ export function firestoreFifoStore(
       const lowest = ofStream(consumer, stream)
         .limit(1)
         .select('consumer', 'stream', 'epoch', 'seq', 'parkedAt');
-      return recordsIn<Parked>(await withStoreErrors(() => lowest.get()))[0]?.record;
+      return recordsIn<Parked>(await withStoreErrors(() => runQuery(lowest)))[0]?.record;
     },
     async postpone(place, dueAtMs) {
       await unlessConflict(() => documentOf(place).update({ dueAt: new Date(dueAtMs) }));
     },
     async lowestFrom({ consumer, stream, epoch, seq }) {
       const first = ofStream(consumer, stream).startAt(epoch, seq).limit(1).select('epoch', 'seq');
-      const [found] = (await withStoreErrors(() => first.get())).docs;
+      const [found] = (await withStoreErrors(() => runQuery(first))).docs;
       return found && { consumer, stream, epoch: found.get('epoch'), seq: found.get('seq') };
     },
     waiting: (consumer, stream) =>
@@ -210,7 +207,7 @@ export function firestoreFifoStore(
     blockedStreams: (consumer) =>
       withStoreErrors(async () => {
         const scope = `${encodeName(consumer, 'the consumer')}~`;
-        const found = await db.collection(collection).where('blocked.seq', '>', 0).get();
+        const found = await runQuery(db.collection(collection).where('blocked.seq', '>', 0));
         return recordsIn<Cursor>(found).flatMap(({ id, ...cursor }) =>
           id.startsWith(scope)
             ? { stream: decodeURIComponent(id.slice(scope.length)), cursor }

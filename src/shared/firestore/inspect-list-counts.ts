@@ -18,9 +18,10 @@ export const listCounts = ({ collection, countIfIndexed, fetchNowMs }: Reader): 
         .where('renewedAt', '>', new Date(fromMs));
       return countIfIndexed(own(renewed).orderBy('renewedAt').orderBy(idField), limit);
     };
+    const notesAfterMs = Math.max(afterMs, (await fetchNowMs()) - longestNoteLeaseMs);
     const [claims, notes] = await Promise.all([
       count('running', afterMs),
-      count('open', Math.max(afterMs, (await fetchNowMs()) - longestNoteLeaseMs)),
+      count('open', notesAfterMs),
     ]);
     if (!claims || !notes) return undefined;
     const sum = claims.count + notes.count;

@@ -6,7 +6,8 @@ import type { CountQueries, EntryRow, LimitedRows, OutboxQueries } from '../stor
 import { entryRowOf } from '../store/rows.ts';
 import { carriedDueAt, carriedIn, mayBeCarried } from './carried.ts';
 import { distinctDocuments, type Reader, rowsOf } from './inspect-reader.ts';
-import { entriesOfEpoch, rejectedEntries } from './streams.ts';
+import { pendingByDueTime, rejectedEntries } from './outbox-states.ts';
+import { entriesOfEpoch } from './streams.ts';
 
 /** Excludes `message` and the user's attributes. */
 export const entryFields = [
@@ -34,7 +35,7 @@ const backingOffMs = 10_000;
 export function outboxQueries(
   reader: Reader,
 ): OutboxQueries & Pick<CountQueries, 'countPendingEntries'> {
-  const { collection, documents, list, first, some, page, countIfIndexed } = reader;
+  const { collection, documents, list, first, some, page, pageById, countIfIndexed } = reader;
   const outbox = collection('ptk-outbox');
   const entries = outbox.select(...entryFields);
 
@@ -61,9 +62,9 @@ export function outboxQueries(
   }
 
   async function pendingEntries(limit: number) {
-    const counted = await countIfIndexed(outbox.orderBy('nextAttemptAt'), limit);
+    const counted = await countIfIndexed(pendingByDueTime(outbox), limit);
     if (!counted?.count) return counted && { ...counted, times: [] };
-    const byDueTime = entries.orderBy('nextAttemptAt');
+    const byDueTime = pendingByDueTime(entries);
     const failing = byDueTime.startAt(new Date(reader.nowMs() + backingOffMs));
     const samples = (counted.count > sampledEntries ? [byDueTime, failing] : [byDueTime]).map(
       (query) => first(query, sampledEntries, ({ createdAtMs }) => createdAtMs),
@@ -111,7 +112,8 @@ export function outboxQueries(
         isMore: own.isMore || carried.isMore,
       };
     },
-    deadEntries: (limit, after) => page([rejectedEntries(entries)], [], limit, after, entryRowOf),
+    deadEntries: (limit, after) =>
+      pageById((...range) => rejectedEntries(entries, list, ...range), limit, after, entryRowOf),
     async entryAt({ stream, epoch, seq }) {
       const query = entriesOfEpoch(entries, stream, epoch).where('seq', '==', seq);
       const [row] = await first(query, 1, entryRowOf);

@@ -15,6 +15,7 @@ import { codeOf, grpcCode } from '../google/grpc.ts';
 import type { Count, ReadSummary, RowPage } from '../store/inspection.ts';
 import type { Listed } from '../store/rows.ts';
 import { storeError, withStoreErrors } from './errors.ts';
+import { runQuery } from './queries.ts';
 import { idField, storedOf } from './records.ts';
 import { unchangedSince, versionOf } from './versions.ts';
 
@@ -36,11 +37,11 @@ export function createReader(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix:
   const nowMs = () => storeMs ?? clock.nowMs();
 
   async function run<T extends { readonly readTime: Timestamp }>(
-    query: { get(): Promise<T> },
+    read: () => Promise<T>,
     cost: (found: T) => number,
   ) {
     try {
-      const found = await query.get();
+      const found = await read();
       reads += Math.max(cost(found), 1);
       storeMs = Math.max(storeMs ?? 0, found.readTime.toMillis());
       return found;
@@ -64,12 +65,13 @@ export function createReader(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix:
     return found;
   }
 
-  /**
-   * A query must select the fields that it orders by: otherwise the client cannot resume a broken
-   * stream, and ends the process.
-   */
   const list = async (query: Query): Promise<QueryDocumentSnapshot[]> =>
-    (await run(query, ({ size }) => size))?.docs ?? [];
+    (
+      await run(
+        () => runQuery(query),
+        ({ docs }) => docs.length,
+      )
+    )?.docs ?? [];
 
   const first = async <R, Row>(query: Query, limit: number, rowOf: RowOf<R, Row>) =>
     rowsOf(await list(query.limit(limit)), rowOf);
@@ -99,16 +101,29 @@ export function createReader(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix:
     const timeOf = (document: DocumentSnapshot) => document.get(orders[0] ?? '').toMillis();
     if (queries.length > 1)
       found.sort((one, other) => timeOf(one) - timeOf(other) || (one.id < other.id ? -1 : 1));
-    const last = found.length > limit ? found[limit - 1] : undefined;
-    const next =
-      last && JSON.stringify([...orders.map((name) => encodeValue(last.get(name))), last.id]);
-    return { rows: rowsOf(found.slice(0, limit), rowOf), next, isMore: next !== undefined };
+    return pageOf(found, orders, limit, rowOf);
+  }
+
+  /** Like `page`, for documents that no single query finds. */
+  async function pageById<R, Row>(
+    find: (limit: number, afterId?: string) => Promise<DocumentSnapshot[]>,
+    limit: number,
+    after: string | undefined,
+    rowOf: RowOf<R, Row>,
+  ): Promise<RowPage<Row>> {
+    const afterId = after === undefined ? undefined : String(decodePageCursor(db, after, 1)[0]);
+    return pageOf(await find(limit + 1, afterId), [], limit, rowOf);
   }
 
   /** `undefined` without its index. */
   async function countIfIndexed(query: Query, limit: number): Promise<Count | undefined> {
-    const counted = await run(query.limit(limit + 1).count(), (found) =>
-      Math.ceil(found.data().count / countedPerRead),
+    const counted = await run(
+      () =>
+        query
+          .limit(limit + 1)
+          .count()
+          .get(),
+      (found) => Math.ceil(found.data().count / countedPerRead),
     );
     if (!counted) return undefined;
     const { count } = counted.data();
@@ -154,6 +169,7 @@ export function createReader(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix:
     list,
     some,
     page,
+    pageById,
     first,
     count,
     countIfIndexed,
@@ -162,6 +178,19 @@ export function createReader(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix:
     fetchNowMs,
     summary,
   };
+}
+
+/** @param found more than `limit` documents if there is a further page */
+function pageOf<R, Row>(
+  found: DocumentSnapshot[],
+  orders: string[],
+  limit: number,
+  rowOf: RowOf<R, Row>,
+): RowPage<Row> {
+  const last = found.length > limit ? found[limit - 1] : undefined;
+  const next =
+    last && JSON.stringify([...orders.map((name) => encodeValue(last.get(name))), last.id]);
+  return { rows: rowsOf(found.slice(0, limit), rowOf), next, isMore: next !== undefined };
 }
 
 export const distinctDocuments = (lists: DocumentSnapshot[][]) => [

@@ -11,6 +11,7 @@ import { carriedEntry, entryFields, outboxQueries } from './inspect-outbox.ts';
 import { createReader, type Reader } from './inspect-reader.ts';
 import { recordQueries } from './inspect-records.ts';
 import { streamQueries } from './inspect-streams.ts';
+import { runQuery } from './queries.ts';
 import { attributesOf, storedOf } from './records.ts';
 
 /** @param prefix prepended to every collection's name */
@@ -73,7 +74,7 @@ export async function hasIndex(
     .slice(0, -1)
     .reduce((query, field) => query.where(field, '==', ''), db.collection(table).limit(1));
   try {
-    await compared.orderBy(fields.at(-1) ?? '').get();
+    await runQuery(compared.orderBy(fields.at(-1) ?? ''));
     return true;
   } catch (error) {
     if (codeOf(error) === grpcCode.failedPrecondition) return false;

@@ -1,7 +1,9 @@
 import type {
   DocumentReference,
   DocumentSnapshot,
+  FieldPath,
   Firestore,
+  Query,
   Settings,
   Timestamp,
   Transaction,
@@ -181,6 +183,45 @@ export const sampleTimestampOf = (db: Firestore): Timestamp | undefined =>
     seconds: 0,
     nanos: 0,
   }).readTime;
+
+type QueryOptions = {
+  readonly limit?: number;
+  readonly fieldOrders: readonly { readonly field: FieldPath }[];
+  readonly projection?: { readonly fields: { readonly fieldPath: string }[] };
+};
+const optionsOf = (query: Query): QueryOptions | undefined => Reflect.get(query, '_queryOptions');
+
+export const limitOf = (query: Query): number | undefined => optionsOf(query)?.limit;
+
+/** Adds the fields that order a query to its selection. An inequality filter implies an order. */
+export function withOrderFields(query: Query): Query {
+  const { projection, fieldOrders = [] } = optionsOf(query) ?? {};
+  if (!projection) return query;
+  const compared: FieldPath[] = Reflect.get(query, 'getInequalityFilterFields')?.call(query) ?? [];
+  const selected = ['__name__', ...projection.fields.map(({ fieldPath }) => fieldPath)];
+  const missing = new Map(
+    [...fieldOrders.map(({ field }) => field), ...compared]
+      .filter((field) => !selected.some((path) => `${field}.`.startsWith(`${path}.`)))
+      .map((field) => [String(field), field]),
+  );
+  if (missing.size === 0) return query;
+  const widened = query.select(...missing.values());
+  // These paths are already escaped, so `select` would misread them.
+  optionsOf(widened)?.projection?.fields.push(...projection.fields);
+  return widened;
+}
+
+/**
+ * A view of a limited query that reports when the client resumes it. The client has no public sign
+ * of that, but it calls `limit` to ask for the remaining documents.
+ */
+export const observingResume = (query: Query, onResume: () => void): Query =>
+  Object.assign(Object.create(query), {
+    limit(remaining: number) {
+      onResume();
+      return query.limit(Math.max(remaining, 1));
+    },
+  });
 
 type ProtoTime = { readonly seconds?: unknown; readonly nanos?: unknown } | null;
 type CommitResponse = {

@@ -1,6 +1,7 @@
 import type { CollectionReference } from '@google-cloud/firestore';
 import { afterIds, type ListedRecords } from '../fifo/stream-records.ts';
 import { unlessConflict, withStoreErrors } from './errors.ts';
+import { runQuery } from './queries.ts';
 import { idField, recordsIn } from './records.ts';
 import { unchangedSince } from './versions.ts';
 
@@ -14,7 +15,7 @@ export function listedRecords<R>(
       const all = (fields ? collection.select(...fields) : collection).orderBy(idField);
       const from = after ? all.startAfter(after) : begin ? all.startAt(begin) : all;
       const range = begin ? from.endBefore(`${begin}${afterIds}`) : from;
-      return recordsIn<R>(await withStoreErrors(() => range.limit(limit).get()));
+      return recordsIn<R>(await withStoreErrors(() => runQuery(range.limit(limit))));
     },
     async remove(id, version) {
       const ref = collection.doc(id);

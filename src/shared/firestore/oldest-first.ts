@@ -1,5 +1,6 @@
-import type { Query, QuerySnapshot, Timestamp } from '@google-cloud/firestore';
+import type { Query, Timestamp } from '@google-cloud/firestore';
 import { type Floor, floorAfter, lowerBoundOf } from './decide.ts';
+import { type QueryResult, runQuery } from './queries.ts';
 
 /**
  * Runs queries for the earliest documents that are due. Deleted documents stay in Firestore's index
@@ -10,15 +11,13 @@ import { type Floor, floorAfter, lowerBoundOf } from './decide.ts';
  */
 export function oldestFirst(clock: { nowMs(): number }) {
   let floor: Floor | undefined;
-  return async (all: Query, untilMs: number, limit: number): Promise<QuerySnapshot> => {
+  return async (all: Query, untilMs: number, limit: number): Promise<QueryResult> => {
     const [before, startedAtMs] = [floor, clock.nowMs()];
     const fromMs = lowerBoundOf(before, startedAtMs);
     const above = fromMs === undefined ? all : all.where('dueAt', '>=', new Date(fromMs));
-    const found = await above
-      .where('dueAt', '<=', new Date(untilMs))
-      .orderBy('dueAt')
-      .limit(limit)
-      .get();
+    const found = await runQuery(
+      above.where('dueAt', '<=', new Date(untilMs)).orderBy('dueAt').limit(limit),
+    );
     const firstMs = (found.docs[0]?.get('dueAt') as Timestamp | undefined)?.toMillis();
     const fullPassAtMs = before && fromMs !== undefined ? before.fullPassAtMs : startedAtMs;
     floor = floorAfter({ untilMs, readAtMs: found.readTime.toMillis(), firstMs, fullPassAtMs });

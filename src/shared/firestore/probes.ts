@@ -7,6 +7,7 @@ import { codeOf, grpcCode } from '../google/grpc.ts';
 import { unorderedIdOf } from '../outbox/store.ts';
 import type { ProbeNames, ProbeStore } from '../store/probes.ts';
 import { unlessConflict, withStoreErrors } from './errors.ts';
+import { runQuery } from './queries.ts';
 import { firestoreRecordStore } from './records.ts';
 import { unchangedSince } from './versions.ts';
 
@@ -28,7 +29,7 @@ export function firestoreProbeStore(
   /** A probe whose index is missing is not sent, so there is nothing to find. */
   const found = async (query: Query, ...fields: string[]) => {
     try {
-      return (await query.select(...fields).get()).docs;
+      return (await runQuery(query.select(...fields))).docs;
     } catch (error) {
       if (codeOf(error) === grpcCode.failedPrecondition) return [];
       throw error;

@@ -11,6 +11,7 @@ import {
   withoutOrders,
 } from './due-order.ts';
 import { unlessConflict, withStoreErrors } from './errors.ts';
+import { runQuery } from './queries.ts';
 import { firestoreRecordStore, recordsIn } from './records.ts';
 import { storeClock } from './store-clock.ts';
 import { unchangedSince } from './versions.ts';
@@ -39,19 +40,23 @@ export function firestoreRetryStore(
       undefined,
     async due(owner, limit, fromMs) {
       const { docs } = await asked(() =>
-        dueBy(collection, owner, nowMs(), fromMs).limit(limit).select().get(),
+        runQuery(dueBy(collection, owner, nowMs(), fromMs).limit(limit).select()),
       );
       return docs.map(({ id }) => id);
     },
     nextDueAtMs: async (owner) =>
-      firstDueAtMs(await asked(() => dueBy(collection, owner).limit(1).select('retryOrder').get())),
+      firstDueAtMs(
+        await asked(() => runQuery(dueBy(collection, owner).limit(1).select('retryOrder'))),
+      ),
     ...watchingOwners(collection, clock, asked),
     async endOf(queue, end) {
       const inQueue = collection
         .where('queueOrder', '>=', orderOf(queue, 0))
         .where('queueOrder', '<=', orderOf(queue, Number.MAX_SAFE_INTEGER));
       const ordered = inQueue.orderBy('queueOrder', end === 'first' ? 'asc' : 'desc').limit(1);
-      return withoutOrders(recordsIn<RetryRecord>(await withStoreErrors(() => ordered.get()))[0]);
+      return withoutOrders(
+        recordsIn<RetryRecord>(await withStoreErrors(() => runQuery(ordered)))[0],
+      );
     },
   };
 }

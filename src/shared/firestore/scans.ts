@@ -56,8 +56,8 @@ export function firestoreScans(
       return [...byPayload].flatMap(([id, [first]]) => (first ? { ...first, id } : []));
     },
     async firstLine(id) {
-      const first = collection('payloads').doc(`${chunksOf(id)}0`);
-      const bytes: unknown = (await withStoreErrors(() => first.get())).get('bytes');
+      const document = collection('payloads').doc(`${chunksOf(id)}0`);
+      const bytes: unknown = (await withStoreErrors(() => document.get())).get('bytes');
       if (!(bytes instanceof Uint8Array)) return undefined;
       return Buffer.from(bytes.subarray(0, Math.max(bytes.indexOf(0x0a), 0))).toString();
     },

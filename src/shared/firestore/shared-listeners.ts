@@ -1,6 +1,7 @@
 import type { Query, QueryDocumentSnapshot } from '@google-cloud/firestore';
 import type { SharingClock } from '../core/shared-calls.ts';
 import { compareUtf8, isInRange, listenerRanges, type ScopeRange } from './decide.ts';
+import { runQuery } from './queries.ts';
 import { storeClock } from './store-clock.ts';
 
 /** An index whose documents are sorted first by a scope, such as their owner. */
@@ -89,7 +90,7 @@ export function shareListeners<T>(
     const found = new Map<string, T>();
     for (let left = scopes(); left[0] !== undefined && watchers.size > 0; ) {
       const query = index.between(left[0], left.at(-1) ?? left[0]).limit(1);
-      const [document] = (await asked(() => query.get())).docs;
+      const [document] = (await asked(() => runQuery(query))).docs;
       if (!document) break;
       const scope = index.scopeOf(document);
       found.set(scope, index.reportOf(document));

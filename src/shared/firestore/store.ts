@@ -16,6 +16,7 @@ import { afterCommit } from './internals.ts';
 import { createKnownRecords } from './known-records.ts';
 import { firestorePayloadStore } from './payloads.ts';
 import { firestoreProbeStore } from './probes.ts';
+import { runQuery } from './queries.ts';
 import { firestoreRecordStore, recordStoreFactory, storedOf } from './records.ts';
 import { firestoreRetryStore } from './retries.ts';
 import { firestoreScans } from './scans.ts';
@@ -72,7 +73,7 @@ export function firestoreStore(
       ...firestoreRecordStore(db, clock, services),
       list: (limit) =>
         withStoreErrors(async () =>
-          (await db.collection(services).limit(limit).get()).docs.flatMap(
+          (await runQuery(db.collection(services).limit(limit))).docs.flatMap(
             (one) => storedOf(one) ?? [],
           ),
         ),

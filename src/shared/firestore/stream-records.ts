@@ -5,6 +5,7 @@ import type { StreamRecords } from '../fifo/stream-records.ts';
 import type { RelayLease } from '../outbox/decide.ts';
 import { withStoreErrors } from './errors.ts';
 import { listedRecords } from './listed-records.ts';
+import { runQuery } from './queries.ts';
 import { storedOf } from './records.ts';
 import { streamClockOf } from './store-clock.ts';
 
@@ -34,7 +35,7 @@ export function firestoreStreamRecords(
         .orderBy('seq')
         .select('epoch', 'seq')
         .limit(1);
-      return !(await withStoreErrors(() => lowest.get())).empty;
+      return (await withStoreErrors(() => runQuery(lowest))).docs.length > 0;
     },
   };
 }

@@ -27,6 +27,8 @@ import { createContention } from './contention.ts';
 import { watchingField } from './due-order.ts';
 import { unlessConflict, withStoreErrors } from './errors.ts';
 import { withWorkarounds } from './internals.ts';
+import { rejectedEntries } from './outbox-states.ts';
+import { runQuery } from './queries.ts';
 import {
   attributesOf,
   fieldsOf,
@@ -81,8 +83,6 @@ export const entriesOfEpoch = (outbox: Query, stream: string, epoch: number): Qu
     .where('state', 'in', ['pending', 'published', 'dead'])
     .where('epoch', '==', epoch);
 
-export const rejectedEntries = (outbox: Query): Query => outbox.where('nextAttemptAt', '==', null);
-
 /**
  * Stores stream counters in the collection `ptk-streams` and outbox entries in `ptk-outbox`, both
  * with the given prefix. The required composite indexes and index exemptions are defined in
@@ -123,7 +123,7 @@ export function firestoreStreamStore(
       ? { ...fieldsOfEntry(entry), nextAttemptAt: instantOfCommit(db, nextAttemptAtMs) }
       : fieldsOfEntry(entry, delayedKeepMs(entry.dueAtMs, clock.nowMs()));
   const found = async (stream: string, query: Query) => {
-    const { docs } = await asked(() => query.get());
+    const { docs } = await asked(() => runQuery(query));
     const entries = entriesIn(docs).map(
       (one): PendingEntry => ({
         ...one,
@@ -234,7 +234,7 @@ export function firestoreStreamStore(
 
     async find(stream, epoch, seq) {
       const { docs } = await asked(() =>
-        entriesOfEpoch(outbox, stream, epoch).where('seq', '==', seq).limit(1).get(),
+        runQuery(entriesOfEpoch(outbox, stream, epoch).where('seq', '==', seq).limit(1)),
       );
       const entry = entriesIn(docs)[0]?.entry;
       if (entry) refuseUnreadable(entry, `the entry for sequence number ${seq}`);
@@ -252,7 +252,7 @@ export function firestoreStreamStore(
         .where('seq', '<=', to)
         .orderBy('seq');
       const page = inRange.select(...historyFields).limit(limit);
-      const { docs } = await asked(() => page.get());
+      const { docs } = await asked(() => runQuery(page));
       return docs.flatMap((document): DatedEntry[] => {
         const stored = entriesIn([document])[0]?.entry;
         if (!stored) return [];
@@ -277,7 +277,7 @@ export function firestoreStreamStore(
           .orderBy(carriedDueAt)
           .select(carriedDueAt)
           .limit(duePage);
-        const { docs } = await asked(() => (last ? due.startAfter(last) : due).get());
+        const { docs } = await asked(() => runQuery(last ? due.startAfter(last) : due));
         yield* docs.map(({ id }) => decodeURIComponent(id));
         last = docs.at(-1) ?? last;
         if (docs.length < duePage && aheadMs() - aheadBeforeMs < clockErrorMs) return;
@@ -304,8 +304,6 @@ export function firestoreStreamStore(
       // If ordered by time alone, all entries of a stuck stream would be read before the next
       // stream is found.
       const inOrder = pendingOnes.orderBy('stream').orderBy('nextAttemptAt');
-      // Select all ordering fields: without them the client cannot resume a broken query, and
-      // crashes the process.
       const dueAt = (atMs: number) =>
         inOrder.where('nextAttemptAt', '<=', new Date(atMs)).select('stream', 'nextAttemptAt');
       const behindMs = storeMs() - nowMs;
@@ -315,7 +313,7 @@ export function firestoreStreamStore(
         const page = dueAt(atMs)
           .where('stream', last === undefined ? '>=' : '>', last ?? '')
           .limit(duePage);
-        const { docs } = await asked(() => page.get());
+        const { docs } = await asked(() => runQuery(page));
         const streams = docs.map((document) => String(document.get('stream')));
         yield* new Set(streams);
         last = streams.at(-1) ?? last;
@@ -390,8 +388,9 @@ export function firestoreStreamStore(
     },
 
     async rejected(limit) {
-      const { docs } = await asked(() => rejectedEntries(outbox).limit(limit).get());
-      return entriesIn(docs).filter(({ entry }) => entry.state === 'dead' && isReadable(entry));
+      const list = async (query: Query) => (await asked(() => runQuery(query))).docs;
+      const docs = await rejectedEntries(outbox, list, limit);
+      return entriesIn(docs).filter(({ entry }) => isReadable(entry));
     },
 
     // Published and dead entries have no such timestamp.
