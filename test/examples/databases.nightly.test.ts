@@ -3,6 +3,7 @@ import { DatabaseSync } from 'node:sqlite';
 import pg from 'pg';
 import { expect, inject, onTestFinished } from 'vitest';
 import { sqlRecordStore } from '../../examples/sql-store.ts';
+import { postgres } from '../../src/entry/postgres.ts';
 import { defaultSchema } from '../../src/shared/postgres/decide.ts';
 import { migrationScript } from '../../src/shared/postgres/migration-sql.ts';
 import { textOf } from '../rules/source.ts';
@@ -29,6 +30,7 @@ async function startConsumer(deployment: Deployment) {
   const database = await newDatabase(
     'create table orders (id text); create table ledger (event text)',
   );
+  deployment.databases.push(postgres(database.pool));
   const ptk = await deployment.observer();
   if (deployment.target !== 'default') {
     await database.pool.query(migrationScript(defaultSchema));

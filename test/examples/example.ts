@@ -6,6 +6,8 @@ import { freePort } from '../../demo/processes.ts';
 import type { ConnectOptions, Toolkit } from '../../src/connect/api.ts';
 import { connect } from '../../src/connect/connect.ts';
 import { startEmulator } from '../../src/entry/emulator.ts';
+import type { Database } from '../../src/shared/store/database.ts';
+import { type LeftoverKind, openLeftovers } from '../support/leftovers.ts';
 import { longProbe } from '../support/long-probe.ts';
 import { endNotRun } from '../support/not-run.ts';
 import { newProjectId } from '../support/unique-names.ts';
@@ -35,20 +37,38 @@ const timeout = 300_000;
 export const eventually = <Value>(read: () => Value) =>
   expect.poll(read, { interval: 200, timeout: 240_000 });
 
+type ExampleOptions = {
+  readonly usesAppEngine?: boolean;
+  /** The backlog and the problems that the test leaves on purpose. */
+  readonly leaves?: readonly LeftoverKind[];
+};
+
 /**
  * Tests a file of `examples/` once on each target. `test/rules/examples.test.ts` requires such a
- * call for every example.
+ * call for every example. The test must end without a backlog or a reported problem.
  */
 export function example(
   file: string,
   title: string,
   run: (deployment: Deployment) => Promise<void>,
-  { usesAppEngine = false } = {},
+  { usesAppEngine = false, leaves = [] }: ExampleOptions = {},
 ): void {
   for (const target of inject('exampleTargets'))
-    test(`${file} on ${target}: ${title}`, { timeout }, async () =>
-      run(await deploy(target, usesAppEngine)),
-    );
+    test(`${file} on ${target}: ${title}`, { timeout }, async () => {
+      const deployment = await deploy(target, usesAppEngine);
+      await run(deployment);
+      await expectNothingLeft(deployment, leaves);
+    });
+}
+
+async function expectNothingLeft({ env, databases }: Deployment, leaves: readonly LeftoverKind[]) {
+  for (const database of [undefined, ...databases]) {
+    const { read, close } = openLeftovers(env, { database });
+    onTestFinished(close);
+    const unexpected = async () => (await read()).filter(({ kind }) => !leaves.includes(kind));
+    // A test can see the effect of a handler before the toolkit has recorded the result.
+    await expect.poll(unexpected, { interval: 500 }).toEqual([]);
+  }
 }
 
 function googleVariables() {
@@ -101,6 +121,8 @@ async function deploy(target: Target, usesAppEngine: boolean) {
     /** On the target `google`, only its Cloud Tasks and its tokens are used. */
     emulator,
     appEnginePort,
+    /** Add each database other than Firestore, so that its backlog is checked too. */
+    databases: [] as Database<unknown>[],
     /** Shown if the test fails. */
     logged,
     log,

@@ -70,42 +70,52 @@ example('batch-transaction.ts', 'each payment is added and receipted once', asyn
   expect(await documentsOf(ptk, 'totals')).toEqual({ payments: { cents: sum } });
 });
 
-example('retries.mjs', 'outages are retried, and rejections given up', async ({ connect }) => {
-  const ptk = await connect();
-  const responses = [[200], [503, 200], [503, 503, 200], [422], [429]];
-  const statuses = burst.map((): number[] => []);
-  const send = async ({ total }: { total: number }, { attempt }: { attempt: number }) => {
-    const status = responses[total % responses.length]?.[attempt - 1] ?? 0;
-    statuses[total]?.push(status);
-    return { status };
-  };
-  await (await load('retries.mjs')).syncToCrm(ptk, send);
-  await ptk.publish('orders', orders);
-  await eventually(() => statuses).toEqual(burst.map((n) => responses[n % responses.length]));
-  await eventually(() => ptk.deadLetters.count({ reason: 'refused' })).toBe(
-    burstSize / responses.length,
-  );
-});
+example(
+  'retries.mjs',
+  'outages are retried, and rejections given up',
+  async ({ connect }) => {
+    const ptk = await connect();
+    const responses = [[200], [503, 200], [503, 503, 200], [422], [429]];
+    const statuses = burst.map((): number[] => []);
+    const send = async ({ total }: { total: number }, { attempt }: { attempt: number }) => {
+      const status = responses[total % responses.length]?.[attempt - 1] ?? 0;
+      statuses[total]?.push(status);
+      return { status };
+    };
+    await (await load('retries.mjs')).syncToCrm(ptk, send);
+    await ptk.publish('orders', orders);
+    await eventually(() => statuses).toEqual(burst.map((n) => responses[n % responses.length]));
+    await eventually(() => ptk.deadLetters.count({ reason: 'refused' })).toBe(
+      burstSize / responses.length,
+    );
+  },
+  { leaves: ['deadLetters', 'retrying'] },
+);
 
-example('dead-letters.mjs', 'only the failures of the outage run again', async ({ connect }) => {
-  const ptk = await connect();
-  const paid: number[] = [];
-  let isDown = true;
-  const pay = (total: number) => {
-    if (total < 0) throw new Error('a bug');
-    if (isDown) throw Object.assign(new Error('down'), { code: 'ECONNREFUSED' });
-    paid.push(total);
-  };
-  await ptk.subscribe('payments', (message) => pay(message.json().total), {
-    retry: { attempts: 1 },
-  });
-  await ptk.publish('payments', [...orders, { key: 'bug', json: { total: -1 } }]);
-  await eventually(() => ptk.deadLetters.count()).toBe(burstSize + 1);
-  isDown = false;
-  expect(await (await load('dead-letters.mjs')).retryAfterOutage(ptk)).toBe(burstSize);
-  await eventually(() => ascending(paid)).toEqual(burst);
-  await eventually(() => ptk.deadLetters.count()).toBe(1);
-});
+example(
+  'dead-letters.mjs',
+  'only the failures of the outage run again',
+  async ({ connect }) => {
+    const ptk = await connect();
+    const paid: number[] = [];
+    let isDown = true;
+    const pay = (total: number) => {
+      if (total < 0) throw new Error('a bug');
+      if (isDown) throw Object.assign(new Error('down'), { code: 'ECONNREFUSED' });
+      paid.push(total);
+    };
+    await ptk.subscribe('payments', (message) => pay(message.json().total), {
+      retry: { attempts: 1 },
+    });
+    await ptk.publish('payments', [...orders, { key: 'bug', json: { total: -1 } }]);
+    await eventually(() => ptk.deadLetters.count()).toBe(burstSize + 1);
+    isDown = false;
+    expect(await (await load('dead-letters.mjs')).retryAfterOutage(ptk)).toBe(burstSize);
+    await eventually(() => ascending(paid)).toEqual(burst);
+    await eventually(() => ptk.deadLetters.count()).toBe(1);
+  },
+  { leaves: ['deadLetters'] },
+);
 
 example(
   'hooks.mjs',
@@ -126,6 +136,7 @@ example(
       [...burst.map((n) => `${n} order-${n}`), 'MALFORMED_MESSAGE', 'bad: malformed'].sort(),
     );
   },
+  { leaves: ['deadLetters'] },
 );
 
 example(

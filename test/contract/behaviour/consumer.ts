@@ -53,6 +53,9 @@ type DeadLetter = {
   readonly error?: unknown;
 };
 
+/** The subscriptions of a row, and whether the row expects dead letters in each. */
+export type Subscriptions = Map<string, { readonly hasDeadLetters: boolean }>;
+
 export type Consumer = Awaited<ReturnType<typeof createConsumer>>;
 
 const nameOf = ({ attributes }: Pick<Delivered, 'attributes'>): string => String(attributes.name);
@@ -79,9 +82,10 @@ function freezeTimeWithinTurns(): void {
  * runs, so it must be rolled back after a failure. Otherwise, it is recorded when the row's handler
  * succeeds in time.
  */
-export async function createConsumer(project: Project, cell: Cell) {
+export async function createConsumer(project: Project, cell: Cell, created: Subscriptions) {
   const { ptk, publisher, store, emulator } = project;
   const subscription = `${newKeyPrefix()}orders`;
+  created.set(subscription, { hasDeadLetters: false });
   const balancer = cell.transport === 'push' ? await startLoadBalancer() : undefined;
   const [topic] = await ptk.pubsub.createTopic(subscription);
   await topic.createSubscription(subscription, {
@@ -300,7 +304,7 @@ export async function createConsumer(project: Project, cell: Cell) {
 
     /** A pull consumer of another topic. */
     downstream: ({ transaction = false } = {}) =>
-      createConsumer(project, { ...cell, transport: 'pull', transaction, batch: false }),
+      createConsumer(project, { ...cell, transport: 'pull', transaction, batch: false }, created),
 
     /** Finishes the work that is due, and then moves the clock. */
     async advance(ms: number): Promise<void> {
@@ -316,6 +320,7 @@ export async function createConsumer(project: Project, cell: Cell) {
       effects: readonly string[],
       dead: Readonly<Record<string, string>> = {},
     ): Promise<void> {
+      created.set(subscription, { hasDeadLetters: Object.keys(dead).length > 0 });
       await ptk.settled();
       const actual = cell.transaction
         ? (await store.committed(ptk, subscription)).map(({ name }) => name)

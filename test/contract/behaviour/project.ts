@@ -1,5 +1,8 @@
 import { manualTime, startEmulator } from '../../../src/entry/emulator.ts';
 import { type ConnectOptions, connect } from '../../../src/entry/index.ts';
+import { cloudTaskQueues } from '../../../src/shared/google/task-queues.ts';
+import { openLeftovers } from '../../support/leftovers.ts';
+import { patientSystem as system } from '../../support/patient-system.ts';
 import { newProjectId } from '../../support/unique-names.ts';
 import type { Cell } from './cells.ts';
 import { openStore } from './stores.ts';
@@ -14,6 +17,16 @@ export async function openProject(cell: Cell) {
   const logLines: { text: string; fields: object }[] = [];
   const metrics: Record<string, unknown>[] = [];
   const queues = [`projects/${projectId}/locations/local/queues/ptk`];
+  // `status` reports a missing queue, and a connection creates its queue only at the first use.
+  const tasks = cloudTaskQueues({
+    projectId,
+    emulatorHost: emulator.env.CLOUD_TASKS_EMULATOR_HOST,
+    system,
+    auth: {},
+  });
+  for (const queue of queues)
+    await tasks.createQueue(`projects/${projectId}/locations/local`, queue);
+  await tasks.close();
   const keep = (fields: object, text: string) => void logLines.push({ text, fields });
   const connectWith = (options: ConnectOptions) =>
     connect({
@@ -37,6 +50,12 @@ export async function openProject(cell: Cell) {
       ? await openStore[otherKind](projectId, emulator.time)
       : undefined;
   const publisher = publisherStore ? await connectWith(publisherStore.options()) : ptk;
+  const environment = { ...emulator.env, GOOGLE_CLOUD_PROJECT: projectId };
+  const readers = [store, publisherStore ?? []]
+    .flat()
+    .map(({ options }) =>
+      openLeftovers(environment, { emulator, pubsub: ptk.pubsub, database: options().database }),
+    );
   return {
     emulator,
     store,
@@ -47,6 +66,9 @@ export async function openProject(cell: Cell) {
     metrics,
     queues,
     newConnection,
+    /** The backlog and the problems in the databases of the consumer and the publisher. Dead-letter topics are not checked, because they keep the copies of all rows. */
+    leftovers: async () =>
+      (await Promise.all(readers.map(({ read }) => read({ hasPubsub: false })))).flat(),
     /** The messages that a subscription has not acked. */
     backlog(subscription: string) {
       const path = `projects/${projectId}/subscriptions/${subscription}`;
@@ -54,7 +76,7 @@ export async function openProject(cell: Cell) {
       return exists ? emulator.pubsub.messages(path).map(({ message }) => message) : [];
     },
     async close() {
-      await Promise.all([ptk.close(), publisher.close()]);
+      await Promise.all([ptk.close(), publisher.close(), ...readers.map(({ close }) => close())]);
       await Promise.all([store.close(), publisherStore?.close()]);
       await emulator.close();
     },

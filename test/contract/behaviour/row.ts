@@ -8,6 +8,11 @@ export type Row = {
   readonly where?: (cell: Cell) => boolean;
   /** Moves the row out of `npm test`, to keep that short. The nightly tier runs every row. */
   readonly tier?: 'long' | 'nightly';
+  /**
+   * Describes what the row leaves in its subscriptions on purpose. Without it, the row must leave no
+   * backlog and no problem, except for the dead letters that its last `expectResult` names.
+   */
+  readonly leaves?: string;
   run(consumer: Consumer): Promise<void>;
 };
 

@@ -1,7 +1,8 @@
 import { afterAll, beforeAll, describe, onTestFailed, test } from 'vitest';
 import { stretchSystemTimeouts } from '../../support/patient-system.ts';
+import { expectNoBacklog } from './backlog.ts';
 import { type Cell, titleOf } from './cells.ts';
-import { createConsumer } from './consumer.ts';
+import { createConsumer, type Subscriptions } from './consumer.ts';
 import { openProject, type Project } from './project.ts';
 import type { Row } from './row.ts';
 import { rowsOf } from './rows.ts';
@@ -26,16 +27,19 @@ export function testTable(
       beforeAll(async () => {
         project = await openProject(cell);
       });
-      afterAll(() => project.close());
+      const ran = new Map<Row, Subscriptions>();
+      afterAll(() => expectNoBacklog(project, ran).finally(project.close));
 
-      for (const { title, run } of rowsOf(cell).filter(isSelected))
-        test(title, async () => {
+      for (const row of rowsOf(cell).filter(isSelected))
+        test(row.title, async () => {
           stretchSystemTimeouts(shortestTimeoutMs);
           project.logLines.length = 0;
           onTestFailed(() =>
             console.log(project.logLines.map((line) => JSON.stringify(line)).join('\n')),
           );
-          await run(await createConsumer(project, cell));
+          const created: Subscriptions = new Map();
+          ran.set(row, created);
+          await row.run(await createConsumer(project, cell, created));
         });
     });
 }

@@ -205,6 +205,7 @@ export const deadLetterRows: readonly Row[] = [
     title: "a stream's last attempt is not repeated while its dead letter cannot be published",
     where: ({ order }) => order === 'stream',
     tier: 'long',
+    leaves: 'a dead letter',
     async run({ start, publish, advance, calls, ptk, subscription, newWorker }) {
       const deadLetterTopic = `${subscription}-dead`;
       const [topic] = await ptk.pubsub.createTopic(deadLetterTopic);
@@ -224,6 +225,7 @@ export const deadLetterRows: readonly Row[] = [
     title:
       "a rejected message keeps the subscription's back-off while its dead letter cannot be published",
     tier: 'long',
+    leaves: 'a dead letter that is not published',
     async run({ start, publish, advance, calls, ptk, subscription, newWorker, untilCalls }) {
       const deadLetterTopic = `${subscription}-dead`;
       const [topic] = await ptk.pubsub.createTopic(deadLetterTopic);

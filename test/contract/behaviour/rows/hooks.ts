@@ -101,6 +101,7 @@ export const hookRows: readonly Row[] = [
   },
   {
     title: 'onError gets the original error, the delivered messages, the attempt and what follows',
+    leaves: 'a dead letter or a blocked stream',
     async run({ start, publish, advance, cell, ptk, subscription }) {
       const error = new RangeError('failed on purpose');
       const onError = vi.fn<OnError>();
@@ -123,6 +124,7 @@ export const hookRows: readonly Row[] = [
   {
     title: 'onError gets the error of a rejected commit',
     where: inTransaction,
+    leaves: 'a dead letter',
     async run({ start, publish, cell, ptk, rejectCommit }) {
       const onError = vi.fn<OnError>();
       await start(rejectCommit, { ...deadAfter(1), onError });
@@ -136,6 +138,7 @@ export const hookRows: readonly Row[] = [
   {
     title: 'onError gets the error of a timeout',
     tier: 'long',
+    leaves: 'a dead letter',
     async run({ start, publish, ptk, hang }) {
       const onError = vi.fn<OnError>();
       await start(hang, { ...deadAfter(1), timeoutMs: 1, onError });
@@ -164,6 +167,7 @@ export const hookRows: readonly Row[] = [
   {
     title:
       'onDeadLetter runs after a verdict, a conflict or an invalid body is stored, and onError does not',
+    leaves: 'three dead letters',
     async run({ start, publish, deadLetters, ptk, subscription }) {
       const onError = vi.fn<OnError>();
       const seen: unknown[] = [];

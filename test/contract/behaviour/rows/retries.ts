@@ -172,6 +172,7 @@ export const retryRows: readonly Row[] = [
       "the subscription's dead-letter policy also limits a message that returned retry() or waited behind one",
     where: (cell) => cell.order !== 'stream' && !needsNoDatabase(cell),
     tier: 'nightly',
+    leaves: 'two dead letters',
     async run({ start, publish, advance, calls, attemptsOf, cell, ptk, subscription, downstream }) {
       const dead = await downstream();
       const deadLetterTopic = `projects/${ptk.projectId}/topics/${dead.subscription}`;
@@ -239,6 +240,7 @@ export const retryRows: readonly Row[] = [
     title:
       "without retry, a failed message keeps the subscription's back-off when later messages arrive",
     tier: 'long',
+    leaves: 'a message in its back-off',
     async run({ start, publish, advance, attemptsOf, ptk }) {
       await start(onB(fail), { fifo: { holdMs: 0 } });
       await publish('b');

@@ -210,6 +210,7 @@ export const timeoutRows: readonly Row[] = [
     title:
       'a subscription is hung while the calls for as many messages as it has slots ignore their timeout, until a call returns',
     tier: 'long',
+    leaves: 'two messages that timed out',
     async run({ start, publish, advance, ptk, hang }) {
       const schema = {
         '~standard': { ...anyJson['~standard'], validate: async (value: unknown) => ({ value }) },
