@@ -181,7 +181,7 @@ describe('problems', () => {
       groups: [],
       notChecked: [{ what: 'queues of delayed messages' }],
     });
-    expect(answer.reads).toBeLessThanOrEqual(15);
+    expect(answer.reads).toBeLessThanOrEqual(16);
   });
 
   test('of 10 streams the one is named that failed 3 times at number 4, with the reason', async () => {

@@ -131,6 +131,17 @@ test('the latency of a stored retry counts from its publish time', async () => {
   expect(latencies).toEqual([5 * minute]);
 });
 
+test("a worker's own pause ends when its service is down", async () => {
+  const worker = await connectedAnew();
+  const observer = await connected();
+  (await worker.subscribe('crm', () => {})).pause();
+  await time.advance(6 * minute);
+  expect((await observer.stats()).subscriptions).toMatchObject([{ paused: true }]);
+  await worker.close();
+  await time.advance(30 * minute);
+  expect((await observer.stats()).subscriptions).toMatchObject([{ paused: false }]);
+});
+
 test('unpublished outbox entries are counted, and the age of the oldest is reported', async () => {
   const { meter, collect } = collector();
   const ptk = await connectedAnew({ meter, relay: false });

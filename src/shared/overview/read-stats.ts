@@ -44,9 +44,11 @@ export async function readStats(sources: Sources, registry: Registry): Promise<F
     // Dedup records alone do not make a subscription: it may be removed, or use the low-level API.
     if (!registered && ![blocked, row.parked, row.retrying, row.deadLetters].some(isAny)) return [];
     const lastHandledAtMs = registered?.activity?.lastHandledAtMs;
+    // A worker's own pause ends with its process.
+    const isWorkerPaused = registered?.isWorkerPaused === true && registered.status !== 'down';
     return {
       name,
-      paused: registered?.pausedSinceMs !== undefined || registered?.isWorkerPaused === true,
+      paused: registered?.pausedSinceMs !== undefined || isWorkerPaused,
       blocked: numberOf(blocked),
       parked: numberOf(row.parked),
       retrying: numberOf(row.retrying),
