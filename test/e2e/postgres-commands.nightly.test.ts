@@ -164,7 +164,9 @@ describe('migrate', () => {
   test('refuses a newer schema, and says what it lacks', async () => {
     const { run, schema } = await migrated();
     await query(`insert into ${schema}.schema_versions values (99)`);
-    await expect(run(['migrate'])).rejects.toThrow('npm install pubsub-toolkit@latest');
+    await expect(run(['migrate'])).rejects.toThrow(
+      'npm install ./pubsub-toolkit-NEWER-VERSION.tgz',
+    );
     await expect(run(['migrate'], {})).rejects.toThrow(
       'DATABASE_URL is not set; migrate without --database-url or --print needs it',
     );
@@ -378,7 +380,7 @@ describe('doctor', () => {
     [
       'a newer schema',
       'insert into %.schema_versions values (99)',
-      /^schema .*version 99.*npm install pubsub-toolkit@latest$/,
+      /^schema .*version 99.*npm install \S+NEWER-VERSION\.tgz$/,
     ],
     ['a dropped table', 'drop table %.parked cascade', /^schema .*lacks the tables parked/],
     [

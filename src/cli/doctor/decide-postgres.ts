@@ -99,7 +99,7 @@ function schemaOf(
   if (version > neededVersion)
     return fault(
       `a newer "pubsub-toolkit migrate" has written version ${version}, and this package knows ${neededVersion}`,
-      'npm install pubsub-toolkit@latest',
+      'npm install ./pubsub-toolkit-NEWER-VERSION.tgz',
     );
   if (missingTables.length > 0)
     return fault(

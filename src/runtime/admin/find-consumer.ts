@@ -17,9 +17,10 @@ export async function findConsumers({
   resolvedSettings,
 }: Parts): Promise<readonly string[]> {
   if (config.settings.CONSUMER !== '') return [config.settings.CONSUMER];
+  const queries = (await store()).inspect.begin();
   const [{ consumers }, stored] = await Promise.all([
     resolvedSettings(),
-    (await store()).inspect.begin().cursorConsumers(maxConsumers),
+    queries.cursorConsumers(maxConsumers),
   ]);
   return [...new Set([...consumers, ...stored])].sort();
 }

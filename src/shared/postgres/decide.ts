@@ -174,7 +174,7 @@ export function serverFault(
     return `the database has the encoding ${encoding}; the toolkit needs UTF8`;
   if (version <= latest || compatibleFrom <= latest) return undefined;
   const found = `the Postgres schema ${schema} has version ${version}, which a newer "pubsub-toolkit migrate" has written`;
-  return `${found}, and this package knows version ${latest}: run "npm install pubsub-toolkit@latest"`;
+  return `${found}, and this package knows version ${latest}: upgrade the package with "npm install ./pubsub-toolkit-NEWER-VERSION.tgz" (see docs/install.md)`;
 }
 
 export const defaultSchema = 'pubsub_toolkit';

@@ -13,6 +13,12 @@ import { rowsOf } from './rows.ts';
  */
 const shortestTimeoutMs = 6_000;
 
+/** With separate databases, either the consumer or the publisher is on Postgres. */
+const serversOf = ({ store, databases }: Cell) => [
+  ...(store === 'redis' ? ['redis'] : []),
+  ...(store === 'postgres' || databases === 'separate' ? ['postgres'] : []),
+];
+
 /**
  * Defines a test for each row in each of the cells. Select some with `-t`, for example
  * `-t 'postgres push .* duplicate'`.
@@ -22,7 +28,7 @@ export function testTable(
   isSelected: (row: Row) => boolean = () => true,
 ): void {
   for (const cell of cells)
-    describe(titleOf(cell), () => {
+    describe(titleOf(cell), { tags: serversOf(cell) }, () => {
       let project: Project;
       beforeAll(async () => {
         project = await openProject(cell);

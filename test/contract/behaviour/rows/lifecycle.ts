@@ -187,6 +187,7 @@ export const lifecycleRows: readonly Row[] = [
       title: `after ${stop}, no message of a stored backlog starts, and another worker continues at once`,
       where: isOrdered,
       tier: 'long',
+      ...(stop === 'pause' && { leaves: 'a paused worker' }),
       async run({ start, publish, advance, expectResult, calls, cell, newWorker, endBackOff }) {
         const options = {
           retry: { minMs: 60 * minute, maxMs: 60 * minute },
@@ -215,6 +216,7 @@ export const lifecycleRows: readonly Row[] = [
     (stop): Row => ({
       title: `after ${stop}, a message that waits for a slot or a connection does not start, and keeps its attempt`,
       tier: 'nightly',
+      ...(stop === 'pause' && { leaves: 'a paused worker' }),
       async run({
         start,
         publish,

@@ -43,6 +43,21 @@ export const transactionRows: readonly Row[] = [
     },
   },
   {
+    title: 'send publishes a message without a stream',
+    where: inTransaction,
+    async run({ start, publish, expectResult, downstream }) {
+      const next = await downstream();
+      await next.start();
+      const sent = { topic: next.subscription, text: 'receipt', attributes: { name: 'a' } };
+      await start(async ({ messages, context }) => {
+        for (const message of messages) await context.send(sent, message);
+      });
+      await publish('a');
+      await expectResult(['a']);
+      await next.expectResult(['a']);
+    },
+  },
+  {
     title:
       'a failed attempt is not repeated because the write of the message before it was rejected',
     where: inTransaction,
