@@ -250,8 +250,7 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
       const unisolated = Number(deadly.some(({ machine }) => !isCurrent(machine)));
       // Beside other handlers, only a fourth crash can use the last attempt.
       const crashes = setup.maxAttempts === 1 ? 1 : Math.max(setup.maxAttempts, 4);
-      const most =
-        (crashes + unisolated) * (1 + (setup.store === 'redis' ? failovers.length : 0));
+      const most = (crashes + unisolated) * (1 + (setup.store === 'redis' ? failovers.length : 0));
       // A death within a group of numbers counts for the first of them.
       const uncounted = deadly[0]?.stream === undefined ? 0 : setup.commitEvery - 1;
       return each(

@@ -23,12 +23,15 @@ test.each([
   expect([stdout, stderr]).toEqual(['closed\n', '']);
 });
 
-test.for(['hang', 'return', 'throw'])('a process exits after close, although its handlers %s afterwards', async (end, { signal }) => {
-  const script = fileURLToPath(new URL('../support/abandoning-process.ts', import.meta.url));
-  const { stdout, stderr } = await promisify(execFile)(
-    process.execPath,
-    ['--no-warnings', '--conditions=source', script, end],
-    { signal },
-  );
-  expect([stdout, stderr]).toEqual(['closed\n', '']);
-});
+test.for(['hang', 'return', 'throw'])(
+  'a process exits after close, although its handlers %s afterwards',
+  async (end, { signal }) => {
+    const script = fileURLToPath(new URL('../support/abandoning-process.ts', import.meta.url));
+    const { stdout, stderr } = await promisify(execFile)(
+      process.execPath,
+      ['--no-warnings', '--conditions=source', script, end],
+      { signal },
+    );
+    expect([stdout, stderr]).toEqual(['closed\n', '']);
+  },
+);

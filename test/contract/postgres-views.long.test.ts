@@ -80,6 +80,8 @@ test('after a migration, a message that waits behind its ordering key has no nex
       [waitsUntilMs, JSON.stringify({ subscription: 'a', message: {}, waitsUntilMs })],
     );
   await migrating(schema).done;
-  const found = await service.query(`select next_attempt_at from ${schema}.retries_view order by 1`);
+  const found = await service.query(
+    `select next_attempt_at from ${schema}.retries_view order by 1`,
+  );
   expect(found.rows).toEqual([{ next_attempt_at: new Date(5_000) }, { next_attempt_at: null }]);
 });

@@ -415,11 +415,10 @@ export class Lease<R extends Leased> {
   #beat(): void {
     this.#watchDeadline();
     // Protection: a lease is renewed while its handler runs.
-    void this.#renewOrWarn()
-      .finally(() => {
-        // Protection: a lease that has ended is not renewed.
-        if (this.#state === 'held') this.#beatAfter(this.#record.leaseMs / 3);
-      });
+    void this.#renewOrWarn().finally(() => {
+      // Protection: a lease that has ended is not renewed.
+      if (this.#state === 'held') this.#beatAfter(this.#record.leaseMs / 3);
+    });
   }
 
   #beatAfter(delayMs: number): void {

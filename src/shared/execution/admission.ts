@@ -2,7 +2,14 @@ import { nackWithWait, ShutdownError, verdictOfError } from '../core/delivery.ts
 import type { Lease, Leased } from '../core/lease.ts';
 import type { Clock } from '../core/ports.ts';
 import { waitFor } from '../core/wait.ts';
-import { crashesOf, inPhase, decideIsolation, notStarted, outcomeOf, phaseOfRun } from './decide.ts';
+import {
+  crashesOf,
+  decideIsolation,
+  inPhase,
+  notStarted,
+  outcomeOf,
+  phaseOfRun,
+} from './decide.ts';
 import type { Hold, Outcome, Phase, Phased } from './job.ts';
 import { createRate } from './rate.ts';
 import type { Semaphore } from './semaphore.ts';
@@ -208,8 +215,7 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
       isIsolated = false;
       return Promise.all(recorded.map((hold) => hold.changePhase(undefined)));
     };
-    if (isIsolated)
-      releases.push(await isolate(wanted === 'required', revoke));
+    if (isIsolated) releases.push(await isolate(wanted === 'required', revoke));
     releases.push(occupy());
 
     const toRecord = holds.filter(

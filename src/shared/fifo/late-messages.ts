@@ -26,11 +26,15 @@ export async function runLateMessage(
   context: Context,
   round = 0,
 ): Promise<Verdict> {
-  const verdict = await dedup.deliver(message, round > 0 ? extendContext(context, { round }) : context);
-  if (verdict.reason === 'processed') log.warn(
-    { stream, seq },
-    'message arrived after its gap was passed as filtered, and ran out of order; raise fifo.gapTimeoutMs to wait longer',
+  const verdict = await dedup.deliver(
+    message,
+    round > 0 ? extendContext(context, { round }) : context,
   );
+  if (verdict.reason === 'processed')
+    log.warn(
+      { stream, seq },
+      'message arrived after its gap was passed as filtered, and ran out of order; raise fifo.gapTimeoutMs to wait longer',
+    );
   return verdict;
 }
 

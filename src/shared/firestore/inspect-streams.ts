@@ -20,7 +20,17 @@ import { type Reader, rowsOf } from './inspect-reader.ts';
 import { idField, storedOf } from './records.ts';
 
 const counterFields = ['next', 'epoch', 'topic', 'source'];
-const progressFields = ['v', 'last', 'epoch', 'runId', 'leaseMs', 'blocked', 'wait', 'source'];
+const progressFields = [
+  'v',
+  'last',
+  'epoch',
+  'runId',
+  'leaseMs',
+  'attempts',
+  'blocked',
+  'wait',
+  'source',
+];
 /** All fields except `recent`. */
 const cursorFields = [
   ...progressFields,

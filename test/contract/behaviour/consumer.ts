@@ -229,6 +229,7 @@ export async function createConsumer(project: Project, cell: Cell, created: Subs
     /** A handler that succeeds, but whose transaction cannot commit. */
     rejectCommit: async ({ context }: Call) =>
       void (await store.writeInvalid(ptk, context.transaction)),
+    stallCommit: ({ context }: Call) => store.stallCommit(emulator, context.transaction),
     /** Some I/O that the toolkit does not know about. */
     roundTrip: () => topic.getMetadata(),
 

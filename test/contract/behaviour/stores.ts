@@ -1,7 +1,7 @@
 import type { Transaction } from '@google-cloud/firestore';
 import pg from 'pg';
 import { inject } from 'vitest';
-import type { Time } from '../../../src/entry/emulator.ts';
+import type { Emulator, Time } from '../../../src/entry/emulator.ts';
 import type { ConnectOptions, Toolkit } from '../../../src/entry/index.ts';
 import { postgres } from '../../../src/entry/postgres.ts';
 import { connectedRedis } from '../../support/redis-client.ts';
@@ -25,6 +25,8 @@ export type Store = {
   };
   /** Makes a write that the database rejects only at the commit. */
   writeInvalid(ptk: Toolkit, transaction: unknown): Promise<unknown>;
+  /** Keeps the commit of a transaction from being answered. @returns a function that ends the stall */
+  stallCommit(emulator: Emulator, transaction: unknown): Promise<() => unknown>;
   write(ptk: Toolkit, transaction: unknown, subscription: string, effect: Effect): Promise<unknown>;
   committed(ptk: Toolkit, subscription: string): Promise<Effect[]>;
   close(): Promise<void>;
@@ -38,6 +40,9 @@ const firestore: Store = {
   address: {},
   writeInvalid: async (ptk, transaction) =>
     (transaction as Transaction).update(ptk.firestore.doc('orders/missing'), { paid: true }),
+  // The delay ends when the test advances the time.
+  stallCommit: async ({ faults }) =>
+    faults.add({ kind: 'slow-call', rpc: 'Firestore.Commit', delayMs: 1_000 }),
   write: async (ptk, transaction, subscription, effect) =>
     (transaction as Transaction).create(
       ptk.firestore.doc(`${subscription}/${effect.serial}`),
@@ -86,6 +91,13 @@ export const openStore: Record<Cell['store'], (projectId: string, time: Time) =>
       address: { postgres: { url, schema } },
       writeInvalid: (_, transaction) =>
         (transaction as pg.PoolClient).query(`insert into ${schema}.deferred values (1), (1)`),
+      async stallCommit(_, transaction) {
+        // The commit checks the deferred constraint, and so waits for the other transaction.
+        const other = await pool.connect();
+        await other.query(`begin; insert into ${schema}.deferred values (2)`);
+        await (transaction as pg.PoolClient).query(`insert into ${schema}.deferred values (2)`);
+        return () => other.query('rollback').finally(() => other.release());
+      },
       write: (_, transaction, subscription, { serial, name }) =>
         (transaction as pg.PoolClient).query(`insert into ${schema}.effects values ($1, $2, $3)`, [
           subscription,

@@ -37,7 +37,10 @@ describe.each([undefined, 'order'])('stream: %s', (stream) => {
   });
 
   /** Replaces the worker three times while `handle` runs, and then starts a handler that succeeds. */
-  async function deployThreeTimes(handle: (message: unknown, context: Context) => unknown, options: object) {
+  async function deployThreeTimes(
+    handle: (message: unknown, context: Context) => unknown,
+    options: object,
+  ) {
     const service = virtualService();
     const attempts: unknown[] = [];
     for (let deploy = 0; deploy <= 3; deploy++) {
@@ -77,15 +80,25 @@ describe.each([undefined, 'order'])('stream: %s', (stream) => {
 
   test.each<[string, (message: unknown, context: Context) => unknown]>([
     ['ignores the shutdown', hang],
-    ['turns the abort into a retry', (...call) => untilAborted(...call).catch(() => retry({ delayMs: 1 }))],
+    [
+      'turns the abort into a retry',
+      (...call) => untilAborted(...call).catch(() => retry({ delayMs: 1 })),
+    ],
   ])('external effects are not repeated if the handler %s', async (_, handle) => {
     const result = await deployThreeTimes(handle, { effects: 'external' });
     expect(result).toEqual({ attempts: [1], dead: ['abandoned'] });
   });
 
   test('deploys use no attempt if reconcile finds that the effect has not happened', async () => {
-    const options = { effects: 'external', reconcile: async () => 'runAgain', retry: { attempts: 2 } };
-    expect(await deployThreeTimes(untilAborted, options)).toEqual({ attempts: [1, 1, 1, 1], dead: [] });
+    const options = {
+      effects: 'external',
+      reconcile: async () => 'runAgain',
+      retry: { attempts: 2 },
+    };
+    expect(await deployThreeTimes(untilAborted, options)).toEqual({
+      attempts: [1, 1, 1, 1],
+      dead: [],
+    });
   });
 
   test('a message uses no delivery attempts while it waits for reconcile', async () => {
@@ -105,7 +118,9 @@ describe.each([undefined, 'order'])('stream: %s', (stream) => {
   test('an abandoned handler keeps its lease if its interruption cannot be recorded', async () => {
     const service = virtualService({ redeliverMs: 5_000 });
     const [old, next] = [service.start(), service.start()];
-    const subscribed = await service.settled(old.ptk.subscribe('orders', hang, { pull: { closeTimeoutMs: 1 } }));
+    const subscribed = await service.settled(
+      old.ptk.subscribe('orders', hang, { pull: { closeTimeoutMs: 1 } }),
+    );
     await service.settled(old.ptk.publish('orders', message));
     await service.advance(1_000);
     old.isStoreDown = true;
@@ -124,13 +139,18 @@ describe.each([undefined, 'order'])('stream: %s', (stream) => {
     onTestFinished(() => combine.mockRestore());
     const service = virtualService();
     const { ptk } = service.start();
-    const handle = vi.fn((_: unknown, { signal }: Context) => signal.addEventListener('abort', () => {}));
+    const handle = vi.fn((_: unknown, { signal }: Context) =>
+      signal.addEventListener('abort', () => {}),
+    );
     await service.settled(ptk.subscribe('orders', handle));
     await service.settled(ptk.publish('orders', message));
     await service.advance(5_000);
     expect(handle).toHaveBeenCalledOnce();
     const { calls, results } = combine.mock;
-    const signals = [...calls.flatMap(([sources]) => [...sources]), ...results.map(({ value }) => value)];
+    const signals = [
+      ...calls.flatMap(([sources]) => [...sources]),
+      ...results.map(({ value }) => value),
+    ];
     expect(signals).not.toEqual([]);
     expect(signals.flatMap((signal) => getEventListeners(signal, 'abort'))).toEqual([]);
   });
@@ -141,7 +161,9 @@ test('a shutdown does not use up the last delivery attempt of a dead-letter poli
   const [old, next] = [service.start(), service.start()];
   await service.settled(
     old.ptk.subscribe('orders', (message, context) =>
-      message.deliveryAttempt === 5 ? untilAborted(message, context) : Promise.reject(new Error('down')),
+      message.deliveryAttempt === 5
+        ? untilAborted(message, context)
+        : Promise.reject(new Error('down')),
     ),
   );
   await service.settled(old.ptk.publish('orders', { key: 'a', text: 'a' }));
@@ -164,7 +186,9 @@ test('createIdempotent does not repeat external effects after aborting their wor
     effects: 'external',
     options: { maxRunMs: 5_000 },
   });
-  const first = expect(runOnce('a', (context) => untilAborted('a', context))).rejects.toThrow('aborted');
+  const first = expect(runOnce('a', (context) => untilAborted('a', context))).rejects.toThrow(
+    'aborted',
+  );
   await system.time.advance(120_000);
   await first;
   await expect(runOnce('a', async () => {})).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });

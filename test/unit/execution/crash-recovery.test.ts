@@ -21,13 +21,20 @@ describe.each([
   function fleet() {
     const service = virtualService({ redeliverMs: 1_000 });
     const done: string[] = [];
-    const options = { retry: { attempts: 3 }, fifo: { startAt: 1, onPoison: 'deadLetter' }, ...mode };
+    const options = {
+      retry: { attempts: 3 },
+      fifo: { startAt: 1, onPoison: 'deadLetter' },
+      ...mode,
+    };
     const publish = (keys: string[]) =>
       service.deliver(
         'jobs',
         keys.map((key) => {
           const position = { 'ptk-stream': key, 'ptk-seq': '1', 'ptk-epoch': '1' };
-          return { data: Buffer.from(key), attributes: { 'ptk-key': key, ...(isStream && position) } };
+          return {
+            data: Buffer.from(key),
+            attributes: { 'ptk-key': key, ...(isStream && position) },
+          };
         }),
       );
     /** Starts a worker, which gets the unacked messages. The message `poison` crashes the worker. */

@@ -2,8 +2,8 @@ import { describe, expect, test } from 'vitest';
 import type { Delivered } from '../../../src/entry/index.ts';
 import { decideForward } from '../../../src/runtime/context/decide-forwarding.ts';
 import type { OutgoingMessage } from '../../../src/shared/core/message.ts';
-import { firestoreStore } from '../../../src/shared/firestore/store.ts';
 import { parkedFor } from '../../../src/shared/fifo/store.ts';
+import { firestoreStore } from '../../../src/shared/firestore/store.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { collected } from '../../support/collected.ts';
 import { virtualService } from '../../support/memory-runtimes.ts';
@@ -46,7 +46,10 @@ async function subscriber(options: object, stream = derivedFrom('order'), metada
   await service.settled(worker.ptk.subscribe('mails', handle, options));
   await service.advance(3_610_000);
   const deliver = async (numbers: number[], thenMs = gapTimeoutMs + 20_000) => {
-    await service.deliver('mails', numbers.flatMap((number) => messages[number - 1] ?? []));
+    await service.deliver(
+      'mails',
+      numbers.flatMap((number) => messages[number - 1] ?? []),
+    );
     await service.advance(thenMs);
   };
   const deadLetters = () => service.settled(collected(worker.ptk.deadLetters.list()));
@@ -66,13 +69,21 @@ describe.each([{}, { transaction: true }, { batch: { size: 3 } }])('%j', (option
   });
 
   test('a message that was parked while its gap was being passed runs once', async () => {
-    const { service, worker, stream, messages, handled, failOnce, deliver } = await subscriber(options);
+    const { service, worker, stream, messages, handled, failOnce, deliver } =
+      await subscriber(options);
     await deliver([1, 3]);
     const message = { ...testMessage(messages[1]), subscription: 'mails' };
-    const place = { consumer: 'mails', stream, epoch: Number(message.attributes['ptk-epoch']), seq: 2 };
+    const place = {
+      consumer: 'mails',
+      stream,
+      epoch: Number(message.attributes['ptk-epoch']),
+      seq: 2,
+    };
     const { cursors } = firestoreStore(worker.firestore, worker.clock);
     failOnce.add(2);
-    await service.settled(cursors.park(parkedFor(place, message, 'early', worker.clock.nowMs(), 0)));
+    await service.settled(
+      cursors.park(parkedFor(place, message, 'early', worker.clock.nowMs(), 0)),
+    );
     await service.advance(gapTimeoutMs);
     expect(handled).toEqual([1, 3, 2]);
     expect(await service.settled(cursors.waiting('mails', stream))).toBe(0);

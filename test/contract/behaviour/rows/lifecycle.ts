@@ -108,7 +108,12 @@ export const lifecycleRows: readonly Row[] = [
     tier: 'long',
     async run({ start, publish, advance, expectResult, newWorker, calls, cell }) {
       const reconcile = vi.fn(async () => 'done' as const);
-      const options = { ...deadAfter(2), ...batchesOf(2, cell), effects: 'external', reconcile } as const;
+      const options = {
+        ...deadAfter(2),
+        ...batchesOf(2, cell),
+        effects: 'external',
+        reconcile,
+      } as const;
       const first = await start(untilAborted, { ...options, closeTimeoutMs: 1 });
       await publish(...unrelated('a', 'b'));
       await expect.poll(() => namesIn(calls)).toHaveLength(2);

@@ -192,6 +192,37 @@ export const timeoutRows: readonly Row[] = [
     },
   },
   {
+    title: 'storeTimeoutMs ends the wait for a commit, and the message still has one effect',
+    where: ({ transaction }) => transaction,
+    tier: 'nightly',
+    async run({
+      start,
+      publish,
+      advance,
+      expectResult,
+      emulator,
+      logged,
+      stallCommit,
+      hang,
+      release,
+    }) {
+      let endStall: (() => unknown) | undefined;
+      const limit = { storeTimeoutMs: 4 * second };
+      const handle = async (call: Call) => {
+        await hang();
+        endStall ??= await stallCommit(call);
+      };
+      await start(handle, { ...threeAttempts, dedup: limit, fifo: limit });
+      await publish('a');
+      release();
+      await expect.poll(() => logged('the transaction gave no answer')).not.toEqual([]);
+      await endStall?.();
+      await emulator.time.advance(second);
+      await advance(11 * minute);
+      await expectResult(['a']);
+    },
+  },
+  {
     title: 'dedup.maxRunMs aborts the signal of a handler',
     tier: 'nightly',
     async run({ start, publish, expectResult, calls, ptk }) {
