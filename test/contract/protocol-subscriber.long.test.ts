@@ -162,8 +162,8 @@ describe('a lease', () => {
     expect(await byToolkit(1)).toBe('ack processed');
     if (!held) throw new Error('the lease was lost');
     expect(await hand.commit(held, numbered(1))).toBeUndefined();
-    // Two claims, the recorded start of the suspect, and one commit.
-    expect(await cursor()).toMatchObject({ last: 1, rev: 4 });
+    // Two claims and one commit.
+    expect(await cursor()).toMatchObject({ last: 1, rev: 3 });
   });
 
   test('that the hand outlived is an attempt to the toolkit', async () => {

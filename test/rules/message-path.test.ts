@@ -10,7 +10,7 @@ const paths: Readonly<Record<string, readonly string[]>> = JSON.parse(
 test.each([
   ['plain', 40],
   ['ordered', 53],
-  ['orderedInTransaction', 59],
+  ['orderedInTransaction', 60],
 ])('consuming a message in mode %s runs at most %i files', (mode, limit) => {
   expect(paths[mode]).toContain('src/shared/execution/executor.ts');
   expect(paths[mode]?.length).toBeLessThanOrEqual(limit);

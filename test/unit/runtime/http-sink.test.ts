@@ -1,17 +1,8 @@
 import { createServer, type IncomingMessage } from 'node:http';
 import { parseItem } from 'structured-headers';
-import {
-  afterAll,
-  beforeAll,
-  beforeEach,
-  describe,
-  expect,
-  onTestFinished,
-  test,
-  vi,
-} from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { freePort } from '../../../demo/processes.ts';
-import { createSink, loadSink } from '../../../functions/sink.ts';
+import { createSink } from '../../../functions/sink.ts';
 import { configOf } from '../../../src/runtime/config/config.ts';
 import { sinkTimeoutMsOf } from '../../../src/runtime/sink-services.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
