@@ -521,7 +521,7 @@ export type Toolkit<Transaction = FirestoreTransaction> = {
     /**
      * Cancels a delayed message. `cancelled` means that it was not and will not be published;
      * `tooLate` that it was, or is about to be. Pass the `id` that `publish` or `schedule` returned.
-     * An unknown id is `cancelled` too, with a warning if it is the key of a pending message.
+     * An unknown id is `cancelled` too, with a warning if it is the key of a delayed message.
      */
     cancel(id: string): Promise<'cancelled' | 'tooLate'>;
     /** Changes the due time of a delayed message, to an absolute time or a delay from now. */

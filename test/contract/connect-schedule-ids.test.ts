@@ -6,7 +6,7 @@ import { silentLog } from '../../src/testing/doubles.ts';
 import { collected } from '../support/collected.ts';
 import { connections } from '../support/connected.ts';
 
-const { connectedAnew, connected, environment } = connections({
+const { connectedAnew, connected, environment, emulator } = connections({
   time: manualTime(Date.UTC(2031, 0, 1)),
 });
 const message = { key: 'digest', text: 'a' };
@@ -123,6 +123,15 @@ test('a key in place of an id gets a warning with the id that publish returned',
   expect(lines.slice(1)).toEqual(naming(id));
   for (const silent of ['not-arrived', 'reports/order/17', 'reminder', 'order/17'])
     expect([await cancel(silent), warnings()]).toEqual(['cancelled', []]);
+});
+
+test('cancelling the key of a message that was already published gets a warning', async () => {
+  const publisher = await connectedAnew();
+  const { id, key } = await publisher.publish('mails', { ...message, delayMs: 1_000 });
+  await emulator().time.advance(2_000);
+  const { ptk, warnings } = await observed();
+  await ptk.delays.cancel(key);
+  expect(warnings()).toEqual(naming(id));
 });
 
 const inAnHour = { id: 'daily', key: 'a', text: 'a', delayMs: 3_600_000 };

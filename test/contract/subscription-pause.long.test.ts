@@ -230,6 +230,38 @@ test("commands reach the workers of another project's subscription, also before 
   expect(lines.join('\n')).toContain(name);
 });
 
+test("doctor and status find a worker's subscription in another project", async () => {
+  const owner = await connectedAnew();
+  await createSubscription(owner, 'crm');
+  const worker = await connectedAnew();
+  await worker.subscribe(crmOf(owner), () => {});
+  await worker.close();
+  await emulator().time.advance(60 * minute);
+  for (const command of ['doctor', 'status']) {
+    const lines: string[] = [];
+    await runCli([command], environment(), (line) => lines.push(line));
+    expect.soft(lines.join('\n')).toContain('service of crm');
+    expect.soft(lines.join('\n')).not.toMatch(/does not exist|was deleted/);
+  }
+});
+
+test('the full name of a formerly consumed subscription does not reach the current one', async () => {
+  const staging = await connectedAnew();
+  await createWithPolicy(staging, { retainAckedMessages: true });
+  const former = await connectedAnew();
+  await former.subscribe(crmOf(staging), () => {});
+  await former.close();
+  const worker = await connected();
+  await worker.subscribe('crm', () => {});
+  const { pause, replay } = (await connected()).subscriptions;
+  await expect.soft(pause(crmOf(staging))).rejects.toThrow(crmOf(worker));
+  const from = emulator().time.nowMs();
+  await expect.soft(replay(crmOf(staging), { from })).rejects.toThrow(crmOf(worker));
+  await expect.soft(pause('projects/123456/subscriptions/crm')).rejects.toThrow('does not exist');
+  await pause(crmOf(worker));
+  await expect.poll(() => stateOf(worker)).toBe('paused');
+});
+
 test('the registration sums the counts of all workers, and shows both kinds of pause', async () => {
   const first = await connectedAnew();
   const handle = ({ key }: { key?: string }) => {

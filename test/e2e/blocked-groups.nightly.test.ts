@@ -189,3 +189,30 @@ describe('the console', () => {
     expect(await ptk.streams.blocked()).toHaveLength(5);
   });
 });
+
+test('every group has a stream and a diagnosis, also behind a hundred other blocked streams', async () => {
+  const ptk = await connectedAnew();
+  let total = 0;
+  for (const [name, length] of Object.entries({ crm: 101, mail: 2 })) {
+    await ptk.subscribe(name, () => Promise.reject(new Error('down')), { retry: { attempts: 1 } });
+    await ptk.publish(
+      name,
+      Array.from({ length }, (_, n) => ({ stream: `${name}-${n}`, text: 'a' })),
+    );
+    total += length;
+    await expect
+      .poll(
+        async () => (await ptk.stats()).subscriptions.reduce((sum, one) => sum + one.blocked, 0),
+        { interval: 500 },
+      )
+      .toBe(total);
+  }
+  const { findings } = JSON.parse((await cli('status --json')).lines.join('')).status;
+  expect(findings).toMatchObject(
+    ['crm', 'mail'].map((consumer) => ({
+      consumer,
+      stream: expect.stringContaining(consumer),
+      diagnosis: { cause: 'attempts-exhausted' },
+    })),
+  );
+});

@@ -173,12 +173,13 @@ function findingOf(first: Problem, all: readonly Problem[], isCut: boolean, shel
 }
 
 function problemsOf(
-  { problems: { groups, notChecked }, blocked, registry }: Attention,
+  { problems: { groups, notChecked }, blocked, blockedSamples = [], registry }: Attention,
   isAsked: IsAsked,
   shell: Shell,
 ): Outcome {
   const problems = groups
     .flatMap((group) => group.problems)
+    .concat(blockedSamples)
     .filter(isAsked)
     .map((problem) => ({ ...problem, diagnosis: withoutErrorDetails(problem.diagnosis) }));
   const folded = foldBlocked(blocked?.filter(isAsked) ?? [], problems);

@@ -1,6 +1,6 @@
 import { dirname, join } from 'node:path';
 import type { PubSub } from '@google-cloud/pubsub';
-import { checkProject } from '../../runtime/admin/subscription-projects.ts';
+import { checkProject, pubsubNameOf } from '../../runtime/admin/subscription-projects.ts';
 import { configOf } from '../../runtime/config/config.ts';
 import type { Settings } from '../../runtime/config/settings.ts';
 import { type OpenRuntime, openRuntime } from '../../runtime/open.ts';
@@ -102,8 +102,14 @@ export async function gatherFacts({
       storesLetters: !without.deadLetters,
       hasPubsub: isPubsub,
     };
+    const located = await Promise.all(
+      registered.map(async (one) => {
+        const found = await told(place, () => pubsubNameOf(runtime, one));
+        return 'value' in found ? { ...one, name: found.value } : one;
+      }),
+    );
     const [listed, indexes, outbox, attention, tasks] = await Promise.all([
-      isPubsub ? subscriptionsOf(pubsub, named, registered, settings.CONSUMER !== '', place) : [],
+      isPubsub ? subscriptionsOf(pubsub, named, located, settings.CONSUMER !== '', place) : [],
       firestore && isFirestore ? indexesOf(firestore, place, scope) : [],
       hasDatabase && !without.outbox ? told(place, () => outboxTopicsOf(runtime)) : unread,
       hasDatabase
@@ -115,7 +121,9 @@ export async function gatherFacts({
     ]);
     const retired = 'value' in attention ? attention.value.standing.retired : [];
     const deleted = retired.flatMap(({ name, why }) => (why === 'deleted' ? name : []));
-    const subscriptions = listed.filter(({ name }) => named.length > 0 || !deleted.includes(name));
+    const subscriptions = listed.filter(
+      ({ name }) => named.length > 0 || !deleted.includes(shortName(name)),
+    );
     say('reading topics and TTL policies');
     const fields = isFirestore && (await fieldsOf(cloudAdmin(place), indexes, place, scope));
     const current = registered.filter((one) => !retiredAs(retired, one));
@@ -184,7 +192,7 @@ async function subscriptionsOf(
     // `connect` takes its settings from its options, so the variables of this shell say nothing
     // about them.
     const own = registered.find(
-      (one) => one.name === shortName(name) && one.service.program === 'connect',
+      (one) => shortName(one.name) === shortName(name) && one.service.program === 'connect',
     );
     return {
       ...(await readSubscription(pubsub, name, place)),

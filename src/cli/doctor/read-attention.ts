@@ -1,7 +1,8 @@
 import { checkDeadLetterTopics, type TopicCheck } from '../../runtime/admin/dead-letter-topics.ts';
 import { sourcesOf } from '../../runtime/admin/sources.ts';
+import { retentionReaderOf } from '../../runtime/admin/subscription-projects.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
-import { missingCauses, type ProblemGroup } from '../../shared/core/diagnosis.ts';
+import { missingCauses, type Problem, type ProblemGroup } from '../../shared/core/diagnosis.ts';
 import { memoized } from '../../shared/core/lazy.ts';
 import { shortName } from '../../shared/core/names.ts';
 import {
@@ -17,10 +18,11 @@ import {
   readProblems,
   thorough,
 } from '../../shared/diagnosis/read-problems.ts';
+import { diagnoseStream } from '../../shared/diagnosis/read-stream.ts';
 import { readUnowned, type UnownedReport } from '../../shared/diagnosis/read-unowned.ts';
 import type { Sources } from '../../shared/diagnosis/sources.ts';
 import { retiredAmong } from '../../shared/erase/consumer-use.ts';
-import type { BlockedStream } from '../../shared/fifo/decide-bulk.ts';
+import { type BlockedStream, groupBlocked } from '../../shared/fifo/decide-bulk.ts';
 import type { Registry } from '../../shared/services/registry.ts';
 import { readStanding, type Standing } from '../../shared/services/standing.ts';
 
@@ -29,6 +31,8 @@ export type Attention = {
   readonly problems: Pick<ProblemsReport, 'groups' | 'notChecked' | 'nowMs'>;
   /** Every blocked stream; absent if the index is missing. */
   readonly blocked?: readonly BlockedStream[] | undefined;
+  /** One stream of each group of blocked streams that `problems` has not reached. */
+  readonly blockedSamples?: readonly Problem[];
   /** Absent where dead letters are not stored. */
   readonly letters: Pick<DeadLetterGroups, 'groups' | 'total' | 'retrying' | 'isMore'> | undefined;
   readonly topics: readonly TopicCheck[];
@@ -72,6 +76,28 @@ function readBlocked({ store }: Sources): Promise<BlockedStream[] | undefined> {
   });
 }
 
+async function readBlockedSamples(
+  sources: Sources,
+  blocked: readonly BlockedStream[],
+  { groups }: ProblemsReport,
+): Promise<Problem[]> {
+  const known = groups.flatMap(({ problems }) => problems);
+  const samples: Problem[] = [];
+  for (const {
+    consumer,
+    examples: [stream],
+  } of groupBlocked(blocked).slice(0, mostGroups)) {
+    if (
+      stream === undefined ||
+      known.some((one) => one.consumer === consumer && one.stream === stream)
+    )
+      continue;
+    samples.push({ consumer, stream, diagnosis: await diagnoseStream(sources, consumer, stream) });
+  }
+  // A stream may have been resumed since it was listed.
+  return samples.filter(({ diagnosis }) => diagnosis.state === 'blocked');
+}
+
 /**
  * Changes nothing. `CONSUMER`, or else the named subscriptions, narrow it to their consumers.
  * @throws STORE_UNAVAILABLE
@@ -89,7 +115,7 @@ export async function readAttention(
     projectId: runtime.config.projectId,
     isDeleted: memoized(runtime.resources.isDeleted),
   };
-  const retentionMsOf = hasPubsub ? runtime.resources.retentionMs : async () => undefined;
+  const retentionMsOf = hasPubsub ? retentionReaderOf(runtime) : async () => undefined;
   const [problems, letters, topics, stored, counters, delays, outbox, standing, unowned] =
     await Promise.all([
       readCountedProblems(sources),
@@ -138,9 +164,11 @@ export async function readAttention(
     problems.groups,
     letters?.groups ?? [],
   ];
+  const blocked = await readBlocked(sources);
   return {
     problems,
-    blocked: await readBlocked(sources),
+    blocked,
+    blockedSamples: await readBlockedSamples(sources, blocked ?? [], problems),
     letters,
     topics,
     registry,

@@ -1,4 +1,5 @@
 import { sourcesOf } from '../../runtime/admin/sources.ts';
+import { retentionReaderOf } from '../../runtime/admin/subscription-projects.ts';
 import { resolveSettings } from '../../runtime/config/resolve-settings.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
 import { textOf } from '../../shared/core/errors.ts';
@@ -38,7 +39,8 @@ export async function readSources(
     ...runtime,
     resolvedSettings: async () => resolveSettings(runtime.config, registry),
   });
-  const { isDeleted, retentionMs } = runtime.resources;
+  const { isDeleted } = runtime.resources;
+  const retentionMs = retentionReaderOf(runtime);
   const pubsub = { projectId: runtime.config.projectId, isDeleted, retentionMs };
   return {
     sources: { ...sources, registry, whyUnread, pubsub },

@@ -1,4 +1,5 @@
 import { invalid, ToolkitError, textOf } from '../../shared/core/errors.ts';
+import { fullSubscriptionName } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { forEachConcurrently, pause, withStoreTimeouts } from '../../shared/core/time.ts';
 import {
@@ -54,7 +55,7 @@ export function createSubscriptionCommands<Transaction>(
     const registered = subscriptions.filter((one) => (one.name || one.consumer) === name);
     const here = [...running].filter((one) => shortName(one.name) === name);
     const consumers = [...new Set([...here, ...registered].map(({ consumer }) => consumer))];
-    const { warning } = await checkProject(context, running, given);
+    const { warning, consumer: amongSeveral } = await checkProject(context, running, given);
     const warnings = warning ? [warning] : [];
     if (consumers.length === 0 && !mayBeGone) {
       const known = subscriptions.slice(0, 10).map((one) => one.name || one.consumer);
@@ -77,8 +78,7 @@ export function createSubscriptionCommands<Transaction>(
           `the function of ${name} does not know its subscription, so it only rejects pushes during a pause, which a dead-letter policy counts, and skips no lost message; set SUBSCRIPTION`,
         );
     }
-    const pubsubName = async (): Promise<string> => {
-      if (given !== name) return given;
+    const consumedName = async (): Promise<string> => {
       const named = registered.filter((one) => one.name === name);
       const names = [
         ...here.map((one) => one.name),
@@ -86,6 +86,15 @@ export function createSubscriptionCommands<Transaction>(
       ];
       return names.includes(name) ? name : (names[0] ?? name);
     };
+    // Directives go by the short name, so they cannot address only a namesake of that subscription.
+    if (amongSeveral !== undefined) {
+      const consumed = fullSubscriptionName(await consumedName(), context.config.projectId);
+      if (consumed !== given)
+        throw invalid(
+          `a command for ${given} would also affect ${consumed}, because this database knows both as ${name}; pass ${name} to address all workers of that name`,
+        );
+    }
+    const pubsubName = async () => (given === name ? consumedName() : given);
     return { name, consumers, warnings, pubsubName };
   };
 

@@ -7,6 +7,7 @@ import type { DeadLetterSelection } from '../../shared/dead-letters/filter.ts';
 import { selected } from '../../shared/dead-letters/selecting.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import type { RegisteredSubscription } from '../../shared/services/registry.ts';
+import type { ReadRetention } from '../../shared/services/standing.ts';
 import type { RunningSubscription } from '../consume/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { deadLetterPartsOf } from '../context/dead-letters.ts';
@@ -22,16 +23,22 @@ type Parts<Transaction> = Pick<
 
 const storeTimeoutMs = fifoOptions.storeTimeoutMs.default;
 
-/** The full names that a consumer has recorded for a short name. */
+/**
+ * The full names that a consumer has recorded for a short name.
+ * @param topic narrows the result to the subscriptions of this topic, if there are any
+ */
 async function recordedNames<Transaction>(
   { store, system }: Parts<Transaction>,
   consumer: string,
   short: string,
+  topic?: string,
 ): Promise<string[]> {
   const parts = { store: (await store()).consumers, system, storeTimeoutMs };
   const { record } = (await settledGet(parts, encodeName(consumer, 'the consumer'))) ?? {};
   const recorded = record && isReadable(record) ? record.subscriptions : [];
-  return recorded.map(({ name }) => name).filter((name) => shortName(name) === short);
+  const named = recorded.filter(({ name }) => shortName(name) === short);
+  const ofTopic = named.filter((one) => one.topic === topic);
+  return (ofTopic.length > 0 ? ofTopic : named).map(({ name }) => name);
 }
 
 /**
@@ -42,14 +49,22 @@ async function recordedNames<Transaction>(
  */
 export async function pubsubNameOf<Transaction>(
   parts: Parts<Transaction>,
-  { consumer, name, service }: RegisteredSubscription,
+  { consumer, name, service, topic }: RegisteredSubscription,
 ): Promise<string> {
   if (service.project !== parts.config.projectId) return name;
-  const recorded = await recordedNames(parts, consumer, name);
+  const recorded = await recordedNames(parts, consumer, name, topic);
   return recorded.includes(fullSubscriptionName(name, service.project))
     ? name
     : (recorded.at(-1) ?? name);
 }
+
+/** Reads the retention of a registered subscription in the project that has the subscription. */
+export const retentionReaderOf =
+  <Transaction>(parts: Parts<Transaction>): ReadRetention =>
+  async (registered) =>
+    parts.resources.retentionMs(
+      fullSubscriptionName(await pubsubNameOf(parts, registered), registered.service.project),
+    );
 
 /** The full names that a consumer's workers may have for a subscription; none if unknown. */
 async function consumedNames<Transaction>(
@@ -101,6 +116,10 @@ export async function checkProject<Transaction>(
     case 'same':
       return {};
     case 'unverified':
+      if (await parts.resources.isDeleted(given))
+        throw invalid(
+          `${given} does not exist; this database's workers consume ${known.join(' and ')}`,
+        );
       return { warning: unverifiedProjectWarning(given, known) };
     case 'shared':
       return {

@@ -74,7 +74,7 @@ export class ToolkitError extends Error {
    * committed, so check your data before you run it again.
    */
   declare readonly committed?: true | 'unknown';
-  /** With `committed: 'unknown'`, awaiting `result` or reading its members throws this error. */
+  /** With `committed: 'unknown'`, reading `result` throws this error. */
   declare readonly result?: unknown;
   constructor(code: ErrorCode, message: string, cause?: unknown, retryAfterMs?: number) {
     super(message, cause === undefined ? undefined : { cause });
@@ -379,23 +379,12 @@ export function unknownCommit(database: string, cause: unknown): ToolkitError {
   const error = Object.assign(new ToolkitError('STORE_UNAVAILABLE', text, cause), {
     committed: 'unknown' as const,
   });
-  // Inherited and not enumerable, so that loggers and serializers do not find it.
-  const result = { value: missingResult(error), writable: true };
+  // `if (error.committed) return error.result` must not confirm the transaction. The getter is
+  // inherited and not enumerable, so that loggers and serializers do not call it.
+  const result = {
+    get() {
+      throw error;
+    },
+  };
   return Object.setPrototypeOf(error, Object.create(ToolkitError.prototype, { result }));
 }
-
-/**
- * `if (error.committed) return error.result` must not confirm a transaction of unknown outcome.
- * Reading a member of this value throws the error, and so does awaiting it, which reads `then`. A
- * getter that throws would also break `const { committed, result } = error`.
- */
-const missingResult = (error: ToolkitError): unknown =>
-  new Proxy(
-    { toJSON: () => undefined },
-    {
-      get(target, name) {
-        if (typeof name === 'symbol' || name in target) return Reflect.get(target, name);
-        throw error;
-      },
-    },
-  );

@@ -23,8 +23,7 @@ export function searchesFor(id: string): Search[] {
 }
 
 export const matchesSearch = (entry: KeyedEntry, { topic }: Search): boolean =>
-  isActive(entry) &&
-  (topic === undefined || topic === entry.target || topic === shortName(entry.target));
+  topic === undefined || topic === entry.target || topic === shortName(entry.target);
 
 /** A schedule that was cancelled during a release has the key of that occurrence. */
 export const scheduleKeyOf = ({ key, recurrence }: KeyedEntry): string =>

@@ -1,4 +1,5 @@
 import { textOf } from '../core/errors.ts';
+import { isActive } from './decide.ts';
 import {
   isOtherSchedule,
   type KeyedEntry,
@@ -41,9 +42,14 @@ export function createIdWarnings(open: () => Promise<EntryQueries>) {
         matchesSearch(entry, search),
       ),
     );
-    return withIds(
-      'no delayed message has this id, but a message with this key is still scheduled; use its id',
-      (await Promise.all(found)).flat().filter((entry) => entry.id !== id),
+    const others = (await Promise.all(found)).flat().filter((entry) => entry.id !== id);
+    const text = 'no delayed message has this id, but a message with this key';
+    return (
+      withIds(`${text} is still scheduled; use its id`, others.filter(isActive)) ??
+      withIds(
+        `${text} was already published; next time, use its id`,
+        others.filter(({ state }) => state === 'fired'),
+      )
     );
   };
 

@@ -1,4 +1,3 @@
-import { fullSubscriptionName } from '../core/message.ts';
 import { decidePause, type PauseVerdict, pauseOf } from './decide-pause.ts';
 import type { RegisteredSubscription } from './registry.ts';
 
@@ -16,8 +15,10 @@ export type Standing = {
   readonly pauses: readonly PauseVerdict[];
 };
 
-/** By a subscription's full name. `undefined` if it may not be read. */
-export type ReadRetention = (subscription: string) => Promise<number | 'missing' | undefined>;
+/** `undefined` if the subscription may not be read. */
+export type ReadRetention = (
+  subscription: RegisteredSubscription,
+) => Promise<number | 'missing' | undefined>;
 
 export const retiredAs = (
   retired: readonly Retired[],
@@ -36,11 +37,7 @@ export async function readStanding(
   const read = await Promise.all(
     subscriptions.map(async (one) => {
       const isAsked = one.name !== '' && (one.status !== 'up' || pauseOf(one));
-      const found = isAsked
-        ? await retentionMsOf(fullSubscriptionName(one.name, one.service.project)).catch(
-            () => undefined,
-          )
-        : undefined;
+      const found = isAsked ? await retentionMsOf(one).catch(() => undefined) : undefined;
       return { one, found, why: whyRetired(one, found === 'missing', subscriptions) };
     }),
   );

@@ -4,17 +4,12 @@ import { failureOf, ToolkitError, unknownCommit } from '../../../src/shared/core
 
 const error = unknownCommit('Postgres', new Error('lost'));
 
-test.each<[string, () => Promise<unknown>]>([
-  ['returns', async () => error.result],
-  ['reads a member of', async () => Object(error.result).id],
-])('code that %s the result of an unknown commit gets the error', (_, use) =>
-  expect(use()).rejects.toBe(error),
-);
+test('reading the result of an unknown commit throws its error', () => {
+  expect(() => error.result).toThrow(error);
+});
 
-test('the error of an unknown commit can be destructured, logged and serialized', () => {
-  const { committed, result } = error;
-  expect(JSON.stringify({ committed, result })).toBe('{"committed":"unknown"}');
-  expect(() => [`${result}`, inspect(result, { showHidden: true })]).not.toThrow();
+test('the error of an unknown commit can be copied, logged and serialized', () => {
+  expect({ ...error }).toMatchObject({ committed: 'unknown' });
   expect(Object.getOwnPropertyNames(error)).not.toContain('result');
   for (const name in error) expect(name).not.toBe('result');
   expect(error.constructor).toBe(ToolkitError);
