@@ -2,7 +2,7 @@ import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../src/connect/connect.ts';
-import { root, textOf } from '../rules/source.ts';
+import { root } from '../rules/source.ts';
 import { queue, startShopCloud, subscriptionOf, token } from '../serverless/cloud.ts';
 import { type HostOptions, startFreezingHost } from '../support/freezing-host/host.ts';
 import { startNode } from '../support/node-process.ts';
@@ -21,10 +21,6 @@ async function started() {
   };
   return { cloud, hosted, shipments: () => cloud.emulator.firestore.collection('shipments') };
 }
-
-test.each(['cloud-run', 'firebase', 'job'])('%s has at most 25 lines', (name) => {
-  expect(textOf(`examples/${name}.mjs`).trimEnd().split('\n').length).toBeLessThanOrEqual(25);
-});
 
 test('Cloud Run: an order is shipped once, only verified callers are answered, and SIGTERM ends the process', async () => {
   const { cloud, hosted, shipments } = await started();

@@ -88,8 +88,7 @@ describe('a pause', () => {
 });
 
 describe('a silent service', () => {
-  const deleted: ReadRetention = async (name) =>
-    name === 'projects/shop/subscriptions/crm' ? 'missing' : day;
+  const deleted: ReadRetention = async ({ name }) => (name === 'crm' ? 'missing' : day);
 
   test('is not retired while its subscription exists, or cannot be read', async () => {
     for (const read of [twoDays, async () => undefined])

@@ -374,7 +374,7 @@ describe('doctor', () => {
       registered('gone', { status: 'down' }),
       registered('push', { status: 'idle' }),
     ];
-    const retention = async (name: string) => (name.endsWith('/gone') ? 'missing' : 1);
+    const retention = async ({ name }: { name: string }) => (name === 'gone' ? 'missing' : 1);
     const standing = await readStanding(subscriptions, retention, nowMs);
     expect(
       seen(attending({ registry: { ...nothing.registry, subscriptions }, standing })),
