@@ -323,7 +323,9 @@ export function createKeyLayer(
     const attempt =
       context.attempt ?? Math.max(lease?.record().attempts ?? 1, (context.failures ?? 0) + 1);
     const signal = lease && (() => anySignal(context.signal, lease.signal()));
-    const own = lease ? [holdOn(lease, claim.maxAttempts > 0, attempt === claim.maxAttempts)] : [];
+    // A crash is judged by the record's own count, which can differ from that of its stream.
+    const isLastAttempt = lease?.record().attempts === claim.maxAttempts;
+    const own = lease ? [holdOn(lease, claim.maxAttempts > 0, isLastAttempt)] : [];
     return {
       message: context.original ?? message,
       key: claim.key,
