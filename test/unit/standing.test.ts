@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { retentionReaderOf } from '../../src/runtime/admin/subscription-projects.ts';
 import type { RegisteredSubscription } from '../../src/shared/services/registry.ts';
 import { type ReadRetention, readStanding } from '../../src/shared/services/standing.ts';
 
@@ -88,7 +89,12 @@ describe('a pause', () => {
 });
 
 describe('a silent service', () => {
-  const deleted: ReadRetention = async ({ name }) => (name === 'crm' ? 'missing' : day);
+  const retentionMs = async (name: string) =>
+    name === 'projects/shop/subscriptions/crm' ? 'missing' : day;
+  const deleted = retentionReaderOf({
+    config: { projectId: 'operations' },
+    resources: { retentionMs },
+  } as never);
 
   test('is not retired while its subscription exists, or cannot be read', async () => {
     for (const read of [twoDays, async () => undefined])
