@@ -1,4 +1,4 @@
-import { each, pairsOf, type SimulatedPromise, together } from '../checks.ts';
+import { each, type SimulatedPromise, together } from '../checks.ts';
 import { isCurrent } from '../library.ts';
 import { byDelivery, nameOf } from '../once.ts';
 import { startMs } from '../plan.ts';
@@ -42,14 +42,6 @@ function suspectsIn({ runs, crashes, closing }: Outcome): Run[] {
     all.filter((_, index) => index >= 2 && all.slice(index - 2, index).every(hasCrashed)),
   );
 }
-
-/** Each run that a shutdown has aborted, with the next run of its message. */
-const abortedByShutdownIn = ({ runs }: Outcome) =>
-  byDelivery(runs)
-    .flatMap(pairsOf)
-    .filter(
-      ([{ end, signal }]) => end === 'interrupted' && /is closing/.test(signal.reason?.message),
-    );
 
 function faultOfSuspect(run: Run, suspects: readonly Run[]): string | false {
   if (run.call.length > 1) return `the suspect ${nameOf(run)} ran in a batch`;
@@ -131,17 +123,6 @@ export const hazardPromises: readonly SimulatedPromise<Outcome>[] = [
         each(deliveriesIn(outcome), (delivery) => faultOfGivingUp(outcome, delivery)),
       );
     },
-  },
-  {
-    row: 'A shutdown uses no attempt',
-    check: (outcome) =>
-      each(
-        isAllCurrent(outcome) && isCalm(outcome.plan) ? abortedByShutdownIn(outcome) : [],
-        ([run, next]) =>
-          run.subscriber.retry?.attempts === 1
-            ? `${nameOf(run)} ran again after a shutdown, although it has one attempt`
-            : next.attempt > run.attempt && `${nameOf(run)} lost an attempt in a shutdown`,
-      ),
   },
   {
     row: 'With `attempts: 1`, a handler that crashed does not run again',

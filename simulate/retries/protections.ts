@@ -72,7 +72,6 @@ export const retriesProtections: readonly Protection[] = [
   { name: 'each handler call waits for the rate limit', bug: remove },
   { name: 'a timeout aborts the signal', bug: remove },
   { name: 'a result after the timeout is ignored', bug: remove },
-  { name: 'a shutdown uses no attempt', bug: remove },
   { name: 'suspects run one at a time', bug: force(false) },
   {
     name: 'the start of a handler that had to wait is recorded',

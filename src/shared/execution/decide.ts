@@ -134,7 +134,6 @@ export function decideAfterAbort(outcome: Outcome, job: Job, cause: AbortCause):
 
   const facts = { job, isAbandoned, hasUnknownEffects, isInterrupted: cause === 'shutdown' };
   if (kind === 'deferred' && !thrown && verdict !== interrupted) return { kind, verdict, ...facts };
-  // Protection: a shutdown uses no attempt.
   if (cause === 'shutdown' && !job.hasOneAttempt)
     return { kind: 'deferred', verdict: interrupted, ...facts };
   return {
