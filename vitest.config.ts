@@ -33,9 +33,9 @@ const alone = ['test/unit/runtime/function-http.test.ts'];
  * timeouts, and the simulator would starve the tests beside it.
  */
 const last = {
-  fleet: 'test/contract/postgres-pgbouncer-fleet.nightly.test.ts',
-  shop: 'test/e2e/shop.nightly.test.ts',
-  simulator: 'test/e2e/simulate.nightly.test.ts',
+  fleet: 'test/contract/postgres-pgbouncer-fleet.release.test.ts',
+  shop: 'test/e2e/shop.release.test.ts',
+  simulator: 'test/e2e/simulate.release.test.ts',
 };
 
 const project = (
@@ -89,17 +89,17 @@ const onBothDatabases = (tier: Tier | undefined, name: string, globalSetup: read
  * The examples, on each target of `test/examples/example.ts` and with both ends of the supported
  * client versions. CI runs them only in production mode, with the newest clients.
  */
-function exampleProjects(files: readonly string[], isNightly: boolean) {
+function exampleProjects(files: readonly string[], isSearch: boolean) {
   const withClients = (clients: string, exampleTargets: readonly string[]) =>
     project(clients === 'newest' ? 'examples' : 'examples-oldest', files, {
-      globalSetup: isNightly ? [build, postgres, google] : [build],
+      globalSetup: isSearch ? [build, postgres, google] : [build],
       provide: { clients, exampleTargets },
       alias:
         clients === 'oldest'
           ? [{ find: /^@google-cloud\/(pubsub|firestore|tasks)$/, replacement: '$1-oldest' }]
           : [],
     });
-  return isNightly
+  return isSearch
     ? [
         withClients('newest', ['default', 'production', 'google']),
         withClients('oldest', ['production', 'google']),
@@ -113,8 +113,8 @@ function exampleProjects(files: readonly string[], isNightly: boolean) {
  */
 function officialProjects() {
   const portable =
-    /^test\/e2e\/(bad-input|crash|delay|functions|sigterm)\.(long\.|nightly\.)?test\.ts$/;
-  const tooLarge = /^test\/contract\/(behaviour\/.*|console-size|under-faults)\.nightly\.test\.ts$/;
+    /^test\/e2e\/(bad-input|crash|delay|functions|sigterm)\.(long\.|release\.)?test\.ts$/;
+  const tooLarge = /^test\/contract\/(behaviour\/.*|console-size|under-faults)\.release\.test\.ts$/;
   const filesOf = (folder: string) =>
     testFiles(folder).filter((file) => !tooLarge.test(file) && runsOnFirestore(file));
   return [
@@ -131,9 +131,9 @@ function officialProjects() {
 /** Without a tier, as in `npx vitest run FILE`, files of every tier are found. */
 function isIn(tier: Tier | undefined, file: string, own = tierOf(file)): boolean {
   if (tier === undefined) return true;
-  // At night, files with random input run with a fresh seed, and the emulator's statements and the
+  // In a search, files with random input run with a fresh seed, and the emulator's statements and the
   // examples on Google's emulators too.
-  return own === tier || (tier === 'nightly' && (isSeeded(file) || usesGoogleEmulators(file)));
+  return own === tier || (tier === 'search' && (isSeeded(file) || usesGoogleEmulators(file)));
 }
 
 function projects(tier: Tier | undefined) {
@@ -160,7 +160,7 @@ function projects(tier: Tier | undefined) {
         sequence: { groupOrder: index + 1 },
       }),
     ),
-    ...exampleProjects(filesOf('examples'), tier === undefined || tier === 'nightly'),
+    ...exampleProjects(filesOf('examples'), tier === undefined || tier === 'search'),
     project('package', filesOf('package'), { globalSetup: [build, pack, postgres] }),
     ...onBothDatabases(tier, 'e2e', [
       build,
@@ -174,7 +174,7 @@ export default defineConfig(({ mode }) => {
   const tier = tiers.find((name) => name === mode);
   // Workers, and the programs that tests start, inherit both variables.
   if (tier) process.env.TEST_TIER ??= tier;
-  if (tier === 'nightly') process.env.TEST_SEED ||= String(randomInt(2 ** 32));
+  if (tier === 'search') process.env.TEST_SEED ||= String(randomInt(2 ** 32));
   return {
     test: {
       // More than the cores, because tests wait for processes and servers. Those of the long tier

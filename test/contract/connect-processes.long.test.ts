@@ -84,7 +84,7 @@ test('two processes handle one stream in order, and need no sweep for it', async
 });
 
 test('a message for each of many streams, all published at once, is numbered and published', async () => {
-  const count = searchSize({ usual: 500, nightly: 10_000 });
+  const count = searchSize({ usual: 500, search: 10_000 });
   const ptk = await connectedAnew();
   await createSubscription(ptk, 'orders');
   const published = await Promise.all(

@@ -20,7 +20,7 @@ async function readsByPage(size: Size): Promise<Record<string, number>> {
 }
 
 test('no page reads more than 300 documents, and none reads more in a database that is twice as full', async () => {
-  // A count costs one read for each 1,000 documents. Both sizes stay below that; the nightly test
+  // A count costs one read for each 1,000 documents. Both sizes stay below that; the release test
   // goes beyond the limit of counts.
   const costs = await readsByPage({ streams: 450, parked: 450, delayed: 450 });
   expect(await readsByPage({ streams: 900, parked: 900, delayed: 900 })).toEqual(costs);

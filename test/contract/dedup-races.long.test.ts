@@ -16,7 +16,7 @@ import { patientSystem as system } from '../support/patient-system.ts';
 import { searchSize } from '../support/seed.ts';
 import { newKeyPrefix } from '../support/unique-names.ts';
 
-const messages = searchSize({ usual: 6, nightly: 200 });
+const messages = searchSize({ usual: 6, search: 200 });
 const copies = 50;
 /** So many messages are raced for at the same time. */
 const atOnce = 5;

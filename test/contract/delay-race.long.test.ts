@@ -7,8 +7,8 @@ import { searchSize, seed } from '../support/seed.ts';
 const { time, open } = await delayStacks();
 
 const batch = 50;
-const cancels = searchSize({ usual: 100, nightly: 1_000 });
-const newTimes = searchSize({ usual: 50, nightly: 200 });
+const cancels = searchSize({ usual: 100, search: 1_000 });
+const newTimes = searchSize({ usual: 50, search: 200 });
 /** Less than a call may take: the calls that race see time go on too. */
 const dueMs = 500;
 /** Turns of the event loop that a call waits at most: about as many as a release takes. */

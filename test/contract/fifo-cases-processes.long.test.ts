@@ -10,7 +10,7 @@ import { searchSize, seed } from '../support/seed.ts';
 
 const databases = await firestoreDatabases();
 const setUp = fifoTopics(databases);
-const messages = searchSize({ usual: 110, nightly: 500 });
+const messages = searchSize({ usual: 110, search: 500 });
 /**
  * The most turns of the event loop that a handler takes: more than a store call, so that two runs
  * could overlap.

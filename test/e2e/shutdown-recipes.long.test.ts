@@ -9,7 +9,7 @@ import { isListening, openRequest } from '../support/open-request.ts';
 import { dropSchemas, schemaOf, testPool } from '../support/postgres-schemas.ts';
 import { newProjectId } from '../support/unique-names.ts';
 
-// test/package/fastify.nightly.test.ts tests the recipe for Fastify.
+// test/package/fastify.release.test.ts tests the recipe for Fastify.
 
 afterAll(dropSchemas);
 

@@ -39,7 +39,7 @@ const waitMs = 100;
 export function fuzzing(runs: number): { readonly numRuns: number; readonly seed: number } {
   const { FUZZ_RUNS, FUZZ_SEED } = process.env;
   return {
-    numRuns: Number(FUZZ_RUNS ?? searchSize({ usual: runs, nightly: 10 * runs })),
+    numRuns: Number(FUZZ_RUNS ?? searchSize({ usual: runs, search: 10 * runs })),
     seed: Number(FUZZ_SEED ?? seed),
   };
 }

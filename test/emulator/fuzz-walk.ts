@@ -44,7 +44,7 @@ export async function walks(
       }
     },
   );
-  const numRuns = Number(process.env.FUZZ_WALKS ?? searchSize({ usual: 2, nightly: 20 }));
+  const numRuns = Number(process.env.FUZZ_WALKS ?? searchSize({ usual: 2, search: 20 }));
   await fc.assert(property, { ...fuzzing(2), numRuns });
   // Walks that are refused at every turn would show nothing. About 125 calls of a walk succeed, but
   // only 60 if it deletes much early on.

@@ -74,7 +74,7 @@ async function expectNothingLeft({ env, databases }: Deployment, leaves: readonl
 function googleVariables() {
   const [pubsub, firestore] = [inject('googlePubsub'), inject('googleFirestore')];
   if (!pubsub || !firestore)
-    endNotRun("needs Google's emulators, which the nightly tier starts if they are installed");
+    endNotRun("needs Google's emulators, which the search tier starts if they are installed");
   return { PUBSUB_EMULATOR_HOST: pubsub, FIRESTORE_EMULATOR_HOST: firestore };
 }
 

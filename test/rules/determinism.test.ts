@@ -32,17 +32,17 @@ const exceptions: Partial<Record<Rule, Readonly<Record<string, string>>>> = {
     'test/support/careless-sink.ts': 'an error thrown in a timer is the subject',
   },
   'asserts on speed': {
-    'test/emulator/firestore-transactions.nightly.test.ts':
+    'test/emulator/firestore-transactions.release.test.ts':
       'only `npm run conformance` asserts it, and expects Google’s emulator to be slower',
   },
   'changes the environment of its process': {
-    'test/contract/connect-later.nightly.test.ts': 'reading the variables is the subject',
+    'test/contract/connect-later.release.test.ts': 'reading the variables is the subject',
     'test/crash/delay/stage.ts': ownProcess,
     'test/crash/emulator-process.ts': ownProcess,
-    'test/e2e/console-http-access.nightly.test.ts':
+    'test/e2e/console-http-access.release.test.ts':
       'google-auth-library reads its variables from process.env alone',
     'test/examples/example.ts': 'the examples make their clients from the environment, as users do',
-    'test/emulator/pubsub-wiring.nightly.test.ts':
+    'test/emulator/pubsub-wiring.release.test.ts':
       'how the client reads the variables is the subject',
     'test/package/programs/once.cjs': ownProcess,
     'test/package/programs/once.mjs': ownProcess,

@@ -12,7 +12,7 @@ const exempt: Readonly<Record<string, string>> = {
   'change-over/firebase.sh': noMessages,
   'change-over/gcloud.sh': noMessages,
   'emulator.test.ts': ownEmulator,
-  'fastify.mjs': 'test/package/fastify.nightly.test.ts installs Fastify and sends the burst',
+  'fastify.mjs': 'test/package/fastify.release.test.ts installs Fastify and sends the burst',
   'next/app/toolkit.js': imported,
   'postgres.test.mjs': ownEmulator,
   'python/ids.py': imported,
@@ -24,7 +24,7 @@ const exempt: Readonly<Record<string, string>> = {
   'under-faults.test.mjs': ownEmulator,
 };
 
-// test/e2e/shop.nightly.test.ts runs the shop as a whole.
+// test/e2e/shop.release.test.ts runs the shop as a whole.
 const examples = ourFiles('examples')
   .map((path) => path.slice('examples/'.length))
   .filter((path) => !path.startsWith('shop/'));

@@ -5,7 +5,7 @@ const files = ourFiles();
 const typescript = files.filter((path) => path.endsWith('.ts'));
 
 const vague = /(^|\/)(utils?|helpers?|common|types|misc)(\/|\.[^/]*$)/;
-const kebabCase = /^[a-z0-9]+(-[a-z0-9]+)*(\.((long|nightly)\.)?test|\.config|\.d)?\.ts$/;
+const kebabCase = /^[a-z0-9]+(-[a-z0-9]+)*(\.((long|release|search)\.)?test|\.config|\.d)?\.ts$/;
 
 /**
  * Calls by which a test is left out: `test.only(…)`, `describe.skip.each(…)(…)`, `test.skipIf(…)`.

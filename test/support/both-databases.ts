@@ -8,12 +8,12 @@ export const firestoreOnly: Readonly<Record<string, string>> = {
   'test/contract/connect-contention.test.ts': 'Only Firestore gives a transaction a priority',
   'test/contract/connect-production.long.test.ts': 'Production mode changes nothing in Postgres',
   'test/contract/console-indexes.test.ts': 'On Postgres a migration creates every index',
-  'test/contract/console-size.nightly.test.ts':
+  'test/contract/console-size.release.test.ts':
     'It counts billed reads; console-size.long.test.ts has the plans of Postgres',
-  'test/e2e/console-size.nightly.test.ts': "It counts billed reads, in the emulator's own console",
-  'test/terraform/roles.nightly.test.ts':
+  'test/e2e/console-size.release.test.ts': "It counts billed reads, in the emulator's own console",
+  'test/terraform/roles.release.test.ts':
     'It is about the roles that Terraform grants on Firestore',
-  'test/e2e/pauses.nightly.test.ts': 'On Postgres, commands do not follow manual time',
+  'test/e2e/pauses.release.test.ts': 'On Postgres, commands do not follow manual time',
   'test/contract/compact.long.test.ts': 'Postgres has no compact streams',
   'test/contract/connect-redrive-compact.long.test.ts': 'Postgres has no compact streams',
 };
@@ -27,8 +27,8 @@ export const runsOnFirestore = (path: string): boolean =>
   !(path.includes('/postgres-') && runsOnPostgres(path));
 
 /**
- * The tier of a file's run on Postgres. The second run of a file is nightly, because the behaviour
+ * The tier of a file's run on Postgres. The second run of a file is release, because the behaviour
  * table and the `postgres-*` files cover Postgres in the earlier tiers.
  */
 export const postgresTierOf = (path: string): Tier =>
-  runsOnFirestore(path) ? 'nightly' : tierOf(path);
+  runsOnFirestore(path) ? 'release' : tierOf(path);

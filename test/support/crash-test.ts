@@ -10,7 +10,7 @@ const mostLines = 20;
 
 /**
  * Runs `npm run test:crash -- NAME` in processes of its own. The driver takes its seed from the
- * inherited `TEST_SEED`. This module does not import seed.ts, because the nightly tier would then
+ * inherited `TEST_SEED`. This module does not import seed.ts, because the search tier would then
  * run the short forms again beside the full ones.
  *
  * @throws Error where it finds something lost, repeated or not caught

@@ -15,7 +15,7 @@ declare module 'vitest' {
 
 /** Where Google's emulators are asked beside ours; `npm test` asks ours alone. */
 const isAsked = () =>
-  process.env.TEST_TIER === 'nightly' ||
+  process.env.TEST_TIER === 'search' ||
   process.env.EMULATORS === 'official' ||
   Boolean(process.env.CONFORMANCE);
 
@@ -34,7 +34,7 @@ export default async function setup(project: TestProject): Promise<() => Promise
   ) => {
     project.provide(name, '');
     if (!isAsked())
-      return console.log(`Google's ${service} emulator as referee: npm run test:nightly asks it.`);
+      return console.log(`Google's ${service} emulator as referee: npm run test:search asks it.`);
     const found = installed[service];
     if ('missing' in found)
       return console.log(`Google's ${service} emulator as referee: not run, ${found.missing}.`);

@@ -37,7 +37,7 @@ export const skipReasonOf = (tags: readonly string[]): string | undefined =>
 /**
  * Returns an invalid URL if the server is missing. A test that lacks its tag then fails, whereas a
  * client without a URL would connect to the default port, and so to the developer's own data.
- * @throws Error in the long and nightly tiers, which do not run without the servers
+ * @throws Error in the long and release tiers, which do not run without the servers
  */
 export function urlIfMissing(server: 'postgres' | 'redis'): string | undefined {
   const reason = skipReasonOf([server]);

@@ -1,5 +1,5 @@
 /**
- * What tests with random input share. `npm run test:nightly` runs every test file that imports this
+ * What tests with random input share. `npm run test:search` runs every test file that imports this
  * module a second way: with a fresh seed and with the larger sizes.
  */
 
@@ -9,11 +9,11 @@ export const seed: number = seedOf(process.env.TEST_SEED);
 /** How many cases, runs or messages a search tries. */
 export const searchSize = <Size>({
   usual,
-  nightly,
+  search,
 }: {
   readonly usual: Size;
-  readonly nightly: Size;
-}): Size => (process.env.TEST_TIER === 'nightly' ? nightly : usual);
+  readonly search: Size;
+}): Size => (process.env.TEST_TIER === 'search' ? search : usual);
 
 /** @throws Error if the value is set and is not a seed */
 export function seedOf(value: string | undefined): number {

@@ -2,17 +2,23 @@ import { globSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
 /**
- * `quick` is `npm test`, `long` is what `.ci/run` adds to it, `nightly` is `npm run test:nightly`.
+ * `quick` is `npm test`, and `long` is what `.ci/run` adds. The other tiers are
+ * `npm run test:release` and `npm run test:search`.
  */
-export const tiers = ['quick', 'long', 'nightly'] as const;
+export const tiers = ['quick', 'long', 'release', 'search'] as const;
 export type Tier = (typeof tiers)[number];
 
 /** The reporter lists files that take longer than this many seconds. */
-export const fileBudgets: Readonly<Record<Tier, number>> = { quick: 5, long: 60, nightly: 600 };
+export const fileBudgets: Readonly<Record<Tier, number>> = {
+  quick: 5,
+  long: 60,
+  release: 120,
+  search: 600,
+};
 
 const root = join(import.meta.dirname, '../..');
 
-/** A file's name gives its tier: `a.test.ts`, `a.long.test.ts` or `a.nightly.test.ts`. */
+/** A file's name gives its tier: `a.test.ts` is quick, and `a.long.test.ts` is long. */
 export const tierOf = (path: string): Tier =>
   tiers.find((tier) => path.endsWith(`.${tier}.test.ts`)) ?? 'quick';
 

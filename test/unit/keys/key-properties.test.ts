@@ -7,7 +7,7 @@ import { attributeKey, payloadKey } from '../../../src/shared/keys/keys.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { searchSize, seed } from '../../support/seed.ts';
 
-const runs = (usual: number) => searchSize({ usual, nightly: usual * 10 });
+const runs = (usual: number) => searchSize({ usual, search: usual * 10 });
 
 /** In a list, since a text that is empty, and null, are refused as keys. */
 const keyOf = (text: string) => payloadKey()(testMessage({ data: `[${text}]` }));

@@ -58,7 +58,7 @@ test('a URL is rejected only if pg cannot read it', () => {
     }),
     {
       seed,
-      numRuns: searchSize({ usual: 1_000, nightly: 20_000 }),
+      numRuns: searchSize({ usual: 1_000, search: 20_000 }),
       examples: [['', '%2F%ab', '?host=a']],
     },
   );

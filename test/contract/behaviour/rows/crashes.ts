@@ -27,7 +27,7 @@ const waits = [
 export const crashRows: readonly Row[] = [
   {
     title: 'after one crash, the messages that were running run together again',
-    tier: 'nightly',
+    tier: 'release',
     async run({ start, advance, expectResult, calls, cell, crash, hang, release }) {
       const options = { ...deadAfter(3), ...batchesOf(3, cell) };
       await crash(3, options, unrelated(...abc));
@@ -40,7 +40,7 @@ export const crashRows: readonly Row[] = [
   },
   {
     title: 'after two crashes, the messages that were running run alone, one at a time',
-    tier: 'nightly',
+    tier: 'release',
     async run({ start, advance, expectResult, calls, cell, crash, roundTrip }) {
       const options = { ...deadAfter(3), ...batchesOf(3, cell) };
       await crash(3, options, unrelated(...abc));
@@ -55,7 +55,7 @@ export const crashRows: readonly Row[] = [
   {
     title:
       'a message that crashes alone on every attempt is given up, also without the retry option',
-    tier: 'nightly',
+    tier: 'release',
     async run({ start, publish, advance, expectResult, crash, cell }) {
       const options = { dedup: { maxAttempts: 2 } };
       await crash(1, options, ['a']);
@@ -69,7 +69,7 @@ export const crashRows: readonly Row[] = [
   },
   {
     title: 'with one attempt, no handler that was running in a crash runs again',
-    tier: 'nightly',
+    tier: 'release',
     async run({ start, advance, expectResult, calls, cell, crash }) {
       await crash(3, { ...deadAfter(1), ...batchesOf(3, cell) }, unrelated(...abc));
       await start(undefined, deadAfter(1));
@@ -81,7 +81,7 @@ export const crashRows: readonly Row[] = [
   {
     title: 'with one attempt, the retry of a dead letter does not run again after a crash',
     where: ({ transport }) => transport === 'pull',
-    tier: 'nightly',
+    tier: 'release',
     async run({ start, publish, advance, expectResult, calls, crash, ptk, subscription }) {
       const first = await start(fail, deadAfter(1));
       await publish('a');
@@ -99,7 +99,7 @@ export const crashRows: readonly Row[] = [
     ({ what, where, options }): Row => ({
       title: `a message that waits for ${what} during a crash keeps its only attempt`,
       where,
-      tier: 'nightly',
+      tier: 'release',
       async run({ start, advance, expectResult, cell, crash }) {
         const started = await crash(
           1,

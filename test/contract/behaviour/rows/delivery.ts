@@ -81,7 +81,7 @@ export const deliveryRows: readonly Row[] = [
   {
     title: 'redeliveries of a message whose handler hangs leave the other slots free',
     where: ({ transport }) => transport === 'push',
-    tier: 'nightly',
+    tier: 'release',
     async run({
       start,
       publish,

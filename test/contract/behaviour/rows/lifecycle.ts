@@ -41,7 +41,7 @@ export const lifecycleRows: readonly Row[] = [
   },
   {
     title: 'no handler starts during a pause for all workers, also in a worker that starts later',
-    tier: 'nightly',
+    tier: 'release',
     async run({ ptk, subscription, start, publish, advance, expectResult, newWorker, calls }) {
       await start();
       await ptk.subscriptions.pause(subscription);
@@ -56,7 +56,7 @@ export const lifecycleRows: readonly Row[] = [
   },
   {
     title: "with onPoison 'retry', a blocked stream continues in order once its handler works",
-    tier: 'nightly',
+    tier: 'release',
     where: ({ order }) => order === 'stream',
     async run({ ptk, start, publish, advance, expectResult }) {
       let handle = onB(fail);
@@ -127,7 +127,7 @@ export const lifecycleRows: readonly Row[] = [
   },
   {
     title: 'close abandons a handler that ignores its signal, and its late failure is retried',
-    tier: 'nightly',
+    tier: 'release',
     async run({ start, publish, advance, expectResult, newWorker, calls, hang, release }) {
       const first = await start(() => hang().then(fail), { ...threeAttempts, closeTimeoutMs: 1 });
       await publish('a');
@@ -144,7 +144,7 @@ export const lifecycleRows: readonly Row[] = [
   },
   {
     title: 'another worker continues once the leases of an abandoned handler have expired',
-    tier: 'nightly',
+    tier: 'release',
     async run({
       ptk,
       subscription,
@@ -220,7 +220,7 @@ export const lifecycleRows: readonly Row[] = [
   ...stops.map(
     (stop): Row => ({
       title: `after ${stop}, a message that waits for a slot or a connection does not start, and keeps its attempt`,
-      tier: 'nightly',
+      tier: 'release',
       ...(stop === 'pause' && { leaves: 'a paused worker' }),
       async run({
         start,

@@ -50,7 +50,7 @@ export const reportingRows: readonly Row[] = [
     title: 'a tick without a queue counts a due message that it could not publish',
     where: ({ transport, order, transaction, batch }) =>
       transport === 'pull' && order === 'plain' && !transaction && !batch,
-    tier: 'nightly',
+    tier: 'release',
     async run({ subscription, newWorker, emulator, cell }) {
       // Other connections to the same database would release the message, or give it a task.
       const projectId = newProjectId();

@@ -171,7 +171,7 @@ export const retryRows: readonly Row[] = [
     title:
       "the subscription's dead-letter policy also limits a message that returned retry() or waited behind one",
     where: (cell) => cell.order !== 'stream' && !needsNoDatabase(cell),
-    tier: 'nightly',
+    tier: 'release',
     leaves: 'two dead letters',
     async run({ start, publish, advance, calls, attemptsOf, cell, ptk, subscription, downstream }) {
       const dead = await downstream();
@@ -195,7 +195,7 @@ export const retryRows: readonly Row[] = [
     title:
       'an ordering key with only Redis leaves retry() to Pub/Sub, and a warning names the option',
     where: needsNoDatabase,
-    tier: 'nightly',
+    tier: 'release',
     async run({ start, publish, advance, expectResult, calls, cell, logged }) {
       await start(
         () => (calls.length === 1 ? retry({ delayMs: 15 * second }) : undefined),
@@ -209,7 +209,7 @@ export const retryRows: readonly Row[] = [
   },
   {
     title: 'repeated retry() without a delay backs off',
-    tier: 'nightly',
+    tier: 'release',
     async run({ start, publish, advance, expectResult, calls, attemptsOf }) {
       let isReady = false;
       await start(
@@ -272,7 +272,7 @@ export const retryRows: readonly Row[] = [
     title:
       'a backlog behind a retry runs without a break, even if it takes longer than a request may',
     where: (cell) => isOrdered(cell) && cell.transport === 'pull',
-    tier: 'nightly',
+    tier: 'release',
     async run({
       start,
       publish,

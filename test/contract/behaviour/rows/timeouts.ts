@@ -82,7 +82,7 @@ export const timeoutRows: readonly Row[] = [
   {
     title: 'timeoutMs applies to a message that was stored behind a retry',
     where: isOrdered,
-    tier: 'nightly',
+    tier: 'release',
     async run({ start, publish, advance, expectResult, calls, runsOf, ptk, hang }) {
       await start((call) => (calls.length === 1 ? fail() : onB(hang)(call)), {
         ...deadAfter(2),
@@ -194,7 +194,7 @@ export const timeoutRows: readonly Row[] = [
   {
     title: 'storeTimeoutMs ends the wait for a commit, and the message still has one effect',
     where: ({ transaction }) => transaction,
-    tier: 'nightly',
+    tier: 'release',
     async run({
       start,
       publish,
@@ -224,7 +224,7 @@ export const timeoutRows: readonly Row[] = [
   },
   {
     title: 'dedup.maxRunMs aborts the signal of a handler',
-    tier: 'nightly',
+    tier: 'release',
     async run({ start, publish, expectResult, calls, ptk }) {
       await start(
         onB(({ context: { signal } }) => once(signal, 'abort').then(() => signal.throwIfAborted())),

@@ -103,7 +103,7 @@ export const transactionRows: readonly Row[] = [
   {
     title: 'a handler that outlasts its Firestore transaction uses an attempt',
     where: ({ store, transaction }) => transaction && store !== 'postgres',
-    tier: 'nightly',
+    tier: 'release',
     async run({
       start,
       publish,

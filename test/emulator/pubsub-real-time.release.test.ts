@@ -104,7 +104,7 @@ for (const target of pubsubTargets(embedded)) {
       46,
       'other keys and messages without a key come while one key waits out its back-off',
       withRawPubsub(target, async (raw) => {
-        // The back-off outlasts the test; pubsub-ordering.nightly.test.ts shows its end in manual
+        // The back-off outlasts the test; pubsub-ordering.release.test.ts shows its end in manual
         // time.
         const retryPolicy = { minimumBackoff: seconds(600), maximumBackoff: seconds(600) };
         const { topic, subscription } = await worker(raw, {

@@ -6,7 +6,7 @@ import { documentsOf, eventually, example, orders, publishTwice } from './exampl
 import { evaluating, startProgram } from './program.ts';
 import { createQueue, pushTo, token, withHeaders } from './pushes.ts';
 
-// test/e2e/serverless-examples.nightly.test.ts runs these over TLS, without CPU between requests.
+// test/e2e/serverless-examples.release.test.ts runs these over TLS, without CPU between requests.
 
 example('cloud-run.mjs', 'orders are shipped once, some after two failures', async (deployment) => {
   const port = String(await freePort());
@@ -69,7 +69,7 @@ example('firebase.mjs', 'events that arrive twice are shipped once', async (depl
   expect(deployment.logged.filter((line) => line.includes('ALREADY_EXISTS'))).toEqual([]);
 });
 
-// test/package/next.nightly.test.ts builds this route with Next.js.
+// test/package/next.release.test.ts builds this route with Next.js.
 example('next/app/pubsub/route.js', 'each order is shipped once', async (deployment) => {
   const port = await freePort();
   const endpoint = `http://127.0.0.1:${port}`;

@@ -85,7 +85,7 @@ describe('why a stream stands still', () => {
         failure: {
           name: 'TypeError',
           code: '',
-          place: expect.stringMatching(/^contract\/console-stream\.nightly\.test\.ts:\d+$/),
+          place: expect.stringMatching(/^contract\/console-stream\.release\.test\.ts:\d+$/),
         },
       },
     });

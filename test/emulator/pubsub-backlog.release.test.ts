@@ -223,7 +223,7 @@ describe('Pub/Sub backlog', () => {
       expect([...came].sort()).toEqual(left);
       expect(backlog().size()).toBe(0);
     });
-    await fc.assert(property, { numRuns: searchSize({ usual: 250, nightly: 2_500 }), seed });
+    await fc.assert(property, { numRuns: searchSize({ usual: 250, search: 2_500 }), seed });
   });
 
   test('under exactly-once delivery no message comes again after an ack that counted, except after a seek', async () => {
@@ -242,6 +242,6 @@ describe('Pub/Sub backlog', () => {
         }
       }
     });
-    await fc.assert(property, { numRuns: searchSize({ usual: 200, nightly: 2_000 }), seed });
+    await fc.assert(property, { numRuns: searchSize({ usual: 200, search: 2_000 }), seed });
   });
 });

@@ -54,7 +54,7 @@ describe('a stream that stands still', () => {
     });
     expect(await page.locator('#attempts-exhausted tbody tr').allInnerTexts()).toEqual([
       expect.stringMatching(
-        /^blocked\torder-3\tbilling\tSequence number 4 failed 3 times.*\nRangeError at e2e\/console\.nightly\.test\.ts:\d+\t/,
+        /^blocked\torder-3\tbilling\tSequence number 4 failed 3 times.*\nRangeError at e2e\/console\.release\.test\.ts:\d+\t/,
       ),
     ]);
     expect(await page.content()).not.toContain(secret);

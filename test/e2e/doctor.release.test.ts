@@ -286,7 +286,7 @@ test('streams that wait for a relay, a sweep, an operator or a lost number go on
   expect(handled).toEqual(['remade', 'forgotten']);
 });
 
-// postgres-commands.nightly.test.ts has a Postgres that gives none.
+// postgres-commands.release.test.ts has a Postgres that gives none.
 if (onFirestore)
   test('an emulator that is stopped is told from one that does not answer in time', async () => {
     const busy = createServer(() => {});

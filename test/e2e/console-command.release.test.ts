@@ -78,7 +78,7 @@ test('the first page at its address is whole: where it looks, what needs somebod
     `Emulator ${projectId}${onPostgres ? ` / Postgres ${databaseEnvironment(projectId).DATABASE_SCHEMA}` : ''}`,
     'Blocked streams 1',
   ]);
-  const place = String.raw`RangeError at e2e/console-command\.nightly\.test\.ts:\d+`;
+  const place = String.raw`RangeError at e2e/console-command\.release\.test\.ts:\d+`;
   expect(await page.locator('.why tbody tr').allInnerTexts()).toEqual([
     expect.stringMatching(`^blocked\torder-17\tbilling\t.*\n${place}\t`),
   ]);

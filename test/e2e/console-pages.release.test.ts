@@ -164,7 +164,7 @@ describe('during an outage', () => {
     const look = page.formOf('Show error');
     expect((await page.submit(look)).texts('pre')).toEqual([
       'card s3cret',
-      expect.stringContaining('console-pages.nightly.test.ts'),
+      expect.stringContaining('console-pages.release.test.ts'),
     ]);
     const hidden = await fetchPage(`${(await started({ payloads: false })).url}once`, {}, look);
     const redacted = await fetchPage(

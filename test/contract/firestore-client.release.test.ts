@@ -17,9 +17,9 @@ import { firestoreClient } from '../support/targets.ts';
 const databases = await firestoreDatabases();
 const another = secondFirestore(databases, databases.open().projectId);
 const lines = Array.from({ length: 20 }, (_, line) => `orders/o/lines/l${line + 10}`);
-const transactions = searchSize({ usual: 12, nightly: 200 });
+const transactions = searchSize({ usual: 12, search: 200 });
 /** Outside of a transaction, and as often inside. */
-const readings = searchSize({ usual: 4, nightly: 20 });
+const readings = searchSize({ usual: 4, search: 20 });
 const right = { count: 20, total: 2_000 };
 /**
  * Google's client waits about 1 s before it retries. Tests that end as not run must not be

@@ -202,7 +202,7 @@ describe('problems', () => {
     const failure = {
       name: 'TypeError',
       code: '',
-      place: expect.stringContaining('console-lists.nightly.test.ts:'),
+      place: expect.stringContaining('console-lists.release.test.ts:'),
     };
     const diagnosis = {
       cause: 'attempts-exhausted',

@@ -287,7 +287,7 @@ test.each([
     for await (const letter of ptk.deadLetters.list()) failures.push(letter.error);
     const details = isStored && {
       message: 's3cret\uFFFD\uFFFD',
-      stack: expect.stringContaining('connect-failure-records.nightly.test.ts'),
+      stack: expect.stringContaining('connect-failure-records.release.test.ts'),
     };
     expect(failures).toMatchObject(
       Array(3).fill({ name: 'TypeError', causes: ['ECONNREFUSED'], ...details }),
