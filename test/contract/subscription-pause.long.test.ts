@@ -19,6 +19,15 @@ const pass = async (ptk: Toolkit, ms: number) => {
 const stateOf = async (ptk: Toolkit) => (await ptk.health()).subscriptions[0]?.state;
 const keyed = (...keys: string[]) => keys.map((key) => ({ key, text: key }));
 
+async function registrations() {
+  const config = await commandConfig('statusCommand', {} as never, environment());
+  return (await withRuntime(config, (runtime) => runtime.registry())).subscriptions;
+}
+
+/** A worker registers in the background, and commands know only registered workers. */
+const untilRegisteredWithTopicOf = ({ projectId }: Toolkit) =>
+  expect.poll(registrations).toMatchObject([{ topic: expect.stringContaining(`/${projectId}/`) }]);
+
 async function createWithPolicy({ pubsub }: Toolkit, more: object = {}) {
   for (const topic of ['orders', 'dead']) await pubsub.createTopic(topic);
   await pubsub.createSubscription('dead', 'dead');
@@ -162,7 +171,7 @@ test('a receiver that starts during a pause rejects a push that no policy counts
 test('a mistyped subscription is an error, and the command reports a repeated pause', async () => {
   const ptk = await connectedAnew();
   await ptk.subscribe('crm', () => {});
-  await ptk.settled();
+  await untilRegisteredWithTopicOf(ptk);
   await expect(ptk.subscriptions.pause('crn')).rejects.toThrow(
     'subscription "crn" does not exist; this database knows ["crm"]',
   );
@@ -187,6 +196,7 @@ test("every call refuses the full name of another project's subscription", async
   await worker.subscribe('crm', fail, { consumer: 'sync', retry: { attempts: 1 } });
   await worker.publish('crm', keyed('a'));
   await worker.settled();
+  await untilRegisteredWithTopicOf(worker);
   for (const { subscriptions, streams, deadLetters, retryNow } of [worker, await connected()])
     for (const call of [
       () => subscriptions.pause(name),
@@ -216,6 +226,7 @@ test("commands reach the workers of another project's subscription, also before 
   const { handle, until } = recorder();
   await worker.subscribe(name, handle);
   expect(await stateOf(worker)).toBe('paused');
+  await untilRegisteredWithTopicOf(owner);
   await createSubscription(operator, 'crm');
   await expect.soft(operator.subscriptions.resume(crmOf(operator))).rejects.toThrow(name);
   await operator.subscriptions.resume(name);
@@ -235,6 +246,7 @@ test("doctor and status find a worker's subscription in another project", async 
   await createSubscription(owner, 'crm');
   const worker = await connectedAnew();
   await worker.subscribe(crmOf(owner), () => {});
+  await untilRegisteredWithTopicOf(owner);
   await worker.close();
   await emulator().time.advance(60 * minute);
   for (const command of ['doctor', 'status']) {
@@ -250,9 +262,11 @@ test('the full name of a formerly consumed subscription does not reach the curre
   await createWithPolicy(staging, { retainAckedMessages: true });
   const former = await connectedAnew();
   await former.subscribe(crmOf(staging), () => {});
+  await untilRegisteredWithTopicOf(staging);
   await former.close();
   const worker = await connected();
   await worker.subscribe('crm', () => {});
+  await untilRegisteredWithTopicOf(worker);
   const { pause, replay } = (await connected()).subscriptions;
   await expect.soft(pause(crmOf(staging))).rejects.toThrow(crmOf(worker));
   const from = emulator().time.nowMs();
@@ -278,13 +292,13 @@ test('the registration sums the counts of all workers, and shows both kinds of p
   (await first.subscribe('crm', handle, options)).pause();
   await first.subscriptions.pause('crm');
   await first.settled();
-  const config = await commandConfig('statusCommand', {} as never, environment());
-  const [crm] = (await withRuntime(config, (runtime) => runtime.registry())).subscriptions;
-  expect(crm).toMatchObject({
-    pausedSinceMs: expect.any(Number),
-    isWorkerPaused: true,
-    activity: { lastHandledAtMs: expect.any(Number), buckets: [{ handled: 4, failed: 2 }] },
-  });
+  await expect
+    .poll(async () => (await registrations())[0])
+    .toMatchObject({
+      pausedSinceMs: expect.any(Number),
+      isWorkerPaused: true,
+      activity: { lastHandledAtMs: expect.any(Number), buckets: [{ handled: 4, failed: 2 }] },
+    });
 });
 
 test('a push that was stored during a pause has a deliveryAttempt', async () => {
