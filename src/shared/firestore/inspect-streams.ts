@@ -43,7 +43,6 @@ const cursorFields = [
   'by',
   'started',
   'tried',
-  'attempts',
   'skipped',
 ];
 const messageFields = [
