@@ -1,11 +1,11 @@
 import { Subscription } from '@google-cloud/pubsub';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { manualTime } from '../../src/entry/emulator.ts';
-import { deadLetter } from '../../src/entry/index.ts';
+import { deadLetter, retry } from '../../src/entry/index.ts';
 import { connections, createSubscription } from '../support/connected.ts';
 import { envelope, push } from '../support/pushes.ts';
 
-const { backlog, connectedAnew, emulator } = connections({ time: manualTime() });
+const { backlog, connected, connectedAnew, emulator } = connections({ time: manualTime() });
 const minuteMs = 60_000;
 
 /** Delivers one failing message of this age from Eventarc's subscription, and never again. */
@@ -95,4 +95,29 @@ describe('a failing message of a subscription whose retention is unknown', () =>
   test('is retried if its age shows that the retention is longer', async () => {
     expect(await failOnce(48 * 60 * minuteMs)).toEqual({ isAcked: false, runs: 2, deadLetters: 0 });
   });
+});
+
+test('a stored duplicate does not run after its key has expired under a shorter TTL', async () => {
+  const dayMs = 1_440 * minuteMs;
+  const handled: string[] = [];
+  let waits = 0;
+  const ship = ({ key }: { key?: string }) =>
+    key === 'first' && ++waits === 1
+      ? retry({ delayMs: 10 * dayMs })
+      : void handled.push(String(key));
+  const bodyOf = (key: string, more = {}) => envelope(key, { 'ptk-key': key }, more);
+  // This receiver cannot look up its subscription, so it keeps keys for 31 days instead of 8.
+  const ptk = await connectedAnew({ cpu: 'requests' });
+  const cautious = await ptk.receive('shipping', ship, { token: 'platform' });
+  for (const key of ['first', 'second']) await push(cautious, bodyOf(key, { orderingKey: 'a' }));
+  await ptk.close();
+
+  const next = await connected({ cpu: 'requests' });
+  await createSubscription(next, 'shipping');
+  await push(await next.receive('shipping', ship, { token: 'platform' }), bodyOf('second'));
+  for (const days of [5, 6]) {
+    await emulator().time.advance(days * dayMs);
+    await next.tick();
+  }
+  expect(handled).toEqual(['second', 'first']);
 });

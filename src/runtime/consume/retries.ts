@@ -17,7 +17,7 @@ import type { RetryOwner } from '../../shared/dead-letters/store.ts';
 import { dedupOptions } from '../../shared/dedup/options.ts';
 import { timedPayloads } from '../../shared/delay/payloads.ts';
 import { createCopies } from '../../shared/retries/copies.ts';
-import { orderingQueueOf } from '../../shared/retries/decide.ts';
+import { duplicateCheckIntervalMs, orderingQueueOf } from '../../shared/retries/decide.ts';
 import type { WaitParts } from '../../shared/retries/parts.ts';
 import {
   type QueuePosition,
@@ -105,8 +105,9 @@ export async function waitPartsOf<Transaction>(
 ): Promise<Omit<WaitParts, 'owner'>> {
   const { config, system, log } = context;
   const { storeTimeoutMs } = readOptions(timeouts, {}, config.tuning);
+  const { ttlSeconds } = readOptions(dedupOptions, dedup, config.tuning);
   // Protection: a stored duplicate is deleted before its dedup record expires.
-  const checkEveryMs = (readOptions(dedupOptions, dedup, config.tuning).ttlSeconds * 1_000) / 2;
+  const checkEveryMs = duplicateCheckIntervalMs(ttlSeconds);
   const { retries, payloads } = await context.store();
   const store = withStoreTimeouts(retries, system.clock, storeTimeoutMs);
   return {

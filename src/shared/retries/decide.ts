@@ -4,6 +4,7 @@ import type { Stored } from '../core/ports.ts';
 import { backOffAfter, defaultBackOff, isFailure } from '../core/retry-policy.ts';
 import { endOfWait } from '../core/wait.ts';
 import type { RetryOwner } from '../dead-letters/store.ts';
+import { dedupOptions } from '../dedup/options.ts';
 import { redeliveryMs } from '../dedup/retrying.ts';
 import type { RetryRecord } from './store.ts';
 
@@ -102,6 +103,13 @@ export const withCheck = (
   dueAtMs: Math.ceil(Math.min(dueAtMs, checkFromMs)),
   checkFromMs: Math.ceil(checkFromMs),
 });
+
+/**
+ * The time between two duplicate checks. Another worker may write the dedup record with the default
+ * TTL, for example if this worker could not look up its subscription and assumed a longer retention.
+ */
+export const duplicateCheckIntervalMs = (ttlSeconds: number): number =>
+  (Math.min(ttlSeconds, dedupOptions.ttlSeconds.default) * 1_000) / 2;
 
 const takeOverCheckMs = 60_000;
 
