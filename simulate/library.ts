@@ -6,10 +6,12 @@ import { delayService, releaseService } from '../src/runtime/services.ts';
 import { dedupService, fifoService } from '../src/runtime/sink-services.ts';
 import { deadLetter } from '../src/shared/core/delivery.ts';
 import { ToolkitError } from '../src/shared/core/errors.ts';
+import { toolkitVersion } from '../src/shared/core/version.ts';
 import { firestoreStore } from '../src/shared/firestore/store.ts';
 import { retry } from '../src/shared/retries/verdict.ts';
 
 export const currentLibrary = {
+  toolkitVersion: toolkitVersion as string,
   configOf,
   configOfOptions,
   createRuntime,
@@ -27,9 +29,10 @@ export const currentLibrary = {
 
 /**
  * The toolkit as installed on a simulated machine. If a name or signature changes here, adapt
- * version 0.3.0 to it in `released.ts`.
+ * the released versions to it in `released.ts`.
  */
 export type Library = typeof currentLibrary;
 
-export const isCurrent = ({ library }: { readonly library: Library }): boolean =>
-  library === currentLibrary;
+/** Version 0.3.0 gives fewer guarantees. Later releases must pass the checks of the current code. */
+export const runsVersion030 = ({ library }: { readonly library: Library }): boolean =>
+  library.toolkitVersion === '0.3.0';

@@ -19,7 +19,7 @@ Runs the toolkit's own code in virtual time with injected faults, and checks its
   --scenario NAME       only the runs and protections of one scenario: ${scenarioNames.join(', ')}
   --minutes M           run fresh seeds for M minutes
   --seed S              print one run as a timeline; a failing run is minimized first
-  --mixed               run version 0.3.0 beside the current code in every run, and remove no protections.
+  --mixed               run version 0.3.0 or 0.4.0 beside the current code in every run, and remove no protections.
                         By default, every fifth seed is repeated in this way
   --record              save the failing seed for each protection in simulate/seeds.json, to be tried first next time
   --threads N           how many runs at a time; as many as there are cores by default
@@ -206,14 +206,20 @@ async function proof({
         ),
       );
       if (!isMixed) yield { seeds: chunk };
-      // Version 0.3.0 ignores the commands of `outage`.
-      const mixable = chunk.filter((seed) => scenarioNameOf(seed) !== 'outage');
-      yield { seeds: mixable.filter((seed) => isMixed || seed % mixedEvery === 0), isMixed: true };
+      yield { seeds: chunk.filter((seed) => isMixed || seed % mixedEvery === 0), isMixed: true };
     }
     if (minutes === undefined && !isMixed)
       for (const without of planted) yield searchFor(without, mostSeeds);
   }
-  let firstBroken: string | undefined;
+  const failingRuns = new Set<string>();
+  const report = (done: Done, job: Job): void => {
+    for (const { seed, row, what } of done.broken) {
+      sum.broken += 1;
+      const label = `${seed}${job.isMixed ? ' --mixed' : ''}`;
+      failingRuns.add(label);
+      console.log(`seed ${label} breaks “${row}”: ${what}`);
+    }
+  };
   await all(jobs(), threads, (done, job) => {
     const { without } = job;
     if (without) {
@@ -235,15 +241,18 @@ async function proof({
       add(tests, done.tests);
       add(situations, done.situations);
     }
-    for (const { seed, row, what } of done.broken) {
-      sum.broken += 1;
-      const label = `${seed}${job.isMixed ? ' --mixed' : ''}`;
-      firstBroken ??= label;
-      console.log(`seed ${label} breaks “${row}”: ${what}`);
-    }
+    report(done, job);
   });
-  if (firstBroken !== undefined) console.log(`npm run simulate -- --seed ${firstBroken} tells why`);
-  if (records && sum.planted > 0)
+  // A seed finds a planted bug only if it passes without that bug. A test checks the recorded seeds.
+  const unrecorded = [...missedBy].flatMap(([name, seed]) =>
+    seed === undefined || seed === recordedSeeds[name] ? [] : [seed],
+  );
+  if (unrecorded.length > 0) {
+    const job = { seeds: [...new Set(unrecorded)] };
+    report(await run(job), job);
+  }
+  for (const label of failingRuns) console.log(`npm run simulate -- --seed ${label} tells why`);
+  if (records && sum.planted > 0 && sum.broken === 0)
     writeFileSync(
       new URL('./seeds.json', import.meta.url),
       `${JSON.stringify(Object.fromEntries(missedBy), null, 2)}\n`,

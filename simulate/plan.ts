@@ -1,6 +1,7 @@
 import type { BrokerTrouble } from './broker.ts';
 import { createDice } from './chance.ts';
 import type { CallTrouble } from './machine.ts';
+import type { MixedRelease } from './seeds.ts';
 
 /** A message that somebody publishes; instants are counted from the beginning of the run. */
 export type Sent = {
@@ -114,10 +115,10 @@ export type Troubles = {
   /** What would go wrong by chance, and does not. */
   readonly spared: readonly string[];
   /**
-   * Each new process runs either version 0.3.0 or the current code, so the run includes rollouts
+   * Each new process runs either this release or the current code, so the run includes rollouts
    * and rollbacks.
    */
-  readonly isMixed?: boolean;
+  readonly release?: MixedRelease | undefined;
 };
 
 /**
@@ -142,7 +143,7 @@ export const startMs = Date.UTC(2026, 0, 1);
 export const minute = 60_000;
 const places = 3;
 
-export function planOf(seed: number, isMixed = false): Plan {
+export function planOf(seed: number, release?: MixedRelease): Plan {
   const plan = eventsOf(seed);
   const dice = createDice(seed, 'deployment', { spared: new Set(), struck: [] });
   const { store, isCompact, hasFirstRelease } = plan.setup;
@@ -161,7 +162,7 @@ export function planOf(seed: number, isMixed = false): Plan {
         : 'one';
   // A function's revisions do not share traffic, and earlier versions take no wake-ups.
   const wakesFunctions =
-    billedBy === 'functions' && !hasFirstRelease && !isMixed && dice.isBelow(0.5);
+    billedBy === 'functions' && !hasFirstRelease && release !== '0.3.0' && dice.isBelow(0.5);
   const deployed: Plan = {
     ...plan,
     setup: { ...plan.setup, billedBy, releasedBy, splitsPlain, relays, wakesFunctions },

@@ -1,5 +1,5 @@
 import { each, type SimulatedPromise } from './checks.ts';
-import { isCurrent } from './library.ts';
+import { runsVersion030 } from './library.ts';
 import { lateMs } from './machine.ts';
 import { type Bill, bookOf, type Effect, type Outcome } from './outcome.ts';
 import { minute, startMs } from './plan.ts';
@@ -247,7 +247,7 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
     check({ deadly, failovers, plan: { setup } }) {
       // Version 0.3.0 does not isolate a last attempt, so the current version repeats it in
       // isolation.
-      const unisolated = Number(deadly.some(({ machine }) => !isCurrent(machine)));
+      const unisolated = Number(deadly.some(({ machine }) => runsVersion030(machine)));
       // Beside other handlers, only a fourth crash can use the last attempt.
       const crashes = setup.maxAttempts === 1 ? 1 : Math.max(setup.maxAttempts, 4);
       const most = (crashes + unisolated) * (1 + (setup.store === 'redis' ? failovers.length : 0));
@@ -382,7 +382,7 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
       // Released versions run a transaction without a lease, and so take over when they commit.
       const unleased = runs.filter(
         ({ stream, machine }) =>
-          stream === undefined && (released.includes(machine) || !isCurrent(machine)),
+          stream === undefined && (released.includes(machine) || runsVersion030(machine)),
       );
       const isTakenOver = ({ key }: Pick<Effect, 'key'>) =>
         plan.setup.transaction && unleased.some((run) => run.key === key);

@@ -3,6 +3,7 @@ import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { textOf } from '../src/shared/core/errors.ts';
+import { releaseCommits } from './history.ts';
 import type { Library } from './library.ts';
 
 /** What 0.1.0 offered works today as it did, so today's types describe it. */
@@ -12,10 +13,17 @@ export type Released = typeof import('../src/entry/index.ts') &
   typeof import('../src/entry/delays.ts') &
   typeof import('../src/entry/two-tier.ts');
 
+const sharedModules = [
+  'core/delivery',
+  'core/errors',
+  'core/version',
+  'firestore/store',
+  'retries/verdict',
+].map((name) => `shared/${name}`);
+
 /** `modules` are paths within `tree` at that commit. They do not change when today's files move. */
 const releases = {
   '0.1.0': {
-    commit: '202a925',
     tree: 'src/shared',
     modules: [
       'index',
@@ -25,21 +33,28 @@ const releases = {
     ],
   },
   '0.3.0': {
-    commit: 'eab7dcf9',
     tree: 'src',
     modules: [
       'connect/toolkit',
       ...['config', 'runtime', 'services', 'task-calls'].map((name) => `runtime/${name}`),
-      ...['core/delivery', 'core/errors', 'firestore/store', 'retries/verdict'].map(
-        (name) => `shared/${name}`,
+      ...sharedModules,
+    ],
+  },
+  '0.4.0': {
+    tree: 'src',
+    modules: [
+      'connect/toolkit',
+      ...['config/config', 'runtime', 'services', 'sink-services', 'delays/task-calls'].map(
+        (name) => `runtime/${name}`,
       ),
+      ...sharedModules,
     ],
   },
 };
 
-type Libraries = { '0.1.0': Released; '0.3.0': Library };
+type Libraries = { '0.1.0': Released; '0.3.0': Library; '0.4.0': Library };
 
-export const commitOf = (version: keyof Libraries): string => releases[version].commit;
+export const commitOf = (version: keyof Libraries): string => releaseCommits[version];
 
 const root = dirname(import.meta.dirname);
 
@@ -48,7 +63,7 @@ const root = dirname(import.meta.dirname);
  * @returns its folder, which is inside the checkout so that it finds the installed packages
  */
 export function unpack(version: keyof Libraries): string {
-  const { commit, tree } = releases[version];
+  const [commit, { tree }] = [commitOf(version), releases[version]];
   const folder = join(root, '.released', commit);
   if (existsSync(folder)) return folder;
   mkdirSync(dirname(folder), { recursive: true });

@@ -15,7 +15,7 @@ import { simulate as simulateRetries } from './retries/world.ts';
 import { pullPlanOf, pushPlanOf } from './rollout/plan.ts';
 import { rolloutPromise } from './rollout/promises.ts';
 import { pullSituations, pushSituations } from './rollout/situations.ts';
-import { type ScenarioName, scenarioNameOf } from './seeds.ts';
+import { type MixedRelease, type ScenarioName, scenarioNameOf } from './seeds.ts';
 import { planOf as serverlessPlanOf } from './serverless/plan.ts';
 import { promises as serverlessPromises } from './serverless/promises.ts';
 import { situations as serverlessSituations } from './serverless/situations.ts';
@@ -45,9 +45,9 @@ export type Report = {
 export type Scenario = {
   /** The promises that it checks. */
   readonly rows: readonly string[];
-  run(seed: number, isTold?: boolean, isMixed?: boolean): Promise<Report>;
+  run(seed: number, isTold?: boolean, release?: MixedRelease): Promise<Report>;
   /** The story of the shortest run that breaks a promise as this seed does. */
-  shortestStory(seed: number, row: string, isMixed: boolean): Promise<readonly string[]>;
+  shortestStory(seed: number, row: string, release?: MixedRelease): Promise<readonly string[]>;
 };
 
 type AnyPlan = Troubles & { readonly setup: object; readonly disasters: readonly unknown[] };
@@ -59,7 +59,7 @@ type AnyOutcome = {
 };
 
 type Parts<List extends string, Plan, Outcome> = Cuts<List> & {
-  readonly planOf: (seed: number, isMixed: boolean) => Plan;
+  readonly planOf: (seed: number, release?: MixedRelease) => Plan;
   readonly simulate: (plan: Plan, isTold: boolean) => Promise<Outcome>;
   readonly promises: readonly SimulatedPromise<Outcome>[];
   readonly situations?: Readonly<Record<string, (outcome: Outcome) => number>>;
@@ -86,8 +86,8 @@ function scenario<
     });
   return {
     rows: parts.promises.map(({ row }) => row),
-    async run(seed, isTold = false, isMixed = false) {
-      const plan = { ...parts.planOf(seed, isMixed), isMixed };
+    async run(seed, isTold = false, release = undefined) {
+      const plan = { ...parts.planOf(seed, release), release };
       const outcome = await simulate(plan, isTold);
       if (outcome instanceof EndlessRun) return reportOf(outcome);
       return {
@@ -101,11 +101,11 @@ function scenario<
         story: outcome.story,
       };
     },
-    async shortestStory(seed, row, isMixed) {
+    async shortestStory(seed, row, release) {
       const brokenIn = (outcome: Outcome) =>
         parts.promises.find((promise) => promise.row === row)?.check(outcome).broken ?? [];
       const plan = await shortened(
-        { ...parts.planOf(seed, isMixed), isMixed },
+        { ...parts.planOf(seed, release), release },
         parts,
         async (tried) => {
           const outcome = await simulate(tried, false);

@@ -64,3 +64,14 @@ export const runsOf = (first: number, count: number): number[] =>
       .filter(({ every }) => seed % every === 0 && !isInOwnRange(seed))
       .map(({ from, every }) => from + ((seed / every) % rangeSize)),
   ]);
+
+/** The releases that run beside the current code in mixed runs. */
+export const mixedReleases = ['0.3.0', '0.4.0'] as const;
+export type MixedRelease = (typeof mixedReleases)[number];
+
+/**
+ * The release of a seed's mixed run. The period of 11 shares no factor with the periods that select
+ * scenarios and setups. Version 0.3.0 ignores the commands of `outage`.
+ */
+export const mixedReleaseOf = (seed: number): MixedRelease =>
+  seed % 11 < 5 && scenarioNameOf(seed) !== 'outage' ? '0.3.0' : '0.4.0';

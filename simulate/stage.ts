@@ -32,7 +32,9 @@ export function createStage(plan: Troubles, isTold: boolean) {
   const tell = (text: () => string): void => {
     if (isTold) story.push(`${(sinceMs() / 1_000).toFixed(3).padStart(9)} s  ${text()}`);
   };
-  const rollout = { isFinished: !plan.isMixed };
+  const rollout = { isFinished: !plan.release };
+  // Some runs of `services` have version 0.3.0 without being mixed runs.
+  const { release = '0.3.0' } = plan;
   let downUntilMs = 0;
   const isDown = () => time.nowMs() < downUntilMs;
   const documents = createDocuments(time.nowMs);
@@ -56,9 +58,9 @@ export function createStage(plan: Troubles, isTold: boolean) {
       [...(documents.collections.get(collection)?.values() ?? [])].map(({ fields }) => fields as T),
     deliveryTrouble: (): BrokerTrouble => (isTroubled() ? plan.broker : calmBroker),
     startMachine(name: string, skewMs: number, mayBeOld = !rollout.isFinished): Machine {
-      const isOld = mayBeOld && diceOf(`library of ${name}`).strikes('0.3.0', 0.5);
-      if (isOld) tell(() => `${name} has version 0.3.0`);
-      const library = isOld ? released('0.3.0') : currentLibrary;
+      const isOld = mayBeOld && diceOf(`library of ${name}`).strikes(release, 0.5);
+      if (isOld) tell(() => `${name} has version ${release}`);
+      const library = isOld ? released(release) : currentLibrary;
       return createMachine({
         name,
         library,

@@ -3,6 +3,7 @@ import { parentPort, workerData } from 'node:worker_threads';
 import { endsRow } from './endless.ts';
 import { loadInstead } from './planting/load.ts';
 import type { Sources } from './planting/plant.ts';
+import { mixedReleaseOf } from './seeds.ts';
 
 /**
  * The name of a protection, and the files to load instead of the originals in order to remove it.
@@ -36,6 +37,7 @@ export type Done = {
 };
 
 const { seeds, without, tells = false, isMixed = false } = workerData as Job;
+const releaseOf = (seed: number) => (isMixed ? mixedReleaseOf(seed) : undefined);
 // Each protection takes a thread of its own, which loads the whole toolkit.
 enableCompileCache();
 loadInstead(without?.sources ?? []);
@@ -55,7 +57,7 @@ const count = (counts: Record<string, Tested>, name: string, more: number) => {
 for (const seed of seeds) {
   if (without && broken.length > 0) break;
   parentPort?.postMessage({ running: seed } satisfies Progress);
-  const report = await scenarioOf(seed).run(seed, tells, isMixed);
+  const report = await scenarioOf(seed).run(seed, tells, releaseOf(seed));
   done.seeds += 1;
   for (const name of ['messages', 'kills', 'faults'] as const) done[name] += report[name];
   for (const found of report.checks) {
@@ -69,5 +71,5 @@ parentPort?.postMessage({ running: undefined } satisfies Progress);
 const [first] = broken;
 // To minimize an endless run would take hundreds of runs up to the limit.
 if (tells && first && first.row !== endsRow)
-  story = await scenarioOf(first.seed).shortestStory(first.seed, first.row, isMixed);
+  story = await scenarioOf(first.seed).shortestStory(first.seed, first.row, releaseOf(first.seed));
 parentPort?.postMessage({ ...done, tests, situations, broken, story } satisfies Done);

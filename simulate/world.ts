@@ -10,7 +10,7 @@ import { createBroker } from './broker.ts';
 import { startCallers } from './callers.ts';
 import { endpointOf } from './functions.ts';
 import { createLetters, type Letters } from './letters.ts';
-import { isCurrent } from './library.ts';
+import { runsVersion030 } from './library.ts';
 import type { Machine } from './machine.ts';
 import { startOperators } from './operators.ts';
 import { type Bill, nothingSeen, type Outcome, type Seen } from './outcome.ts';
@@ -391,7 +391,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     for (const { stream, machine, beganAtMs } of seen.hung)
       if (
         stream !== undefined &&
-        (!isCurrent(machine) || seen.released.includes(machine)) &&
+        (runsVersion030(machine) || seen.released.includes(machine)) &&
         machine.isAlive() &&
         sinceMs() >= Math.max(beganAtMs, plan.troubledMs) + restartAfterMs
       )

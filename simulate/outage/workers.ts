@@ -92,8 +92,7 @@ export function startWorker(world: World, place: number): Worker {
   const { leaseMs, storeTimeoutMs } = plan.setup;
   const name = `${'ABC'[place]}${workers.filter((one) => one.place === place).length + 1}`;
   const skewMs = plan.skewsMs[place] ?? 0;
-  // Version 0.3.0 ignores the commands.
-  const machine = world.startMachine(name, skewMs, false);
+  const machine = world.startMachine(name, skewMs);
   seen.machines.push(machine);
   tell(() => `${name} begins${skewMs ? `, its clock ${skewMs} ms ahead` : ''}`);
   const { host, toolkit } = connectTo(world, machine, true);

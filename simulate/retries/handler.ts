@@ -5,7 +5,7 @@ import type { Verdict } from '../../src/shared/core/delivery.ts';
 import { attribute } from '../../src/shared/core/message.ts';
 import { pause } from '../../src/shared/core/time.ts';
 import { handlerStops } from '../disasters.ts';
-import { isCurrent } from '../library.ts';
+import { runsVersion030 } from '../library.ts';
 import type { Machine } from '../machine.ts';
 import { effectsCollection } from '../once.ts';
 import { startMs } from '../plan.ts';
@@ -36,7 +36,7 @@ export const mostCrashes = 16;
 
 /** Version 0.3.0 has no timeout, so its handlers fail instead of hanging. */
 export const timeoutOf = ({ timeout }: Subscriber, machine: Machine) =>
-  isCurrent(machine) ? timeout : undefined;
+  !runsVersion030(machine) ? timeout : undefined;
 
 const never = () => new Promise<never>(() => {});
 
@@ -178,7 +178,7 @@ export function handlerOf(
     }
     if (!step.repeats && call.length === 1) stepsDone.push(run);
     // Version 0.3.0 repeats a rejected commit without a back-off.
-    if (step.kind === 'badWrite' && given.transaction && isCurrent(machine)) {
+    if (step.kind === 'badWrite' && given.transaction && !runsVersion030(machine)) {
       given.transaction.update(firestore.doc('missing/document'), { id: run.id });
       run.hasBadWrite = true;
       finish(call, { end: groupOf(run).length > 1 ? 'split' : failureOf(call) });

@@ -1,5 +1,5 @@
 import { each, type SimulatedPromise, together } from '../checks.ts';
-import { isCurrent } from '../library.ts';
+import { runsVersion030 } from '../library.ts';
 import { byDelivery, nameOf } from '../once.ts';
 import { startMs } from '../plan.ts';
 import { isCalm } from '../troubles.ts';
@@ -18,11 +18,11 @@ import {
 const uncountedCrashes = 2;
 
 /** Version 0.3.0 isolates no suspects, and does not count every crash. */
-const isAllCurrent = ({ machines }: Outcome): boolean => machines.every(isCurrent);
+const isWithoutVersion030 = ({ machines }: Outcome): boolean => !machines.some(runsVersion030);
 
 /** Nothing stops a process or fails a call, except the message that crashes. */
 const hasOnlyCrashes = (outcome: Outcome): boolean =>
-  isAllCurrent(outcome) && isCalm({ ...outcome.plan, hasCrashes: false });
+  isWithoutVersion030(outcome) && isCalm({ ...outcome.plan, hasCrashes: false });
 
 /** A handler starts within this time of the call that records its start. */
 const startsMs = 40;
@@ -103,7 +103,7 @@ export const hazardPromises: readonly SimulatedPromise<Outcome>[] = [
   {
     row: 'A message that crashes its process is no longer retried',
     check: (outcome) =>
-      each(isAllCurrent(outcome) ? byDelivery(outcome.crashes) : [], (crashes) => {
+      each(isWithoutVersion030(outcome) ? byDelivery(outcome.crashes) : [], (crashes) => {
         const { 0: run, length } = crashes;
         // The cursor blames a crash in a batch on the first message of the stream.
         const inStreamBatch = crashes.some(({ stream, call }) => stream && call.length > 1);
@@ -130,7 +130,7 @@ export const hazardPromises: readonly SimulatedPromise<Outcome>[] = [
       each(
         outcome.runs.filter(
           ({ subscriber, end = 'crashed' }) =>
-            subscriber.retry?.attempts === 1 && end === 'crashed' && isAllCurrent(outcome),
+            subscriber.retry?.attempts === 1 && end === 'crashed' && isWithoutVersion030(outcome),
         ),
         (run) =>
           outcome.runs.findLast(isOf(run)) !== run &&

@@ -1,5 +1,5 @@
 import { each, pairsOf, type SimulatedPromise, together } from '../checks.ts';
-import { isCurrent } from '../library.ts';
+import { runsVersion030 } from '../library.ts';
 import { byDelivery, nameOf, oncePromises } from '../once.ts';
 import { hazardPromises } from './hazard-promises.ts';
 import {
@@ -147,7 +147,7 @@ export const closePromise: SimulatedPromise<Outcome> = {
   check: ({ closing, runs }) =>
     each(
       // Version 0.3.0 continues with the messages that it has received or read.
-      closing.filter(({ machine }) => isCurrent(machine)),
+      closing.filter(({ machine }) => !runsVersion030(machine)),
       ({ machine, atMs }) => {
         const late = runs.filter((run) => run.machine === machine && run.beganAtMs > atMs);
         // `close` starts the batch that was being collected.

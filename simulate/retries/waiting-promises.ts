@@ -1,6 +1,6 @@
 import { lookUpPauseMs } from '../../src/runtime/context/decide-look-ups.ts';
 import { each, type SimulatedPromise, together } from '../checks.ts';
-import { isCurrent } from '../library.ts';
+import { runsVersion030 } from '../library.ts';
 import { byDelivery, nameOf } from '../once.ts';
 import { minute, startMs } from '../plan.ts';
 import { hasNoCopies, isCalm } from '../troubles.ts';
@@ -40,7 +40,7 @@ const beganAtThaw = ({ machine, beganAtMs }: Run): boolean =>
 /** Version 0.3.0 runs a transaction without a lease on its key. */
 const hasUnleasedRun = ({ runs }: Outcome, delivery: Delivery): boolean =>
   delivery.subscriber.transaction &&
-  runs.filter(isOf(delivery)).some(({ machine }) => !isCurrent(machine));
+  runs.filter(isOf(delivery)).some(({ machine }) => runsVersion030(machine));
 
 /**
  * Whether the end of a run may be unknown to the next one: its process was in trouble, or, with
@@ -121,7 +121,7 @@ const failuresOf = (
 const outlivedIn = ({ plan, runs }: Outcome): Run[] =>
   runs.filter(
     ({ machine, subscriber, beganAtMs, endedAtMs = 0 }) =>
-      !isCurrent(machine) &&
+      runsVersion030(machine) &&
       subscriber.transaction &&
       endedAtMs - beganAtMs + recordedMs > plan.setup.leaseMs,
   );
@@ -230,7 +230,7 @@ export const waitingPromises: readonly SimulatedPromise<Outcome>[] = [
             ({ run }) =>
               run.stream &&
               run.attempt === run.subscriber.retry?.attempts &&
-              isCurrent(run.machine),
+              !runsVersion030(run.machine),
           ),
           ({ run, next }) =>
             !mayBeUnrecorded(outcome, run, next) &&

@@ -9,7 +9,10 @@ const maxStallMs = 3_000;
 
 /** Version 0.3.0 nacks its messages when it closes. */
 export const hasOnlyRestarts = (plan: Plan): boolean =>
-  !plan.isMixed && hasNoCopies(plan) && plan.broker.detour === 0 && plan.handler.slow === 0;
+  plan.release !== '0.3.0' &&
+  hasNoCopies(plan) &&
+  plan.broker.detour === 0 &&
+  plan.handler.slow === 0;
 
 /** How long a message waited after it was in the topic and its predecessor was done. */
 function stallMsOf({ runs, effects, publishedAtMs }: Outcome, run: Run): number {

@@ -1,5 +1,5 @@
 import type { Strike } from '../disasters.ts';
-import { isCurrent } from '../library.ts';
+import { runsVersion030 } from '../library.ts';
 import type { Machine } from '../machine.ts';
 import { minute } from '../plan.ts';
 import { isCalm } from '../troubles.ts';
@@ -110,7 +110,7 @@ export function createFront(world: World): Front {
     strike,
     async finishRollout() {
       rollout.isFinished = true;
-      const old = instances.filter(({ machine }) => !isCurrent(machine));
+      const old = instances.filter(({ machine }) => runsVersion030(machine));
       while (old.some(({ machine }) => machine.isAlive())) {
         for (const one of old) if (one.isOpen() && !loads.get(one)?.requests.size) one.terminate();
         await time.pause(1_000);
@@ -118,7 +118,9 @@ export function createFront(world: World): Front {
     },
     request: (purpose, work) =>
       new Promise((resolve, reject) => {
-        const open = running().filter(({ machine }) => !rollout.isFinished || isCurrent(machine));
+        const open = running().filter(
+          ({ machine }) => !rollout.isFinished || !runsVersion030(machine),
+        );
         const [instance, load] = route(open);
         const request: Seen['requests'][number] = {
           ...purpose,

@@ -4,7 +4,7 @@ import type { Sources } from '../../src/shared/diagnosis/sources.ts';
 import { type Cursor, cursorKeyOf } from '../../src/shared/fifo/cursor.ts';
 import type { StreamPosition } from '../../src/shared/fifo/store.ts';
 import { firestoreStore } from '../../src/shared/firestore/store.ts';
-import { isCurrent } from '../library.ts';
+import { runsVersion030 } from '../library.ts';
 import { minute } from '../plan.ts';
 import { gapTimeoutMs } from '../shop.ts';
 import { subscriptionPath } from '../teams/names.ts';
@@ -19,8 +19,9 @@ const patienceMs = 15 * minute;
 function give(world: World, command: Omit<Command, 'atMs'>): void {
   const { action, subscription, stream, epoch, seq } = command;
   const { toolkit } =
-    world.openApps('billing').find(({ machine }) => machine.isRunning() && isCurrent(machine)) ??
-    {};
+    world
+      .openApps('billing')
+      .find(({ machine }) => machine.isRunning() && !runsVersion030(machine)) ?? {};
   if (!toolkit) return;
   world.tell(() => `the operator says: ${action} ${seq} of ${stream} in ${subscription}`);
   world.seen.commands.push({ ...command, atMs: world.sinceMs() });

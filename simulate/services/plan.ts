@@ -1,4 +1,5 @@
 import { minute } from '../plan.ts';
+import type { MixedRelease } from '../seeds.ts';
 import { type Choices, choicesOf, type TroubledPlan, troublesOf } from '../troubles.ts';
 
 export const day = 24 * 60 * minute;
@@ -64,7 +65,7 @@ export type Setup = {
   readonly idle?:
     | { readonly untilMs: number; readonly expiring: readonly ServiceName[] }
     | undefined;
-  /** The services whose processes may run version 0.3.0. */
+  /** The services whose processes may run version 0.3.0. Later releases can run any service. */
   readonly old: readonly ServiceName[];
   readonly leaseMs: number;
   readonly storeTimeoutMs: number;
@@ -228,8 +229,8 @@ function aimedItemsOf({ second, restore, idle, subscribers }: Setup): Partial<It
     : [];
 }
 
-export function planOf(seed: number, isMixed = false): Plan {
-  const theme = isMixed ? 'versions' : (themes[seed % themes.length] ?? 'origins');
+export function planOf(seed: number, release?: MixedRelease): Plan {
+  const theme = release === '0.3.0' ? 'versions' : (themes[seed % themes.length] ?? 'origins');
   const troubledMs = (theme === 'join' ? 6 : 2) * minute;
   const setup = setupOf(choicesOf(seed, 'setup'), theme, troubledMs);
   const troubles = troublesOf(choicesOf(seed, 'troubles'), setup.places, troubledMs);

@@ -1,4 +1,4 @@
-import { isCurrent } from '../library.ts';
+import { runsVersion030 } from '../library.ts';
 import { exemptions, type Fate, fatesIn } from './fates.ts';
 import type { Command, Outcome } from './outcome.ts';
 import type { Item } from './plan.ts';
@@ -59,7 +59,7 @@ const commandsFor =
 const oldWorkers =
   (service: string): Count =>
   ({ serviceOf }) =>
-    [...serviceOf].filter(([machine, its]) => its === service && !isCurrent(machine)).length;
+    [...serviceOf].filter(([machine, its]) => its === service && runsVersion030(machine)).length;
 
 export const situations: Readonly<Record<string, Count>> = {
   'a message is handled in a transaction': fates(({ effect }) => effect?.subscriber.transaction),

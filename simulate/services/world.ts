@@ -4,7 +4,7 @@ import type { Counter, Entry } from '../../src/shared/outbox/decide.ts';
 import { type Broker, createBroker } from '../broker.ts';
 import { releaseRouteOf } from '../connect.ts';
 import { type Strike, strikesOn } from '../disasters.ts';
-import { isCurrent } from '../library.ts';
+import { runsVersion030 } from '../library.ts';
 import { minute, startMs } from '../plan.ts';
 import { createStage, type Stage } from '../stage.ts';
 import { createQueue, type Queue } from '../tasks.ts';
@@ -148,7 +148,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
 
   await time.runUntil(startMs + plan.troubledMs);
   // The rollout ends. Only the current version publishes one stream name to two topics.
-  for (const { machine, place } of world.apps.filter((app) => !isCurrent(app.machine)))
+  for (const { machine, place } of world.apps.filter((app) => runsVersion030(app.machine)))
     strike({ kind: 'restart', place, forMs: 1_000 }, machine);
   // Pub/Sub would not retain a message for days, nor would a process stay frozen.
   const isAtRest = () =>

@@ -69,7 +69,7 @@ export function handlerOf(
         text: id,
         attributes,
         // Workers of 0.3.0 derive no stream.
-        stream: isStreamDerived && !plan.isMixed ? undefined : stream,
+        stream: isStreamDerived && plan.release !== '0.3.0' ? undefined : stream,
         delayMs,
       }),
     );

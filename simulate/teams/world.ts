@@ -7,7 +7,7 @@ import type { Counter, Entry } from '../../src/shared/outbox/decide.ts';
 import { type Broker, createBroker, type Published } from '../broker.ts';
 import { releaseRouteOf } from '../connect.ts';
 import { type Strike, strikesOn } from '../disasters.ts';
-import { isCurrent } from '../library.ts';
+import { runsVersion030 } from '../library.ts';
 import type { Machine } from '../machine.ts';
 import { watchEffects } from '../once.ts';
 import { minute, startMs } from '../plan.ts';
@@ -119,7 +119,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
 function upgradeForDeadLetters(world: World): void {
   if (leftIn(world)['dead letters and retries'] === 0) return;
   for (const { machine, service, place } of world.openApps()) {
-    if (isCurrent(machine) || world.plan.setup.stores[service] !== 'redis') continue;
+    if (!runsVersion030(machine) || world.plan.setup.stores[service] !== 'redis') continue;
     world.rollout.isFinished = true;
     world.strike({ kind: 'restart', place, forMs: 0 }, machine);
   }

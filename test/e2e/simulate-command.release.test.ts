@@ -1,3 +1,4 @@
+/** @module-tag git-history */
 import { expect, test } from 'vitest';
 import { simulate } from '../support/simulator-command.ts';
 

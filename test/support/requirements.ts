@@ -1,7 +1,8 @@
 import { findPostgresDirectory, findProgram } from '../../demo/find-program.ts';
+import { hasReleaseCommits } from '../../simulate/history.ts';
 
 /**
- * What quick tests need besides Node.js. Each name is a Vitest tag, and the tests with that tag are
+ * What tests need besides Node.js. Each name is a Vitest tag, and the tests with that tag are
  * skipped if the requirement is missing.
  */
 const requirements = {
@@ -22,6 +23,10 @@ const requirements = {
     advice: 'Valkey (install valkey-server)',
   },
   bash: { find: () => findProgram('bash'), advice: 'Bash (install bash)' },
+  'git-history': {
+    find: hasReleaseCommits,
+    advice: 'released versions from the Git history (use a clone, and run git fetch --unshallow)',
+  },
 };
 
 export const requirementTags = Object.entries(requirements).map(([name, { find, advice }]) => ({
@@ -37,7 +42,7 @@ export const skipReasonOf = (tags: readonly string[]): string | undefined =>
 /**
  * Returns an invalid URL if the server is missing. A test that lacks its tag then fails, whereas a
  * client without a URL would connect to the default port, and so to the developer's own data.
- * @throws Error in the long and release tiers, which do not run without the servers
+ * @throws Error after the quick tier, because only that tier runs without the servers
  */
 export function urlIfMissing(server: 'postgres' | 'redis'): string | undefined {
   const reason = skipReasonOf([server]);

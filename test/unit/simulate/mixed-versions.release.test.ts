@@ -1,7 +1,8 @@
+/** @module-tag git-history */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { currentLibrary } from '../../../simulate/library.ts';
+import { currentLibrary, runsVersion030 } from '../../../simulate/library.ts';
 import type { Machine } from '../../../simulate/machine.ts';
-import { released } from '../../../simulate/released.ts';
+import { commitOf, released } from '../../../simulate/released.ts';
 import { planOf as retriesPlanOf } from '../../../simulate/retries/plan.ts';
 import { followedIn } from '../../../simulate/retries/waiting-promises.ts';
 import { simulate as simulateRetries } from '../../../simulate/retries/world.ts';
@@ -9,6 +10,8 @@ import { pullPlanOf, pushPlanOf } from '../../../simulate/rollout/plan.ts';
 import { isAtOnce, isOnClose } from '../../../simulate/rollout/situations.ts';
 import { scenarios } from '../../../simulate/scenarios.ts';
 import {
+  type MixedRelease,
+  mixedReleases,
   runsOf,
   type ScenarioName,
   scenarioNameOf,
@@ -18,30 +21,37 @@ import { simulate as simulateServerless } from '../../../simulate/serverless/wor
 import { planOf as teamsPlanOf } from '../../../simulate/teams/plan.ts';
 import { simulate as simulateTeams } from '../../../simulate/teams/world.ts';
 
-const old = released('0.3.0');
 const seedsOf = (name: ScenarioName) =>
   runsOf(1, 3_200)
     .filter((seed) => scenarioNameOf(seed) === name)
     .slice(0, 50);
 
-test('version 0.3.0 has every function that a machine needs, and loads from its own commit', () => {
-  expect(Object.keys(old)).toEqual(expect.arrayContaining(Object.keys(currentLibrary)));
-  expect(() => old.configOf('dedup', { DEDUP_LEASE_MS: 'soon' })).toThrow(
-    expect.objectContaining({ stack: expect.stringContaining('eab7dcf9') }),
-  );
-});
+test.for(mixedReleases)(
+  'version %s loads from its own commit, with every function that a machine needs',
+  (release) => {
+    const old = released(release);
+    expect(Object.keys(old)).toEqual(expect.arrayContaining(Object.keys(currentLibrary)));
+    expect(() => old.configOf('dedup', { DEDUP_LEASE_MS: 'soon' })).toThrow(
+      expect.objectContaining({ stack: expect.stringContaining(commitOf(release)) }),
+    );
+  },
+);
 
-// Version 0.3.0 has none of the commands of `outage`.
-test.for(scenarioNames.filter((name) => name !== 'outage'))(
-  'mixed runs of %s start runtimes of both versions, and keep every guarantee',
-  async (name) => {
+const scenariosByRelease = mixedReleases
+  .flatMap((release) => scenarioNames.map((name) => [name, release] as const))
+  // Version 0.3.0 has none of the commands of `outage`.
+  .filter(([name, release]) => name !== 'outage' || release !== '0.3.0');
+
+test.for(scenariosByRelease)(
+  'mixed runs of %s start the current code and version %s, and keep every guarantee',
+  async ([name, release]) => {
     const [oldStarts, currentStarts] = [
-      vi.spyOn(old, 'createRuntime'),
+      vi.spyOn(released(release), 'createRuntime'),
       vi.spyOn(currentLibrary, 'createRuntime'),
     ];
     onTestFinished(() => void vi.restoreAllMocks());
     for (const seed of seedsOf(name).slice(0, 3)) {
-      const { checks } = await scenarios[name].run(seed, false, true);
+      const { checks } = await scenarios[name].run(seed, false, release);
       expect(
         checks.flatMap(({ broken }) => broken),
         `seed ${seed}`,
@@ -55,13 +65,13 @@ test.for(scenarioNames.filter((name) => name !== 'outage'))(
 type Handled = { readonly machine: Machine };
 type Handover = { readonly run: Handled | undefined; readonly next: Handled };
 
-const waits = (inStream: boolean) => async (seed: number) =>
-  followedIn(await simulateRetries({ ...retriesPlanOf(seed), isMixed: true }), 'waits').filter(
+const waits = (inStream: boolean) => async (seed: number, release: MixedRelease) =>
+  followedIn(await simulateRetries({ ...retriesPlanOf(seed), release }), 'waits').filter(
     ({ run }) => (run.stream !== undefined) === inStream,
   );
 
-async function streamSteps(seed: number): Promise<Handover[]> {
-  const { effects } = await simulateTeams({ ...teamsPlanOf(seed), isMixed: true });
+async function streamSteps(seed: number, release: MixedRelease): Promise<Handover[]> {
+  const { effects } = await simulateTeams({ ...teamsPlanOf(seed), release });
   return effects.map((next) => ({
     run: effects.find(
       ({ subscriber, stream, seq }) =>
@@ -71,8 +81,8 @@ async function streamSteps(seed: number): Promise<Handover[]> {
   }));
 }
 
-async function retriedDeadLetters(seed: number): Promise<Handover[]> {
-  const { runs, effects } = await simulateTeams({ ...teamsPlanOf(seed), isMixed: true });
+async function retriedDeadLetters(seed: number, release: MixedRelease): Promise<Handover[]> {
+  const { runs, effects } = await simulateTeams({ ...teamsPlanOf(seed), release });
   return effects
     .filter(({ retry }) => retry > 0)
     .map((next) => ({
@@ -93,29 +103,32 @@ test.for([
   'each version takes over %s from the other',
   { timeout: 90_000 },
   async ([, name, handoversIn]) => {
-    const versionOf = ({ machine }: Handled) => (machine.library === old ? '0.3.0' : 'current');
-    const missing = new Set(['0.3.0 to current', 'current to 0.3.0']);
-    for (const seed of seedsOf(name)) {
-      for (const { run, next } of await handoversIn(seed))
-        if (run) missing.delete(`${versionOf(run)} to ${versionOf(next)}`);
-      if (missing.size === 0) break;
+    for (const release of mixedReleases) {
+      const versionOf = ({ machine }: Handled) =>
+        machine.library === currentLibrary ? 'current' : release;
+      const missing = new Set([`${release} to current`, `current to ${release}`]);
+      for (const seed of seedsOf(name)) {
+        for (const { run, next } of await handoversIn(seed, release))
+          if (run) missing.delete(`${versionOf(run)} to ${versionOf(next)}`);
+        if (missing.size === 0) break;
+      }
+      expect([...missing]).toEqual([]);
     }
-    expect([...missing]).toEqual([]);
   },
 );
 
 test('a retry republishes a dead letter while 0.3.0 with keys in Redis is registered', async () => {
   const seed = 100_887_550;
-  const { publications, effects } = await simulateTeams({ ...teamsPlanOf(seed), isMixed: true });
+  const { publications, effects } = await simulateTeams({ ...teamsPlanOf(seed), release: '0.3.0' });
   expect(publications.filter(({ id }) => id === 'b1').map(({ seq }) => seq)).toEqual([1, 2]);
   expect(effects.filter(({ id }) => id === 'b1')).toHaveLength(1);
-  const { checks } = await scenarios.teams.run(seed, false, true);
+  const { checks } = await scenarios.teams.run(seed, false, '0.3.0');
   expect(checks.flatMap(({ broken }) => broken)).toEqual([]);
 });
 
 const rollouts = {
-  'pull-rollout': (seed: number) => simulateRetries({ ...pullPlanOf(seed), isMixed: true }),
-  'push-rollout': (seed: number) => simulateServerless({ ...pushPlanOf(seed), isMixed: true }),
+  'pull-rollout': (seed: number) => simulateRetries({ ...pullPlanOf(seed), release: '0.3.0' }),
+  'push-rollout': (seed: number) => simulateServerless({ ...pushPlanOf(seed), release: '0.3.0' }),
 };
 
 test.for([
@@ -128,7 +141,7 @@ test.for([
     const outcome = await rollouts[name](seed);
     const ids = outcome.parkings.filter((one) => fits(one, outcome)).map(({ id }) => id);
     isFound = outcome.effects.some(
-      ({ id, machine }) => machine.library === old && ids.includes(id),
+      ({ id, machine }) => runsVersion030(machine) && ids.includes(id),
     );
     if (isFound) break;
   }

@@ -1,3 +1,4 @@
+/** @module-tag git-history */
 import { expect, test } from 'vitest';
 import { planOf } from '../../../simulate/plan.ts';
 import { promises } from '../../../simulate/promises.ts';

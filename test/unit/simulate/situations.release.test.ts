@@ -1,3 +1,4 @@
+/** @module-tag git-history */
 import { expect, test } from 'vitest';
 import { situations as outageSituations } from '../../../simulate/outage/situations.ts';
 import { situations as retriesSituations } from '../../../simulate/retries/situations.ts';

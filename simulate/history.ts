@@ -1,0 +1,15 @@
+import { spawnSync } from 'node:child_process';
+
+/** The commits of the releases that tests run beside the current code. */
+export const releaseCommits = {
+  '0.1.0': '202a925d3e172b334cb68bf9bd82edbc235dbc69',
+  '0.3.0': 'eab7dcf925c44d56fdaf48e8148dd052a785567d',
+  '0.4.0': 'e45bb75611ca65079ce417feba5221629832fc64',
+};
+
+/** False in a shallow clone, in a source archive, and without Git. */
+export const hasReleaseCommits = (): boolean =>
+  Object.values(releaseCommits).every(
+    (commit) =>
+      spawnSync('git', ['cat-file', '-e', commit], { cwd: import.meta.dirname }).status === 0,
+  );
