@@ -1,4 +1,6 @@
-import { type Cell, pairwiseCells } from './cells.ts';
+import { axes, type Cell, pairwiseCells } from './cells.ts';
+import type { Row } from './row.ts';
+import { rows, rowsOf } from './rows.ts';
 import { testTable } from './table.ts';
 
 /**
@@ -10,4 +12,26 @@ export function testPairwiseCellsOf(store: Cell['store']): void {
     pairwiseCells.filter((cell) => cell.store === store),
     ({ tier }) => tier === undefined,
   );
+}
+
+/**
+ * The tier in which a slow row runs in a cell, if any. The row runs in one pairwise cell of each
+ * store. The first of those runs is in the row's own tier, and the others are in the release tier.
+ */
+function tierOfRun(row: Row, cell: Cell): Row['tier'] {
+  const index = rows.indexOf(row);
+  const sampled = axes.store.flatMap((store) => {
+    const cells = pairwiseCells.filter((one) => one.store === store && rowsOf(one).includes(row));
+    return cells[index % cells.length] ?? [];
+  });
+  if (!row.tier || !sampled.includes(cell)) return undefined;
+  const first = sampled[Math.floor(index / axes.store.length) % sampled.length];
+  return cell === first ? row.tier : 'release';
+}
+
+export function testSlowRowsOf(store: Cell['store'], tier: NonNullable<Row['tier']>): void {
+  for (const cell of pairwiseCells.filter((one) => one.store === store)) {
+    const isSelected = (row: Row) => tierOfRun(row, cell) === tier;
+    if (rows.some(isSelected)) testTable([cell], isSelected);
+  }
 }

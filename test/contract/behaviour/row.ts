@@ -6,7 +6,7 @@ export type Row = {
   readonly title: string;
   /** Limits the row to the cells that have the feature. Do not use it to hide a cell that fails. */
   readonly where?: (cell: Cell) => boolean;
-  /** Moves the row out of `npm test`, to keep that short. The release tier runs every row. */
+  /** Moves the row out of `npm test`, to keep that short. */
   readonly tier?: 'long' | 'release';
   /**
    * Describes what the row leaves in its subscriptions on purpose. Without it, the row must leave no

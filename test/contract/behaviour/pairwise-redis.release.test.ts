@@ -1,0 +1,3 @@
+import { testSlowRowsOf } from './pairwise.ts';
+
+testSlowRowsOf('redis', 'release');
