@@ -1,4 +1,3 @@
-import { randomInt } from 'node:crypto';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
@@ -172,14 +171,18 @@ function projects(tier: Tier | undefined) {
 
 export default defineConfig(({ mode }) => {
   const tier = tiers.find((name) => name === mode);
-  // Workers, and the programs that tests start, inherit both variables.
+  // Workers, and the programs that tests start, inherit the variable.
   if (tier) process.env.TEST_TIER ??= tier;
-  if (tier === 'search') process.env.TEST_SEED ||= String(randomInt(2 ** 32));
   return {
     test: {
-      // More than the cores, because tests wait for processes and servers. Those of the long tier
-      // wait about half of their time.
-      maxWorkers: availableParallelism() + (tier === 'long' ? 2 : 1),
+      // More than the cores, because tests wait for processes and servers. After the quick tier,
+      // they wait about half of their time.
+      maxWorkers: availableParallelism() + (tier === 'quick' ? 1 : 2),
+      coverage: {
+        include: ['src/**/*.ts'],
+        reporter: ['text-summary', 'html', 'json'],
+        reportOnFailure: true,
+      },
       reporters: [
         'default',
         './test/support/budget-reporter.ts',

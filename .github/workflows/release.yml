@@ -11,8 +11,22 @@ jobs:
   ci:
     uses: ./.github/workflows/ci.yml
 
-  nightly:
-    uses: ./.github/workflows/nightly.yml
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    env:
+      FAIL_ON_SKIP: 1
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # Tests of upgrades take released versions from the history.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: ./.github/actions/setup
+        with:
+          tier: release
+      - run: npm ci
+      - run: npm run test:release
 
   pack:
     runs-on: ubuntu-24.04
@@ -38,7 +52,7 @@ jobs:
 
   # A separate job, so that no dependency runs with the permission to publish.
   publish:
-    needs: [ci, nightly, pack]
+    needs: [ci, test, pack]
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:

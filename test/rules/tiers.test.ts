@@ -16,12 +16,8 @@ const { scripts } = JSON.parse(textOf('package.json')) as {
 
 const onPostgres = (path: string) => `${path} on Postgres`;
 
-/**
- * The test files that a script of package.json runs, once per database, as Vitest itself lists
- * them.
- */
-function runsOf(script: string): readonly string[] {
-  const flags = (scripts[script] ?? '').replace(/^vitest run /, '').split(' ');
+/** The test files that these flags select, once per database, as Vitest itself lists them. */
+function runsOf(...flags: string[]): readonly string[] {
   const { EMULATORS: _, ...env } = process.env;
   const command = ['node_modules/vitest/vitest.mjs', 'list', '--filesOnly', ...flags, '--json'];
   const listed: readonly { file: string; projectName: string }[] = JSON.parse(
@@ -45,12 +41,14 @@ const runsIn = (tier: Tier) =>
 test.each([
   ['quick', ['test', 'rules']],
   ['long', ['test:long']],
+  ['release', ['test:release']],
 ] as const)('the %s tier runs each of its files once per database', (tier, names) => {
-  expect(names.flatMap(runsOf).sort()).toEqual(runsIn(tier).toSorted());
+  const runs = names.flatMap((name) => runsOf(...String(scripts[name]).split(' ').slice(2)));
+  expect([...new Set(runs)].sort()).toEqual(runsIn(tier).toSorted());
 });
 
-test('the nightly tier runs everything else, and every file with random input', () => {
-  const earlier = new Set([...runsIn('quick'), ...runsIn('long')]);
+test('a search runs everything else, and every file with random input', () => {
+  const earlier = new Set([...runsIn('quick'), ...runsIn('long'), ...runsIn('release')]);
   const everything = [
     ...all.filter(runsOnFirestore),
     ...nonEmpty(all.filter(runsOnPostgres)).map(onPostgres),
@@ -59,8 +57,8 @@ test('the nightly tier runs everything else, and every file with random input', 
     ...everything.filter((run) => !earlier.has(run)),
     ...nonEmpty(all.filter(isSeeded).filter(runsOnFirestore)),
   ];
-  const nightly = new Set(runsOf('test:nightly'));
-  expect(expected.filter((run) => !nightly.has(run))).toEqual([]);
+  const searched = new Set(runsOf('--mode', 'search'));
+  expect(expected.filter((run) => !searched.has(run))).toEqual([]);
 });
 
 test('no quick test uses a browser', () => {
@@ -99,12 +97,13 @@ test.each([
   expect(nonEmpty(users).filter((path) => !tagged.test(textOf(path)))).toEqual([]);
 });
 
-test('a release is published only after every tier has passed', () => {
+test('a release waits for CI and the release tier, but not for a search', () => {
   const release = textOf('.github/workflows/release.yml');
-  for (const name of ['ci', 'nightly'])
-    expect(release).toContain(`  ${name}:\n    uses: ./.github/workflows/${name}.yml`);
-  expect(release).toContain('  publish:\n    needs: [ci, nightly, pack]');
-  expect(textOf('.github/workflows/nightly.yml')).toContain('npm run test:nightly');
+  expect(release).toContain('  ci:\n    uses: ./.github/workflows/ci.yml');
+  expect(release).toMatch(/ {2}test:\n( {4}.*\n)* +- run: npm run test:release\n/);
+  expect(release).toContain('FAIL_ON_SKIP: 1');
+  expect(release).toContain('  publish:\n    needs: [ci, test, pack]');
+  expect(textOf('.github/workflows/search.yml')).toContain('npm run test:search');
 });
 
 test('a file is listed as running on Firestore alone only if it would otherwise run on Postgres too', () => {

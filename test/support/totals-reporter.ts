@@ -33,7 +33,6 @@ function officialTotals(tests: readonly TestCase[]): string {
   return `On Google's emulators: ${totals} (${reasonsOf(own).join(', ')})`;
 }
 
-/** Read late: the configuration draws the search seed. */
 const seedLine = () => `Seed of random input: TEST_SEED=${seedOf(process.env.TEST_SEED)}`;
 
 /** The last line of a run: `N passed, N failed, N skipped`, counted from the results themselves. */

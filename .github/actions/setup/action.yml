@@ -2,7 +2,7 @@ name: Set up
 description: Installs Node.js and the programs that the tests start.
 inputs:
   tier:
-    description: Set to nightly to add the programs of the nightly tier.
+    description: Set to release to add the programs of the release tier.
     default: ""
 runs:
   using: composite

@@ -1,14 +1,13 @@
-name: Nightly
+name: Search
 
 on:
   schedule:
     - cron: "17 2 * * *"
-  workflow_call:
   workflow_dispatch:
     inputs:
-      seed:
-        description: The TEST_SEED of a run to repeat. Empty for a new seed.
-        required: false
+      minutes:
+        description: How long to search, up to 300 minutes.
+        default: "120"
 
 permissions:
   contents: read
@@ -16,11 +15,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
-    strategy:
-      fail-fast: false
-      matrix:
-        shard: [1, 2, 3, 4]
+    timeout-minutes: 330
     steps:
       - uses: actions/checkout@v5
         with:
@@ -29,7 +24,7 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/setup
         with:
-          tier: nightly
+          tier: release
       # Google's emulators are the reference for the embedded emulator.
       - uses: actions/setup-java@v5
         with:
@@ -39,6 +34,6 @@ jobs:
         with:
           install_components: beta,pubsub-emulator,cloud-firestore-emulator
       - run: npm ci
-      - run: npm run test:nightly -- --shard=${{ matrix.shard }}/${{ strategy.job-total }}
+      - run: npm run test:search -- --minutes "$MINUTES"
         env:
-          TEST_SEED: ${{ inputs.seed }}
+          MINUTES: ${{ inputs.minutes || 120 }}
