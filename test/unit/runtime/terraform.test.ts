@@ -160,8 +160,7 @@ describe('environment variables', () => {
       textOf('variables.tf'),
     )?.[1];
     expect(limit).toBe('2678400');
-    expect(2 * 2_678_400 + 86_400).toBe(5_443_200);
-    expect(dedupOptions.ttlSeconds.max).toBeGreaterThanOrEqual(5_443_200);
+    expect(dedupOptions.ttlSeconds.max).toBeGreaterThanOrEqual(2 * Number(limit) + 86_400);
   });
 
   test('have a lease for the longest ack deadline, and the defaults of the code', () => {

@@ -98,6 +98,7 @@ describe('push', () => {
     };
     const { push } = setUp(async () => deadLetter('malformed', 'why'), deadLetters);
     const answered = push(request).then(({ status }) => order.push(`answered ${status}`));
+    await new Promise(setImmediate);
     stored.open();
     await answered;
     expect(order).toEqual(['stored', 'answered 204']);
