@@ -16,10 +16,21 @@ const sample: readonly Way[] = [
   { via: 'connect', store: 'inbox', delay: 'ledger' },
 ];
 
+/** The functions, the library and batched commits, which `sample` lacks. */
+const releaseSample: readonly Way[] = [
+  { via: 'connect', store: 'inbox', order: 'outbox', commitEvery: 50 },
+  { via: 'library', store: 'firestore', order: 'outbox' },
+  { via: 'functions', store: 'redis' },
+  { via: 'functions', store: 'firestore', order: 'outbox', delay: 'ledger' },
+];
+
 const named = (way: Way) => [nameOf(way), way] as const;
 export const sampledWays = sample.map(named);
+export const releaseWays = releaseSample.map(named);
 export const otherWays = ways
-  .filter((way) => !sample.some((sampled) => isDeepStrictEqual(sampled, way)))
+  .filter(
+    (way) => ![...sample, ...releaseSample].some((sampled) => isDeepStrictEqual(sampled, way)),
+  )
   .map(named);
 
 /** Work that a timer starts must not fall into a round, however long the round takes. */

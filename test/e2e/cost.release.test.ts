@@ -1,4 +1,4 @@
 import { test } from 'vitest';
-import { expectRecordedCost, otherWays } from './cost-check.ts';
+import { expectRecordedCost, releaseWays } from './cost-check.ts';
 
-test.each(otherWays)('%s costs what the table says', (_, way) => expectRecordedCost(way));
+test.each(releaseWays)('%s costs what the table says', (_, way) => expectRecordedCost(way));

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { payloadKey } from '../../src/entry/keys.ts';
-import { runCommand } from '../support/command.ts';
+import { commandOutput } from '../support/command.ts';
 import { connections } from '../support/connected.ts';
 
 const { connectedAnew, environment } = connections();
@@ -33,8 +33,8 @@ test.each(['deadLetter', 'block'] as const)(
       '[17]': 'dead-letter',
       'order-18': 'done',
     })) {
-      const [, stdout, stderr] = await runCommand(['message', key, '--json'], environment());
-      expect(stdout, `${key}: ${stderr}`).toContain(`"cause":"${cause}"`);
+      const lines = await commandOutput(['message', key, '--json'], environment());
+      expect(lines.join('\n'), key).toContain(`"cause":"${cause}"`);
     }
   },
 );

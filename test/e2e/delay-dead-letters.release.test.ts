@@ -3,7 +3,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { freePort } from '../../demo/processes.ts';
 import { startEmulator } from '../../src/emulator/server.ts';
 import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
-import { runCommand } from '../support/command.ts';
+import { commandOutput } from '../support/command.ts';
 import { startAppEngine, startFunction, startReleaseFunction } from '../support/deployables.ts';
 
 const projectId = 'ptk-delay-letters';
@@ -41,15 +41,12 @@ async function setUp() {
     DELAY_HOLD_MS: '0',
   };
   const command = async (args: string[], variables = {}) => {
-    const [, stdout, stderr] = await runCommand(['dead-letters', ...args, '--json'], {
+    const lines = await commandOutput(['dead-letters', ...args, '--json'], {
       ...operator,
       ...variables,
     });
-    expect(stdout, stderr).not.toBe('');
-    return stdout
-      .trim()
-      .split('\n')
-      .map((line) => JSON.parse(line));
+    expect(lines).not.toEqual([]);
+    return lines.map((line) => JSON.parse(line));
   };
   const held = (name: string) =>
     emulator.pubsub.messages(`${project}/subscriptions/${name}`).map(({ message }) => message);

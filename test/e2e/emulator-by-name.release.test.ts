@@ -46,6 +46,7 @@ test.concurrent.for(['newest', 'oldest'])(
       METADATA_SERVER_DETECTION: 'ping-only',
       ...longProbe,
       CLIENTS,
+      NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE,
       GOOGLE_CLOUD_PROJECT: 'shop',
     };
     const node = async (...args: string[]) =>

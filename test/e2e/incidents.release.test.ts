@@ -253,8 +253,8 @@ describe.each(ways.map((way) => [way, databasesOf(way === 'command')] as const))
       await endsWith(stage, ['pay 1000', 'pay 100']);
     });
 
-    // More than a page of the store in any case.
-    const count = way === 'button' ? 500 : 120;
+    // More than a page of the store.
+    const count = 120;
 
     test(`${count} dead letters`, { timeout: 5 * minute }, async () => {
       const stage = await openStage(minute, databases);

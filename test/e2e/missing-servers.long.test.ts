@@ -7,13 +7,13 @@ function runWithoutServers(variables: Readonly<Record<string, string>> = {}) {
   const files = ['memory', 'redis-client', 'postgres-shutdown'].map(
     (name) => `test/contract/${name}.test.ts`,
   );
-  const flags = ['--mode', 'quick', '--no-cache', '--maxWorkers', '1'];
+  const flags = ['--mode', 'quick', '--project', 'contract', '--no-cache', '--maxWorkers', '1'];
   return spawnSync(
     process.execPath,
     ['node_modules/vitest/vitest.mjs', 'run', ...flags, ...files],
     {
       cwd: root,
-      env: { PATH: '', NO_COLOR: '1', ...variables },
+      env: { PATH: '', NO_COLOR: '1', NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE, ...variables },
       encoding: 'utf8',
       timeout: 110_000,
     },

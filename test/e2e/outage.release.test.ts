@@ -1,12 +1,16 @@
 import { expect, test } from 'vitest';
 import type { SubscribeOptions } from '../../src/connect/api.ts';
+import { freshCursor } from '../../src/shared/fifo/cursor.ts';
 import { runCommand } from '../support/command.ts';
+import { searchSize } from '../support/seed.ts';
+import { storeOf } from '../support/store-under-test.ts';
 import { minute, openStage, type Stage } from './incident-stage.ts';
 
-const streams = 5_000;
+const streams = searchSize({ usual: 200, search: 5_000 });
+const streamsText = `${streams.toLocaleString('en-US')} streams`;
 const sequence = [1, 2, 3];
-/** One test on Firestore has taken 28 minutes on a busy machine. */
-const limitMs = 60 * minute;
+/** With 5,000 streams, a test on Firestore has taken 28 minutes on a busy machine. */
+const limitMs = searchSize({ usual: 10, search: 60 }) * minute;
 
 type Recovery = {
   readonly by: string;
@@ -34,7 +38,7 @@ const recoveries: readonly Recovery[] = [
     async recover({ page }) {
       const list = await page('streams');
       const asked = await list.submit(list.formOf('Resume all'));
-      expect(asked.texts('h1')).toEqual(['Resume 5,000 streams?']);
+      expect(asked.texts('h1')).toEqual([`Resume ${streamsText}?`]);
       const confirmation = asked.formOf('Confirm: Resume');
       await asked.submit(confirmation);
       await expect
@@ -42,7 +46,7 @@ const recoveries: readonly Recovery[] = [
           timeout: limitMs,
           interval: 1_000,
         })
-        .toBe('Finished: resumed 5,000 streams.');
+        .toBe(`Finished: resumed ${streamsText}.`);
     },
   },
   {
@@ -53,7 +57,7 @@ const recoveries: readonly Recovery[] = [
 ];
 
 test.each(recoveries)(
-  'an outage of an hour blocks 5,000 streams, and all recover once and in order by $by',
+  'an outage of an hour blocks every stream, and all recover once and in order by $by',
   async ({ options, recover }) => {
     const stage = await openStage(60 * minute);
     const retry = { attempts: 2, minMs: 10 * minute, maxMs: 10 * minute };
@@ -91,3 +95,23 @@ test.each(recoveries)(
   },
   limitMs,
 );
+
+test('the CLI and the console select blocked streams beyond the first page of 1,000', async () => {
+  const { start, json, page } = await openStage(0);
+  const ptk = await start({ relay: false });
+  // With equal times, only the id tells where the next page begins.
+  const blocked = { seq: 1, reason: 'attempts', since: new Date(1_000) };
+  await storeOf(ptk).plant(
+    Array.from({ length: 1_001 }, (_, n) => [
+      `ptk-cursors/billing~order-${n}`,
+      { ...freshCursor(1, 1), blocked },
+    ]),
+  );
+  expect((await json('fifo', 'resume', '--all', '--dry-run')).fifo).toMatchObject({
+    selected: 1_001,
+    changed: 1_001,
+  });
+  const list = await page('streams');
+  const asked = await list.submit(list.formOf('Resume all'));
+  expect(asked.texts('h1')).toEqual(['Resume 1,001 streams?']);
+});

@@ -21,7 +21,7 @@ import {
   type WatchedPostgres,
   watchedPostgres,
 } from '../support/postgres-watched.ts';
-import { seed } from '../support/seed.ts';
+import { searchSize, seed } from '../support/seed.ts';
 import { pubsubClient } from '../support/targets.ts';
 import { hangMs, until } from '../support/until.ts';
 import { copyRows } from '../support/upgrade/copy-rows.ts';
@@ -34,7 +34,7 @@ import {
   topic,
 } from '../support/upgrade/plan.ts';
 
-const rowCount = 1_000_000;
+const rowCount = searchSize({ usual: 20_000, search: 1_000_000 });
 const longestWaitMs = 1_000;
 const projectId = 'shop';
 

@@ -2,7 +2,6 @@ import { once } from 'node:events';
 import type { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { runCli } from '../../src/cli/program.ts';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { createDedup } from '../../src/shared/dedup/dedup.ts';
 import { pubsubPublisher } from '../../src/shared/google/pubsub.ts';
@@ -10,7 +9,7 @@ import { deadLetterTopic } from '../../src/shared/transports/dead-letters.ts';
 import { startPull } from '../../src/shared/transports/pull.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { type Backend, startBackend } from '../support/backend.ts';
-import { runCommand } from '../support/command.ts';
+import { commandOutput, runCommand } from '../support/command.ts';
 import { databaseEnvironment } from '../support/database-under-test.ts';
 import { patientSystem as system } from '../support/patient-system.ts';
 import { type StoreUnderTest, storeUnderTest } from '../support/store-under-test.ts';
@@ -42,16 +41,8 @@ const environment = { GOOGLE_CLOUD_PROJECT: projectId, ...databaseEnvironment(pr
 const command = (...args: string[]) =>
   runCommand(['redrive', ...args], { ...emulator.env, ...environment });
 
-/** The command in this process; resolves to what it prints. */
-async function asked(...args: string[]): Promise<string[]> {
-  const lines: string[] = [];
-  await runCli(
-    ['redrive', ...args],
-    { ...emulator.env, ...environment },
-    (line: string) => void lines.push(line),
-  );
-  return lines;
-}
+const asked = (...args: string[]) =>
+  commandOutput(['redrive', ...args], { ...emulator.env, ...environment });
 
 /**
  * A consumer of a topic, what it ran and how its deliveries ended, and a conflict in its dead

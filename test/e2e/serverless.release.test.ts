@@ -1,16 +1,18 @@
 import { expect, test } from 'vitest';
 import { runServerless } from '../serverless/run.ts';
-import { seed } from '../support/seed.ts';
+import { searchSize, seed } from '../support/seed.ts';
+
+const endEvery = searchSize({ usual: 40, search: 100 });
 
 test.each([
-  ['tasks', 2_000],
-  ['tick', 500],
+  ['tasks', searchSize({ usual: 120, search: 2_000 })],
+  ['tick', searchSize({ usual: 120, search: 500 })],
 ] as const)(
   'woken by %s, %i messages survive instances that are frozen and ended',
   // The run itself ends after four minutes without progress.
   { timeout: 3_600_000 },
   async (wake, messages) => {
-    const result = await runServerless({ messages, seed, wake, endEvery: 100 });
+    const result = await runServerless({ messages, seed, wake, endEvery });
     expect(result).toMatchObject({
       effects: messages,
       lost: 0,

@@ -3,9 +3,11 @@ import { startAppEngine, startFunction } from '../support/deployables.ts';
 import { badSettings, refusal, withoutAppEngine } from './start-cases.ts';
 
 // `start-settings.long.test.ts` checks the messages of the functions without starting a process for
-// each.
+// each, so one case for each function is enough here.
+const onePerFunction = [...new Map(badSettings.map((row) => [row[1], row])).values()];
+
 describe('a built deployable with bad settings exits with code 1 and says why', () => {
-  test.each(badSettings)('%s', async (_, name, env, expected) => {
+  test.each(onePerFunction)('%s', async (_, name, env, expected) => {
     const message = await refusal(startFunction(name, env));
     expect(message).toMatch(expected);
     expect(message).toMatch(/ended with 1/);

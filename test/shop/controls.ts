@@ -3,25 +3,28 @@ import { blockStream } from './incidents/bad-messages.ts';
 import type { Stage } from './stage.ts';
 import { idsIn, readTables } from './tables.ts';
 
-// Each control damages the running shop so that one count of the check must be above 0.
+// Each control damages the running shop so that one count of the check must be above 0. A control
+// that blocks a stream has its own customer, so that all controls can run in one shop.
 
 const toolkit = 'npx pubsub-toolkit';
-const block = (stage: Stage) => blockStream(stage, 'customer-0', () => 'unavailable');
+const block = (stage: Stage, customer: string) => blockStream(stage, customer, () => 'unavailable');
 const timesPaid = async (stage: Stage, id: string) =>
   (await idsIn(stage, 'payments')).filter((paid) => paid === id).length;
 
 /** The operator skips a blocked order, instead of resuming it. */
-async function skipOrder(stage: Stage) {
-  const { finding, bad, next } = await block(stage);
+async function skipOrder(stage: Stage, customer: string) {
+  const { finding, bad, next } = await block(stage, customer);
   const skip = finding.otherCommands?.find(({ action }) => action === 'skip');
   await stage.operator.shell('billing', skip?.command ?? 'echo doctor offers no skip; false');
   await stage.until('the next order is paid', async () => (await timesPaid(stage, next.id)) > 0);
   return bad;
 }
 
-export const controls: Readonly<Record<FaultName, (stage: Stage) => Promise<unknown>>> = {
-  lost: skipOrder,
+/** How many orders a control leaves unpaid for good. */
+export const unpaidAfter: Readonly<Partial<Record<FaultName, number>>> = { lost: 1, stuck: 2 };
 
+/** They run in this order: `outOfOrder` retries every dead letter, which would undo `lost`. */
+export const controls: Readonly<Record<FaultName, (stage: Stage) => Promise<unknown>>> = {
   /** A replay handles paid orders again. */
   async duplicated(stage) {
     const [from, order] = [new Date().toISOString(), stage.newOrder()];
@@ -33,7 +36,7 @@ export const controls: Readonly<Record<FaultName, (stage: Stage) => Promise<unkn
 
   /** The skipped order is retried after its successor. */
   async outOfOrder(stage) {
-    const { id } = await skipOrder(stage);
+    const { id } = await skipOrder(stage, 'customer-reordered');
     await stage.operator.shell('billing', `${toolkit} dead-letters retry --consumer billing`);
     await stage.until('the skipped order is paid', async () => (await timesPaid(stage, id)) > 0);
   },
@@ -42,13 +45,16 @@ export const controls: Readonly<Record<FaultName, (stage: Stage) => Promise<unkn
   async early(stage) {
     const { shipping } = stage.services;
     await shipping.stop();
+    const shippedBefore = (await readTables(stage)).parcels;
     await shipping.start(stage.current.folder, { REMINDER_DELAY_MS: '1' });
-    const before = (await readTables(stage)).mails.length;
     await stage.traffic(50);
-    const isReminded = async () => (await readTables(stage)).mails.length > before;
+    const isReminded = async () =>
+      (await readTables(stage)).mails.some(({ id }) => !shippedBefore[id]);
     await stage.until('a reminder is sent', isReminded);
   },
 
+  lost: (stage) => skipOrder(stage, 'customer-skipped'),
+
   /** Nobody resumes a blocked stream. */
-  stuck: block,
+  stuck: (stage) => block(stage, 'customer-blocked'),
 };

@@ -5,7 +5,7 @@ import { parseArgs } from 'node:util';
 import { faultNames } from './check.ts';
 import { runShop } from './run.ts';
 
-const usage = `npm run test:shop -- [--seed 1] [--orders 5000] [--log FILE] [--control ${faultNames.join('|')}]`;
+const usage = `npm run test:shop -- [--seed 1] [--orders 5000] [--log FILE] [--control ${faultNames.join('|')}]...`;
 
 function refuse(why: string): never {
   console.error(`${why}\n${usage}`);
@@ -15,7 +15,9 @@ function refuse(why: string): never {
 function flags() {
   const text = { type: 'string' } as const;
   try {
-    return parseArgs({ options: { seed: text, orders: text, control: text, log: text } }).values;
+    return parseArgs({
+      options: { seed: text, orders: text, control: { ...text, multiple: true }, log: text },
+    }).values;
   } catch (error) {
     return refuse((error as Error).message);
   }
@@ -28,13 +30,15 @@ function wholeNumber(name: 'seed' | 'orders', byDefault: number, min: number, ma
   return refuse(`--${name} is "${text}"; it must be a whole number from ${min} to ${max}`);
 }
 
-const control = faultNames.find((name) => name === values.control);
-if (control !== values.control) refuse(`there is no control "${values.control}"`);
+const controlNames = [...new Set(values.control)].map(
+  (given) => faultNames.find((name) => name === given) ?? refuse(`there is no control "${given}"`),
+);
+const hasControls = controlNames.length > 0;
 const seed = wholeNumber('seed', 1, 0, 2 ** 32 - 1);
 // With fewer orders, some incidents would meet no traffic.
-const count = control
+const count = hasControls
   ? wholeNumber('orders', 50, 20, 50_000)
-  : wholeNumber('orders', 5_000, 500, 50_000);
+  : wholeNumber('orders', 5_000, 300, 50_000);
 
 const logFolder = values.log === undefined ? mkdtempSync(join(tmpdir(), 'shop-log-')) : undefined;
 const log = values.log ?? join(logFolder ?? '', 'services.log');
@@ -54,7 +58,7 @@ say(`seed ${seed}; the services log to ${log}`);
 const { orders, faults, commands, complaints } = await runShop({
   orders: count,
   seed,
-  control,
+  controlNames,
   say,
   onLine: (instance, line) => record(`${instance} ${line}`),
 });
@@ -64,6 +68,6 @@ for (const name of faultNames)
   if (faults[name].length > 0) say(`${name}: ${faults[name].slice(0, 10).join(' ')}`);
 const counts = Object.fromEntries(faultNames.map((name) => [name, faults[name].length]));
 const isSound = orders === count && [complaints, ...Object.values(faults)].flat().length === 0;
-if (logFolder && (isSound || control)) rmSync(logFolder, { recursive: true });
+if (logFolder && (isSound || hasControls)) rmSync(logFolder, { recursive: true });
 console.log(JSON.stringify({ shop: { orders, ...counts, commands } }));
 process.exit(isSound ? 0 : 1);

@@ -1,5 +1,5 @@
 import { check, type FaultName } from './check.ts';
-import { controls } from './controls.ts';
+import { controls, unpaidAfter } from './controls.ts';
 import { crashingMessage, hangingMessage } from './incidents/bad-messages.ts';
 import { kills } from './incidents/kills.ts';
 import { addSubscription } from './incidents/late-subscription.ts';
@@ -11,8 +11,8 @@ import { settle } from './settle.ts';
 import { confirm, openStage, type Stage, type StageOptions } from './stage.ts';
 import { readTables } from './tables.ts';
 
-export type RunOptions = Omit<StageOptions, 'first' | 'current'> & {
-  readonly control: FaultName | undefined;
+export type RunOptions = Omit<StageOptions, 'first' | 'current' | 'instances'> & {
+  readonly controlNames: readonly FaultName[];
 };
 
 const badMessages = (stage: Stage) =>
@@ -28,35 +28,43 @@ const incidents: Readonly<Record<string, (stage: Stage) => Promise<unknown>>> = 
 };
 
 /**
- * Runs the shop through all incidents, or through one control.
+ * Runs the shop through all incidents, or through the named controls.
  * @returns the ids of the orders with each fault, and what else went wrong
  * @throws Error if an incident did not happen, or one command did not end it
  */
-export async function runShop({ control, ...options }: RunOptions) {
+export async function runShop({ controlNames, ...options }: RunOptions) {
+  const hasControls = controlNames.length > 0;
+  const steps = hasControls
+    ? Object.entries(controls).filter(([name]) => controlNames.some((chosen) => chosen === name))
+    : Object.entries(incidents);
   const current = installCurrent();
   const stage = await openStage({
     ...options,
     current,
-    first: control ? current : installReleased(),
+    first: hasControls ? current : installReleased(),
+    instances: hasControls
+      ? { orders: 1, billing: 1, shipping: 1 }
+      : { orders: 2, billing: 3, shipping: 2 },
   });
   const progress = setInterval(() => stage.say(stage.progress()), 15_000);
   try {
-    for (const [name, incident] of Object.entries(
-      control ? { [`the control ${control}`]: controls[control] } : incidents,
-    )) {
+    for (const [name, step] of steps) {
       stage.say(`== ${name}, after ${stage.customers.accepted.length} orders`);
-      await incident(stage);
+      await step(stage);
     }
     await stage.traffic('rest');
     stage.say('== all orders are placed');
-    await settle(stage, control ? 10_000 : 180_000);
-    const complaints = control ? [] : await complaintsOf(stage);
+    await settle(
+      stage,
+      controlNames.reduce((sum, name) => sum + (unpaidAfter[name] ?? 0), 0),
+    );
+    const complaints = hasControls ? [] : await complaintsOf(stage);
     const tables = await readTables(stage);
     const cancelled = Object.values(tables.parcels).filter((one) => one.reminder === 'cancelled');
     stage.say(
       `${tables.payments.length} payments, ${tables.points.length} points, ${tables.shipments.length} parcels, ${cancelled.length} reminders cancelled and ${tables.mails.length} sent, ${stage.expected.rolledBack.size} orders rolled back`,
     );
-    if (!control)
+    if (!hasControls)
       confirm(cancelled.length > 0 && tables.mails.length > 0, 'reminders are cancelled and sent');
     return {
       orders: stage.customers.accepted.length,

@@ -4,11 +4,14 @@ import { check } from './check.ts';
 import type { Stage } from './stage.ts';
 import { readTables } from './tables.ts';
 
+const patienceMs = 180_000;
+
 /**
  * Waits until nothing is missing and every copy has been delivered, or until nothing has changed for
  * `patienceMs`. The check then shows what is missing.
+ * @param unpaid how many orders are missing because of controls
  */
-export async function settle(stage: Stage, patienceMs: number): Promise<void> {
+export async function settle(stage: Stage, unpaid: number): Promise<void> {
   const { pubsub } = stage.cloud.emulator;
   const names = ['billing', 'shipping', 'reminders', ...stage.added.map(({ name }) => name)];
   let last = { state: '', atMs: Date.now() };
@@ -21,7 +24,8 @@ export async function settle(stage: Stage, patienceMs: number): Promise<void> {
     // A cancelled reminder could still come until it is due.
     const lastMs = Math.max(...Object.values(tables.parcels).map((one) => one.shippedAtMs));
     if (Date.now() < lastMs + stage.expected.reminderDelayMs + 3_000) return false;
-    if (lost.length + stuck.length + backlog === 0) return !stage.customers.isCollecting();
+    if (lost.length + stuck.length <= unpaid && backlog === 0)
+      return !stage.customers.isCollecting();
     if (Date.now() - last.atMs < patienceMs) return false;
     stage.say(`nothing has changed for ${patienceMs / 1_000} s: ${state}`);
     return true;

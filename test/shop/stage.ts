@@ -1,6 +1,6 @@
 import { seededRandom } from 'pubsub-toolkit/emulator';
 import type { Service } from '../../examples/shop/local/service.ts';
-import { startShop } from '../../examples/shop/local/shop.ts';
+import { type ShopPlan, startShop } from '../../examples/shop/local/shop.ts';
 import { until } from '../support/until.ts';
 import { createOperator } from './operator.ts';
 import type { Project } from './packages.ts';
@@ -9,6 +9,7 @@ import { createPointsTable } from './tables.ts';
 export type StageOptions = {
   readonly orders: number;
   readonly seed: number;
+  readonly instances: ShopPlan['instances'];
   /** The project that the services start from, and the one that the operator works in. */
   readonly first: Project;
   readonly current: Project;
@@ -21,7 +22,8 @@ const reminderDelayMs = 20_000;
 const hangMs = 300_000;
 
 /** The running shop, its operator, and what the check needs to know of the incidents. */
-export async function openStage({ orders, seed, first, current, say, onLine }: StageOptions) {
+export async function openStage(options: StageOptions) {
+  const { orders, seed, instances, first, current, say, onLine } = options;
   const shop = await startShop({
     ...first,
     seed,
@@ -30,7 +32,7 @@ export async function openStage({ orders, seed, first, current, say, onLine }: S
       { kind: 'reorder', probability: 0.05, delayMs: 1_000 },
       { kind: 'double-dispatch', probability: 0.05 },
     ],
-    instances: { orders: 2, billing: 3, shipping: 2 },
+    instances,
     customers: Math.max(5, Math.ceil(orders / 25)),
     ordersPerSecond: Math.max(10, orders / 160),
     reminderDelayMs,
@@ -43,6 +45,7 @@ export async function openStage({ orders, seed, first, current, say, onLine }: S
 
   return {
     ...shop,
+    orderCount: orders,
     current,
     say,
     operator: createOperator(shop.environments, current, say),

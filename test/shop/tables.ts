@@ -14,6 +14,13 @@ export async function idsIn({ databases }: Shop, table: keyof typeof statements)
   return (await query<{ id: string }>(databases.urlOf(database), sql)).map(({ id }) => id);
 }
 
+/** The blocked customers of billing. Unlike `doctor`, this query is cheap enough to repeat. */
+export async function blockedCustomers({ databases }: Shop): Promise<string[]> {
+  const sql = 'SELECT id FROM ptk_billing.cursors WHERE blocked_at IS NOT NULL';
+  const rows = await query<{ id: string }>(databases.urlOf('billing'), sql);
+  return rows.map(({ id }) => id.replace('billing~', ''));
+}
+
 export const createPointsTable = ({ databases }: Shop) =>
   query(databases.urlOf('billing'), 'CREATE TABLE points (line bigserial, order_id text NOT NULL)');
 

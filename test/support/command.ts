@@ -1,5 +1,6 @@
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
+import { runCli } from '../../src/cli/program.ts';
 import { longProbe } from './long-probe.ts';
 
 const main = fileURLToPath(new URL('../../dist/src/cli/main.js', import.meta.url));
@@ -25,4 +26,17 @@ export function runCommand(
       resolve([Number(error?.code ?? 0), stdout, stderr]),
     );
   });
+}
+
+/**
+ * The lines that a command prints, with these variables alone. It runs in this process, which has
+ * already loaded Google's clients.
+ */
+export async function commandOutput(
+  args: readonly string[],
+  variables: Readonly<Record<string, string>>,
+): Promise<string[]> {
+  const lines: string[] = [];
+  await runCli(args, { ...longProbe, ...variables }, (line) => void lines.push(line));
+  return lines;
 }

@@ -1,5 +1,6 @@
 import type { FaultOf } from '../../../examples/shop/local/payment-api.ts';
 import { confirm, type Stage } from '../stage.ts';
+import { blockedCustomers } from '../tables.ts';
 import { isBlock } from './outage.ts';
 
 /** The `retry.attempts` of billing. */
@@ -18,8 +19,11 @@ export async function blockStream(stage: Stage, customer: string, mistreat: Faul
     return mistreat(order, caller);
   });
   await Promise.all([stage.customers.place(bad), stage.customers.place(next)]);
-  // Another message's crash can use up an attempt before its call.
-  await stage.until(`the order of ${customer} has failed`, () => calls >= attempts - 2);
+  await stage.until(`${customer} is blocked`, async () =>
+    (await blockedCustomers(stage)).includes(customer),
+  );
+  // A crash can use up an attempt before its call.
+  confirm(calls >= attempts - 2, `the order of ${customer} was retried`);
   const finding = await stage.operator.diagnose('billing', `the block of ${customer}`, (findings) =>
     findings.find((one) => isBlock(one) && one.stream === customer),
   );

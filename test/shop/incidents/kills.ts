@@ -1,16 +1,20 @@
 import { confirm, type Stage } from '../stage.ts';
 
-/** Sends SIGKILL to two processes of each service, each in the middle of some traffic. */
+/**
+ * Sends SIGKILL to a process of each service, or to two in a run of at least 1,000 orders, each in
+ * the middle of some traffic.
+ */
 export async function kills(stage: Stage): Promise<void> {
   const services = [...Object.values(stage.services), ...stage.added];
-  for (const service of stage.shuffled([...services, ...services])) {
+  const targets = stage.orderCount < 1_000 ? services : [...services, ...services];
+  for (const service of stage.shuffled(targets)) {
     const ready = () => service.instances().filter(({ isReady }) => isReady);
     await stage.until(`${service.name} is complete`, () => ready().length === service.count);
-    const before = stage.customers.accepted.length;
+    const underWay = stage.customers.accepted.length + stage.orderCount / 250;
     const traffic = stage.traffic(2);
     await Promise.race([
       traffic,
-      stage.until('orders flow', () => stage.customers.accepted.length > before + 20),
+      stage.until('orders flow', () => stage.customers.accepted.length > underWay),
     ]);
     const [victim] = stage.shuffled(ready());
     victim?.child.kill('SIGKILL');

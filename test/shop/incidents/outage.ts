@@ -1,5 +1,6 @@
 import type { Finding } from '../../../src/cli/doctor/facts.ts';
 import { confirm, type Stage } from '../stage.ts';
+import { blockedCustomers } from '../tables.ts';
 
 /** The payment API fails in two ways until streams are blocked by both. One command resumes them. */
 export async function paymentOutage(stage: Stage): Promise<void> {
@@ -10,6 +11,7 @@ export async function paymentOutage(stage: Stage): Promise<void> {
     return kinds.get(order);
   });
   await stage.traffic(10);
+  await stage.until('streams are blocked', async () => (await blockedCustomers(stage)).length >= 2);
   await operator.diagnose('billing', 'streams that two errors have blocked', (findings) =>
     findings.filter(isBlock).length >= 2 ? true : undefined,
   );

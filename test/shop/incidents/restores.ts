@@ -8,6 +8,7 @@ import { confirm, type Stage } from '../stage.ts';
 import { idsIn } from '../tables.ts';
 
 type Database = 'orders' | 'billing';
+const tableOf = { orders: 'orders', billing: 'payments' } as const;
 
 const postgresProgram = (name: string, ...args: string[]) =>
   promisify(execFile)(join(findPostgresDirectory() ?? '', name), args);
@@ -23,7 +24,12 @@ export async function restores(stage: Stage): Promise<void> {
     stage.traffic(2),
   ]);
   for (const backup of backups) {
+    const before = stage.customers.accepted.length;
     await stage.traffic(4);
+    const newer = new Set(stage.customers.accepted.slice(before).map(({ id }) => id));
+    await stage.until('an order is newer than the dump', async () =>
+      (await idsIn(stage, tableOf[backup.database])).some((id) => newer.has(id)),
+    );
     await restore(stage, backup);
   }
 }
@@ -49,7 +55,7 @@ async function restore(
   const { databases, operator } = stage;
   const isBilling = database === 'billing';
   const services = isBilling ? [stage.services.billing, ...stage.added] : [stage.services.orders];
-  const table = isBilling ? 'payments' : 'orders';
+  const table = tableOf[database];
   const traffic = stage.traffic(2);
   await Promise.all(services.map((service) => service.stop()));
 

@@ -2,17 +2,19 @@ import { type Instance, ignoredSigterm } from '../../../examples/shop/local/serv
 import type { ServiceName } from '../operator.ts';
 import { confirm, type Stage } from '../stage.ts';
 
+const shippedCount = ({ cloud }: Stage) =>
+  Object.keys(cloud.emulator.firestore.collection('parcels')).length;
+
 /** Replaces the processes of 0.3.0 one by one, as docs/upgrading.md says, while orders flow. */
 export async function upgrade(stage: Stage): Promise<void> {
-  const { services, payments, cloud } = stage;
+  const { services, payments } = stage;
   // Billing serves no requests, so its work is counted at the payment API.
   const stopCounting = payments.inject((_order, caller) => {
     for (const one of services.billing.instances()) if (one.name === caller) one.served += 1;
     return undefined;
   });
   await stage.traffic(6);
-  const isShipping = () => Object.keys(cloud.emulator.firestore.collection('parcels')).length > 0;
-  await stage.until('0.3.0 has shipped an order', isShipping);
+  await stage.until('0.3.0 has shipped an order', () => shippedCount(stage) > 0);
   for (const name of stage.shuffled(['orders', 'billing', 'shipping'] as const))
     await upgradeService(stage, name);
   stopCounting();
@@ -47,7 +49,12 @@ async function upgradeService(stage: Stage, name: ServiceName): Promise<void> {
       ([one, served]) => (one.folder === current.folder) === isNew && one.served > served,
     );
   await stage.traffic(3);
-  await stage.until(`both versions of ${name} work`, () => hasWorked(true) && hasWorked(false));
+  await stage.until(`both versions of ${name} work`, async () => {
+    if (hasWorked(true) && hasWorked(false)) return true;
+    // In a small run, one version may have taken all the orders.
+    if (shippedCount(stage) === stage.customers.accepted.length) await stage.traffic(1);
+    return false;
+  });
 
   const replaceOthers = async () => {
     for (const old of others) await replace(old);
