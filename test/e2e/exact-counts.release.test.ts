@@ -1,12 +1,12 @@
 /** Groups that have more members than one view of a page may read. */
 
 import { expect, test } from 'vitest';
-import { runCli } from '../../src/cli/program.ts';
 import type { Toolkit } from '../../src/connect/api.ts';
 import type { DeadLetterRecord } from '../../src/shared/dead-letters/store.ts';
 import { freshCursor } from '../../src/shared/fifo/cursor.ts';
 import { parkedId } from '../../src/shared/fifo/store.ts';
 import { deadLetterRecordOf } from '../../src/testing/contracts/dead-letter-store.ts';
+import { commandOutput } from '../support/command.ts';
 import { connections } from '../support/connected.ts';
 import { startConsole } from '../support/console-world.ts';
 import type { Planted } from '../support/full-console.ts';
@@ -62,6 +62,16 @@ test.each(['streams', 'streams?list=blocked'])(
     expect(await sizes()).toEqual(['891', '98', '1']);
   },
 );
+
+test('the CLI and the console select blocked streams beyond the first page of 1,000', async () => {
+  const { plant, url } = await opened('streams');
+  await plant(times(1_001, (n) => blocked(n, 'TypeError')));
+  const lines = await commandOutput(['fifo', 'resume', '--all', '--dry-run'], environment());
+  expect(lines).toContain('Would resume 1001 streams.');
+  const list = await fetchPage(url);
+  const question = await list.submit(list.formOf('Resume all'));
+  expect(question.texts('h1')).toEqual(['Resume 1,001 streams?']);
+});
 
 const failedWith = (code: string): Partial<DeadLetterRecord> => ({
   failure: { name: 'Error', code: '', place: '', causes: [code] },
@@ -125,7 +135,6 @@ test('status counts the streams that wait for a missing message', async () => {
       ];
     }).flat(),
   );
-  const lines: string[] = [];
-  await runCli(['status'], environment(), (line) => lines.push(line));
+  const lines = await commandOutput(['status'], environment());
   expect(lines.join('\n')).toContain('130 streams wait for a message');
 });

@@ -1,19 +1,19 @@
 import { expect, test } from 'vitest';
 import type { SubscribeOptions } from '../../src/connect/api.ts';
-import { freshCursor } from '../../src/shared/fifo/cursor.ts';
 import { runCommand } from '../support/command.ts';
 import { searchSize } from '../support/seed.ts';
-import { storeOf } from '../support/store-under-test.ts';
 import { minute, openStage, type Stage } from './incident-stage.ts';
 
-const streams = searchSize({ usual: 200, search: 5_000 });
-const streamsText = `${streams.toLocaleString('en-US')} streams`;
+const manyStreams = searchSize({ usual: 200, search: 5_000 });
+/** More than a bulk command or a sweep takes at once. */
+const someStreams = searchSize({ usual: 40, search: 5_000 });
 const sequence = [1, 2, 3];
 /** With 5,000 streams, a test on Firestore has taken 28 minutes on a busy machine. */
 const limitMs = searchSize({ usual: 10, search: 60 }) * minute;
 
 type Recovery = {
   readonly by: string;
+  readonly streams: number;
   readonly options?: SubscribeOptions;
   readonly recover: (stage: Stage) => Promise<void>;
 };
@@ -21,21 +21,24 @@ type Recovery = {
 const recoveries: readonly Recovery[] = [
   {
     by: 'the command that doctor prints, in another process',
+    streams: manyStreams,
     async recover({ json, environment }) {
       const { findings } = (await json('doctor')).doctor;
-      expect(findings).toMatchObject([{ blockedStreams: { count: streams } }]);
+      expect(findings).toMatchObject([{ blockedStreams: { count: manyStreams } }]);
       const [, , ...args] = findings[0].command.split(' ');
       const [code, printed, errors] = await runCommand(args, environment);
       expect([code, printed.split('\n').at(-2), errors], printed).toEqual([
         0,
-        `Resumed ${streams} streams.`,
+        `Resumed ${manyStreams} streams.`,
         '',
       ]);
     },
   },
   {
     by: 'two clicks in the console',
+    streams: someStreams,
     async recover({ page }) {
+      const streamsText = `${someStreams.toLocaleString('en-US')} streams`;
       const list = await page('streams');
       const asked = await list.submit(list.formOf('Resume all'));
       expect(asked.texts('h1')).toEqual([`Resume ${streamsText}?`]);
@@ -51,6 +54,7 @@ const recoveries: readonly Recovery[] = [
   },
   {
     by: "itself with onPoison: 'retry'",
+    streams: someStreams,
     options: { fifo: { onPoison: 'retry' } },
     recover: (stage) => stage.advance(12 * minute),
   },
@@ -58,7 +62,7 @@ const recoveries: readonly Recovery[] = [
 
 test.each(recoveries)(
   'an outage of an hour blocks every stream, and all recover once and in order by $by',
-  async ({ options, recover }) => {
+  async ({ streams, options, recover }) => {
     const stage = await openStage(60 * minute);
     const retry = { attempts: 2, minMs: 10 * minute, maxMs: 10 * minute };
     const ptk = await stage.service({ retry, ...options });
@@ -95,23 +99,3 @@ test.each(recoveries)(
   },
   limitMs,
 );
-
-test('the CLI and the console select blocked streams beyond the first page of 1,000', async () => {
-  const { start, json, page } = await openStage(0);
-  const ptk = await start({ relay: false });
-  // With equal times, only the id tells where the next page begins.
-  const blocked = { seq: 1, reason: 'attempts', since: new Date(1_000) };
-  await storeOf(ptk).plant(
-    Array.from({ length: 1_001 }, (_, n) => [
-      `ptk-cursors/billing~order-${n}`,
-      { ...freshCursor(1, 1), blocked },
-    ]),
-  );
-  expect((await json('fifo', 'resume', '--all', '--dry-run')).fifo).toMatchObject({
-    selected: 1_001,
-    changed: 1_001,
-  });
-  const list = await page('streams');
-  const asked = await list.submit(list.formOf('Resume all'));
-  expect(asked.texts('h1')).toEqual(['Resume 1,001 streams?']);
-});

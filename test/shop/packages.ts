@@ -59,7 +59,7 @@ export function installReleased(): Project {
       // It opens these by their paths.
       for (const name of ['typescript', '@google-cloud', 'canonicalize', 'strip-json-comments'])
         symlinkSync(join(root, 'node_modules', name), join(folder, 'node_modules', name));
-      execFileSync(process.execPath, ['scripts/build.ts'], { cwd: folder, stdio: 'inherit' });
+      buildLibrary(folder);
       renameSync(pack(folder, folder), archive);
     });
   const project = install(archive);
@@ -67,6 +67,19 @@ export function installReleased(): Project {
   const billing = join(project.folder, 'billing.mjs');
   writeFileSync(billing, readFileSync(billing, 'utf8').replace(/^ *timeoutMs:.*\n/m, ''));
   return project;
+}
+
+/** Builds the library and the CLI. The shop needs neither the deployables nor a type check. */
+function buildLibrary(folder: string): void {
+  const config = join(folder, 'tsconfig.build.json');
+  const text = readFileSync(config, 'utf8');
+  writeFileSync(config, text.replace('"compilerOptions": {', '$& "noCheck": true,'));
+  const script = `import { buildPackage } from './scripts/build-package.ts';
+    await buildPackage(process.cwd(), process.cwd() + '/dist');`;
+  execFileSync(process.execPath, ['--input-type=module', '--eval', script], {
+    cwd: folder,
+    stdio: 'inherit',
+  });
 }
 
 function extract(commit: string, folder: string): void {

@@ -64,7 +64,7 @@ export async function openStage(options: StageOptions) {
         .sort((a, b) => a.rank - b.rank)
         .map(({ item }) => item),
     until: (what: string, condition: () => boolean | Promise<boolean>) =>
-      until(what, condition, hangMs, 250),
+      until(what, condition, hangMs, 500),
 
     /** Places a percentage of all orders, or all that remain. */
     traffic(percent: number | 'rest'): Promise<void> {

@@ -1,3 +1,4 @@
+import { until } from '../../support/until.ts';
 import { confirm, type Stage } from '../stage.ts';
 
 /**
@@ -12,10 +13,7 @@ export async function kills(stage: Stage): Promise<void> {
     await stage.until(`${service.name} is complete`, () => ready().length === service.count);
     const underWay = stage.customers.accepted.length + stage.orderCount / 250;
     const traffic = stage.traffic(2);
-    await Promise.race([
-      traffic,
-      stage.until('orders flow', () => stage.customers.accepted.length > underWay),
-    ]);
+    await until('orders flow', () => stage.customers.accepted.length > underWay);
     const [victim] = stage.shuffled(ready());
     victim?.child.kill('SIGKILL');
     confirm((await victim?.ended) === 'SIGKILL', `a process of ${service.name} was killed`);
