@@ -1,15 +1,19 @@
 import { expect, test } from 'vitest';
 import type { SubscribeOptions } from '../../src/connect/api.ts';
 import { runCommand } from '../support/command.ts';
+import { searchSize } from '../support/seed.ts';
 import { minute, openStage, type Stage } from './incident-stage.ts';
 
-const streams = 5_000;
+const manyStreams = searchSize({ usual: 200, search: 5_000 });
+/** More than a bulk command or a sweep takes at once. */
+const someStreams = searchSize({ usual: 40, search: 5_000 });
 const sequence = [1, 2, 3];
-/** One test on Firestore has taken 28 minutes on a busy machine. */
-const limitMs = 60 * minute;
+/** With 5,000 streams, a test on Firestore has taken 28 minutes on a busy machine. */
+const limitMs = searchSize({ usual: 10, search: 60 }) * minute;
 
 type Recovery = {
   readonly by: string;
+  readonly streams: number;
   readonly options?: SubscribeOptions;
   readonly recover: (stage: Stage) => Promise<void>;
 };
@@ -17,24 +21,27 @@ type Recovery = {
 const recoveries: readonly Recovery[] = [
   {
     by: 'the command that doctor prints, in another process',
+    streams: manyStreams,
     async recover({ json, environment }) {
       const { findings } = (await json('doctor')).doctor;
-      expect(findings).toMatchObject([{ blockedStreams: { count: streams } }]);
+      expect(findings).toMatchObject([{ blockedStreams: { count: manyStreams } }]);
       const [, , ...args] = findings[0].command.split(' ');
       const [code, printed, errors] = await runCommand(args, environment);
       expect([code, printed.split('\n').at(-2), errors], printed).toEqual([
         0,
-        `Resumed ${streams} streams.`,
+        `Resumed ${manyStreams} streams.`,
         '',
       ]);
     },
   },
   {
     by: 'two clicks in the console',
+    streams: someStreams,
     async recover({ page }) {
+      const streamsText = `${someStreams.toLocaleString('en-US')} streams`;
       const list = await page('streams');
       const asked = await list.submit(list.formOf('Resume all'));
-      expect(asked.texts('h1')).toEqual(['Resume 5,000 streams?']);
+      expect(asked.texts('h1')).toEqual([`Resume ${streamsText}?`]);
       const confirmation = asked.formOf('Confirm: Resume');
       await asked.submit(confirmation);
       await expect
@@ -42,19 +49,20 @@ const recoveries: readonly Recovery[] = [
           timeout: limitMs,
           interval: 1_000,
         })
-        .toBe('Finished: resumed 5,000 streams.');
+        .toBe(`Finished: resumed ${streamsText}.`);
     },
   },
   {
     by: "itself with onPoison: 'retry'",
+    streams: someStreams,
     options: { fifo: { onPoison: 'retry' } },
     recover: (stage) => stage.advance(12 * minute),
   },
 ];
 
 test.each(recoveries)(
-  'an outage of an hour blocks 5,000 streams, and all recover once and in order by $by',
-  async ({ options, recover }) => {
+  'an outage of an hour blocks every stream, and all recover once and in order by $by',
+  async ({ streams, options, recover }) => {
     const stage = await openStage(60 * minute);
     const retry = { attempts: 2, minMs: 10 * minute, maxMs: 10 * minute };
     const ptk = await stage.service({ retry, ...options });
