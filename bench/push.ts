@@ -8,7 +8,7 @@ import { parseArgs } from 'node:util';
 import { PubSub } from '@google-cloud/pubsub';
 import { freePort, untilAnswers } from '../demo/processes.ts';
 import { cloudTasksClient } from '../src/shared/google/tasks-client.ts';
-import { createQueues, environmentOf, projectId, queues } from './delay/stack.ts';
+import { createQueues, environmentOf, projectId, queues } from './emulator/project.ts';
 import { startOurs } from './emulator/servers.ts';
 import { type Benchmark, type Figures, measureParts, median } from './measure/figures.ts';
 import { inTurn, ratioWithSpread } from './measure/rounds.ts';

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { pushBody } from '../test/support/deployables.ts';
-import { queues } from './delay/stack.ts';
+import { queues } from './emulator/project.ts';
 import { type Benchmark, type Figures, measureParts } from './measure/figures.ts';
 import { asInstalledHere, install, installArchive } from './start/install.ts';
 import { type Start, startFunction, startInTurn, startProgram } from './start/processes.ts';

@@ -21,7 +21,7 @@ import { outboxOptions } from '../../src/shared/outbox/options.ts';
 import { keptDeadLetters, silentLog as log } from '../../src/testing/doubles.ts';
 import { startAppEngine, startFunction } from '../../test/support/deployables.ts';
 import { connectedRedis } from '../../test/support/redis-client.ts';
-import { createQueues, queues } from '../delay/stack.ts';
+import { createQueues, queues } from '../emulator/project.ts';
 import { projectId, pubsubAt } from '../fifo/clients.ts';
 
 export type Draft = {

@@ -4,8 +4,6 @@ import { leanClient } from './lean-client.ts';
 import { encodedFields, encoderOf, fieldBytes, numbered } from './raw-client.ts';
 
 export type FirestoreLoad = {
-  /** Documents created a second, each by a Commit of its own. */
-  creates(durationMs: number): Promise<number>;
   /** Transactions a second that read a document of their own and write it back. */
   transactions(durationMs: number): Promise<number>;
   close(): void;
@@ -28,10 +26,6 @@ export function openFirestoreLoad(address: string): FirestoreLoad {
   const name = (collection: string) => `${database}/documents/${collection}/${placeholder}`;
   const commit = (writes: object[]) =>
     encode('google.firestore.v1.CommitRequest', { database, writes });
-  const nextCreate = numbered(
-    commit([{ update: { name: name('created'), fields }, currentDocument: { exists: false } }]),
-    placeholder,
-  );
   const nextRead = numbered(
     encode('google.firestore.v1.BatchGetDocumentsRequest', {
       database,
@@ -41,9 +35,6 @@ export function openFirestoreLoad(address: string): FirestoreLoad {
     placeholder,
   );
   const nextWrite = numbered(commit([{ update: { name: name('changed'), fields } }]), placeholder);
-  const create = async () => {
-    await client.unary(`${service}/Commit`, nextCreate());
-  };
   const transaction = async () => {
     const [read, write] = [nextRead(), nextWrite()];
     const answers = await client.serverStream(`${service}/BatchGetDocuments`, read);
@@ -52,17 +43,12 @@ export function openFirestoreLoad(address: string): FirestoreLoad {
     await client.unary(`${service}/Commit`, Buffer.concat([write, encodedFields(3, [id])]));
   };
   return {
-    creates: (durationMs) => ratePerSecond(lanes, durationMs, create),
     transactions: (durationMs) => ratePerSecond(lanes, durationMs, transaction),
     close: () => client.close(),
   };
 }
 
-const writers = 20;
-
 export type ContendedCounter = {
-  /** Increments a second while 20 of them always compete; each is tried until it is in. */
-  increments(durationMs: number): Promise<number>;
   /**
    * How many of 50 increments that start at once fail after the client's default of five attempts.
    */
@@ -80,27 +66,14 @@ export async function openContendedCounter(address: string): Promise<ContendedCo
   delete process.env.FIRESTORE_EMULATOR_HOST;
   const counter = firestore.doc('counters/contended');
   await counter.set({ count: 0 });
-  let expected = 0;
-  const increment = async (maxAttempts: number) => {
-    await firestore.runTransaction(
-      async (transaction) => {
-        const count: number = (await transaction.get(counter)).get('count');
-        transaction.set(counter, { count: count + 1 });
-      },
-      { maxAttempts },
-    );
-    expected += 1;
-  };
+  const increment = () =>
+    firestore.runTransaction(async (transaction) => {
+      const count: number = (await transaction.get(counter)).get('count');
+      transaction.set(counter, { count: count + 1 });
+    });
   return {
-    async increments(durationMs) {
-      const rate = await ratePerSecond(writers, durationMs, () => increment(1_000));
-      const count = (await counter.get()).get('count');
-      if (count !== expected)
-        throw new Error(`the counter is at ${count} after ${expected} increments`);
-      return rate;
-    },
     async burstFailures() {
-      const ends = await Promise.allSettled(Array.from({ length: 50 }, () => increment(5)));
+      const ends = await Promise.allSettled(Array.from({ length: 50 }, increment));
       return ends.filter(({ status }) => status === 'rejected').length;
     },
     close: () => firestore.terminate(),

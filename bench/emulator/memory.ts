@@ -1,15 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { fillBacklog, openPubsubLoad } from './pubsub-load.ts';
+import { openPubsubLoad } from './pubsub-load.ts';
 import { type Ours, startOurs } from './servers.ts';
-
-/** Resident memory with 100,000 messages of 1 KiB that nobody has acked. */
-export async function rssMb100k(): Promise<number> {
-  const ours = await startOurs();
-  await fillBacklog(ours.addresses.pubsub, 100_000, 1_024);
-  const rss = ours.rssMb();
-  await ours.stop();
-  return rss;
-}
 
 const restMs = 20_000;
 const warmUp = 10_000;
@@ -44,7 +35,7 @@ export async function millionRssRatio(): Promise<number> {
 }
 
 /** The emulator collects once it is idle, some seconds after the last message. */
-export async function rssAtRest(ours: Ours): Promise<number> {
+async function rssAtRest(ours: Ours): Promise<number> {
   await pause(restMs);
   return ours.rssMb();
 }

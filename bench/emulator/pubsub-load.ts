@@ -8,9 +8,7 @@ import {
 } from './raw-client.ts';
 
 export type PubsubLoad = {
-  /** Publishes, receives and acks for a while; how many messages a second came to their ack. */
-  run(durationMs: number): Promise<number>;
-  /** The same for so many messages. */
+  /** Publishes, receives and acks this many messages. */
   pass(messages: number): Promise<void>;
   close(): void;
 };
@@ -83,50 +81,22 @@ export async function openPubsubLoad(address: string, payloadBytes: number): Pro
     return stream;
   });
 
-  /** Runs until `isDone`, then until nothing is outstanding. */
-  const until = (isDone: () => boolean) =>
-    new Promise<void>((resolve, reject) => {
-      failed = reject;
-      progressed = () => {
-        if (isDone()) most = published;
-        if (acked >= most) resolve();
-      };
-      publish();
-    });
   return {
-    async run(durationMs) {
-      const startMs = performance.now();
-      const before = acked;
-      most = Number.POSITIVE_INFINITY;
-      await until(() => performance.now() - startMs >= durationMs);
-      return ((acked - before) * 1_000) / (performance.now() - startMs);
-    },
-    async pass(messages) {
-      most = published + messages;
-      await until(() => false);
-    },
+    pass: (messages) =>
+      new Promise<void>((resolve, reject) => {
+        most = published + messages;
+        failed = reject;
+        progressed = () => {
+          if (acked >= most) resolve();
+        };
+        publish();
+      }),
     close() {
       failed = () => {};
       for (const stream of opened) stream.cancel();
       client.close();
     },
   };
-}
-
-/** Leaves so many messages without an ack. */
-export async function fillBacklog(
-  address: string,
-  messages: number,
-  payloadBytes: number,
-): Promise<void> {
-  const client = rawClient(address);
-  const { publishBatch } = await createTopic(
-    client,
-    encoderOf('@google-cloud/pubsub'),
-    payloadBytes,
-  );
-  for (let left = messages; left > 0; left -= batch) await publishBatch();
-  client.close();
 }
 
 let topics = 0;

@@ -46,7 +46,7 @@ export function openBlockedLoad(addresses: Addresses): BlockedLoad {
       left -= 1;
       if (left === 0) resolve();
     };
-    const consumer = startConsumer(db, subscription, handle, { maxAttempts: 1 });
+    const consumer = startConsumer(db, subscription, handle);
     const startMs = performance.now();
     for (const [index, number] of numbers.entries()) {
       await passed(Math.max(startMs + index * messageEveryMs - performance.now(), 0));

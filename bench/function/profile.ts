@@ -2,10 +2,10 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { freePort } from '../../demo/processes.ts';
-import { printProfile } from '../delay/profile.ts';
 import { inspected } from '../measure/inspected.ts';
 import { startServer } from '../start/processes.ts';
 import { load } from './load.ts';
+import { printProfile } from './print-profile.ts';
 import type { Side } from './sides.ts';
 
 const loadMs = 3_000;

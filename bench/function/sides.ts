@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { pushBody } from '../../test/support/deployables.ts';
-import { queues } from '../delay/stack.ts';
+import { queues } from '../emulator/project.ts';
 import {
   type Call,
   type Environment,

@@ -54,13 +54,9 @@ export async function measureParts<Asked>(
   return measured;
 }
 
-/**
- * A benchmark of `--only PART`, `--repeats N` and `--profile`.
- * @param printProfiles instead of measuring: where the time goes
- */
+/** A benchmark with the options `--only PART` and `--repeats N`. */
 export function benchmarkOf(
   parts: Readonly<Record<string, (repeats: number) => Promise<Figures>>>,
-  printProfiles: () => Promise<void>,
 ): Benchmark {
   return async (args) => {
     const { values } = parseArgs({
@@ -68,10 +64,8 @@ export function benchmarkOf(
       options: {
         only: { type: 'string', multiple: true, default: Object.keys(parts) },
         repeats: { type: 'string', default: '5' },
-        profile: { type: 'boolean', default: false },
       },
     });
-    if (values.profile) return void (await printProfiles());
     return measureParts(parts, values.only, Number(values.repeats));
   };
 }

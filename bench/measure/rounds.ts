@@ -20,47 +20,6 @@ export async function ratePerSecond(
   return (done * 1_000) / (performance.now() - startMs);
 }
 
-export type Passes<Item> = {
-  readonly lanes: number;
-  readonly items: readonly Item[];
-  /** Before each pass, off the clock. */
-  readonly before?: () => Promise<unknown>;
-  readonly once: (item: Item) => Promise<unknown>;
-  /**
-   * Passes that begin earlier do not count: what the load leaves behind for later is felt only
-   * after a while.
-   */
-  readonly settleMs: number;
-  readonly measuredMs: number;
-};
-
-/** Runs `once` on every item, again and again; how many a second were done. */
-export async function passesPerSecond<Item>({
-  lanes,
-  items,
-  before,
-  once,
-  settleMs,
-  measuredMs,
-}: Passes<Item>): Promise<number> {
-  const startMs = performance.now();
-  let counted = 0;
-  let countedMs = 0;
-  while (countedMs < measuredMs) {
-    await before?.();
-    const beganMs = performance.now();
-    const left = items.values();
-    const lane = async () => {
-      for (const item of left) await once(item);
-    };
-    await Promise.all(Array.from({ length: lanes }, lane));
-    if (beganMs - startMs < settleMs) continue;
-    counted += items.length;
-    countedMs += performance.now() - beganMs;
-  }
-  return (counted * 1_000) / countedMs;
-}
-
 export type Measure = () => Promise<number>;
 
 /**

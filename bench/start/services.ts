@@ -1,6 +1,6 @@
 import { PubSub } from '@google-cloud/pubsub';
 import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
-import { createQueues, environmentOf, projectId } from '../delay/stack.ts';
+import { createQueues, environmentOf, projectId } from '../emulator/project.ts';
 import { type Ours, startOurs } from '../emulator/servers.ts';
 
 /** Measures with the variables of an emulator that has the topic `final` and the queues. */
