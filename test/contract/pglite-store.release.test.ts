@@ -3,24 +3,25 @@ import { afterAll, describe, onTestFinished, test } from 'vitest';
 import { postgres } from '../../src/entry/postgres.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { patientSystem } from '../support/patient-system.ts';
+import { reusedSchemas } from '../support/postgres-reused-schemas.ts';
 import { storeContract } from './store.ts';
 
 const db = await PGlite.create();
 afterAll(() => db.close());
 let schemas = 0;
+const nextSchema = reusedSchemas({
+  run: (script) => db.exec(script),
+  newName: () => `store_${++schemas}`,
+});
 
 describe('Store on PGlite', () =>
   storeContract({ test }, async () => {
-    const schema = `store_${++schemas}`;
+    const schema = await nextSchema();
     const store = postgres(db, { schema, pollMs: 20 }).openStore({
       system: patientSystem,
       log: silentLog,
     });
-    onTestFinished(async () => {
-      await store.close();
-      await db.exec(`drop schema ${schema} cascade`);
-    });
-    await store.migrate?.();
+    onTestFinished(() => store.close());
     await db.exec(`create table ${schema}.effects (id text primary key)`);
     return {
       store,

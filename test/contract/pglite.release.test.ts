@@ -15,12 +15,23 @@ import { manualTime } from '../../src/entry/emulator.ts';
 import { type Database, postgres } from '../../src/entry/postgres.ts';
 import { silentLog, underFaults, useEmulator } from '../../src/testing/index.ts';
 import { clientConnections, handledOrders } from '../support/postgres-clients.ts';
+import { reusedSchemas } from '../support/postgres-reused-schemas.ts';
+import {
+  expectOnlyKept,
+  kinds,
+  reserveAll,
+  withSavepoints,
+} from '../support/postgres-savepoints.ts';
 
 const db = await PGlite.create();
 afterAll(() => db.close());
 const connected = clientConnections();
 let schemas = 0;
-const newDatabase = () => postgres(db, { schema: `shop_${++schemas}` });
+const nextSchema = reusedSchemas({
+  run: (script) => db.exec(script),
+  newName: () => `shop_${++schemas}`,
+});
+const newDatabase = async () => postgres(db, { schema: await nextSchema() });
 const column = async (text: string) =>
   (await db.query<unknown[]>(text, [], { rowMode: 'array' })).rows.flat();
 
@@ -38,7 +49,7 @@ describe.each<[string, Begin]>([
   ['ptk.transaction', (ptk, work) => ptk.transaction(work)],
 ])('while %s is open', (_, begin) => {
   test('publish reads the clock for an ordering key, and stores a large delayed body', async () => {
-    const ptk = await connected(newDatabase());
+    const ptk = await connected(await newDatabase());
     const handled = await handledOrders(ptk);
     const data = Buffer.alloc(2_000_000, 7);
     await begin(ptk, async (transaction) => {
@@ -52,7 +63,7 @@ describe.each<[string, Begin]>([
   });
 
   test('the relay and other readers see nothing of it', async () => {
-    const ptk = await connected(newDatabase());
+    const ptk = await connected(await newDatabase());
     const handled = await handledOrders(ptk);
     await ptk.publish('orders', { key: 'old', id: 'replaced', delayMs: hourMs, text: 'x' });
     const before = await ptk.delays.get('replaced');
@@ -75,7 +86,7 @@ describe.each<[string, Begin]>([
   test.each(['commits', 'rolls back', 'rolls back to a savepoint', 'is aborted'])(
     'calls without the transaction hold when it %s',
     async (end) => {
-      const ptk = await connected(newDatabase());
+      const ptk = await connected(await newDatabase());
       const handled = await handledOrders(ptk);
       await ptk.publish('orders', { key: 'call', id: 'call', delayMs: hourMs, text: 'x' });
       const first = begin(ptk, async (transaction) => {
@@ -117,7 +128,7 @@ describe.each<[string, Begin]>([
   );
 
   test('a publish to a stream that it holds waits for its commit', async () => {
-    const ptk = await connected(newDatabase());
+    const ptk = await connected(await newDatabase());
     let waiting: Promise<unknown> | undefined;
     await begin(ptk, async (transaction) => {
       await ptk.publish('orders', { key: 'a', stream: 's', text: 'x' }, { transaction });
@@ -130,7 +141,7 @@ describe.each<[string, Begin]>([
 });
 
 test('the lease of one handler is renewed while the transaction of another is open, and stays so after its rollback', async () => {
-  const ptk = await connected(newDatabase());
+  const ptk = await connected(await newDatabase());
   const [running, done] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   const handle = () => {
     running.resolve();
@@ -156,7 +167,7 @@ test('the lease of one handler is renewed while the transaction of another is op
 });
 
 test('a message whose statement fails becomes a dead letter, and its stream goes on', async () => {
-  const ptk = await connected(newDatabase());
+  const ptk = await connected(await newDatabase());
   await db.exec('create table amounts (amount int)');
   await ptk.subscribe(
     'ledger',
@@ -189,7 +200,7 @@ test('a commit is published without a poll', async () => {
 });
 
 test('the PGlite itself is refused as the transaction', async () => {
-  const ptk = await connected(newDatabase());
+  const ptk = await connected(await newDatabase());
   const publishing = db.transaction(() =>
     ptk.publish('orders', { key: 'a', text: 'x' }, { transaction: db }),
   );
@@ -260,4 +271,24 @@ test('underFaults: each seed has an empty store, and a stream has its effects on
     { database: postgres(db, { schema: 'users' }), seeds: 3 },
   );
   expect(await schemasOfTests()).toEqual([]);
+});
+
+test('a rollback takes the messages of its savepoint, and no earlier ones', async () => {
+  const ptk = await connected(await newDatabase());
+  await expectOnlyKept(ptk, (publish) =>
+    ptk.transaction(async (tx) => {
+      const tagged = withSavepoints(tx, (text) => tx.sql(Object.assign([text], { raw: [text] })));
+      // The first publish of a connection also runs statements outside the transaction.
+      for (const more of Object.values(kinds))
+        await expect(
+          tagged.nested(() =>
+            Promise.all([
+              tx.exec('SELECT 1 / 0'),
+              publish({ key: 'first', text: 'x', ...more }, tx),
+            ]),
+          ),
+        ).rejects.toThrow('division by zero');
+      await reserveAll(tagged, publish);
+    }),
+  );
 });

@@ -2,9 +2,10 @@ import pg from 'pg';
 import { expect, onTestFinished, test } from 'vitest';
 import { createPreparedStatements, planLifetimeMs } from '../../src/shared/postgres/prepared.ts';
 import { begun, postgresConnections } from '../support/postgres-connections.ts';
+import { reusedSchemas } from '../support/postgres-reused-schemas.ts';
 import { startPostgresServer } from '../support/postgres-server.ts';
 
-const { begin } = postgresConnections();
+const { begin } = postgresConnections(reusedSchemas());
 const log = { debug() {}, info() {}, warn() {}, error() {} };
 
 /** A transactional subscriber on a pool of one connection. */

@@ -31,9 +31,10 @@ import {
   type Queryable,
 } from '../../src/entry/postgres.ts';
 import { clientConnections } from '../support/postgres-clients.ts';
+import { reusedSchemas } from '../support/postgres-reused-schemas.ts';
 import { dropSchemas, newPool, testPool } from '../support/postgres-schemas.ts';
-import { newSchema } from '../support/postgres-stores.ts';
 import { generatePrismaClient } from '../support/prisma-client.ts';
+import { searchSize } from '../support/seed.ts';
 import { hangMs } from '../support/until.ts';
 
 const url = inject('postgresUrl');
@@ -58,7 +59,9 @@ const renamed = (rows: object[], rename: (name: string) => string) =>
     Object.fromEntries(Object.entries(row).map(([name, value]) => [rename(name), value])),
   );
 
-const onServer = (pool = testPool()) => connected(postgres(pool, { schema: newSchema() }));
+const nextSchema = reusedSchemas();
+const onServer = async (pool = testPool()) =>
+  connected(postgres(pool, { schema: await nextSchema() }));
 
 /** The second transaction reads the counter, the entries and the delayed messages of the first. */
 async function expectDelivery<Transaction>(
@@ -98,7 +101,7 @@ describe.each([
   ['postgres.js', postgresJs],
   ['postgres.js 3', oldestPostgresJs as unknown as typeof postgresJs],
 ])('%s', (_, library) => {
-  describe.each([
+  const transforms = [
     ['camel case', library.camel],
     ['Pascal case', library.pascal],
     ['kebab case', library.kebab],
@@ -110,8 +113,15 @@ describe.each([
         value: { from: (value: unknown) => `<${value}>`.toUpperCase() },
       },
     ],
-  ])('with %s', (_, transform) => {
-    test.each(['fromPostgresJs', 'fromDrizzle'])('publishes through %s', async (adapter) => {
+  ] as const;
+
+  describe.each(transforms)('with %s', (name, transform) => {
+    // Each transform meets one adapter in each version, and in a search both adapters.
+    const turn = transforms.findIndex(([other]) => other === name) + Number(library === postgresJs);
+    const adapters = ['fromPostgresJs', 'fromDrizzle'];
+    const usual = adapters.filter((_, index) => index === turn % 2);
+
+    test.each(searchSize({ usual, search: adapters }))('publishes through %s', async (adapter) => {
       const client = library(url, { transform, fetch_types: false });
       onTestFinished(() => client.end());
       await expectDelivery(await onServer(), (work) =>

@@ -6,9 +6,10 @@ import type { Delivered } from '../../src/runtime/context/message.ts';
 import { planLifetimeMs } from '../../src/shared/postgres/prepared.ts';
 import { statementIn } from '../support/pg-calls.ts';
 import { begun, postgresConnections } from '../support/postgres-connections.ts';
+import { reusedSchemas } from '../support/postgres-reused-schemas.ts';
 import { newPool, testPool } from '../support/postgres-schemas.ts';
 
-const { begin } = postgresConnections();
+const { begin } = postgresConnections(reusedSchemas());
 
 type Context = { transaction: pg.PoolClient; attempt: number; signal: AbortSignal };
 const range = (length: number) => Array.from({ length }, (_, index) => index + 1);

@@ -1,52 +1,32 @@
 /** Savepoints on a client that the toolkit lends, while a publish is still running. */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { PGlite } from '@electric-sql/pglite';
 import { sql } from 'drizzle-orm';
 import { drizzle } from 'drizzle-orm/node-postgres';
 import { Kysely, sql as kyselySql, PostgresDialect } from 'kysely';
 import pg from 'pg';
-import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
-import type { Toolkit } from '../../src/connect/api.ts';
+import { afterAll, describe, expect, test } from 'vitest';
 import { fromDrizzle, fromKysely, postgres, type Queryable } from '../../src/entry/postgres.ts';
 import { createOutbox } from '../../src/shared/outbox/outbox.ts';
 import { patientSystem } from '../support/patient-system.ts';
 import { clientConnections, handledOrders } from '../support/postgres-clients.ts';
+import { reusedSchemas } from '../support/postgres-reused-schemas.ts';
+import {
+  expectOnlyKept,
+  keptKeys,
+  type Level,
+  reserveAll,
+  withSavepoints,
+  withStatements,
+} from '../support/postgres-savepoints.ts';
 import { dropSchemas, testPool } from '../support/postgres-schemas.ts';
-import { emptyStore, newSchema } from '../support/postgres-stores.ts';
+import { emptyStore } from '../support/postgres-stores.ts';
 
 const connected = clientConnections();
 afterAll(dropSchemas);
 
-const onServer = () => connected(postgres(testPool(), { schema: newSchema() }));
-
-/** A transaction or a savepoint, as a library presents it. */
-type Level = {
-  readonly transaction: Queryable;
-  run(text: string): PromiseLike<unknown>;
-  nested(work: (inner: Level) => Promise<unknown>): Promise<unknown>;
-};
-
-function withStatements(
-  transaction: Queryable,
-  run: Level['run'],
-  begin: string,
-  undo: string,
-): Level {
-  const level: Level = {
-    transaction,
-    run,
-    async nested(work) {
-      await run(begin);
-      await work(level).finally(() => run(undo));
-    },
-  };
-  return level;
-}
-const withSavepoints = (
-  transaction: Queryable,
-  run: Level['run'] = (text) => transaction.query(text, []),
-) => withStatements(transaction, run, 'SAVEPOINT item', 'ROLLBACK TO item');
+const nextSchema = reusedSchemas();
+const onServer = async () => connected(postgres(testPool(), { schema: await nextSchema() }));
 
 const inDrizzle = (db: Pick<ReturnType<typeof drizzle>, 'transaction' | 'execute'>): Level => ({
   transaction: fromDrizzle(db, sql),
@@ -64,54 +44,6 @@ const kyselyOn = (client: pg.PoolClient) =>
       pool: { connect: async () => client, end: async () => {}, options: {} },
     }),
   });
-
-const kinds = { plain: {}, stream: { stream: 's' }, delayed: { delayMs: 1 } };
-const statementsBeforeFailure = [['SELECT 1 / 0'], [], ['SELECT 1'], ['SELECT 1', 'SELECT 2']];
-const keptKeys = Object.keys(kinds)
-  .flatMap((kind) => statementsBeforeFailure.map((_, index) => `kept ${kind} ${index}`))
-  .sort();
-
-type Publish = (message: { key: string; text: string }, transaction: Queryable) => Promise<unknown>;
-
-/** Publishes before and inside savepoints that roll back, without waiting for either call. */
-async function reserveAll(outer: Level, publish: Publish): Promise<void> {
-  for (const [kind, more] of Object.entries(kinds))
-    for (const [index, statements] of statementsBeforeFailure.entries()) {
-      const calls: Promise<unknown>[] = [];
-      const start = (name: string, { transaction }: Level) => {
-        calls.push(publish({ key: `${name} ${kind} ${index}`, text: 'x', ...more }, transaction));
-        return calls.at(-1);
-      };
-      const reserve = async ({ run }: Level) => {
-        if (statements.length > 0) await Promise.all(statements.map(run));
-        throw new Error('no stock');
-      };
-      await Promise.all([
-        start('kept', outer),
-        expect(
-          outer.nested((inner) =>
-            Promise.all([
-              reserve(inner),
-              start('rolled back', inner),
-              start('also rolled back', inner),
-            ]),
-          ),
-        ).rejects.toThrow(/no stock|division by zero|1 \/ 0/),
-      ]);
-      await Promise.allSettled(calls);
-    }
-}
-
-async function expectOnlyKept<Transaction>(
-  ptk: Toolkit<Transaction>,
-  work: (publish: Publish) => Promise<unknown>,
-) {
-  const handled = await handledOrders(ptk);
-  await work((message, transaction) =>
-    ptk.publish('orders', message, { transaction: transaction as never }),
-  );
-  await expect.poll(async () => (await handled.keys()).sort()).toEqual(keptKeys);
-}
 
 describe('a rollback takes the messages of its savepoint, and no earlier ones', () => {
   type Use = (client: pg.PoolClient, work: (level: Level) => Promise<void>) => Promise<void>;
@@ -150,28 +82,6 @@ describe('a rollback takes the messages of its savepoint, and no earlier ones', 
     );
   });
 
-  test('on PGlite', async () => {
-    const db = await PGlite.create();
-    onTestFinished(() => db.close());
-    const ptk = await connected(postgres(db));
-    await expectOnlyKept(ptk, (publish) =>
-      ptk.transaction(async (tx) => {
-        const tagged = withSavepoints(tx, (text) => tx.sql(Object.assign([text], { raw: [text] })));
-        // The first publish of a connection also runs statements outside the transaction.
-        for (const more of Object.values(kinds))
-          await expect(
-            tagged.nested(() =>
-              Promise.all([
-                tx.exec('SELECT 1 / 0'),
-                publish({ key: 'first', text: 'x', ...more }, tx),
-              ]),
-            ),
-          ).rejects.toThrow('division by zero');
-        await reserveAll(tagged, publish);
-      }),
-    );
-  });
-
   test.each([
     ['a handler', {}],
     ['the handler of a stream', { stream: 'cart' }],
@@ -200,7 +110,7 @@ describe('a rollback takes the messages of its savepoint, and no earlier ones', 
 });
 
 test('statements of every form and publishes keep their order, although nothing is awaited', async () => {
-  const schema = newSchema();
+  const schema = await nextSchema();
   const ptk = await connected(postgres(testPool(), { schema }));
   const handled = await handledOrders(ptk);
   await testPool().query(`CREATE TABLE ${schema}.lines (n serial, name text)`);

@@ -4,13 +4,17 @@ import { manualTime } from '../../src/emulator/core/time.ts';
 import { postgres } from '../../src/entry/postgres.ts';
 import { timedTransaction } from '../../src/shared/core/timed-transaction.ts';
 import { patientSystem } from '../support/patient-system.ts';
+import { reusedSchemas } from '../support/postgres-reused-schemas.ts';
 import { dropSchemas, newPool } from '../support/postgres-schemas.ts';
 import { effectsIn, emptyStore, unmigratedStore } from '../support/postgres-stores.ts';
 import { storeContract, storeOutageContract } from './store.ts';
 
 afterAll(dropSchemas);
 
-describe('Store on Postgres', () => storeContract({ test }, () => emptyStore()));
+const nextSchema = reusedSchemas();
+
+describe('Store on Postgres', () =>
+  storeContract({ test }, async () => emptyStore({ schema: await nextSchema() })));
 
 test('a transaction that waits for the connection of another handler does not time out', async () => {
   const { store } = await emptyStore({}, newPool({ max: 1 }));

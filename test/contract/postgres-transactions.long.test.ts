@@ -2,10 +2,11 @@ import type pg from 'pg';
 import { describe, expect, test, vi } from 'vitest';
 import { recorder } from '../support/connected.ts';
 import { begun, postgresConnections } from '../support/postgres-connections.ts';
+import { reusedSchemas } from '../support/postgres-reused-schemas.ts';
 import { newPool, testPool } from '../support/postgres-schemas.ts';
 import { unmigratedStore } from '../support/postgres-stores.ts';
 
-const { begin, backlog } = postgresConnections();
+const { begin, backlog } = postgresConnections(reusedSchemas());
 
 const serializable = { options: '-c default_transaction_isolation=serializable' };
 const range = (length: number) => Array.from({ length }, (_, index) => index + 1);

@@ -12,18 +12,18 @@ type Setup = {
 };
 
 /** Connections with options of their own, for the tests that are about Postgres alone. */
-export function postgresConnections() {
+export function postgresConnections(nextSchema = async () => newSchema()) {
   const { connected, connectedAnew, emulator, backlog } = connections();
   const optionsOf = (pool: pg.Pool, schema: string, { options, connect }: Setup) => ({
     ...connect,
-    database: postgres(pool, { schema, pollMs: 50, ...options }) as never,
+    database: postgres(pool, { schema, pollMs: 250, ...options }) as never,
   });
   return {
     emulator,
     backlog,
     /** A connection to a new project and schema, and a table of the user's, `effects (id, n)`. */
     async begin(setup: Setup = {}) {
-      const [schema, pool] = [newSchema(), newPool(setup.pool)];
+      const [schema, pool] = [await nextSchema(), newPool(setup.pool)];
       const ptk = (await connectedAnew(
         optionsOf(pool, schema, setup),
       )) as Toolkit<never> as Toolkit<pg.PoolClient>;
