@@ -50,7 +50,9 @@ test.each(wakers)(
   "with %s, a failing message is acked, and keeps its subscription's attempt limit and dead-letter topic",
   async (_, options) => {
     const attempts: unknown[] = [];
-    const fail: Handle = (_message, { attempt }) => {
+    const counts: unknown[] = [];
+    const fail: Handle = ({ deliveryAttempt }, { attempt }) => {
+      counts.push(deliveryAttempt);
       attempts.push(attempt);
       throw new Error('down');
     };
@@ -66,32 +68,23 @@ test.each(wakers)(
       other: waitingKeys('configured'),
       warned: nackWarnings(),
     }).toEqual({ attempts: [1, 2, 3, 4, 5], statuses: [204], other: [], warned: [] });
+
+    // A stored retry has a deliveryAttempt, and its dead letter has Pub/Sub's attributes.
+    const [letter] = emulator().pubsub.messages(ptk.pubsub.subscription('of-policy').name);
+    const attributes = letter?.message.attributes ?? {};
+    expect(counts).toEqual([1, 2, 3, 4, 5]);
+    expect(attributes).toMatchObject({
+      'ptk-dead-reason': 'attempts',
+      CloudPubSubDeadLetterSourceDeliveryCount: '5',
+      CloudPubSubDeadLetterSourceSubscription: 'shipping',
+      CloudPubSubDeadLetterSourceSubscriptionProject: ptk.projectId,
+      CloudPubSubDeadLetterSourceTopicPublishTime: attributes['ptk-origin-time'],
+    });
+    // An import skips this copy, unless Pub/Sub has dead-lettered the message again.
+    const again = { ...attributes, CloudPubSubDeadLetterSourceSubscription: 'of-policy' };
+    expect([attributes, again].map(recordIdOfCopy)).toEqual([expect.any(String), undefined]);
   },
 );
-
-test("a stored retry has a deliveryAttempt, and its dead letter has Pub/Sub's attributes", async () => {
-  const counts: unknown[] = [];
-  const fail: Handle = ({ deliveryAttempt }) => {
-    counts.push(deliveryAttempt);
-    throw new Error('down');
-  };
-  const { ptk } = await service(fail, { cpu: 'always' });
-  await ptk.publish('orders', { key: 'a', text: 'a' });
-  await expect.poll(() => waitingKeys('of-policy'), { interval: 100 }).toEqual(['a']);
-  const [letter] = emulator().pubsub.messages(ptk.pubsub.subscription('of-policy').name);
-  const attributes = letter?.message.attributes ?? {};
-  expect(counts).toEqual([1, 2, 3, 4, 5]);
-  expect(attributes).toMatchObject({
-    'ptk-dead-reason': 'attempts',
-    CloudPubSubDeadLetterSourceDeliveryCount: '5',
-    CloudPubSubDeadLetterSourceSubscription: 'shipping',
-    CloudPubSubDeadLetterSourceSubscriptionProject: ptk.projectId,
-    CloudPubSubDeadLetterSourceTopicPublishTime: attributes['ptk-origin-time'],
-  });
-  // An import skips this copy, unless Pub/Sub has dead-lettered the message again.
-  const again = { ...attributes, CloudPubSubDeadLetterSourceSubscription: 'of-policy' };
-  expect([attributes, again].map(recordIdOfCopy)).toEqual([expect.any(String), undefined]);
-});
 
 test.each([
   ['alone', {}],

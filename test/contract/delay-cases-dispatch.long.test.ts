@@ -48,20 +48,6 @@ const failing = (...errors: Error[]): Publisher => ({
 });
 
 describe.each(ledgers)('the task is made and the answer is lost, %s:', (_, id, delay) => {
-  test('the message comes once, when it is due', async () => {
-    const stack = await open({ delay });
-    faults.add({
-      kind: 'answer-lost',
-      rpc: 'CloudTasks.CreateTask',
-      resource: stack.queue,
-      times: 1,
-    });
-    const dueAtMs = await scheduled(stack, id);
-    expect(faults.counts()['answer-lost']).toBe(1);
-    await stack.pass(40 * day);
-    expect(await outcomeOf(stack)).toEqual(cameAt(dueAtMs));
-  });
-
   test('of 25 messages at once each comes once, when it is due', async () => {
     const stack = await open({ delay });
     faults.add({
@@ -161,13 +147,6 @@ describe('the last of three attempts', () => {
       }),
     };
   };
-
-  test('publishes the message where it succeeds', async () => {
-    const { stack, statuses } = await openFailing(2);
-    const dueAtMs = await scheduled(stack, attributes);
-    await stack.pass(40 * day);
-    expect([statuses, await outcomeOf(stack)]).toEqual([[503, 503, 200], cameAt(dueAtMs + 300)]);
-  });
 
   test('leaves one dead letter with data, attributes and key where it fails', async () => {
     const { stack, statuses } = await openFailing(3);

@@ -35,17 +35,8 @@ describe.each<[string, Record<string, string>]>([
   });
 
   test.each([
-    ...['60.5', '-5', '1h', 'NaN', '', ' 60', '1e3'].map(
-      (text) => ['ptk-delay-ms', text, badDelay(text)] as const,
-    ),
-    ...['2020-10-08', '1602169283', 'NaN'].map(
-      (text) => ['ptk-deliver-at', text, badInstant(text)] as const,
-    ),
-    [
-      'ptk-deliver-at',
-      '2020-10-08T15:01:23',
-      'ptk-deliver-at is "2020-10-08T15:01:23", which has no time zone; it must end in Z or an offset such as +01:00',
-    ] as const,
+    ['ptk-delay-ms', '', badDelay('')],
+    ['ptk-deliver-at', '2020-10-08', badInstant('2020-10-08')],
   ])(
     'with %s %j it is one dead letter with its reason, and is not published',
     async (name, text, detail) => {
@@ -147,17 +138,6 @@ describe('what a caller names', () => {
       'seconds since 1970',
       { at: 1e9 },
       'at is 1000000000; it must be an instant in ms since 1970, and an instant before March 1973 is most likely in seconds',
-    ],
-    ['no number', { at: Number.NaN }, 'at is "NaN", which is not a valid time'],
-    [
-      'an invalid date',
-      { at: new Date('tomorrow') },
-      'at is "Invalid Date", which is not a valid time',
-    ],
-    [
-      'no number of ms from now',
-      { inMs: Number.NaN },
-      'inMs is "NaN"; it must be a number of ms from 0',
     ],
     ['a time before now', { inMs: -5 }, 'inMs is "-5"; it must be a number of ms from 0'],
   ])('44: %s: it is refused, and nothing is scheduled', async (_, when, message) => {

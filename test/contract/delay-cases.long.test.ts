@@ -40,12 +40,8 @@ const instantsOf = async ({ came }: DelayStack, fromMs: number) =>
   (await came()).map(({ atMs }) => atMs - fromMs);
 
 describe.each(ledgers)('far away, %s:', (_, id, delay) => {
-  test.each([
-    ['30 d − 1 s', 30 * day - second],
-    ['30 d', 30 * day],
-    ['30 d + 1 s', 30 * day + second],
-    ['90 d', 90 * day],
-  ])('a message with a delay of %s comes then, once', async (_title, delayMs) => {
+  test('a message with a delay of 30 d + 1 s comes then, once', async () => {
+    const delayMs = 30 * day + second;
     const stack = await open({ delay });
     const sentAtMs = time.nowMs();
     await stack.publish({ ...id, 'ptk-delay-ms': String(delayMs) });

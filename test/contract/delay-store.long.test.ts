@@ -48,7 +48,7 @@ async function put(ledger: DelayLedger, record: DelayRecord): Promise<string> {
 
 describe.each<[string, () => DelayLedger]>([
   ['memory', () => memoryDelayLedger(system.clock)],
-  ['Firestore', () => firestoreDelayLedger(databases.open().client(), system.clock)],
+  // `storeContract` runs this contract with the usual client.
   [
     'Firestore, by a second copy of its client',
     () => firestoreDelayLedger(second.db, system.clock, `second-${++opened}-`),

@@ -44,7 +44,7 @@ const parked = (place: StreamPosition, parkedAtMs = 1_000) =>
 
 describe.each<[string, () => FifoStore]>([
   ['memory', () => memoryFifoStore(system.clock)],
-  ['Firestore', () => firestoreFifoStore(databases.open().client(), system.clock)],
+  // `storeContract` runs this contract with the usual client.
   [
     'Firestore, by a second copy of its client',
     () => firestoreFifoStore(second.db, system.clock, `second-${++opened}-`),

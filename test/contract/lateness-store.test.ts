@@ -19,7 +19,7 @@ const five = Date.parse('2026-01-01T05:00:00Z');
 
 describe.each<[string, () => LatenessStore]>([
   ['memory', memoryLatenessStore],
-  ['Firestore', () => firestoreLatenessStore(databases.open().client())],
+  // `storeContract` runs this contract with the usual client.
   [
     'Firestore, by a second copy of its client',
     () => firestoreLatenessStore(second.db, `second-${++opened}-`),

@@ -18,7 +18,7 @@ let opened = 0;
 
 describe.each<[string, () => PayloadStore]>([
   ['memory', memoryPayloadStore],
-  ['Firestore', () => firestorePayloadStore(databases.open().client(), system.clock)],
+  // `storeContract` runs this contract with the usual client.
   [
     'Firestore, by a second copy of its client',
     () => firestorePayloadStore(second.db, system.clock, `second-${++opened}-`),

@@ -14,6 +14,11 @@ function occurrences(cron: string, timeZone: string, after: string, count: numbe
   return found;
 }
 
+// This search is slow, so it is not repeated for each machine below.
+test('a fifth Monday on the first day of a month never occurs', () => {
+  expect(occurrences('0 0 1 * +MON#5', 'UTC', '2026-01-01T00:00:00Z', 1)).toEqual([]);
+});
+
 const machines: [zone: string, now: string, hourOf1970: number][] = [
   ['UTC', '2026-01-01T00:00:00Z', 0],
   ['Pacific/Auckland', '1999-12-31T23:59:59Z', 12],
@@ -198,7 +203,6 @@ describe.each(machines)(
         ['none'],
       ],
       ['31st of short months', '0 0 31 2,4,6,9,11 *', 'UTC', '2026-01-01T00:00:00Z', ['none']],
-      ['a fifth monday on the 1st', '0 0 1 * +MON#5', 'UTC', '2026-01-01T00:00:00Z', ['none']],
     ])('%s: %s in %s after %s', (_, cron, timeZone, after, next) => {
       const ends = next.at(-1) === 'none';
       expect(occurrences(cron, timeZone, after, next.length)).toEqual(
