@@ -7,6 +7,7 @@ import { checkIndexes } from '../../src/emulator/firestore/index-definitions.ts'
 import { nack, retry, ToolkitError } from '../../src/entry/index.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
 import { onPostgres } from '../support/database-under-test.ts';
+import { searchSize } from '../support/seed.ts';
 import { failStatements } from '../support/store-faults.ts';
 import { storedIn } from '../support/stored-rows.ts';
 
@@ -66,30 +67,38 @@ const ways = [undefined, 's'].flatMap((stream) =>
   [false, true].map((transaction) => ({ stream, transaction })),
 );
 
-describe.each(ways)('stream: $stream, transaction: $transaction', ({ stream, transaction }) => {
-  const messageOf = (text: string) => ({ key: text, text, stream });
+/** Each way to subscribe is tested with one of these, and in a search with all of them. */
+const delays: [string, () => unknown][] = [
+  ['retry with delayMs', () => retry({ delayMs: month })],
+  ['retry with at', () => retry({ at: new Date(time.nowMs() + month) })],
+  ['nack with a delay', () => nack('inProgress', month)],
+  ['an error with retryAfterMs', () => new ToolkitError('IN_PROGRESS', 'busy', undefined, month)],
+];
 
-  test.each<[string, () => unknown]>([
-    ['retry with delayMs', () => retry({ delayMs: month })],
-    ['retry with at', () => retry({ at: new Date(time.nowMs() + month) })],
-    ['nack with a delay', () => nack('inProgress', month)],
-    ['an error with retryAfterMs', () => new ToolkitError('IN_PROGRESS', 'busy', undefined, month)],
-  ])('%s is stored and acked, runs at its time and is no failed attempt', async (_, answer) => {
-    const { ptk, ran } = await subscribed(
-      { a: [answer()] },
-      { transaction, retry: { attempts: 1 } },
-    );
-    await ptk.publish('orders', messageOf('a'));
-    await ran('a1');
-    await quiet(ptk, 1);
-    await time.advance(month - 1);
-    await quiet(ptk, 1);
-    await ran('a1');
-    await time.advance(1);
-    await ran('a1', 'a1');
-    await quiet(ptk, 0);
-    expect(await ptk.deadLetters.count()).toBe(0);
-  });
+describe.each(ways)('stream: $stream, transaction: $transaction', (way) => {
+  const { stream, transaction } = way;
+  const messageOf = (text: string) => ({ key: text, text, stream });
+  const ownDelay = delays.filter((_, index) => index === ways.indexOf(way));
+
+  test.each(searchSize({ usual: ownDelay, search: delays }))(
+    '%s is stored and acked, runs at its time and is no failed attempt',
+    async (_, answer) => {
+      const { ptk, ran } = await subscribed(
+        { a: [answer()] },
+        { transaction, retry: { attempts: 1 } },
+      );
+      await ptk.publish('orders', messageOf('a'));
+      await ran('a1');
+      await quiet(ptk, 1);
+      await time.advance(month - 1);
+      await quiet(ptk, 1);
+      await ran('a1');
+      await time.advance(1);
+      await ran('a1', 'a1');
+      await quiet(ptk, 0);
+      expect(await ptk.deadLetters.count()).toBe(0);
+    },
+  );
 
   test('a copy does not run early, and no other subscription sees the retry', async () => {
     const { ptk, ran } = await subscribed({ a: [retry({ delayMs: minute })] }, { transaction });

@@ -1,17 +1,18 @@
 import { expect, test } from 'vitest';
 import { consoleWorlds } from '../support/emulator-console.ts';
 import { documentsOf, pages } from '../support/full-console.ts';
+import { searchSize } from '../support/seed.ts';
 
 const { open, time } = await consoleWorlds();
-/**
- * A tenth of what `npm run bench -- console` fills in, and more than the 10,000 documents at which
- * a count stops.
- */
-const tenth = { streams: 10_000, parked: 100_000, delayed: 100_000 };
+/** Both sizes exceed the 10,000 documents at which a count stops. */
+const size = searchSize({
+  usual: { streams: 1_000, parked: 11_000, delayed: 11_000 },
+  search: { streams: 10_000, parked: 100_000, delayed: 100_000 },
+});
 
 test('no page reads more than 300 documents, however full the database is', async () => {
   const { plant, read } = open();
-  await plant(documentsOf(tenth, time.nowMs()));
+  await plant(documentsOf(size, time.nowMs()));
   const costs: Record<string, number> = {};
   for (const [name, page] of Object.entries(pages)) costs[name] = (await read(page)).reads;
   expect(Object.entries(costs).filter(([, reads]) => reads > 300)).toEqual([]);

@@ -19,14 +19,14 @@ import {
   recordOrder,
 } from '../support/postgres-ledger.ts';
 import { tally, watchedPostgres } from '../support/postgres-watched.ts';
-import { seed } from '../support/seed.ts';
+import { searchSize, seed } from '../support/seed.ts';
 import { pubsubClient } from '../support/targets.ts';
 import { hangMs, until } from '../support/until.ts';
 
-const instanceCount = 50;
-const serverConnections = 10;
-const rounds = 4;
-const sharedStreams = 20;
+const { instanceCount, serverConnections, rounds, sharedStreams } = searchSize({
+  usual: { instanceCount: 10, serverConnections: 2, rounds: 2, sharedStreams: 4 },
+  search: { instanceCount: 50, serverConnections: 10, rounds: 4, sharedStreams: 20 },
+});
 const delayMs = 1_000;
 const projectId = 'shop';
 const topicOf = { billing: 'orders', audit: 'orders', mailing: 'receipts' };

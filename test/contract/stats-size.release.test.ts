@@ -1,10 +1,12 @@
 import { expect, test } from 'vitest';
+import { maxCounted } from '../../src/shared/diagnosis/sources.ts';
 import { readStats } from '../../src/shared/overview/read-stats.ts';
 import { gaugesOf } from '../../src/shared/overview/stats.ts';
 import { readRegistry } from '../../src/shared/services/registry.ts';
 import { onFirestore } from '../support/database-under-test.ts';
 import { consoleWorlds, minute } from '../support/emulator-console.ts';
 import type { Planted } from '../support/full-console.ts';
+import { searchSize } from '../support/seed.ts';
 
 const { open, time } = await consoleWorlds();
 
@@ -19,15 +21,17 @@ const blocked = (consumer: string, count: number, minutesAgo: number): Planted[]
     },
   ]);
 
-test('50,000 blocked streams are counted exactly, for each consumer, with the shipped indexes', {
+/** `many` exceeds the limit at which the console stops counting. */
+const { many, some } = searchSize({
+  usual: { many: maxCounted + 50, some: 50 },
+  search: { many: 50_000, some: 5_000 },
+});
+
+test('more than 10,000 blocked streams are counted exactly, for each consumer, with the shipped indexes', {
   timeout: 300_000,
 }, async () => {
   const { plant, sources, store } = open();
-  await plant([
-    ...blocked('crm', 50_000, 5),
-    ...blocked('crm-eu', 5_000, 9),
-    ...blocked('c', 1, 1),
-  ]);
+  await plant([...blocked('crm', many, 5), ...blocked('crm-eu', some, 9), ...blocked('c', 1, 1)]);
   const stats = await readStats(sources, await readRegistry(store));
   expect(
     stats.subscriptions.map(({ name, blocked, oldestWaitMs }) => [
@@ -37,8 +41,8 @@ test('50,000 blocked streams are counted exactly, for each consumer, with the sh
     ]),
   ).toEqual([
     ['c', 1, 1],
-    ['crm', 50_000, 5],
-    ['crm-eu', 5_000, 9],
+    ['crm', many, 5],
+    ['crm-eu', some, 9],
   ]);
   expect(stats.lacksIndex).toBe(false);
 });

@@ -1,6 +1,7 @@
 /**
- * A year of a shop that uses one stream per order, in manual time. The publisher and the subscriber
- * have databases of different kinds. Both run for a few minutes a week, which saves a year of polls.
+ * Months of a shop that uses one stream per order, in manual time; a search runs a whole year. The
+ * publisher and the subscriber have databases of different kinds. Both run for a few minutes a
+ * week, which saves the polls in between.
  */
 
 import { readFileSync } from 'node:fs';
@@ -11,6 +12,7 @@ import { postgres } from '../../src/entry/postgres.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { stretchSystemTimeouts } from '../support/patient-system.ts';
 import { dropSchemas, schemaOf, testPool } from '../support/postgres-schemas.ts';
+import { searchSize } from '../support/seed.ts';
 import { newProjectId } from '../support/unique-names.ts';
 
 afterAll(dropSchemas);
@@ -39,6 +41,7 @@ const returns = [
 ];
 /** By then the first returned orders, and the records with a time to live, have expired. */
 const settledWeek = 14;
+const weeksWithRetention = searchSize({ usual: settledWeek + 3, search: 53 });
 
 const { fieldOverrides } = JSON.parse(
   readFileSync(new URL('../../terraform/firestore.indexes.json', import.meta.url), 'utf8'),
@@ -156,29 +159,33 @@ async function runShop(
 const growthOf = (rows: readonly number[]) =>
   rows.slice(settledWeek).map((count, index) => count - Number(rows[settledWeek + index - 1]));
 
-describe.each([
+const directions = [
   { publisher: 'postgres', subscriber: 'firestore' },
   { publisher: 'firestore', subscriber: 'postgres' },
-] as const)(
+] as const;
+
+describe.each(searchSize({ usual: directions.slice(0, 1), search: [...directions] }))(
   'one stream per order, from $publisher to $subscriber',
   { timeout: 600_000 },
   (kinds) => {
-    test('with a retention, stored rows stay flat for a year, and expired streams continue in order', async () => {
-      const { rows, returned } = await runShop(kinds, 53, retention);
-      const flat = Array(53 - settledWeek).fill(0);
+    test('with a retention, stored rows stay flat, and expired streams continue in order', async () => {
+      const { rows, returned } = await runShop(kinds, weeksWithRetention, retention);
+      const flat = Array(weeksWithRetention - settledWeek).fill(0);
       expect([growthOf(rows.publisher), growthOf(rows.subscriber)]).toEqual([flat, flat]);
       for (const expected of returns)
         expect(returned.filter(({ afterWeeks }) => afterWeeks === expected.afterWeeks)).toEqual(
-          Array(53 - expected.afterWeeks).fill(expected),
+          Array(weeksWithRetention - expected.afterWeeks).fill(expected),
         );
     });
 
-    test('without a retention, each order leaves a counter, and a cursor for each consumer', async () => {
-      const { rows } = await runShop(kinds, settledWeek + 3, {});
-      expect([growthOf(rows.publisher), growthOf(rows.subscriber)]).toEqual([
-        Array(3).fill(ordersPerWeek),
-        Array(3).fill(ordersPerWeek * consumers.length),
-      ]);
-    });
+    // This control shows that the counts can grow.
+    if (searchSize({ usual: false, search: true }))
+      test('without a retention, each order leaves a counter, and a cursor for each consumer', async () => {
+        const { rows } = await runShop(kinds, settledWeek + 3, {});
+        expect([growthOf(rows.publisher), growthOf(rows.subscriber)]).toEqual([
+          Array(3).fill(ordersPerWeek),
+          Array(3).fill(ordersPerWeek * consumers.length),
+        ]);
+      });
   },
 );

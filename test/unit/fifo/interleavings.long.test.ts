@@ -10,6 +10,7 @@ import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import { memoryFifoStore, memoryRecordStore } from '../../../src/testing/memory.ts';
 import { manualSystem } from '../../support/manual-system.ts';
 import { context, leaseMs, numbered } from '../../support/memory-fifo-processes.ts';
+import { seed as firstSeed, searchSize } from '../../support/seed.ts';
 
 const count = 8;
 const ackDeadlineMs = 10_000;
@@ -74,7 +75,9 @@ function world(seed: number, options: Partial<Options<typeof fifoOptions>>) {
 }
 
 describe('fifo over three processes, shuffled and with copies', () => {
-  const seeds = Array.from({ length: 300 }, (_, index) => index + 1);
+  // Any 60 consecutive seeds have every combination of the settings below.
+  const length = searchSize({ usual: 60, search: 600 });
+  const seeds = Array.from({ length }, (_, index) => firstSeed + index);
   test.each(seeds)(
     'ends every number in order, and leaves nothing parked (seed %i)',
     async (seed) => {

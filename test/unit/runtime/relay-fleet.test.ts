@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { virtualService } from '../../support/memory-runtimes.ts';
+import { searchSize } from '../../support/seed.ts';
 
 type Process = ReturnType<ReturnType<typeof virtualService>['start']>;
 
@@ -35,6 +36,7 @@ async function busyFleetOf(size: number) {
 }
 
 describe('20 processes make at most 1.5 times the calls and reads of one', () => {
+  const measuredSeconds = searchSize({ usual: 20, search: 60 });
   type Fleet = Awaited<ReturnType<typeof fleetOf>>;
   const ordered = (key: string, n: number) => ({ key, text: 'a', stream: `s${n % 20}` });
   const loads: Record<string, (fleet: Fleet) => Promise<Parameters<Fleet['load']>[1]>> = {
@@ -73,8 +75,10 @@ describe('20 processes make at most 1.5 times the calls and reads of one', () =>
       const publish = await prepare(fleet);
       await fleet.load(10, publish);
       const before = fleet.cost();
-      await fleet.load(60, publish);
-      expect(fleet.keys()).toHaveLength(name.includes('handler') ? 700 : 350);
+      await fleet.load(measuredSeconds, publish);
+      expect(fleet.keys()).toHaveLength(
+        (10 + measuredSeconds) * (name.includes('handler') ? 10 : 5),
+      );
       const { calls, reads } = fleet.cost();
       return { calls: calls - before.calls, reads: reads - before.reads };
     };
