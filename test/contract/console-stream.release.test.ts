@@ -404,3 +404,14 @@ describe('streams by name', () => {
     expect((await read(readWaiting, 'shipping')).rows).toEqual([]);
   });
 });
+
+test('the cursors of several consumers are read in the requested order', async () => {
+  const { plant, store } = open();
+  await plant([
+    ['ptk-cursors/audit~s', { v: 1, rev: 1, runId: '', last: 3 }],
+    ['ptk-cursors/billing~s', { v: 1, rev: 1, runId: '', last: 7 }],
+  ]);
+  const streams = ['billing', 'unknown', 'audit'].map((consumer) => ({ consumer, stream: 's' }));
+  const cursors = await store.inspect.begin().progress(streams);
+  expect(cursors.map((cursor) => cursor?.record.last)).toEqual([7, undefined, 3]);
+});

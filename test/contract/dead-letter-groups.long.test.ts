@@ -42,6 +42,18 @@ async function opened() {
 const failure = (name: string, code = '') => ({ failure: { name, code, place: '' } });
 
 describe('groups', () => {
+  test('a dead letter is found by its id, and as the latest of its group', async () => {
+    const { store, add } = await opened();
+    await add(failure('TypeError'));
+    await add(failure('RangeError'));
+    const queries = store.inspect.begin();
+    const { subscription, consumer, reason } = deadLetterRecordOf({});
+    const group = { subscription, consumer, reason, errorName: 'RangeError', errorCode: '' };
+    expect(await queries.deadLetter(idOf(1))).toMatchObject(failure('TypeError'));
+    expect(await queries.deadLetter(idOf(3))).toBeUndefined();
+    expect(await queries.latestOfDeadLetterGroup(group)).toMatchObject({ id: idOf(2) });
+  });
+
   test('a rare group is found beside a large one, and their size does not add reads', async () => {
     const { ptk, store, add } = await opened();
     await add(failure('TypeError'));
