@@ -1,5 +1,6 @@
 import http, { type RequestListener } from 'node:http';
 import net, { type Socket } from 'node:net';
+import { bind } from './bind.ts';
 import { refusalOf } from './callers.ts';
 import type { Registry } from './core/grpc.ts';
 import type { ListeningServer } from './core/port-sets.ts';
@@ -37,19 +38,8 @@ export async function listen(
       isHttp2 ? calls.take(socket) : plain.emit('connection', socket),
     );
   });
-  await new Promise<void>((resolve, reject) => {
-    front.once('error', (error: NodeJS.ErrnoException) =>
-      reject(
-        error.code === 'EADDRINUSE'
-          ? new Error(`port ${port} is in use`)
-          : new Error(`it cannot listen on ${host}:${port}: ${error.message}`),
-      ),
-    );
-    front.listen(port, host, resolve);
-  });
-  const address = front.address();
   return {
-    address: `${reachedAt(host)}:${typeof address === 'object' && address ? address.port : port}`,
+    address: `${reachedAt(host)}:${await bind(front, port, host)}`,
     close: () =>
       new Promise((resolve) => {
         front.close(() => resolve());

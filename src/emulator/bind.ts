@@ -1,0 +1,34 @@
+import type { AddressInfo, Server } from 'node:net';
+
+/** The ports of this process's latest emulators. */
+const recentPorts: number[] = [];
+const rememberedPorts = 1_000;
+const maxTries = 20;
+
+/**
+ * Starts a server, and returns its port. Port 0 avoids the ports of earlier emulators. A gRPC client
+ * that was left open still reconnects to such a port, and new clients of the process would share
+ * its back-off of up to two minutes.
+ * @throws Error that names a port in use, or a host that is not this machine
+ */
+export async function bind(server: Server, port: number, host: string): Promise<number> {
+  let bound = await bindOnce(server, port, host);
+  for (let tries = 1; port === 0 && recentPorts.includes(bound) && tries < maxTries; tries++) {
+    await new Promise((resolve) => server.close(resolve));
+    bound = await bindOnce(server, port, host);
+  }
+  if (recentPorts.push(bound) > rememberedPorts) recentPorts.shift();
+  return bound;
+}
+
+const bindOnce = (server: Server, port: number, host: string): Promise<number> =>
+  new Promise((resolve, reject) => {
+    server.once('error', (error: NodeJS.ErrnoException) =>
+      reject(
+        error.code === 'EADDRINUSE'
+          ? new Error(`port ${port} is in use`)
+          : new Error(`it cannot listen on ${host}:${port}: ${error.message}`),
+      ),
+    );
+    server.listen(port, host, () => resolve((server.address() as AddressInfo).port));
+  });
