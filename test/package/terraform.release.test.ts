@@ -2,9 +2,9 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { projectId } from '../terraform/cases.ts';
+import { deploymentOf } from '../terraform/deployment.ts';
 import { startProvider } from '../terraform/provider/server.ts';
 import { needTerraform } from '../terraform/terraform-needed.ts';
-import { deploymentOf } from '../terraform/tiers/deployment.ts';
 import { installed } from './installed.ts';
 
 test('terraform apply deploys the functions from the installed package', async () => {

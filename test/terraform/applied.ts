@@ -1,8 +1,7 @@
 import { type Case, projectId } from './cases.ts';
+import { type Deployment, deploymentOf } from './deployment.ts';
 import { type Stage, type StageOptions, startStage } from './hooks/stage.ts';
-import { type Deployment, deploymentOf } from './tiers/deployment.ts';
-import { treeOfRepository } from './tiers/tier-b.ts';
-import { copyOf, type Edit } from './workspace.ts';
+import { copyOf, type Edit, treeOfRepository } from './workspace.ts';
 
 export type Applied = {
   readonly projectId: string;
@@ -15,7 +14,7 @@ export type Applied = {
   close(): Promise<void>;
 };
 
-type Options = Pick<StageOptions, 'container'> & {
+type Options = Partial<Pick<StageOptions, 'container' | 'seed'>> & {
   readonly edits?: readonly Edit[];
   /** What a user does before the apply. */
   readonly prepare?: (stage: Stage) => Promise<void>;
@@ -28,12 +27,12 @@ type Options = Pick<StageOptions, 'container'> & {
 export async function applied(
   binary: string,
   one: Case,
-  { edits = [], container, prepare }: Options = {},
+  { edits = [], container, prepare, seed = 1 }: Options = {},
 ): Promise<Applied> {
   const workspace = copyOf(treeOfRepository, edits);
   const stage = await startStage({
     projectId,
-    seed: 1,
+    seed,
     container,
     existing: one.existing ?? [],
     cloudSql: one.cloudSql,

@@ -1,61 +1,87 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { searchSize } from '../support/seed.ts';
 import { projectId } from './cases.ts';
-import { type Provider, startProvider } from './provider/server.ts';
-import { needTerraform, terraform } from './terraform-needed.ts';
-import { deploymentOf } from './tiers/deployment.ts';
-import { treeOfRepository } from './tiers/tier-b.ts';
-import { copyOf, type Workspace } from './workspace.ts';
+import { errorsOf, sentence } from './deployment.ts';
+import { openSimulated, type Simulated } from './simulated.ts';
 
-const delay = { features: { delay: true } };
-const tooOldRedis = (version: string) => ({
-  what: `${version}, which cannot work,`,
-  variables: { dedup_backend: 'redis', cache: { version } },
-  says: `cache.version is ${version}, and the functions speak RESP3, which came with Redis 6: set it to REDIS_6_X, REDIS_7_0 or REDIS_7_2, or leave it out.`,
+// A plan reports every failed condition, so each case combines independent mistakes.
+// `variables.tftest.hcl` and `rules.tftest.hcl` try each limit and rule alone.
+
+const oldRedis = (version: string) => ({
+  what: `${version} and a missing App Engine location`,
+  variables: {
+    features: { delay: true },
+    dedup_backend: 'redis',
+    cache: { version },
+    app_engine: { create: false },
+  },
+  messages: [
+    `cache.version is ${version}, and the functions speak RESP3, which came with Redis 6: set it to REDIS_6_X, REDIS_7_0 or REDIS_7_2, or leave it out.`,
+    'app_engine.create is false: set app_engine.location',
+  ],
 });
 
 const mistakes = [
   {
-    what: 'a variable out of its range',
-    variables: { subscription: { ack_deadline_seconds: 601 } },
-    says: 'subscription.ack_deadline_seconds must be between 10 and 600.',
-  },
-  {
-    what: 'a missing archive',
-    variables: { source_archives: { functions: './nowhere/functions.zip' } },
-    says: 'source_archives.functions: there is no file ./nowhere/functions.zip. Run npm run build to create it in dist/deploy, or set source_archives to another .zip file.',
-  },
-  {
-    what: 'a missing archive of App Engine',
-    variables: { ...delay, source_archives: { appengine: './nowhere/appengine.zip' } },
-    says: 'source_archives.appengine: there is no file ./nowhere/appengine.zip.',
-  },
-  {
-    what: 'an unsupported runtime',
-    variables: { runtime: 'nodejs26' },
-    says: 'runtime must be nodejs24',
-  },
-  {
-    what: 'one topic before and behind a delay',
+    what: 'variables outside their limits',
     variables: {
-      ...delay,
-      topics: { final: 'orders', delayed: `projects/${projectId}/topics/orders` },
+      subscription: { ack_deadline_seconds: 601 },
+      runtime: 'nodejs26',
+      firestore: { name: '(default)' },
+      name_prefix: 'abcdefghijklmnop',
     },
-    says: 'topics.delayed and topics.final are the same topic, projects/my-project-1/topics/orders:',
+    messages: [
+      'subscription.ack_deadline_seconds must be between 10 and 600.',
+      'runtime must be nodejs24',
+      'firestore.name is (default), which exists or is made by App Engine: set firestore.create = false to use it, or another firestore.name.',
+      'name_prefix must have 1-15 lower-case letters, digits and hyphens, start with a letter (not with goog) and not end with a hyphen',
+    ],
   },
   {
-    what: 'queues in another region than App Engine',
-    variables: { ...delay, queues: { region: 'europe-west3' } },
-    says: 'queues.region is europe-west3 and App Engine in europe-west1: a queue whose tasks call App Engine must be in its region. Set queues.region to europe-west1, or leave it out.',
+    what: 'a missing archive and conflicting settings of the functions',
+    variables: {
+      features: { fifo: true, delay: true },
+      source_archives: { functions: './nowhere/functions.zip' },
+      drained: ['labels'],
+      functions: { timeout_seconds: 61 },
+      fifo: { max_delivery_attempts: 99 },
+      delay: { mode: 'handler-less' },
+      dedup_backend: 'valkey',
+      cache: { version: 'REDIS_7_2' },
+      settings: {
+        dedup: { DEDUP_LEASE_MS: '59999', DEDUP_MODE: 'inbox' },
+        fifo: { FIFO_HOLD_MS: '30001', FIFO_EARLY: 'nack', FIFO_ON_POISON: 'divert' },
+        delay: { DELAY_LEDGER: 'all' },
+      },
+    },
+    messages: [
+      'source_archives.functions: there is no file ./nowhere/functions.zip. Run npm run build to create it in dist/deploy, or set source_archives to another .zip file.',
+      'settings.fifo.FIFO_HOLD_MS is "30001"; it must be a whole number from 0 to 30000.',
+      'drained contains unknown inputs: labels.',
+      'functions.timeout_seconds (61) exceeds subscription.ack_deadline_seconds (60)',
+      'DEDUP_LEASE_MS in settings.dedup must be at least 60000',
+      'fifo.max_delivery_attempts is 99 and FIFO_EARLY is nack',
+      'set settings.fifo.FIFO_LANE_TOPIC',
+      'settings.dedup.DEDUP_MODE is inbox',
+      'cache.version is REDIS_7_2, which does not match dedup_backend = valkey.',
+      'settings.delay.DELAY_LEDGER is all, but handler-less tasks do not check the ledger.',
+    ],
   },
   {
-    what: 'the database that every project may have already',
-    variables: { firestore: { name: '(default)' } },
-    says: 'firestore.name is (default), which exists or is made by App Engine: set firestore.create = false to use it, or another firestore.name.',
-  },
-  {
-    what: 'a prefix that is too long',
-    variables: { name_prefix: 'abcdefghijklmnop' },
-    says: 'name_prefix must have 1-15 lower-case letters, digits and hyphens, start with a letter (not with goog) and not end with a hyphen',
+    what: 'a missing archive and conflicting settings of delays on App Engine',
+    variables: {
+      features: { delay: true },
+      source_archives: { appengine: './nowhere/appengine.zip' },
+      topics: { final: 'orders', delayed: `projects/${projectId}/topics/orders` },
+      queues: { region: 'europe-west3' },
+      app_engine: { service: 'release' },
+    },
+    messages: [
+      'source_archives.appengine: there is no file ./nowhere/appengine.zip.',
+      'topics.delayed and topics.final are the same topic, projects/my-project-1/topics/orders:',
+      'queues.region is europe-west3 and App Engine in europe-west1: a queue whose tasks call App Engine must be in its region. Set queues.region to europe-west1, or leave it out.',
+      'app_engine.service is release in an application that this module creates',
+    ],
   },
   {
     what: 'a prefix that is too long for the release function',
@@ -64,42 +90,62 @@ const mistakes = [
       features: { delay: true },
       delay: { release: 'function' },
     },
-    says: 'with a release function, name_prefix must have 1-14',
+    messages: ['with a release function, name_prefix must have 1-14'],
   },
-  {
-    what: 'a setting out of its range',
-    variables: { settings: { fifo: { FIFO_HOLD_MS: '30001' } } },
-    says: 'settings.fifo.FIFO_HOLD_MS is "30001"; it must be a whole number from 0 to 30000.',
-  },
-  ...['REDIS_5_0', 'REDIS_4_0', 'REDIS_3_2'].map(tooOldRedis),
+  ...searchSize({ usual: ['REDIS_5_0'], search: ['REDIS_4_0', 'REDIS_3_2'] }).map(oldRedis),
 ];
 
-let provider: Provider;
-let workspace: Workspace;
-const withVariables = (variables: Readonly<Record<string, unknown>>) => {
-  const deployed = {
+const doubtful = [
+  {
+    what: 'risky retry and memory settings',
+    variables: {
+      features: { fifo: true, delay: true },
+      subscription: { minimum_backoff_seconds: 0 },
+      fifo: { max_delivery_attempts: 6 },
+      functions: { memory: '256Mi' },
+      delay: { mode: 'handler-less' },
+      queues: { max_attempts: 20 },
+      cache: { two_tier: true },
+    },
+    checks: ['cache_unused', 'fifo_head', 'function_memory', 'handler_less_attempts', 'retry_pace'],
+  },
+  {
+    what: 'settings that Valkey ignores',
+    variables: { dedup_backend: 'valkey', cache: { memory_size_gb: 10, tier: 'STANDARD_HA' } },
+    checks: ['cache_replicas', 'cache_size'],
+  },
+  {
+    what: 'settings that Redis ignores',
+    variables: {
+      features: { stored_retries: true },
+      dedup_backend: 'redis',
+      cache: { node_type: 'HIGHMEM_MEDIUM' },
+    },
+    checks: ['cache_node_type', 'stored_retries'],
+  },
+];
+
+let simulated: Simulated;
+beforeAll(async () => {
+  simulated = await openSimulated({
     name: 'bad input',
     folder: '.',
-    variables: { project_id: projectId, ...variables },
-  };
-  return deploymentOf(needTerraform(), workspace.root, deployed, provider);
-};
-beforeAll(async () => {
-  provider = await startProvider();
-  workspace = copyOf(treeOfRepository);
-  if (terraform) await withVariables({}).init();
+    variables: { project_id: projectId },
+  });
 });
-afterAll(async () => {
-  await provider.close();
-  workspace.remove();
-});
+afterAll(() => simulated?.close());
 
 test.each(mistakes)(
-  '$what is an error of the plan that says what may be',
-  async ({ variables, says }) => {
-    const errors = (await withVariables(variables).plan()).map((error) =>
-      error.replaceAll(/\s+/g, ' '),
-    );
-    expect(errors).toEqual([expect.stringContaining(says)]);
+  'a plan rejects $what, with one error for each mistake',
+  async ({ variables, messages }) => {
+    const errors = await simulated.withVariables(variables).plan();
+    for (const message of messages) expect.soft(sentence(errors)).toContain(message);
+    expect(errors, sentence(errors)).toHaveLength(messages.length);
   },
 );
+
+test.each(doubtful)('a plan warns of $what', async ({ variables, checks }) => {
+  const outcome = await simulated.withVariables(variables).terraform.run('plan', '-no-color');
+  expect(errorsOf(outcome)).toEqual([]);
+  expect(outcome.stdout.match(/(?<=in check ")\w+/g)?.sort()).toEqual(checks);
+});

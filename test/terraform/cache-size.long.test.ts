@@ -8,7 +8,7 @@ import { createDedup } from '../../src/shared/dedup/dedup.ts';
 import { redisRecordStore } from '../../src/shared/redis/records.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { startRedisServer } from '../support/redis-server.ts';
-import { treeOfRepository } from './tiers/tier-b.ts';
+import { treeOfRepository } from './workspace.ts';
 
 const textOf = (file: string) => readFileSync(join(treeOfRepository, file), 'utf8');
 const [, said = ''] = /## Size of the cache\n(.*?)\n## /s.exec(textOf('README.md')) ?? [];
@@ -50,7 +50,7 @@ test('a key takes as many bytes of a Redis as the README says, and its formula l
   }
 });
 
-test('the README says of each node type what the plan goes by, and the rate that follows', () => {
+test('the README lists the node sizes that the plan uses, and the resulting message rates', () => {
   const [, table = ''] = /node_types_by_gb = \{(.*?)\}/s.exec(textOf('rules.tf')) ?? [];
   const known = [...table.matchAll(/"([\d.]+)"\s*= \[(.*)\]/g)].flatMap(([, gb, types = '']) =>
     [...types.matchAll(/\w+/g)].map(([type]) => [type, Number(gb)]),

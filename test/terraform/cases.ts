@@ -1,9 +1,10 @@
-import { existsSync, readdirSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { everyApi } from './provider/apis.ts';
 import type { Resource } from './provider/cloud.ts';
+import { treeOfRepository } from './workspace.ts';
 
-/** One deployment: a root module and what it is told. */
+/** One deployment: a root module and its variables. */
 export type Case = {
   readonly name: string;
   /** Below the tree, with `/`; `.` for its own root. */
@@ -35,43 +36,7 @@ export const existingSecret = existing('google_secret_manager_secret', {
   secret_id: existingPostgres.secret,
 });
 
-/** The root with what changes most, and every example. */
-export function casesOf(root: string): readonly Case[] {
-  const project = { project_id: projectId };
-  // One that an example does not have is ignored.
-  const exampleVariables = { ...project, ...existingPostgres, alert_email: 'on-call@example.com' };
-  const examples = existsSync(join(root, 'examples'))
-    ? readdirSync(join(root, 'examples'), { withFileTypes: true })
-    : [];
-  return [
-    { name: 'defaults', folder: '.', variables: project },
-    everyFeatureCase,
-    redisCase,
-    postgresCase,
-    {
-      ...postgresCase,
-      name: 'postgres, with keys in redis',
-      variables: { ...postgresCase.variables, dedup_backend: 'redis' },
-    },
-    handlerLessCase,
-    releaseFunctionCase,
-    switchingCase('function'),
-    switchingCase('app_engine'),
-    usedProjectCase,
-    shopCase,
-    { name: 'valkey', folder: '.', variables: { ...project, dedup_backend: 'valkey' } },
-    ...examples
-      .filter((entry) => entry.isDirectory())
-      .map(({ name }) => ({
-        name: `examples/${name}`,
-        folder: `examples/${name}`,
-        variables: exampleVariables,
-        existing: [existingSecret],
-      })),
-  ];
-}
-
-/** What carries the traffic of tier C, and most of the planted faults. */
+/** Carries traffic, and shows most of the planted faults. */
 export const everyFeatureCase: Case = {
   name: 'every feature',
   folder: '.',
@@ -101,6 +66,13 @@ export const postgresCase: Case = {
   cloudSql: 'PRIVATE',
 };
 
+/** Has the stores and the release service that `everyFeatureCase` lacks. */
+export const postgresAndRedisCase: Case = {
+  ...postgresCase,
+  name: 'postgres, redis and the release function',
+  variables: { ...postgresCase.variables, dedup_backend: 'redis', delay: { release: 'function' } },
+};
+
 /** Carries traffic too: the release as a function, with the longest names. */
 export const releaseFunctionCase: Case = {
   name: 'release function',
@@ -114,7 +86,7 @@ export const releaseFunctionCase: Case = {
 };
 
 /** Both releases, while the tasks of the other one drain. */
-export const switchingCase = (release: 'function' | 'app_engine'): Case => ({
+const switchingCase = (release: 'function' | 'app_engine'): Case => ({
   name: `switching to ${release}`,
   folder: '.',
   variables: {
@@ -151,6 +123,7 @@ export const usedProjectCase: Case = {
     topics: { final: 'orders' },
     dedup_backend: 'redis',
     cache: { two_tier: true },
+    subscription: { retain_acked_messages: true, retention_seconds: 2_678_400 },
     queues: { count: 2, draining: 1, max_attempts: 10 },
     app_engine: { create: false, location: 'europe-west1' },
     firestore: { collection_prefix: 'shop-' },
@@ -186,3 +159,32 @@ export const shopCase: Case = {
   ],
   cloudSql: 'PRIMARY',
 };
+
+/** The root module, with the variables that change the most resources. */
+export const rootCases: readonly Case[] = [
+  { name: 'defaults', folder: '.', variables: { project_id: projectId } },
+  everyFeatureCase,
+  redisCase,
+  postgresCase,
+  postgresAndRedisCase,
+  handlerLessCase,
+  releaseFunctionCase,
+  switchingCase('function'),
+  switchingCase('app_engine'),
+  usedProjectCase,
+  { name: 'valkey', folder: '.', variables: { project_id: projectId, dedup_backend: 'valkey' } },
+];
+
+/** The shop and every folder of `terraform/examples`. */
+export const exampleCases: readonly Case[] = [
+  shopCase,
+  ...readdirSync(join(treeOfRepository, 'examples'), { withFileTypes: true })
+    .filter((entry) => entry.isDirectory())
+    .map(({ name }) => ({
+      name: `examples/${name}`,
+      folder: `examples/${name}`,
+      // An example ignores the variables that it does not declare.
+      variables: { project_id: projectId, ...existingPostgres, alert_email: 'on-call@example.com' },
+      existing: [existingSecret],
+    })),
+];

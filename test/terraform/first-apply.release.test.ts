@@ -1,30 +1,22 @@
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import type { Case } from './cases.ts';
+import { deploymentOf } from './deployment.ts';
+import { held, openProjectWith, writeImports } from './existing-resources.ts';
+import { guideCase, writeGuide } from './guide.ts';
 import { startProvider } from './provider/server.ts';
 import { firstApplyRules } from './rules/first-apply.ts';
 import { worldOf } from './rules/world.ts';
 import { needTerraform } from './terraform-needed.ts';
-import { deploymentOf } from './tiers/deployment.ts';
-import { treeOfRepository } from './tiers/tier-b.ts';
-import { copyOf, type Edit } from './workspace.ts';
+import { copyOf, type Edit, treeOfRepository } from './workspace.ts';
 
 const timeout = 600_000;
-const guide = readFileSync(new URL('../../docs/deploy.md', import.meta.url), 'utf8');
-const [, service = ''] = /```hcl\n(variable "image".*?)```/s.exec(guide) ?? [];
-const ofGuide: Case = { name: 'guide', folder: 'guide', variables: { image: 'shop' } };
 
 /** Applies a configuration to an empty project. */
 async function firstApply(one: Case, edits: readonly Edit[] = []) {
   const { root, remove } = copyOf(treeOfRepository, edits);
   const provider = await startProvider();
   onTestFinished(() => provider.close().finally(remove));
-  mkdirSync(join(root, 'guide'));
-  writeFileSync(
-    join(root, 'guide', 'main.tf'),
-    service.replace('./node_modules/pubsub-toolkit/terraform', '..'),
-  );
+  writeGuide(root);
   const deployment = deploymentOf(needTerraform(), root, one, provider);
   const refused = [...(await deployment.init()), ...(await deployment.apply())];
   const world = worldOf(await deployment.state());
@@ -35,14 +27,21 @@ async function firstApply(one: Case, edits: readonly Edit[] = []) {
 test('the service of the deployment guide is applied at once, and can be destroyed', {
   timeout,
 }, async () => {
-  const { deployment, refused, late } = await firstApply(ofGuide);
+  const { deployment, refused, late } = await firstApply(guideCase);
   expect([refused, late]).toEqual([[], []]);
   expect(await deployment.destroy()).toEqual([]);
 });
 
 test('a service that could start before the field settings is found', { timeout }, async () => {
-  const { late } = await firstApply(ofGuide, [
+  const { late } = await firstApply(guideCase, [
     { file: 'modules/firestore/outputs.tf', from: 'google_firestore_field.this, ', to: '' },
   ]);
   expect(late).toEqual([expect.stringMatching(/does not wait for \S+google_firestore_field/)]);
+});
+
+test("the README's import blocks adopt existing resources without replacing them", async () => {
+  const { root, deployment } = await openProjectWith(Object.values(held));
+  writeImports(root);
+  const { stdout, stderr } = await deployment.terraform.run('plan', '-no-color');
+  expect(stdout, stderr).toMatch(/Plan: 3 to import, .* 0 to destroy/);
 });

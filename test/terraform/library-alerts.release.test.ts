@@ -2,12 +2,11 @@ import { spawnSync } from 'node:child_process';
 import { expect, onTestFinished, test } from 'vitest';
 import { needPrometheus, temporaryYaml } from '../support/prometheus.ts';
 import { projectId } from './cases.ts';
+import { deploymentOf } from './deployment.ts';
 import { startProvider } from './provider/server.ts';
 import { blockOf, textOf, worldOf } from './rules/world.ts';
 import { needTerraform } from './terraform-needed.ts';
-import { deploymentOf } from './tiers/deployment.ts';
-import { treeOfRepository } from './tiers/tier-b.ts';
-import { copyOf } from './workspace.ts';
+import { copyOf, treeOfRepository } from './workspace.ts';
 
 const withAlerts = {
   name: 'library with alerts',

@@ -1,44 +1,28 @@
 import { PubSub } from '@google-cloud/pubsub';
 import { expect, onTestFinished, test } from 'vitest';
 import { openToolkit } from '../../src/connect/open.ts';
-import type { Applied } from './applied.ts';
-import { existingSecret, projectId } from './cases.ts';
+import { projectId } from './cases.ts';
 import { missingGrants, unusedGrants } from './grants-used.ts';
 import {
   appliedExample,
+  environmentOf,
   expectHandled,
   liveDoctor,
-  place,
   skippedByDoctor,
   startWorker,
+  trafficOfShop,
 } from './library/services.ts';
 
 const timeout = 600_000;
 const topic = (name: string) => `projects/${projectId}/topics/${name}`;
 const account = (name: string) => `${name}@${projectId}.iam.gserviceaccount.com`;
 
-/** Lets the shop publish, and its own push subscription handle the messages. */
-async function trafficOfShop(
-  { stage }: Applied,
-  { PUSH_AUDIENCE: audience = '', PUSH_ACCOUNT: email = '' },
-) {
-  await place(stage, audience, {
-    authorization: `Bearer ${await stage.emulator.identity.token({ audience, email })}`,
-  });
-  await expectHandled(stage, 'shop', 'shipping', () => stage.log);
-}
-
-function environmentOf({ stage, outputs }: Applied, name: string) {
-  return stage.environment(
-    Object(outputs.environments)[name],
-    Object(outputs.service_accounts)[name],
-  );
-}
-
-test('a push service and a pull service work with their environment and exactly their grants, and pass doctor --live', {
+test('a push service and an exactly-once pull service work with their environment and exactly their grants, and pass doctor --live', {
   timeout,
 }, async () => {
-  const deployed = await appliedExample('library');
+  const deployed = await appliedExample('library', [
+    { file: 'examples/library/main.tf', from: 'billing = {', to: 'billing = { exactly_once = true,' },
+  ]);
   const { stage } = deployed;
   const [shop, billing] = [
     await environmentOf(deployed, 'shop'),
@@ -47,6 +31,9 @@ test('a push service and a pull service work with their environment and exactly 
   const worker = await startWorker(billing, 'billing', 'orders');
   await trafficOfShop(deployed, shop);
   await expectHandled(stage, 'billing', 'billing', () => worker.lines);
+  expect(
+    stage.emulator.pubsub.subscriptions().find(({ name }) => name.endsWith('/billing')),
+  ).toMatchObject({ enableExactlyOnceDelivery: true });
   expect(await stage.fire('shop-work')).toMatchObject({ status: 200 });
   // Each relay tries the entries of a shared outbox, and leaves those that it may not publish to
   // their owner.
@@ -57,50 +44,6 @@ test('a push service and a pull service work with their environment and exactly 
   expect(await skippedByDoctor(shop, '--topic=orders', '--subscription=shipping')).toEqual([]);
   expect(await skippedByDoctor(billing, '--subscription=billing')).toEqual(['delay', 'cancel']);
   expect(unusedGrants(stage)).toEqual([]);
-});
-
-test('a worker that takes no requests delays its messages through the release function of the root module', {
-  timeout,
-}, async () => {
-  const { stage, outputs } = await appliedExample('library-worker');
-  const env = await stage.environment(outputs.environment, outputs.service_account);
-  const worker = await startWorker(env, 'jobs', 'jobs');
-  await place(stage, worker.url);
-  await expectHandled(stage, 'worker', 'jobs', () => worker.lines);
-  expect(missingGrants(stage)).toEqual([]);
-
-  stage.emulator.faults.replace([]);
-  expect(await skippedByDoctor(env, '--topic=jobs', '--subscription=jobs')).toEqual([]);
-  expect(unusedGrants(stage).filter((unused) => /worker|jobs/.test(unused))).toEqual([]);
-});
-
-test('a push service and the release function share an existing Postgres, and nothing uses Firestore', {
-  timeout,
-}, async () => {
-  const deployed = await appliedExample('postgres', [], {
-    existing: [existingSecret],
-    cloudSql: 'PRIMARY',
-  });
-  const { stage, outputs, deployment } = deployed;
-  await trafficOfShop(deployed, await stage.environment(outputs.environment));
-  expect(await stage.fire('shop-work')).toMatchObject({ status: 200 });
-  expect(missingGrants(stage)).toEqual([]);
-  expect(unusedGrants(stage).filter((unused) => unused.includes('cloudsql'))).toEqual([]);
-  expect(JSON.stringify(stage.cloud.all())).not.toMatch(/firestore|datastore/i);
-  expect(JSON.stringify(await deployment.state())).not.toContain(stage.cloudSql?.postgres.password);
-});
-
-test('a worker pulls with exactly-once delivery', { timeout }, async () => {
-  const { stage, outputs } = await appliedExample('library-worker', [
-    { file: 'examples/library-worker/main.tf', from: 'ordering = true', to: 'exactly_once = true' },
-  ]);
-  const env = await stage.environment(outputs.environment, outputs.service_account);
-  const worker = await startWorker(env, 'jobs', 'jobs');
-  await place(stage, worker.url);
-  await expectHandled(stage, 'worker', 'jobs', () => worker.lines);
-  expect(
-    stage.emulator.pubsub.subscriptions().find(({ name }) => name.endsWith('/jobs')),
-  ).toMatchObject({ enableExactlyOnceDelivery: true });
 });
 
 test('with the grant of schemas, an invalid message is rejected before its transaction commits', {
@@ -148,7 +91,7 @@ test('with the grant of schemas, an invalid message is rejected before its trans
   expect(missingGrants(deployed.stage)).toEqual([]);
 });
 
-test('a missing grant that the service survives is found, and so is one that it does not need', {
+test('the grant checks find a missing optional grant and an unused grant', {
   timeout,
 }, async () => {
   const deployed = await appliedExample('library', [

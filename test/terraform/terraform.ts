@@ -12,10 +12,13 @@ export type Terraform = {
 };
 
 /**
- * Longest for one command. `test` plans more than a hundred times, which takes minutes where others
+ * Longest for one command. `test` plans dozens of times, which takes minutes where others
  * use the machine.
  */
-const timeoutMs = 600_000;
+const timeoutMs = 900_000;
+
+/** Fewer threads and garbage collections save CPU time, and other tests use the other cores. */
+export const goSettings = { GOMAXPROCS: '1', GOGC: '1000', GOMEMLIMIT: '1GiB' };
 
 /**
  * Terraform in a folder, with providers that run already and without registry, settings of the user
@@ -37,8 +40,7 @@ export function terraformIn(
             TF_CLI_CONFIG_FILE: '/dev/null',
             CHECKPOINT_DISABLE: '1',
             TF_IN_AUTOMATION: '1',
-            // Memory is cheaper than time: a fourth less of it.
-            GOGC: '400',
+            ...goSettings,
             ...env,
           },
           stdio: ['ignore', 'pipe', 'pipe'],

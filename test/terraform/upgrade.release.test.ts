@@ -3,6 +3,7 @@ import { cpSync, globSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { commitOf } from '../../simulate/released.ts';
+import { searchSize } from '../support/seed.ts';
 import {
   type Case,
   everyFeatureCase,
@@ -12,11 +13,10 @@ import {
   projectId,
   usedProjectCase,
 } from './cases.ts';
+import { deploymentOf } from './deployment.ts';
 import { startProvider } from './provider/server.ts';
 import { needTerraform } from './terraform-needed.ts';
-import { deploymentOf } from './tiers/deployment.ts';
-import { treeOfRepository } from './tiers/tier-b.ts';
-import { copyOf } from './workspace.ts';
+import { copyOf, treeOfRepository } from './workspace.ts';
 
 const timeout = 600_000;
 const example = (name: string): Case => ({
@@ -58,37 +58,48 @@ async function upgraded(one: Case) {
   return { deployment, withInputs };
 }
 
-test.each([
-  everyFeatureCase,
-  handlerLessCase,
-  usedProjectCase,
-  example('library'),
-  example('library-worker'),
-])('$name: an upgrade from 0.3.0 replaces and destroys nothing', { timeout }, async (one) => {
-  const { deployment } = await upgraded(one);
-  const changes = await deployment.changes();
-  expect(changes).not.toEqual([]);
-  expect(changes.filter((change) => !/: (create|update)$|^output /.test(change))).toEqual([]);
-  expect(await deployment.apply()).toEqual([]);
-  expect(await deployment.changes()).toEqual([]);
+const upgrades = searchSize({
+  usual: [everyFeatureCase],
+  search: [handlerLessCase, usedProjectCase, example('library'), example('library-worker')],
 });
 
-test.each([
-  { name: 'the root module', folder: '.', variables: { project_id: projectId } },
-  {
-    name: 'the library module',
-    folder: 'modules/library',
-    variables: { project_id: projectId, name: 'shop', queues: { count: 0 } },
+test.each(upgrades)(
+  '$name: an upgrade from 0.3.0 replaces and destroys nothing',
+  { timeout },
+  async (one) => {
+    const { deployment } = await upgraded(one);
+    const changes = await deployment.changes();
+    expect(changes).not.toEqual([]);
+    expect(changes.filter((change) => !/: (create|update)$|^output /.test(change))).toEqual([]);
+    expect(await deployment.apply()).toEqual([]);
+    expect(await deployment.changes()).toEqual([]);
   },
-])('$name of 0.3.0 moves to Postgres only once it is drained', { timeout }, async (one) => {
-  const { withInputs } = await upgraded(one);
-  const postgres = existingPostgres;
-  expect((await withInputs({ postgres }).plan()).join()).toMatch(
-    /firestore\.name was "pubsub-toolkit"/,
-  );
-  expect(await withInputs({ postgres, drained: ['firestore.name'] }).apply()).toEqual([]);
-  expect(await withInputs({ postgres }).apply()).toEqual([]);
-  const moved = await withInputs({ postgres: { ...postgres, schema: 'other' } }).plan();
-  expect(moved.join()).toMatch(/postgres was "schema pubsub_toolkit/);
-  expect((await withInputs({}).plan()).join()).toMatch(/firestore\.name was "none/);
+);
+
+const moves = searchSize<readonly Case[]>({
+  usual: [
+    {
+      name: 'the library module',
+      folder: 'modules/library',
+      variables: { project_id: projectId, name: 'shop', queues: { count: 0 } },
+    },
+  ],
+  search: [{ name: 'the root module', folder: '.', variables: { project_id: projectId } }],
 });
+
+test.each(moves)(
+  '$name of 0.3.0 moves to Postgres only once it is drained',
+  { timeout },
+  async (one) => {
+    const { withInputs } = await upgraded(one);
+    const postgres = existingPostgres;
+    expect((await withInputs({ postgres }).plan()).join()).toMatch(
+      /firestore\.name was "pubsub-toolkit"/,
+    );
+    expect(await withInputs({ postgres, drained: ['firestore.name'] }).apply()).toEqual([]);
+    expect(await withInputs({ postgres }).apply()).toEqual([]);
+    const moved = await withInputs({ postgres: { ...postgres, schema: 'other' } }).plan();
+    expect(moved.join()).toMatch(/postgres was "schema pubsub_toolkit/);
+    expect((await withInputs({}).plan()).join()).toMatch(/firestore\.name was "none/);
+  },
+);

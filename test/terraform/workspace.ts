@@ -11,6 +11,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 const repository = join(import.meta.dirname, '..', '..');
+export const treeOfRepository = join(repository, 'terraform');
 
 /** What whoever deploys from this folder has in it: state, values and where the state is kept. */
 const ofSomebody = /\/(\.terraform|terraform\.tfstate|terraform\.tfvars$|backend\.tf$)/;

@@ -6,9 +6,9 @@ mock_data "google_project" {
 
 mock_resource "google_service_account" {
   defaults = {
-    id     = "projects/my-project-1/serviceAccounts/mock@my-project-1.iam.gserviceaccount.com"
-    email  = "mock@my-project-1.iam.gserviceaccount.com"
-    member = "serviceAccount:mock@my-project-1.iam.gserviceaccount.com"
+    id     = "projects/my-project-1/serviceAccounts/mocked@my-project-1.iam.gserviceaccount.com"
+    email  = "mocked@my-project-1.iam.gserviceaccount.com"
+    member = "serviceAccount:mocked@my-project-1.iam.gserviceaccount.com"
   }
 }
 

@@ -1,4 +1,3 @@
-import { usedIn } from './references.ts';
 import {
   declaredIn,
   expressionsIn,
@@ -8,6 +7,7 @@ import {
   type Tree,
   textsIn,
 } from './tree.ts';
+import { usedIn } from './used-names.ts';
 
 export type LintRule = {
   readonly name: string;

@@ -23,15 +23,12 @@ export type Configuration = {
 };
 
 export type File = { readonly path: string; readonly configuration: Configuration };
-/** A file that is no HCL, with what the parser says. */
-export type Unparsed = { readonly path: string; readonly reason: string };
 /** A folder of `.tf` files: what Terraform calls a module. */
 export type Module = { readonly folder: string; readonly files: readonly File[] };
 export type Tree = {
   readonly modules: readonly Module[];
   readonly tests: readonly File[];
   readonly examples: readonly File[];
-  readonly unparsed: readonly Unparsed[];
 };
 
 /** Every HCL file below a folder; paths are from there, with `/`. */
@@ -42,19 +39,14 @@ export async function readTree(root: string): Promise<Tree> {
         /\.(tf|tftest\.hcl|tfvars\.example|tfvars)$/.test(path) && !path.includes('.terraform/'),
     )
     .sort();
-  const unparsed: Unparsed[] = [];
   const files: File[] = [];
   for (const path of paths) {
-    try {
-      // The parser must see a name that it knows the syntax of.
-      const name = path.endsWith('.tf') ? path : `${path}.tf`;
-      files.push({
-        path,
-        configuration: await parsedOnce(name, readFileSync(join(root, path), 'utf8')),
-      });
-    } catch (error) {
-      unparsed.push({ path, reason: error instanceof Error ? error.message : String(error) });
-    }
+    // The parser must see a name that it knows the syntax of.
+    const name = path.endsWith('.tf') ? path : `${path}.tf`;
+    files.push({
+      path,
+      configuration: await parsedOnce(name, readFileSync(join(root, path), 'utf8')),
+    });
   }
   const folders = new Set(
     files.filter(({ path }) => path.endsWith('.tf')).map(({ path }) => posix.dirname(path)),
@@ -68,7 +60,6 @@ export async function readTree(root: string): Promise<Tree> {
     modules,
     tests: ending('.tftest.hcl'),
     examples: [...ending('.tfvars'), ...ending('.tfvars.example')],
-    unparsed,
   };
 }
 
@@ -131,10 +122,6 @@ export function expressionsIn(text: string): readonly string[] {
   }
   return found;
 }
-
-/** Whether a value is known from the text alone. */
-export const isLiteral = (value: unknown): boolean =>
-  !(typeof value === 'string' && /(^|[^$])[$%]\{/.test(value));
 
 const parsed = new Map<string, Configuration>();
 

@@ -15,7 +15,7 @@ import { objectsOf, text, type Values } from '../provider/values.ts';
 import type { Accounts } from './accounts.ts';
 import type { Addresses } from './addresses.ts';
 import type { CloudSql } from './cloud-sql.ts';
-import { codeIn, needGrants } from './starting.ts';
+import { codeIn, needGrants } from './startup-checks.ts';
 
 const framework = join(
   dirname(createRequire(import.meta.url).resolve('@google-cloud/functions-framework')),

@@ -35,7 +35,7 @@ const topic = (name: string): Values => ({
 });
 
 describe('hooks', () => {
-  test('make, change and delete a topic in the emulator', async () => {
+  test('create, update and delete a topic in the emulator', async () => {
     const hook = hookOf('google_pubsub_topic');
     const values: Values = { ...topic('orders'), message_retention_duration: '600s' };
     await hook.create(values, cloud);
@@ -55,7 +55,7 @@ describe('hooks', () => {
     expect(await hook.isThere(values, cloud)).toBe(false);
   });
 
-  test('make a subscription with all that Terraform says of it', async () => {
+  test('create a subscription with every configured setting', async () => {
     await hookOf('google_pubsub_topic').create(topic('payments'), cloud);
     await hookOf('google_pubsub_topic').create(topic('dead'), cloud);
     const hook = hookOf('google_pubsub_subscription');
@@ -111,7 +111,7 @@ describe('hooks', () => {
     expect(emulator.pubsub.subscriptions()).toEqual([]);
   });
 
-  test('make, change and delete a queue', async () => {
+  test('create, update and delete a queue', async () => {
     const hook = hookOf('google_cloud_tasks_queue');
     const name = `projects/${projectId}/locations/l/queues/q`;
     const values: Values = {
@@ -157,7 +157,7 @@ describe('hooks', () => {
   });
 });
 
-test('deployables start one after the other, also after one that did not', async () => {
+test('deployables start in sequence, even after a failed start', async () => {
   const start = inTurn();
   const events: string[] = [];
   const first = Promise.withResolvers<string>();
@@ -177,7 +177,7 @@ test('deployables start one after the other, also after one that did not', async
   ]);
 });
 
-describe('the front of a function', () => {
+describe('the authenticating proxy of a function', () => {
   let front: Front;
   const bodies: string[] = [];
   const service = createServer(async (request, answer) => {
@@ -207,12 +207,12 @@ describe('the front of a function', () => {
   const token = (audience: string, email = 'invoker@b.c') =>
     emulator.identity.token({ audience, email });
 
-  test('lets through a token for its URL of an account that may invoke, and passes it on', async () => {
+  test('forwards a request with the token of an invoker and the right audience', async () => {
     expect(await call(await token(front.url))).toBe(204);
     expect(bodies.splice(0)).toEqual([expect.stringMatching(/^\/ a Bearer /)]);
   });
 
-  test('refuses no token, one for another URL, one that is forged, and one of an account that may not', async () => {
+  test('rejects a missing or forged token, a wrong audience and an account without the grant', async () => {
     const good = await token(front.url);
     const others = [
       undefined,
@@ -226,7 +226,7 @@ describe('the front of a function', () => {
     expect(front.counts.get('no token')).toBe(1);
   });
 
-  test('takes a call of a schedule', async () => {
+  test('accepts the request of a Cloud Scheduler job', async () => {
     const job = (name: string, email: string): Values => ({
       id: `projects/${projectId}/locations/l/jobs/${name}`,
       name,

@@ -107,3 +107,21 @@ export async function skippedByDoctor(
   expect([findings, code]).toEqual([[], 0]);
   return probes.filter((probe) => notChecked.some(({ what }) => what === probe));
 }
+
+/** Lets the shop publish, and its own push subscription handle the messages. */
+export async function trafficOfShop(
+  { stage }: Applied,
+  { PUSH_AUDIENCE: audience = '', PUSH_ACCOUNT: email = '' },
+) {
+  await place(stage, audience, {
+    authorization: `Bearer ${await stage.emulator.identity.token({ audience, email })}`,
+  });
+  await expectHandled(stage, 'shop', 'shipping', () => stage.log);
+}
+
+export function environmentOf({ stage, outputs }: Applied, name: string) {
+  return stage.environment(
+    Object(outputs.environments)[name],
+    Object(outputs.service_accounts)[name],
+  );
+}

@@ -1,4 +1,4 @@
-import type { Planted } from '../trees.ts';
+import type { Planted } from './fault.ts';
 
 const functionModule = 'modules/functions/main.tf';
 const subscriptionModule = 'modules/subscription/main.tf';
@@ -7,7 +7,6 @@ const subscriptionModule = 'modules/subscription/main.tf';
 export const accessFaults: readonly Planted[] = [
   {
     kind: 'pushes whose tokens the service agent may not sign',
-    tree: 'terraform',
     edits: [
       {
         file: 'grants.tf',
@@ -15,12 +14,12 @@ export const accessFaults: readonly Planted[] = [
         to: '"roles/iam.serviceAccountViewer"',
       },
     ],
-    tier: 'B',
+    foundBy: 'rules',
     says: /created before the agent has roles\/iam\.serviceAccountTokenCreator on ptk-dedup-invoker@/,
   },
   {
     kind: 'tasks of an account that may not publish to a target',
-    tree: 'handlerLess',
+    deployment: 'handlerLess',
     edits: [
       {
         file: 'grants.tf',
@@ -28,12 +27,12 @@ export const accessFaults: readonly Planted[] = [
         to: 'release = concat([local.topics.final],',
       },
     ],
-    tier: 'B',
+    foundBy: 'rules',
     says: /ptk-release@\S+, as which its tasks publish, has no roles\/pubsub\.publisher on \S+\/reminders/,
   },
   {
-    kind: 'tasks of an account that their maker may not use',
-    tree: 'handlerLess',
+    kind: 'tasks with an account that the delay function may not use',
+    deployment: 'handlerLess',
     edits: [
       {
         file: 'modules/delay/main.tf',
@@ -41,12 +40,11 @@ export const accessFaults: readonly Planted[] = [
         to: '"roles/iam.serviceAccountViewer"',
       },
     ],
-    tier: 'B',
+    foundBy: 'rules',
     says: /ptk-delay@\S+ has no roles\/iam\.serviceAccountUser on ptk-release@/,
   },
   {
     kind: 'functions that their builder may not read',
-    tree: 'terraform',
     edits: [
       {
         file: 'modules/sources/main.tf',
@@ -54,12 +52,11 @@ export const accessFaults: readonly Planted[] = [
         to: '/buckets/gcf-sources-',
       },
     ],
-    tier: 'B',
+    foundBy: 'rules',
     says: /ptk-builder@\S+ has no roles\/storage\.objectViewer on the buckets gcf-v2-sources-/,
   },
   {
     kind: 'a build of App Engine that may only read its staging bucket',
-    tree: 'terraform',
     edits: [
       {
         file: 'modules/delay/main.tf',
@@ -67,12 +64,11 @@ export const accessFaults: readonly Planted[] = [
         to: '"roles/storage.objectViewer"',
       },
     ],
-    tier: 'B',
+    foundBy: 'rules',
     says: /my-project-1@appspot\.gserviceaccount\.com has no roles\/storage\.admin on staging\./,
   },
   {
     kind: 'no grant on the dead-letter topic',
-    tree: 'terraform',
     edits: [
       {
         file: subscriptionModule,
@@ -80,26 +76,23 @@ export const accessFaults: readonly Planted[] = [
         to: '  topic   = module.dead_letter[0].topic.name\n  role    = "roles/pubsub.viewer"\n  member  = var.pubsub_agent',
       },
     ],
-    tier: 'B',
+    foundBy: 'rules',
     says: /the Pub\/Sub agent has no roles\/pubsub\.publisher on /,
   },
   {
     kind: 'the pushing account may not invoke',
-    tree: 'terraform',
     edits: [{ file: functionModule, from: '"roles/run.invoker"', to: '"roles/run.viewer"' }],
-    tier: 'B',
+    foundBy: 'rules',
     says: /has no roles\/run\.invoker on/,
   },
   {
-    kind: 'the use of another database than the one that is told',
-    tree: 'terraform',
+    kind: 'a grant on the wrong database',
     edits: [{ file: 'grants.tf', from: '{local.database}', to: '{var.name_prefix}' }],
-    tier: 'B',
+    foundBy: 'rules',
     says: /ptk-fifo@\S+ has no roles\/datastore\.user on \S+\/databases\/pubsub-toolkit/,
   },
   {
-    kind: 'no next hop of a long delay',
-    tree: 'terraform',
+    kind: 'a release service that may not create tasks',
     edits: [
       {
         file: 'modules/delay/main.tf',
@@ -107,12 +100,11 @@ export const accessFaults: readonly Planted[] = [
         to: 'delay = var.enqueuer',
       },
     ],
-    tier: 'B',
+    foundBy: 'rules',
     says: /ptk-release@\S+ has no roles\/cloudtasks\.enqueuer on /,
   },
   {
     kind: 'a function that is made before its grants',
-    tree: 'terraform',
     edits: [
       { file: 'deployables.tf', from: '    google_project_iam_member.datastore_user,\n', to: '' },
       // Each function also waits for the release function, whose URL is among its settings.
@@ -122,19 +114,17 @@ export const accessFaults: readonly Planted[] = [
         to: 'module.services, ',
       },
     ],
-    tier: 'B',
+    foundBy: 'apply',
     says: /it does not wait for google_project_iam_member\.datastore_user/,
   },
   {
     kind: 'an API that nobody enables',
-    tree: 'terraform',
     edits: [{ file: 'main.tf', from: '["cloudtasks.googleapis.com"]', to: '[]' }],
-    tier: 'B',
+    foundBy: 'rules',
     says: /google_cloud_tasks_queue\S+: nobody enables cloudtasks\.googleapis\.com/,
   },
   {
     kind: 'an API that is enabled at the same time',
-    tree: 'terraform',
     edits: [
       {
         file: 'main.tf',
@@ -142,7 +132,7 @@ export const accessFaults: readonly Planted[] = [
         to: '  retention_seconds = each.value.retention_seconds',
       },
     ],
-    tier: 'B',
+    foundBy: 'apply',
     // It depends on the moment whether the provider refuses it.
     says: /403: pubsub\.googleapis\.com has not been used|does not wait for pubsub\.googleapis\.com/,
   },

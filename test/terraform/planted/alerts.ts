@@ -1,4 +1,4 @@
-import type { Planted } from '../trees.ts';
+import type { Planted } from './fault.ts';
 
 const observability = 'modules/observability/main.tf';
 
@@ -6,14 +6,13 @@ const observability = 'modules/observability/main.tf';
 export const alertFaults: readonly Planted[] = [
   {
     kind: 'an alert that names a command which does not run',
-    tree: 'terraform',
     edits: [{ file: observability, from: ' --as accept-new",', to: '",' }],
-    tier: 'B',
+    foundBy: 'rules',
     says: /pubsub-toolkit redrive --subscription \S+: --as is missing/,
   },
   {
     kind: 'tasks that publish by themselves and fail unseen',
-    tree: 'handlerLess',
+    deployment: 'handlerLess',
     edits: [
       {
         file: observability,
@@ -21,21 +20,20 @@ export const alertFaults: readonly Planted[] = [
         to: 'if length(local.releases) > 0',
       },
     ],
-    tier: 'B',
+    foundBy: 'rules',
     says: /google_cloud_tasks_queue\S+: no alert tells that its tasks fail/,
   },
   {
     kind: 'a queue that is paused unseen',
-    tree: 'handlerLess',
+    deployment: 'handlerLess',
     edits: [{ file: observability, from: '"PauseQueue", ', to: '' }],
-    tier: 'B',
+    foundBy: 'rules',
     says: /google_cloud_tasks_queue\S+: no alert tells that it is paused/,
   },
   {
     kind: 'a queue that is purged unseen',
-    tree: 'terraform',
     edits: [{ file: observability, from: '"PurgeQueue", ', to: '' }],
-    tier: 'B',
+    foundBy: 'rules',
     says: /google_cloud_tasks_queue\S+: no alert tells that it is purged/,
   },
 ];

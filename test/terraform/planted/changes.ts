@@ -1,4 +1,4 @@
-import type { Planted } from '../trees.ts';
+import type { Planted } from './fault.ts';
 
 /**
  * Other inputs for a deployment in which messages may wait: whoever changes a default changes them
@@ -7,7 +7,6 @@ import type { Planted } from '../trees.ts';
 export const changeFaults: readonly Planted[] = [
   {
     kind: 'no release for the tasks that call it',
-    tree: 'terraform',
     edits: [
       {
         file: 'variables.tf',
@@ -15,21 +14,20 @@ export const changeFaults: readonly Planted[] = [
         to: 'optional(string, "handler-less")',
       },
     ],
-    tier: 'B',
+    foundBy: 'plan',
     says: /delay\.mode was handler and is now handler-less/,
   },
   {
-    kind: 'no way to a topic that messages wait for',
-    tree: 'handlerLess',
+    kind: 'the removal of a target topic of delayed messages',
+    deployment: 'handlerLess',
     edits: [
       { file: 'main.tf', from: 'for topic in var.delay.target_topics :', to: 'for topic in [] :' },
     ],
-    tier: 'B',
+    foundBy: 'plan',
     says: /may wait for\s+projects\/\S+\/reminders/,
   },
   {
-    kind: 'another topic before the subscription of dedup',
-    tree: 'terraform',
+    kind: 'a changed input topic of the dedup function',
     edits: [
       {
         file: 'variables.tf',
@@ -37,12 +35,11 @@ export const changeFaults: readonly Planted[] = [
         to: 'final   = optional(string, "orders")',
       },
     ],
-    tier: 'B',
+    foundBy: 'plan',
     says: /topics\.final was\s+"projects\/\S+\/ptk-final"\s+and\s+is\s+now\s+"projects\/\S+\/orders"/,
   },
   {
-    kind: 'one topic before and behind a delay',
-    tree: 'terraform',
+    kind: 'the same topic as input and output of a delay',
     edits: [
       {
         file: 'variables.tf',
@@ -50,14 +47,14 @@ export const changeFaults: readonly Planted[] = [
         to: 'delayed = optional(string, "ptk-final")',
       },
     ],
-    tier: 'B',
+    foundBy: 'plan',
     says: /topics\.delayed\s+and\s+topics\.final\s+and\s+topics\.fifo\s+are\s+the\s+same\s+topic/,
   },
   {
-    kind: 'names of queues that hold tasks',
-    tree: 'usedProject',
+    kind: 'renamed queues that may hold tasks',
+    deployment: 'usedProject',
     edits: [{ file: 'modules/delay/main.tf', from: `-\${var.queues.generation}-`, to: '-' }],
-    tier: 'B',
+    foundBy: 'plan',
     says: /ptk-delay-1-2 would\s+be\s+deleted/,
   },
 ];

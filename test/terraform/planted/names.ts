@@ -1,19 +1,18 @@
-import type { Planted } from '../trees.ts';
+import type { Planted } from './fault.ts';
 
 const alertModule = 'modules/observability/main.tf';
 
 /** What is told of a resource, and is not so. */
 export const nameFaults: readonly Planted[] = [
   {
-    kind: 'a topic of dead letters that there is not',
-    tree: 'terraform',
+    kind: 'a misspelled dead-letter topic',
     edits: [{ file: 'environment.tf', from: '-dead-letter"', to: '-deadletter"' }],
-    tier: 'B',
+    foundBy: 'rules',
     says: /DEAD_LETTER_TOPIC names \S+-deadletter, which is not there/,
   },
   {
-    kind: 'tasks to a service of others',
-    tree: 'usedProject',
+    kind: 'tasks routed to the wrong App Engine service',
+    deployment: 'usedProject',
     edits: [
       {
         file: 'modules/delay/main.tf',
@@ -21,12 +20,12 @@ export const nameFaults: readonly Planted[] = [
         to: 'service = "default"',
       },
     ],
-    tier: 'B',
+    foundBy: 'rules',
     says: /its tasks go to the service default; deployed is release/,
   },
   {
     kind: 'collections without their prefix',
-    tree: 'usedProject',
+    deployment: 'usedProject',
     edits: [
       {
         file: 'modules/firestore/main.tf',
@@ -34,19 +33,18 @@ export const nameFaults: readonly Planted[] = [
         to: 'collection = each.value.collectionGroup\n  field',
       },
     ],
-    tier: 'B',
+    foundBy: 'rules',
     says: /no google_firestore_field with ttl_config for shop-ptk-dedup/,
   },
   {
     kind: 'a cache that is called without TLS',
-    tree: 'usedProject',
+    deployment: 'usedProject',
     edits: [{ file: 'modules/cache/main.tf', from: '"rediss://', to: '"redis://' }],
-    tier: 'B',
+    foundBy: 'rules',
     says: /REDIS_URL begins with redis:; \S+ takes rediss:/,
   },
   {
-    kind: 'an alert on a metric that there is not',
-    tree: 'terraform',
+    kind: 'an alert on an unknown metric',
     edits: [
       {
         file: alertModule,
@@ -54,12 +52,12 @@ export const nameFaults: readonly Planted[] = [
         to: 'subscription/num_undelivered_letters',
       },
     ],
-    tier: 'B',
+    foundBy: 'rules',
     says: /num_undelivered_letters is no metric that is built in/,
   },
   {
     kind: 'a cache that fills up unseen',
-    tree: 'usedProject',
+    deployment: 'usedProject',
     edits: [
       {
         file: 'main.tf',
@@ -67,12 +65,12 @@ export const nameFaults: readonly Planted[] = [
         to: 'cache                     = !local.uses_cache ?',
       },
     ],
-    tier: 'B',
+    foundBy: 'rules',
     says: /google_redis_instance\S+: no alert is on its redis\.googleapis\.com\/stats\/memory\/usage_ratio/,
   },
   {
     kind: 'a cache by the name that Cloud Monitoring does not know',
-    tree: 'usedProject',
+    deployment: 'usedProject',
     edits: [
       {
         file: 'modules/cache/outputs.tf',
@@ -80,12 +78,12 @@ export const nameFaults: readonly Planted[] = [
         to: 'google_redis_instance.this[0].name',
       },
     ],
-    tier: 'B',
+    foundBy: 'rules',
     says: /there is no redis_instance ptk-dedup/,
   },
   {
     kind: 'an alert that nothing can raise',
-    tree: 'usedProject',
+    deployment: 'usedProject',
     edits: [
       {
         file: alertModule,
@@ -93,21 +91,20 @@ export const nameFaults: readonly Planted[] = [
         to: 'var.thresholds.cache_memory_percent',
       },
     ],
-    tier: 'B',
+    foundBy: 'rules',
     says: /threshold_value is 80; redis\.googleapis\.com\/stats\/memory\/usage_ratio ends at 1/,
   },
   {
     kind: 'an alert on lines that nobody writes',
-    tree: 'terraform',
     edits: [
       { file: alertModule, from: 'AND jsonPayload.message = (', to: 'AND jsonPayload.msg = (' },
     ],
-    tier: 'B',
+    foundBy: 'rules',
     says: /no line that a deployable writes has jsonPayload\.msg/,
   },
   {
-    kind: 'alerts that tell nobody',
-    tree: 'usedProject',
+    kind: 'alerts without notification channels',
+    deployment: 'usedProject',
     edits: [
       {
         file: alertModule,
@@ -115,7 +112,7 @@ export const nameFaults: readonly Planted[] = [
         to: 'notification_channels = []',
       },
     ],
-    tier: 'B',
+    foundBy: 'rules',
     says: /it does not tell projects\/\S+\/notificationChannels\/17/,
   },
 ];

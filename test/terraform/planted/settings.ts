@@ -1,4 +1,4 @@
-import type { Planted } from '../trees.ts';
+import type { Planted } from './fault.ts';
 
 const subscriptionModule = 'modules/subscription/main.tf';
 
@@ -6,7 +6,6 @@ const subscriptionModule = 'modules/subscription/main.tf';
 export const settingFaults: readonly Planted[] = [
   {
     kind: 'a TTL that is not deployed',
-    tree: 'terraform',
     edits: [
       {
         file: 'modules/firestore/main.tf',
@@ -14,12 +13,11 @@ export const settingFaults: readonly Planted[] = [
         to: 'for_each = each.value.ttl && each.value.collectionGroup != "ptk-payloads" ?',
       },
     ],
-    tier: 'B',
+    foundBy: 'rules',
     says: /no google_firestore_field with ttl_config for ptk-payloads/,
   },
   {
     kind: 'no subscription on the dead-letter topic',
-    tree: 'terraform',
     edits: [
       {
         file: subscriptionModule,
@@ -27,12 +25,11 @@ export const settingFaults: readonly Planted[] = [
         to: '  topic                      = var.topic_id',
       },
     ],
-    tier: 'B',
+    foundBy: 'rules',
     says: /dead-letter has no subscription/,
   },
   {
-    kind: 'an attribute that is another each time',
-    tree: 'terraform',
+    kind: 'an attribute that changes in every plan',
     edits: [
       {
         file: 'modules/topic/main.tf',
@@ -40,12 +37,11 @@ export const settingFaults: readonly Planted[] = [
         to: '= merge(var.labels, { applied = formatdate("hhmmss", timestamp()) })',
       },
     ],
-    tier: 'B',
+    foundBy: 'apply',
     says: /google_pubsub_topic\.this: update/,
   },
   {
     kind: 'a value that the service leaves out',
-    tree: 'terraform',
     edits: [
       {
         file: 'modules/observability/main.tf',
@@ -53,19 +49,17 @@ export const settingFaults: readonly Planted[] = [
         to: 'position * 4',
       },
     ],
-    tier: 'B',
+    foundBy: 'apply',
     says: /google_monitoring_dashboard\.this: update/,
   },
   {
     kind: 'ordering on a subscription that pushes',
-    tree: 'terraform',
     edits: [{ file: subscriptionModule, from: '= var.ordering', to: '= !var.ordering' }],
-    tier: 'B',
+    foundBy: 'rules',
     says: /enable_message_ordering must be false/,
   },
   {
     kind: 'few attempts for early messages that do not park',
-    tree: 'terraform',
     edits: [
       {
         file: 'deployables.tf',
@@ -78,19 +72,17 @@ export const settingFaults: readonly Planted[] = [
         to: 'FIFO_EARLY = "nack", SINK = local.sinks.fifo',
       },
     ],
-    tier: 'B',
+    foundBy: 'rules',
     says: /allow 100 attempts, or set early to park/,
   },
   {
     kind: 'a required environment variable is missing',
-    tree: 'terraform',
     edits: [{ file: 'environment.tf', from: `CONSUMER = "\${var.name_prefix}-fifo", `, to: '' }],
-    tier: 'B',
+    foundBy: 'rules',
     says: /CONSUMER is not set; fifo needs it/,
   },
   {
     kind: 'retention above the lifetime of keys',
-    tree: 'terraform',
     edits: [
       {
         file: 'environment.tf',
@@ -98,19 +90,17 @@ export const settingFaults: readonly Planted[] = [
         to: '- 4800',
       },
     ],
-    tier: 'B',
+    foundBy: 'rules',
     says: /ttlSeconds is 600000; it must be at least 604800/,
   },
   {
-    kind: 'nobody sweeps',
-    tree: 'terraform',
+    kind: 'a missing sweep job',
     edits: [{ file: 'deployables.tf', from: 'fifo = ["sweep", "relay"]', to: 'fifo = ["relay"]' }],
-    tier: 'B',
+    foundBy: 'rules',
     says: /no Cloud Scheduler job posts to \/sweep/,
   },
   {
     kind: 'an index that a query needs is missing',
-    tree: 'terraform',
     edits: [
       {
         file: 'modules/firestore/main.tf',
@@ -118,12 +108,12 @@ export const settingFaults: readonly Planted[] = [
         to: '= slice(each.value.fields, 0, 2)',
       },
     ],
-    tier: 'B',
+    foundBy: 'rules',
     says: /no google_firestore_index for ptk-parked: consumer ASCENDING, stream ASCENDING, epoch/,
   },
   {
     kind: 'a limit of attempts that reaches a queue',
-    tree: 'usedProject',
+    deployment: 'usedProject',
     edits: [
       {
         file: 'modules/delay/variables.tf',
@@ -136,23 +126,21 @@ export const settingFaults: readonly Planted[] = [
         to: 'max_attempts = var.queues.max_attempts',
       },
     ],
-    tier: 'B',
+    foundBy: 'rules',
     says: /max_attempts is 10; it must be -1, or a message is lost with its task/,
   },
   {
-    kind: 'functions that large messages end',
-    tree: 'terraform',
+    kind: 'functions with too little memory for large messages',
     edits: [
       { file: 'variables.tf', from: 'optional(string, "512M")', to: 'optional(string, "256M")' },
     ],
-    tier: 'B',
+    foundBy: 'rules',
     says: /google_cloudfunctions2_function\S+: available_memory is 256M; large messages take up to 500 MB/,
   },
   {
     kind: 'more tasks at once than instances take',
-    tree: 'terraform',
     edits: [{ file: 'deployables.tf', from: 'local.releases_per_queue...', to: '5000' }],
-    tier: 'B',
+    foundBy: 'rules',
     says: /its instances take 100 tasks at a time, and the queues dispatch 1000/,
   },
 ];

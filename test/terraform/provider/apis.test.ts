@@ -23,13 +23,13 @@ describe('a resource', () => {
     expect(create).not.toThrow();
   });
 
-  test('needs nothing where the project had its API before, or where it is the project itself', () => {
+  test('is accepted if its API was already enabled, or if it needs no API', () => {
     const cloud = createCloud(() => project, [service('pubsub.googleapis.com')]);
     expect(() => needApis('google_pubsub_subscription_iam_member', cloud)).not.toThrow();
     expect(() => needApis('google_project_iam_member', cloud)).not.toThrow();
   });
 
-  test('that is a function needs what builds and runs it too', () => {
+  test('that is a function also needs the build and runtime APIs', () => {
     expect(apisOf('google_cloudfunctions2_function')).toEqual([
       'cloudfunctions.googleapis.com',
       'artifactregistry.googleapis.com',
@@ -38,7 +38,7 @@ describe('a resource', () => {
     ]);
   });
 
-  test('has an API, or is of what must be there before', () => {
+  test('has a known API, unless it belongs to the prerequisites of a project', () => {
     const without = [...googleSchema.resources.keys()].filter((type) => apisOf(type).length === 0);
     expect(without).toEqual(['google_project_iam_member', 'google_project_service']);
   });

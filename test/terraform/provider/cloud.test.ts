@@ -7,7 +7,7 @@ const cloudWith = (...existing: Parameters<typeof createCloud>[1] & {}) =>
 const topic = { id: 'projects/p/topics/t', name: 't' };
 
 describe('a project', () => {
-  test('has nothing twice', () => {
+  test('rejects a duplicate resource', () => {
     const cloud = cloudWith();
     cloud.create('google_pubsub_topic', topic);
     expect(() => cloud.create('google_pubsub_topic', topic)).toThrow(
@@ -16,7 +16,7 @@ describe('a project', () => {
   });
 
   test.each(['google_project_iam_member', 'google_project_service', 'google_firestore_field'])(
-    'takes %s as often as it comes',
+    'accepts a repeated %s',
     (type) => {
       const cloud = cloudWith();
       cloud.create(type, { id: 'a' });
@@ -24,7 +24,7 @@ describe('a project', () => {
     },
   );
 
-  test('makes nothing of what is not there', () => {
+  test('rejects a resource that refers to a missing resource', () => {
     const cloud = cloudWith();
     const subscription = { id: 'projects/p/subscriptions/s', topic: topic.id };
     expect(() => cloud.create('google_pubsub_subscription', subscription)).toThrow(
@@ -43,7 +43,7 @@ describe('a project', () => {
     expect(cloud.all()).toHaveLength(2);
   });
 
-  test('has a version of App Engine replaced by one of the same id, whoever made that, and an application never', () => {
+  test('replaces an App Engine version with the same id, but never an application', () => {
     const version = { id: 'apps/p/services/default/versions/live', noop_on_destroy: true };
     const cloud = cloudWith({
       type: 'google_app_engine_application',
@@ -62,7 +62,7 @@ describe('a project', () => {
     );
   });
 
-  test('changes and deletes what was imported, and nothing that is not there', () => {
+  test('updates and deletes an imported resource, and rejects an update of a missing resource', () => {
     const held = (name: string) => ({
       type: 'google_pubsub_topic',
       values: { name, project: 'p' },
@@ -80,7 +80,7 @@ describe('a project', () => {
     );
   });
 
-  test('knows what it held before by its short name too', () => {
+  test('finds an existing resource by its short name', () => {
     const cloud = cloudWith({ type: 'google_pubsub_topic', values: { name: 'old', project: 'p' } });
     expect(cloud.find('google_pubsub_topic', 'projects/p/topics/old')).toMatchObject({
       name: 'old',

@@ -1,4 +1,4 @@
-import { made, type Project } from './made.ts';
+import { type Project, withComputedValues } from './computed-values.ts';
 import { objectsOf, text, unknown, type Values } from './values.ts';
 
 /** An answer of a Google API other than success. */
@@ -106,7 +106,7 @@ export function createCloud(
   const tombstones = new Set<string>();
   const keyOf = (type: string, values: Values) => `${type} ${text(values.id)}`;
   for (const { type, values } of existing) {
-    const whole = made(type, { id: unknown, ...values }, project());
+    const whole = withComputedValues(type, { id: unknown, ...values }, project());
     outside.set(keyOf(type, whole), { type, values: whole });
   }
   const isThere = (type: string, name: string) =>

@@ -138,7 +138,7 @@ const limits: readonly (readonly [
   ['google_monitoring_dashboard', 'dashboard_json', ['{}'], ['{']],
 ];
 
-describe('what the APIs take', () => {
+describe('the limits of the APIs', () => {
   test.each(limits)('%s: %s', (type, path, taken, refused) => {
     for (const value of taken) expect(broken(type, at(path, value))).toEqual([]);
     for (const value of refused)
@@ -147,7 +147,7 @@ describe('what the APIs take', () => {
       ]);
   });
 
-  test('a value that is not yet known, or that a mock makes up for another resource, breaks nothing', () => {
+  test('do not apply to unknown or mocked values', () => {
     expect(broken(subscription, at('ack_deadline_seconds', unknown))).toEqual([]);
     expect(broken(subscription, at('dead_letter_policy.dead_letter_topic', 'zg6sqn3w'))).toEqual(
       [],
@@ -156,7 +156,7 @@ describe('what the APIs take', () => {
   });
 });
 
-describe('the tables', () => {
+describe('the table of limits', () => {
   const isThere = (type: string, path: string): boolean => {
     let block = googleSchema.resources.get(type);
     const names = path.split('.');
@@ -165,7 +165,7 @@ describe('the tables', () => {
     return block !== undefined && (block.attributes.has(last) || block.blocks.has(last));
   };
 
-  test('speak of what the schema has', () => {
+  test('names only attributes of the schema', () => {
     const paths = Object.entries(constraints).flatMap(([type, own]) =>
       Object.keys(own).map((path) => [type, path] as const),
     );

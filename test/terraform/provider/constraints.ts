@@ -1,3 +1,4 @@
+import { type Block, googleSchema } from './schema.ts';
 import {
   type Constraint,
   each,
@@ -8,8 +9,7 @@ import {
   oneOf,
   secondsFrom,
   takenFrom,
-} from './forms.ts';
-import { type Block, googleSchema } from './schema.ts';
+} from './validators.ts';
 import { text, type Values, visited } from './values.ts';
 
 const anySeconds = secondsFrom(0, Number.POSITIVE_INFINITY);

@@ -1,6 +1,6 @@
 import { needApis } from './apis.ts';
 import { ApiError, type Cloud } from './cloud.ts';
-import { made } from './made.ts';
+import { withComputedValues } from './computed-values.ts';
 import { plan } from './plan.ts';
 import type { Block } from './schema.ts';
 import { objectsOf, text, type Values } from './values.ts';
@@ -76,7 +76,7 @@ export function readData(type: string, block: Block, config: Values, cloud: Clou
   const { planned } = plan(type, block, null, { ...config, ...located });
   const found = readers[type]?.(config, cloud);
   // Defaults are for what is made: what is there has its own values.
-  return { ...made(type, planned, project, found), ...found, ...given(config) };
+  return { ...withComputedValues(type, planned, project, found), ...found, ...given(config) };
 }
 
 const given = (config: Values): Values =>

@@ -1,9 +1,9 @@
 import { needApis } from './apis.ts';
 import { ApiError, type WritableCloud } from './cloud.ts';
+import { withComputedValues } from './computed-values.ts';
 import { broken, exclusive, oneNeeded } from './constraints.ts';
 import { readData } from './data.ts';
 import type { Hooks } from './hooks.ts';
-import { made } from './made.ts';
 import { plan } from './plan.ts';
 import { type Block, googleSchema, type Schema } from './schema.ts';
 import {
@@ -174,12 +174,12 @@ async function applied(
     return null;
   }
   if (before === null) {
-    const wanted = made(type, planned, cloud.project);
+    const wanted = withComputedValues(type, planned, cloud.project);
     needApis(type, cloud);
     cloud.create(type, wanted);
     try {
       const decided = await hook?.create?.(wanted, cloud);
-      const values = decided ? made(type, planned, cloud.project, decided) : wanted;
+      const values = decided ? withComputedValues(type, planned, cloud.project, decided) : wanted;
       cloud.update(type, values);
       return values;
     } catch (error) {
@@ -187,9 +187,9 @@ async function applied(
       throw error;
     }
   }
-  const wanted = made(type, planned, cloud.project);
+  const wanted = withComputedValues(type, planned, cloud.project);
   const decided = await hook?.update?.(wanted, before, cloud);
-  const values = decided ? made(type, planned, cloud.project, decided) : wanted;
+  const values = decided ? withComputedValues(type, planned, cloud.project, decided) : wanted;
   cloud.update(type, values);
   return values;
 }

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { made } from './made.ts';
+import { withComputedValues } from './computed-values.ts';
 import { plan } from './plan.ts';
 import { googleSchema } from './schema.ts';
 import { completed, fromBytes, toBytes, unknown, type Values } from './values.ts';
@@ -13,10 +13,14 @@ const blockOf = (type: string) => {
 const proposed = (type: string, values: Values) => completed(blockOf(type), values);
 /** A resource as it is after its first apply. */
 const applied = (type: string, values: Values) =>
-  made(type, plan(type, blockOf(type), null, proposed(type, values)).planned, project);
+  withComputedValues(
+    type,
+    plan(type, blockOf(type), null, proposed(type, values)).planned,
+    project,
+  );
 
-describe('a resource that is to be made', () => {
-  test('has what it is given, defaults, and unknown what the service decides', () => {
+describe('a new resource', () => {
+  test('is planned with its arguments, its defaults and unknown computed values', () => {
     const { planned, replace } = plan(
       'google_pubsub_subscription',
       blockOf('google_pubsub_subscription'),
@@ -58,7 +62,7 @@ describe('a resource that is to be made', () => {
     expect(JSON.stringify(cache)).not.toContain('known after apply');
   });
 
-  test('takes from a hook what it decides, in blocks too', () => {
+  test('takes computed values from a hook, also in nested blocks', () => {
     const { planned } = plan(
       'google_cloudfunctions2_function',
       blockOf('google_cloudfunctions2_function'),
@@ -71,20 +75,21 @@ describe('a resource that is to be made', () => {
     );
     const decided = { service_config: [{ uri: 'http://127.0.0.1:1', timeout_seconds: 5 }] };
     expect(
-      made('google_cloudfunctions2_function', planned, project, decided).service_config,
+      withComputedValues('google_cloudfunctions2_function', planned, project, decided)
+        .service_config,
     ).toEqual([expect.objectContaining({ uri: 'http://127.0.0.1:1', timeout_seconds: 9 })]);
   });
 });
 
-describe('a resource that is there', () => {
+describe('an existing resource', () => {
   const topic = 'google_pubsub_topic';
   const before = applied(topic, { name: 't', labels: { a: '1' } });
 
-  test('is as it was where nothing changes', () => {
+  test('has an empty plan if its arguments are unchanged', () => {
     expect(plan(topic, blockOf(topic), before, before)).toEqual({ planned: before, replace: [] });
   });
 
-  test('changes in place, with what follows from the change', () => {
+  test('is updated in place, including derived values', () => {
     const { planned, replace } = plan(topic, blockOf(topic), before, {
       ...before,
       labels: { a: '2' },
@@ -130,7 +135,7 @@ describe('a resource that is there', () => {
       [],
     ],
   ] as readonly (readonly [string, Values, Values, readonly string[]])[])(
-    '%s %j with %j is made anew for %j',
+    '%s %j with %j is replaced because of %j',
     (type, values, change, replace) => {
       const there = applied(type, values);
       expect(
@@ -140,7 +145,7 @@ describe('a resource that is there', () => {
   );
 });
 
-test('values go to Terraform and come back, those that are not known too', () => {
+test('known and unknown values survive encoding and decoding', () => {
   const block = blockOf('google_pubsub_topic');
   const values = completed(block, { name: 't', labels: { a: '1' }, id: unknown });
   expect(fromBytes(toBytes(block, values))).toEqual(values);

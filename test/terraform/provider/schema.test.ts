@@ -5,7 +5,7 @@ const attributeOf = (type: string, name: string) =>
   googleSchema.resources.get(type)?.attributes.get(name);
 
 describe('the schema of hashicorp/google', () => {
-  test('says what must, may and cannot be set', () => {
+  test('marks attributes as required, optional or computed', () => {
     expect(attributeOf('google_pubsub_topic', 'name')).toMatchObject({
       type: 'string',
       required: true,
@@ -25,7 +25,7 @@ describe('the schema of hashicorp/google', () => {
     expect(attributeOf('google_redis_instance', 'auth_string')?.sensitive).toBe(true);
   });
 
-  test('counts blocks', () => {
+  test('limits the number of nested blocks', () => {
     const { blocks } = googleSchema.resources.get('google_cloud_scheduler_job') ?? {
       blocks: new Map(),
     };
@@ -59,7 +59,7 @@ describe('the schema of hashicorp/google', () => {
     },
   );
 
-  test('refuses a block that is written in another way', () => {
+  test('rejects a malformed block definition', () => {
     const resources = { type: { a: { block: 'list 1', of: {} } } };
     expect(() => readSchema({ provider: {}, data: {}, resources })).toThrow(
       'type.a is written "list 1"',

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { enabledApis, projectId } from '../cases.ts';
+import { type Deployment, deploymentOf } from '../deployment.ts';
 import { needTerraform } from '../terraform-needed.ts';
-import { type Deployment, deploymentOf } from '../tiers/deployment.ts';
 import type { Hooks } from './hooks.ts';
 import { type Provider, startProvider } from './server.ts';
 import type { Values } from './values.ts';
@@ -80,8 +80,8 @@ const edit = (from: string, to: string) => {
   );
 };
 
-describe('Terraform with the provider of the tests', () => {
-  test('applies, sees nothing to change, updates in place, makes anew, and destroys', async () => {
+describe('Terraform with the simulated provider', () => {
+  test('creates, updates, replaces and destroys resources', async () => {
     expect(await deployment.apply()).toEqual([]);
     expect(provider.cloud.all()).toHaveLength(3);
     expect(await deployment.changes()).toEqual([]);
@@ -104,13 +104,13 @@ describe('Terraform with the provider of the tests', () => {
     ]);
   });
 
-  test('makes again what is gone', async () => {
+  test('recreates a resource that was deleted outside Terraform', async () => {
     await deployment.apply();
     isThere = false;
     expect(await deployment.changes()).toContain('google_pubsub_topic.main: create');
   });
 
-  test('refuses before apply what the service would refuse', async () => {
+  test('rejects a value outside the limits of an API before it creates anything', async () => {
     edit('ack_deadline_seconds    = 60', 'ack_deadline_seconds    = 601');
     expect(await deployment.apply()).toEqual([
       expect.stringContaining('ack_deadline_seconds is 601; it must lie between 10 and 600'),
@@ -129,7 +129,7 @@ describe('Terraform with the provider of the tests', () => {
     ]);
   });
 
-  test('takes over what there was', async () => {
+  test('imports an existing resource', async () => {
     writeFileSync(
       join(folder, 'import.tf'),
       `import {\n  to = google_pubsub_topic.old\n  id = "projects/${projectId}/topics/old"\n}\nresource "google_pubsub_topic" "old" {\n  name = "old"\n}\n`,
@@ -139,7 +139,7 @@ describe('Terraform with the provider of the tests', () => {
     expect(calls).not.toContainEqual(['create', 'old']);
   });
 
-  test('makes nothing whose API is not enabled', async () => {
+  test('creates no resource whose API is disabled', async () => {
     await provider.close();
     provider = await startProvider();
     deployment = deploymentOf(needTerraform(), folder, deployed, provider);
@@ -149,7 +149,7 @@ describe('Terraform with the provider of the tests', () => {
     expect(provider.cloud.all()).toEqual([]);
   });
 
-  test('tells what a hook could not do, and has not made it', async () => {
+  test('reports the error of a hook, and does not create the resource', async () => {
     await provider.close();
     const refusing: Hooks = {
       google_pubsub_topic: { create: () => Promise.reject(new Error('the emulator is full')) },

@@ -1,8 +1,8 @@
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import { serviceOf } from '../../../src/emulator/core/grpc.ts';
 import { type Cloud, createCloud, type Resource, type WritableCloud } from './cloud.ts';
+import type { Project } from './computed-values.ts';
 import type { Hooks } from './hooks.ts';
-import type { Project } from './made.ts';
 import { createMethods } from './methods.ts';
 import { text } from './values.ts';
 import { protos } from './wire.ts';

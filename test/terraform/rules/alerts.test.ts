@@ -52,7 +52,7 @@ const threshold = (change: Fields = {}, aligner = 'ALIGN_MAX') => ({
 test.each<{ what: string; condition: Fields; findings: readonly string[] }>([
   { what: 'a metric of what is deployed', condition: threshold(), findings: [] },
   {
-    what: 'a metric that there is not',
+    what: 'an unknown metric',
     condition: threshold({
       filter: onOrders('pubsub.googleapis.com/subscription/num_undelivered_letters'),
     }),
@@ -90,7 +90,7 @@ test.each<{ what: string; condition: Fields; findings: readonly string[] }>([
     findings: ['comparison is COMPARISON_LT; it must be COMPARISON_GT'],
   },
   {
-    what: 'a filter that nobody can read',
+    what: 'an invalid filter',
     condition: threshold({ filter: 'resource.type=pubsub_subscription' }),
     findings: ['its filter cannot be read: resource.type=pubsub_subscription'],
   },
@@ -117,7 +117,7 @@ test.each([
   expect(found(policy(onLogs(payload)))).toEqual(findings);
 });
 
-test('a log metric of every line', () => {
+test('a log metric that matches every line is reported', () => {
   expect(found(resource('google_logging_metric', { name: 'lines', filter: ofFifo }))).toEqual([]);
 });
 
@@ -136,7 +136,7 @@ test.each([
   expect(found(policy({ condition_prometheus_query_language: [{ query }] }))).toEqual(expected);
 });
 
-test('a chart on a metric that there is not', () => {
+test('a chart of an unknown metric is reported', () => {
   const timeSeriesFilter = {
     filter: onOrders('a.googleapis.com/b'),
     aggregation: { perSeriesAligner: 'ALIGN_MAX' },
@@ -149,7 +149,7 @@ test('a chart on a metric that there is not', () => {
   ]);
 });
 
-test('an alert that tells nobody', () => {
+test('an alert without a notification channel is reported', () => {
   expect(found(policy(threshold(), { notification_channels: [] }))).toEqual([
     `it does not tell ${channel}`,
   ]);
@@ -198,11 +198,11 @@ test.each<{ what: string; given: readonly Applied[]; findings: readonly string[]
     findings: [`threshold_value is 80; ${memory} ends at 1`],
   },
   {
-    what: 'that there is not',
+    what: 'that is missing',
     given: [cache, policy(threshold())],
     findings: [`google_redis_instance.a: no alert is on its ${memory}`],
   },
-  { what: 'that nobody wants', given: [cache], findings: [] },
+  { what: 'that is not required, because alerts are off', given: [cache], findings: [] },
   {
     what: 'of Valkey, of its short name',
     given: [valkey, onMemory('keys', 0.8, 'memorystore.googleapis.com/Instance', valkeyMetric)],
@@ -258,7 +258,7 @@ test.each<{ what: string; conditions: readonly Fields[]; findings: readonly stri
     findings: [],
   },
   {
-    what: 'none on its standstill',
+    what: 'none on a pause',
     conditions: [stopped(own), failing],
     findings: ['no alert tells that it stands still'],
   },

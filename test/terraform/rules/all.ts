@@ -1,19 +1,20 @@
 import { readFileSync } from 'node:fs';
+import type { Cloud } from '../provider/cloud.ts';
 import { alertRules } from './alerts.ts';
 import { apiRules } from './apis.ts';
 import { cacheRules } from './cache.ts';
 import { deadLetterRules } from './dead-letters.ts';
+import { dispatchLimitRules } from './dispatch-limits.ts';
 import { environmentRules } from './environment.ts';
 import { firstApplyRules } from './first-apply.ts';
 import { grantRules } from './grants.ts';
 import { identityRules } from './identities.ts';
 import { type Definitions, indexRules } from './indexes.ts';
 import { memoryRules } from './memory.ts';
-import { paceRules } from './pace.ts';
+import { namedResourceRules } from './named-resources.ts';
 import { storeRules } from './stores.ts';
 import { subscriptionRules } from './subscriptions.ts';
-import { toldRules } from './told.ts';
-import type { Rule } from './world.ts';
+import { type Rule, type Shown, worldOf } from './world.ts';
 
 const definitions = JSON.parse(
   readFileSync(new URL('../../../terraform/firestore.indexes.json', import.meta.url), 'utf8'),
@@ -26,13 +27,19 @@ export const rules: readonly Rule[] = [
   ...identityRules,
   ...grantRules,
   ...environmentRules,
-  ...toldRules,
+  ...namedResourceRules,
   ...storeRules,
   ...cacheRules,
   ...apiRules,
   ...firstApplyRules,
   ...alertRules,
-  ...paceRules,
+  ...dispatchLimitRules,
   ...memoryRules,
   ...indexRules(definitions),
 ];
+
+/** The findings of every rule on a state or a plan. */
+export function violationsIn(shown: Shown, cloud: Cloud): readonly string[] {
+  const world = worldOf(shown, cloud.outside());
+  return rules.flatMap(({ findings }) => findings(world));
+}

@@ -16,7 +16,7 @@ const topic = (...waitedFor: readonly string[]): Applied => ({
 const found = (...resources: readonly Applied[]) =>
   apiRules.flatMap((rule) => rule.findings(createWorld(resources)));
 
-test('a resource waits for its API where that is enabled beside it', () => {
+test('a resource must wait for an API that the same apply enables', () => {
   const services = 'module.services.google_project_service.this';
   const missing = ['google_pubsub_topic.a: it does not wait for pubsub.googleapis.com'];
   expect(found(enabled('pubsub.googleapis.com'), topic(services))).toEqual([]);

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { findingsWith, toldOtherwise } from './sound-world.ts';
+import { findingsWith, withEnvironment } from './valid-deployment.ts';
 import type { Applied, Fields } from './world.ts';
 
 const fifo = 'google_cloudfunctions2_function.fifo';
@@ -75,7 +75,7 @@ function found({
     ],
     ...service,
   };
-  const told = toldOtherwise('fifo', { STORE: 'redis', REDIS_CA_FILE: '/etc/keys/ca.pem' }, more);
+  const told = withEnvironment('fifo', { STORE: 'redis', REDIS_CA_FILE: '/etc/keys/ca.pem' }, more);
   return findingsWith(told, [cache, ...secret('url', given), ...secret('ca', ca)]);
 }
 
@@ -120,7 +120,7 @@ test.each<{ what: string; given: Given; findings: readonly string[] }>([
   expect(found(given)).toEqual(findings.map((finding) => `${fifo}: ${finding}`));
 });
 
-test('secrets in the place of each other are found before anything connects', () => {
+test('swapped secrets are reported', () => {
   expect(found({ url: '-----BEGIN CERTIFICATE-----', ca: url })).toEqual([
     expect.stringMatching(/fifo: REDIS_URL is .* has an invalid format/),
   ]);

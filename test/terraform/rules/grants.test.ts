@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { grantRules } from './grants.ts';
-import { type Changes, findingsWith, soundResources, worldWith } from './sound-world.ts';
+import { type Changes, findingsWith, validResources, worldWith } from './valid-deployment.ts';
 import { createWorld } from './world.ts';
 
 const database = 'projects/p/databases/ptk';
@@ -21,7 +21,7 @@ test.each<{ what: string; changes: Changes; findings: readonly string[] }>([
     findings: [lacksDatabase],
   },
   {
-    what: 'databases whose names begin so',
+    what: 'a database that is granted by a name prefix',
     changes: onDatabase('resource.name.startsWith("projects/p/databases/p")'),
     findings: [],
   },
@@ -67,11 +67,11 @@ test.each<{ what: string; changes: Changes; findings: readonly string[] }>([
       'google_cloudfunctions2_function.delay: enqueuer@p.iam.gserviceaccount.com has no roles/pubsub.viewer on projects/p/subscriptions/later',
     ],
   },
-])('a deployable is told of $what', ({ changes, findings }) => {
+])('the grants of a deployable whose environment names $what', ({ changes, findings }) => {
   expect(findingsWith(changes)).toEqual(findings);
 });
 
-test('a function waits for its grants, but for those on what is made after it', () => {
+test('a function must wait for its grants, except those on resources that depend on the function', () => {
   const needed = ['google_project_iam_member.state', 'google_pubsub_topic_iam_member.out'];
   const found = (waitedFor: readonly string[]) => {
     const resources = worldWith()
@@ -83,7 +83,7 @@ test('a function waits for its grants, but for those on what is made after it', 
       );
     return grantRules.flatMap((rule) => rule.findings(createWorld(resources)));
   };
-  expect(Object.keys(soundResources)).toEqual(expect.arrayContaining(needed));
+  expect(Object.keys(validResources)).toEqual(expect.arrayContaining(needed));
   expect(found(needed)).toEqual([]);
   expect(found(needed.slice(1))).toEqual([
     'google_cloudfunctions2_function.fifo: it does not wait for google_project_iam_member.state',

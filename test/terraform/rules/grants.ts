@@ -1,5 +1,5 @@
 import { type Deployed, deployedIn, pushedTo } from './deployables.ts';
-import { type Told, toldOf } from './told.ts';
+import { type NamedResource, resourcesNamedBy } from './named-resources.ts';
 import {
   type Applied,
   blockOf,
@@ -62,7 +62,7 @@ const madeLater = ['DEAD_LETTER_TOPIC', 'SUBSCRIPTION'];
 /** Only the calls of these are taken, which needs no role. */
 const callers = 'DRAINING_QUEUES';
 
-function neededFor({ environment }: Deployed, told: readonly Told[]): readonly Need[] {
+function neededFor({ environment }: Deployed, told: readonly NamedResource[]): readonly Need[] {
   const database = (name: string) =>
     `projects/${environment.GOOGLE_CLOUD_PROJECT}/databases/${name}`;
   return told.map(({ type, name }) => ({
@@ -84,7 +84,7 @@ function neededForPostgres({ environment }: Deployed): readonly Need[] {
 /** What a deployable uses as it starts, or when the first message comes. */
 export function neededAtStart(deployed: Deployed): readonly Need[] {
   const { kind, environment, secrets } = deployed;
-  const told = toldOf(deployed).filter(
+  const told = resourcesNamedBy(deployed).filter(
     ({ variable }) => variable !== callers && !madeLater.includes(variable),
   );
   const queues = told.filter(({ type }) => type === 'google_cloud_tasks_queue');
@@ -110,7 +110,7 @@ export function neededAtStart(deployed: Deployed): readonly Need[] {
 }
 
 function neededLater(world: World, deployed: Deployed): readonly Need[] {
-  const told = toldOf(deployed).filter(({ variable }) => madeLater.includes(variable));
+  const told = resourcesNamedBy(deployed).filter(({ variable }) => madeLater.includes(variable));
   // The delay function asks which topic a message comes from.
   const asked = deployed.kind === 'delay' ? pushedTo(world, deployed) : [];
   return [

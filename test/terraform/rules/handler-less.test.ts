@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { type Changes, findingsWith, toldOtherwise } from './sound-world.ts';
+import { type Changes, findingsWith, withEnvironment } from './valid-deployment.ts';
 import type { Applied } from './world.ts';
 
 const release = 'release@p.iam.gserviceaccount.com';
@@ -13,7 +13,7 @@ const asRelease: Applied = {
   },
 };
 const handlerLess: Changes = {
-  ...toldOtherwise('delay', { DELAY_MODE: 'handler-less', RELEASE_ACCOUNT: release }),
+  ...withEnvironment('delay', { DELAY_MODE: 'handler-less', RELEASE_ACCOUNT: release }),
   'google_app_engine_standard_app_version.release': null,
   // Seeing App Engine is for tasks that call it.
   'google_project_iam_member.enqueuer': null,
@@ -25,7 +25,7 @@ test.each<{
   grants?: readonly Applied[];
   findings: readonly string[];
 }>([
-  { what: 'may do all that they must', findings: [] },
+  { what: 'have every grant', findings: [] },
   {
     what: 'may not publish',
     changes: { 'google_pubsub_topic_iam_member.release': null },
@@ -34,16 +34,13 @@ test.each<{
     ],
   },
   {
-    what: 'are of an account that their maker may not use',
+    what: 'run as an account that the delay function may not use',
     grants: [],
     findings: [
       `enqueuer@p.iam.gserviceaccount.com has no roles/iam.serviceAccountUser on ${release}`,
     ],
   },
-])(
-  'tasks that publish by themselves and $what',
-  ({ changes = {}, grants = [asRelease], findings }) => {
-    const found = findings.map((finding) => `google_cloudfunctions2_function.delay: ${finding}`);
-    expect(findingsWith({ ...handlerLess, ...changes }, grants)).toEqual(found);
-  },
-);
+])('handler-less tasks that $what', ({ changes = {}, grants = [asRelease], findings }) => {
+  const found = findings.map((finding) => `google_cloudfunctions2_function.delay: ${finding}`);
+  expect(findingsWith({ ...handlerLess, ...changes }, grants)).toEqual(found);
+});

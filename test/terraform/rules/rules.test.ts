@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import { type Changes, findingsWith, soundResources, toldOtherwise } from './sound-world.ts';
+import { type Changes, findingsWith, validResources, withEnvironment } from './valid-deployment.ts';
 import { type Fields, worldOf } from './world.ts';
 
-const orders = soundResources['google_pubsub_subscription.orders'];
-const [fifoService] = soundResources['google_cloudfunctions2_function.fifo'].service_config;
-const [sweepTarget] = soundResources['google_cloud_scheduler_job.sweep'].http_target as readonly [
+const orders = validResources['google_pubsub_subscription.orders'];
+const [fifoService] = validResources['google_cloudfunctions2_function.fifo'].service_config;
+const [sweepTarget] = validResources['google_cloud_scheduler_job.sweep'].http_target as readonly [
   Fields,
 ];
 
@@ -15,7 +15,7 @@ const deadLetters = (max_delivery_attempts: number) => ({
 const service = (change: Fields): Changes => ({
   'google_cloudfunctions2_function.fifo': { service_config: [{ ...fifoService, ...change }] },
 });
-const environment = (variables: Fields) => toldOtherwise('fifo', variables);
+const environment = (variables: Fields) => withEnvironment('fifo', variables);
 
 /**
  * What is changed, and the one finding that must come of it; where there is none, the other side of
@@ -105,7 +105,7 @@ const cases: (readonly [what: string, changes: Changes, finding?: string])[] = [
     'it calls ptk-fifo without oidc_token',
   ],
   [
-    'an audience of another',
+    'a wrong audience',
     {
       'google_cloud_scheduler_job.sweep': {
         http_target: [
@@ -131,7 +131,7 @@ const cases: (readonly [what: string, changes: Changes, finding?: string])[] = [
     "it runs as the project's default account",
   ],
   [
-    'an account of two',
+    'an account shared by two deployables',
     {
       'google_app_engine_standard_app_version.release': {
         service_account: 'enqueuer@p.iam.gserviceaccount.com',
@@ -183,7 +183,7 @@ const cases: (readonly [what: string, changes: Changes, finding?: string])[] = [
   ['a name that nobody reads', environment({ SINKS: 'a' }), 'fifo reads no SINKS'],
   [
     'an option of another deployable',
-    toldOtherwise('delay', { FIFO_LEASE_MS: '60000' }),
+    withEnvironment('delay', { FIFO_LEASE_MS: '60000' }),
     'delay reads no FIFO_LEASE_MS',
   ],
   ['no consumer', environment({ CONSUMER: undefined }), 'CONSUMER is not set; fifo needs it'],
@@ -193,12 +193,12 @@ const cases: (readonly [what: string, changes: Changes, finding?: string])[] = [
     'FIFO_LEASE_MS is "99"; it must be a whole number from 100 to 3600000',
   ],
   [
-    'a queue elsewhere',
+    'a queue outside the region of App Engine',
     { 'google_cloud_tasks_queue.main': { location: 'europe-west3' } },
     'it is in europe-west3; App Engine is in europe-west1',
   ],
   [
-    'tasks that end',
+    'a queue that limits attempts',
     {
       'google_cloud_tasks_queue.main': {
         retry_config: [{ max_attempts: 100, max_retry_duration: '0s' }],
@@ -207,7 +207,7 @@ const cases: (readonly [what: string, changes: Changes, finding?: string])[] = [
     'max_attempts is 100; it must be -1',
   ],
   [
-    'tasks of an hour',
+    'a queue that limits the retry duration',
     {
       'google_cloud_tasks_queue.main': {
         retry_config: [{ max_attempts: -1, max_retry_duration: '3600s' }],
@@ -246,14 +246,14 @@ const cases: (readonly [what: string, changes: Changes, finding?: string])[] = [
     'no google_firestore_field with ttl_config for ptk-dedup',
   ],
   [
-    'payloads that stay for ever',
+    'payloads without a TTL policy',
     { 'google_firestore_field.payloads': { ttl_config: [] } },
     'no google_firestore_field with ttl_config for ptk-payloads',
   ],
 ];
 
 describe('the rules', () => {
-  test('hold for a sound deployment', () => {
+  test('accept a valid deployment', () => {
     expect(findingsWith({})).toEqual([]);
   });
 
@@ -266,13 +266,13 @@ describe('the rules', () => {
     },
   );
 
-  test('a function to which nothing pushes', () => {
+  test('report a function without a push subscription', () => {
     expect(findingsWith({ 'google_pubsub_subscription.later': null })).toContain(
       'google_cloudfunctions2_function.delay: nothing pushes to it',
     );
   });
 
-  test('an index that no query needs', () => {
+  test('report an index that no query needs', () => {
     const values = { collection: 'ptk-dedup', fields: [{ field_path: 'a', order: 'ASCENDING' }] };
     const index = { address: 'google_firestore_index.e', type: 'google_firestore_index', values };
     expect(findingsWith({}, [index])).toEqual([

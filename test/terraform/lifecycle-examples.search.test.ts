@@ -1,0 +1,4 @@
+import { exampleCases } from './cases.ts';
+import { testLifecycles } from './lifecycle.ts';
+
+testLifecycles(exampleCases);

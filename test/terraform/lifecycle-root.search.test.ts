@@ -1,0 +1,4 @@
+import { rootCases } from './cases.ts';
+import { testLifecycles } from './lifecycle.ts';
+
+testLifecycles(rootCases);

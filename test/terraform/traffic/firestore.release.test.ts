@@ -1,0 +1,4 @@
+import { everyFeatureCase } from '../cases.ts';
+import { testTraffic } from './suite.ts';
+
+testTraffic(everyFeatureCase, { resourcesAbove: 100 });

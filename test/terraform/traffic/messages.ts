@@ -1,0 +1,169 @@
+import { Firestore } from '@google-cloud/firestore';
+import { PubSub } from '@google-cloud/pubsub';
+import { checkEffects, type Effect } from '../../../demo/check.ts';
+import { dueAttribute, readDeliveries } from '../../../demo/input.ts';
+import { publishAll } from '../../../demo/publish.ts';
+import { type FaultRule, seededRandom } from '../../../src/emulator/core/faults.ts';
+import { attribute } from '../../../src/shared/core/message.ts';
+import { system } from '../../../src/shared/core/time.ts';
+import { firestoreStreamStore } from '../../../src/shared/firestore/streams.ts';
+import { pubsubPublisher } from '../../../src/shared/google/pubsub.ts';
+import type { StreamStore } from '../../../src/shared/outbox/store.ts';
+import { silentLog } from '../../../src/testing/doubles.ts';
+import { until } from '../../support/until.ts';
+import type { Stage } from '../hooks/stage.ts';
+import { text, type Value } from '../provider/values.ts';
+
+export type TrafficEnv = {
+  readonly projectId: string;
+  /** Outputs of the root module. */
+  readonly outputs: Readonly<Record<string, unknown>>;
+  readonly stage: Stage;
+};
+
+/** The stream store of a publisher that uses the deployment's database. */
+export function openStreams({ projectId, outputs, stage }: TrafficEnv): {
+  readonly streams: StreamStore<unknown>;
+  close(): Promise<void>;
+} {
+  if (stage.cloudSql) return stage.cloudSql.postgres.database.openStore({ system, log: silentLog });
+  const databaseId = text(outputs.firestore_database as Value) || '(default)';
+  const host = stage.emulator.firestore.address;
+  const db = new Firestore({ projectId, databaseId, host, ssl: false });
+  return { streams: firestoreStreamStore(db, system.clock), close: () => db.terminate() };
+}
+
+const chaos = 0.5;
+/**
+ * On the subscriptions that push, and between a task and its queue; what is behind a sink is left
+ * alone, as it is what is compared.
+ */
+const faultsOf = (subscriptions: readonly string[]): FaultRule[] => [
+  ...subscriptions.flatMap((resource): FaultRule[] => [
+    { kind: 'duplicate', probability: 0.15, resource },
+    { kind: 'reorder', probability: 0.15, delayMs: 1_500, resource },
+  ]),
+  { kind: 'answer-lost', rpc: 'CloudTasks.CreateTask', probability: 0.1 },
+  { kind: 'double-dispatch', probability: 0.1 },
+];
+/**
+ * The scheduler jobs run beside the traffic, each time that this many more messages have arrived.
+ */
+const messagesPerSchedule = 50;
+/**
+ * Only ends a hang. A nacked message waits for the deployment's real backoff, which starts at 10 s.
+ */
+const timeoutMs = 300_000;
+
+/**
+ * Lets the demo's messages through what was applied, with the broker's duplicates and disorder:
+ * numbered ones of many streams, others without a stream, some published twice, some later; where
+ * fifo or delay is not deployed, none in a stream or none later.
+ *
+ * @returns how many there were: each came out behind the dedup function once, those of a stream
+ * behind fifo in order, and none too early
+ * @throws Error that says what was lost, doubled, out of order or early
+ */
+export async function traffic({ projectId, outputs, stage }: TrafficEnv): Promise<number> {
+  const { pubsub: broker, tasks, faults: plan } = stage.emulator;
+  const {
+    final = '',
+    delayed,
+    dedup_out: dedupOut,
+    fifo_out: fifoOut,
+  } = outputs.topics as Record<string, string>;
+  const pubsub = new PubSub({ projectId, apiEndpoint: broker.address, emulatorMode: true });
+  const store = openStreams({ projectId, outputs, stage });
+  // Without the fifo function nobody relays what a publisher left in its outbox.
+  const deliveries = readDeliveries(1, chaos, seededRandom(plan.seed)).map((delivery) => ({
+    ...delivery,
+    stream: fifoOut ? delivery.stream : undefined,
+    delayMs: delayed ? delivery.delayMs : undefined,
+  }));
+  const behind = [
+    { topic: dedupOut, name: 'behind-dedup', inStreams: false, sent: deliveries },
+    {
+      topic: fifoOut,
+      name: 'behind-fifo',
+      inStreams: true,
+      sent: deliveries.filter(({ stream }) => stream !== undefined),
+    },
+  ].flatMap(({ topic, name, ...rest }) =>
+    topic ? [{ ...rest, topic, name: `projects/${projectId}/subscriptions/${name}` }] : [],
+  );
+  if (behind.length === 0) throw new Error('the deployment has no output topic to check');
+  for (const { topic, name } of behind) await pubsub.topic(topic).createSubscription(name);
+
+  const total = behind.reduce((sum, { sent: { length } }) => sum + length, 0);
+  const come = () => behind.reduce((sum, { name }) => sum + broker.messages(name).length, 0);
+  const pushing = Object.values(outputs.subscriptions as Record<string, string>);
+  const isDrained = () =>
+    pushing.every((name) => broker.backlog(name) === 0) && tasks.pending().length === 0;
+  let scheduledAtCount = -messagesPerSchedule;
+  const isOver = async () => {
+    // Nothing more can arrive once every copy is acked.
+    if (isDrained() && come() >= total) return true;
+    // If messages are missing and nothing is in flight, only a sweep or the relay can bring them.
+    if (isDrained() || come() >= scheduledAtCount + messagesPerSchedule) {
+      scheduledAtCount = come();
+      await Promise.allSettled(
+        stage.cloud
+          .all('google_cloud_scheduler_job')
+          .map(({ values }) => stage.fire(text(values.name))),
+      );
+    }
+    return false;
+  };
+  plan.replace(faultsOf(pushing));
+  try {
+    await publishAll(deliveries, pubsubPublisher(pubsub), store.streams, {
+      final,
+      delayed: delayed ?? final,
+      plain: final,
+    });
+    // What is lost explains a hang better than the timeout does, so it is reported first.
+    const hang = await until(
+      'all messages have arrived and every copy is acked',
+      isOver,
+      timeoutMs,
+    ).catch((error: unknown) => error);
+    for (const { name, inStreams, sent: expected } of behind) {
+      const { lost, doubled, outOfOrder, early } = checkEffects(
+        expected.map(({ key }) => key),
+        effectsOf(broker.messages(name), inStreams),
+      );
+      if (lost + doubled + outOfOrder + early > 0)
+        throw new Error(
+          `of ${expected.length} in ${name} ${lost} are lost, ${doubled} doubled, ${outOfOrder} out of order, ${early} early`,
+        );
+    }
+    if (hang) throw hang;
+    return deliveries.length;
+  } finally {
+    plan.replace([]);
+    for (const { name } of behind) await pubsub.subscription(name).delete();
+    await Promise.all([pubsub.close(), store.close()]);
+  }
+}
+
+type Held = ReturnType<Stage['emulator']['pubsub']['messages']>;
+
+/**
+ * What came, in the order in which it was published; of a stream alone, as the others go past its
+ * order and past dedup.
+ */
+const effectsOf = (held: Held, inStreams: boolean): Effect[] =>
+  held.flatMap(({ message: { attributes, publishTime } }) => {
+    const {
+      [attribute.key]: key = '',
+      [attribute.stream]: stream = '',
+      [attribute.sequence]: seq = '0',
+    } = attributes;
+    if (inStreams && stream === '') return [];
+    const dueMs = Date.parse(attributes[dueAttribute] ?? '') || 0;
+    const committedAt = {
+      seconds: Number(publishTime.seconds),
+      nanoseconds: publishTime.nanos ?? 0,
+    };
+    return [{ key, stream: inStreams ? stream : '', seq: Number(seq), dueMs, committedAt }];
+  });

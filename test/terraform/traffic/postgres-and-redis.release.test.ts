@@ -1,0 +1,4 @@
+import { postgresAndRedisCase } from '../cases.ts';
+import { testTraffic } from './suite.ts';
+
+testTraffic(postgresAndRedisCase, { resourcesAbove: 80 });
