@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { broken, constraints, exclusive, oneNeeded } from './constraints.ts';
+import { broken, constraints } from './constraints.ts';
 import { googleSchema } from './schema.ts';
 import { unknown, type Value, type Values } from './values.ts';
 
@@ -91,7 +91,6 @@ const limits: readonly (readonly [
     ['SHARED_CORE_NANO', 'CUSTOM_PICO', 'HIGHMEM_2XLARGE'],
     ['standard-small', 'HIGHMEM_SMALL'],
   ],
-  ['google_redis_instance', 'tier', ['BASIC', 'STANDARD_HA'], ['STANDARD']],
   ['google_cloudfunctions2_function', 'service_config.timeout_seconds', [1, 3_600], [0, 3_601]],
   [
     'google_cloudfunctions2_function',
@@ -135,7 +134,6 @@ const limits: readonly (readonly [
     ['resource.type = "a"'],
     ['metric.type = "a"'],
   ],
-  ['google_monitoring_dashboard', 'dashboard_json', ['{}'], ['{']],
 ];
 
 describe('the limits of the APIs', () => {
@@ -169,12 +167,7 @@ describe('the table of limits', () => {
     const paths = Object.entries(constraints).flatMap(([type, own]) =>
       Object.keys(own).map((path) => [type, path] as const),
     );
-    const groups = [exclusive, oneNeeded].flatMap((table) =>
-      Object.entries(table).flatMap(([type, own]) =>
-        own.flat().map((path) => [type, path] as const),
-      ),
-    );
-    expect([...paths, ...groups].filter(([type, path]) => !isThere(type, path))).toEqual([]);
-    expect(paths.length).toBeGreaterThan(80);
+    expect(paths.filter(([type, path]) => !isThere(type, path))).toEqual([]);
+    expect(paths.length).toBeGreaterThan(60);
   });
 });

@@ -1,9 +1,7 @@
 import { type Block, googleSchema } from './schema.ts';
 import {
   type Constraint,
-  each,
   either,
-  json,
   like,
   numberFrom,
   oneOf,
@@ -46,8 +44,8 @@ const oidc = (block: string): Readonly<Record<string, Constraint>> => ({
 });
 
 /**
- * Limits of Google's APIs by type and path, which the real provider leaves to the API in part: here
- * each fails before apply.
+ * Limits of Google's APIs, by type and path. Google's provider does not check most of them. The rest
+ * concern names and members, whose real values a mocked test does not have.
  */
 export const constraints: Readonly<Record<string, Readonly<Record<string, Constraint>>>> = {
   google_pubsub_topic: {
@@ -96,24 +94,7 @@ export const constraints: Readonly<Record<string, Readonly<Record<string, Constr
       ),
       '(default)',
     ),
-    type: oneOf('FIRESTORE_NATIVE', 'DATASTORE_MODE'),
     deletion_policy: oneOf('ABANDON', 'DELETE'),
-    delete_protection_state: oneOf('DELETE_PROTECTION_ENABLED', 'DELETE_PROTECTION_DISABLED'),
-    concurrency_mode: oneOf('OPTIMISTIC', 'PESSIMISTIC', 'OPTIMISTIC_WITH_ENTITY_GROUPS'),
-    point_in_time_recovery_enablement: oneOf(
-      'POINT_IN_TIME_RECOVERY_ENABLED',
-      'POINT_IN_TIME_RECOVERY_DISABLED',
-    ),
-    database_edition: oneOf('STANDARD', 'ENTERPRISE'),
-  },
-  google_firestore_index: {
-    query_scope: oneOf('COLLECTION', 'COLLECTION_GROUP', 'COLLECTION_RECURSIVE'),
-    'fields.order': oneOf('ASCENDING', 'DESCENDING'),
-    'fields.array_config': oneOf('CONTAINS'),
-  },
-  google_firestore_field: {
-    'index_config.indexes.order': oneOf('ASCENDING', 'DESCENDING'),
-    'index_config.indexes.query_scope': oneOf('COLLECTION', 'COLLECTION_GROUP'),
   },
   google_redis_instance: {
     name: like(
@@ -121,9 +102,6 @@ export const constraints: Readonly<Record<string, Readonly<Record<string, Constr
       'of up to 40 lower-case letters, digits and hyphens',
     ),
     memory_size_gb: numberFrom(1, 300),
-    tier: oneOf('BASIC', 'STANDARD_HA'),
-    connect_mode: oneOf('DIRECT_PEERING', 'PRIVATE_SERVICE_ACCESS'),
-    transit_encryption_mode: oneOf('SERVER_AUTHENTICATION', 'DISABLED'),
     redis_version: like(/^REDIS_\d+_[\dX]+$/, 'a version as REDIS_7_2'),
     authorized_network: networkId,
   },
@@ -139,7 +117,6 @@ export const constraints: Readonly<Record<string, Readonly<Record<string, Constr
       /^[a-z][a-z0-9-]{2,61}[a-z0-9]$/,
       'of 4 to 63 lower-case letters, digits and hyphens',
     ),
-    mode: oneOf('CLUSTER', 'CLUSTER_DISABLED'),
     authorization_mode: oneOf('IAM_AUTH', 'AUTH_DISABLED'),
     transit_encryption_mode: oneOf('SERVER_AUTHENTICATION', 'TRANSIT_ENCRYPTION_DISABLED'),
     node_type: oneOf(
@@ -172,16 +149,6 @@ export const constraints: Readonly<Record<string, Readonly<Record<string, Constr
     'service_config.min_instance_count': numberFrom(0, 1_000),
     'service_config.max_instance_count': numberFrom(1, 1_000),
     'service_config.service_account_email': accountEmail,
-    'service_config.ingress_settings': oneOf(
-      'ALLOW_ALL',
-      'ALLOW_INTERNAL_ONLY',
-      'ALLOW_INTERNAL_AND_GCLB',
-    ),
-    'service_config.vpc_connector_egress_settings': oneOf(
-      'PRIVATE_RANGES_ONLY',
-      'ALL_TRAFFIC',
-      'VPC_CONNECTOR_EGRESS_SETTINGS_UNSPECIFIED',
-    ),
     'event_trigger.retry_policy': oneOf(
       'RETRY_POLICY_UNSPECIFIED',
       'RETRY_POLICY_DO_NOT_RETRY',
@@ -189,7 +156,6 @@ export const constraints: Readonly<Record<string, Readonly<Record<string, Constr
     ),
   },
   google_app_engine_application: {
-    database_type: oneOf('CLOUD_FIRESTORE', 'CLOUD_DATASTORE_COMPATIBILITY'),
     location_id: like(
       /^(?!europe-west1$|us-central1$)[a-z]+-[a-z]+\d*$/,
       'a region of App Engine, which calls two of them europe-west and us-central',
@@ -206,20 +172,6 @@ export const constraints: Readonly<Record<string, Readonly<Record<string, Constr
       'a runtime that takes new versions, as nodejs24',
     ),
     instance_class: oneOf('F1', 'F2', 'F4', 'F4_1G', 'B1', 'B2', 'B4', 'B4_1G', 'B8'),
-    inbound_services: each(
-      oneOf(
-        ...[
-          'MAIL',
-          'MAIL_BOUNCE',
-          'XMPP_ERROR',
-          'XMPP_MESSAGE',
-          'XMPP_SUBSCRIBE',
-          'XMPP_PRESENCE',
-          'CHANNEL_PRESENCE',
-          'WARMUP',
-        ].map((name) => `INBOUND_SERVICE_${name}`),
-      ),
-    ),
     'deployment.zip.source_url': takenFrom(
       /^https:\/\/storage\.googleapis\.com\/[^/]+\/.+$/,
       'https://storage.googleapis.com/BUCKET/OBJECT',
@@ -242,10 +194,6 @@ export const constraints: Readonly<Record<string, Readonly<Record<string, Constr
   google_project_service: {
     service: like(/^[a-z0-9-]+\.googleapis\.com$/, 'the name of an API, as pubsub.googleapis.com'),
   },
-  google_project_iam_custom_role: {
-    role_id: like(/^[\w.]{3,64}$/, 'of 3 to 64 letters, digits, dots and underscores'),
-    stage: oneOf('ALPHA', 'BETA', 'GA', 'DEPRECATED', 'DISABLED', 'EAP'),
-  },
   google_secret_manager_secret: { secret_id: secretName },
   google_secret_manager_secret_version: {
     secret: takenFrom(
@@ -254,8 +202,6 @@ export const constraints: Readonly<Record<string, Readonly<Record<string, Constr
     ),
   },
   google_monitoring_alert_policy: {
-    combiner: oneOf('AND', 'OR', 'AND_WITH_MATCHING_RESOURCE'),
-    severity: oneOf('CRITICAL', 'ERROR', 'WARNING'),
     'conditions.condition_threshold.comparison': oneOf(
       ...['GT', 'GE', 'LT', 'LE', 'EQ', 'NE'].map((name) => `COMPARISON_${name}`),
     ),
@@ -266,7 +212,6 @@ export const constraints: Readonly<Record<string, Readonly<Record<string, Constr
     ),
     'conditions.condition_threshold.aggregations.alignment_period': secondsFrom(60, 25 * 3_600),
   },
-  google_monitoring_dashboard: { dashboard_json: json },
   google_network_connectivity_service_connection_policy: { name: resourceName },
 };
 
@@ -292,19 +237,3 @@ export function broken(
     return reason ? [`${path} ${reason}`] : [];
   });
 }
-
-/** Groups of members of which one at most may be set. */
-export const exclusive: Readonly<Record<string, readonly (readonly string[])[]>> = {
-  google_pubsub_subscription: [['push_config', 'bigquery_config', 'cloud_storage_config']],
-  google_cloud_scheduler_job: [['http_target', 'pubsub_target', 'app_engine_http_target']],
-  google_app_engine_standard_app_version: [
-    ['automatic_scaling', 'basic_scaling', 'manual_scaling'],
-  ],
-  google_storage_bucket_object: [['content', 'source']],
-};
-
-/** Groups of which one member must be set. */
-export const oneNeeded: Readonly<Record<string, readonly (readonly string[])[]>> = {
-  google_cloud_scheduler_job: [['http_target', 'pubsub_target', 'app_engine_http_target']],
-  google_storage_bucket_object: [['content', 'source']],
-};

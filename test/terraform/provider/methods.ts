@@ -1,21 +1,12 @@
 import { needApis } from './apis.ts';
 import { ApiError, type WritableCloud } from './cloud.ts';
 import { withComputedValues } from './computed-values.ts';
-import { broken, exclusive, oneNeeded } from './constraints.ts';
+import { broken } from './constraints.ts';
 import { readData } from './data.ts';
 import type { Hooks } from './hooks.ts';
 import { plan } from './plan.ts';
 import { type Block, googleSchema, type Schema } from './schema.ts';
-import {
-  completed,
-  fromBytes,
-  text,
-  toBytes,
-  Unknown,
-  type Value,
-  type Values,
-  visited,
-} from './values.ts';
+import { completed, fromBytes, text, toBytes, type Values } from './values.ts';
 import { schemaMessage } from './wire.ts';
 
 type Dynamic = { readonly msgpack: Uint8Array };
@@ -59,11 +50,11 @@ export function createMethods(
     }),
     PrepareProviderConfig: ({ config }) => ({ preparedConfig: config }),
     ValidateResourceTypeConfig: ({ typeName, config }) => ({
-      diagnostics: refusals(typeName, resource(typeName), read(config)),
+      diagnostics: broken(typeName, read(config), resource(typeName)).map((reason) =>
+        refusal(`${typeName}: ${reason}`),
+      ),
     }),
-    ValidateDataSourceConfig: ({ typeName, config }) => ({
-      diagnostics: readOnly(blockOf(schema.data, typeName), read(config)).map(refusal),
-    }),
+    ValidateDataSourceConfig: () => ({}),
     UpgradeResourceState: ({ typeName, rawState }) => {
       const kept = JSON.parse(Buffer.from(rawState.json).toString()) as Values;
       return { upgradedState: dynamic(resource(typeName), completed(resource(typeName), kept)) };
@@ -134,31 +125,6 @@ async function answered(field: string, make: () => Promise<Dynamic>): Promise<ob
     return { diagnostics: [refusal(summary)] };
   }
 }
-
-function refusals(type: string, block: Block, config: Values): readonly Diagnostic[] {
-  const isSet = (name: string) => {
-    const value: Value = config[name] ?? null;
-    return value !== null && !(Array.isArray(value) && value.length === 0);
-  };
-  const tooMany = (exclusive[type] ?? [])
-    .map((group) => group.filter(isSet))
-    .filter(({ length }) => length > 1);
-  const none = (oneNeeded[type] ?? []).filter((group) => !group.some((name) => isSet(name)));
-  return [
-    ...readOnly(block, config),
-    ...broken(type, config, block),
-    ...tooMany.map((group) => `${group.join(' and ')} exclude each other`),
-    ...none.map((group) => `one of ${group.join(', ')} is needed`),
-  ].map((reason) => refusal(`${type}: ${reason}`));
-}
-
-const readOnly = (block: Block, config: Values): readonly string[] =>
-  visited(block, config)
-    .filter(
-      ({ attribute, value }) =>
-        attribute.computed && !attribute.optional && !(value instanceof Unknown),
-    )
-    .map(({ path }) => `${path} is set by the service; it cannot be configured`);
 
 /** Changes what there is; resolves to what has become of it. */
 async function applied(

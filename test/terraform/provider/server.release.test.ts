@@ -118,17 +118,6 @@ describe('Terraform with the simulated provider', () => {
     expect(provider.cloud.all()).toEqual([]);
   });
 
-  test('refuses an argument that there is not, and one that cannot be set', async () => {
-    edit('  name = "ptk-orders-out"', '  name = "ptk-orders-out"\n  size = 1');
-    expect(await deployment.validate()).toEqual([
-      expect.stringContaining('An argument named "size" is not expected here'),
-    ]);
-    edit('size = 1', 'effective_labels = {}');
-    expect(await deployment.validate()).toEqual([
-      expect.stringContaining('effective_labels is set by the service'),
-    ]);
-  });
-
   test('imports an existing resource', async () => {
     writeFileSync(
       join(folder, 'import.tf'),

@@ -1,4 +1,4 @@
-import { elementsOf, text, type Value } from './values.ts';
+import { text, type Value } from './values.ts';
 
 /** What is wrong with a value, or nothing. */
 export type Constraint = (value: Value) => string | undefined;
@@ -46,21 +46,6 @@ export const secondsFrom =
       ? `is "${value}"; it must lie between ${min}s and ${max}s`
       : undefined;
   };
-
-export const json: Constraint = (value) => {
-  if (typeof value !== 'string') return undefined;
-  try {
-    JSON.parse(value);
-    return undefined;
-  } catch {
-    return 'is no JSON';
-  }
-};
-
-export const each =
-  (constraint: Constraint): Constraint =>
-  (value) =>
-    elementsOf(value).map(constraint).find(Boolean);
 
 export const either =
   (constraint: Constraint, ...allowed: readonly string[]): Constraint =>
