@@ -8,7 +8,7 @@ import { openSimulated, type Simulated } from './simulated.ts';
 // `variables.tftest.hcl` and `rules.tftest.hcl` try each limit and rule alone.
 
 const oldRedis = (version: string) => ({
-  what: `${version} and a missing App Engine location`,
+  what: `${version} and no App Engine location`,
   variables: {
     features: { delay: true },
     dedup_backend: 'redis',
@@ -38,7 +38,7 @@ const mistakes = [
     ],
   },
   {
-    what: 'a missing archive and conflicting settings of the functions',
+    what: 'invalid settings of the functions',
     variables: {
       features: { fifo: true, delay: true },
       source_archives: { functions: './nowhere/functions.zip' },
@@ -68,7 +68,7 @@ const mistakes = [
     ],
   },
   {
-    what: 'a missing archive and conflicting settings of delays on App Engine',
+    what: 'invalid settings of App Engine delays',
     variables: {
       features: { delay: true },
       source_archives: { appengine: './nowhere/appengine.zip' },
@@ -84,7 +84,7 @@ const mistakes = [
     ],
   },
   {
-    what: 'a prefix that is too long for the release function',
+    what: 'a long prefix with a release function',
     variables: {
       name_prefix: 'fifteen-letters',
       features: { delay: true },

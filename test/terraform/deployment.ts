@@ -8,7 +8,6 @@ import { type Outcome, type Terraform, terraformIn } from './terraform.ts';
 export type Deployment = {
   readonly terraform: Terraform;
   init(): Promise<readonly string[]>;
-  validate(): Promise<readonly string[]>;
   plan(): Promise<readonly string[]>;
   /** What there would be after an apply; nothing where the plan is refused. */
   foreseen(): Promise<{ readonly refused: readonly string[]; readonly shown: Shown }>;
@@ -51,9 +50,8 @@ export function deploymentOf(
   };
   return {
     terraform,
-    // Loading the modules of tests/ would take most of the time of both commands.
+    // Loading the modules of tests/ would take most of the time.
     init: () => step('init', '-test-directory=none', ...plain),
-    validate: () => step('validate', '-no-tests', '-no-color'),
     plan: () => step('plan', ...plain),
     foreseen: planned,
     apply: () => step('apply', '-auto-approve', ...plain),

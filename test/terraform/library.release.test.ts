@@ -21,7 +21,11 @@ test('a push service and an exactly-once pull service work with their environmen
   timeout,
 }, async () => {
   const deployed = await appliedExample('library', [
-    { file: 'examples/library/main.tf', from: 'billing = {', to: 'billing = { exactly_once = true,' },
+    {
+      file: 'examples/library/main.tf',
+      from: 'billing = {',
+      to: 'billing = { exactly_once = true,',
+    },
   ]);
   const { stage } = deployed;
   const [shop, billing] = [

@@ -56,7 +56,7 @@ const messagesPerSchedule = 50;
 const timeoutMs = 300_000;
 
 /**
- * Lets the demo's messages through what was applied, with the broker's duplicates and disorder:
+ * Sends the first `count` of the demo's messages, while the broker duplicates and reorders them:
  * numbered ones of many streams, others without a stream, some published twice, some later; where
  * fifo or delay is not deployed, none in a stream or none later.
  *
@@ -64,7 +64,10 @@ const timeoutMs = 300_000;
  * behind fifo in order, and none too early
  * @throws Error that says what was lost, doubled, out of order or early
  */
-export async function traffic({ projectId, outputs, stage }: TrafficEnv): Promise<number> {
+export async function traffic(
+  { projectId, outputs, stage }: TrafficEnv,
+  count: number,
+): Promise<number> {
   const { pubsub: broker, tasks, faults: plan } = stage.emulator;
   const {
     final = '',
@@ -75,11 +78,13 @@ export async function traffic({ projectId, outputs, stage }: TrafficEnv): Promis
   const pubsub = new PubSub({ projectId, apiEndpoint: broker.address, emulatorMode: true });
   const store = openStreams({ projectId, outputs, stage });
   // Without the fifo function nobody relays what a publisher left in its outbox.
-  const deliveries = readDeliveries(1, chaos, seededRandom(plan.seed)).map((delivery) => ({
-    ...delivery,
-    stream: fifoOut ? delivery.stream : undefined,
-    delayMs: delayed ? delivery.delayMs : undefined,
-  }));
+  const deliveries = readDeliveries(1, chaos, seededRandom(plan.seed))
+    .slice(0, count)
+    .map((delivery) => ({
+      ...delivery,
+      stream: fifoOut ? delivery.stream : undefined,
+      delayMs: delayed ? delivery.delayMs : undefined,
+    }));
   const behind = [
     { topic: dedupOut, name: 'behind-dedup', inStreams: false, sent: deliveries },
     {

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { seed } from '../../support/seed.ts';
+import { searchSize, seed } from '../../support/seed.ts';
 import { type Applied, applied } from '../applied.ts';
 import type { Case } from '../cases.ts';
 import { missingGrants, unusedGrants } from '../grants-used.ts';
@@ -10,6 +10,8 @@ import { deadLetters } from './dead-letters.ts';
 import { delayEdgeCases } from './delay-edge-cases.ts';
 import { traffic } from './messages.ts';
 import { storedRetries } from './stored-retries.ts';
+
+const messages = searchSize({ usual: 80, search: 329 });
 
 /** Defines the test that applies a case to the emulator and sends messages through its deployables. */
 export function testTraffic(
@@ -27,7 +29,7 @@ export function testTraffic(
     expect.soft(violationsIn(state, stage.cloud)).toEqual([]);
     expect.soft(await deployment.changes()).toEqual([]);
 
-    expect(await traffic(deployed)).toBe(329);
+    expect(await traffic(deployed, messages)).toBe(messages);
     expect.soft(await deadLetters(deployed)).toEqual([]);
     await delayEdgeCases(deployed);
     await storedRetries(deployed);

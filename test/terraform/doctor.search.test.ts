@@ -3,7 +3,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { runCommand } from '../support/command.ts';
-import { searchSize } from '../support/seed.ts';
 import { applied } from './applied.ts';
 import { projectId } from './cases.ts';
 import { grantsIn } from './hooks/accounts.ts';
@@ -59,23 +58,15 @@ async function serveAgentGrants({ cloud, env }: Stage): Promise<void> {
   }
 }
 
-type Feature = {
-  readonly name: string;
-  /** The deployable whose environment doctor gets. */
-  readonly own: string;
-  readonly inputs: object;
-  readonly passed: readonly string[];
-};
-
-const fifo = {
-  name: 'fifo',
-  own: 'fifo',
-  inputs: { features: { dedup: false, fifo: true, observability: false } },
-  passed: [...onDatabase, 'once', 'in order', 'transaction', 'dead letter'],
-};
-const otherFeatures = [
+test.each([
   { name: 'dedup', own: 'dedup', inputs: {}, passed: [...onDatabase, 'once', 'dead letter'] },
   { name: 'dedup on Redis', own: 'dedup', inputs: { dedup_backend: 'redis' }, passed: [] },
+  {
+    name: 'fifo',
+    own: 'fifo',
+    inputs: { features: { dedup: false, fifo: true, observability: false } },
+    passed: [...onDatabase, 'once', 'in order', 'transaction', 'dead letter'],
+  },
   {
     name: 'handler-less delay',
     own: 'delay',
@@ -85,9 +76,7 @@ const otherFeatures = [
     },
     passed: [...onDatabase, 'once', 'in order', 'transaction', 'dead letter'],
   },
-];
-
-test.each(searchSize<readonly Feature[]>({ usual: [fifo], search: otherFeatures }))(
+])(
   'doctor passes on the root module with only $name',
   { timeout: 600_000 },
   async ({ name, own, inputs, passed }) => {
