@@ -13,7 +13,8 @@ const allNames = readdirSync(join(treeOfRepository, 'tests'))
 
 const listed = {
   modules: ['modules'],
-  root: ['changes', 'environment', 'features'],
+  changes: ['changes'],
+  root: ['environment', 'features'],
   variables: ['variables'],
   rules: ['rules'],
 };

@@ -1,0 +1,3 @@
+import { mockedFiles, testMockedFiles } from './suite.ts';
+
+testMockedFiles(mockedFiles.changes);
