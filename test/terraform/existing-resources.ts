@@ -28,6 +28,7 @@ export const held = {
       name: 'ptk-dedup',
       topic: `projects/${projectId}/topics/ptk-final`,
       ack_deadline_seconds: 10,
+      enable_message_ordering: false,
     },
   },
 } as const satisfies Readonly<Record<string, Resource>>;
