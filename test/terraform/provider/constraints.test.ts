@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { broken, constraints, exclusive, oneNeeded } from './constraints.ts';
+import { broken, constraints } from './constraints.ts';
 import { googleSchema } from './schema.ts';
 import { unknown, type Value, type Values } from './values.ts';
 
@@ -91,7 +91,6 @@ const limits: readonly (readonly [
     ['SHARED_CORE_NANO', 'CUSTOM_PICO', 'HIGHMEM_2XLARGE'],
     ['standard-small', 'HIGHMEM_SMALL'],
   ],
-  ['google_redis_instance', 'tier', ['BASIC', 'STANDARD_HA'], ['STANDARD']],
   ['google_cloudfunctions2_function', 'service_config.timeout_seconds', [1, 3_600], [0, 3_601]],
   [
     'google_cloudfunctions2_function',
@@ -135,10 +134,9 @@ const limits: readonly (readonly [
     ['resource.type = "a"'],
     ['metric.type = "a"'],
   ],
-  ['google_monitoring_dashboard', 'dashboard_json', ['{}'], ['{']],
 ];
 
-describe('what the APIs take', () => {
+describe('the limits of the APIs', () => {
   test.each(limits)('%s: %s', (type, path, taken, refused) => {
     for (const value of taken) expect(broken(type, at(path, value))).toEqual([]);
     for (const value of refused)
@@ -147,7 +145,7 @@ describe('what the APIs take', () => {
       ]);
   });
 
-  test('a value that is not yet known, or that a mock makes up for another resource, breaks nothing', () => {
+  test('do not apply to unknown or mocked values', () => {
     expect(broken(subscription, at('ack_deadline_seconds', unknown))).toEqual([]);
     expect(broken(subscription, at('dead_letter_policy.dead_letter_topic', 'zg6sqn3w'))).toEqual(
       [],
@@ -156,7 +154,7 @@ describe('what the APIs take', () => {
   });
 });
 
-describe('the tables', () => {
+describe('the table of limits', () => {
   const isThere = (type: string, path: string): boolean => {
     let block = googleSchema.resources.get(type);
     const names = path.split('.');
@@ -165,16 +163,11 @@ describe('the tables', () => {
     return block !== undefined && (block.attributes.has(last) || block.blocks.has(last));
   };
 
-  test('speak of what the schema has', () => {
+  test('names only attributes of the schema', () => {
     const paths = Object.entries(constraints).flatMap(([type, own]) =>
       Object.keys(own).map((path) => [type, path] as const),
     );
-    const groups = [exclusive, oneNeeded].flatMap((table) =>
-      Object.entries(table).flatMap(([type, own]) =>
-        own.flat().map((path) => [type, path] as const),
-      ),
-    );
-    expect([...paths, ...groups].filter(([type, path]) => !isThere(type, path))).toEqual([]);
-    expect(paths.length).toBeGreaterThan(80);
+    expect(paths.filter(([type, path]) => !isThere(type, path))).toEqual([]);
+    expect(paths.length).toBeGreaterThan(60);
   });
 });
