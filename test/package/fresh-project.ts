@@ -7,21 +7,28 @@ import { promisify } from 'node:util';
 /** The time limit of an installation or a build. It only ends a hang. */
 export const installMs = 900_000;
 
+/**
+ * A package manager needs the proxy and certificates of this machine, but no setting of this run
+ * or of the developer's own cloud project and database.
+ */
+export function machineVariables() {
+  const excluded =
+    /^(npm_|VITEST|NODE_(ENV|OPTIONS|PATH)$|FORCE_COLOR$|GOOGLE_|CLOUDSDK_|TF_|PG|\w+_EMULATOR_HOST$)/;
+  const inherited = Object.entries(process.env).filter(([name]) => !excluded.test(name));
+  const PATH = [dirname(process.execPath), process.env.PATH].join(delimiter);
+  return { ...Object.fromEntries(inherited), PATH };
+}
+
 /** An empty project outside of the repository, for packages from the npm registry. */
 export function freshProject() {
   const folder = mkdtempSync(join(tmpdir(), 'fresh-'));
   writeFileSync(join(folder, 'package.json'), '{ "private": true, "type": "module" }');
-  // A package manager needs the proxy and certificates of this machine, but no setting of this run.
-  const inherited = Object.entries(process.env).filter(
-    ([name]) => !/^(npm_|VITEST|NODE_(ENV|OPTIONS|PATH)$|GOOGLE_|\w+_EMULATOR_HOST$)/.test(name),
-  );
-  const PATH = [dirname(process.execPath), process.env.PATH].join(delimiter);
 
   /** @returns what the command prints; if it fails, the error has all its output */
   const run = ([command = '', ...args]: readonly string[], env = {}): Promise<string> =>
     promisify(execFile)(command, args, {
       cwd: folder,
-      env: { ...Object.fromEntries(inherited), PATH, ...env },
+      env: { ...machineVariables(), ...env },
     }).then(
       ({ stdout, stderr }) => `${stdout}${stderr}`,
       ({ message, stdout }) => Promise.reject(new Error(`${message}\n${stdout}`)),

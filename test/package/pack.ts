@@ -1,6 +1,6 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import type { TestProject } from 'vitest/node';
 import { pack, root } from './archive.ts';
 
@@ -11,9 +11,12 @@ declare module 'vitest' {
   }
 }
 
-/** Packs once, for the tests of all files. */
+let archive: string | undefined;
+
+/** Packs once, for all projects of a test run. */
 export default function setup(project: TestProject): () => void {
-  const folder = mkdtempSync(join(tmpdir(), 'packed-'));
-  project.provide('archive', pack(root, folder));
-  return () => rmSync(folder, { recursive: true });
+  archive ??= pack(root, mkdtempSync(join(tmpdir(), 'packed-')));
+  project.provide('archive', archive);
+  const folder = dirname(archive);
+  return () => rmSync(folder, { recursive: true, force: true });
 }

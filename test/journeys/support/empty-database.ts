@@ -1,0 +1,50 @@
+import { randomUUID } from 'node:crypto';
+import pg from 'pg';
+import { onTestFinished } from 'vitest';
+import { startPostgresServer } from '../../support/postgres-server.ts';
+
+/**
+ * A Postgres server for one test, with the empty database `shop`. As on Cloud SQL, the owner
+ * `postgres` may create users and databases, but is not a superuser. The user `app` has no grants.
+ * Both have the password that the pages print, `PASSWORD`.
+ *
+ * @param settings parameters of `postgresql.conf`, such as `max_connections`
+ */
+export async function emptyDatabase(settings: Readonly<Record<string, string | number>> = {}) {
+  const { url, port, stop } = await startPostgresServer({ settings });
+  onTestFinished(stop);
+  const urlOf = (user: string, database = 'shop', password = 'PASSWORD') =>
+    `postgres://${user}:${password}@127.0.0.1:${port}/${database}`;
+
+  // The first superuser can neither lose that attribute nor rename itself.
+  const secret = randomUUID();
+  await query(url, `CREATE USER cloudsqladmin SUPERUSER PASSWORD '${secret}'`);
+  await query(
+    urlOf('cloudsqladmin', 'postgres', secret),
+    `ALTER USER postgres RENAME TO bootstrap;
+     CREATE USER postgres CREATEDB CREATEROLE PASSWORD 'PASSWORD'`,
+  );
+  for (const statement of ['CREATE DATABASE shop', "CREATE USER app PASSWORD 'PASSWORD'"])
+    await query(urlOf('postgres', 'postgres'), statement);
+  // These are the default privileges since Postgres 15.
+  await query(
+    urlOf('cloudsqladmin', 'shop', secret),
+    'REVOKE CREATE ON SCHEMA public FROM PUBLIC; ALTER SCHEMA public OWNER TO postgres',
+  );
+
+  return {
+    /** In a terminal, a URL without a port reaches this server, as through the Auth Proxy. */
+    env: { PGHOST: '127.0.0.1', PGPORT: String(port) },
+    standIns: { 'cloud-sql-proxy': () => {} },
+    urlOf,
+    /** Runs statements in one transaction, and returns the rows of the last statement. */
+    runSql: (user: string, sql: string) => query(urlOf(user), sql),
+  };
+}
+
+async function query(url: string, sql: string): Promise<unknown[]> {
+  const client = new pg.Client(url);
+  await client.connect();
+  const results = await client.query(sql).finally(() => client.end());
+  return [results].flat().at(-1)?.rows ?? [];
+}

@@ -1,0 +1,60 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { onTestFinished } from 'vitest';
+import { type StageOptions, startStage } from '../../terraform/hooks/stage.ts';
+import { needTerraform } from '../../terraform/terraform-needed.ts';
+import { deploymentOf } from '../../terraform/tiers/deployment.ts';
+import { gcloudOn } from './gcloud/gcloud.ts';
+
+/**
+ * A new Google Cloud project for one test: the emulator in production mode, without indexes, TTL
+ * policies, topics, subscriptions, queues or grants. In a terminal, clients, `gcloud` and
+ * `terraform` act on this project as its owner.
+ *
+ * Unlike Google Cloud, the emulator serves every API and Firestore database from the start.
+ */
+export async function emptyProject({
+  projectId = 'my-project',
+  ...options
+}: Partial<StageOptions> = {}) {
+  const stage = await startStage({ projectId, seed: 1, ...options });
+  onTestFinished(stage.close);
+  return {
+    projectId,
+    stage,
+    emulator: stage.emulator,
+    env: {
+      ...stage.env,
+      ...stage.provider.env,
+      GOOGLE_CLOUD_PROJECT: projectId,
+      TF_CLI_CONFIG_FILE: '/dev/null',
+      TF_CLI_ARGS_apply: '-auto-approve',
+      CHECKPOINT_DISABLE: '1',
+    },
+    standIns: { gcloud: gcloudOn(stage, projectId) },
+
+    /**
+     * Saves HCL as `main.tf` in a folder that has the package, and applies it. Functions then run,
+     * each as its own account.
+     * @throws Error with Terraform's errors
+     */
+    async applyHcl(folder: string, hcl: string, variables = {}) {
+      writeFileSync(join(folder, 'main.tf'), hcl);
+      const configuration = { name: 'page', folder: '.', variables };
+      const deployment = deploymentOf(needTerraform(), folder, configuration, stage.provider);
+      const errors = [...(await deployment.init()), ...(await deployment.apply())];
+      if (errors.length > 0) throw new Error(errors.join('\n'));
+      return deployment;
+    },
+  };
+}
+
+/**
+ * The `gcloud` commands that an error or a log suggests, as a script.
+ * @throws Error if the text suggests no command
+ */
+export function suggestedCommands(text: string): string {
+  const commands = text.match(/(?<=`)gcloud [^`]+/g);
+  if (!commands) throw new Error(`No gcloud command is suggested in:\n${text}`);
+  return [...new Set(commands)].join('\n');
+}
