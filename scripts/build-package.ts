@@ -116,7 +116,7 @@ function withTexts(code: string, folder: string, files: string[]): string {
  */
 const late = (code: string): string =>
   code.replace(
-    /^import \{ ([^}]*) \} from "(node:(?:buffer|crypto|sqlite|timers))";$/gm,
+    /^import \{ ([^}]*) \} from "(node:(?:buffer|crypto|timers))";$/gm,
     (_, list: string, module: string) => {
       const load = `process.getBuiltinModule("${module}")`;
       const names = list.split(', ').map((name) => name.split(' as '));
