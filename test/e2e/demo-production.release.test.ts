@@ -1,6 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { startNode } from '../support/node-process.ts';
-import { cli } from './run-demo.ts';
+import { expectSurvivedFaults, summaryOf } from './demo-summary.ts';
+import { demoArgs, webhooks } from './run-demo.ts';
 
 test('in production mode, with faults and a kill -9, every webhook has its effect once, in order and on time', {
   timeout: 600_000,
@@ -8,7 +9,7 @@ test('in production mode, with faults and a kill -9, every webhook has its effec
   const lines: string[] = [];
   const summary = Promise.withResolvers<void>();
   const { child, ended } = startNode(
-    { args: [cli, 'demo', '--production', '--seed', '11', '--keep'], env: {} },
+    { args: [...demoArgs, '--production', '--keep'], env: {} },
     (line) => lines.push(line) && line.endsWith('until Ctrl-C') && summary.resolve(),
   );
   onTestFinished(async () => {
@@ -17,16 +18,7 @@ test('in production mode, with faults and a kill -9, every webhook has its effec
   });
   await Promise.race([summary.promise, ended]);
   const output = lines.join('\n');
-  const { demo } = JSON.parse(lines.find((line) => line.startsWith('{"demo"')) ?? '{}');
-  expect(demo, output).toMatchObject({
-    published: 329,
-    effects: 329,
-    lost: 0,
-    doubled: 0,
-    outOfOrder: 0,
-    early: 0,
-  });
-  expect(demo.duplicatesSuppressed).toBeGreaterThan(50);
+  expectSurvivedFaults(summaryOf(output), webhooks);
 
   expect(lines).toContain('export PTK_EMULATOR_MODE=production');
   // Production mode is strict, and only a strict emulator records permissions.

@@ -1,7 +1,8 @@
 import { spawn } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { cli, runDemo } from './run-demo.ts';
+import { searchSize } from '../support/seed.ts';
+import { demoArgs, runDemo } from './run-demo.ts';
 
 /** The processes of a group that are still there. */
 const groupOf = (leader: number): string[] =>
@@ -17,10 +18,10 @@ const groupOf = (leader: number): string[] =>
 
 /** Longer than a demo that gives up: it says what is missing. */
 describe('demo', { timeout: 600_000 }, () => {
-  test.each(['SIGTERM', 'SIGINT'] as const)(
+  test.each(searchSize({ usual: ['SIGINT'], search: ['SIGTERM', 'SIGINT'] }))(
     'ended by %s it leaves no process behind',
     async (signal) => {
-      const child = spawn(process.execPath, [cli, 'demo', '--chaos', '0'], {
+      const child = spawn(process.execPath, [...demoArgs, '--chaos', '0'], {
         detached: true,
         stdio: ['ignore', 'ignore', 'pipe'],
       });
@@ -35,20 +36,6 @@ describe('demo', { timeout: 600_000 }, () => {
     },
   );
 
-  test('without faults nothing is injected', async () => {
-    const { code, demo } = await runDemo('--chaos', '0');
-    expect(demo).toMatchObject({
-      published: 329,
-      effects: 329,
-      duplicatesInjected: 0,
-      lost: 0,
-      doubled: 0,
-      outOfOrder: 0,
-      early: 0,
-    });
-    expect(code).toBe(0);
-  });
-
   test('control: without dedup there are doubled effects, and it says so', async () => {
     const { code, demo } = await runDemo('--without', 'dedup');
     expect(demo.doubled).toBeGreaterThan(0);
@@ -57,7 +44,9 @@ describe('demo', { timeout: 600_000 }, () => {
   });
 
   test('control: without fifo there are effects out of order, and it says so', async () => {
-    const { code, demo } = await runDemo('--without', 'fifo');
+    // Delayed messages are overtaken even without faults.
+    const { code, demo } = await runDemo('--without', 'fifo', '--chaos', '0');
+    expect(demo.duplicatesInjected).toBe(0);
     expect(demo.outOfOrder).toBeGreaterThan(0);
     expect(demo.lost).toBe(0);
     expect(code).toBe(1);

@@ -1,42 +1,31 @@
-import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
+import { onTestFinished } from 'vitest';
+import { startNode } from '../support/node-process.ts';
+import { searchSize, seed } from '../support/seed.ts';
+import { summaryOf } from './demo-summary.ts';
 
-export const cli = fileURLToPath(new URL('../../dist/src/cli/main.js', import.meta.url));
+const cli = fileURLToPath(new URL('../../dist/src/cli/main.js', import.meta.url));
+const sample = new URL('./demo-sample.ts', import.meta.url).href;
 
-type Demo = {
-  code: number | null;
-  demo: Record<
-    | 'published'
-    | 'effects'
-    | 'duplicatesInjected'
-    | 'duplicatesSuppressed'
-    | 'lost'
-    | 'doubled'
-    | 'outOfOrder'
-    | 'early'
-    | 'seconds',
-    number
-  >;
-};
+/**
+ * The number of webhooks, and Node's arguments. The long tier runs the whole demo, so the tests of
+ * its flags use a sample, with twice the rate of faults.
+ */
+export const { webhooks, demoArgs } = searchSize({
+  usual: {
+    webhooks: 52,
+    demoArgs: ['--import', sample, cli, 'demo', '--seed', `${seed}`, '--chaos', '1'],
+  },
+  search: { webhooks: 329, demoArgs: [cli, 'demo', '--seed', `${seed}`] },
+});
 
-/** Runs the built demo; resolves to its exit code and the summary on its last line. */
-export function runDemo(...args: string[]): Promise<Demo> {
-  return new Promise((resolve, reject) => {
-    const child = spawn(process.execPath, [cli, 'demo', ...args], {
-      stdio: ['ignore', 'pipe', 'pipe'],
-    });
-    let printed = '';
-    let errors = '';
-    child.stdout.on('data', (chunk: Buffer) => {
-      printed += chunk.toString();
-    });
-    child.stderr.on('data', (chunk: Buffer) => {
-      errors += chunk.toString();
-    });
-    child.once('close', (code) => {
-      const last = printed.trim().split('\n').at(-1) ?? '';
-      if (last.startsWith('{')) resolve({ code, ...JSON.parse(last) });
-      else reject(new Error(`the demo ended with ${code}: ${errors.slice(-1_000)}`));
-    });
-  });
+/** Runs the built demo, and returns its exit code and its summary. */
+export async function runDemo(...flags: string[]) {
+  const lines: string[] = [];
+  const { child, ended } = startNode({ args: [...demoArgs, ...flags], env: {} }, (line) =>
+    lines.push(line),
+  );
+  onTestFinished(() => void child.kill('SIGTERM'));
+  const { code } = await ended;
+  return { code, demo: summaryOf(lines.join('\n')) };
 }

@@ -1,0 +1,46 @@
+import { expect, test } from 'vitest';
+import { emptyDatabase } from './support/empty-database.ts';
+import { emptyProject, suggestedCommands } from './support/empty-project.ts';
+import { installedFolder } from './support/folders.ts';
+import { section } from './support/page.ts';
+import { openTerminal } from './support/terminal.ts';
+
+test("with the documented grants, an unprivileged user runs the Postgres guide's publisher and consumer", {
+  timeout: 600_000,
+}, async () => {
+  const database = await emptyDatabase();
+  const { run, attempt, start, save } = await openTerminal(
+    installedFolder(),
+    await emptyProject(),
+    database,
+  );
+  const guide = (heading: string) => section('docs/postgres.md', heading);
+  await save('publisher.mjs', guide('Publish in your transaction').block('js'));
+  await save('consumer.mjs', guide('Consume in order').block('js'));
+
+  const cloudSql = section('terraform/README.md', 'Postgres');
+  await run(cloudSql.block('sh', 'migrate'));
+  await database.runSql('postgres', cloudSql.block('sql'));
+  await run(`export DATABASE_URL=${database.urlOf('postgres')}`);
+  await run(guide('Postgres').command('CREATE TABLE'));
+
+  await run(`export DATABASE_URL=${database.urlOf('app')}`);
+  await expect(run('node publisher.mjs')).rejects.toThrow(
+    /permission denied for schema|GRANT USAGE/,
+  );
+  await run(`export DATABASE_URL=${database.urlOf('toolkit')}`);
+  await expect(run('node publisher.mjs')).rejects.toThrow('permission denied for table orders');
+  await database.runSql('postgres', section('docs/deploy.md', 'Deploy on Postgres').block('sql'));
+
+  // The publisher lacks its topic, and the consumer lacks its subscription.
+  for (const program of ['publisher.mjs', 'consumer.mjs'])
+    await run(suggestedCommands((await attempt(`node ${program}`)).output));
+
+  const consumer = start('node consumer.mjs');
+  await expect.poll(consumer.output).toContain('ready');
+  await run('node publisher.mjs');
+  await expect
+    .poll(() => database.runSql('toolkit', 'SELECT event FROM ledger'), { interval: 200 })
+    .toEqual([{ event: 'order-17/placed' }]);
+  expect(consumer.output()).not.toContain('denied');
+});

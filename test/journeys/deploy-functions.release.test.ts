@@ -1,0 +1,33 @@
+import { expect, test } from 'vitest';
+import { until } from '../support/until.ts';
+import { emptyProject } from './support/empty-project.ts';
+import { installedFolder } from './support/folders.ts';
+import { section } from './support/page.ts';
+import { openTerminal } from './support/terminal.ts';
+
+test("the README's Terraform block deploys to an empty project, and the guide's duplicate arrives once", {
+  timeout: 600_000,
+}, async () => {
+  const [project, service] = [await emptyProject(), installedFolder()];
+  const backlogs = () =>
+    project.stage.cloud
+      .all('google_pubsub_subscription')
+      .map(({ values }) => project.emulator.pubsub.backlog(String(values.id)));
+  /** The guide sleeps while the function works. */
+  async function sleep() {
+    await until('both messages are acked', () => backlogs().every((count) => count === 0));
+    // A pull may return only a part of the backlog.
+    expect(project.emulator.pubsub.backlog('projects/my-project/subscriptions/first-look')).toBe(1);
+  }
+  const { run } = await openTerminal(service, project, { standIns: { sleep } });
+  const guide = section('docs/deploy.md', 'Deploy the functions');
+  const hcl = section('README.md', 'Three deployables').block('hcl');
+  expect(guide.block('hcl')).toContain(hcl);
+
+  await run(section('docs/deploy.md', 'Deploying with Terraform').block('sh'));
+  await expect(run(guide.block('sh'))).rejects.toThrow('NOT_FOUND');
+  await project.applyHcl(service.folder, hcl);
+  // In production mode, some pulls return nothing.
+  project.emulator.faults.replace([]);
+  expect(await run(guide.block('sh'))).toBe('hello\n');
+});
