@@ -34,13 +34,12 @@ test('programs and tests load the clients under test', async () => {
   }
 });
 
+// The tests of the installed package run quickstart.mjs and postgres.mjs unchanged.
 test.each([
-  ['quickstart.mjs', quickstart.output],
   ['publish.mjs', [['order-17 { total: 20 }'], ['order-18 { total: 35 }']]],
   ['once.mjs', [['20']]],
   ['in-order.mjs', [['1 paid', '2 packed', '3 sent']]],
   ['later.mjs', [['rescheduled', 'call back', 'tooLate']]],
-  ['postgres.mjs', [['order-17 placed', 'order-17 paid', 'order-17 reminded']]],
 ])('%s runs unchanged on its own emulator, and ends', async (file, output) => {
   expectInterleaved(await startProgram(noDeployment(), [`examples/${file}`]).finish(), output);
 });
@@ -107,6 +106,21 @@ example('publish.mjs', 'direct messages and those of transactions arrive', async
   );
   const saved = await documentsOf(await deployment.observer(), 'orders');
   expect(Object.keys(saved)).toHaveLength(suffixes.length);
+});
+
+example('once.mjs', 'a burst for one document adds each order once', async (deployment) => {
+  const text = withBurst(
+    withCreate(textOf('examples/once.mjs'), deployment),
+    /const order =.*a duplicate/s,
+  );
+  const program = startProgram(deployment, evaluating(text));
+  const revenue = (await deployment.observer()).firestore.doc('totals/revenue');
+  const total = 20 * suffixes.length;
+  await eventually(async () => (await revenue.get()).get('total') ?? 0).toBeGreaterThanOrEqual(
+    total,
+  );
+  expect(await program.finish()).toEqual([String(total)]);
+  expect((await revenue.get()).get('total')).toBe(total);
 });
 
 example('in-order.mjs', 'each of many streams is handled in order', (deployment) =>

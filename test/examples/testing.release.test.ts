@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { textOf } from '../rules/source.ts';
+import { searchSize } from '../support/seed.ts';
 import { evaluating, replaced, startProgram } from './program.ts';
 
 const expectPasses = async (args: readonly string[], count: number) => {
@@ -17,7 +18,8 @@ test.each([
 
 const inProduction = 'production: true, connect: { create: true }';
 
-test.each([
+const edits: [file: string, count: number, part: string, replacement: string][] = [
+  ['reminder.test.mjs', 1, 'manualTime() }', `manualTime(), ${inProduction} }`],
   [
     'settled.test.mjs',
     1,
@@ -27,7 +29,6 @@ test.each([
     const ptk = await connect({ emulator, create: true });
     t.after(() => ptk.close().then(() => emulator.close()));`,
   ],
-  ['reminder.test.mjs', 1, 'manualTime() }', `manualTime(), ${inProduction} }`],
   [
     'postgres.test.mjs',
     2,
@@ -35,6 +36,10 @@ test.each([
     'production: true, connect: { database, create: true }',
   ],
   ['emulator.test.ts', 1, 'afterAll: after }', `afterAll: after }, { ${inProduction} }`],
-])('%s passes in production mode', (file, count, part, replacement) =>
-  expectPasses(evaluating(replaced(textOf(`examples/${file}`), part, replacement)), count),
+];
+
+test.each(searchSize({ usual: edits.slice(0, 1), search: edits }))(
+  '%s passes in production mode',
+  (file, count, part, replacement) =>
+    expectPasses(evaluating(replaced(textOf(`examples/${file}`), part, replacement)), count),
 );

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { copyFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
-import { quickstart } from '../examples/quickstart.ts';
+import { searchSize } from '../support/seed.ts';
 import { type End, installed, root } from './installed.ts';
 
 const programs = join(import.meta.dirname, 'programs');
@@ -19,6 +19,9 @@ function run(folder: string, ...args: string[]): string {
 
 const tried: readonly End[] = ['newest', 'oldest'];
 
+/** TypeScript's `module` and `moduleResolution`. A search tries both with both ends. */
+const moduleSettings = { newest: ['nodenext', 'nodenext'], oldest: ['esnext', 'bundler'] };
+
 describe.each(tried)('installed beside the %s of Google’s clients that it allows', (end) => {
   let folder: string;
   beforeAll(() => {
@@ -27,7 +30,6 @@ describe.each(tried)('installed beside the %s of Google’s clients that it allo
       copyFileSync(join(programs, name), join(folder, name));
     for (const name of ['dedup', 'delay', 'fifo', 'setting', 'transaction'])
       copyFileSync(join(root, `examples/${name}.ts`), join(folder, `${name}.ts`));
-    copyFileSync(join(root, 'examples/quickstart.mjs'), join(folder, 'quickstart.mjs'));
   });
 
   test('each message has its effect once, in order and later, from an ES module', () => {
@@ -36,18 +38,11 @@ describe.each(tried)('installed beside the %s of Google’s clients that it allo
     );
   });
 
-  test('the first program of the README says what the README says', () => {
-    expect(run(folder, 'quickstart.mjs').split('\n')).toEqual(quickstart.output.flat());
-  });
-
   test('it is required by CommonJS, with the classes that an import gives', () => {
     expect(run(folder, 'once.cjs')).toBe('{"handled":["last","order-17"],"isSame":true}');
   });
 
-  test.each([
-    ['nodenext', 'nodenext'],
-    ['esnext', 'bundler'],
-  ])(
+  test.each(searchSize({ usual: [moduleSettings[end]], search: Object.values(moduleSettings) }))(
     'the README’s examples, and clients passed to every function, compile for module %s',
     (module, moduleResolution) => {
       const compilerOptions = {

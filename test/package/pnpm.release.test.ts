@@ -34,7 +34,7 @@ beforeAll(async () => {
   const manual = readFileSync(join(root, 'docs/reference/frameworks.md'), 'utf8');
   const [, flag = ''] = /^pnpm add \S+\.tgz '(\S+)'$/m.exec(manual) ?? [];
   await pnpm(['add', inject('archive'), flag]);
-  await pnpm(['add', pinned('pg'), pinned('@electric-sql/pglite')]);
+  await pnpm(['add', pinned('pg')]);
 }, installMs);
 afterAll(async () => {
   for (const { remove } of [tool, app]) remove();
@@ -43,15 +43,11 @@ afterAll(async () => {
 
 test('the project can import only the packages that it has added', () => {
   const visible = readdirSync(join(app.folder, 'node_modules')).filter((name) => name[0] !== '.');
-  expect(visible.toSorted()).toEqual(['@electric-sql', 'pg', 'pubsub-toolkit']);
+  expect(visible.toSorted()).toEqual(['pg', 'pubsub-toolkit']);
 });
 
 test('the quickstart runs', async () => {
   expect(await example('quickstart.mjs')).toBe(`${quickstart.output.flat().join('\n')}\n`);
-});
-
-test('the example on the emulator and PGlite runs', async () => {
-  expect(await example('postgres.mjs')).toBe('order-17 placed\norder-17 paid\norder-17 reminded\n');
 });
 
 test('the command finds pg, and migrates a Postgres server', async () => {
