@@ -36,6 +36,9 @@ const defaults: TerminalPart = {
   },
 };
 
+/** Kills the script's process group when the test's process dies, which closes descriptor 3. */
+const watchdog = '({ read -r _ <&3; kill -KILL 0; } &); exec 3<&-';
+
 /** An empty folder outside the repository, which is deleted after the test. */
 export function emptyFolder(): string {
   const folder = mkdtempSync(join(tmpdir(), 'ptk-journey-'));
@@ -62,9 +65,13 @@ export async function openTerminal(...given: readonly TerminalPart[]) {
     // A background job would keep a pipe open after the end of its script.
     const log = join(files, `${++count}.log`);
     writeFileSync(log, '');
-    const text = `exec >>"$0" 2>&1; . "$TERMINAL_STATE"; set -eo pipefail\n${script}`;
-    const options = { cwd, env, detached: true, stdio: 'ignore' } as const;
-    const child = spawn('bash', ['-c', text, log, ...args], options);
+    const text = `exec >>"$0" 2>&1; ${watchdog}; . "$TERMINAL_STATE"; set -eo pipefail\n${script}`;
+    const child = spawn('bash', ['-c', text, log, ...args], {
+      cwd,
+      env,
+      detached: true,
+      stdio: ['ignore', 'ignore', 'ignore', 'pipe'],
+    });
     const ended = once(child, 'exit').then(([code]): number | null => code);
     onTestFinished(async () => {
       killGroup(Number(child.pid));
