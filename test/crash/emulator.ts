@@ -69,11 +69,12 @@ export const crashTest: CrashTest = async (args) => {
       `control without ${without}: ${lost} lost, ${repeated} came again${lost + repeated > 0 ? '' : ', NOT CAUGHT'}`,
     );
   }
-  const { lost, repeated } = sum(totals);
+  const { confirmed, lost, repeated } = sum(totals);
   return {
     figures: {
-      cells: totals.size * kills,
-      kills,
+      cases: totals.size * kills,
+      faults: { kill: kills },
+      effects: confirmed,
       lost,
       undocumentedRepeats: repeated,
       controlsCaught: caught.length,

@@ -1,18 +1,18 @@
 export type CrashFigures = {
-  /** Promises checked, one for each kill. */
-  readonly cells: number;
-  readonly kills: number;
+  readonly cases: number;
+  /** How many faults of each kind have happened. */
+  readonly faults: Readonly<Record<string, number>>;
+  /** The handler effects or confirmed operations that were checked. */
+  readonly effects: number;
+  /** Every violation other than a repeat counts as a loss. */
   readonly lost: number;
-  /** What came again although nothing says that it may. */
+  /** Repeats that the guarantees do not allow. */
   readonly undocumentedRepeats: number;
-  /** Runs with one protection removed in which something was lost or came again. */
+  /** Runs with a deliberate defect in which the violation was found. */
   readonly controlsCaught: number;
 };
 
-/**
- * Prints a table while it runs; passes if nothing was lost, nothing came again and every control
- * was caught.
- */
+/** A crash test passes if nothing was lost or repeated, and every control was caught. */
 export type CrashTest = (
   args: readonly string[],
 ) => Promise<{ readonly figures: CrashFigures; readonly controls: number }>;

@@ -1,41 +1,26 @@
-import { spawnSync } from 'node:child_process';
-import { readdirSync } from 'node:fs';
 import { seed } from '../support/seed.ts';
-import type { CrashTest } from './figures.ts';
+import { crashTest as emulator } from './emulator.ts';
+import { suites } from './suites.ts';
 
-/**
- * `npm run test:crash -- NAME [--seed N] [--kills N]`: one file here a test with kills, its parts
- * in the folder of its name. Without a name: all.
- */
-const [name = '', ...args] = process.argv.slice(2);
-const names = readdirSync(import.meta.dirname, { withFileTypes: true })
-  .filter((entry) => entry.isDirectory())
-  .map((folder) => folder.name);
+// `npm run test:crash -- NAME [FLAGS]`. Without a name, all crash tests run.
 
-if (name === '' || name === 'all') {
-  // Each in a process of its own, and one at a time, so that their output does not mix.
-  const fails = (one: string) =>
-    spawnSync(process.execPath, [import.meta.filename, one, ...args], { stdio: 'inherit' })
-      .status !== 0;
-  const failed = names.filter(fails);
-  if (failed.length > 0) console.error(`These crash tests failed: ${failed.join(', ')}.`);
-  process.exit(failed.length > 0 ? 1 : 0);
-} else if (names.includes(name)) {
-  try {
-    const { crashTest }: { crashTest: CrashTest } = await import(`./${name}.ts`);
-    // A `--seed` on the command line comes later, so it overrides this default.
-    const { figures, controls } = await crashTest(['--seed', String(seed), ...args]);
-    console.log(JSON.stringify({ crash: name, figures }));
-    process.exit(
-      figures.lost === 0 && figures.undocumentedRepeats === 0 && figures.controlsCaught === controls
-        ? 0
-        : 1,
-    );
-  } catch (error) {
-    console.error(`crash ${name}: ${error instanceof Error ? error.message : String(error)}`);
-    process.exit(1);
-  }
-} else {
-  console.error(`There is no crash test "${name}"; there are: ${names.join(', ')}.`);
+process.env.METADATA_SERVER_DETECTION = 'none';
+// Only an exit ends the workers, which may be frozen.
+for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1));
+
+const tests = { ...suites, emulator };
+const [chosen = 'all', ...args] = process.argv.slice(2);
+const selected = Object.entries(tests).filter(([name]) => chosen === 'all' || chosen === name);
+if (selected.length === 0) {
+  console.error(`There is no crash test "${chosen}"; there are: ${Object.keys(tests).join(', ')}.`);
   process.exit(1);
 }
+
+for (const [name, run] of selected) {
+  // A `--seed` on the command line comes later, so it overrides this default.
+  const { figures, controls } = await run(['--seed', String(seed), ...args]);
+  console.log(JSON.stringify({ crash: name, figures }));
+  if (figures.lost + figures.undocumentedRepeats > 0 || figures.controlsCaught < controls)
+    process.exitCode = 1;
+}
+process.exit();

@@ -1,15 +1,10 @@
 import { expect, test } from 'vitest';
-import { crashFigures } from '../support/crash-test.ts';
+import { crashFigures, sound, timeout } from '../support/crash-test.ts';
+import { searchSize } from '../support/seed.ts';
 
-test('kill -9 of a separate worker at each await, and the full races, lose no message and repeat no more than is documented', {
-  timeout: 900_000,
-}, async () => {
-  const figures = await crashFigures('dedup');
-  expect(figures).toEqual({
-    cells: 90,
-    kills: 13,
-    lost: 0,
-    undocumentedRepeats: 0,
-    controlsCaught: 8,
-  });
+test('on Firestore and Redis, a worker that is killed, frozen or cut off loses no message, and repeats only an unrecorded effect', { timeout }, async () => {
+const size = searchSize({ usual: 36, search: 400 });
+const figures = await crashFigures('dedup', `--sample=${size}`);
+expect(figures).toMatchObject(sound);
+expect(Object.keys(figures.faults)).toEqual(expect.arrayContaining(['kill', 'kill and flush Redis', 'freeze', 'partition']));
 });

@@ -1,15 +1,8 @@
 import { expect, test } from 'vitest';
-import { crashFigures } from '../support/crash-test.ts';
+import { crashFigures, sound, timeout } from '../support/crash-test.ts';
+import { searchSize } from '../support/seed.ts';
 
-test('20 kills of the emulator on one data folder lose nothing that was confirmed', {
-  timeout: 900_000,
-}, async () => {
-  const figures = await crashFigures('emulator');
-  expect(figures).toEqual({
-    cells: 140,
-    kills: 20,
-    lost: 0,
-    undocumentedRepeats: 0,
-    controlsCaught: 2,
-  });
+test('kills of the emulator on one data folder lose nothing that was confirmed', { timeout }, async () => {
+const kill = searchSize({ usual: 2, search: 20 });
+expect(await crashFigures('emulator', `--kills=${kill}`)).toMatchObject({ ...sound, cases: 7 * kill, faults: { kill }, controlsCaught: 2 });
 });

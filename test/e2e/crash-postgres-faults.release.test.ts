@@ -1,21 +1,11 @@
 import { expect, test } from 'vitest';
-import { postgresProtections } from '../crash/postgres-faults/protections.ts';
-import { crashFigures } from '../support/crash-test.ts';
+import { crashFigures, sound, timeout } from '../support/crash-test.ts';
+import { searchSize } from '../support/seed.ts';
 
-test('on Postgres, every mode keeps its guarantees under kills, freezes, cut connections and a failover, and each planted bug is caught', {
-  timeout: 3_600_000,
-}, async () => {
-  const figures = await crashFigures('postgres-faults', '--planted');
-  expect(figures).toMatchObject({
-    kills: 3,
-    freezes: 2,
-    failovers: 1,
-    commitsCut: expect.toSatisfy((count: number) => count >= 10),
-    lost: 0,
-    undocumentedRepeats: 0,
-    outOfOrder: 0,
-    early: 0,
-    controlsCaught: postgresProtections.length,
-  });
-  expect(figures.cells).toBeGreaterThan(500);
+test('on Postgres, competing workers keep every guarantee under kills, freezes, cut connections, server kills and a failover', { timeout }, async () => {
+const laps = searchSize({ usual: 1, search: 3 });
+const figures = await crashFigures('postgres-faults', `--laps=${laps}`);
+expect(figures).toMatchObject({ ...sound, faults: { kill: 3 * laps, freeze: 2 * laps, 'server kill': 2 * laps, failover: 1 } });
+expect(figures.faults['cut after']).toBeGreaterThanOrEqual(10);
+expect(figures.effects).toBeGreaterThan(500);
 });

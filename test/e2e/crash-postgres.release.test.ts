@@ -1,17 +1,10 @@
 import { expect, test } from 'vitest';
-import { crashFigures } from '../support/crash-test.ts';
+import { crashFigures, sound, timeout } from '../support/crash-test.ts';
+import { searchSize } from '../support/seed.ts';
 
-test('on Postgres, workers killed at each await, connections cut around each commit and server kills lose and repeat nothing', {
-  timeout: 3_600_000,
-}, async () => {
-  const figures = await crashFigures('postgres');
-  expect(figures).toMatchObject({
-    serverKills: 10,
-    lost: 0,
-    undocumentedRepeats: 0,
-    outOfOrder: 0,
-    early: 0,
-    controlsCaught: 7,
-  });
-  expect(figures.cells).toBeGreaterThan(500);
+test('on Postgres, every scenario keeps its guarantees under faults of workers, connections and the server', { timeout }, async () => {
+const size = searchSize({ usual: 36, search: 150 });
+const figures = await crashFigures('postgres', `--sample=${size}`);
+expect(figures).toMatchObject(sound);
+expect(Object.keys(figures.faults)).toEqual(expect.arrayContaining(['kill', 'freeze', 'partition', 'cut after', 'silent after']));
 });

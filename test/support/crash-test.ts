@@ -5,13 +5,15 @@ import type { CrashFigures } from '../crash/figures.ts';
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
 
-/** Of what it printed, where it failed. */
+export const timeout = 900_000;
+export const sound = { lost: 0, undocumentedRepeats: 0 };
+
+/** How much of a failed run's output the error quotes. */
 const mostLines = 20;
 
 /**
  * Runs `npm run test:crash -- NAME` in processes of its own. The driver takes its seed from the
- * inherited `TEST_SEED`. This module does not import seed.ts, because the search tier would then
- * run the short forms again beside the full ones.
+ * inherited `TEST_SEED`.
  *
  * @throws Error where it finds something lost, repeated or not caught
  */

@@ -1,0 +1,302 @@
+import {
+  type Body,
+  isPublish,
+  isTransaction,
+  leaseMs,
+  type Operation,
+  occurrences,
+  type Scenario,
+  type StoreName,
+  type Subscription,
+  sentIdOf,
+  sentTopic,
+} from './case.ts';
+import { type Effect, type Entry, entriesOf } from './journal.ts';
+
+export type Finding = {
+  readonly kind:
+    | 'lost'
+    | 'stuck'
+    | 'repeated'
+    | 'uncommitted'
+    | 'out of order'
+    | 'early'
+    | 'dead letter'
+    | 'wrong outcome'
+    | 'not isolated'
+    | 'server error';
+  readonly text: string;
+};
+
+/** What has committed in the database. */
+export type Rows = {
+  /** The operations and handler calls whose transactions have committed. */
+  readonly markers: readonly string[];
+  /** The total of each serializable subscription. */
+  readonly totals: Readonly<Record<string, number>>;
+  readonly deadLetters: readonly {
+    readonly subscription: string;
+    readonly id: string;
+    readonly reason: string;
+  }[];
+};
+
+export type History = {
+  readonly scenario: Pick<Scenario, 'subscriptions' | 'publishers' | 'repeatsAt'>;
+  readonly store: StoreName;
+  readonly journal: readonly Entry[];
+  readonly rows: Rows;
+  /** The key of each message that has reached a topic. */
+  readonly publishedKeys: readonly string[];
+};
+
+/** What is known of a message that must be handled. */
+type Promised = {
+  readonly body: Body;
+  /** Its place in the stream is fixed between these two points of a common order. */
+  readonly from: number;
+  readonly until: number;
+  /** The messages before it in its list. */
+  readonly follows: readonly string[];
+  readonly dueAtMs: number;
+  readonly sequences: readonly number[];
+};
+
+const finding = (kind: Finding['kind'], text: string): Finding => ({ kind, text });
+
+/** The effects that have happened, in order. */
+export function effectsIn({ journal, rows }: History, { name, transaction }: Subscription) {
+  const committed = new Set(rows.markers);
+  return entriesOf(journal, 'effect').filter(
+    ({ subscription, call }) => subscription === name && (!transaction || committed.has(call)),
+  );
+}
+
+/** When an operation began, and when its caller learnt that it had committed. */
+function spanOf({ id }: Operation, journal: History['journal']) {
+  const began = entriesOf(journal, 'began').find(({ operation }) => operation === id);
+  const ended = entriesOf(journal, 'ended').find(
+    ({ operation, outcome }) => operation === id && outcome === 'committed',
+  );
+  return {
+    ended,
+    from: began ? journal.indexOf(began) : -1,
+    until: ended ? journal.indexOf(ended) : Number.POSITIVE_INFINITY,
+    dueAtMsOf: ({ delayMs }: Body) => (began && delayMs ? began.atMs + delayMs : 0),
+  };
+}
+
+/** The messages of a topic that some operation has committed, and that none has cancelled. */
+function publishedTo(topic: string, { scenario, journal, rows }: History): Map<string, Promised> {
+  const promised = new Map<string, Promised>();
+  for (const operation of scenario.publishers.flat()) {
+    const { id, kind, bodies } = operation;
+    if (operation.topic !== topic) continue;
+    if (isTransaction(operation) && !rows.markers.includes(id)) continue;
+    const { from, until, ended, dueAtMsOf } = spanOf(operation, journal);
+    for (const [index, body] of bodies.entries()) {
+      // A publisher uses only its own keys, so an earlier operation is also earlier in time.
+      const earlier = promised.get(body.id);
+      const dueAtMs = dueAtMsOf(body);
+      if (isPublish(operation)) {
+        const sequence = body.sequence ?? ended?.sequences?.[index];
+        promised.set(body.id, {
+          body,
+          // The time of a publish does not order messages that have their own sequence numbers.
+          from: body.sequence ? -1 : (earlier?.from ?? from),
+          until: Math.min(earlier?.until ?? until, until),
+          follows: bodies.slice(0, index).map((other) => other.id),
+          dueAtMs: earlier?.dueAtMs ?? dueAtMs,
+          sequences: [...(earlier?.sequences ?? []), ...(sequence ? [sequence] : [])],
+        });
+      } else if (kind === 'cancel' && ended && !body.everyMs) {
+        promised.delete(body.id);
+      } else if (kind === 'reschedule' && earlier && from >= 0) {
+        // Without a confirmation, either time may apply.
+        promised.set(body.id, {
+          ...earlier,
+          dueAtMs: ended ? dueAtMs : Math.min(dueAtMs, earlier.dueAtMs),
+        });
+      }
+    }
+  }
+  return promised;
+}
+
+/** Each committed effect of a sender has sent one message, in the order of these effects. */
+function sentBy(history: History): Map<string, Promised> {
+  const promised = new Map<string, Promised>();
+  for (const sender of history.scenario.subscriptions.filter(({ sends }) => sends))
+    for (const [place, { id, stream }] of effectsIn(history, sender).entries()) {
+      const body = { id: sentIdOf(sender, id), ...(stream && { stream }) };
+      promised.set(body.id, {
+        body,
+        from: place,
+        until: place,
+        follows: [],
+        dueAtMs: 0,
+        sequences: [],
+      });
+    }
+  return promised;
+}
+
+/**
+ * Without a transaction, a call may be repeated if it has lost its lease, or if its worker was
+ * interrupted before recording the call. In a stream, only the last `commitEvery` calls can be
+ * unrecorded. A broken connection excuses nothing.
+ */
+function repeatableCalls(
+  { journal, scenario, store }: History,
+  subscription: Subscription,
+): Set<string> {
+  const { name, transaction, commitEvery = 1 } = subscription;
+  if (transaction) return new Set();
+  const calls = entriesOf(journal, 'aborted').map(({ call }) => call);
+  for (const fault of entriesOf(journal, 'fault')) {
+    const { kind, step = '', worker, atMs } = fault;
+    const interrupts = /^(kill|freeze|partition)/.test(kind) && (scenario.repeatsAt?.test(step) ?? true);
+    const losesRecord = kind === 'kill and flush Redis' && store === 'redis';
+    if (!interrupts && !losesRecord) continue;
+    const recent = entriesOf(journal.slice(0, journal.indexOf(fault)), 'effect').filter(
+      (effect) =>
+        effect.subscription === name && effect.worker === worker && effect.atMs >= atMs - leaseMs,
+    );
+    for (const effects of Map.groupBy(recent, ({ stream, id }) => stream ?? id).values())
+      calls.push(...[...new Set(effects.map(({ call }) => call))].slice(-commitEvery));
+  }
+  return new Set(calls);
+}
+
+/** @param firsts the first effect of each message, in the order in which they happened */
+function* orderFindings(firsts: readonly Effect[], promised: ReadonlyMap<string, Promised>) {
+  const before = new Map<string, (Effect & Promised)[]>();
+  for (const effect of firsts) {
+    const promise = promised.get(effect.id);
+    const stream = promise?.body.stream;
+    if (!promise || stream === undefined) continue;
+    const { id, sequence } = effect;
+    const earlier = before.get(stream) ?? [];
+    const last = earlier.at(-1);
+    const overtaker = earlier.find(
+      ({ from, follows }) => from > promise.until || follows.includes(id),
+    );
+    if (overtaker)
+      yield finding('out of order', `${id} was published before ${overtaker.id}, but ran after it`);
+    else if ((sequence ?? 0) <= (last?.sequence ?? 0))
+      yield finding('out of order', `${id} ran as ${stream}#${sequence}, after #${last?.sequence}`);
+    else if (promise.sequences.some((returned) => returned !== sequence))
+      yield finding(
+        'out of order',
+        `${id} ran as #${sequence}, but publish returned ${promise.sequences}`,
+      );
+    before.set(stream, [...earlier, { ...effect, ...promise }]);
+  }
+}
+
+const endsAsDeadLetter = ({ fate }: Body) => fate === 'poison' || fate === 'skipped';
+
+function* subscriptionFindings(subscription: Subscription, history: History) {
+  const { name, topic, serializable } = subscription;
+  const promised = topic === sentTopic ? sentBy(history) : publishedTo(topic, history);
+  const effects = effectsIn(history, subscription);
+  const byId = Map.groupBy(effects, ({ id }) => id);
+  const letters = history.rows.deadLetters.filter((letter) => letter.subscription === name);
+  const repeatable = repeatableCalls(history, subscription);
+
+  for (const [id, { body }] of promised) {
+    const keys = new Set(byId.get(id)?.map(({ key }) => key));
+    if (endsAsDeadLetter(body)) {
+      if (!letters.some((letter) => letter.id === id))
+        yield finding('lost', `${id} has no dead letter`);
+    } else if (keys.size < (body.everyMs ? occurrences : 1)) {
+      yield finding('lost', `${id} has ${keys.size} effects`);
+    }
+  }
+
+  for (const [id, made] of byId) {
+    const promise = promised.get(id);
+    if (!promise) yield finding('uncommitted', `${id} ran, but was rolled back or cancelled`);
+    else if (endsAsDeadLetter(promise.body))
+      yield finding('uncommitted', `${id} has an effect of a call that failed`);
+    else if (made.some(({ atMs }) => atMs < promise.dueAtMs))
+      yield finding('early', `${id} ran before it was due`);
+    for (const same of Map.groupBy(made, ({ key }) => (promise?.body.everyMs ? key : id)).values())
+      if (same.filter(({ call }) => !repeatable.has(call)).length > 1)
+        yield finding('repeated', `${id} has effects of the calls ${same.map(({ call }) => call)}`);
+  }
+
+  yield* orderFindings(
+    [...byId.values()].flatMap(([first]) => first ?? []),
+    promised,
+  );
+
+  for (const { id, reason } of letters)
+    if (reason !== promised.get(id)?.body.fate)
+      yield finding('dead letter', `${id} is a dead letter: ${reason}`);
+
+  const total = history.rows.totals[name] ?? 0;
+  if (serializable && total !== effects.length)
+    yield finding('not isolated', `the total is ${total} after ${effects.length} effects`);
+}
+
+/** A publisher that is told an outcome must be told the true outcome. */
+function* outcomeFindings({ scenario, journal, rows }: History) {
+  const transactions = scenario.publishers.flat().filter(isTransaction);
+  for (const { operation, outcome } of entriesOf(journal, 'ended')) {
+    if (outcome === 'unknown' || !transactions.some(({ id }) => id === operation)) continue;
+    const truth = rows.markers.includes(operation) ? 'committed' : 'rolled back';
+    if (outcome !== truth)
+      yield finding('wrong outcome', `${operation} was reported as ${outcome}, but is ${truth}`);
+  }
+}
+
+/**
+ * Subscribers hide a second release of a delayed message, so this check reads the topic. Only a
+ * fault or another attempt of the publisher may add a copy.
+ */
+function* releaseFindings({ scenario, journal, publishedKeys }: History) {
+  const publishes = scenario.publishers.flat().filter(isPublish);
+  const attempted = entriesOf(journal, 'began').flatMap(
+    ({ operation }) => publishes.find(({ id }) => id === operation)?.bodies ?? [],
+  );
+  const delayed = attempted.filter(({ delayMs }) => delayMs);
+  for (const [id, attempts] of Map.groupBy(delayed, (body) => body.id)) {
+    const copies = publishedKeys.filter((key) => key === id).length;
+    if (copies > attempts.length + entriesOf(journal, 'fault').length)
+      yield finding('repeated', `${id} was released ${copies} times`);
+  }
+}
+
+/** The SQLSTATEs that the workload, contention and the faults explain. */
+const expectedErrors: Readonly<Record<string, string>> = {
+  '22012': 'the planned failure of a statement',
+  '22P02': 'the cast by which a transaction that has lost a record fails',
+  '23505': 'a key that already has a sequence number',
+  '25P02': 'a statement after a failed one',
+  '40001': 'a serialization failure',
+  '40P01': 'a deadlock',
+  '55P03': 'a lock timeout',
+  '57014': 'a cancelled statement',
+  '57P01': 'the shutdown, or the end of an idle transaction',
+  '57P03': 'a login while the server starts',
+};
+
+/** The toolkit retries after most errors, so a faulty statement may break no other check. */
+function* errorFindings({ journal }: History) {
+  const errors = entriesOf(journal, 'error').filter(({ code }) => !expectedErrors[code]);
+  for (const [text, { length }] of Map.groupBy(errors, ({ code, text }) => `${code} ${text}`))
+    yield finding('server error', `${text} (${length} times)`);
+}
+
+/** Returns every violated guarantee of a finished case. */
+export const check = (history: History): Finding[] => [
+  ...outcomeFindings(history),
+  ...releaseFindings(history),
+  ...errorFindings(history),
+  ...history.scenario.subscriptions.flatMap((subscription) =>
+    [...subscriptionFindings(subscription, history)].map(({ kind, text }) =>
+      finding(kind, `${subscription.name}: ${text}`),
+    ),
+  ),
+];

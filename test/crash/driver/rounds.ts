@@ -1,0 +1,82 @@
+import type { Sources } from '../../../simulate/planting/plant.ts';
+import { type Case, isCut } from '../case.ts';
+import { advanceUntil, finish } from './progress.ts';
+import { openTrial, type Report, type Trial } from './trial.ts';
+import type { Worker } from './worker-process.ts';
+import type { World } from './world.ts';
+
+/** The cases of a round share their processes, so that one signal serves all of them. */
+const casesPerRound = 40;
+
+function interruptionOf({ fault }: Case) {
+  if (!fault || isCut(fault.kind)) return 'none';
+  return fault.kind === 'kill and flush Redis' ? 'kill' : fault.kind;
+}
+
+/**
+ * A stopped case's timers fire until the last case of its round has stopped, which would turn its
+ * freeze into a partition. So scenarios, which differ in length, do not share a freeze.
+ */
+const roundOf = (given: Case): string =>
+  given.fault?.kind === 'freeze' ? `freeze in ${given.scenario.name}` : interruptionOf(given);
+
+/** Runs cases with at most one fault each. */
+export function createRunner(world: World, planted?: Sources) {
+  /** The survivors of earlier rounds. */
+  const idle: Worker[] = [];
+
+  async function start(trials: readonly Trial[], meetsFaults: boolean): Promise<Worker> {
+    const worker = idle.pop() ?? (await world.startWorker(planted));
+    for (const trial of trials) {
+      await trial.openIn(worker);
+      if (meetsFaults && trial.case.fault) await worker.call('arm', trial.id, trial.case.fault);
+      await worker.call('publish', trial.id);
+    }
+    return worker;
+  }
+
+  async function runRound(cases: readonly Case[]): Promise<Report[]> {
+const interruption = interruptionOf(cases[0] as Case);
+    const trials = await Promise.all(cases.map((given) => openTrial(world, given)));
+    const victim = await start(trials, true);
+    const workers = [victim];
+    const startSuccessor = async () => workers.push(await start(trials, false));
+    const hasStopped = ({ journal }: Trial) => journal.read('fault').length > 0;
+
+    if (interruption !== 'none')
+      await advanceUntil(world, trials, (trial) => hasStopped(trial) || trial.isComplete());
+
+    if (interruption === 'kill') {
+      await victim.kill();
+      for (const trial of trials.filter(hasStopped))
+        if (trial.case.fault?.kind === 'kill and flush Redis') await trial.store.flushRedis?.();
+      await startSuccessor();
+    } else if (interruption === 'freeze' || interruption === 'partition') {
+      // The request at which the victim has stopped arrives after the successor has done the work.
+      await world.without(victim, interruption, async () => {
+        await startSuccessor();
+        await advanceUntil(world, trials, (trial) => trial.isComplete());
+      });
+    } else if (interruption === 'server kill') {
+      await (await world.postgres()).crash();
+    }
+
+    if (victim.state() === 'running') for (const { id } of trials) await victim.call('resume', id);
+    const reports = await finish(world, trials);
+    idle.push(...workers.filter((worker) => worker.state() === 'running'));
+    return reports;
+  }
+
+  return {
+    async run(cases: readonly Case[]): Promise<Report[]> {
+      const reports: Report[] = [];
+      for (const group of Map.groupBy(cases, roundOf).values())
+        while (group.length > 0)
+          reports.push(...(await runRound(group.splice(0, casesPerRound))));
+      return reports;
+    },
+    async [Symbol.asyncDispose]() {
+      await Promise.all(idle.map((worker) => worker.kill()));
+    },
+  };
+}

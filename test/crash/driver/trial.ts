@@ -1,0 +1,109 @@
+import { join } from 'node:path';
+import type { Case } from '../case.ts';
+import { check, type Finding, type History } from '../checker.ts';
+import { openJournal } from '../journal.ts';
+import { accessStore } from './stores.ts';
+import type { Worker } from './worker-process.ts';
+import type { World } from './world.ts';
+
+export type Trial = Awaited<ReturnType<typeof openTrial>>;
+export type Report = {
+  readonly id: string;
+  readonly case: Case;
+  readonly history: History;
+  readonly findings: readonly Finding[];
+};
+
+const subscriptionOptions = {
+  ackDeadlineSeconds: 10,
+  retainAckedMessages: true,
+  retryPolicy: { minimumBackoff: { seconds: 1 }, maximumBackoff: { seconds: 10 } },
+};
+let trials = 0;
+
+/** One run of one case, in a project of its own. */
+export async function openTrial(world: World, given: Case) {
+  const { emulator, pubsub } = world;
+  const { scenario } = given;
+  const id = `trial${++trials}`;
+  const journalPath = join(world.folder, `${id}.jsonl`);
+  const journal = openJournal(journalPath);
+  const store = await accessStore(world, id, given);
+  const topicPath = (name: string) => `projects/${id}/topics/${name}`;
+  const subscriptionPath = (name: string) => `projects/${id}/subscriptions/${name}`;
+  const topics = [...new Set(scenario.subscriptions.map(({ topic }) => topic))];
+  const subscriptions = scenario.subscriptions.map(({ name }) => subscriptionPath(name));
+  for (const topic of topics) {
+    await pubsub.createTopic(topicPath(topic));
+    // Nobody pulls this subscription, so it keeps every published copy.
+    await pubsub.createSubscription(topicPath(topic), subscriptionPath(topic));
+  }
+  for (const { topic, name } of scenario.subscriptions)
+    await pubsub.createSubscription(topicPath(topic), subscriptionPath(name), subscriptionOptions);
+
+  const hosts: Worker[] = [];
+  const openHosts = () =>
+    hosts.filter(
+      ({ name, state }) =>
+        state() !== 'killed' && !journal.read('closed').some(({ worker }) => worker === name),
+    );
+
+  const history = async (): Promise<History> => ({
+    scenario,
+    store: given.store,
+    journal: journal.all(),
+    rows: await store.rows(),
+    publishedKeys: topics
+      .flatMap((topic) => emulator.pubsub.messages(subscriptionPath(topic)))
+      .filter(({ message }) => !('ptk-tombstone' in message.attributes))
+      .flatMap(({ message }) => message.attributes['ptk-key'] ?? []),
+  });
+
+  /** Describes the work that is left. The database is read only if nothing else is left. */
+  async function unfinished(): Promise<string[]> {
+    const ended = new Set(journal.read('ended').map(({ operation }) => operation));
+    const left = [
+      ...scenario.publishers
+        .flat()
+        .flatMap((operation) => (ended.has(operation.id) ? [] : `${operation.id} has not ended`)),
+      ...subscriptions.flatMap((name) =>
+        emulator.pubsub.backlog(name) > 0 ? `${name} has unacked messages` : [],
+      ),
+    ];
+    return left.length > 0 ? left : store.unfinished();
+  }
+
+  return {
+    id,
+    case: given,
+    journal,
+    store,
+    unfinished,
+    async openIn(worker: Worker, poolSize?: number): Promise<void> {
+      hosts.push(worker);
+      await worker.call('open', { ...given, id, journalPath, url: store.url() }, poolSize);
+    },
+    /** Whether no work is left, and no message or retried dead letter still waits for its effect. */
+    isComplete: async () =>
+      (await unfinished()).length === 0 &&
+      !check(await history()).some(({ kind }) => kind === 'lost' || kind === 'dead letter'),
+    /** Delivers every acked message once more. */
+    async redeliver(): Promise<void> {
+      journal.write({ is: 'redelivery' });
+      for (const name of subscriptions) await pubsub.subscription(name).seek(new Date(0));
+    },
+    close: () => Promise.all(openHosts().map((worker) => worker.call('close', id))),
+    isClosed: () => openHosts().length === 0,
+    /** Ends the trial. @param leftOver the work that the workers have failed to finish */
+    async report(leftOver: readonly string[]): Promise<Report> {
+      const stuck = [...leftOver, ...openHosts().map(({ name }) => `${name} does not close`)];
+      const final = await history();
+      await store.close?.();
+      const findings = [
+        ...check(final),
+        ...stuck.map((text): Finding => ({ kind: 'stuck', text })),
+      ];
+      return { id, case: given, history: final, findings };
+    },
+  };
+}

@@ -1,0 +1,43 @@
+import { type Case, cuts, type Fault } from './case.ts';
+import { diceOf } from './dice.ts';
+
+function faultKindsAt(step: string, { store }: Case): Fault['kind'][] {
+  const kinds: Fault['kind'][] = ['kill', 'freeze'];
+  if (step.startsWith('before')) kinds.push('partition');
+  if (store === 'redis' || store === 'two-tier') kinds.push('kill and flush Redis');
+  if (step.endsWith('COMMIT')) kinds.push('server kill');
+  if (step === 'before COMMIT') kinds.push(...cuts);
+  // Such a statement may commit by itself.
+  if (/^before (INSERT|UPDATE|DELETE)/.test(step)) kinds.push('cut after', 'silent after');
+  return kinds;
+}
+
+/** Every fault at every step that a case has taken in a run without faults. */
+export function withEveryFault(given: Case, steps: readonly string[]): Case[] {
+  // Sorting keeps the order of concurrent steps from changing a sample.
+  return steps.toSorted().flatMap((step, index, sorted) => {
+    const count = index - sorted.indexOf(step) + 1;
+    return faultKindsAt(step, given).map((kind) => ({ ...given, fault: { kind, step, count } }));
+  });
+}
+
+/** Takes random cases, each time from the scenario and the fault that have been taken least often. */
+export function sample(cases: readonly Case[], size: number, seed: number): Case[] {
+  if (size >= cases.length) return [...cases];
+  const left = new Set(diceOf(seed, 'sample').shuffled(cases));
+  const taken = new Map<string, number>();
+  const traitsOf = ({ scenario, store, fault }: Case) => [
+    `${scenario.name} on ${store}`,
+    `${fault?.kind} at ${fault?.step}`,
+  ];
+  const costOf = (given: Case) =>
+    traitsOf(given).reduce((sum, trait) => sum + (taken.get(trait) ?? 0), 0);
+  return Array.from({ length: size }, () => {
+    const next = left
+      .values()
+      .reduce((best, other) => (costOf(other) < costOf(best) ? other : best));
+    left.delete(next);
+    for (const trait of traitsOf(next)) taken.set(trait, (taken.get(trait) ?? 0) + 1);
+    return next;
+  });
+}

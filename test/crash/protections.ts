@@ -1,0 +1,52 @@
+import { force, rewrite, setValue } from '../../simulate/planting/mutations.ts';
+import type { Protection } from '../../simulate/protection.ts';
+import type { Control } from './controls.ts';
+
+/** A bug for the simulator's mechanism, in code that only Postgres runs. */
+export type PostgresProtection = Omit<Protection, 'scenario'> & Control;
+
+export const postgresProtections: readonly PostgresProtection[] = [
+  {
+    name: 'the outcome of a commit without a response is looked up',
+    bug: force(true),
+    scenario: 'managed outbox',
+    fault: { kind: 'cut after', step: 'before COMMIT', count: 1 },
+    breaks: 'wrong outcome',
+  },
+  {
+    name: 'a row that was not written is a conflict',
+    bug: force(true),
+    scenario: 'key',
+    fault: { kind: 'kill', step: 'before Acknowledge', count: 1 },
+    breaks: 'repeated',
+  },
+  {
+    name: 'a transaction that has lost a record does not commit',
+    bug: setValue("sql`SELECT '0'`"),
+    also: {
+      name: 'a transaction locks the records of its claims',
+      bug: setValue('raw(String(rows.length))'),
+    },
+    scenario: 'transaction',
+    fault: { kind: 'freeze', step: 'before BEGIN', count: 1 },
+    breaks: 'repeated',
+  },
+  {
+    name: 'a failed step is rolled back to its savepoint',
+    bug: rewrite('await script($_)', 'undefined'),
+    scenario: 'transactional group',
+    breaks: 'repeated',
+  },
+  {
+    name: 'a transaction has the isolation level that was asked for',
+    bug: force(false),
+    scenario: 'serializable',
+    breaks: 'not isolated',
+  },
+  {
+    name: 'messages that were numbered from a wrong guess are numbered again',
+    bug: force(true),
+    scenario: 'outbox',
+    breaks: 'lost',
+  },
+];

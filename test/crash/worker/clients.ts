@@ -1,0 +1,98 @@
+import type { Socket } from 'node:net';
+import { type CallProperties, InterceptingCall, type Interceptor } from '@grpc/grpc-js';
+import pg from 'pg';
+import type { RedisClient } from '../../../src/shared/redis/client.ts';
+import type { PostgresProxy } from './proxy.ts';
+import type { Steps } from './steps.ts';
+import { beginRequest } from './time.ts';
+
+// Adds steps to the real clients, through the options that those clients offer.
+
+/** Statistics and the registry, whose writes no guarantee depends on. */
+const bookkeeping = /services|duplicates|lateness|releases/;
+
+type FirestoreWrite = { readonly update?: { readonly name: string }; readonly delete?: string };
+
+/** For example `Publish`, or `write cursors+dedup` with the collections of a Firestore commit. */
+function nameOfCall({ methodDefinition: { path }, argument }: CallProperties<unknown, unknown>) {
+  const writes: readonly FirestoreWrite[] = Object(argument).writes ?? [];
+  const collections = writes
+    .map((write) => /documents\/(?:ptk-)?([^/]+)/.exec(write.update?.name ?? write.delete ?? ''))
+    .flatMap((match) => match?.[1] ?? [])
+    .filter((collection) => !bookkeeping.test(collection));
+  if (collections.length > 0) return `write ${[...new Set(collections)].sort().join('+')}`;
+  return /\/(Publish|Acknowledge)$/.exec(path)?.[1];
+}
+
+/** Settings for the clients of Pub/Sub and Firestore. */
+export function grpcWithSteps({ pass }: Steps): object {
+  const transform = (call: CallProperties<unknown, unknown>) => {
+    const name = nameOfCall(call);
+    let hasEnded = false;
+    let endRequest = () => {};
+    const interceptor: Interceptor = (options, nextCall) =>
+      new InterceptingCall(nextCall(options), {
+        start: (metadata, _, start) =>
+          start(metadata, {
+            async onReceiveMessage(message, next) {
+              if (message?.receivedMessages?.length > 0) await pass('after delivery');
+              else if (name) await pass(`after ${name}`);
+              next(message);
+            },
+            onReceiveStatus(status, next) {
+              hasEnded = true;
+              endRequest();
+              next(status);
+            },
+          }),
+        async sendMessage(message, next) {
+          if (!call.methodDefinition.requestStream) {
+            await pass(name && `before ${name}`);
+            if (!hasEnded) endRequest = beginRequest();
+          }
+          next(message);
+        },
+      });
+    return { ...call, callOptions: { ...call.callOptions, interceptors: [interceptor] } };
+  };
+  return { 'grpc.callInvocationTransformer': transform };
+}
+
+export const redisWithSteps = (client: RedisClient, { around }: Steps): RedisClient => ({
+  isOpen: true,
+  eval: (...args) => around('Redis script', () => client.eval(...args)),
+  // The steps must not depend on which scripts the server has cached.
+  evalSha: () => Promise.reject(new Error('NOSCRIPT')),
+});
+
+/** For example `COMMIT` or `UPDATE dedup`. */
+function nameOfStatement(text: string): string | undefined {
+  const [boundary] = /\bCOMMIT$/.exec(text) ?? /^BEGIN/.exec(text) ?? [];
+  if (boundary) return boundary;
+  const [, verb, table] = /\b(INSERT|UPDATE|DELETE)(?: INTO| FROM)? \S+\."?(\w+)/.exec(text) ?? [];
+  const isExpiry = verb === 'DELETE' && table === 'dedup';
+  return table && !bookkeeping.test(table) && !isExpiry ? `${verb} ${table}` : undefined;
+}
+
+/** The toolkit makes its own connections from the pool's options, so they use this class too. */
+export function pgClientWithSteps({ around }: Steps, proxy: PostgresProxy): typeof pg.Client {
+  return class extends pg.Client {
+    constructor(config?: string | pg.ClientConfig) {
+      super(config);
+      const endLogin = beginRequest();
+      this.once('connect', endLogin).once('end', endLogin);
+    }
+
+    // biome-ignore lint/suspicious/noExplicitAny: it stands for all overloads of pg's query
+    override query(...args: any[]): any {
+      const callback = typeof args.at(-1) === 'function' ? args.pop() : undefined;
+      const response = around(
+        nameOfStatement(args[0].text ?? args[0]),
+        async () => Reflect.apply(super.query, this, args),
+        (how) => proxy.arm(this.connection.stream as Socket, how),
+      );
+      if (!callback) return response;
+      void response.then((result) => callback(undefined, result), callback);
+    }
+  };
+}

@@ -1,0 +1,122 @@
+import { Firestore, type Transaction } from '@google-cloud/firestore';
+import pg from 'pg';
+import { createClient } from 'redis';
+import type { ConnectOptions } from '../../../src/entry/index.ts';
+import { postgres } from '../../../src/entry/postgres.ts';
+import { closeFirestore } from '../../../src/shared/firestore/open.ts';
+import { firestoreSettings } from '../../../src/shared/firestore/settings.ts';
+import { forEmulator } from '../../../src/shared/google/grpc.ts';
+import type { Deployment } from '../case.ts';
+import type { Journal } from '../journal.ts';
+import { grpcWithSteps, pgClientWithSteps, redisWithSteps } from './clients.ts';
+import { startProxy } from './proxy.ts';
+import type { Steps } from './steps.ts';
+import { clock } from './time.ts';
+import { withWatermark } from './watermark.ts';
+
+/** What the application does with its database. */
+export type ApplicationDatabase<T = unknown> = {
+  readonly connectOptions: ConnectOptions<T>;
+  /** A transaction that the application begins and commits without the toolkit. */
+  transaction<Result>(work: (transaction: T) => Promise<Result>): Promise<Result>;
+  /** Writes a marker, from which the checker learns whether the transaction has committed. */
+  mark(transaction: T, name: string): Promise<unknown>;
+  /** Reads a total, waits for `work`, and writes the total plus one. */
+  increment?(transaction: T, name: string, work: () => Promise<void>): Promise<void>;
+  runFailingStatement?(transaction: T): Promise<unknown>;
+  redirect?(port: number): void;
+  close(): Promise<void>;
+};
+
+type Parts = Deployment & {
+  readonly worker: string;
+  readonly steps: Steps;
+  readonly journal: Journal;
+  readonly poolSize: number;
+};
+
+async function openFirestore({
+  id,
+  store,
+  url,
+  steps,
+}: Parts): Promise<ApplicationDatabase<Transaction>> {
+  const firestore = new Firestore(
+    firestoreSettings({ projectId: id, ...forEmulator, ...grpcWithSteps(steps) }),
+  );
+  const redis = store === 'firestore' ? undefined : await createClient({ url }).connect();
+  return {
+    connectOptions: { firestore, store, redis: redis && redisWithSteps(redis, steps) },
+    transaction: (work) => firestore.runTransaction(work),
+    mark: async (transaction, name) => transaction.set(firestore.doc(`markers/${name}`), {}),
+    async close() {
+      redis?.destroy();
+      await closeFirestore(firestore);
+    },
+  };
+}
+
+async function openPostgres(parts: Parts): Promise<ApplicationDatabase<pg.PoolClient>> {
+  const { id, url, scenario, mistake, worker, steps, journal, poolSize } = parts;
+  const proxy = await startProxy(Number(new URL(url).port));
+  const pool = new pg.Pool({
+    connectionString: Object.assign(new URL(url), { port: proxy.port }).href,
+    Client: pgClientWithSteps(steps, proxy),
+    application_name: worker,
+    max: poolSize,
+    idleTimeoutMillis: 0,
+  });
+  pool.on('error', () => {});
+  // The toolkit's own connections get this listener too.
+  pool.on('connect', (client) => {
+    client.on('error', () => {});
+    client.connection.on('errorMessage', ({ code = '', message }: pg.DatabaseError) => {
+      if (steps.hasBegun()) journal.write({ is: 'error', code, text: message });
+    });
+  });
+  const real = postgres(pool, {
+    schema: id,
+    connections: Math.min(poolSize, 5),
+    listen: scenario.listen,
+    // The server measures this timeout in real time, so the driver ends idle transactions instead.
+    idleTransactionTimeoutMs: 3_600_000,
+  });
+  const database: typeof real = {
+    openStore: (given) => real.openStore({ ...given, simulatedNowMs: clock.nowMs }),
+  };
+  return {
+    connectOptions: {
+      database: mistake === 'a relay that misses late commits' ? withWatermark(database) : database,
+    },
+    async transaction(work) {
+      const client = await pool.connect();
+      try {
+        await client.query('BEGIN');
+        const result = await work(client);
+        await client.query('COMMIT');
+        client.release();
+        return result;
+      } catch (error) {
+        await client.query('ROLLBACK').then(() => client.release(), client.release);
+        throw error;
+      }
+    },
+    mark: (client, name) => client.query('INSERT INTO markers VALUES ($1, $2)', [id, name]),
+    async increment(client, name, work) {
+      const where = 'WHERE deployment = $1 AND name = $2';
+      const { rows } = await client.query(`SELECT total FROM totals ${where}`, [id, name]);
+      await work();
+      await client.query(`UPDATE totals SET total = $3 ${where}`, [id, name, rows[0].total + 1]);
+    },
+    runFailingStatement: (client) => client.query('SELECT 1 / 0'),
+    redirect: proxy.redirect,
+    async close() {
+      // This hangs if a client was never returned.
+      await pool.end();
+      proxy.close();
+    },
+  };
+}
+
+export const openDatabase = (parts: Parts): Promise<ApplicationDatabase> =>
+  parts.store === 'postgres' ? openPostgres(parts) : openFirestore(parts);
