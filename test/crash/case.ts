@@ -99,7 +99,14 @@ export const isCut = (kind: string): kind is Cut => cuts.some((cut) => cut === k
 
 export type Fault = {
   /** In a `partition` the worker runs and its requests time out, but those requests arrive later. */
-readonly kind: 'kill' | 'kill and flush Redis' | 'freeze' | 'partition' | 'server kill' | 'failover' | Cut;
+  readonly kind:
+    | 'kill'
+    | 'kill and flush Redis'
+    | 'freeze'
+    | 'partition'
+    | 'server kill'
+    | 'failover'
+    | Cut;
   /** The name of a step, such as `after UPDATE dedup`. Without a name, every step counts. */
   readonly step?: string;
   /** At which of these steps the fault happens, counted from 1. */

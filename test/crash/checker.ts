@@ -155,7 +155,8 @@ function repeatableCalls(
   const calls = entriesOf(journal, 'aborted').map(({ call }) => call);
   for (const fault of entriesOf(journal, 'fault')) {
     const { kind, step = '', worker, atMs } = fault;
-    const interrupts = /^(kill|freeze|partition)/.test(kind) && (scenario.repeatsAt?.test(step) ?? true);
+    const interrupts =
+      /^(kill|freeze|partition)/.test(kind) && (scenario.repeatsAt?.test(step) ?? true);
     const losesRecord = kind === 'kill and flush Redis' && store === 'redis';
     if (!interrupts && !losesRecord) continue;
     const recent = entriesOf(journal.slice(0, journal.indexOf(fault)), 'effect').filter(

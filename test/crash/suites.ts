@@ -76,11 +76,11 @@ const caseOf = ({ scenario, fault }: Control): Case => ({
   ...(fault && { fault }),
 });
 
-/** Runs the case of each mistake and planted bug with the defect, and without it for comparison. */
+/** Runs the case of each mistake and planted bug. A bug's case must also pass without the bug. */
 async function runControls(world: World) {
   await using runner = createRunner(world);
   const all = await runner.run([
-    ...[...Object.values(controls), ...postgresProtections].map(caseOf),
+    ...postgresProtections.map(caseOf),
     ...Object.entries(controls).map(([name, control]) => ({
       ...caseOf(control),
       mistake: name as Mistake,

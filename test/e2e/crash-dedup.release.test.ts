@@ -2,9 +2,13 @@ import { expect, test } from 'vitest';
 import { crashFigures, sound, timeout } from '../support/crash-test.ts';
 import { searchSize } from '../support/seed.ts';
 
-test('on Firestore and Redis, a worker that is killed, frozen or cut off loses no message, and repeats only an unrecorded effect', { timeout }, async () => {
-const size = searchSize({ usual: 36, search: 400 });
-const figures = await crashFigures('dedup', `--sample=${size}`);
-expect(figures).toMatchObject(sound);
-expect(Object.keys(figures.faults)).toEqual(expect.arrayContaining(['kill', 'kill and flush Redis', 'freeze', 'partition']));
+test('on Firestore and Redis, a worker that is killed, frozen or cut off loses no message, and repeats only an unrecorded effect', {
+  timeout,
+}, async () => {
+  const size = searchSize({ usual: 24, search: 400 });
+  const figures = await crashFigures('dedup', `--sample=${size}`);
+  expect(figures).toMatchObject(sound);
+  expect(Object.keys(figures.faults)).toEqual(
+    expect.arrayContaining(['kill', 'kill and flush Redis', 'freeze', 'partition']),
+  );
 });

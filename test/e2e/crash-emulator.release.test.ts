@@ -2,7 +2,14 @@ import { expect, test } from 'vitest';
 import { crashFigures, sound, timeout } from '../support/crash-test.ts';
 import { searchSize } from '../support/seed.ts';
 
-test('kills of the emulator on one data folder lose nothing that was confirmed', { timeout }, async () => {
-const kill = searchSize({ usual: 2, search: 20 });
-expect(await crashFigures('emulator', `--kills=${kill}`)).toMatchObject({ ...sound, cases: 7 * kill, faults: { kill }, controlsCaught: 2 });
+test('kills of the emulator on one data folder lose nothing that was confirmed', {
+  timeout,
+}, async () => {
+  const kill = searchSize({ usual: 2, search: 20 });
+  expect(await crashFigures('emulator', `--kills=${kill}`)).toMatchObject({
+    ...sound,
+    cases: 7 * kill,
+    faults: { kill },
+    controlsCaught: 2,
+  });
 });

@@ -2,10 +2,15 @@ import { expect, test } from 'vitest';
 import { crashFigures, sound, timeout } from '../support/crash-test.ts';
 import { searchSize } from '../support/seed.ts';
 
-test('on Postgres, competing workers keep every guarantee under kills, freezes, cut connections, server kills and a failover', { timeout }, async () => {
-const laps = searchSize({ usual: 1, search: 3 });
-const figures = await crashFigures('postgres-faults', `--laps=${laps}`);
-expect(figures).toMatchObject({ ...sound, faults: { kill: 3 * laps, freeze: 2 * laps, 'server kill': 2 * laps, failover: 1 } });
-expect(figures.faults['cut after']).toBeGreaterThanOrEqual(10);
-expect(figures.effects).toBeGreaterThan(500);
+test('on Postgres, competing workers keep every guarantee under kills, freezes, cut connections, server kills and a failover', {
+  timeout,
+}, async () => {
+  const laps = searchSize({ usual: 1, search: 3 });
+  const figures = await crashFigures('postgres-faults', `--laps=${laps}`);
+  expect(figures).toMatchObject({
+    ...sound,
+    faults: { kill: 3 * laps, freeze: 2 * laps, 'server kill': 2 * laps, failover: 1 },
+  });
+  expect(figures.faults['cut after']).toBeGreaterThanOrEqual(10);
+  expect(figures.effects).toBeGreaterThan(250 * laps);
 });

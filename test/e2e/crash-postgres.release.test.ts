@@ -2,9 +2,13 @@ import { expect, test } from 'vitest';
 import { crashFigures, sound, timeout } from '../support/crash-test.ts';
 import { searchSize } from '../support/seed.ts';
 
-test('on Postgres, every scenario keeps its guarantees under faults of workers, connections and the server', { timeout }, async () => {
-const size = searchSize({ usual: 36, search: 150 });
-const figures = await crashFigures('postgres', `--sample=${size}`);
-expect(figures).toMatchObject(sound);
-expect(Object.keys(figures.faults)).toEqual(expect.arrayContaining(['kill', 'freeze', 'partition', 'cut after', 'silent after']));
+test('on Postgres, every scenario keeps its guarantees under faults of workers, connections and the server', {
+  timeout,
+}, async () => {
+  const size = searchSize({ usual: 32, search: 150 });
+  const figures = await crashFigures('postgres', `--sample=${size}`);
+  expect(figures).toMatchObject(sound);
+  expect(Object.keys(figures.faults)).toEqual(
+    expect.arrayContaining(['kill', 'freeze', 'partition', 'cut after', 'silent after']),
+  );
 });

@@ -18,9 +18,15 @@ const committed = (operation: string): Entry => ({ is: 'ended', operation, outco
 /** Effects in this order, with the sequence numbers 1, 2, 3, … by first appearance. */
 const effectsOf = (subscription: string, ids: string) =>
   [...ids].map((id, place) => ({
-    is: 'effect' as const, subscription, id, key: id, stream: 's',
+    is: 'effect' as const,
+    subscription,
+    id,
+    key: id,
+    stream: 's',
     sequence: [...new Set(ids)].indexOf(id) + 1,
-    worker: 'victim', call: `call ${place}`, atMs: 100_000,
+    worker: 'victim',
+    call: `call ${place}`,
+    atMs: 100_000,
   }));
 
 type Changes = Partial<Pick<History, 'journal' | 'store' | 'publishedKeys'>> & {
@@ -98,7 +104,14 @@ test('an effect of a transaction that did not commit does not count', () => {
   expect(findingsOf(inTransaction, 'abbc', { rows })).toEqual(['lost']);
 });
 
-const kill = { is: 'fault', kind: 'kill', step: 'after Acknowledge', count: 1, worker: 'victim', atMs: 100_000 } as const;
+const kill = {
+  is: 'fault',
+  kind: 'kill',
+  step: 'after Acknowledge',
+  count: 1,
+  worker: 'victim',
+  atMs: 100_000,
+} as const;
 
 /** The entry happens after the second effect. */
 const findingsWith = (entry: Entry, subscription = plain, ids = 'abbc', changes?: Changes) => {
@@ -107,11 +120,19 @@ const findingsWith = (entry: Entry, subscription = plain, ids = 'abbc', changes?
 };
 
 test('only an interruption of its own worker at that time, or an aborted call, excuses a repeat', () => {
-  for (const entry of [kill, { ...kill, kind: 'freeze' }, { is: 'aborted', call: 'call 1' }] as const) {
+  for (const entry of [
+    kill,
+    { ...kill, kind: 'freeze' },
+    { is: 'aborted', call: 'call 1' },
+  ] as const) {
     expect(findingsWith(entry)).toEqual([]);
     expect(findingsWith(entry, inTransaction)).toEqual(['repeated']);
   }
-  for (const other of [{ worker: 'other' }, { atMs: 100_001 + leaseMs }, { kind: 'cut after' }] as const)
+  for (const other of [
+    { worker: 'other' },
+    { atMs: 100_001 + leaseMs },
+    { kind: 'cut after' },
+  ] as const)
     expect(findingsWith({ ...kill, ...other })).toEqual(['repeated']);
 });
 
@@ -141,12 +162,19 @@ test.each([
     operation('one', [{ id: 'a', delayMs: 1 }]),
     { ...operation('change', [{ id: 'a', delayMs: 99_001 }]), kind },
   ];
-  const journal: Entry[] = [began('one'), began('change'), { is: 'ended', operation: 'change', outcome }];
+  const journal: Entry[] = [
+    began('one'),
+    began('change'),
+    { is: 'ended', operation: 'change', outcome },
+  ];
   expect(findingsOf(plain, ids, { operations, journal })).toEqual(kinds);
 });
 
 test('a delayed message may reach its topic twice only after a fault', () => {
-  const twice = { operations: [operation('one', [{ id: 'a', delayMs: 1 }])], publishedKeys: ['a', 'a'] };
+  const twice = {
+    operations: [operation('one', [{ id: 'a', delayMs: 1 }])],
+    publishedKeys: ['a', 'a'],
+  };
   expect(findingsOf(plain, 'a', twice)).toEqual(['repeated']);
   expect(findingsWith(kill, plain, 'a', twice)).toEqual([]);
 });
@@ -182,7 +210,11 @@ test.each([
 test('a poison message has a dead letter and no effect, and no other message has a dead letter', () => {
   const operations = [operation('one', [{ id: 'a' }, { id: 'b', fate: 'poison' }])];
   const found = (ids: string, ...letters: (readonly [id: string, reason: string])[]) => {
-    const deadLetters = letters.map(([id, reason]) => ({ subscription: inTransaction, id, reason }));
+    const deadLetters = letters.map(([id, reason]) => ({
+      subscription: inTransaction,
+      id,
+      reason,
+    }));
     return findingsOf(inTransaction, ids, { operations, rows: { deadLetters } });
   };
   expect(found('a', ['b', 'poison'])).toEqual([]);
@@ -224,7 +256,9 @@ test('the seed determines the workload and the faults', () => {
 });
 
 test('a sample takes every scenario and every kind of fault before it repeats a scenario', () => {
-  const cases = scenarios.flatMap((scenario) => withEveryFault({ scenario, store: 'postgres' }, ['before COMMIT']));
+  const cases = scenarios.flatMap((scenario) =>
+    withEveryFault({ scenario, store: 'postgres' }, ['before COMMIT']),
+  );
   const taken = sample(cases, scenarios.length, 1);
   const kindsOf = (list: typeof cases) => new Set(list.map(({ fault }) => fault?.kind));
   expect(new Set(taken.map(({ scenario }) => scenario)).size).toBe(scenarios.length);

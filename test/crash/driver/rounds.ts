@@ -36,7 +36,7 @@ export function createRunner(world: World, planted?: Sources) {
   }
 
   async function runRound(cases: readonly Case[]): Promise<Report[]> {
-const interruption = interruptionOf(cases[0] as Case);
+    const interruption = interruptionOf(cases[0] as Case);
     const trials = await Promise.all(cases.map((given) => openTrial(world, given)));
     const victim = await start(trials, true);
     const workers = [victim];
@@ -70,9 +70,12 @@ const interruption = interruptionOf(cases[0] as Case);
   return {
     async run(cases: readonly Case[]): Promise<Report[]> {
       const reports: Report[] = [];
-      for (const group of Map.groupBy(cases, roundOf).values())
-        while (group.length > 0)
-          reports.push(...(await runRound(group.splice(0, casesPerRound))));
+      const groups = Map.groupBy(cases, roundOf);
+      // Kills come last, so that the other rounds need no new workers.
+      const kills = groups.get('kill') ?? [];
+      groups.delete('kill');
+      for (const group of [...groups.values(), kills])
+        while (group.length > 0) reports.push(...(await runRound(group.splice(0, casesPerRound))));
       return reports;
     },
     async [Symbol.asyncDispose]() {

@@ -4,7 +4,7 @@ import type { Case } from '../case.ts';
 import type { Rows } from '../checker.ts';
 import type { World } from './world.ts';
 
-/** The driver's access to the data of a case. It uses no toolkit code, and no fault affects it. */
+/** The driver's access to the data of a case. No fault of a worker affects it. */
 export type StoreAccess = {
   url(): string;
   rows(): Promise<Rows>;

@@ -50,8 +50,8 @@ export async function openWorld(stack: AsyncDisposableStack, seed: number, keeps
       return worker;
     },
     /** Runs `work` without a worker whose cases have stopped. A freeze stops the whole process. */
-async without(worker: Worker, how: 'freeze' | 'partition', work: () => Promise<unknown>) {
-if (how === 'freeze') worker.freeze();
+    async without(worker: Worker, how: 'freeze' | 'partition', work: () => Promise<unknown>) {
+      if (how === 'freeze') worker.freeze();
       awaySinceMs.set(worker, time.nowMs());
       await work();
       awaySinceMs.delete(worker);
@@ -62,7 +62,7 @@ if (how === 'freeze') worker.freeze();
     async untilIdle(): Promise<{ readonly hasBlockedRequests: boolean }> {
       await time.settled();
       const blocked = await inRunningWorkers((worker) => worker.call('untilIdle'));
-      return { hasBlockedRequests: blocked.some((count) => count > 0) };
+      return { hasBlockedRequests: blocked.includes(true) };
     },
     /** Every clock shows the new time before a worker's timer fires. */
     async advance(ms: number): Promise<void> {

@@ -29,6 +29,7 @@ export function grpcWithSteps({ pass }: Steps): object {
   const transform = (call: CallProperties<unknown, unknown>) => {
     const name = nameOfCall(call);
     let hasEnded = false;
+    let isCancelled = false;
     let endRequest = () => {};
     const interceptor: Interceptor = (options, nextCall) =>
       new InterceptingCall(nextCall(options), {
@@ -37,7 +38,8 @@ export function grpcWithSteps({ pass }: Steps): object {
             async onReceiveMessage(message, next) {
               if (message?.receivedMessages?.length > 0) await pass('after delivery');
               else if (name) await pass(`after ${name}`);
-              next(message);
+              // The client replaces a silent stream, and crashes if the old stream then delivers.
+              if (!(isCancelled && call.methodDefinition.requestStream)) next(message);
             },
             onReceiveStatus(status, next) {
               hasEnded = true;
@@ -45,6 +47,10 @@ export function grpcWithSteps({ pass }: Steps): object {
               next(status);
             },
           }),
+        cancel(next) {
+          isCancelled = true;
+          next();
+        },
         async sendMessage(message, next) {
           if (!call.methodDefinition.requestStream) {
             await pass(name && `before ${name}`);

@@ -1,5 +1,3 @@
-// The toolkit would load this client at its first use, while manual time moves on.
-import '@google-cloud/tasks';
 import { system } from '../../../src/shared/core/time.ts';
 import type { Deployment, Fault } from '../case.ts';
 import { type Application, openApplication } from './application.ts';

@@ -1,6 +1,5 @@
-import { Firestore, type Transaction } from '@google-cloud/firestore';
+import type { Transaction } from '@google-cloud/firestore';
 import pg from 'pg';
-import { createClient } from 'redis';
 import type { ConnectOptions } from '../../../src/entry/index.ts';
 import { postgres } from '../../../src/entry/postgres.ts';
 import { closeFirestore } from '../../../src/shared/firestore/open.ts';
@@ -41,10 +40,17 @@ async function openFirestore({
   url,
   steps,
 }: Parts): Promise<ApplicationDatabase<Transaction>> {
+  // Workers start faster without the clients that their cases do not use. The toolkit would load
+  // the Cloud Tasks client at its first use, while manual time moves on.
+  const { Firestore } = await import('@google-cloud/firestore');
+  await import('@google-cloud/tasks');
   const firestore = new Firestore(
     firestoreSettings({ projectId: id, ...forEmulator, ...grpcWithSteps(steps) }),
   );
-  const redis = store === 'firestore' ? undefined : await createClient({ url }).connect();
+  const redis =
+    store === 'firestore'
+      ? undefined
+      : await (await import('redis')).createClient({ url }).connect();
   return {
     connectOptions: { firestore, store, redis: redis && redisWithSteps(redis, steps) },
     transaction: (work) => firestore.runTransaction(work),

@@ -3,15 +3,16 @@ import { timerHeap } from '../../../src/emulator/core/timer-heap.ts';
 import type { Clock } from '../../../src/shared/core/ports.ts';
 
 // The manual time of a worker. The driver moves it only while the workers are idle, so the toolkit
-// runs with its default leases and timeouts, and a busy machine makes none of them expire.
+// runs with its default leases and timeouts, however fast or slow the machine is.
 
 /** Shorter timers only gather calls or spread retries, and run in real time. */
 const shortestManualMs = 50;
 /** If no request starts or ends for this long, the open requests wait for a lock or for time. */
-const blockedAfterMs = 300;
+const blockedAfterMs = 200;
 /** A request may only seem blocked, so its server gets this much real time before each tick. */
 const stillBlockedAfterMs = 100;
 const pollMs = 10;
+const mostPolls = 50;
 
 const timers = timerHeap<() => void>();
 const requests = new Set<{ isBlocked: boolean }>();
@@ -50,15 +51,19 @@ export function beginRequest(): () => void {
   };
 }
 
-/** @returns the number of blocked requests, once no other request is open */
-export async function untilIdle(): Promise<number> {
-  for (let quietMs = 0; quietMs < blockedAfterMs; ) {
+/**
+ * Waits until every open request is blocked. A loop that retries until a deadline never becomes
+ * idle while time stands still, so the wait also ends after `mostPolls`.
+ * @returns whether work is still under way
+ */
+export async function untilIdle(): Promise<boolean> {
+  for (let poll = 0, quietMs = 0; poll < mostPolls; poll++) {
     const before = events;
     await sleep(pollMs);
     quietMs = events === before ? quietMs + pollMs : 0;
-    if (quietMs > 0 && requests.size === 0) break;
+    if (quietMs > 0 && requests.size === 0) return false;
+    if (quietMs >= blockedAfterMs) for (const request of requests) request.isBlocked = true;
     if (quietMs >= stillBlockedAfterMs && [...requests].every(({ isBlocked }) => isBlocked)) break;
   }
-  for (const request of requests) request.isBlocked = true;
-  return requests.size;
+  return true;
 }
