@@ -232,9 +232,15 @@ function* subscriptionFindings(subscription: Subscription, history: History) {
     promised,
   );
 
-  for (const { id, reason } of letters)
-    if (reason !== promised.get(id)?.body.fate)
+  // A worker that was away may store its dead letter after another worker's copy was retried.
+  const hasLateWorker = entriesOf(history.journal, 'fault').some(
+    ({ kind }) => kind === 'freeze' || kind === 'partition',
+  );
+  for (const { id, reason } of letters) {
+    const fate = promised.get(id)?.body.fate;
+    if (reason !== (fate === 'retried' && hasLateWorker ? 'poison' : fate))
       yield finding('dead letter', `${id} is a dead letter: ${reason}`);
+  }
 
   const total = history.rows.totals[name] ?? 0;
   if (serializable && total !== effects.length)

@@ -1,4 +1,4 @@
-import { type Case, cuts, type Fault } from './case.ts';
+import { type Case, cuts, type Fault, titleOf } from './case.ts';
 import { diceOf } from './dice.ts';
 
 function faultKindsAt(step: string, { store }: Case): Fault['kind'][] {
@@ -21,21 +21,25 @@ export function withEveryFault(given: Case, steps: readonly string[]): Case[] {
   });
 }
 
-/** Takes random cases, each time from the scenario and the fault that have been taken least often. */
+/** Takes random cases, spread evenly over scenarios, then over faults, then over steps. */
 export function sample(cases: readonly Case[], size: number, seed: number): Case[] {
   if (size >= cases.length) return [...cases];
-  const left = new Set(diceOf(seed, 'sample').shuffled(cases));
+  // A case's rank does not depend on the other cases, whose number can vary from run to run.
+  const ranked = cases.map((given) => ({
+    given,
+    rank: diceOf(seed, titleOf(given)).between(0, 2 ** 31),
+  }));
+  const left = new Set(ranked.sort((a, b) => a.rank - b.rank).map(({ given }) => given));
   const taken = new Map<string, number>();
   const traitsOf = ({ scenario, store, fault }: Case) => [
     `${scenario.name} on ${store}`,
-    `${fault?.kind} at ${fault?.step}`,
+    `${fault?.kind}`,
+    `${fault?.step}`,
   ];
   const costOf = (given: Case) =>
-    traitsOf(given).reduce((sum, trait) => sum + (taken.get(trait) ?? 0), 0);
+    traitsOf(given).reduce((cost, trait) => cost * size + (taken.get(trait) ?? 0), 0);
   return Array.from({ length: size }, () => {
-    const next = left
-      .values()
-      .reduce((best, other) => (costOf(other) < costOf(best) ? other : best));
+    const next = [...left].reduce((best, other) => (costOf(other) < costOf(best) ? other : best));
     left.delete(next);
     for (const trait of traitsOf(next)) taken.set(trait, (taken.get(trait) ?? 0) + 1);
     return next;

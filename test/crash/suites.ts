@@ -70,8 +70,8 @@ function stepsOf({ history: { journal } }: Report): string[] {
   return entriesOf(journal.slice(0, end), 'step').map(({ step }) => step);
 }
 
-const caseOf = ({ scenario, fault }: Control): Case => ({
-  scenario: scenarioOf(scenario),
+const caseOf = ({ revealedBy, fault }: Control): Case => ({
+  scenario: scenarioOf(revealedBy),
   store: 'postgres',
   ...(fault && { fault }),
 });

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { cuts } from '../crash/case.ts';
 import { crashFigures, sound, timeout } from '../support/crash-test.ts';
 import { searchSize } from '../support/seed.ts';
 
@@ -9,6 +10,6 @@ test('on Postgres, every scenario keeps its guarantees under faults of workers, 
   const figures = await crashFigures('postgres', `--sample=${size}`);
   expect(figures).toMatchObject(sound);
   expect(Object.keys(figures.faults)).toEqual(
-    expect.arrayContaining(['kill', 'freeze', 'partition', 'cut after', 'silent after']),
+    expect.arrayContaining(['kill', 'freeze', 'partition', 'server kill', ...cuts]),
   );
 });

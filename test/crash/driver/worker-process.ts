@@ -40,7 +40,7 @@ export function forkWorker(name: string, env: NodeJS.ProcessEnv, planted: Source
     /** @throws Error if the worker crashes or hangs */
     call<Name extends keyof Commands>(command: Name, ...args: Parameters<Commands[Name]>) {
       const id = ++requests;
-      const response = new Promise((resolve, reject) => {
+      const response = new Promise<unknown>((resolve, reject) => {
         pending.set(id, resolve);
         child.send(
           { id, name: command, args } satisfies Request,
