@@ -86,12 +86,15 @@ const onBothDatabases = (tier: Tier | undefined, name: string, globalSetup: read
 
 /**
  * The examples, on each target of `test/examples/example.ts` and with both ends of the supported
- * client versions. CI runs them only in production mode, with the newest clients.
+ * client versions. Outside a search, they run only in production mode, and only the
+ * quickstart also runs with the oldest clients.
  */
-function exampleProjects(files: readonly string[], isSearch: boolean) {
-  const withClients = (clients: string, exampleTargets: readonly string[]) =>
-    project(clients === 'newest' ? 'examples' : 'examples-oldest', files, {
-      globalSetup: isSearch ? [build, postgres, google] : [build],
+function exampleProjects(files: readonly string[], tier: Tier | undefined) {
+  const isSearch = tier === undefined || tier === 'search';
+  const firstSteps = 'test/examples/first-steps.long.test.ts';
+  const withClients = (clients: string, exampleTargets: readonly string[], include = files) =>
+    project(clients === 'newest' ? 'examples' : 'examples-oldest', include, {
+      globalSetup: isSearch ? [build, postgres, google] : [build, postgres],
       provide: { clients, exampleTargets },
       alias:
         clients === 'oldest'
@@ -103,7 +106,10 @@ function exampleProjects(files: readonly string[], isSearch: boolean) {
         withClients('newest', ['default', 'production', 'google']),
         withClients('oldest', ['production', 'google']),
       ]
-    : [withClients('newest', ['production'])];
+    : [
+        withClients('newest', ['production']),
+        withClients('oldest', ['production'], tier === 'release' ? [firstSteps] : []),
+      ];
 }
 
 /**
@@ -159,7 +165,10 @@ function projects(tier: Tier | undefined) {
         sequence: { groupOrder: index + 1 },
       }),
     ),
-    ...exampleProjects(filesOf('examples'), tier === undefined || tier === 'search'),
+    ...exampleProjects(filesOf('examples'), tier),
+    project('journeys', filesOf('journeys'), {
+      globalSetup: tier === 'quick' ? [] : [build, pack, chromium],
+    }),
     project('package', filesOf('package'), { globalSetup: [build, pack, postgres] }),
     ...onBothDatabases(tier, 'e2e', [
       build,

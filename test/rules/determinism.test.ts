@@ -13,8 +13,8 @@ const ownProcess = 'a program with a process of its own, whose clients read proc
 /** Files that may break a rule, each with its reason. */
 const exceptions: Partial<Record<Rule, Readonly<Record<string, string>>>> = {
   sleeps: {
-    'test/crash/postgres-faults/pace.ts':
-      'it spreads work and faults over real time, and no check depends on how long a pause takes',
+    'test/crash/worker/time.ts':
+      'it runs the product’s shortest timers, and polls for the idleness that lets manual time move',
     'test/emulator/manual-time.long.test.ts':
       'it stalls its process on purpose, to stand in for a busy machine',
     'test/serverless/run.ts': 'it stands in for Cloud Scheduler',
@@ -28,7 +28,6 @@ const exceptions: Partial<Record<Rule, Readonly<Record<string, string>>>> = {
     'test/contract/inbox-copies.long.test.ts':
       'its clock passes the product’s timeouts on, and replaces the pauses',
     'test/contract/pull-close.test.ts': 'its clock shortens the product’s own back-off',
-    'test/crash/dedup/clock.ts': 'it runs the product’s own back-off, whose length decides nothing',
     'test/support/careless-sink.ts': 'an error thrown in a timer is the subject',
   },
   'asserts on speed': {
@@ -37,8 +36,7 @@ const exceptions: Partial<Record<Rule, Readonly<Record<string, string>>>> = {
   },
   'changes the environment of its process': {
     'test/contract/connect-later.release.test.ts': 'reading the variables is the subject',
-    'test/crash/delay/stage.ts': ownProcess,
-    'test/crash/emulator-process.ts': ownProcess,
+    'test/crash/main.ts': ownProcess,
     'test/e2e/console-http-access.release.test.ts':
       'google-auth-library reads its variables from process.env alone',
     'test/examples/example.ts': 'the examples make their clients from the environment, as users do',
@@ -49,7 +47,6 @@ const exceptions: Partial<Record<Rule, Readonly<Record<string, string>>>> = {
     'test/shop/main.ts': ownProcess,
     'test/soak/main.ts': ownProcess,
     'test/support/own-environment.ts': 'it restores the environment after each file',
-    'test/terraform/main.ts': ownProcess,
     'test/unit/delay/calendar.long.test.ts': 'Node reads the time zone from process.env alone',
   },
   'counts the backlog of a whole emulator': {

@@ -4,7 +4,7 @@ import { sitesOf } from '../../simulate/protection.ts';
 import { protections } from '../../simulate/protections.ts';
 import { scenarios } from '../../simulate/scenarios.ts';
 import recorded from '../../simulate/seeds.json' with { type: 'json' };
-import { postgresProtections } from '../crash/postgres-faults/protections.ts';
+import { postgresProtections } from '../crash/protections.ts';
 import { nodesOf, nonEmpty, ourFiles, type SyntaxNode, textOf } from './source.ts';
 
 const promises = Object.values(scenarios).flatMap(({ rows }) => rows.map((row) => ({ row })));

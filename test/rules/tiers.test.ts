@@ -6,6 +6,7 @@ import {
   postgresTierOf,
   runsOnFirestore,
   runsOnPostgres,
+  storeDependent,
 } from '../support/both-databases.ts';
 import { imports, isSeeded, type Tier, tierOf, usesBrowser } from '../support/tiers.ts';
 import { nonEmpty, ourFiles, root, textOf } from './source.ts';
@@ -24,7 +25,7 @@ function runsOf(...flags: string[]): readonly string[] {
     execFileSync(process.execPath, command, { cwd: root, env, encoding: 'utf8' }),
   );
   return nonEmpty(
-    listed.map(({ file, projectName }) =>
+    listed.filter(({ projectName }) => projectName !== 'examples-oldest').map(({ file, projectName }) =>
       projectName.endsWith('-postgres') ? onPostgres(relative(root, file)) : relative(root, file),
     ),
   );
@@ -44,7 +45,7 @@ test.each([
   ['release', ['test:release']],
 ] as const)('the %s tier runs each of its files once per database', (tier, names) => {
   const runs = names.flatMap((name) => runsOf(...String(scripts[name]).split(' ').slice(2)));
-  expect([...new Set(runs)].sort()).toEqual(runsIn(tier).toSorted());
+  expect(runs.sort()).toEqual(runsIn(tier).toSorted());
 });
 
 test('a search runs everything else, and every file with random input', () => {
@@ -112,6 +113,11 @@ test('a file is listed as running on Firestore alone only if it would otherwise 
       (path) => !imports(path, 'test/support/database-under-test.ts'),
     ),
   ).toEqual([]);
+});
+
+test('each store-dependent file exists and runs on both databases', () => {
+  const onBoth = all.filter((path) => runsOnFirestore(path) && runsOnPostgres(path));
+  expect(storeDependent.filter((path) => !onBoth.includes(path))).toEqual([]);
 });
 
 test('no configuration retries a test', () => {

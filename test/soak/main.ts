@@ -11,7 +11,7 @@ import { parseArgs } from 'node:util';
 import { PubSub } from '@google-cloud/pubsub';
 import waitFor from 'p-wait-for';
 import { createClient } from 'redis';
-import { environmentOf, projectId } from '../../bench/delay/stack.ts';
+import { environmentOf, projectId } from '../../bench/emulator/project.ts';
 import { startOurs } from '../../bench/emulator/servers.ts';
 import { connect } from '../../src/connect/connect.ts';
 import { createPublisher } from '../../src/shared/core/publishing.ts';

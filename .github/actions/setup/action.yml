@@ -14,6 +14,11 @@ runs:
     - uses: hashicorp/setup-terraform@v3
       with:
         terraform_wrapper: false
+    # .ci/install takes Google's Terraform provider from conda-forge.
+    - if: inputs.tier != ''
+      uses: mamba-org/setup-micromamba@v2
+      with:
+        init-shell: none
     - shell: bash
       env:
         TIER: ${{ inputs.tier }}

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { type StageOptions, startStage } from '../../terraform/hooks/stage.ts';
 import { needTerraform } from '../../terraform/terraform-needed.ts';
-import { deploymentOf } from '../../terraform/tiers/deployment.ts';
+import { deploymentOf } from '../../terraform/deployment.ts';
 import { gcloudOn } from './gcloud/gcloud.ts';
 
 /**
