@@ -68,4 +68,4 @@ function withFlow(measure: (flow: Flow, repeats: number) => Promise<Figures>): P
  * From a message to its task and from the task to the message, the built deployables in processes
  * of their own.
  */
-export const benchmark = benchmarkOf(parts, printProfiles);
+export const benchmark = benchmarkOf(parts);
