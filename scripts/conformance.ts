@@ -34,7 +34,7 @@ async function runTests(): Promise<readonly Outcome[]> {
     root,
     watch: false,
     project: ['emulator', 'contract', 'e2e'],
-    testNamePattern: /G\d+: /,
+    testNamePattern: /conformance \d+: /,
     reporters: ['default'],
   });
   const cases = vitest.state.getTestModules().flatMap((module) => [...module.children.allTests()]);

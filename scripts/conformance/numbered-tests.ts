@@ -15,7 +15,7 @@ type Call = {
   readonly notApplicable: readonly string[];
 };
 
-/** The tests whose titles begin with `G<number>: `, by the number. */
+/** The tests whose titles begin with `conformance <number>: `, by the number. */
 export function readNumberedTests(): ReadonlyMap<number, NumberedTests> {
   const found = new Map<number, NumberedTests>();
   for (const file of ourFiles('test').filter((path) => path.endsWith('.test.ts'))) {
@@ -38,7 +38,8 @@ const distinct = (before: readonly string[] = [], more: readonly string[]) => [
 ];
 
 /**
- * Every test of a statement in a file: `statement(target, 7, …)`, or a plain test titled `G92: …`.
+ * Every test of a statement in a file: `statement(target, 7, …)`, or a plain test titled
+ * `conformance 92: …`.
  */
 export function callsIn(text: string): readonly Call[] {
   const nodes = nodesOf(text);
@@ -65,7 +66,8 @@ export function callsIn(text: string): readonly Call[] {
         },
       ];
     }
-    const title = first && /^.G(\d+): /.exec(text.slice(Number(first.start), Number(first.end)));
+    const title =
+      first && /^.conformance (\d+): /.exec(text.slice(Number(first.start), Number(first.end)));
     return title ? [{ numbers: [Number(title[1])], differs: [], notApplicable: [] }] : [];
   });
 }

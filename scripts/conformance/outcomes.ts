@@ -11,7 +11,7 @@ export type Outcome = {
 };
 
 export function outcomeOf(test: TestCase): Outcome | undefined {
-  const number = /^G(\d+): /.exec(test.name)?.[1];
+  const number = /^conformance (\d+): /.exec(test.name)?.[1];
   if (number === undefined) return undefined;
   const { target = 'embedded', differs } = test.meta();
   return {

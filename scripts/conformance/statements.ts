@@ -148,8 +148,8 @@ const texts: Readonly<Record<number, string>> = {
 };
 
 /**
- * The conformance statements by number, which test titles carry as `G32`. They follow from
- * `docs/internals/facts.md`.
+ * The conformance statements by number, which test titles carry as `conformance 32`. They follow
+ * from `docs/internals/facts.md`.
  */
 export const statements: ReadonlyMap<number, string> = new Map(
   Object.entries(texts).map(([number, text]) => [

@@ -12,7 +12,7 @@ export type Row = {
 
 const heading = `# Conformance
 
-These statements test the behaviour in \`docs/internals/facts.md\`, whose sections the notes cite. A test's title has its statement's number, such as \`G32\`.
+These statements test the behaviour in \`docs/internals/facts.md\`, whose sections the notes cite. A test's title has its statement's number, such as \`conformance 32\`.
 Tests use Google's clients, unless a statement says "raw". \`npm run conformance\` writes this file from \`scripts/conformance/\` and the test results.
 
 - **embedded**: \`pass\` if every test of the statement passes.

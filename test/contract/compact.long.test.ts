@@ -28,7 +28,7 @@ function setUp() {
 }
 
 describe('a compact sequencer', () => {
-  test('writes each entry once, and the counter once for each group and once when the stream rests', async () => {
+  test('writes each entry once, and the counter once per group and once when idle', async () => {
     const { compact, db, counter, publisher, relay } = setUp();
     const { publish, close } = compact();
     await publish(draft('k1'));
@@ -48,7 +48,7 @@ describe('a compact sequencer', () => {
     expect([(await relay()()).published, publisher.numbers()]).toEqual([0, [1, 2, 3]]);
   });
 
-  test('leaves no message in the counter when it is closed, and a key keeps its number in any mode', async () => {
+  test('leaves no message in the counter on close; a key keeps its sequence number in any mode', async () => {
     const { compact, sequencer, counter, publisher } = setUp();
     const first = compact();
     await first.publish(draft('k1'));
@@ -61,7 +61,7 @@ describe('a compact sequencer', () => {
     ]);
   });
 
-  test('leaves what it could not publish to a relay, whole, and no other publisher drops that', async () => {
+  test('leaves unpublished messages intact for the relay, even if another publisher continues', async () => {
     const { abandoned, compact, relay, publisher, counter, entry, streams } = setUp();
     const [first] = await abandoned(
       draft('k1', { attributes: { __x__: 'y' }, orderingKey: 'o' }),
@@ -86,14 +86,14 @@ describe('a compact sequencer', () => {
     expect([(await counter())?.carried, (await entry('k1'))?.messageId]).toEqual([null, 'm3']);
   });
 
-  test('publishes what has just failed when its stream is flushed', async () => {
+  test('retries a failed publish at once when the stream is flushed', async () => {
     const { abandoned, compact, leases, publisher } = setUp();
     await abandoned(draft('k1', { stream: 'a/ü~.' }));
     await compact({ leases }).flush('a/ü~.');
     expect(publisher.numbers('a/ü~.')).toEqual([1]);
   });
 
-  test('takes messages and groups that are too large for a counter', async () => {
+  test('publishes messages and groups that are too large for the counter document', async () => {
     const { compact, publisher, counter } = setUp();
     const { publish, close } = compact();
     const sizes = [10, 999_000, 300_000, 300_000, 700_000, 10];
@@ -107,7 +107,7 @@ describe('a compact sequencer', () => {
     ]).toEqual([sizes, null]);
   });
 
-  test('writes pending entries where counters cannot be searched, and a relay goes on there and says so once', async () => {
+  test('falls back to pending entries if counters cannot be queried, and the relay warns once', async () => {
     const { compact, streams, relay, entry } = setUp();
     const lacking = {
       ...streams(),
@@ -125,7 +125,7 @@ describe('a compact sequencer', () => {
     ]);
   });
 
-  test('is refused with a store that carries nothing, and with a strict order', () => {
+  test('rejects a store without compact support, and strict topic order', () => {
     const { compact, streams } = setUp();
     const { unload: _, ...plain } = streams();
     expect(() => compact({ streams: plain })).toThrow('dueCounters and unload');
@@ -133,7 +133,7 @@ describe('a compact sequencer', () => {
   });
 });
 
-test('a relay goes past a counter of a later version, and leaves it as it is', async () => {
+test('the relay skips a counter in a newer format and leaves the counter unchanged', async () => {
   const { abandoned, relay, db, counter, publisher } = setUp();
   await abandoned(draft('k1'), draft('k2', { stream: 'z' }));
   await db.doc('ptk-streams/s').update({ v: 2 });
@@ -143,7 +143,7 @@ test('a relay goes past a counter of a later version, and leaves it as it is', a
   expect([publisher.numbers('z'), await counter()]).toEqual([[1], before]);
 });
 
-test('the console shows a message that lies in a counter as not published, with its body', async () => {
+test('the console shows a message stored in a counter as unpublished, with its body', async () => {
   const { abandoned, db } = setUp();
   await abandoned(draft('k1'));
   await manual.time.advance(handoffMs + 60_000);
@@ -163,7 +163,7 @@ describe('connect with compact numbering', () => {
   const { connectedAnew } = connections();
 
   test.each([false, true])(
-    'handles each message once, and has records of delayed ones alone (transaction: %s)',
+    'handles each message once; only delayed messages get dedup records (transaction: %s)',
     async (transaction) => {
       const ptk = await connectedAnew({ numbering: 'compact' });
       const { got, handle, until } = recorder();
@@ -187,7 +187,7 @@ describe('connect with compact numbering', () => {
     },
   );
 
-  test('refuses another word', async () => {
+  test('rejects an unknown numbering mode', async () => {
     await expect(connectedAnew({ numbering: 'Direct' as never })).rejects.toThrow(
       'numbering is "Direct"; it must be outbox or compact',
     );

@@ -40,7 +40,7 @@ test.each([
     { retryPolicy: { minimumBackoff: { nanos: 10_000_000 }, maximumBackoff: { seconds: 1 } } },
   ],
 ])(
-  'messages of one ordering key run one at a time, and none passes a failed one that is %s',
+  'messages of an ordering key run serially and never overtake a failed message that is %s',
   async (_, policy) => {
     const ptk = await connectedAnew();
     const [topic] = await ptk.pubsub.createTopic('orders');
@@ -76,7 +76,7 @@ describe.each([
   ];
   const options = { transaction, key: payloadKey('$.id'), concurrency: 1 };
 
-  test('key drops a copy, and makes dead letters of a conflict and of a message without the key', async () => {
+  test('the key option drops duplicates, and dead-letters conflicts and messages without a key', async () => {
     const ptk = await connectedAnew();
     const { handle, got } = recorder();
     await subscribe(ptk, handle, options);
@@ -90,7 +90,7 @@ describe.each([
     await eventually(() => got).toEqual([first, conflict]);
   });
 
-  test('shadow runs them all and reports them; its keys count afterwards', async () => {
+  test('shadow mode runs and reports duplicates, and its keys stay in force afterwards', async () => {
     const lines: string[] = [];
     const ptk = await connectedAnew({
       log: {
@@ -125,7 +125,7 @@ describe.each([
     expect([got.slice(5), await letters(ptk)]).toEqual([['{"id":2}'], []]);
   });
 
-  test('a dead letter has the key of the rule, and its retry runs although the attempts were used up', async () => {
+  test('a dead letter has the custom key, and can be retried after its last attempt', async () => {
     const ptk = await connectedAnew();
     let isDown = true;
     const { handle, until } = recorder();
@@ -147,7 +147,7 @@ describe.each([
   });
 });
 
-test('in shadow mode a transaction commits what it sends for a conflict, and a failure of that run is retried', async () => {
+test('in shadow mode, a conflicting message is retried after a failure and its sends commit', async () => {
   const ptk = await connectedAnew();
   const { handle, got, until } = recorder();
   await ptk.subscribe('onward', handle);
@@ -170,7 +170,7 @@ test('in shadow mode a transaction commits what it sends for a conflict, and a f
   expect([got, await letters(ptk)]).toEqual([['a', 'b'], []]);
 });
 
-test('the example: a trial, and then the same rules in force', async () => {
+test('the example counts duplicates in shadow mode, and then drops duplicates', async () => {
   const ptk = await connectedAnew();
   const { handle, got } = recorder();
   const send = (sentAt: number) =>
@@ -218,7 +218,7 @@ test("onOutage: 'open' runs messages while the store is down", async () => {
   mend();
 });
 
-test("effects: 'external' asks reconcile about a run that died", async () => {
+test("effects: 'external' calls reconcile for a handler that crashed", async () => {
   const ptk = await connectedAnew();
   const { handle, got, until } = recorder();
   const reconcile = async ({ key }: DedupRecord) =>
@@ -270,7 +270,7 @@ test('bad values and combinations are refused by name', async () => {
     await expect(ptk.subscribe('orders', () => {}, options)).rejects.toThrow(text);
 });
 
-test("the functions' variables are reported unless their option is set", () => {
+test('a variable that only the functions read is reported unless the matching option is set', () => {
   const environment = { DEDUP_KEY: 'payload', DEDUP_MODE: 'shadow', DEDUP_EFFECTS: 'external' };
   expect(ignoredVariables(environment, { effects: 'external' })).toEqual({
     DEDUP_KEY: 'key',

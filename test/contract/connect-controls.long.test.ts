@@ -15,7 +15,7 @@ const eventually = <T>(read: () => T) => expect.poll(read, { timeout: hangMs, in
 const numbered = (count: number, more: object = {}) =>
   Array.from({ length: count }, (_, n) => ({ text: String(n + 1), ...more }));
 
-test('a paused worker takes nothing, another one gets the messages, and it goes on after resume', async () => {
+test('a paused worker leaves messages to another worker, and receives again after resume', async () => {
   const [first, second] = [await connectedAnew(), await connected()];
   const [paused, other] = [recorder(), recorder()];
   const subscribed = await first.subscribe('orders', paused.handle);
@@ -120,7 +120,7 @@ test.each([
   ['newest', PubSub],
   ['oldest', OldestPubSub as unknown as typeof PubSub],
 ])(
-  'the %s client shows a stream that is down, and what Pub/Sub says about ordering',
+  'the %s client exposes a disconnected streaming pull and the ordering setting',
   async (_, Client) => {
     const projectId = newProjectId();
     const pubsub = new Client({

@@ -317,7 +317,7 @@ describe('a retry', () => {
     const options = { consumer: 'billing' };
 
     test.each(['before', 'after'])(
-      'is run by the one that replaces it, which first subscribed %s the deletion',
+      'runs in the replacement subscription, which first subscribed %s the deletion',
       async (when) => {
         const { ptk, subscribed } = await withLetters(['a'], options);
         await subscribed.close();
@@ -332,7 +332,7 @@ describe('a retry', () => {
       },
     );
 
-    test('is not given to a subscription of another topic, nor to another one while its own exists', async () => {
+    test('never moves to another topic, or to a sibling while the original subscription exists', async () => {
       const { ptk, subscribed } = await withLetters(['a'], options);
       await subscribed.close();
       const owners = async () =>
@@ -405,7 +405,7 @@ describe('a retry', () => {
     await expect.poll(() => state.got).toEqual(['a']);
   });
 
-  test('wins or loses against a concurrent retry and discard, never both', async () => {
+  test('that races another retry and a discard either runs once or is discarded', async () => {
     const keys = ['a', 'b', 'c', 'd'];
     const { ptk, state } = await withLetters(keys);
     const other = await connected({ create: false });
@@ -422,7 +422,7 @@ describe('a retry', () => {
     ]);
   });
 
-  test('of a delayed message that its topic refused publishes it once the topic takes it', async () => {
+  test('of a rejected delayed message succeeds once the topic accepts the message', async () => {
     const ptk = await connectedAnew();
     await ptk.pubsub.createSchema(
       'call',

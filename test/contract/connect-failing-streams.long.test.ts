@@ -50,7 +50,7 @@ test('messages that arrive behind a parked message that fails do not use up its 
   expect([bank.mock.calls.length, got]).toEqual([2, ['open', ...behind]]);
 });
 
-test('a stream that waits for a delayed message is not listed as blocked, and one that waits for a lost message is', async () => {
+test('a stream is listed as blocked by a lost message, but not by a delayed message', async () => {
   const ptk = await connectedAnew();
   await ptk.publish('orders', { key: 'missed', text: 'missed', stream: 'lost' });
   await ptk.subscribe('billing', () => {}, { topic: 'orders', fifo: { holdMs: 0, startAt: 1 } });
@@ -132,7 +132,7 @@ describe('a handler that a command starts', () => {
     expect([resumed.kind, handler.mock.calls.length]).toEqual(['done', 1]);
   });
 
-  test('waits for a place of the concurrency, and the command does not wait with it', async () => {
+  test('waits for a concurrency slot without blocking the command', async () => {
     const events: string[] = [];
     const { ptk } = await blockedStream(
       async (message) => {

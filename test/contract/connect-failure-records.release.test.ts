@@ -39,7 +39,7 @@ const inEachPlace = modes.flatMap(([mode, options]) => [
 const twice = { retry: { attempts: 2, minMs: 1_000 }, fifo: { onPoison: 'deadLetter' } } as const;
 
 test.each(inEachPlace)(
-  'with %s a message is retrying, then given up, and a retry clears that',
+  'with %s, the dedup record shows retrying, then givenUp, then done after a retry',
   async (_, options, place) => {
     const ptk = await connectedAnew();
     const { queries, record } = inspecting(ptk);
@@ -135,17 +135,20 @@ test.each([
     { transaction: true },
     { stream: 's' },
   ],
-])('a dead letter by %s is marked', async (_, handle, options, place) => {
-  const ptk = await connectedAnew();
-  await ptk.subscribe('crm', handle as never, options as object);
-  await ptk.publish('crm', { key: 'k', text: 'no JSON', ...place });
-  await until('the dead letter', async () => (await ptk.deadLetters.count()) === 1);
-  await ptk.settled();
-  expect(await inspecting(ptk).record()).toMatchObject({ givenUp: true, retrying: null });
-  expect(await ptk.retryNow('crm', 'k')).toMatchObject({ reason: 'dead-letter' });
-});
+])(
+  'a dead letter caused by %s sets givenUp in the dedup record',
+  async (_, handle, options, place) => {
+    const ptk = await connectedAnew();
+    await ptk.subscribe('crm', handle as never, options as object);
+    await ptk.publish('crm', { key: 'k', text: 'no JSON', ...place });
+    await until('the dead letter', async () => (await ptk.deadLetters.count()) === 1);
+    await ptk.settled();
+    expect(await inspecting(ptk).record()).toMatchObject({ givenUp: true, retrying: null });
+    expect(await ptk.retryNow('crm', 'k')).toMatchObject({ reason: 'dead-letter' });
+  },
+);
 
-test("a message that the subscription's dead-letter policy takes is marked", async () => {
+test('the last attempt of the subscription’s dead-letter policy sets givenUp', async () => {
   const ptk = await connectedAnew();
   const [[topic], [letters]] = [
     await ptk.pubsub.createTopic('crm'),
@@ -226,7 +229,7 @@ test.each(numberings)(
   },
 );
 
-test('a later attempt says when it began, and a message that succeeds at once has none of these fields', async () => {
+test('a retry records its start time, and a first-attempt success stores no failure fields', async () => {
   const ptk = await connectedAnew();
   const { queries, records } = inspecting(ptk);
   let seen: unknown;

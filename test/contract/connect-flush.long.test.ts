@@ -89,7 +89,7 @@ const relaying = <R extends { readonly config: object }>(runtime: R): R =>
   Object.assign(runtime.config, { relays: true }) && runtime;
 
 describe('flush', () => {
-  test('is no part of close with relay: false', async () => {
+  test('is not called by close with relay: false', async () => {
     const { runtime, commit, keys } = setUp().shop();
     await commit('orders', { key: 'a', text: 'a' });
     await runtime.close();
@@ -165,7 +165,7 @@ describe('flush', () => {
     await expect(runtime.flush()).rejects.toThrow('this connection is closed');
   });
 
-  test('falls back on topics once the process has written to more streams than it remembers', () => {
+  test('tracks writes by topic once the process has written to more than 10,000 streams', () => {
     const own = createOwnWrites();
     const { streams } = own.recording({ streams: { appendWithin() {} } } as never);
     const entry = { topic: 'orders', epoch: 1, seq: 1 } as Entry;
@@ -230,7 +230,7 @@ describe('a task that its publisher did not create', () => {
 });
 
 describe('a process of another service', () => {
-  test('that is denied a queue leaves its marks as they are, and warns once', async () => {
+  test('without access to a queue leaves the missing-task markers unchanged, and warns once', async () => {
     const { shop, start, fieldsIn } = setUp();
     await shop().commit('orders', { key: 'a', ...later }, { key: 'b', ...later });
     const before = await fieldsIn('untasked');
@@ -242,7 +242,7 @@ describe('a process of another service', () => {
     expect(log.warn).toHaveBeenCalledOnce();
   });
 
-  test('that is denied a topic leaves its entries as they are, warns once, and publishes those of other topics', async () => {
+  test('without access to a topic skips that topic’s entries, warns once, and relays the rest', async () => {
     const { shop, start, fieldsIn } = setUp();
     const owner = shop();
     await owner.commit('orders', { key: 'a', text: 'a' }, { key: 'b', text: 'b', stream: 's' });

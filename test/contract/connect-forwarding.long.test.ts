@@ -49,7 +49,7 @@ describe.each([
     ['as they are', (attributes: Delivered['attributes']) => attributes],
     ['as a copy', (attributes: Delivered['attributes']) => ({ ...attributes })],
   ])(
-    'forwarded %s give each new message a key of its own, the same in each run',
+    'forwarded %s give each new message its own key, which is stable across attempts',
     async (_, copy) => {
       const mails = await forwarded(incoming, ({ attributes }) =>
         ['a', 'b'].map((text) => ({ text, attributes: copy(attributes) })),
@@ -66,7 +66,7 @@ describe.each([
     },
   );
 
-  test('leave the key and the due time that the handler sets', async () => {
+  test('do not override a key or due time that the handler sets', async () => {
     const own = { 'ptk-key': 'mail-2', 'ptk-deliver-at': '2040-01-01T00:00:00.000Z' };
     const mails = await forwarded(incoming, ({ attributes }) => [
       { key: 'mail-1', text: 'a', attributes },
@@ -98,7 +98,7 @@ test('a retry with the attribute ptk-key keeps that key while its first copy is 
   });
 });
 
-test('a message that is delayed once more with the attributes that came runs again, and counts its delays', async () => {
+test('a message delayed again with its received attributes runs again and counts its delays', async () => {
   const ptk = await connectedAnew();
   const counts: unknown[] = [];
   await ptk.subscribe('calls', async ({ data, attributes }) => {

@@ -45,7 +45,7 @@ async function deliver(ptk: Toolkit, text: string, sequence: number): Promise<vo
 }
 
 describe('a subscription that is added later', () => {
-  test('joins a running stream at once, and an earlier message that arrives after all is a dead letter', async () => {
+  test('joins a running stream at once, and dead-letters an earlier message that arrives late', async () => {
     const ptk = await connectedAnew();
     await publish(ptk, ...Array.from({ length: 12 }, (_, n) => `old${n}`));
     const { got, handle, until } = recorder();
@@ -57,7 +57,7 @@ describe('a subscription that is added later', () => {
     expect(got).toEqual(['a', 'b']);
   });
 
-  test('waits for an earlier message that is still delayed, and passes over those around it', async () => {
+  test('waits for an earlier message that is still delayed, and skips the other earlier messages', async () => {
     const ptk = await connectedAnew();
     await publish(ptk, 'old1');
     await ptk.publish('orders', {
@@ -169,7 +169,7 @@ describe('a subscription with a filter', () => {
   }
 
   test.each([0, 5_000])(
-    'passes over what it excludes, without a sweep and without time passing, with holdMs %i',
+    'skips excluded messages at once, without a sweep, with holdMs %i',
     async (holdMs) => {
       const ptk = await filteredBy('attributes.type = "paid"');
       const { got, handle, until } = recorder();
@@ -198,7 +198,7 @@ describe('a subscription with a filter', () => {
       'whose data was replaced',
       (ptk, message) => ptk.publish('orders', { ...message, text: 'other' }),
     ],
-  ])('passes over an excluded delayed message %s', async (_, then) => {
+  ])('skips an excluded delayed message %s', async (_, then) => {
     const ptk = await filteredBy('attributes.type = "paid"');
     const { got, handle, until } = recorder();
     await ptk.subscribe('late', handle, options);
@@ -215,7 +215,7 @@ describe('a subscription with a filter', () => {
     ['viewed', 'paid', ['delayed', 'paid']],
     ['paid', 'viewed', ['paid']],
   ])(
-    'goes by the latest attributes of a delayed message: %s, then %s',
+    'uses the latest attributes of a replaced delayed message: %s, then %s',
     async (first, then, handled) => {
       const ptk = await filteredBy('attributes.type = "paid"');
       for (const type of [first, then])
@@ -234,7 +234,7 @@ describe('a subscription with a filter', () => {
     },
   );
 
-  test('passes over numbers whose outbox entries have expired', async () => {
+  test('skips sequence numbers whose outbox entries have expired', async () => {
     const ptk = await filteredBy('attributes.type = "paid"');
     const { got, handle, until } = recorder();
     await ptk.subscribe('late', handle, options);
@@ -249,7 +249,7 @@ describe('a subscription with a filter', () => {
     expect(got).toEqual(['paid1', 'paid2']);
   });
 
-  test('on the key passes over the other keys', async () => {
+  test('on ptk-key skips messages with other keys', async () => {
     const ptk = await filteredBy('hasPrefix(attributes."ptk-key", "paid")');
     const { got, handle, until } = recorder();
     await ptk.subscribe('late', handle, options);
@@ -258,7 +258,7 @@ describe('a subscription with a filter', () => {
     expect(got).toEqual(['paid']);
   });
 
-  test('passes over a delayed message that it excludes, before that is due', async () => {
+  test('skips an excluded delayed message before its due time', async () => {
     const ptk = await filteredBy('attributes.type = "paid"');
     await ptk.publish('orders', { ...messageOf('viewed'), delayMs: 60 * minute });
     await publish(ptk, 'paid');
@@ -267,7 +267,7 @@ describe('a subscription with a filter', () => {
     await expect.poll(() => got).toEqual(['paid']);
   });
 
-  test('gets the tombstone of a cancelled message that it would have got', async () => {
+  test('receives the tombstone of a cancelled message that matches the filter', async () => {
     const ptk = await filteredBy('attributes.type = "paid"');
     await ptk.publish('orders', { ...messageOf('paid1'), id: 'first', delayMs: minute });
     await ptk.delays.cancel('first');
@@ -279,7 +279,7 @@ describe('a subscription with a filter', () => {
     expect(got).toEqual(['paid2']);
   });
 
-  test('passes over nothing while another subscription of its consumer may still start', async () => {
+  test('skips nothing while another subscription of its consumer may still start', async () => {
     const ptk = await filteredBy('attributes.type = "paid"');
     await ptk.pubsub.createSubscription('orders', 'rest', { filter: 'attributes.type != "paid"' });
     await publish(ptk, 'paid1', 'viewed', 'paid2');
@@ -291,7 +291,7 @@ describe('a subscription with a filter', () => {
     expect(got).toEqual(['paid1', 'viewed', 'paid2']);
   });
 
-  test('does not pass over what another subscription of its consumer receives', async () => {
+  test('does not skip messages that another subscription of its consumer receives', async () => {
     const ptk = await filteredBy('attributes.type = "paid"');
     await ptk.pubsub.createSubscription('orders', 'rest', { filter: 'attributes.type != "paid"' });
     const { got, handle, until } = recorder();

@@ -26,7 +26,7 @@ const releases = [
 ];
 
 describe.each(releases)('a delayed message that $by releases', ({ connected, connectedAnew }) => {
-  test('comes at its time by the clock of the emulator, and not before', async () => {
+  test('arrives at its due time by the emulator’s clock, and not before', async () => {
     const ptk = await connectedAnew();
     const { got, handle, until } = recorder();
     await ptk.subscribe('calls', handle);
@@ -52,7 +52,7 @@ describe.each(releases)('a delayed message that $by releases', ({ connected, con
     await expect.poll(() => backlog('calls')).toBe(0);
   });
 
-  test('is moved, shown, listed and cancelled by its id, and replaced by the next one', async () => {
+  test('can be replaced, rescheduled, read, listed and cancelled by id', async () => {
     const ptk = await connectedAnew();
     const { got, handle, until } = recorder();
     await ptk.subscribe('calls', handle);
@@ -81,7 +81,7 @@ describe.each(releases)('a delayed message that $by releases', ({ connected, con
     expect(await ptk.delays.cancel('call')).toBe('tooLate');
   });
 
-  test('comes again and again until it is cancelled', async () => {
+  test('recurs on a cron schedule until cancelled', async () => {
     const ptk = await connectedAnew();
     const { got, handle, until } = recorder();
     await ptk.subscribe('reports', handle);
@@ -102,7 +102,7 @@ describe.each(releases)('a delayed message that $by releases', ({ connected, con
     ).rejects.toThrow('a recurring message would repeat its sequence number');
   });
 
-  test('that recurs under a key and without an id is one recurrence, however often it is scheduled', async () => {
+  test('that is scheduled twice with the same key and no id is a single schedule', async () => {
     const ptk = await connectedAnew();
     const schedule = () =>
       ptk.delays.schedule('reports', { key: 'daily', text: 'report' }, { everyMs: 86_400_000 });
@@ -205,7 +205,7 @@ describe('a delayed message with a task', () => {
       ? [{ schema: 'other' }]
       : [{ COLLECTION_PREFIX: 'other-' }, { FIRESTORE_DATABASE: 'other' }],
   )(
-    'is released by a subscriber that has its ledger, whoever subscribed last: %j',
+    'is released by a subscriber with the same ledger, not just the latest subscriber: %j',
     async (ofOther) => {
       const { projectId } = await connectedAnew();
       const { got, handle, until } = recorder();
@@ -249,7 +249,7 @@ describe('a delayed message with a task', () => {
     await expect.poll(() => strict.deadLetters.count()).toBe(1);
   });
 
-  test('is released by the program’s own server where the emulator was told of one', async () => {
+  test('is released by ptk.release on the app’s own server, which rejects other callers', async () => {
     const ptk = await connectedAnew();
     const { handle, until } = recorder();
     await ptk.subscribe('calls', handle);
@@ -292,8 +292,8 @@ describe('a delayed message with a task', () => {
   });
 });
 
-describe('emulators that the variables of Google’s clients name', () => {
-  test('are used, and one that takes tasks is told who releases them', async () => {
+describe('emulators set in the environment variables of Google’s clients', () => {
+  test('are used, and deliver delayed messages through Cloud Tasks', async () => {
     // Firestore's client reads its variable from process.env itself.
     for (const [name, value] of Object.entries(emulator().env)) vi.stubEnv(name, value);
     onTestFinished(() => void vi.unstubAllEnvs());
@@ -317,7 +317,7 @@ describe('emulators that the variables of Google’s clients name', () => {
     await ptk.close();
   });
 
-  test('do not hold up subscribe where that of Cloud Tasks gives no answer', async () => {
+  test('do not block subscribe if the Cloud Tasks emulator does not respond', async () => {
     const silent = createServer(() => {}).listen(0, '127.0.0.1');
     const asked = once(silent, 'request');
     // Otherwise a subscribe that waited for the answer would go on at the timeout, and pass too.
@@ -343,7 +343,7 @@ describe('emulators that the variables of Google’s clients name', () => {
 
   // A Postgres has no emulator that would tell a test's database from a real one.
   if (onFirestore)
-    test('are not mixed with Google Cloud: records of a test would stand among those of users', async () => {
+    test('are rejected if Pub/Sub is emulated and Firestore is not', async () => {
       const environment = { ...emulator().env, FIRESTORE_EMULATOR_HOST: '' };
       await expect(
         openToolkit({ projectId: 'mixed', log: silentLog }, environment),

@@ -30,7 +30,7 @@ describe('several publish calls in one transaction', () => {
     expect([orders.got, mails.got]).toEqual([['created', 'a', 'b', 'c', 'd'], ['mail']]);
   });
 
-  test('side by side give each message of a stream a sequence number of its own', async () => {
+  test('get consecutive sequence numbers when made concurrently', async () => {
     const ptk = await connectedAnew();
     const { got, handle, until } = recorder();
     await ptk.subscribe('orders', handle);
@@ -58,7 +58,7 @@ describe('several publish calls in one transaction', () => {
     expect(got).toEqual(['a', 'b']);
   });
 
-  test('with one delay id leave the last message, and the stream passes the numbers of the others', async () => {
+  test('with the same delay id deliver only the last message, without blocking the stream', async () => {
     const ptk = await connectedAnew();
     const { got, handle, until } = recorder();
     await ptk.subscribe('orders', handle);

@@ -7,13 +7,13 @@ const { connected, connectedAnew, withQueue } = connections();
 /** As in the cloud, where nothing is made. */
 const strictly = () => connectedAnew({ create: false });
 
-describe('what is not there, and may not be made', () => {
+describe('missing resources with create: false', () => {
   test.each([
     ['a message', {}],
     ['a message of a stream', { stream: 's' }],
     ['a delayed message', { delayMs: 1_000 }],
   ])(
-    'a topic is named to whoever publishes %s, with what makes it, and nothing waits for it',
+    'publishing %s to a missing topic fails with the gcloud command, and leaves no gap',
     async (_, how) => {
       const ptk = await strictly();
       const failing = ptk.publish('orders', { key: 'k', text: 'a', ...how });
@@ -28,7 +28,7 @@ describe('what is not there, and may not be made', () => {
     },
   );
 
-  test('a topic in a transaction ends it', async () => {
+  test('publishing to a missing topic fails the transaction with NOT_FOUND', async () => {
     const ptk = await strictly();
     const failing = userData(ptk).transaction((transaction) =>
       ptk.publish('orders', { key: 'k', text: 'a' }, { transaction }),
@@ -36,14 +36,14 @@ describe('what is not there, and may not be made', () => {
     await expect(failing).rejects.toMatchObject({ code: 'NOT_FOUND' });
   });
 
-  test('a subscription is named, with what makes it', async () => {
+  test('the error for a missing subscription includes the gcloud command', async () => {
     const ptk = await strictly();
     await expect(ptk.subscribe('billing', recorder().handle, { topic: 'orders' })).rejects.toThrow(
       `subscription billing does not exist. \`gcloud pubsub subscriptions create billing --topic=orders --min-retry-delay=1s --max-retry-delay=600s --expiration-period=never --project=${ptk.projectId}\` creates it`,
     );
   });
 
-  test('a queue is named, with what makes it', async () => {
+  test('the error for a missing queue includes the gcloud command', async () => {
     const ptk = await withQueue.connectedAnew({ create: false });
     await (await withQueue.connected()).publish('orders', { text: 'makes the topic' });
     await expect(ptk.publish('orders', { text: 'a', delayMs: 1_000 })).rejects.toThrow(
@@ -51,7 +51,7 @@ describe('what is not there, and may not be made', () => {
     );
   });
 
-  test('a subscription of another topic is not taken for the one that is meant', async () => {
+  test('subscribe rejects a subscription that belongs to another topic', async () => {
     const ptk = await connectedAnew();
     await createSubscription(ptk, 'billing', 'orders');
     await expect(ptk.subscribe('billing', recorder().handle, { topic: 'returns' })).rejects.toThrow(
@@ -60,7 +60,7 @@ describe('what is not there, and may not be made', () => {
   });
 });
 
-describe('what is wrong with a message is told before it is sent', () => {
+describe('publish rejects an invalid message before sending', () => {
   const wrong: [string, object, string][] = [
     ['without a body', { key: 'k' }, 'the message has no body: set json, text or data'],
     [
@@ -69,7 +69,7 @@ describe('what is wrong with a message is told before it is sent', () => {
       'json and text are both set; a message has one body',
     ],
     [
-      'with a member that was mistyped',
+      'with a misspelled field',
       { text: 'a', delay: 60_000 },
       'unknown message field "delay"; the valid fields are key, stream, json',
     ],
@@ -79,17 +79,17 @@ describe('what is wrong with a message is told before it is sent', () => {
       'delayMs and deliverAt are both set; use only one',
     ],
     [
-      'with a wait that is no time',
+      'with an invalid delay',
       { text: 'a', delayMs: '1 h' },
       'delayMs is "1 h"; it must be a number of milliseconds, 0 or greater',
     ],
     [
-      'with an instant that is none',
+      'with an invalid due time',
       { text: 'a', deliverAt: 'tomorrow' },
       'deliverAt is "tomorrow"; it must be an RFC 3339 instant',
     ],
     [
-      'with an instant in seconds',
+      'with a due time in seconds',
       { text: 'a', deliverAt: 1_767_225_600 },
       'most likely in seconds',
     ],
@@ -104,7 +104,7 @@ describe('what is wrong with a message is told before it is sent', () => {
     await expect(ptk.publish('orders', message as never)).rejects.toThrow(told);
   });
 
-  test('a topic that can be none', async () => {
+  test('with an invalid topic name', async () => {
     const ptk = await connectedAnew();
     await expect(ptk.publish('or ders', { text: 'a' })).rejects.toThrow(
       'the topic is "or ders"; a topic name must have 3 to 255 letters',

@@ -128,7 +128,7 @@ describe('the toolkit refuses', () => {
     await expect(call(await connectedAnew())).rejects.toMatchObject(refusal(text));
   });
 
-  test('a transaction without braces, and publishes nothing', async () => {
+  test('a transaction passed in place of the options, and publishes nothing', async () => {
     const ptk = await connectedAnew();
     await createSubscription(ptk, 'orders');
     const work = userData(ptk).transaction((transaction) =>

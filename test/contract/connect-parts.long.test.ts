@@ -14,7 +14,7 @@ import { userData } from '../support/user-data.ts';
 
 const { emulator, connected, connectedAnew } = connections();
 
-describe('parts that are given', () => {
+describe('clients and stores passed to connect', () => {
   test('are used, and clients are left open', async () => {
     const { address } = emulator().pubsub;
     const pubsub = new PubSub({ projectId: 'given', apiEndpoint: address });
@@ -118,7 +118,7 @@ describe('parts that are given', () => {
     expect(got).toEqual(['left']);
   });
 
-  test('are checked: an option that does not exist, and Redis without a client', async () => {
+  test('an unknown option and a Redis store without a client are rejected', async () => {
     await expect(connectedAnew({ project: 'shop' } as never)).rejects.toThrow(
       'connect has no option project; there are projectId, emulator',
     );

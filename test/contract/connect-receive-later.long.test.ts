@@ -82,7 +82,7 @@ test('a subscription that is created after the service is read then, with its fi
   ).toBe(400);
 });
 
-test('ticks at different times share the wake-up for an outbox entry that stays', async () => {
+test('repeated ticks share wake-up tasks for an outbox entry that is backing off', async () => {
   const { publisher, createSubscription, start } = await service();
   await createSubscription();
   const { ptk } = await start();
@@ -99,7 +99,7 @@ test('ticks at different times share the wake-up for an outbox entry that stays'
   expect([1, 2]).toContain(tasks().length);
 });
 
-test('a wake-up that an operator runs early is replaced, and event takes a wake-up', async () => {
+test('a wake-up task that is run early is recreated, and receiver.event accepts wake-ups', async () => {
   const { createSubscription, start } = await service();
   await createSubscription();
   let runs = 0;

@@ -176,7 +176,7 @@ describe('the forms of a receiver', () => {
   });
 });
 
-describe('what is refused', () => {
+describe('a receiver rejects', () => {
   test('a push without the right token, which is not logged', async () => {
     const [handle, { log, logged }] = [vi.fn(), lines()];
     const shipping = await (await connectedAnew({ log })).receive('shipping', handle, { token });
@@ -218,7 +218,7 @@ describe('what is refused', () => {
     ).toBe(400);
   });
 
-  test('a subscription that pushes no metadata; one that pulls or sends another token gets a warning', async () => {
+  test('pushes without metadata, but only warns of a tokenless, pull or missing subscription', async () => {
     const { log, logged } = lines();
     const ptk = await connectedAnew({ log });
     const [topic] = await ptk.pubsub.createTopic('orders');
@@ -291,8 +291,8 @@ describe('the endpoint of an existing subscription', () => {
   });
 });
 
-describe('what is due later', () => {
-  test('a stream goes on after a retry of its head', async () => {
+describe('work that is due later', () => {
+  test('a stream continues in order after its first message is retried', async () => {
     const got: string[] = [];
     const handle = (message: { text(): string }) =>
       got.push(message.text()) === 1 && retry({ delayMs: 1_100 });
@@ -340,7 +340,7 @@ describe('what is due later', () => {
     expect(tasks()).toHaveLength(1);
   });
 
-  test('without a push endpoint the release is woken, also in its fetch form', async () => {
+  test('without a push endpoint, a retry is woken through release.fetch', async () => {
     let ptk: Toolkit;
     const url = await served(async (request, response) => {
       const body = Buffer.concat(await request.toArray());
@@ -419,7 +419,7 @@ describe('what is due later', () => {
   });
 });
 
-describe('what a transaction publishes, without timers', () => {
+describe('a message published in a transaction, without timers,', () => {
   const three = (ptk: Toolkit, transaction: never) =>
     ptk.publish(
       'orders',
@@ -466,7 +466,7 @@ describe('what a transaction publishes, without timers', () => {
       expect(await ptk.tick()).toMatchObject({ published: 2, tasksCreated: 1 });
     });
 
-  test('also if a process that died had committed it under the same key', async () => {
+  test('is published even if a crashed process had committed the same key', async () => {
     const dead = await connectedAnew({ relay: false });
     const keys = await watched(dead, 'orders');
     const message = { key: 'b', stream: 's', text: 'b' };
@@ -479,7 +479,7 @@ describe('what a transaction publishes, without timers', () => {
     expect(keys()).toEqual(['b']);
   });
 
-  test('a tick publishes what others left', async () => {
+  test('is published by a tick if another process left the message in the outbox', async () => {
     const dead = await withQueue.connectedAnew({ relay: false });
     const keys = await watched(dead, 'orders');
     await userData(dead).transaction((transaction) => three(dead, transaction as never));
@@ -550,7 +550,7 @@ describe('what a transaction publishes, without timers', () => {
 
   // Postgres has no compact streams.
   if (onFirestore)
-    test('a wake-up is followed by another while the counter of a compact stream carries messages', async () => {
+    test('a wake-up schedules another while a compact counter holds unpublished messages', async () => {
       const { ptk, receiver } = await service(() => {});
       const dead = await connected({ relay: false, numbering: 'compact' });
       await dead.publish('shipped', { key: 'a', text: 'a' });
@@ -562,7 +562,7 @@ describe('what a transaction publishes, without timers', () => {
       expect(tasks()).toHaveLength(1);
     });
 
-  test('the redelivery after a crash has a wake-up publish what the handler sent', async () => {
+  test('a redelivery after a crash schedules a wake-up that publishes the handler’s sends', async () => {
     const handle = (_: unknown, { send }: { send(message: object): unknown }) =>
       send({ topic: 'shipped', text: 'x' });
     const { ptk, receiver } = await service(handle, { transaction: true });
@@ -614,7 +614,7 @@ describe('the cost of a pass', () => {
       expect(emulator().faults.counts()['slow-call']).toBeLessThan(10);
     });
 
-  test('of wake-ups that follow each other, only the first runs the relay; a later one is scheduled for that', async () => {
+  test('of two consecutive wake-ups, the second runs the relay or schedules a later wake-up', async () => {
     const { ptk, receiver } = await service(() => {});
     const keys = await watched(ptk, 'shipped');
     const wake = async () =>

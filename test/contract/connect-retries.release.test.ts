@@ -100,7 +100,7 @@ describe.each(ways)('stream: $stream, transaction: $transaction', (way) => {
     },
   );
 
-  test('a copy does not run early, and no other subscription sees the retry', async () => {
+  test('a duplicate does not run a retry early, and no other subscription sees the retry', async () => {
     const { ptk, ran } = await subscribed({ a: [retry({ delayMs: minute })] }, { transaction });
     await createSubscription(ptk, 'audit', 'orders');
     await ptk.publish('orders', messageOf('a'));

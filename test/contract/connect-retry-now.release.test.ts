@@ -54,37 +54,41 @@ test.each([
     .map(
       ([mode, options]) => [`a stored retry, with ${mode}`, { ...options, ...storedWait }] as const,
     ),
-])('a message that waits in %s runs at once and once, for two operators', async (_, options) => {
-  const ptk = await connectedAnew();
-  await createSubscription(ptk);
-  const { state, handle } = broken();
-  await ptk.subscribe('crm', handle, { ...(options as object), consumer: 'sync' });
-  await publish(ptk);
-  await ptk.settled();
-  const retryAtMs = 'retry' in options ? expect.closeTo(time.nowMs() + 10 * minute, -2) : undefined;
-  expect(await retrying(ptk)).toMatchObject([
-    { consumer: 'sync', key: 'k', attempts: 1, canRetryNow: true, retryAtMs },
-  ]);
+])(
+  'concurrent retryNow calls run a message that failed in %s once, immediately',
+  async (_, options) => {
+    const ptk = await connectedAnew();
+    await createSubscription(ptk);
+    const { state, handle } = broken();
+    await ptk.subscribe('crm', handle, { ...(options as object), consumer: 'sync' });
+    await publish(ptk);
+    await ptk.settled();
+    const retryAtMs =
+      'retry' in options ? expect.closeTo(time.nowMs() + 10 * minute, -2) : undefined;
+    expect(await retrying(ptk)).toMatchObject([
+      { consumer: 'sync', key: 'k', attempts: 1, canRetryNow: true, retryAtMs },
+    ]);
 
-  state.isMended = true;
-  const operators = [await connected(), await connected()];
-  const results = await Promise.all(
-    operators.map((operator) => operator.retryNow('crm', 'k', { attempts: 1 })),
-  );
-  expect(results.map(({ outcome }) => outcome)).toContain('requested');
-  await until('the retry', () => state.done.length > 0);
-  await ptk.settled();
-  expect(await ptk.retryNow('crm', 'k')).toMatchObject({ outcome: 'refused', reason: 'done' });
-  expect(await retrying(ptk)).toEqual([]);
+    state.isMended = true;
+    const operators = [await connected(), await connected()];
+    const results = await Promise.all(
+      operators.map((operator) => operator.retryNow('crm', 'k', { attempts: 1 })),
+    );
+    expect(results.map(({ outcome }) => outcome)).toContain('requested');
+    await until('the retry', () => state.done.length > 0);
+    await ptk.settled();
+    expect(await ptk.retryNow('crm', 'k')).toMatchObject({ outcome: 'refused', reason: 'done' });
+    expect(await retrying(ptk)).toEqual([]);
 
-  await time.advance(11 * minute);
-  expect([
-    state.failures,
-    state.done,
-    backlog('crm'),
-    await storedIn(ptk, 'retries').count(),
-  ]).toEqual([1, ['two\nlines b'], 0, 0]);
-});
+    await time.advance(11 * minute);
+    expect([
+      state.failures,
+      state.done,
+      backlog('crm'),
+      await storedIn(ptk, 'retries').count(),
+    ]).toEqual([1, ['two\nlines b'], 0, 0]);
+  },
+);
 
 test.each([
   ["Pub/Sub's back-off", {}],
@@ -114,25 +118,28 @@ test.each([
 test.each([
   ["Pub/Sub's back-off", {}],
   ['a stored retry', storedWait],
-])('a retry from %s that fails is one attempt, and the old page is refused', async (_, options) => {
-  const ptk = await connectedAnew();
-  await createSubscription(ptk);
-  const { state, handle } = broken();
-  await ptk.subscribe('crm', handle, options);
-  await publish(ptk);
-  await ptk.settled();
-  await ptk.retryNow('crm', 'k', { attempts: 1 });
-  await ptk.settled();
-  expect(await ptk.retryNow('crm', 'k', { attempts: 1 })).toMatchObject({
-    outcome: 'refused',
-    reason: 'changed',
-  });
-  await time.advance(9 * minute);
-  expect(state.failures).toBe(2);
-  state.isMended = true;
-  await time.advance(2 * minute);
-  expect(state.done).toHaveLength(1);
-});
+])(
+  'a failed retryNow during %s uses one attempt, and a stale request is refused',
+  async (_, options) => {
+    const ptk = await connectedAnew();
+    await createSubscription(ptk);
+    const { state, handle } = broken();
+    await ptk.subscribe('crm', handle, options);
+    await publish(ptk);
+    await ptk.settled();
+    await ptk.retryNow('crm', 'k', { attempts: 1 });
+    await ptk.settled();
+    expect(await ptk.retryNow('crm', 'k', { attempts: 1 })).toMatchObject({
+      outcome: 'refused',
+      reason: 'changed',
+    });
+    await time.advance(9 * minute);
+    expect(state.failures).toBe(2);
+    state.isMended = true;
+    await time.advance(2 * minute);
+    expect(state.done).toHaveLength(1);
+  },
+);
 
 test('a copy that was not run in time is deleted, since its key may have expired', async () => {
   const ptk = await connectedAnew();
@@ -181,18 +188,21 @@ test.each([
   ['in-stream', {}, { stream: 's' }],
   ['not-stored', { shadow: true }, {}],
   ['exhausted', { dedup: { maxAttempts: 1 } }, {}],
-])('it is refused as %s, and the list says so beforehand', async (reason, options, message) => {
-  const ptk = await connectedAnew();
-  await createSubscription(ptk);
-  const { state, handle } = broken();
-  await ptk.subscribe('crm', handle, options);
-  await publish(ptk, message);
-  await ptk.settled();
-  expect(await retrying(ptk)).toMatchObject([{ canRetryNow: false }]);
-  expect(await ptk.retryNow('crm', 'k')).toMatchObject({ outcome: 'refused', reason });
-  await ptk.settled();
-  expect(state.failures).toBe(1);
-});
+])(
+  'retryNow is refused as %s, and the list shows canRetryNow: false',
+  async (reason, options, message) => {
+    const ptk = await connectedAnew();
+    await createSubscription(ptk);
+    const { state, handle } = broken();
+    await ptk.subscribe('crm', handle, options);
+    await publish(ptk, message);
+    await ptk.settled();
+    expect(await retrying(ptk)).toMatchObject([{ canRetryNow: false }]);
+    expect(await ptk.retryNow('crm', 'k')).toMatchObject({ outcome: 'refused', reason });
+    await ptk.settled();
+    expect(state.failures).toBe(1);
+  },
+);
 
 test('an unknown key is refused, and bad arguments are named', async () => {
   const ptk = await connectedAnew();

@@ -108,7 +108,7 @@ test('a message may fit any revision that the topic allows, also one that is new
   await until(3);
 });
 
-test('a schema that was taken off its topic refuses nothing', async () => {
+test('messages are no longer validated after the schema is removed from the topic', async () => {
   const { ptk, commit, until } = await withSchema();
   await commit(reading(1));
   await ptk.pubsub.topic('readings').setMetadata({ schemaSettings: null });

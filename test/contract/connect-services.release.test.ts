@@ -143,7 +143,7 @@ describe('one stream name on two topics', () => {
   });
 });
 
-test('a publisher that moves to a database of the other kind blocks nobody', async () => {
+test('a stream continues when its publisher moves between Firestore and Postgres', async () => {
   const { service, pass } = world();
   const [before, billing] = [await service('shop'), await service('billing')];
   const { got } = await subscribe(billing.ptk);

@@ -94,7 +94,7 @@ describe('settled, in real time', () => {
     expect(got).toEqual(['a']);
   });
 
-  test('it does not wait for a subscription that nobody pulls, a dropped ack or a blocked stream; it waits for what a skip lets run', async () => {
+  test('ignores unpulled subscriptions, dropped acks and blocked streams, but waits after a skip', async () => {
     const ptk = await connectedAnew();
     await createSubscription(ptk, 'archive', 'orders');
     const { got, handle } = recorder();

@@ -4,8 +4,8 @@ import { connections, createSubscription, recorder } from '../support/connected.
 
 const { connected, connectedAnew, waitingKeys } = connections();
 
-describe('a stream that stands still', () => {
-  test('is named with its subscription, and goes on where it is told to', async () => {
+describe('a blocked stream', () => {
+  test('is listed with its subscription, and can be resumed, replayed and reset', async () => {
     const ptk = await connectedAnew();
     const { got, handle, until } = recorder();
     let isMended = false;
@@ -121,7 +121,7 @@ describe('a message that is skipped', () => {
     },
   );
 
-  test('goes by the policy of the subscription that is named, though another subscription parked it', async () => {
+  test('uses the dead-letter policy of the named subscription, even if parked by another', async () => {
     const ptk = await connectedAnew();
     await block(ptk);
     await Promise.all([ptk.pubsub.createTopic('refunds'), ptk.pubsub.createTopic('dead')]);

@@ -114,7 +114,7 @@ describe('one trace', () => {
   });
 
   test.each(numberings)(
-    'runs through parking, and not into that of the predecessor (%s)',
+    'continues through a parked message, separately from its predecessor’s trace (%s)',
     async (numbering) => {
       const ptk = await connectedAnew({ numbering });
       await received(ptk, 'orders', { fifo: { holdMs: 0 } });

@@ -10,8 +10,8 @@ const { connected, connectedAnew, tasks, withQueue } = connections();
 
 // A connection with `relay: false` that is neither flushed nor closed stands for a process that
 // died after its commit.
-describe('what is published in a transaction', () => {
-  test('comes once it has committed, in the order of its stream, also where a message waits for its time', async () => {
+describe('a message published in a transaction', () => {
+  test('arrives after the commit, in stream order, even behind a delayed message', async () => {
     const ptk = await connectedAnew();
     const { got, handle, until } = recorder();
     await ptk.subscribe('billing', handle, { topic: 'orders' });
@@ -41,7 +41,7 @@ describe('what is published in a transaction', () => {
     expect(got.filter((text) => 'bcd'.includes(text))).toEqual(['b', 'c', 'd']);
   });
 
-  test('never comes where it does not commit', async () => {
+  test('never arrives after a rollback', async () => {
     const ptk = await connectedAnew();
     const { got, handle, until } = recorder();
     await ptk.subscribe('billing', handle, { topic: 'orders' });
@@ -65,7 +65,7 @@ describe('what is published in a transaction', () => {
     expect(got).toEqual(['z']);
   });
 
-  test('comes also where its process died at once, by the next one', async () => {
+  test('is published by the next process if its publisher dies after the commit', async () => {
     const dying = await connectedAnew({ relay: false });
     await createSubscription(dying, 'billing', 'orders');
     await userData(dying).transaction((transaction) =>
@@ -145,7 +145,7 @@ describe('what is published in a transaction', () => {
 
   // 0.2.0 had no Postgres store.
   if (onFirestore)
-    test('gets its task from a mark of 0.2.0, which names no release', async () => {
+    test('gets its task from a 0.2.0 marker that names no release endpoint', async () => {
       const dying = await connectedAnew({ relay: false });
       const { firestore: db } = dying;
       await db.runTransaction((transaction) =>
@@ -158,7 +158,7 @@ describe('what is published in a transaction', () => {
       await expect.poll(tasks).toMatchObject([{ url: '/tasks/release' }]);
     });
 
-  test('can be cancelled from the commit on, before anybody has made its task', async () => {
+  test('can be cancelled after the commit, before its task exists', async () => {
     const dying = await connectedAnew({ relay: false });
     await userData(dying).transaction((transaction) =>
       dying.publish(
@@ -176,7 +176,7 @@ describe('what is published in a transaction', () => {
     expect(got).toEqual(['last']);
   });
 
-  test('has a number of its own each time that its key is delayed: one that was cancelled or replaced holds up nobody', async () => {
+  test('gets a new sequence number per delay; cancelled and replaced delays block nothing', async () => {
     const ptk = await connectedAnew();
     const { got, handle, until } = recorder();
     await ptk.subscribe('orders', handle);
@@ -206,7 +206,7 @@ describe('what is published in a transaction', () => {
     expect(got).toEqual(['last', 'next', 'end']);
   });
 
-  test('needs keys, and one delay id at most once in a list', async () => {
+  test('is rejected without a key, or if its delay id occurs twice in the list', async () => {
     const ptk = await connectedAnew();
     const db = userData(ptk);
     const keyless = db.transaction((transaction) =>
@@ -226,7 +226,7 @@ describe('what is published in a transaction', () => {
     await expect(sameId).rejects.toThrow('two delayed messages in the same call have the id "x"');
   });
 
-  test('is not told twice where the transaction has to run again', async () => {
+  test('arrives once when concurrent transactions contend', async () => {
     const ptk = await connectedAnew();
     const db = userData(ptk);
     const { got, handle, until } = recorder();
@@ -246,7 +246,7 @@ describe('what is published in a transaction', () => {
 });
 
 describe('a handler with a transaction', () => {
-  test('has its effect once, with the record that its message is done, and what it publishes', async () => {
+  test('commits its writes and publishes once, despite a failure and a duplicate', async () => {
     const ptk = await connectedAnew();
     const db = userData(ptk);
     const { got, handle, until } = recorder();

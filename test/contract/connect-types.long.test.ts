@@ -34,7 +34,7 @@ describe('subscribe with a schema', () => {
     ],
     ['ArkType', type({ total: 'string.integer.parse' }), false],
   ])(
-    'of %s hands over its output, and makes a dead letter of what does not fit, without its content',
+    'of %s passes on the parsed value, and dead-letters invalid bodies without logging them',
     async (_, schema, transaction) => {
       const lines: unknown[] = [];
       const keep = (...line: unknown[]) => void lines.push(line);
@@ -67,7 +67,7 @@ describe('subscribe with a schema', () => {
     },
   );
 
-  test('is refused for what is no schema', async () => {
+  test('rejects an object that is not a Standard Schema', async () => {
     const ptk = await connectedAnew();
     await expect(
       ptk.subscribe('orders', () => {}, { schema: { parse() {} } as never }),
@@ -162,7 +162,7 @@ describe('a typed topic', () => {
     },
   );
 
-  test('publishes nothing of a call that it refuses', async () => {
+  test('publishes nothing from a rejected call', async () => {
     const ptk = await connectedAnew();
     await createSubscription(ptk, 'orders');
     const orders = ptk.topic('orders', { schema: Order, key: ({ id }) => id });
@@ -238,7 +238,7 @@ describe('a typed topic', () => {
     ]);
   });
 
-  test('has a commit, and close, wait for a call that is being validated', async () => {
+  test('makes commit and close wait for a publish that is still being validated', async () => {
     const ptk = await connectedAnew();
     await createSubscription(ptk, 'orders');
     await ptk.publish('orders', { key: 'first', stream: 's', json: {} });

@@ -10,7 +10,7 @@ import { newProjectId } from '../support/unique-names.ts';
 const { emulator, backlog, connectedAnew } = connections();
 
 describe('connect', () => {
-  test('starts an emulator of its own where it is asked to, and needs nothing else', async () => {
+  test('with emulator: true starts its own emulator and needs no other setup', async () => {
     const ptk = await connect({
       projectId: 'shop',
       emulator: true,
@@ -34,7 +34,7 @@ describe('connect', () => {
     );
   });
 
-  test('handles the messages of a stream in order, however they arrive, and each once', async () => {
+  test('handles a stream once and in order despite duplicates and reordering', async () => {
     emulator().faults.replace([
       { kind: 'duplicate', probability: 0.5 },
       { kind: 'reorder', probability: 0.5, delayMs: 200 },
@@ -56,7 +56,7 @@ describe('connect', () => {
     expect(got).toEqual(steps);
   });
 
-  test('answers each message of a list in its place, whichever way it goes', async () => {
+  test('returns the results of a list of plain, ordered and delayed messages in order', async () => {
     const ptk = await connectedAnew();
     const published = await ptk.publish('orders', [
       { key: 'a', text: 'a' },
@@ -73,7 +73,7 @@ describe('connect', () => {
     expect(await ptk.publish('orders', [])).toEqual([]);
   });
 
-  test('gives a handler the body as it was given, and what handlers always get', async () => {
+  test('gives the handler the body, attributes, idempotency key and signal', async () => {
     const ptk = await connectedAnew();
     const seen: unknown[] = [];
     await ptk.subscribe('billing', (message, context) => {
@@ -96,7 +96,7 @@ describe('connect', () => {
     expect(seen).toEqual([[{ grüße: [1, null] }, text, text, 'order', 'k']]);
   });
 
-  test('a body that is no JSON is a dead letter, which the emulator keeps, and its text is in no log', async () => {
+  test('a body that is not JSON becomes a dead letter, and is not logged', async () => {
     const lines: string[] = [];
     const keep = (fields: object, text: string) => void lines.push(text + JSON.stringify(fields));
     const ptk = await connectedAnew({ log: { debug: keep, info: keep, warn: keep, error: keep } });
@@ -110,7 +110,7 @@ describe('connect', () => {
     expect(lines.join()).not.toContain('secret');
   });
 
-  test('a message that can never be handled stays on its subscription without a database and a topic', async () => {
+  test('a malformed message stays unacked if there is no database or dead-letter topic', async () => {
     const ptk = await connectedAnew();
     await createSubscription(ptk, 'billing');
     const options = {
@@ -157,7 +157,7 @@ describe('a message is copied at the call', () => {
     expect(got.sort()).toEqual(['1 1', '2 2', '{"n":1} 1', '{"n":2} 2']);
   });
 
-  test('and so is the Date at which it is due', async () => {
+  test('so changing its deliverAt Date afterwards has no effect', async () => {
     const ptk = await connectedAnew();
     const deliverAt = new Date('2099-01-01T00:00:00Z');
     const publishing = ptk.publish('orders', { text: 'a', deliverAt });
@@ -166,8 +166,8 @@ describe('a message is copied at the call', () => {
   });
 });
 
-describe('a connection that closes', () => {
-  test('a subscription right after opening it leaves no stream that would take its messages', async () => {
+describe('closing', () => {
+  test('a subscription right after subscribe leaves no streaming pull open', async () => {
     const ptk = await connectedAnew();
     await (await ptk.subscribe('billing', recorder().handle)).close();
     const { handle, until } = recorder();
@@ -179,7 +179,7 @@ describe('a connection that closes', () => {
       .not.toContain(`projects/${ptk.projectId}/subscriptions/billing`);
   });
 
-  test('waits for what is being handled, which may still publish', async () => {
+  test('a connection waits for running handlers, which may still publish', async () => {
     const ptk = await connectedAnew();
     const { promise: begun, resolve: begin } = Promise.withResolvers<void>();
     const { promise: released, resolve: goOn } = Promise.withResolvers<void>();

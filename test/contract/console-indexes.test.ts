@@ -21,7 +21,7 @@ test.each([
   ['ptk-dedup', 'state, failure.name, failure.code', 'now'],
   ['ptk-dedup', 'state, renewedAt', 'now'],
   ['ptk-dedup', 'state, retrying.shard, retrying.untilAt', 'now'],
-])('the index of %s on %s is for %s alone', async (collection, fields, page) => {
+])('the index of %s on %s is needed only by %s', async (collection, fields, page) => {
   const isLeft = ({ collectionGroup }: { readonly collectionGroup: string }, paths: string) =>
     collectionGroup !== collection || paths !== fields;
   const { open } = await consoleWorlds({

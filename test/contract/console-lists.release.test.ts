@@ -36,7 +36,7 @@ async function pagesOf<Row>(
 }
 
 describe('delayed messages', () => {
-  test('120 of them are 50, 50 and 20 in order of time, none twice or left out, while 10 earlier ones are added between two pages', async () => {
+  test('are paged by due time without repeats or gaps while earlier messages are added', async () => {
     const { delays, read } = open();
     const schedule = (id: string, inMs: number) =>
       delays().schedule({ key: id, data: 's3cret' }, { id, inMs });
@@ -60,7 +60,7 @@ describe('delayed messages', () => {
     expect(JSON.stringify(pages)).not.toContain('s3cret');
   });
 
-  test('are filtered by topic before the list is cut', async () => {
+  test('are filtered by topic before the page limit applies', async () => {
     const { delays, read } = open();
     const schedule = (id: string, target: string, inMs: number) =>
       delays().schedule({ key: id, data: '', target }, { id, inMs });
@@ -77,7 +77,7 @@ describe('delayed messages', () => {
     });
   });
 
-  test('a page that nobody has told is refused', async () => {
+  test('an invalid page token is rejected', async () => {
     const { sources } = open();
     for (const after of [
       '',
@@ -96,7 +96,7 @@ describe('delayed messages', () => {
       });
   });
 
-  test('are shown by when they are due: today by the minute, next year by the month', async () => {
+  test('are counted by due time, in buckets from one minute to over a year', async () => {
     const { delays, read } = open();
     expect((await read(readDueTimes)).bars.map(({ count }) => count)).toEqual(Array(20).fill(0));
     const due = [minute, hour, 30 * day, 400 * day];
@@ -120,7 +120,7 @@ describe('delayed messages', () => {
 });
 
 describe('the outbox', () => {
-  test('has what is not published yet, the longest due first', async () => {
+  test('lists unpublished entries, oldest first, without their bodies', async () => {
     const { sequencer, publisher, read } = open();
     publisher.refusal = () => new ToolkitError('SERVICE_UNAVAILABLE', 'down');
     for (const stream of ['b', 'a']) {
@@ -135,7 +135,7 @@ describe('the outbox', () => {
     expect([JSON.stringify(rows).includes('s3cret'), next]).toEqual([false, undefined]);
   });
 
-  test('has what its topic refused, each once over all pages', async () => {
+  test('lists each rejected entry once across pages', async () => {
     const { plant, read } = open();
     const entry = {
       v: 1,
@@ -168,7 +168,7 @@ describe('problems', () => {
         `${cause}: ${problems.map(({ stream, queue, key }) => stream ?? queue ?? key).join(' ')}${isMore ? ' and more' : ''}`,
     );
 
-  test('there are none, and few reads tell that', async () => {
+  test('a healthy database reports no problems within 16 reads', async () => {
     const { sequencer, consumer, delays, read } = open();
     const { publish, flush } = sequencer();
     const keys = upTo(20).map(String);
@@ -184,7 +184,7 @@ describe('problems', () => {
     expect(answer.reads).toBeLessThanOrEqual(16);
   });
 
-  test('of 10 streams the one is named that failed 3 times at number 4, with the reason', async () => {
+  test('only the blocked stream among 10 is reported, with its sequence number and error', async () => {
     const { sequencer, consumer, commands, read } = open();
     const { publish, flush } = sequencer();
     const streams = upTo(10).map((n) => `s${n}`);
@@ -221,7 +221,7 @@ describe('problems', () => {
     expect(causesIn(await read(readProblems))).toEqual(['not-swept: s7']);
   });
 
-  test('the longest blocked streams come first, and a list that is cut says so', async () => {
+  test('the longest-blocked streams are listed first, and truncation is reported', async () => {
     const { plant, read } = open();
     const cursor = (n: number) => ({
       v: 1,
@@ -259,7 +259,7 @@ describe('problems', () => {
     expect(await read(readProblems, thorough)).toMatchObject({ groups: [], notChecked: [] });
   });
 
-  test('a run is hung once its process has died, or after 10 minutes', async () => {
+  test('a handler is reported once its process has died or after running for 10 minutes', async () => {
     const { sources, read } = open();
     const store = notingLongRuns(sources.store.records, time, 'web-1');
     const run = (key: string, forMs: number) =>

@@ -34,8 +34,8 @@ async function published(...keys: readonly string[]) {
   return world;
 }
 
-describe('the life of a message', () => {
-  test('numbers 1, 3 and 2 come in that order: 3 is parked until 2 is done, and then has its four instants in order of time', async () => {
+describe('the history of a message', () => {
+  test('an early message is shown as parked, and once done has its four steps in order', async () => {
     const { sequencer, consumer, read } = open();
     const { publish, flush } = sequencer();
     const startMs = time.nowMs();
@@ -75,7 +75,7 @@ describe('the life of a message', () => {
     expect(reads).toBeLessThanOrEqual(14);
   });
 
-  test('each consumer that works on its stream has it in its own way', async () => {
+  test('each consumer of the stream has its own status', async () => {
     const { consumer, read } = await published('a', 'b');
     await consumer('billing').deliver('a', 'b');
     await consumer('shipping').deliver('a');
@@ -86,7 +86,7 @@ describe('the life of a message', () => {
     ]);
   });
 
-  test('one that no relay has published yet, though its publisher died', async () => {
+  test('a message that waits for the relay is shown as unpublished', async () => {
     const { sequencer, publisher, read } = open();
     publisher.refusal = () => new ToolkitError('SERVICE_UNAVAILABLE', 'down');
     await sequencer().publish(draft('a'));
@@ -100,7 +100,7 @@ describe('the life of a message', () => {
     ]);
   });
 
-  test('one that fails tells why, without the text of its error', async () => {
+  test('a failed message shows the error’s class and code, but not its text', async () => {
     const { consumer, read } = await published('a');
     await consumer('billing', failing).deliver('a');
     const answer = await read(readMessage, 'a');
@@ -117,7 +117,7 @@ describe('the life of a message', () => {
     expect(JSON.stringify(answer)).not.toContain(secret);
   });
 
-  test('one that stops its stream, and one that its stream went on without', async () => {
+  test('a message that blocks its stream is distinguished from a dead letter', async () => {
     const { consumer, read, deadLetters } = await published('a', 'b');
     await consumer('billing', failing, { options: { maxAttempts: 1 } }).deliver('a');
     await consumer('shipping', failing, {
@@ -133,7 +133,7 @@ describe('the life of a message', () => {
     expect(deadLetters.kept).toHaveLength(2);
   });
 
-  test('one that an operator passed over', async () => {
+  test('a message that an operator skipped is shown as skipped', async () => {
     const { consumer, commands, read } = await published('a', 'b');
     await consumer('billing').deliver('b');
     await commands('billing').reset('s', {
@@ -147,7 +147,7 @@ describe('the life of a message', () => {
     ]);
   });
 
-  test('one that is to be replayed is not done, and then has the record of its new run', async () => {
+  test('a replayed message is not shown as done until it has run again', async () => {
     const { consumer, commands, read } = await published('a');
     const life = async () => (await read(readMessage, 'a')).lives[0];
     await consumer('billing').deliver('a');
@@ -160,7 +160,7 @@ describe('the life of a message', () => {
     });
   });
 
-  test('a delayed one is found by its id and by its key, until it is cancelled and after', async () => {
+  test('a delayed message is found by id and by key, and is still found once cancelled', async () => {
     const { delays, read } = open();
     await delays().schedule({ key: 'order 17', data: 'x' }, { id: 'call-17', inMs: minute });
     for (const asked of ['call-17', 'order 17'])
@@ -221,7 +221,7 @@ describe('the life of a message', () => {
     ]);
   });
 
-  test('one without a stream is told by whoever has handled it', async () => {
+  test('a message without a stream shows its consumer once handled', async () => {
     const { addToOutbox, relay, consumer, read } = open();
     await addToOutbox('mails', 'k');
     expect((await read(readMessage, 'k')).lives).toMatchObject([
@@ -243,7 +243,7 @@ describe('the life of a message', () => {
 
   // Earlier versions had only Firestore.
   if (onFirestore)
-    test('one that an earlier version wrote down needs its stream, until a consumer knows it', async () => {
+    test('an entry in an older format is found by key alone only after being handled', async () => {
       const { firestore, consumer, read } = await published('a');
       const document = firestore().doc(`ptk-outbox/${hash('s')}~${hash('a')}`);
       const { keyHash: _, v: __, ...earlier } = (await document.get()).data() ?? {};
@@ -259,7 +259,7 @@ describe('the life of a message', () => {
     });
 
   test.each(['"><img src=x onerror=alert(1)>', 'a/b.c~d_e é', '__key__', ' 17 ', '🂡'])(
-    'a key is found as its user types it: %s',
+    'a key is found as typed: %s',
     async (key) => {
       const { sequencer, consumer, read } = open();
       const { publish, flush } = sequencer();
@@ -277,7 +277,7 @@ describe('the life of a message', () => {
     },
   );
 
-  test('nothing is told of a key that nobody has used, and none of a text that can be no key', async () => {
+  test('an unused key has no history, and an invalid key is rejected', async () => {
     const { read, sources } = await published('a');
     expect(await read(readMessage, 'never')).toMatchObject({ key: 'never', lives: [] });
     expect((await read(readMessage, 'a', 'another')).lives).toEqual([]);
@@ -285,7 +285,7 @@ describe('the life of a message', () => {
       await expect(readMessage(sources, key)).rejects.toMatchObject({ code: 'MALFORMED_MESSAGE' });
   });
 
-  test('one whose record is in Redis is found there, and what its run returned', async () => {
+  test('a dedup record in Redis is found, with the handler’s result or failure', async () => {
     const client = await createClient({ url: inject('redisUrl') }).connect();
     onTestFinished(() => client.destroy());
     const redis = redisSources(client);
@@ -312,7 +312,7 @@ describe('the life of a message', () => {
     ]);
   });
 
-  test('a position of a later version hides no other', async () => {
+  test('a cursor in a newer format does not hide other consumers', async () => {
     const { change, consumer, read } = await published('a');
     await consumer('billing').deliver('a');
     await change('ptk-cursors', { v: 2 });
@@ -325,13 +325,13 @@ describe('the life of a message', () => {
   });
 });
 
-describe('what is read after a click alone', () => {
+describe('reading a body on request', () => {
   const text = (value: unknown) =>
     JSON.stringify(value, (_, part) =>
       part?.type === 'Buffer' ? Buffer.from(part.data).toString() : part,
     );
 
-  test('is the message, wherever it is stored, and what its run returned', async () => {
+  test('returns a parked or delayed message, or the handler’s result', async () => {
     const { sequencer, consumer, delays, read, sources } = open();
     const { publish, flush } = sequencer();
     for (const key of ['a', 'b'])
@@ -366,7 +366,7 @@ describe('what is read after a click alone', () => {
     });
   });
 
-  test('is nothing where it has gone, and an error where no message is ever kept', async () => {
+  test('returns nothing for a deleted record, and rejects a path that holds no messages', async () => {
     const { sources } = open();
     for (const gone of ['ptk-parked/x', 'ptk-outbox/x', 'ptk-delays/x', 'ptk-dedup/x'])
       expect(await readBody(sources, gone)).toBeUndefined();
@@ -377,7 +377,7 @@ describe('what is read after a click alone', () => {
 
 // On Postgres a migration creates every index.
 if (onFirestore)
-  test('a database without the indexes of this version tells so, and what is found by ids', async () => {
+  test('a missing index is reported, and records that can be read by id are still shown', async () => {
     const fieldOverrides =
       shippedIndexes.fieldOverrides?.filter(({ fieldPath }) => fieldPath !== 'keyHash') ?? [];
     const { open } = await consoleWorlds({ ...shippedIndexes, fieldOverrides });

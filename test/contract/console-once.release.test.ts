@@ -28,8 +28,8 @@ const { open, time } = await consoleWorlds();
 const { connectedAnew, connected, emulator } = connections();
 const hour = 60 * minute;
 
-describe('what fails now', () => {
-  test('is listed with its error, and is gone once its message is done', async () => {
+describe('a failing message', () => {
+  test('is listed with its error until handled successfully', async () => {
     const { sequencer, consumer, read } = open();
     const { publish, flush } = sequencer();
     const keys = upTo(6).map((n) => `k${n}`);
@@ -56,7 +56,7 @@ describe('what fails now', () => {
     expect((await read(readRetrying)).rows.map(({ key }) => key)).toEqual(['k1']);
   });
 
-  test('is filtered by consumer before the list is cut', async () => {
+  test('is filtered by consumer before the page limit applies', async () => {
     const { addToOutbox, relay, consumer, read } = open();
     const keys = upTo(42).map((n) => `k${n}`);
     await Promise.all(keys.map((key) => addToOutbox('mails', key)));
@@ -77,7 +77,7 @@ describe('what fails now', () => {
     });
   });
 
-  test('is a problem while its message is retried, and not once that is a dead letter', async () => {
+  test('is reported as a problem while being retried, but not as a dead letter', async () => {
     const { addToOutbox, relay, sequencer, consumer, read } = open();
     const numbered = sequencer();
     await numbered.publish(draft('in a stream'));
@@ -98,7 +98,7 @@ describe('what fails now', () => {
   });
 });
 
-describe('duplicates', () => {
+describe('duplicate counts', () => {
   let processes = 0;
   /** A process that writes them down. */
   const counting = (store: () => Store<unknown>, log: Log = silentLog) => {
@@ -112,7 +112,7 @@ describe('duplicates', () => {
   };
   const duplicate = ['ptk.dedup.duplicates', { consumer: 'my.app', kind: 'hop' }] as const;
 
-  test('are told by hour, consumer and kind, over all processes', async () => {
+  test('are summed over all processes by hour, consumer and kind', async () => {
     const { store, addToOutbox, relay, consumer, read } = open();
     await addToOutbox('mails', 'k');
     await relay()();
@@ -141,7 +141,7 @@ describe('duplicates', () => {
     expect(one.meter.counts.get('ptk.dedup.duplicates redelivery')).toBe(2);
   });
 
-  test('are written at once, since a function may be frozen then, and 10 s later what came meanwhile', async () => {
+  test('are written at once for the first duplicate, and then batched for 10 s', async () => {
     const { store, records } = open();
     const counter = counting(() => store);
     const counted = async () => (await records('ptk-duplicates')).map(({ counts }) => counts);
@@ -157,7 +157,7 @@ describe('duplicates', () => {
     await expect.poll(counted).toEqual([{ 'my%2Eapp~hop': 6 }]);
   });
 
-  test('cost no message anything while the store is away, and are written with the next one', async () => {
+  test('are kept during a store outage, and written with the next duplicate', async () => {
     const { store, records, firestore } = open();
     let isAway = true;
     const warnings: object[] = [];
@@ -181,7 +181,7 @@ describe('duplicates', () => {
     expect(expireAt.toMillis() - hourAt.toMillis()).toBe(8 * 24 * hour);
   });
 
-  test('of more processes than are added up the earlier hours are left out, and so is what is no count', async () => {
+  test('omit invalid records, and earlier hours that exceed the read limit', async () => {
     const { plant, read } = open();
     const hourAt = (ago: number) => new Date(Math.floor(time.nowMs() / hour - ago) * hour);
     await plant([
@@ -211,14 +211,14 @@ describe('duplicates', () => {
   });
 });
 
-describe('where the keys are in Redis alone', () => {
+describe('with dedup keys only in Redis', () => {
   const opened = async () => {
     const client = await createClient({ url: inject('redisUrl') }).connect();
     onTestFinished(() => void client.close());
     return client;
   };
 
-  test('so are the duplicates of a connection, added up over its processes', async () => {
+  test('duplicate counts are stored in Redis and summed over processes', async () => {
     const redis = await opened();
     // `connect` takes no key prefix, so the consumer's name keeps this test's counts apart.
     const consumer = `${newKeyPrefix()}billing`;
@@ -253,7 +253,7 @@ describe('where the keys are in Redis alone', () => {
     expect(await redis.pTTL(key)).toBeGreaterThan(7 * 24 * hour);
   });
 
-  test('the page says that its lists have none of them', async () => {
+  test('the page says that records in Redis cannot be listed', async () => {
     const project = newProjectId();
     const environment = {
       GOOGLE_CLOUD_PROJECT: project,
@@ -267,7 +267,7 @@ describe('where the keys are in Redis alone', () => {
 });
 
 describe('a connection', () => {
-  test('notes which runs take long', async () => {
+  test('records long-running handlers', async () => {
     const ptk = await connectedAnew();
     const end = gate();
     const record = dedupRecord({
@@ -287,12 +287,12 @@ describe('a connection', () => {
 
   test.each([
     [
-      'counts duplicates where the database has its records',
+      'stores duplicate counts if the dedup records are in the database',
       {},
       [{ 'billing~publisher_retry': 1 }],
     ],
     [
-      'writes nothing where they are elsewhere',
+      'stores no duplicate counts if the dedup records are elsewhere',
       { store: memoryRecordStore<DedupRecord>(machine.clock) },
       [],
     ],
@@ -312,7 +312,7 @@ describe('a connection', () => {
   });
 });
 
-test('consumers are found by what they keep: a position, a parked message or a key', async () => {
+test('consumers are discovered from cursors, parked messages and dedup records', async () => {
   const { plant, read, sources } = open();
   expect((await read(readConsumers)).consumers).toEqual([]);
   for (const path of [

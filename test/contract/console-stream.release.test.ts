@@ -34,8 +34,8 @@ const states = async (
   answer: Promise<{ readonly squares: readonly { readonly state: string }[] }>,
 ) => (await answer).squares.map(({ state }) => state);
 
-describe('why a stream stands still', () => {
-  test('7 was never published: it is missing, 5 wait behind it, and a relay may publish it once it is due', async () => {
+describe('the diagnosis of a stream', () => {
+  test('an unpublished message is shown as missing, and the relay is offered once it is due', async () => {
     const { consumer, read, relay, publisher } = await numbered(7);
     const { deliver } = consumer('billing');
     await deliver('1', '2', '3', '4', '5', '6', '8', '9', '10', '11', '12');
@@ -70,7 +70,7 @@ describe('why a stream stands still', () => {
     });
   });
 
-  test('a number that failed as often as it may says why', async () => {
+  test('a message with no attempts left shows its error, and offers retry and skip', async () => {
     const { consumer, commands, read } = await numbered();
     await consumer('billing', failing, { options: { maxAttempts: 1 } }).deliver('1', '2');
     const stopped = await read(readStream, 'billing', 's');
@@ -102,7 +102,7 @@ describe('why a stream stands still', () => {
     ]);
   });
 
-  test('a message that is retried shows its error, also without a dedup record, and its later attempt is not taken for hung', async () => {
+  test('a retried message shows its error without a dedup record, and is not reported as hung', async () => {
     const { consumer, read, change } = await numbered();
     const isRunning = Promise.withResolvers<void>();
     const mayEnd = Promise.withResolvers<void>();
@@ -130,7 +130,7 @@ describe('why a stream stands still', () => {
     await delivered;
   });
 
-  test('a number that waits in the ledger is due now by its id', async () => {
+  test('a delayed message shows its due time and id, and offers an early release', async () => {
     const { sequencer, consumer, delays, publisher, read } = open();
     const { publish, flush } = sequencer();
     for (const key of ['a', 'b']) await publish(draft(key));
@@ -246,7 +246,7 @@ describe('why a stream stands still', () => {
     expect(await commands('billing').status('s')).toMatchObject({ last: 3, parked: 0 });
   });
 
-  test('no more than 65 documents are read, however much waits', async () => {
+  test('reads at most 65 documents with 119 messages parked', async () => {
     const { sequencer, consumer, read } = open();
     const { publish, flush } = sequencer();
     const keys = upTo(120).map(String);
@@ -262,7 +262,7 @@ describe('why a stream stands still', () => {
     expect(answer.reads).toBeLessThanOrEqual(65);
   });
 
-  test('of a stream or a consumer that is not there nothing is known', async () => {
+  test('an unknown stream or consumer is reported as unknown, and an invalid name is rejected', async () => {
     const { consumer, read, sources } = await numbered();
     await consumer('billing').deliver('1');
     expect(await read(readStream, 'billing', 'never')).toMatchObject({
@@ -282,7 +282,7 @@ describe('why a stream stands still', () => {
       });
   });
 
-  test('a position of a later version is an error that says so', async () => {
+  test('a cursor in a newer format fails with RECORD_UNREADABLE', async () => {
     const { change, consumer, sources } = await numbered();
     await consumer('billing').deliver('1');
     await change('ptk-cursors', { v: 2 });
@@ -293,7 +293,7 @@ describe('why a stream stands still', () => {
 });
 
 describe('streams by name', () => {
-  test('120 of them are 50, 50 and 20, each once, though others are added meanwhile', async () => {
+  test('120 streams are paged without repeats or gaps while other streams are added', async () => {
     const { plant, read } = open();
     const counters = (names: readonly string[]) =>
       plant(
@@ -314,7 +314,7 @@ describe('streams by name', () => {
     expect(new Set(pages.flat()).size).toBe(120);
   });
 
-  test('those of other databases are listed from their cursors, each once and in order', async () => {
+  test('streams of other databases are listed from their cursors, once and in order', async () => {
     const { plant, read } = open();
     const names = upTo(120).map((n) => `s${1_000 + n}`);
     const every = (nth: number) => names.filter((_, index) => index % nth === 0);
@@ -342,7 +342,7 @@ describe('streams by name', () => {
   });
 
   test.each(['order/17', 'order.17', 'a~b_c', '"><img', 'Ä'])(
-    '%s is found by what it begins with, and by nothing else',
+    '%s is found only by a prefix of its name',
     async (name) => {
       const { sequencer, read } = open();
       const { publish, flush } = sequencer();
@@ -360,7 +360,7 @@ describe('streams by name', () => {
     },
   );
 
-  test('each tells how far its consumers have come', async () => {
+  test('each stream shows the progress of its consumers', async () => {
     const { consumer, read } = await numbered();
     await consumer('billing').deliver('1', '2', '3', '5');
     await consumer('shipping', failing, { options: { maxAttempts: 1 } }).deliver('1');
@@ -384,7 +384,7 @@ describe('streams by name', () => {
     expect((await read(readStreams, '', undefined, 'shipping')).rows[0]?.progress).toHaveLength(1);
   });
 
-  test('of those with parked messages a page has 25, by two documents each', async () => {
+  test('streams with parked messages are listed 25 per page, with two reads each', async () => {
     const { sequencer, consumer, read } = open();
     const { publish, flush } = sequencer();
     const streams = upTo(30).map((n) => `s${100 + n}`);

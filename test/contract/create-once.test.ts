@@ -30,15 +30,15 @@ function setUp() {
   };
 }
 
-describe('a document that is its own marker', () => {
-  test('the first message makes it, and a copy of that message is a duplicate', async () => {
+describe('createOnce', () => {
+  test('the first message creates the document, and a redelivery is a duplicate', async () => {
     const { ref } = setUp();
     expect(await createOnce(ref, order)).toEqual(ack('processed'));
     expect(await createOnce(ref, { ...order })).toEqual(ack('duplicate'));
     expect((await ref.get()).data()).toEqual(order);
   });
 
-  test('other content is a dead letter with path and names of fields, and no values', async () => {
+  test('different content is a dead letter that names the path and fields, but no values', async () => {
     const { ref } = setUp();
     await createOnce(ref, order);
     expect(await createOnce(ref, { customer: 'd', total: 11, note: 'secret' })).toEqual(
@@ -47,14 +47,14 @@ describe('a document that is its own marker', () => {
     expect((await ref.get()).data()).toEqual(order);
   });
 
-  test('fields that others have added do not count', async () => {
+  test('fields added by other writers are not a conflict', async () => {
     const { ref } = setUp();
     await createOnce(ref, order);
     await ref.update({ status: 'shipped' });
     expect(await createOnce(ref, order)).toEqual(ack('duplicate'));
   });
 
-  test('a field that others have changed does, unless `same` says otherwise', async () => {
+  test('a field changed by another writer is a conflict, unless `same` accepts the change', async () => {
     const { ref } = setUp();
     await createOnce(ref, order);
     await ref.update({ total: 12 });
@@ -67,7 +67,7 @@ describe('a document that is its own marker', () => {
     );
   });
 
-  test('what is left to the server cannot be compared and is not', async () => {
+  test('server timestamps and increments are not compared', async () => {
     const { ref } = setUp();
     const data = {
       total: 10,
@@ -97,7 +97,7 @@ describe('a document that is its own marker', () => {
     ['fail-before', 1, 'processed'],
     ['fail-before', 3, 'processed'],
   ] as const)(
-    'there once and acked though the create suffers %s, %i times',
+    'the document is created once and acked despite the fault %s, %i times',
     async (kind, times, reason) => {
       const { ref, failCommits } = setUp();
       failCommits(kind, times);
@@ -107,13 +107,13 @@ describe('a document that is its own marker', () => {
     },
   );
 
-  test('a document over 1 MiB is refused for good', async () => {
+  test('a document over 1 MiB is rejected permanently', async () => {
     await expect(createOnce(setUp().ref, { text: 'x'.repeat(1_048_577) })).rejects.toMatchObject({
       code: 'REFUSED',
     });
   });
 
-  test('what the client does not take is the handler’s mistake', async () => {
+  test('a value that the client rejects throws the client’s error', async () => {
     const { ref } = setUp();
     await expect(createOnce(ref, { total: undefined })).rejects.toThrow(
       /Cannot use "undefined" as a Firestore value/,
@@ -121,7 +121,7 @@ describe('a document that is its own marker', () => {
     expect((await ref.get()).exists).toBe(false);
   });
 
-  test('a reference of a second copy of the client, with values of that copy', async () => {
+  test('accepts references and values from a second copy of the client package', async () => {
     const { copy, db } = second;
     const ref = db.doc('orders/o');
     const data = {
@@ -140,7 +140,7 @@ describe('a document that is its own marker', () => {
   });
 });
 
-describe('when Firestore does not say', () => {
+describe('when the outcome of a create is unknown', () => {
   type Answer = 'made' | 'lost' | 'aborted' | 'failed' | 'silent';
   /** A reference whose creates are answered in the order given, the last one for ever. */
   function faulty(...answers: Answer[]) {
@@ -166,7 +166,7 @@ describe('when Firestore does not say', () => {
     [['failed', 'made'], 'processed', 2],
     [['aborted', 'aborted', 'made'], 'processed', 3],
     [['failed', 'lost'], 'duplicate', 2],
-  ])('the answers %j end as %s', async (answers, reason, creates) => {
+  ])('the responses %j are acked as %s', async (answers, reason, creates) => {
     const system = manualSystem();
     const ref = faulty(...answers);
     expect(await settled(system, createOnce(ref, order, { system }))).toMatchObject({
@@ -176,7 +176,7 @@ describe('when Firestore does not say', () => {
     expect(ref.creates).toBe(creates);
   });
 
-  test('a create that is never answered is given up when its time is over', async () => {
+  test('a create without a response fails after storeTimeoutMs', async () => {
     const system = manualSystem();
     await expect(
       settled(system, createOnce(faulty('silent'), order, { system, storeTimeoutMs: 1_000 })),
@@ -186,7 +186,7 @@ describe('when Firestore does not say', () => {
     });
   });
 
-  test('it is tried until the time is over, and then given back', async () => {
+  test('a failing create is retried until storeTimeoutMs, then fails with STORE_UNAVAILABLE', async () => {
     const system = manualSystem();
     const startMs = system.clock.monotonicMs();
     const ref = faulty('failed');

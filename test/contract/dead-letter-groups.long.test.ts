@@ -127,7 +127,7 @@ describe('groups', () => {
     }
   });
 
-  test('a list that is cut says so and goes on, and one subscription is filtered before the cut', async () => {
+  test('are paged, and filtered by subscription before the page limit applies', async () => {
     const { store, add } = await opened();
     for (const subscription of ['a', 'b'])
       for (const code of ['1', '2', '3']) await add({ subscription, ...failure('Error', code) });

@@ -31,7 +31,7 @@ const context = () => ({ signal: new AbortController().signal });
 const message = testMessage({ attributes: { 'ptk-key': 'k' } });
 
 function testDedupOn(name: keyof typeof stores): void {
-  test('of 50 deliveries at once on 10 workers one runs, and none of the others is acked before it is done', async () => {
+  test('of 50 concurrent deliveries on 10 workers, one runs and none is acked early', async () => {
     const store = stores[name]();
     const [entered, hold] = [gate(), gate()];
     let runs = 0;
@@ -62,7 +62,7 @@ function testDedupOn(name: keyof typeof stores): void {
     expect(runs).toBe(1);
   });
 
-  test('a run whose lease is over loses the key to the next one, and its late end changes nothing', async () => {
+  test('an expired lease is taken over, and the first worker’s late result changes nothing', async () => {
     const store = stores[name]();
     const [entered, first, taken] = [gate(), gate(), gate()];
     // The lease expires by the store's real clock. The first worker has a manual one, so that
@@ -107,10 +107,10 @@ describe('dedup on redis', { tags: 'redis' }, () => {
   testDedupOn('redis');
 });
 
-describe('dedup on firestore, when the service applies a commit and its answer is lost', () => {
+describe('dedup on firestore, when a commit is applied but its response is lost', () => {
   test.each([
     ['the claim', 1],
-    ['claim and end', 2],
+    ['claim and completion', 2],
   ])(
     '%s: the client reports its own write as a conflict, and the message still runs once',
     async (_, times) => {

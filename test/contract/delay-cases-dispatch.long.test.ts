@@ -47,8 +47,8 @@ const failing = (...errors: Error[]): Publisher => ({
   },
 });
 
-describe.each(ledgers)('the task is made and the answer is lost, %s:', (_, id, delay) => {
-  test('of 25 messages at once each comes once, when it is due', async () => {
+describe.each(ledgers)('the response to CreateTask is lost, %s:', (_, id, delay) => {
+  test('25 concurrent messages each arrive once, on time', async () => {
     const stack = await open({ delay });
     faults.add({
       kind: 'answer-lost',
@@ -79,7 +79,7 @@ describe.each(ledgers)('the task is made and the answer is lost, %s:', (_, id, d
 });
 
 describe.each(ledgers)('a release that fails, %s:', (_, id, delay) => {
-  test('is told to come again by 503 and 500, and publishes once with the fourth attempt', async () => {
+  test('responds with 503 or 500 to be retried, and publishes once on the fourth attempt', async () => {
     const { parser, statuses, retries } = watchedDispatches();
     const stack = await open({
       delay,
@@ -96,7 +96,7 @@ describe.each(ledgers)('a release that fails, %s:', (_, id, delay) => {
     expect(await outcomeOf(stack)).toEqual(cameAt(dueAtMs + 100 + 200 + 400));
   });
 
-  test('is told to come again by 500 alone where its topic is missing, as 503 would slow the tasks of other topics', async () => {
+  test('responds with 500 for a missing topic, because 503 would slow the whole queue', async () => {
     const { parser, statuses } = watchedDispatches();
     const stack = await open({ parser, delay: { targets: ['missing'] } });
     await scheduled(stack, { ...id, 'ptk-target': 'missing' });
@@ -104,7 +104,7 @@ describe.each(ledgers)('a release that fails, %s:', (_, id, delay) => {
     expect([statuses.length > 5, new Set(statuses)]).toEqual([true, new Set([500])]);
   });
 
-  test('is one task, however its headers are written', async () => {
+  test('recognizes a repeated task regardless of the case of its headers', async () => {
     const stack = await open();
     await scheduled(stack, id);
     const [task] = stack.pending();
@@ -148,7 +148,7 @@ describe('the last of three attempts', () => {
     };
   };
 
-  test('leaves one dead letter with data, attributes and key where it fails', async () => {
+  test('stores one dead letter with data, attributes and key on failure', async () => {
     const { stack, statuses } = await openFailing(3);
     await scheduled(stack, attributes);
     await stack.pass(40 * day);
@@ -171,7 +171,7 @@ describe('the last of three attempts', () => {
     ]);
   });
 
-  test('leaves no dead letter where the ledger has the message: another task brings it once, a minute later', async () => {
+  test('is followed by a new task a minute later if the message is in the ledger', async () => {
     const { stack, statuses } = await openFailing(3);
     const dueAtMs = await scheduled(stack, { ...attributes, 'ptk-delay-id': 'order-7' });
     await stack.pass(40 * day);
@@ -181,7 +181,7 @@ describe('the last of three attempts', () => {
     ]);
   });
 
-  test('loses nothing where its dead letter cannot be stored either', async () => {
+  test('is followed by a new task if the dead letter cannot be stored either', async () => {
     const down: Publisher = { publish: () => Promise.reject(isDown) };
     const { stack, statuses } = await openFailing(3, {
       deadLetters: deadLetterTopic(down, 'dead'),
@@ -195,8 +195,8 @@ describe('the last of three attempts', () => {
   });
 });
 
-describe('a call of the release', () => {
-  test('without the header of a queue is 403, publishes nothing and is counted; so is that of another queue', async () => {
+describe('a request to the release endpoint', () => {
+  test('with a missing or wrong queue header gets 403, is counted and publishes nothing', async () => {
     const stack = await open({ delay: unentered });
     await scheduled(stack, {});
     const [task] = stack.pending();
@@ -240,7 +240,7 @@ describe('a call of the release', () => {
     ],
     ['nothing', '', 'the task body is not a JSON object'],
   ])(
-    'of a task with %s is 200 and one dead letter with its reason, also the second time, and publishes nothing',
+    'for a task with %s gets 200 and makes one dead letter, even if repeated',
     async (_, body, detail) => {
       const stack = await open();
       const post = await callsOf(stack.app);
@@ -259,7 +259,7 @@ describe('a call of the release', () => {
     },
   );
 
-  test('of a task that is whole publishes, which shows that nothing else was wrong with the others', async () => {
+  test('for a valid task publishes the message', async () => {
     const stack = await open();
     expect(await (await callsOf(stack.app))(whole, headersOf(stack, 't1'))).toBe(200);
     expect(

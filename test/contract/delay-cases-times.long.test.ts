@@ -18,7 +18,7 @@ const draft = { data: Buffer.from('x'), key: 'k' };
 describe.each<[string, Record<string, string>]>([
   ['without the ledger', {}],
   ['with the ledger', { 'ptk-delay-id': 'order-7' }],
-])('what a message says, %s:', (_, id) => {
+])('delay attributes, %s:', (_, id) => {
   test.each([
     ['ptk-delay-ms', '60', 60],
     ['ptk-delay-ms', '0', 0],
@@ -26,7 +26,7 @@ describe.each<[string, Record<string, string>]>([
     ['ptk-deliver-at', '2020-10-08T15:01:23+02:00', 0],
     // An empty date, as .NET writes it east of Greenwich.
     ['ptk-deliver-at', '0001-01-01T00:00:00+01:00', 0],
-  ])('with %s %j it comes once, %d ms after it was published', async (name, text, afterMs) => {
+  ])('a message with %s %j arrives once, after %d ms', async (name, text, afterMs) => {
     const stack = await open({ delay: { options: { holdMs: 0 } } });
     const sentAtMs = time.nowMs();
     await stack.publish({ [name]: text, ...id });
@@ -37,22 +37,19 @@ describe.each<[string, Record<string, string>]>([
   test.each([
     ['ptk-delay-ms', '', badDelay('')],
     ['ptk-deliver-at', '2020-10-08', badInstant('2020-10-08')],
-  ])(
-    'with %s %j it is one dead letter with its reason, and is not published',
-    async (name, text, detail) => {
-      const stack = await open();
-      await stack.publish({ [name]: text, ...id });
-      await stack.pass(second);
-      expect([await instantsOf(stack), await lettersOf(stack), stack.pending()]).toEqual([
-        [],
-        [['malformed', detail]],
-        [],
-      ]);
-    },
-  );
+  ])('a message with %s %j becomes a dead letter with a reason', async (name, text, detail) => {
+    const stack = await open();
+    await stack.publish({ [name]: text, ...id });
+    await stack.pass(second);
+    expect([await instantsOf(stack), await lettersOf(stack), stack.pending()]).toEqual([
+      [],
+      [['malformed', detail]],
+      [],
+    ]);
+  });
 });
 
-describe('an instant that is still to come', () => {
+describe('a due time in the future', () => {
   /**
    * By the time of day, so many ms after midnight in Greenwich, and never one before that instant.
    */
@@ -70,7 +67,7 @@ describe('an instant that is still to come', () => {
     ['right', '2036-10-08', 2_107_036_800_000, 0],
     ['5 s behind', '2037-10-08', 2_138_572_800_000, -5 * second],
   ])(
-    'with clocks of function and release that are %s each message comes then and no ms before',
+    'each message arrives exactly on time if the function and release clocks are %s',
     async (_, date, midnightMs, skewMs) => {
       await time.advance(midnightMs - time.nowMs());
       const { publish, pass, came } = await open({ skewMs });
@@ -82,7 +79,7 @@ describe('an instant that is still to come', () => {
     },
   );
 
-  test('with a clock of the caller that is 5 s behind a delay of 10 s is 10 s by the clock of the service', async () => {
+  test('a delay of 10 s follows the service’s clock if the caller’s clock is 5 s behind', async () => {
     const stack = await open({ skewMs: -5 * second });
     const sentAtMs = time.nowMs();
     await stack.publish({ 'ptk-delay-ms': '10000' });
@@ -99,8 +96,8 @@ describe('an instant that is still to come', () => {
 
 test.each([
   ['a message of 1 KB', 1_000],
-  ['one that no task carries', 100_000],
-])('the last instant of the year 9999 is a due time like others, for %s', async (_, bytes) => {
+  ['a message too large for a task', 100_000],
+])('the last millisecond of the year 9999 is a valid due time for %s', async (_, bytes) => {
   const stack = await open();
   await stack.publish({ 'ptk-deliver-at': '9999-12-31T23:59:59.999Z' }, Buffer.alloc(bytes));
   await stack.delays.schedule({ ...draft, data: Buffer.alloc(bytes) }, { at: 253_402_300_799_999 });
@@ -108,10 +105,10 @@ test.each([
   expect([stack.pending().length, await stack.letters()]).toEqual([2, []]);
 });
 
-describe('what a caller names', () => {
+describe('the due time passed to schedule', () => {
   const midnightMs = 2_170_108_800_000;
 
-  test('it comes once, at that instant: a date, ms since 1970, a text, and fractions of a ms, which are never early', async () => {
+  test('may be a Date, epoch milliseconds or a string, and fractions are rounded up', async () => {
     await time.advance(midnightMs - time.nowMs());
     const stack = await open();
     const named: [key: string, when: When, afterMs: number][] = [
@@ -140,7 +137,7 @@ describe('what a caller names', () => {
       'at is 1000000000; it must be an instant in ms since 1970, and an instant before March 1973 is most likely in seconds',
     ],
     ['a time before now', { inMs: -5 }, 'inMs is "-5"; it must be a number of ms from 0'],
-  ])('44: %s: it is refused, and nothing is scheduled', async (_, when, message) => {
+  ])('is rejected, and nothing is scheduled: %s', async (_, when, message) => {
     const stack = await open();
     await expect(stack.delays.schedule(draft, when)).rejects.toMatchObject({
       code: 'MALFORMED_MESSAGE',

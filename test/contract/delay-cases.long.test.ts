@@ -39,7 +39,7 @@ const lettersOf = async ({ letters }: DelayStack) =>
 const instantsOf = async ({ came }: DelayStack, fromMs: number) =>
   (await came()).map(({ atMs }) => atMs - fromMs);
 
-describe.each(ledgers)('far away, %s:', (_, id, delay) => {
+describe.each(ledgers)('long delays, %s:', (_, id, delay) => {
   test('a message with a delay of 30 d + 1 s comes then, once', async () => {
     const delayMs = 30 * day + second;
     const stack = await open({ delay });
@@ -56,7 +56,7 @@ describe.each(ledgers)('far away, %s:', (_, id, delay) => {
   });
 });
 
-describe('large,', () => {
+describe('large messages:', () => {
   test.each([
     ['63,000 bytes, which a task carries', 63_000, 'message', {}],
     ['63,000 bytes, which a task carries, with the ledger', 63_000, 'message', ledgered],
@@ -65,7 +65,7 @@ describe('large,', () => {
     ['80 KB', 81_920, 'payload', {}],
     ['1 MB, with the ledger', 1_048_576, 'payload', ledgered],
     ['9 MB', 9_437_184, 'payload', {}],
-  ])('a body of %s comes when it is due, once and whole', async (_title, length, carried, id) => {
+  ])('a body of %s arrives once, on time and intact', async (_title, length, carried, id) => {
     const stack = await open();
     const sentAtMs = time.nowMs();
     const body = bytesOf(length);
@@ -85,8 +85,8 @@ describe('large,', () => {
   });
 });
 
-describe('without what it needs,', () => {
-  test('a body that a task carries needs no payload store; one of 70 KB is one dead letter with its reason', async () => {
+describe('limits:', () => {
+  test('without a payload store, 63,000 bytes are delivered and 70 KB become a dead letter', async () => {
     const stack = await open({ delay: { payloads: undefined } as object });
     await stack.publish({ 'ptk-key': 'a', 'ptk-delay-ms': String(hour) }, bytesOf(63_000));
     await stack.publish({ 'ptk-key': 'b', 'ptk-delay-ms': String(hour) }, bytesOf(71_680));
@@ -98,7 +98,7 @@ describe('without what it needs,', () => {
     expect(await lettersOf(stack)).toEqual([['tooLarge', detail]]);
   });
 
-  test('a task that publishes by itself waits 30 d; a message that is to wait 1 s longer is one dead letter with its reason', async () => {
+  test('a handlerless task can wait 30 days, and a longer delay becomes a dead letter', async () => {
     const publishing = {
       url: `http://${emulator.pubsub.address}`,
       account: 'tasks@ptk-delays.iam.gserviceaccount.com',
@@ -120,7 +120,7 @@ describe('without what it needs,', () => {
 });
 
 describe.each(ledgers)('the same message, %s,', (_, id, delay) => {
-  test('is one task and three acks where it is delivered three times, one after the other and at once', async () => {
+  test('makes one task and three acks when delivered three times', async () => {
     const stack = await open({ delay });
     const attributes = { ...id, 'ptk-key': 'k', 'ptk-delay-ms': String(hour) };
     const body = JSON.stringify(
@@ -150,10 +150,10 @@ describe.each(ledgers)('the same message, %s,', (_, id, delay) => {
   });
 
   test.each([
-    ['by the same delay, as it came', String(minute), true],
-    ['by another delay, under the same key alone', String(2 * minute), false],
+    ['with the same delay and attributes', String(minute), true],
+    ['with another delay and only the same key', String(2 * minute), false],
   ])(
-    'comes a second time where a consumer delays it again 5 minutes after it came, %s',
+    'arrives a second time if a consumer delays the message again, %s',
     async (_title, again, keepsAttributes) => {
       const stack = await open({ delay });
       const sentAtMs = time.nowMs();
@@ -182,7 +182,7 @@ describe.each(ledgers)('the same message, %s,', (_, id, delay) => {
     ['with slashes', 'orders/7/../a//b'],
     ['of 600 characters', 'k'.repeat(600)],
     ['of 600 characters and 1,024 bytes', `${'ü'.repeat(424)}${'k'.repeat(176)}`],
-  ])('comes once under a key and an id %s', async (_title, key) => {
+  ])('arrives once with a key and an id %s', async (_title, key) => {
     const stack = await open({ delay });
     const sentAtMs = time.nowMs();
     await stack.publish({

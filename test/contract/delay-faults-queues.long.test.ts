@@ -38,7 +38,7 @@ function gatedDispatches() {
 }
 
 describe('without the ledger', () => {
-  test('a message of a queue that is paused comes once, when it is resumed; a repair tells that the queue is paused', async () => {
+  test('repair reports a paused queue, and the message arrives once after resume', async () => {
     const stack = await open({ delay: unentered });
     await scheduled(stack, {});
     await tasks.pauseQueue({ name: stack.queue });
@@ -56,7 +56,7 @@ describe('without the ledger', () => {
     [25, 25],
     [60, 50],
   ])(
-    'a message due in %i days outlasts a queue that stands still for 12 days from day %i on, and an attempt that failed',
+    'a message due in %i days survives a 12-day queue pause from day %i and a failed attempt',
     async (dueDay, fromDay) => {
       const { parser, answer } = gatedDispatches();
       const stack = await open({ delay: unentered, parser });
@@ -74,7 +74,7 @@ describe('without the ledger', () => {
     },
   );
 
-  test('a message comes after an hour in which no attempt reached the release, though that is to give up after ten', async () => {
+  test('dispatches that never reach the release endpoint do not count towards maxAttempts', async () => {
     const { parser, answer } = gatedDispatches();
     const stack = await open({
       delay: unentered,
@@ -92,7 +92,7 @@ describe('without the ledger', () => {
     expect([came.length, letters]).toEqual([1, []]);
   });
 
-  test('a message of a queue that is purged is gone with its task, and no repair knows it', async () => {
+  test('a message in a purged queue is lost, and repair cannot find it', async () => {
     const stack = await open({ delay: unentered });
     await scheduled(stack, {});
     await tasks.purgeQueue({ name: stack.queue });
@@ -107,7 +107,7 @@ describe.each([
   ['under an id', { 'ptk-delay-id': 'order-7' }, false],
   ['under its key, where the ledger knows every message', {}, true],
 ])('with the ledger, %s', (_, id, ledgerAll) => {
-  test('a message of a queue that is paused comes once, when it is resumed; a repair tells it, and changes nothing', async () => {
+  test('repair reports a paused queue and changes nothing; the message arrives after resume', async () => {
     const stack = await open({ delay: { ledgerAll } });
     const dueAtMs = await scheduled(stack, id);
     await tasks.pauseQueue({ name: stack.queue });
@@ -125,7 +125,7 @@ describe.each([
     expect(await outcomeOf(stack)).toEqual(cameAt(resumedAtMs));
   });
 
-  test('a message of a queue that is purged has a task again after a repair, or two at once, and comes once, when it is due', async () => {
+  test('after a purge, concurrent repairs create one task, and the message arrives on time', async () => {
     const stack = await open({ delay: { ledgerAll } });
     const dueAtMs = await scheduled(stack, id);
     await tasks.purgeQueue({ name: stack.queue });
@@ -141,7 +141,7 @@ describe.each([
     expect(await outcomeOf(stack)).toEqual(cameAt(dueAtMs));
   });
 
-  test('a message of a queue that was purged and only repaired after its due time comes once, at once', async () => {
+  test('after a purge, a repair past the due time delivers the message immediately, once', async () => {
     const stack = await open({ delay: { ledgerAll } });
     await scheduled(stack, id);
     await tasks.purgeQueue({ name: stack.queue });
@@ -153,7 +153,7 @@ describe.each([
     expect(await outcomeOf(stack)).toEqual(cameAt(repairedAtMs));
   });
 
-  test('a message of a queue that is deleted has no task until the queue is made again: a repair tells it, the next one makes the task', async () => {
+  test('repair reports a deleted queue, and recreates the task once the queue exists again', async () => {
     const stack = await open({ delay: { ledgerAll } });
     const { queue, repair } = stack;
     await scheduled(stack, id);
@@ -178,7 +178,7 @@ describe.each([
     expect(await outcomeOf(stack)).toEqual(cameAt(repairedAtMs));
   });
 
-  test('a message of a queue that is deleted goes to the queue that is named instead, and comes once, when it is due', async () => {
+  test('repair moves a message from a deleted queue to the new queue, keeping its due time', async () => {
     const stack = await open({ delay: { ledgerAll } });
     const dueAtMs = await scheduled(stack, id);
     await tasks.deleteQueue({ name: stack.queue });

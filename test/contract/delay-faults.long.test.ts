@@ -29,7 +29,7 @@ describe.each<[string, Record<string, string>, Partial<DelayParts>]>([
   ['without an id', {}, {}],
   ['under an id', { 'ptk-delay-id': 'order-7' }, {}],
 ])('%s', (_, id, delay) => {
-  describe('a message comes once, when it is due, though', () => {
+  describe('a message arrives once and on time although', () => {
     test.each([
       ['it is delivered twice at once', 'duplicate', 1],
       ['it is delivered three times, as the first two answers were lost', 'lost-push-answer', 2],
@@ -53,7 +53,7 @@ describe.each<[string, Record<string, string>, Partial<DelayParts>]>([
       expect(statuses.filter((status) => status !== 200 && status !== 429)).toEqual([]);
     });
 
-    test.each([1, 2])('its task is dispatched again, as %d answers were lost', async (lost) => {
+    test.each([1, 2])('its task is dispatched again after %d lost responses', async (lost) => {
       const { parser, statuses } = watchedDispatches(lost);
       const stack = await open({ delay, parser });
       const dueAtMs = await scheduled(stack, id);
@@ -82,7 +82,7 @@ describe.each<[string, Record<string, string>, Partial<DelayParts>]>([
       ['the first write of its release', 1, 0],
       ['the last write of its release', 0, 1],
       ['both writes of its release', 1, 1],
-    ])('the answer to %s was lost', async (_title, first, last) => {
+    ])('the response to %s was lost', async (_title, first, last) => {
       const losing: Publisher = {
         async publish(...args) {
           const ids = await publisher.publish(...args);
@@ -100,7 +100,7 @@ describe.each<[string, Record<string, string>, Partial<DelayParts>]>([
       ]);
     });
 
-    test('the answer to each write of its way in was lost', async () => {
+    test('the response to each write during scheduling was lost', async () => {
       const stack = await open({ delay });
       const writes = 'ptk-delay-id' in id ? 2 : 1;
       loseCommits(writes);
@@ -110,7 +110,7 @@ describe.each<[string, Record<string, string>, Partial<DelayParts>]>([
       expect(await outcomeOf(stack)).toEqual({ ...cameAt(dueAtMs), came: [[large, 'k', dueAtMs]] });
     });
 
-    test('Pub/Sub was down for 10 minutes, in which each dispatch was told to come again', async () => {
+    test('Pub/Sub was down for 10 minutes, during which each dispatch got 503', async () => {
       let isDown = true;
       const flaky: Publisher = {
         publish: async (...args) => {
@@ -131,7 +131,7 @@ describe.each<[string, Record<string, string>, Partial<DelayParts>]>([
     });
   });
 
-  test('a message whose publish was applied and not answered comes twice, under one key and as the same message, and no more', async () => {
+  test('a lost publish response delivers the message exactly twice, with the same key', async () => {
     const stack = await open({ delay });
     const dueAtMs = await scheduled(stack, id);
     faults.add({

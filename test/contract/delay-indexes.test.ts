@@ -108,7 +108,7 @@ describe('terraform/firestore.indexes.json', () => {
     });
   });
 
-  test('indexes no field of ptk-delays by itself: one that only grows would cap its writes', async () => {
+  test('has no single-field index on ptk-delays, since sequential values would limit writes', async () => {
     const db = await databaseWith(shipped);
     const fields = [
       'state',
@@ -130,7 +130,7 @@ describe('terraform/firestore.indexes.json', () => {
       );
   });
 
-  test('lets what has ended go after 40 days and not before, and keeps what is pending again after it had fired', async () => {
+  test('expires finished entries after 40 days, and keeps recurring entries', async () => {
     const time = manualTime();
     const emulator = await startEmulator({ time, firestore: { indexes: shipped } });
     const db = firestoreClient(emulator.firestore.address, 'ptk-delay-ttl');

@@ -48,7 +48,7 @@ async function raced<Answer>(
 
 type Delays = Awaited<ReturnType<typeof open>>['delays'];
 
-test(`of ${cancels} cancels against a release each has one outcome, and its answer says which`, async () => {
+test(`of ${cancels} cancels that race a release, exactly those reported as tooLate are delivered`, async () => {
   const { answers, all } = await raced(cancels / batch, (id, delays) => delays.cancel(id));
   const tooLate = [...answers].flatMap(([id, { outcome }]) => (outcome === 'tooLate' ? [id] : []));
   expect(answers.size).toBe(cancels);
@@ -57,7 +57,7 @@ test(`of ${cancels} cancels against a release each has one outcome, and its answ
   expect(tooLate.length).toBeLessThanOrEqual(cancels - cancels / batch);
 });
 
-test(`of ${newTimes} new times against a release each has one outcome, and its answer says which`, async () => {
+test(`of ${newTimes} reschedules that race a release, only those reported as tooLate keep their time`, async () => {
   const { answers, inTime, all } = await raced(newTimes / batch, (id, delays) =>
     delays.reschedule(id, time.nowMs() + hour),
   );

@@ -56,7 +56,7 @@ describe.each<[string, () => DelayLedger]>([
 ])('DelayLedger in %s', (_, open) => delayLedgerContract({ test }, open));
 
 describe('ptk-delays in Firestore', () => {
-  test('is as the wire contract says', async () => {
+  test('matches the documented storage format', async () => {
     const db = databases.open().client();
     await put(
       firestoreDelayLedger(db, system.clock, 'x-'),
@@ -100,7 +100,7 @@ describe('ptk-delays in Firestore', () => {
     });
   });
 
-  test('what has ended goes when its time is over, and what is pending again after it had fired stays', async () => {
+  test('a finished entry gets an expiry, which is removed when the entry recurs', async () => {
     const time = manualTime(Date.now());
     const db = databases.open().client();
     const ledger = firestoreDelayLedger(db, time);

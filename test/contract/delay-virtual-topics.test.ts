@@ -5,7 +5,7 @@ const { time, inbox, open, tasks } = await delayStacks();
 const keysOf = (came: readonly Came[]) => came.map(({ attributes }) => attributes['ptk-key']);
 
 describe('from topic to topic', () => {
-  test('a delayed message goes to the topic that it names, and the name does not travel on', async () => {
+  test('a delayed message goes to its ptk-target, without the delay instructions', async () => {
     const toOther = await inbox('other');
     const { publish, pass, came, letters } = await open({ delay: { targets: ['other'] } });
     const sentAtMs = time.nowMs();
@@ -35,7 +35,7 @@ describe('from topic to topic', () => {
     expect([keysOf(await came()), await letters()]).toEqual([['d'], []]);
   });
 
-  test('a topic that is not allowed is one dead letter that names those that are, and nothing is published', async () => {
+  test('a disallowed target makes a dead letter that lists the allowed topics', async () => {
     const { publish, pass, came, letters, finalTopic, subscription } = await open({
       delay: { targets: ['other'] },
     });
@@ -57,9 +57,9 @@ describe('from topic to topic', () => {
   describe.each<[string, Record<string, string>]>([
     ['without the ledger', {}],
     ['with the ledger', { 'ptk-delay-id': 'a' }],
-  ])('where what is due goes back to topic A, %s', (_, id) => {
+  ])('when due messages return to the source topic, %s', (_, id) => {
     test.each([0, 60 * second])(
-      'the chain A, delay, A ends with one copy, also with a default delay of %d ms',
+      'a message is delayed only once, even with a default delay of %d ms',
       async (defaultMs) => {
         const { publish, pass, came, letters, pending } = await open({
           toSource: true,
@@ -81,7 +81,7 @@ describe('from topic to topic', () => {
       },
     );
 
-    test('and the function may not read whose subscription it is, the chain ends as a dead letter after 16 passes', async () => {
+    test('a loop ends as a dead letter after 16 passes if the source topic is unknown', async () => {
       const { publish, pass, came, letters, pending, finalTopic } = await open({
         toSource: true,
         delay: { topicOf: async () => undefined },
@@ -107,8 +107,8 @@ describe('from topic to topic', () => {
   });
 });
 
-describe('a message that comes every day', () => {
-  test('over 5 days comes five times, each time under a key of its own, and no more once it is cancelled', async () => {
+describe('a daily schedule', () => {
+  test('delivers five messages with distinct keys in five days, and none after cancel', async () => {
     const { delays, pass, came, pending } = await open();
     const fromMs = time.nowMs();
     await delays.schedule(
@@ -135,7 +135,7 @@ describe('a message that comes every day', () => {
     expect([(await came()).length, pending()]).toEqual([5, []]);
   });
 
-  test('at 9 in Berlin over 5 days comes at 9 there, on both sides of the change of clocks', async () => {
+  test('stays at 9:00 Berlin time across a daylight saving change', async () => {
     const { delays, pass, came } = await open();
     await pass(Date.parse('2099-03-26T12:00:00Z') - time.nowMs());
     await delays.schedule(
@@ -152,7 +152,7 @@ describe('a message that comes every day', () => {
     ]);
   });
 
-  test('and whose release was down for two days comes once for the time that was missed, and then daily', async () => {
+  test('delivers one message for two missed days, and then continues daily', async () => {
     const { delays, pass, came, queue } = await open();
     const fromMs = time.nowMs();
     await delays.schedule({ data: Buffer.from('x'), key: 'k' }, { id: 'late', everyMs: day });

@@ -32,7 +32,7 @@ describe.each<[string, Record<string, string>]>([
   ['with the ledger', ledgered],
 ])('%s', (_, id) => {
   test.each(delays)(
-    'a message with a delay of %s comes then, not a ms before, once and whole',
+    'a message with a delay of %s arrives once, exactly on time and intact',
     async (_title, delayMs) => {
       const { publish, pass, came, letters, pending } = await open({
         delay: { options: { holdMs: 0 } },
@@ -66,7 +66,7 @@ describe.each<[string, Record<string, string>]>([
       'that was due a year ago',
       (nowMs) => ({ 'ptk-deliver-at': new Date(nowMs - 365 * day).toISOString() }),
     ],
-  ])('a message %s comes at once, once and whole', async (_title, due) => {
+  ])('a message %s arrives immediately, once and intact', async (_title, due) => {
     const { publish, pass, came, letters, pending } = await open();
     const sentAtMs = time.nowMs();
     const messageId = await publish({ ...id, ...own, ...due(sentAtMs) }, body, 'o');
@@ -90,7 +90,7 @@ describe.each([
     ['without the ledger', {}],
     ['with the ledger', ledgered],
   ])(
-    'a message %s comes when it is due by the service’s clock: after 1 s, 59 s, 61 s, 30 d and 31 d',
+    'a message %s arrives on time by the service’s clock, for delays of 1 s to 31 days',
     async (_title, id) => {
       const { publish, pass, came } = await open({ skewMs });
       const sentAtMs = time.nowMs();
@@ -112,7 +112,7 @@ describe.each([
     },
   );
 
-  test('a message that is due within 250 ms waits in the function, without a task, and comes no ms before', async () => {
+  test('a message due within 250 ms waits in the function without a task, and is not early', async () => {
     const { publish, until, came, pending, underWay } = await open({ skewMs });
     const sentAtMs = time.nowMs();
     await publish({ ...own, 'ptk-delay-ms': '250' }, body, 'o');
@@ -130,7 +130,7 @@ describe.each([
     await until(() => expect(underWay()).toBe(0));
   });
 
-  test('a call that schedules for 1 s from now means the store’s now', async () => {
+  test('a relative delay is measured by the store’s clock', async () => {
     const { delays, pass, came } = await open({ skewMs });
     const calledAtMs = time.nowMs();
     const { dueAtMs } = await delays.schedule({ data: body, key: 'k' }, { inMs: second });

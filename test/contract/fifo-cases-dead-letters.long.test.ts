@@ -45,8 +45,8 @@ async function withSlowHead(parts: Pick<FifoParts, 'early' | 'options'>) {
   return world;
 }
 
-describe('a dead-letter policy of 5 attempts, and number 1 takes 20 s', () => {
-  test('2, 3, 4 are parked at once: after it they run in order, and none is a dead letter', async () => {
+describe('with a dead-letter policy of 5 attempts and a first message that takes 20 s', () => {
+  test('parked messages run in order afterwards, and none is dead-lettered', async () => {
     const { seqs, parked, until, unacked, untilAcked, taken } = await withSlowHead({});
     await until(async () => expect((await parked()).toSorted()).toEqual([2, 3, 4]));
     await until(() => expect(unacked()).toHaveLength(1));
@@ -59,7 +59,7 @@ describe('a dead-letter policy of 5 attempts, and number 1 takes 20 s', () => {
     expect([await parked(), taken()]).toEqual([[], []]);
   });
 
-  test('2, 3, 4 are held: each waits in its first delivery, and none is a dead letter', async () => {
+  test('held messages run on their first delivery, and none is dead-lettered', async () => {
     const { runs, received, parked, until, unacked, untilAcked, taken } = await withSlowHead({
       options: { holdMs: 30_000 },
     });
@@ -80,7 +80,7 @@ describe('a dead-letter policy of 5 attempts, and number 1 takes 20 s', () => {
     expect([await parked(), taken()]).toEqual([[], []]);
   });
 
-  test('where they are given back Pub/Sub takes them away, as the start says that would be', async () => {
+  test('nacked messages are dead-lettered by Pub/Sub, and the startup check rejects this setup', async () => {
     const { pubsub, subscription, seqs, until, taken } = await withSlowHead({ early: 'nack' });
     await until(() => expect(taken().toSorted()).toEqual([2, 3, 4]));
     expect(seqs()).toEqual([1]);
@@ -95,7 +95,7 @@ describe('a dead-letter policy of 5 attempts, and number 1 takes 20 s', () => {
   });
 });
 
-describe('the head fails as often as maxAttempts allows', () => {
+describe('when the first message of a stream reaches maxAttempts', () => {
   /**
    * Number 1 of stream `s` fails three times, 2 waits behind it, and another stream has two
    * numbers.
@@ -119,7 +119,7 @@ describe('the head fails as often as maxAttempts allows', () => {
     return { ...world, sweep };
   }
 
-  test('its stream stands still: both are kept, it is reported, another stream goes on, and skip lets 2 go', async () => {
+  test('only that stream is blocked and reported, and skip lets the next message run', async () => {
     const {
       seqs,
       parked,
@@ -158,7 +158,7 @@ describe('the head fails as often as maxAttempts allows', () => {
     expect(deadLetters.kept).toMatchObject([{ reason: 'skipped' }]);
   });
 
-  test('it is a dead letter where that was chosen, and 2 runs after it', async () => {
+  test("with onPoison 'deadLetter', the message is dead-lettered and the next message runs", async () => {
     const { seqs, parked, until, untilAcked, taken, deadLetters } = await withPoison('deadLetter');
     await until(() => expect(seqs()).toEqual([1, 1, 1, 2]));
     await untilAcked();

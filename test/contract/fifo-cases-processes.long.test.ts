@@ -23,7 +23,7 @@ function shuffled<T>(items: readonly T[], random: () => number): T[] {
   return items.toSorted((a, b) => (order.get(a) ?? 0) - (order.get(b) ?? 0));
 }
 
-test(`${messages} messages of 3 streams, shuffled, each tenth twice, to two processes: every stream 1..n, each once, one at a time`, async () => {
+test(`two processes handle ${messages} shuffled messages of 3 streams once and in order, despite duplicates`, async () => {
   const world = await setUp();
   const { sequencer, draft, publisher, topic, seqs, until, untilAcked, parked } = world;
   const random = seededRandom(seed);

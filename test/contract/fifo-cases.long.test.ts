@@ -31,7 +31,7 @@ const reported = (seq: number, missing: number) => ({
   fields: { stream: 's', epoch: expect.any(Number), seq, missing, waitingMs: gapTimeoutMs },
 });
 
-describe('a subscription that is created after number 7', () => {
+describe('a subscription that is created after sequence number 7', () => {
   async function inMidStream() {
     const world = await setUp();
     await publishAll(world, upTo(7));
@@ -55,7 +55,7 @@ describe('a subscription that is created after number 7', () => {
     ]);
   });
 
-  test('waits for 1 by default, which is reported after the gap time-out, and goes on with 8 once its position is set', async () => {
+  test('waits for 1 by default, reports the gap, and continues with 8 after a reset', async () => {
     const world = await inMidStream();
     const { seqs, parked, until, meter, logged, commands } = world;
     const { sweep } = world.consumer({ subscription: world.subscription });
@@ -73,8 +73,8 @@ describe('a subscription that is created after number 7', () => {
   });
 });
 
-describe('number 4 is lost', () => {
-  test('5 and 6 wait, acked; after the gap time-out that is reported, and skip(4) lets them go in order', async () => {
+describe('sequence number 4 is lost', () => {
+  test('5 and 6 are parked, the gap is reported after its timeout, and skip runs both in order', async () => {
     const world = await setUp();
     const { seqs, parked, until, meter, logged, commands, deadLetters } = world;
     const { sweep } = world.consumer({ subscription: await world.subscribe() });
@@ -100,7 +100,7 @@ describe('number 4 is lost', () => {
   });
 });
 
-describe('a number that is committed and not published', () => {
+describe('a message that is committed but not published', () => {
   /** Numbers 1 to 4 are done. */
   async function afterFour() {
     const world = await setUp();
@@ -111,7 +111,7 @@ describe('a number that is committed and not published', () => {
   }
   const handoffMs = 30_000;
 
-  test('is published by the relay where every try of its publisher failed; 6 waits for it, and a retry gets no second number', async () => {
+  test('is relayed in order after its publisher failed, and a retry keeps its sequence number', async () => {
     const world = await afterFour();
     const { seqs, parked, until, relay, sequencer, draft } = world;
     const down: Publisher = { publish: () => Promise.reject(new Error('the service is down')) };
@@ -128,7 +128,7 @@ describe('a number that is committed and not published', () => {
     expect(await parked()).toEqual([]);
   });
 
-  test('is published by the relay where its publisher was killed between commit and publish', async () => {
+  test('is relayed in order after its publisher was killed', async () => {
     const world = await afterFour();
     const { seqs, parked, until, relay, entries } = world;
     const killed = gate();
@@ -149,7 +149,7 @@ describe('a number that is committed and not published', () => {
     expect((await entries()).filter(({ state }) => state !== 'published')).toEqual([]);
   });
 
-  test('is passed over where its topic refuses it for good: a tombstone takes its place, and 6 runs', async () => {
+  test('is replaced by a tombstone if its topic rejects it, and the next message runs', async () => {
     const world = await afterFour();
     const { seqs, parked, until, relay, publisher, cursor, entries } = world;
     const refusing: Publisher = {
@@ -173,7 +173,7 @@ describe('a number that is committed and not published', () => {
   });
 });
 
-describe('after number 100', () => {
+describe('after sequence number 100', () => {
   /** Numbers 1 to 100 are done, and some time has passed since. */
   async function afterHundred() {
     const world = await setUp();
@@ -188,7 +188,7 @@ describe('after number 100', () => {
     return { ...world, sweep };
   }
 
-  test('the publisher’s counter is deleted: its new number 1 stops the stream and is reported, kept, and runs after a reset', async () => {
+  test('a deleted counter blocks the stream, and the new epoch’s messages run after a reset', async () => {
     const world = await afterHundred();
     const { db, runs, parked, until, meter, logged, commands, cursor, sweep, deadLetters } = world;
     await db.doc('ptk-streams/s').delete();
@@ -224,7 +224,7 @@ describe('after number 100', () => {
     );
   });
 
-  test('the publisher’s counter is set back by a backup: what has a number again is a dead letter with its reason', async () => {
+  test('a counter that is set back makes dead letters of the reused sequence numbers', async () => {
     const { db, sequencer, draft, runs, until, deadLetters, cursor } = await afterHundred();
     await db.doc('ptk-streams/s').update({ next: 1 });
     for (const key of ['new', 'newer']) await sequencer().publish(draft(key));
@@ -240,7 +240,7 @@ describe('after number 100', () => {
     expect([runs, await cursor()]).toMatchObject([[], { last: 100, blocked: null }]);
   });
 
-  test('the consumer’s cursor is deleted: 101 is kept and the gap reported, and reset --to 100 goes on', async () => {
+  test('a deleted cursor parks 101 and reports a gap, until a reset to 100', async () => {
     const world = await afterHundred();
     const { db, runs, seqs, parked, until, meter, logged, commands, sweep } = world;
     await db.doc('ptk-cursors/c~s').delete();

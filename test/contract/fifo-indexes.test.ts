@@ -93,7 +93,7 @@ describe('terraform/firestore.indexes.json', () => {
     expect(await refusedBy(await databaseWith(shipped))).toEqual([]);
   });
 
-  test('holds nothing for show: without one of its indexes exactly the queries that it is for are refused', async () => {
+  test('has no unused index: removing an index fails exactly the queries that need it', async () => {
     const refused = await Promise.all(
       without.map(async ([name, left]) => [name, await refusedBy(await databaseWith(left))]),
     );
@@ -118,7 +118,7 @@ describe('terraform/firestore.indexes.json', () => {
     ['ptk-cursors', ['last', 'rev', 'runId', 'attempts', 'blocked', 'skipped', 'recent']],
     ['ptk-dedup', ['key', 'state', 'rev', 'firstSeenAt', 'expireAt', 'result']],
   ])(
-    'indexes no field of %s by itself that no query asks for: one that only grows would cap its writes',
+    'has no unused single-field index on %s, since sequential values would limit writes',
     async (collection, fields) => {
       const db = await databaseWith(shipped);
       for (const field of fields)

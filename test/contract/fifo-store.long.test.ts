@@ -52,7 +52,7 @@ describe.each<[string, () => FifoStore]>([
 ])('FifoStore in %s', (_, open) => fifoStoreContract({ test }, open));
 
 describe('ptk-parked in Firestore', () => {
-  test('is as the wire contract says', async () => {
+  test('matches the documented storage format', async () => {
     const db = databases.open().client();
     const store = firestoreFifoStore(db, system.clock, 'x-');
     await store.park(parked(at(8, { consumer: 'a/b', stream: 'o.1' })));
@@ -70,7 +70,7 @@ describe('ptk-parked in Firestore', () => {
     expect(document?.get('dueAt').toMillis()).toBe(61_000);
   });
 
-  test('is gone round from another stream on each time: a sweep that is cut off, and remembers nothing, leaves none out for long', async () => {
+  test('is swept from a varying first stream, so that interrupted sweeps starve no stream', async () => {
     const store = firestoreFifoStore(databases.open().client(), system.clock);
     const streams = ['order-1', 'order-2', 'order-3', 'order-4'];
     for (const stream of streams) await store.park(parked(at(8, { stream })));
@@ -83,7 +83,7 @@ describe('ptk-parked in Firestore', () => {
     expect([...firsts].sort()).toEqual(streams);
   });
 
-  test('is read by as many documents as there are streams, and numbers that follow, however much is parked', async () => {
+  test('costs reads per stream and per runnable message, not per parked message', async () => {
     const db = databases.open().client();
     const store = firestoreFifoStore(db, system.clock);
     const streams = Array.from({ length: 10 }, (_, index) => `s${index}`);
@@ -106,7 +106,7 @@ describe('ptk-parked in Firestore', () => {
     }
   });
 
-  test('a block is stored with its instant', async () => {
+  test('the time at which a stream was blocked is stored as a timestamp', async () => {
     const db = databases.open().client();
     const store = firestoreFifoStore(db, system.clock);
     await store.put(key, cursor(1, { blocked }), 'absent', 'forever');
@@ -118,7 +118,7 @@ describe('ptk-parked in Firestore', () => {
     });
   });
 
-  test('whatever a publisher numbers can be parked: a million bytes, its place, and what hops add', async () => {
+  test('the largest message that a publisher accepts can be parked, with added attributes', async () => {
     const store = firestoreFifoStore(databases.open().client(), system.clock);
     const attributes = Object.fromEntries(
       Array.from({ length: 90 }, (_, index) => [`${index}`.padEnd(256, '"'), '"'.repeat(1_024)]),

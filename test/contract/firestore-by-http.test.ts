@@ -52,7 +52,7 @@ test.each<[string, () => Promise<unknown>, unknown]>([
     'conflict',
   ],
 ])(
-  '%s takes one commit to learn that the document is there, from a client that is told so by HTTP alone',
+  '%s detects an existing document in one commit, from only an HTTP error',
   async (_, write, outcome) => {
     const before = server.commits();
     const answer = await write();

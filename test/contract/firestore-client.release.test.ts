@@ -119,7 +119,7 @@ test.each([
   ['that has the flag alone', withFlagAlone],
   ['that has the flag alone and was used before it was given to a store', usedBefore],
 ])(
-  `while queries break half way, each of ${transactions} transactions of a client %s commits the right total, or gives its message back`,
+  `with broken queries, ${transactions} transactions of a client %s commit the right total or nack`,
   waitingTogether,
   async (_, connect) => {
     const { db, projectId } = await order(connect);
@@ -168,7 +168,7 @@ describe.each([
   ['of another copy of the package that was given firestoreSettings later', ofAnotherCopy],
 ])('while streams break half way, a client %s', waitingTogether, (_, connect) => {
   test.each(Object.entries(reads))(
-    'reads %s as it is, outside of a transaction and inside',
+    'reads %s correctly, inside and outside a transaction',
     async (_, read) => {
       const { db, projectId } = await order(connect);
       const points = breakPoints(readings - 1);

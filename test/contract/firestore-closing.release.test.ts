@@ -8,8 +8,8 @@ const databases = await firestoreDatabases();
 
 test.each([
   ['its client', 'firestoreClient'],
-  ['a client of its own making that it gave to a store', 'own'],
-])('a process that closes %s in an outage ends by itself, and not by an error', async (_, made) => {
+  ['a user-created client that was passed to a store', 'own'],
+])('a process that closes %s during an outage exits cleanly', async (_, made) => {
   const { projectId } = databases.open();
   const outage = databases.emulator.faults.add({ kind: 'fail-before', resource: projectId });
   const script = fileURLToPath(new URL('../support/closing-process.ts', import.meta.url));

@@ -124,7 +124,7 @@ test('large writes are not put into one request above its limit', async () => {
   expect(rpcs()).toEqual(keys(12).map(() => 'Commit'));
 });
 
-test('atomic writes share a commit, and a conflict leaves out only its own', async () => {
+test('atomic writes share a commit, and a conflict fails only its own group of writes', async () => {
   const { create, stored, rpcs } = opened();
   await Promise.all([create('a1', 'a2'), create('b1', 'b2')]);
   expect(rpcs()).toEqual(['Commit']);
@@ -137,7 +137,7 @@ test('atomic writes share a commit, and a conflict leaves out only its own', asy
   expect(await stored()).toEqual(['a1', 'a2', 'b1', 'b2', 'c1', 'c2', 'e1', 'e2']);
 });
 
-test('a counter without entries shares no call, and neither does one that has had a conflict', async () => {
+test('a counter gets its own commit if it has no entries or has had a conflict', async () => {
   const { db, time, rpcs } = opened();
   const streams = firestoreStreamStore(db, time);
   const append = (stream: string, hasEntry: boolean) => {

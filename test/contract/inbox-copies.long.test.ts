@@ -68,7 +68,7 @@ async function withAccount(
 }
 
 describe('copies of one message at the inbox', () => {
-  test('50 at once, each in a process of its own: one effect, and no loser waits for longer than one pause', async () => {
+  test('50 concurrent copies on separate clients have one effect, with only short back-offs', async () => {
     if (isOfficial) notRun('faults');
     const { client } = databases.open();
     const { balance } = await withAccount(client);
@@ -109,7 +109,7 @@ describe('copies of one message at the inbox', () => {
     expect(Math.max(...attempts)).toBe(1);
   });
 
-  test('20 at once on a record whose time is over: one of them takes it over', async () => {
+  test('of 20 concurrent copies with an expired dedup record, exactly one runs', async () => {
     const { client } = timed.open();
     const { db, balance } = await withAccount(client);
     const parts = (own: Firestore) => ({
@@ -131,7 +131,7 @@ describe('copies of one message at the inbox', () => {
     });
   });
 
-  test('each duplicate is given the first result, and so is one that met the first run', async () => {
+  test('concurrent and later duplicates get the result of the first run', async () => {
     const { client } = databases.open();
     const { db, balance } = await withAccount(client);
     const replayed: unknown[] = [];
@@ -145,7 +145,7 @@ describe('copies of one message at the inbox', () => {
     expect(await balance()).toBe(15);
   });
 
-  test('a result that is no JSON is not kept, and its duplicate is acked all the same', async () => {
+  test('a result that is not JSON is not stored, and duplicates are still acked', async () => {
     const db = databases.open().client();
     const replayed: unknown[] = [];
     const inbox = inboxOn(db, {
@@ -160,7 +160,7 @@ describe('copies of one message at the inbox', () => {
 });
 
 describe('the inbox with other clients', () => {
-  test('one of a second copy of the package', async () => {
+  test('works with a client from a second copy of the package', async () => {
     const { db, balance } = await withAccount(() => second.db);
     const inbox = inboxOn(db)(paying(db));
     expect([await inbox(message, context()), await inbox(message, context())]).toEqual([
@@ -173,7 +173,7 @@ describe('the inbox with other clients', () => {
     expect(marker.get('firstSeenAt')).toBeInstanceOf(second.copy.Timestamp);
   });
 
-  test('one that only delegates', async () => {
+  test('works with a wrapper that delegates to a client', async () => {
     const { db, balance } = await withAccount(databases.open().client);
     const inbox = inboxOn(delegating(db))(paying(db));
     expect([await inbox(message, context()), await inbox(message, context())]).toEqual([

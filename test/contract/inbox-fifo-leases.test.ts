@@ -22,7 +22,7 @@ const processed = (count: number) => Array(count).fill(ack('processed'));
 const leaseMs = 15_000;
 const renewEveryMs = leaseMs / 3;
 
-test('a process that dies in its transaction leaves no lock on the position: another goes on once its lease is over', async () => {
+test('a process that dies in a transaction holds the cursor only until its lease expires', async () => {
   const { db, client, process, cursor } = inboxFifo(databases, system);
   const dead = client();
   const begun = gate();
@@ -44,7 +44,7 @@ test('a process that dies in its transaction leaves no lock on the position: ano
   expect((await cursor())?.last).toBe(1);
 });
 
-test('renewals while its transactions run, with their answers lost, never take the position back', async () => {
+test('lease renewals with lost responses never move the cursor back', async () => {
   const { client, process, cursor } = inboxFifo(databases, system);
   const over = client();
   const store = firestoreFifoStore(over, system.clock);

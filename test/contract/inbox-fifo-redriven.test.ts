@@ -11,7 +11,7 @@ import { patientSystem as system } from '../support/patient-system.ts';
 
 const databases = await firestoreDatabases();
 
-test('inboxFifo sends what a message says that an operator let run in place of another one, under keys of its own', async () => {
+test('a redriven conflicting message gets a new idempotency key, and its sends are published', async () => {
   const { db, process, relay, publisher } = inboxFifo(databases);
   const keys: (string | undefined)[] = [];
   const handle = process(async ({ data }, { send, idempotencyKey }) => {

@@ -30,7 +30,7 @@ async function commitsIn(db: Firestore) {
 }
 
 describe('inboxFifo', () => {
-  test('writes the effects, the records and the position of a whole run in one commit', async () => {
+  test('writes the effects, dedup records and cursor of consecutive messages in one commit', async () => {
     const { db, process, cursor, effects, count } = inboxFifo(databases);
     expect(await deliverAll(process(writing(db)), [3, 2, 5, 4, 1])).toEqual(processed(5));
     expect((await effects()).map(({ seq }) => seq).sort()).toEqual(upTo(5));
@@ -39,7 +39,7 @@ describe('inboxFifo', () => {
     expect(await commitsIn(db)).toBe(1);
   });
 
-  test('numbers that come together read the position once, and their records in few calls', async () => {
+  test('messages that arrive together share one cursor read and batch their dedup reads', async () => {
     const { client, process } = inboxFifo(databases);
     const db = client();
     let reads = 0;
@@ -53,7 +53,7 @@ describe('inboxFifo', () => {
     expect(reads).toBe(5);
   });
 
-  test('a run is acked though the next one takes the stream as soon as it has committed', async () => {
+  test('a message is acked even if another process claims the stream right after the commit', async () => {
     const { db, process } = inboxFifo(databases);
     const real = firestoreFifoTransactions(db, system.clock);
     const transact: typeof real.transact = async (...args) => {
@@ -66,7 +66,7 @@ describe('inboxFifo', () => {
     );
   });
 
-  test('begins another transaction where a number reads what one before it writes, so each sees all before it', async () => {
+  test('starts a new transaction when a message reads what an earlier message wrote', async () => {
     const { db, process, cursor } = inboxFifo(databases);
     expect(await deliverAll(process(summing(db)), [3, 2, 4, 1])).toEqual(processed(4));
     expect((await db.doc('sums/s').get()).get('had')).toBe('1 2 3 4 ');
@@ -74,7 +74,7 @@ describe('inboxFifo', () => {
     expect(await commitsIn(db)).toBe(4);
   });
 
-  test('begins another transaction for a query after a write too', async () => {
+  test('starts a new transaction for a query after a write', async () => {
     const { db, process, effects } = inboxFifo(databases);
     const counting: InboxHandler = async ({ attributes }, { transaction }) => {
       const { size } = await transaction.get(db.collection('effects'));
@@ -84,7 +84,7 @@ describe('inboxFifo', () => {
     expect((await effects()).map(({ before }) => before)).toEqual([0, 1, 2]);
   });
 
-  test('a number that fails leaves nothing, what is before it is committed, and it counts as an attempt', async () => {
+  test('a failed message writes nothing and uses an attempt, and earlier messages commit', async () => {
     const { db, process, cursor, effects } = inboxFifo(databases);
     let failures = 1;
     const handle = process(async (message, own) => {
@@ -110,27 +110,24 @@ describe('inboxFifo', () => {
     expect([await cursor(), (await effects()).length]).toMatchObject([{ last: 3, attempts: 0 }, 3]);
   });
 
-  test.each([10, 14])(
-    'a number whose read is broken off by status %i has not failed: its last attempt makes no dead letter',
-    async (code) => {
-      const { db, client, process, cursor, deadLetters } = inboxFifo(databases);
-      const over = client();
-      const transactions = firestoreFifoTransactions(losing(over, 2, code), system.clock);
-      const handle = process(summing(over), {
-        transactions,
-        onPoison: 'deadLetter',
-        options: { maxAttempts: 1 },
-      });
-      expect(await deliverAll(handle, [1])).toEqual(processed(1));
-      expect([
-        deadLetters.kept,
-        (await db.doc('sums/s').get()).get('had'),
-        await cursor(),
-      ]).toMatchObject([[], '1 ', { last: 1 }]);
-    },
-  );
+  test.each([10, 14])('a read that is interrupted with status %i uses no attempt', async (code) => {
+    const { db, client, process, cursor, deadLetters } = inboxFifo(databases);
+    const over = client();
+    const transactions = firestoreFifoTransactions(losing(over, 2, code), system.clock);
+    const handle = process(summing(over), {
+      transactions,
+      onPoison: 'deadLetter',
+      options: { maxAttempts: 1 },
+    });
+    expect(await deliverAll(handle, [1])).toEqual(processed(1));
+    expect([
+      deadLetters.kept,
+      (await db.doc('sums/s').get()).get('had'),
+      await cursor(),
+    ]).toMatchObject([[], '1 ', { last: 1 }]);
+  });
 
-  test('a number that fails by what one before it is yet to write has not failed: it runs again after that', async () => {
+  test('a message that needs its predecessor’s uncommitted write reruns without using an attempt', async () => {
     const { db, process, cursor, deadLetters } = inboxFifo(databases);
     const opened = db.doc('accounts/a');
     const handle = process(
@@ -152,8 +149,8 @@ describe('inboxFifo', () => {
 
   test.each<[string, InboxHandler]>([
     ['failed for the last time', () => Promise.reject(new Error('poison'))],
-    ['gave its message up', async () => deadLetter('refused', 'no account')],
-  ])('what a run wrote that %s is not there, though its stream goes on', async (_, ends) => {
+    ['dead-lettered its message', async () => deadLetter('refused', 'no account')],
+  ])('the writes of a handler that %s are discarded, and the stream continues', async (_, ends) => {
     const { db, process, cursor, effects, deadLetters } = inboxFifo(databases);
     const handle: InboxHandler = async (message, own) => {
       await writing(db)(message, own);
@@ -170,7 +167,7 @@ describe('inboxFifo', () => {
     ]).toEqual([3, [1, 3], 1]);
   });
 
-  test('a number whose write is refused at the commit fails alone', async () => {
+  test('a write that is rejected at commit fails only its own message', async () => {
     const { db, process, cursor, effects } = inboxFifo(databases);
     await db.doc('effects/2').create({ seq: 0 });
     const verdicts = await deliverAll(
@@ -187,7 +184,7 @@ describe('inboxFifo', () => {
     ]);
   });
 
-  test('a number whose write Firestore can never take counts as failed, and holds its stream for no outage', async () => {
+  test('an oversized write counts as a failed attempt, not as an outage', async () => {
     const { db, process, cursor } = inboxFifo(databases);
     const handle: InboxHandler = async ({ attributes }, { transaction }) => {
       transaction.set(db.doc(`effects/${attributes['ptk-seq']}`), {
@@ -199,7 +196,7 @@ describe('inboxFifo', () => {
     expect(await cursor()).toMatchObject({ last: 1, attempts: 1, runId: '' });
   });
 
-  test('a number whose attempts are used up is parked in the commit that stops its stream', async () => {
+  test('a message with no attempts left is parked and blocks its stream', async () => {
     const { db, process, cursor, count } = inboxFifo(databases);
     const poisoned: InboxHandler = async (message, own) => {
       if (message.attributes['ptk-seq'] === '2') throw new Error('poison');
@@ -213,7 +210,7 @@ describe('inboxFifo', () => {
     ]);
   });
 
-  test('one that is too large to be parked stops its stream too, and stays with its topic', async () => {
+  test('a failed message that is too large to park blocks its stream and is nacked', async () => {
     const { process, cursor, count } = inboxFifo(databases);
     const poisoned = process(() => Promise.reject(new Error('poison')), {
       options: { maxAttempts: 1 },
@@ -226,7 +223,7 @@ describe('inboxFifo', () => {
     ]);
   });
 
-  test('a key that has two numbers runs once, and both pass', async () => {
+  test('a key with two sequence numbers runs once, and the cursor passes both', async () => {
     const { db, process, cursor, effects } = inboxFifo(databases);
     const handle = process(writing(db));
     const copy = (number: number): Message => numbered(number, { 'ptk-key': 'one' });
@@ -236,7 +233,7 @@ describe('inboxFifo', () => {
   });
 
   test.each(['answer-lost', 'fail-before'] as const)(
-    'a commit that suffers %s has its effects once',
+    'a commit with the fault %s has its effects once',
     async (kind) => {
       const { db, process, cursor, effects, fail } = inboxFifo(databases);
       const handle = process(writing(db));
@@ -254,7 +251,7 @@ describe('inboxFifo', () => {
     },
   );
 
-  test('a commit whose answer is lost for good is looked up, and its numbers are not run again', async () => {
+  test('a commit whose response is lost is looked up, and its messages do not run again', async () => {
     const { db, client, process, cursor } = inboxFifo(databases);
     const over = client();
     const real = firestoreFifoTransactions(over, system.clock);
@@ -279,7 +276,7 @@ describe('inboxFifo', () => {
     expect([runs, (await cursor())?.last]).toEqual([2, 2]);
   });
 
-  test('what was parked is run in the same transactions, and leaves the park', async () => {
+  test('parked messages run in order and are then deleted', async () => {
     const { db, process, cursor, count } = inboxFifo(databases);
     const handle = process(summing(db), { options: { holdMs: 0 } });
     expect((await deliverAll(handle, [3, 4, 2])).map(({ reason }) => reason)).toEqual(
@@ -293,7 +290,7 @@ describe('inboxFifo', () => {
     ]).toEqual(['1 2 3 4 ', 0, 4]);
   });
 
-  test('what a handler sends goes out with its commit, once', async () => {
+  test('a handler’s sends are published once, in order', async () => {
     const { process, relay, publisher } = inboxFifo(databases);
     const sending: InboxHandler = async ({ attributes }, { send }) => {
       await send({
@@ -324,7 +321,7 @@ describe('inboxFifo', () => {
     expect(await effects()).toEqual([{ seq: 0 }]);
   });
 
-  test('of three processes with all numbers at once, shuffled, each number has its effect once and in order', async () => {
+  test('three processes that each get all messages shuffled apply each once and in order', async () => {
     const { db, process, cursor } = inboxFifo(databases);
     let waiting = [5, 3, 1, 4, 2, 8, 7, 6];
     const processes = [1, 2, 3].map(() =>

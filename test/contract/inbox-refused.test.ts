@@ -46,7 +46,7 @@ describe('an inbox handler that writes what Firestore can never hold', () => {
   );
 });
 
-test('an inbox handler that took too long for its transaction is no dead letter, and has its effect the next time', async () => {
+test('a handler that outlasts its transaction is nacked, and succeeds on redelivery', async () => {
   const db = timed.open().client();
   let tookMs = 60_000;
   const deliver = inboxOf(db, async (transaction) => {

@@ -47,8 +47,8 @@ function setUp() {
 
 const out = (data: string, more: object = {}) => ({ topic: 't', data: Buffer.from(data), ...more });
 
-describe.concurrent('what an inbox handler sends', () => {
-  test('goes out once, though the handler throws twice after it sent, and then succeeds', async () => {
+describe.concurrent('a message that an inbox handler sends', () => {
+  test('is published once although the handler throws twice after sending', async () => {
     const { inbox, relay, sent, entries } = setUp();
     let runs = 0;
     const handle = inbox(async (_, { send }) => {
@@ -68,7 +68,7 @@ describe.concurrent('what an inbox handler sends', () => {
     ]);
   });
 
-  test('has keys by its place among what is sent, and may come after the handler’s writes', async () => {
+  test('gets a key from its index among the sends, and may follow the handler’s writes', async () => {
     const { db, inbox, relay, sent } = setUp();
     const keys: string[] = [];
     const handle = inbox(async (_, { send, transaction }) => {
@@ -89,7 +89,7 @@ describe.concurrent('what an inbox handler sends', () => {
     ]);
   });
 
-  test('in a stream goes out in order, whether the handler waits for it or not', async () => {
+  test('is published in stream order, whether or not the send is awaited', async () => {
     const { db, inbox, relay, sent } = setUp();
     const handle = inbox(async (_, { send, transaction }) => {
       await send(out('1', { stream: 's' }));
@@ -102,7 +102,7 @@ describe.concurrent('what an inbox handler sends', () => {
     expect(sent().map(([, data]) => data)).toEqual(['1', '2', '3']);
   });
 
-  test('is not sent where the handler’s verdict is no ack', async () => {
+  test('is discarded if the handler nacks', async () => {
     const { inbox, entries } = setUp();
     const handle = inbox(async (_, { send }) => {
       await send(out('receipt'));
@@ -112,7 +112,7 @@ describe.concurrent('what an inbox handler sends', () => {
     expect(await entries()).toEqual([]);
   });
 
-  test('of two consumers of one message is sent by both, though the keys are the same', async () => {
+  test('is published for each of two consumers, although the keys are equal', async () => {
     const { inbox, relay, sent } = setUp();
     for (const consumer of ['a', 'b'])
       await deliver(inbox(async (_, { send }) => void (await send(out(consumer))), { consumer }));
@@ -124,7 +124,7 @@ describe.concurrent('what an inbox handler sends', () => {
     ).toEqual(['a', 'b']);
   });
 
-  test('goes out too where an operator let the message run in place of another one under its key', async () => {
+  test('is published again when a conflicting message with the same key is redriven', async () => {
     const { db, inbox, relay, sent } = setUp();
     const handle = inbox(async ({ data }, { send }) => {
       for (const more of [{ stream: 's' }, {}]) await send(out(`${Buffer.from(data)}`, more));
@@ -151,7 +151,7 @@ describe.concurrent('what an inbox handler sends', () => {
     expect(new Set(sent().map(([, , attributes]) => JSON.stringify(attributes))).size).toBe(4);
   });
 
-  test('under a key that takes 1,024 bytes has a digest for a key', async () => {
+  test('gets a hash as its key if the incoming key has 1,024 bytes', async () => {
     const { inbox, relay, sent } = setUp();
     const long = testMessage({ attributes: { 'ptk-key': 'k'.repeat(1_024) } });
     expect(
@@ -170,7 +170,7 @@ describe.concurrent('what an inbox handler sends', () => {
     ]);
   });
 
-  test('needs an outbox, which is told', async () => {
+  test('fails with an explanation if the inbox has no outbox', async () => {
     const { db, warnings } = setUp();
     const parts = { consumer: 'c', store: firestoreInbox(db, system.clock, 'ptk-dedup'), system };
     const log: Log = { ...silentLog, warn: (fields) => warnings.push(JSON.stringify(fields)) };

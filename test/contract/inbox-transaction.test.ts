@@ -91,35 +91,32 @@ describe.concurrent('the transaction of an inbox handler', () => {
 
   type Read = (read: Promise<unknown>) => Promise<unknown>;
   test.each<[string, Read]>([
-    ['as it is', (read) => read],
-    ['in an error of its own', (read) => read.catch(() => Promise.reject(new Error('no balance')))],
-    ['and a default instead', (read) => read.catch(() => 0)],
+    ['rethrows the error', (read) => read],
+    ['throws its own error', (read) => read.catch(() => Promise.reject(new Error('no balance')))],
+    ['falls back to a default', (read) => read.catch(() => 0)],
     [
-      'and gives the delivery back',
+      'nacks',
       (read) =>
         read.then(
           () => 0,
           () => nack('early'),
         ),
     ],
-  ])(
-    'a read that lost is tried again at once, though the handler passes on its error %s',
-    async (_, read) => {
-      const { db, account, warnings, inbox, documents } = setUp();
-      let runs = 0;
-      const handler: Handler<InboxContext<Transaction>> = async (_, { transaction }) => {
-        runs += 1;
-        const found = await read(transaction.get(account));
-        transaction.set(account, { balance: runs });
-        return found;
-      };
-      expect(await inbox(losing(db, 2))(handler)(message, context())).toEqual(ack('processed'));
-      expect([runs, await documents(), warnings]).toEqual([3, [['a', { balance: 3 }]], []]);
-    },
-  );
+  ])('an aborted read is retried at once, even if the handler %s', async (_, read) => {
+    const { db, account, warnings, inbox, documents } = setUp();
+    let runs = 0;
+    const handler: Handler<InboxContext<Transaction>> = async (_, { transaction }) => {
+      runs += 1;
+      const found = await read(transaction.get(account));
+      transaction.set(account, { balance: runs });
+      return found;
+    };
+    expect(await inbox(losing(db, 2))(handler)(message, context())).toEqual(ack('processed'));
+    expect([runs, await documents(), warnings]).toEqual([3, [['a', { balance: 3 }]], []]);
+  });
 
   test.each([8, 13, 14])(
-    'a read that Firestore breaks off by status %i is tried again at once, and uses up no attempt',
+    'a read that is interrupted with status %i is retried at once, and uses no attempt',
     async (code) => {
       const { db, account, warnings, inbox, documents } = setUp();
       const handler: Handler<InboxContext<Transaction>> = async (_, { transaction }) => {
@@ -133,7 +130,7 @@ describe.concurrent('the transaction of an inbox handler', () => {
     },
   );
 
-  test('an error of another code is the handler’s failure', async () => {
+  test('an error with a non-retryable code counts as a handler failure', async () => {
     const { db, inbox, documents } = setUp();
     const failing: Handler<InboxContext<Transaction>> = async () =>
       Promise.reject(Object.assign(new Error('no'), { code: 9 }));
@@ -142,7 +139,7 @@ describe.concurrent('the transaction of an inbox handler', () => {
   });
 });
 
-test('a client made with firestoreSettings passes a lost read on at once, though its answer came without headers', async () => {
+test('a client with firestoreSettings does not itself retry a read aborted without headers', async () => {
   let calls = 0;
   const server = new grpc.Server();
   const raw = (bytes: Buffer) => bytes;

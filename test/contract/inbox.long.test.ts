@@ -56,7 +56,7 @@ function setUp() {
 }
 
 describe('inbox on firestore', () => {
-  test('the effect and the record of being done are one write', async () => {
+  test('the effect and the dedup record are written in one commit', async () => {
     const { db, inbox, account, handler, balance, marker } = setUp();
     expect(await inbox()(handler)(message, context())).toEqual(ack('processed'));
     expect(await balance()).toBe(10);
@@ -71,7 +71,7 @@ describe('inbox on firestore', () => {
     expect(effect?.updateTime).toEqual(done?.updateTime);
   });
 
-  test('a duplicate after that is acked and does not run', async () => {
+  test('a later duplicate is acked and does not run', async () => {
     const { inbox, handler, balance } = setUp();
     await inbox()(handler)(message, context());
     expect(await inbox()(handler)(message, context())).toEqual(ack('duplicate'));
@@ -99,7 +99,7 @@ describe('inbox on firestore', () => {
   });
 
   test.each([0, 5])(
-    'a handler that throws leaves nothing but why, and the next delivery runs (%i attempts allowed)',
+    'a handler that throws stores only its failure, and is retried (%i attempts allowed)',
     async (maxAttempts) => {
       const { store, account, handler, balance, marker } = setUp();
       const inbox = createInbox({
@@ -134,7 +134,7 @@ describe('inbox on firestore', () => {
     },
   );
 
-  test('a run that fails after another copy had its effect leaves its record as it is', async () => {
+  test('a failure after a duplicate has succeeded leaves the dedup record done', async () => {
     const { inbox, handler, balance, marker } = setUp();
     const overtaken: Handler<InboxContext<Transaction>> = async () => {
       await inbox()(handler)(message, context());
@@ -145,7 +145,7 @@ describe('inbox on firestore', () => {
   });
 
   test.each([nack('early'), deadLetter('refused', 'no')])(
-    'a verdict of the handler that is no ack ($kind) writes nothing and is passed on',
+    'a verdict other than ack ($kind) writes nothing and is returned',
     async (verdict) => {
       const { inbox, account, balance, marker } = setUp();
       const handler: Handler<InboxContext<Transaction>> = async (_, { transaction }) => {
@@ -161,14 +161,17 @@ describe('inbox on firestore', () => {
     ['answer-lost', 1],
     ['fail-before', 1],
     ['abort-transaction', 3],
-  ] as const)('one effect though the commit suffers %s, %i times', async (kind, times) => {
-    const { inbox, handler, balance, failCommits } = setUp();
-    failCommits(kind, times);
-    expect(await inbox()(handler)(message, context())).toEqual(ack('processed'));
-    expect(await inbox()(handler)(message, context())).toEqual(ack('duplicate'));
-    expect(await balance()).toBe(10);
-    expect(handler.runs).toBe(kind === 'abort-transaction' ? 4 : 1);
-  });
+  ] as const)(
+    'the effect happens once despite the commit fault %s, %i times',
+    async (kind, times) => {
+      const { inbox, handler, balance, failCommits } = setUp();
+      failCommits(kind, times);
+      expect(await inbox()(handler)(message, context())).toEqual(ack('processed'));
+      expect(await inbox()(handler)(message, context())).toEqual(ack('duplicate'));
+      expect(await balance()).toBe(10);
+      expect(handler.runs).toBe(kind === 'abort-transaction' ? 4 : 1);
+    },
+  );
 
   test('a handler whose read was aborted by another transaction runs again, and has not failed', async () => {
     const { inbox, handler, warnings, balance } = setUp();
@@ -182,7 +185,7 @@ describe('inbox on firestore', () => {
     expect([await balance(), warnings, handler.runs]).toEqual([10, [], 2]);
   });
 
-  test('gives the delivery back when every try is aborted', async () => {
+  test('nacks when every attempt at the transaction is aborted', async () => {
     const { inbox, handler, balance, failCommits } = setUp();
     failCommits('abort-transaction', 8);
     expect(await inbox()(handler)(message, context())).toEqual(nack('inProgress', 1_000));
@@ -190,7 +193,7 @@ describe('inbox on firestore', () => {
     expect(await balance()).toBeUndefined();
   });
 
-  test('a commit that the client gave up is recognised as its own', async () => {
+  test('a commit whose response is lost is recognized as applied, and acked', async () => {
     const { store, inbox, handler, balance } = setUp();
     const kept = store();
     const lossy: InboxStore<Transaction> = {
@@ -204,7 +207,7 @@ describe('inbox on firestore', () => {
     expect([handler.runs, await balance()]).toEqual([1, 10]);
   });
 
-  test('a commit that never was is given back', async () => {
+  test('nacks if the commit was not applied', async () => {
     const { store, inbox, handler, balance } = setUp();
     const down: InboxStore<Transaction> = {
       get: store().get,
@@ -214,7 +217,7 @@ describe('inbox on firestore', () => {
     expect(await balance()).toBeUndefined();
   });
 
-  test("the handler's own create of what exists is its failure", async () => {
+  test('creating a document that exists counts as a handler failure', async () => {
     const { inbox, account, balance, marker } = setUp();
     await account.set({ balance: 5 });
     const creating: Handler<InboxContext<Transaction>> = async (_, { transaction }) =>
@@ -239,7 +242,7 @@ describe('inbox on firestore', () => {
     expect([await balance(), (await marker())?.state]).toEqual([undefined, 'failed']);
   });
 
-  test('another message under a finished key is a dead letter', async () => {
+  test('different data under a finished key is a dead letter', async () => {
     const { inbox, handler, balance } = setUp();
     await inbox()(handler)(message, context());
     const other = testMessage({ attributes: { 'ptk-key': 'k' }, data: 'refund' });
@@ -252,7 +255,7 @@ describe('inbox on firestore', () => {
 });
 
 describe('inbox on firestore: time', () => {
-  test('a finished key counts until its time is over by the clock of the store, though its record stays', async () => {
+  test('a finished key expires by the store’s clock, even if its record still exists', async () => {
     const db = timed.open().client();
     const store = firestoreInbox(db, manual.clock, 'ptk-dedup');
     const inbox = createInbox({

@@ -31,7 +31,7 @@ for (const [name, connect] of Object.entries(clients)) {
 }
 
 describe.each(Object.keys(clients) as (keyof typeof clients)[])('%s', (name) => {
-  test('leaves a time to live, under the wire name, and is checked like a client of the redis package', async () => {
+  test('writes the documented key with a TTL, and passes checkRedis', async () => {
     const client = clients[name]();
     onTestFinished(() => client.disconnect());
     const prefix = `${newKeyPrefix()}ptk:dedup:`;

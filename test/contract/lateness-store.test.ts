@@ -27,7 +27,7 @@ describe.each<[string, () => LatenessStore]>([
 ])('LatenessStore in %s', (_, open) => latenessStoreContract({ test }, open));
 
 describe('ptk-lateness in Firestore', () => {
-  test('is as the wire contract says', async () => {
+  test('matches the documented storage format', async () => {
     const db = databases.open().client();
     await firestoreLatenessStore(db, 'x-').put({
       counter: 'a.1',
@@ -44,7 +44,7 @@ describe('ptk-lateness in Firestore', () => {
     ]);
   });
 
-  test('a document that somebody edited spoils no other', async () => {
+  test('invalid counts in an edited document do not affect other counts', async () => {
     const db = databases.open().client();
     const store = firestoreLatenessStore(db);
     await store.put({ counter: 'a', hourAtMs: five, counts: { 20: 2 } });
@@ -111,7 +111,7 @@ describe('terraform/firestore.indexes.json', () => {
     await expect(store.since(five)).rejects.toThrow(/requires an index/);
   });
 
-  test('lets an hour go 8 days after it began, and not before', async () => {
+  test('expires an hour’s counts exactly 8 days after the hour began', async () => {
     const { time, emulator, store } = await databaseWith(shipped);
     await store.put({ counter: 'a', hourAtMs: five, counts: { 1: 1 } });
     await time.advance(8 * 86_400_000 - 1);

@@ -11,8 +11,8 @@ const databases = await firestoreDatabases();
 const clock = manualSystem().clock;
 const unreadable = { code: 'RECORD_UNREADABLE', message: expect.stringContaining('of format 2') };
 
-describe('what a later version stored of delays is left as it is', () => {
-  test('an entry: no message, call or task changes it, and a list goes past it and tells so once', async () => {
+describe('delay records in a newer format', () => {
+  test('a ledger entry is never changed, and list skips the entry with one warning', async () => {
     const db = databases.open().client();
     const ledger = firestoreDelayLedger(db, clock);
     const warned: object[] = [];
@@ -50,7 +50,7 @@ describe('what a later version stored of delays is left as it is', () => {
     expect(await stored()).toEqual(before);
   });
 
-  test('lateness: it is not counted', async () => {
+  test('a lateness record is not counted', async () => {
     const db = databases.open().client();
     const lateness = firestoreLatenessStore(db);
     await lateness.put({ counter: 'a', hourAtMs: 0, counts: { 5: 1 } });

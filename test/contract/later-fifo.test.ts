@@ -52,8 +52,8 @@ function setUp(parts: Partial<FifoParts> = {}) {
   };
 }
 
-describe.concurrent('a cursor that a later version stored', () => {
-  test('gives every delivery back, also one that it seems to have done, and stays as it is', async () => {
+describe.concurrent('a cursor in a newer format', () => {
+  test('stays unchanged, and every delivery is nacked, including duplicates', async () => {
     const { deliver, later, documents, runs, told } = setUp();
     expect(await deliver(1)).toEqual(processed);
     const cursors = await later('ptk-cursors');
@@ -66,7 +66,7 @@ describe.concurrent('a cursor that a later version stored', () => {
     ]);
   });
 
-  test('is changed by no command, not even by force, and listed by none', async () => {
+  test('is not listed or changed by commands, even with force', async () => {
     const { deliver, later, documents, commands, told, db } = setUp();
     await deliver(1);
     await db
@@ -83,8 +83,8 @@ describe.concurrent('a cursor that a later version stored', () => {
   });
 });
 
-describe.concurrent('a parked message that a later version stored', () => {
-  test('is neither run nor removed nor put off, and whoever would stand for it is given back', async () => {
+describe.concurrent('a parked message in a newer format', () => {
+  test('is not run or changed, and its predecessor is nacked', async () => {
     const { deliver, later, documents, runs, fifo, told } = setUp();
     expect(await deliver(2)).toEqual(parked);
     const waiting = await later('ptk-parked');
@@ -97,7 +97,7 @@ describe.concurrent('a parked message that a later version stored', () => {
     expect([runs, await documents('ptk-parked')]).toEqual([['1'], waiting]);
   });
 
-  test('ends what is run from the park before it', async () => {
+  test('does not stop earlier parked messages from running', async () => {
     const { deliver, later, runs, db } = setUp();
     for (const seq of [4, 3, 2]) await deliver(seq);
     await later('ptk-parked');
@@ -107,7 +107,7 @@ describe.concurrent('a parked message that a later version stored', () => {
     expect(runs).toEqual(['1', '2', '3']);
   });
 
-  test('gives another copy of it back', async () => {
+  test('stays unchanged when redelivered, and the redelivery is nacked', async () => {
     const { deliver, later, documents } = setUp();
     await deliver(3);
     const waiting = await later('ptk-parked');

@@ -30,8 +30,8 @@ function setUp() {
   };
 }
 
-describe.concurrent('what a later version stored of the outbox is left as it is', () => {
-  test('a counter: nothing is numbered', async () => {
+describe.concurrent('outbox records in a newer format stay unchanged', () => {
+  test('a counter: publishing to its stream fails', async () => {
     const { publish, later, read, entries } = setUp();
     await publish(draft('k1'));
     const counter = await later('ptk-streams/s');
@@ -39,7 +39,7 @@ describe.concurrent('what a later version stored of the outbox is left as it is'
     expect([await read('ptk-streams/s'), (await entries()).length]).toEqual([counter, 1]);
   });
 
-  test('an entry: its key gets no other number, and the messages beside it get theirs', async () => {
+  test('an entry: publishing its key fails, and other keys get sequence numbers', async () => {
     const { publish, publishWithin, later, read, db } = setUp();
     await publish(draft('k1'));
     const entry = await later(idOf('k1'));
@@ -52,7 +52,7 @@ describe.concurrent('what a later version stored of the outbox is left as it is'
     expect(await read(idOf('k1'))).toEqual(entry);
   });
 
-  test('an entry that waits: a relay publishes what comes before it, leaves what follows, and tells so; other streams go on', async () => {
+  test('a pending entry: the relay stops that stream there and warns; other streams continue', async () => {
     const { publish, later, read, relayed, publisher, warned } = setUp();
     for (const key of ['k1', 'k2', 'k3']) await publish(draft(key));
     await publish(draft('other', { stream: 'other' }));
@@ -65,7 +65,7 @@ describe.concurrent('what a later version stored of the outbox is left as it is'
     expect(await read(idOf('k2'))).toEqual(entry);
   });
 
-  test('entries without a stream: however many there are, a relay publishes the others, and tells of them once it is done', async () => {
+  test('entries without a stream: the relay publishes all other entries, and then warns', async () => {
     const { streams, outbox, db, relayed, publisher, warned } = setUp();
     const add = (keys: string[]) =>
       db.runTransaction((transaction) =>
@@ -93,7 +93,7 @@ describe.concurrent('what a later version stored of the outbox is left as it is'
     );
   });
 
-  test('the lease of a relay: its stream is left to the one that holds it', async () => {
+  test('a relay lease: the relay skips that stream and warns', async () => {
     const { publish, relayed, publisher, later, read, warned } = setUp();
     await publish(draft('k1'));
     await relayed();
@@ -105,7 +105,7 @@ describe.concurrent('what a later version stored of the outbox is left as it is'
     expect(await read(`ptk-relays/${hash('s')}`)).toEqual(lease);
   });
 
-  test('the entry of a number that somebody misses is not judged', async () => {
+  test('an entry: a lookup by sequence number fails as unreadable', async () => {
     const { publish, streams, later } = setUp();
     const { epoch } = await publish(draft('k1'));
     await later(idOf('k1'));

@@ -43,14 +43,14 @@ const parked: Open = (db, clock) => {
   };
 };
 
-describe.each(Object.entries({ marks, parked }))('passes over %s', (_, open) => {
+describe.each(Object.entries({ marks, parked }))('scans of %s', (_, open) => {
   const begin = () => {
     const time = { atMs: Date.now(), nowMs: () => time.atMs };
     return { time, ...open(databases.open().client(), time) };
   };
 
   test.each([10 * minuteMs, -1])(
-    'skip what lies far below the last one, until the clock has moved by %i ms',
+    'skip records far older than the last scan until the clock has moved by %i ms',
     async (movedMs) => {
       const { time, add, due } = begin();
       expect(await due(time.atMs)).toEqual([]);
@@ -61,7 +61,7 @@ describe.each(Object.entries({ marks, parked }))('passes over %s', (_, open) => 
     },
   );
 
-  test('make a full pass in time, however many come between', async () => {
+  test('include a periodic full scan, despite partial scans in between', async () => {
     const { time, add, due } = begin();
     await due(time.atMs);
     await add('old', time.atMs - hourMs);
@@ -71,7 +71,7 @@ describe.each(Object.entries({ marks, parked }))('passes over %s', (_, open) => 
     expect(await due(time.atMs)).toEqual(['old']);
   });
 
-  test('find what the longest transaction commits late, also after a pass that looked ahead', async () => {
+  test('find a record committed 270 s late, even after a scan that looked ahead', async () => {
     const { time, add, due } = begin();
     await due(time.atMs + hourMs);
     const { readTime } = await databases.open().client().doc('any/thing').get();

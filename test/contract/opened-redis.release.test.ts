@@ -74,7 +74,7 @@ describe('the store that a deployable opens', () => {
   test.each([
     ['noeviction', []],
     ['volatile-lru', [{ policy: 'volatile-lru' }]],
-  ])('with maxmemory-policy %s is warned about by %j', async (policy, warnings) => {
+  ])('with maxmemory-policy %s logs the warnings %j', async (policy, warnings) => {
     const server = await startRedisServer('--maxmemory-policy', policy);
     expect(await claimedWith({ REDIS_URL: server.url }).finally(() => server.kill())).toEqual(
       warnings,

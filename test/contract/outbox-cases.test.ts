@@ -21,7 +21,7 @@ const backOff = () => manual.time.advance(1_000);
 
 /** Faults that people have met, with real clients of both services. */
 describe('outbox and publishers', () => {
-  test('a publish whose answer is lost twice is three messages of one key, and one run of the handler', async () => {
+  test('two lost publish responses make three messages with one key, and one handler run', async () => {
     const { sequencer, draft, received, db } = await setUp();
     databases.emulator.faults.add({ kind: 'answer-lost', rpc: 'Publisher.Publish', times: 2 });
     const given = await sequencer().publish(draft('k'));
@@ -41,7 +41,7 @@ describe('outbox and publishers', () => {
     expect(runs).toBe(1);
   });
 
-  test('a failed publish pauses no ordering key: 1 fails once, then 1, 2, 3 come in order, and later ones too', async () => {
+  test('a failed publish does not pause its ordering key, and messages arrive in order', async () => {
     const { sequencer, relay, publisher, draft, seqs } = await setUp({
       enableMessageOrdering: true,
     });
@@ -57,7 +57,7 @@ describe('outbox and publishers', () => {
     await expect.poll(() => seqs()).toEqual([1, 2, 3, 4]);
   });
 
-  test('a number that is given first and committed late is neither skipped nor overtaken', async () => {
+  test('a sequence number whose transaction commits late is not skipped', async () => {
     const { sequencer, relay, db, draft, entries, seqs } = await setUp();
     const strict = sequencer({ topicOrder: 'strict' });
     await Promise.all(upTo(3).map((n) => strict.publish(draft(`k${n}`))));
@@ -79,7 +79,7 @@ describe('outbox and publishers', () => {
     await expect.poll(() => seqs().toSorted()).toEqual(upTo(5));
   });
 
-  test('the first of one stream fails: its second waits behind it, and another stream flows', async () => {
+  test('a failed publish holds back only the later messages of its own stream', async () => {
     const { sequencer, relay, publisher, draft, received } = await setUp();
     const strict = sequencer({ topicOrder: 'strict' });
     for (const key of ['a1', 'a2']) await strict.publish(draft(key, { stream: 'a' }));
@@ -93,7 +93,7 @@ describe('outbox and publishers', () => {
     await expect.poll(() => received.map(({ key }) => key).toSorted()).toEqual(['a1', 'a2', 'b1']);
   });
 
-  test('a relay that publishes and does not mark makes a copy, of the same key and number', async () => {
+  test('a relay that fails to mark an entry republishes the same key and sequence number', async () => {
     const { sequencer, relay, streams, draft, received } = await setUp();
     await sequencer({ topicOrder: 'strict' }).publish(draft('k'));
     const store = streams();
@@ -116,7 +116,7 @@ describe('outbox and publishers', () => {
     ]);
   });
 
-  test('what an inbox handler sends and then throws, twice, is received once in the end', async () => {
+  test('a message sent by an inbox handler that then throws twice is received once', async () => {
     const { outbox, relay, db, topic, received } = await setUp();
     let runs = 0;
     const handle = createInbox<Transaction>({
@@ -141,7 +141,7 @@ describe('outbox and publishers', () => {
       .toEqual([['k>0', 'receipt']]);
   });
 
-  test('a publish is told only once the service has the message, however long that takes', async () => {
+  test('publish resolves only after Pub/Sub has accepted the message', async () => {
     const { sequencer, draft, received } = await setUp();
     const { faults } = databases.emulator;
     faults.add({ kind: 'slow-call', rpc: 'Publisher.Publish', times: 1, delayMs: 300 });

@@ -17,7 +17,7 @@ const queries: [string, Query][] = [
   ['streams with due entries', (streams) => streams.dueStreams(5)[Symbol.asyncIterator]().next()],
   ['pending entries of a stream', (streams) => streams.pending('s', 10)],
   ['due entries without a stream', (streams) => streams.dueUnordered(5, 10)],
-  ['the entry of a number', (streams) => streams.find('s', 1, 2)],
+  ['the entry of a sequence number', (streams) => streams.find('s', 1, 2)],
   [
     'the entries of a range',
     async (streams) => streams.history?.({ stream: 's', epoch: 1, from: 2, to: 9 }, 10),
@@ -69,7 +69,7 @@ describe('terraform/firestore.indexes.json', () => {
   });
 
   test.each(queries)(
-    'holds nothing for show: without it the query for %s is refused',
+    'is required: without its indexes, the query for %s fails',
     async (_, query) => {
       await expect(query(bare)).rejects.toThrow(/index/);
     },

@@ -28,7 +28,7 @@ function setUp() {
 }
 
 describe.concurrent('publishWithin', () => {
-  test('gives consecutive numbers that are there if the transaction is, and leaves the publishing to the relay, at once', async () => {
+  test('commits consecutive sequence numbers, which the relay may publish at once', async () => {
     const { within, sequencer, relay, publisher, entries, orderedAt } = setUp();
     const { publish, flush } = sequencer();
     await publish(draft('k1'));
@@ -49,7 +49,7 @@ describe.concurrent('publishWithin', () => {
     expect(await publish(draft('k4'))).toMatchObject({ sequence: 4 });
   });
 
-  test('numbers nothing where the transaction is not committed', async () => {
+  test('uses no sequence number if the transaction rolls back', async () => {
     const { db, sequencer, counter, entries } = setUp();
     const failing = db.runTransaction(async (tx) => {
       await sequencer().publishWithin(tx, draft('k1'));
@@ -59,7 +59,7 @@ describe.concurrent('publishWithin', () => {
     expect([await counter(), await entries()]).toEqual([undefined, []]);
   });
 
-  test('gives a key the number that it has, and writes nothing for it', async () => {
+  test('returns the existing sequence number of a known key, and writes nothing', async () => {
     const { within, db, sequencer, counter } = setUp();
     await sequencer().publish(draft('k1'));
     const again = await within('k1');
@@ -72,7 +72,7 @@ describe.concurrent('publishWithin', () => {
     ).toMatchObject({ key: 'k2', sequence: 2 });
   });
 
-  test('and a publisher at the same time give each message a number of its own, whoever is first', async () => {
+  test('never shares a sequence number with a concurrent publish', async () => {
     const { db, sequencer, publisher, relay, entries } = setUp();
     const other = sequencer();
     await other.publish(draft('k1'));
@@ -102,7 +102,7 @@ describe.concurrent('publishWithin', () => {
     expect(await counter()).toMatchObject({ next: 4 });
   });
 
-  test('of several streams at once', async () => {
+  test('numbers several streams in one call', async () => {
     const { db, sequencer } = setUp();
     const drafts = ['s1', 's2', 's1'].map((stream, index) => draft(`k${index}`, { stream }));
     const given = await db.runTransaction((tx) => sequencer().publishWithin(tx, drafts));
@@ -137,7 +137,7 @@ describe.concurrent('publishWithin', () => {
     expect(await counter()).toMatchObject({ next: 2 });
   });
 
-  test('flush publishes what has just failed, whether its publisher or a relay tried it', async () => {
+  test('flush retries an entry at once after its publisher or a relay has failed', async () => {
     const { sequencer, leases, publisher, relay, entry } = setUp();
     const { publish, flush } = sequencer({ leases });
     const down = new ToolkitError('SERVICE_UNAVAILABLE', 'down');
@@ -156,7 +156,7 @@ describe.concurrent('publishWithin', () => {
     expect(publisher.numbers()).toEqual([1, 2]);
   });
 
-  test('flush publishes them, without waiting for a relay, unless one holds the stream', async () => {
+  test('flush publishes committed entries unless a relay holds the stream’s lease', async () => {
     const { within, sequencer, leases, publisher } = setUp();
     await within('k1', 'k2');
     await sequencer({ leases }).flush('s');
@@ -178,7 +178,7 @@ describe.concurrent('publishWithin', () => {
 });
 
 describe.concurrent('outbox', () => {
-  test('with a stream it publishes in the order in which it was added, over all transactions, and no number goes out', async () => {
+  test('publishes a stream in order across transactions, without sequence number attributes', async () => {
     const { db, outbox, relay, publisher, entries } = setUp();
     for (const n of upTo(3)) {
       await db.runTransaction((tx) =>
@@ -197,7 +197,7 @@ describe.concurrent('outbox', () => {
     expect((await entries()).map(({ seq }) => seq).sort()).toEqual(upTo(6));
   });
 
-  test('without a stream it needs neither counter nor read, so it may come after writes', async () => {
+  test('a message without a stream needs no read, so may be added after writes', async () => {
     const { db, order, outbox, relay, publisher, counter } = setUp();
     await db.runTransaction(async (tx) => {
       tx.set(order, { state: 'ordered' });
@@ -225,7 +225,7 @@ describe.concurrent('outbox', () => {
     });
   });
 
-  test('what a stream refuses for good is dead without a tombstone, since no number went out', async () => {
+  test('a permanently rejected entry is marked dead, without a tombstone', async () => {
     const { db, outbox, relay, publisher, entry } = setUp();
     await db.runTransaction((tx) => outbox().add(tx, [draft('k1'), draft('k2')]));
     const refused = Object.assign(new Error('refused'), { code: 'REFUSED' });

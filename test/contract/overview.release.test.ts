@@ -135,7 +135,7 @@ test('a message that fails under version 0.2.0 is found behind its dead letters,
   });
 });
 
-test('where dead letters can hide the failures of version 0.2.0, that is not checked, unless every consumer is registered', async () => {
+test('0.2.0 failures hidden by dead letters are “not checked” unless all consumers are registered', async () => {
   const { plant, sources } = open();
   await plant([...times(40, (n) => givenUp('a', `dead-${n}`)), failed('b', 'fails', 1, {}, 'Z')]);
   const problemsWith = async (...registered: string[]) => {

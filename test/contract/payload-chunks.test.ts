@@ -27,7 +27,7 @@ function setUp() {
 
 describe('a payload in chunks of another size', () => {
   test.each([150_000, 1_000_001])(
-    'of %i bytes is read by what its chunks say, kept longer, and removed whole',
+    'of %i bytes can be read, extended and removed',
     async (chunkBytes) => {
       const { store, stored, cut } = setUp();
       await cut(chunkBytes);
@@ -45,7 +45,7 @@ describe('a payload in chunks of another size', () => {
     },
   );
 
-  test('is made whole in chunks of that size, where only a part of it is there', async () => {
+  test('is completed with the same chunk size if a chunk is missing', async () => {
     const { store, stored, cut } = setUp();
     await cut(400_000, (index) => index !== 1);
     expect(await store.get(ref)).toBeUndefined();

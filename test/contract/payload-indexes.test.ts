@@ -26,7 +26,7 @@ const ref = payloadRef('ab', bytes);
 
 describe('terraform/firestore.indexes.json', () => {
   test.each(['bytes', 'sha256', 'of', 'expireAt'])(
-    'indexes no %s of ptk-payloads: no query asks for it, and one that only grows would cap its writes',
+    'has no index on %s of ptk-payloads, which no query uses',
     async (field) => {
       await expect(db.collection('ptk-payloads').orderBy(field).get()).rejects.toThrow(
         /requires an index/,
@@ -34,7 +34,7 @@ describe('terraform/firestore.indexes.json', () => {
     },
   );
 
-  test('lets a payload go when its time is over, and not before', async () => {
+  test('expires a payload at the end of its TTL, and not before', async () => {
     await store.put(ref, bytes, 60_000);
     await time.advance(59_999);
     expect([await emulator.firestore.sweep(), (await store.get(ref))?.length]).toEqual([
@@ -44,7 +44,7 @@ describe('terraform/firestore.indexes.json', () => {
     expect([await emulator.firestore.sweep(), await store.get(ref)]).toEqual([2, undefined]);
   });
 
-  test('a payload that was put again stays as long as the later put says', async () => {
+  test('a repeated put extends the payload’s TTL', async () => {
     await store.put(ref, bytes, 60_000);
     await time.advance(30_000);
     await store.put(ref, bytes, 60_000);

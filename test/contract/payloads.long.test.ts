@@ -67,7 +67,7 @@ async function keptUntil(db: Firestore): Promise<string[]> {
 }
 
 describe('ptk-payloads in Firestore', () => {
-  test('is as the wire contract says', async () => {
+  test('matches the documented storage format', async () => {
     const { db, time } = setUp();
     await firestorePayloadStore(db, time, 'x-').put(ref, bytes, 60_000);
     const { docs } = await db.collection('x-ptk-payloads').get();
@@ -93,7 +93,7 @@ describe('ptk-payloads in Firestore', () => {
     expect(document?.get('sha256')).toBe(hash(''));
   });
 
-  test('a remove takes every chunk', async () => {
+  test('remove deletes every chunk', async () => {
     const { db, store } = setUp();
     const large = payloadOf(5_000_001);
     await store.put(payloadRef('ab', large), large, 60_000);
@@ -102,7 +102,7 @@ describe('ptk-payloads in Firestore', () => {
     expect((await db.collection('ptk-payloads').listDocuments()).length).toBe(0);
   });
 
-  test('a put again keeps the bytes as long as the longer of the two says', async () => {
+  test('a repeated put keeps the later of the two expiry times', async () => {
     const { time, store, keptUntil } = setUp();
     const each = (instant: string) => [instant, instant, instant];
     await store.put(ref, bytes, 60_000);
@@ -118,20 +118,20 @@ describe('ptk-payloads in Firestore', () => {
     expect(await keptUntil()).toEqual(each('2026-01-01T00:01:00.001Z'));
   });
 
-  test('what is to be kept beyond the year 9999 is kept to its end, the last instant that Firestore holds', async () => {
+  test('an expiry beyond the year 9999 is capped at Firestore’s latest timestamp', async () => {
     const { store, keptUntil } = setUp();
     await store.put(small, part, 253_402_300_799_999);
     expect(await keptUntil()).toEqual(['9999-12-31T23:59:59.999Z']);
   });
 
-  test('what is over is there until it is collected', async () => {
+  test('an expired payload is readable until deleted', async () => {
     const { time, store } = setUp();
     await store.put(ref, bytes, 60_000);
     await time.advance(120_000);
     expect((await store.get(ref))?.length).toBe(2_000_001);
   });
 
-  test('a longer put that comes between is not shortened', async () => {
+  test('a put does not shorten the expiry set by a concurrent put', async () => {
     const { db, time, store, keptUntil } = setUp();
     await store.put(small, part, 60_000);
     const slow = slowReader(db, () => store.put(small, part, 90_000));
@@ -139,7 +139,7 @@ describe('ptk-payloads in Firestore', () => {
     expect(await keptUntil()).toEqual(['2026-01-01T00:01:30.000Z']);
   });
 
-  test('a chunk that goes in between is made again', async () => {
+  test('a chunk that is deleted during a put is recreated', async () => {
     const { db, time, store } = setUp();
     await store.put(small, part, 60_000);
     const slow = slowReader(db, () => store.remove(small));
@@ -148,9 +148,9 @@ describe('ptk-payloads in Firestore', () => {
   });
 });
 
-describe('a payload of which not all is there', () => {
+describe('an incomplete or corrupt payload', () => {
   test.each([[[0]], [[1]], [[2]], [[0, 1]], [[1, 2]]])(
-    'without the chunks %j it is not there, and a put makes it whole',
+    'without the chunks %j reads as missing, and is repaired by a put',
     async (missing) => {
       const { db, store } = setUp();
       await store.put(ref, bytes, 60_000);
@@ -170,11 +170,11 @@ describe('a payload of which not all is there', () => {
     ['a flipped bit in the last byte', 'ab~2', { bytes: flipped(bytes.subarray(2_000_000), 0) }],
     ['a chunk without its last byte', 'ab~1', { bytes: bytes.subarray(1_000_000, 1_999_999) }],
     ['a chunk of another payload', 'ab~1', { sha256: hash('other') }],
-    ['a chunk of fewer', 'ab~1', { of: 2 }],
+    ['a wrong chunk count', 'ab~1', { of: 2 }],
     ['bytes that are text', 'ab~1', { bytes: 'text' }],
     ['no bytes', 'ab~2', { bytes: null }],
-    ['an end that is no instant', 'ab~1', { bytes: 'text', expireAt: 'never' }],
-  ])('with %s it is not there, and a put makes it whole', async (_, id, changes) => {
+    ['an expiry that is not a timestamp', 'ab~1', { bytes: 'text', expireAt: 'never' }],
+  ])('with %s reads as missing, and is repaired by a put', async (_, id, changes) => {
     const { db, store, keptUntil } = setUp();
     await store.put(ref, bytes, 60_000);
     await db.doc(`ptk-payloads/${id}`).update(changes);
@@ -184,7 +184,7 @@ describe('a payload of which not all is there', () => {
     expect(new Set(await keptUntil())).toEqual(new Set(['2026-01-01T00:01:00.000Z']));
   });
 
-  test('chunks that were moved about are not the payload', async () => {
+  test('with swapped chunks reads as missing', async () => {
     const { db, store } = setUp();
     await store.put(ref, bytes, 60_000);
     await db.doc('ptk-payloads/ab~0').update({ bytes: bytes.subarray(1_000_000, 2_000_000) });
@@ -193,13 +193,13 @@ describe('a payload of which not all is there', () => {
   });
 });
 
-describe('when Firestore does not say', () => {
+describe('when Firestore calls fail', () => {
   test.each([
     ['answer-lost', 1],
     ['answer-lost', 3],
     ['fail-before', 1],
     ['fail-before', 3],
-  ] as const)('a payload is whole though its puts suffer %s, %i times', async (kind, times) => {
+  ] as const)('put and remove succeed despite the fault %s, %i times', async (kind, times) => {
     const { store, failCommits, keptUntil } = setUp();
     failCommits(kind, times);
     await store.put(ref, bytes, 60_000);
@@ -249,7 +249,7 @@ describe('when Firestore does not say', () => {
     [60_000, 'stored'],
     [60_001, 'STORE_UNAVAILABLE'],
   ])(
-    'a chunk that is there for 60000 ms is not written again for %i ms, or it is: %s',
+    'with a chunk kept for 60000 ms and writes failing, a put for %i ms ends as %s',
     async (keepMs, ended) => {
       const time = manualTime();
       const untilMs = time.nowMs() + 60_000;
@@ -264,7 +264,7 @@ describe('when Firestore does not say', () => {
     },
   );
 
-  test('a chunk that others change all the time is given up', async () => {
+  test('a put fails after five conflicts on a chunk', async () => {
     const store = firestorePayloadStore(refusing(10), system.clock);
     await expect(store.put(small, part, 60_000)).rejects.toMatchObject({
       code: 'STORE_UNAVAILABLE',

@@ -62,7 +62,7 @@ describe.each<[string, Begin]>([
     );
   });
 
-  test('the relay and other readers see nothing of it', async () => {
+  test('the relay and other readers see no uncommitted writes', async () => {
     const ptk = await connected(await newDatabase());
     const handled = await handledOrders(ptk);
     await ptk.publish('orders', { key: 'old', id: 'replaced', delayMs: hourMs, text: 'x' });
@@ -84,7 +84,7 @@ describe.each<[string, Begin]>([
   });
 
   test.each(['commits', 'rolls back', 'rolls back to a savepoint', 'is aborted'])(
-    'calls without the transaction hold when it %s',
+    'calls made outside the transaction persist when the transaction %s',
     async (end) => {
       const ptk = await connected(await newDatabase());
       const handled = await handledOrders(ptk);

@@ -15,7 +15,7 @@ import { newProjectId } from '../support/unique-names.ts';
 
 const { emulator, connected, connectedAnew } = connections({ time: manualTime() });
 
-test('an idle process with 145 subscriptions sends at most twice the statements of one with one', async () => {
+test('an idle process sends at most twice as many statements for 145 subscriptions as for one', async () => {
   const time = takeOverSystemTimers();
   const spies = [
     vi.spyOn(pg.Client.prototype, 'query'),

@@ -262,13 +262,13 @@ describe("a stream's pending entries", () => {
     return { streams: store.streams, pending };
   }
 
-  test('include a lower one that commits later, for an ordering key', async () => {
+  test('include an earlier entry of an ordering key that commits late', async () => {
     const message = { data: Buffer.from('x'), attributes: {}, orderingKey: 'a' };
     const { pending } = await outbox(orderingStreamOf({ topic: 'orders', message }) ?? '', message);
     expect(await pending()).toEqual([1, 2]);
   });
 
-  test('include one that a restore has brought back, once a search has listed the stream', async () => {
+  test('include a restored entry once dueStreams has listed the stream', async () => {
     const { streams, pending } = await outbox('s', { data: Buffer.from('x'), attributes: {} });
     for await (const stream of streams.dueStreams(1)) expect(stream).toBe('s');
     expect(await pending()).toEqual([1, 2]);

@@ -14,7 +14,7 @@ afterAll(() => dropSchemas().finally(bouncer.stop));
 const connected = clientConnections();
 const upTo = (count: number) => Array.from({ length: count }, (_, index) => index + 1);
 
-test('the bouncer keeps no session state, so the tests below prove something', async () => {
+test('the test’s PgBouncer keeps no session state between transactions', async () => {
   const client = await newPool({ connectionString: bouncer.url }).connect();
   await client.query("set application_name = 'kept'; create temp table state ()");
   await expect(

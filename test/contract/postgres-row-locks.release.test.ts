@@ -68,7 +68,7 @@ describe('round trips', () => {
     ['plain', {}, undefined],
     ['with retry', { retry: {} }, undefined],
     ['ordered', {}, 's'],
-  ])('a message takes two: %s', async (_, options, stream) => {
+  ])('a message takes two round trips: %s', async (_, options, stream) => {
     const { ptk, pool } = await begin();
     const sent = roundTripsOf(pool);
     let handled = 0;
@@ -123,7 +123,7 @@ describe('round trips', () => {
   }
   const draft = (key: string, stream?: string) => ({ key, stream, text: '' });
 
-  test('publish adds one, or two if it cannot know the counter or the key', async () => {
+  test('publish adds one round trip, or two if its assumed counter or key state is wrong', async () => {
     const { ptk, another } = await begin();
     const other = await another();
     for (const one of [ptk, other]) await cost(one, [draft('first', 'warm-up'), draft('plain')]);

@@ -67,7 +67,7 @@ describe('the user’s own BEGIN … COMMIT', () => {
   });
 
   test.each([1, 150])(
-    'one that stays open after it has published %i pending keys again holds up no other message',
+    'an open transaction that republished %i pending keys blocks no other message',
     async (count) => {
       const { ptk, another } = await begin({ connect: { relay: false } });
       const { got, handle } = recorder();
@@ -89,7 +89,7 @@ describe('the user’s own BEGIN … COMMIT', () => {
     },
   );
 
-  test('one that replaces an entry while it is being published keeps no other entry from being marked', async () => {
+  test('a transaction that replaces an entry does not block marking other entries as published', async () => {
     const { ptk, schema, rows } = await begin({ connect: { relay: false } });
     const { streams } = unmigratedStore({ schema });
     const messages = ['a', 'b'].map((key) => ({ key, text: '' }));
@@ -109,7 +109,7 @@ describe('the user’s own BEGIN … COMMIT', () => {
     ).toEqual([{ key: 'a' }]);
   });
 
-  test('of two that lock streams in opposite order, Postgres aborts one with 40P01, and its retry leaves no gap', async () => {
+  test('locking streams in opposite order aborts one side with 40P01, and its retry leaves no gap', async () => {
     const { ptk } = await begin();
     const { got, handle, until } = recorder();
     await ptk.subscribe('orders', handle);
@@ -270,7 +270,7 @@ describe('the user’s own BEGIN … COMMIT', () => {
     ]);
   });
 
-  test('nor does a publish that waits behind another when the transaction ends', async () => {
+  test('a publish that is queued behind another when the transaction ends writes nothing', async () => {
     const { ptk, schema, rows } = await begin();
     const { client: transaction, commit } = await begun();
     const calls = Promise.allSettled(

@@ -265,7 +265,7 @@ describe('documents have the ids, fields and types of the protocol', () => {
   });
 });
 
-describe('a dedup record by hand', () => {
+describe('a dedup record written by an independent implementation', () => {
   const written = {
     v: 1,
     rev: 1,
@@ -287,11 +287,11 @@ describe('a dedup record by hand', () => {
   };
 
   test.each([
-    ['done, of this content', {}, 'ack duplicate', 0],
-    ['done, of other content', { fingerprint: sha256('another') }, 'deadLetter conflict', 0],
-    ['running, its lease alive', { state: 'running' }, 'nack inProgress', 0],
+    ['done, with the same content', {}, 'ack duplicate', 0],
+    ['done, with different content', { fingerprint: sha256('another') }, 'deadLetter conflict', 0],
+    ['running, with an unexpired lease', { state: 'running' }, 'nack inProgress', 0],
     ['failed', { state: 'failed' }, 'ack processed', 1],
-  ])('that is %s is answered by the toolkit', async (_, changes, answer, runs) => {
+  ])('that is %s gets the matching verdict from the toolkit', async (_, changes, answer, runs) => {
     const { dedup, db } = setUp();
     const data = Buffer.alloc(1_025, 'a');
     const fingerprint = sha256(`[]#${createHash('sha256').update(data).digest('hex')}`);

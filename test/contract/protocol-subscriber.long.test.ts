@@ -84,8 +84,8 @@ function setUp(options: FifoParts['options'] = {}, dies = false) {
   };
 }
 
-describe('a subscriber by hand', () => {
-  test('and the toolkit handle the numbers of a stream in turns, each once, in order', async () => {
+describe('an independent subscriber that follows the protocol', () => {
+  test('takes turns with the toolkit on a stream, handling each message once and in order', async () => {
     const { byHand, byToolkit, runs, cursor } = setUp();
     expect([await byHand(1), await byToolkit(2), await byHand(3), await byToolkit(4)]).toEqual([
       'ack',
@@ -119,7 +119,7 @@ describe('a subscriber by hand', () => {
     ]);
   });
 
-  test('parks what the toolkit takes out', async () => {
+  test('parks messages that the toolkit then runs', async () => {
     const { byHand, byToolkit, runs, parkedSeqs } = setUp();
     expect([await byHand(3), await byHand(2)]).toEqual(['ack', 'ack']);
     expect(await parkedSeqs()).toEqual([2, 3]);
@@ -128,7 +128,7 @@ describe('a subscriber by hand', () => {
     expect(await parkedSeqs()).toEqual([]);
   });
 
-  test('takes out what the toolkit parked', async () => {
+  test('runs messages that the toolkit parked', async () => {
     const { byHand, byToolkit, runs, parkedSeqs } = setUp();
     expect([await byToolkit(3), await byToolkit(2)]).toEqual(['ack parked', 'ack parked']);
     expect(await byHand(1)).toBe('ack');
@@ -136,7 +136,7 @@ describe('a subscriber by hand', () => {
     expect(await parkedSeqs()).toEqual([]);
   });
 
-  test('forgets what it parked, and the next sweep of the toolkit runs it', async () => {
+  test('dies after parking a message, which the toolkit’s next sweep runs', async () => {
     const { hand, byToolkit, sweep, runs, cursor } = setUp();
     await byToolkit(1);
     // It dies before it reads the cursor again.
@@ -151,7 +151,7 @@ describe('a subscriber by hand', () => {
 });
 
 describe('a lease', () => {
-  test('of the hand keeps the toolkit out until it is over, and a commit that comes later is refused', async () => {
+  test('of the independent subscriber excludes the toolkit until expiry; a late commit fails', async () => {
     const { hand, byToolkit, runs, cursor } = setUp();
     const held = await hand.claim(await hand.read(), 1);
     expect(await byToolkit(1)).toBe('nack inProgress');
@@ -166,7 +166,7 @@ describe('a lease', () => {
     expect(await cursor()).toMatchObject({ last: 1, rev: 3 });
   });
 
-  test('that the hand outlived is an attempt to the toolkit', async () => {
+  test('that the independent subscriber let expire counts as an attempt in the toolkit', async () => {
     const { hand, byToolkit, runs, cursor } = setUp({ maxAttempts: 1 });
     await hand.claim(await hand.read(), 1);
     await manual.time.advance(leaseMs);
@@ -177,7 +177,7 @@ describe('a lease', () => {
     ]);
   });
 
-  test('that the hand keeps for another delivery has the toolkit park the head, which the hand then finds', async () => {
+  test('kept by the independent subscriber makes the toolkit park the next message for the holder', async () => {
     const { hand, byToolkit, lookBehindByHand, runs, parkedSeqs } = setUp();
     const held = await hand.claim(await hand.read(), 1);
     const kept = held && (await hand.commit(held, numbered(1), 1));
@@ -192,7 +192,7 @@ describe('a lease', () => {
     expect(runs).toEqual(['hand 2: body 2']);
   });
 
-  test('of the toolkit keeps the hand out, and what the hand parks meanwhile is run by its holder', async () => {
+  test('of the toolkit excludes the independent subscriber, whose parked messages the toolkit runs', async () => {
     const { byHand, byToolkit, gates, runs, parkedSeqs } = setUp();
     const running = gate();
     gates.set(1, running);
@@ -206,7 +206,7 @@ describe('a lease', () => {
     expect(runs).toEqual(['toolkit 1: body 1', 'toolkit 2: body 2']);
   });
 
-  test('of a process of the toolkit that died is taken over by the hand once it is over, as an attempt', async () => {
+  test('of a dead toolkit process is taken over after expiry, which counts as an attempt', async () => {
     const { hand, byHand, byToolkit, gates, runs, cursor } = setUp({}, true);
     gates.set(1, gate());
     void byToolkit(1);
@@ -238,14 +238,14 @@ describe('a blocked stream', () => {
     return parts;
   };
 
-  test('is let go on by hand, as `resume` does it', async () => {
+  test('can be resumed by the independent subscriber', async () => {
     const { hand, sweep, runs } = await blocked();
     expect(await hand.command({ attempts: 0, blocked: null })).toBeDefined();
     expect(await sweep(stream)).toMatchObject({ run: 2 });
     expect(runs.slice(1)).toEqual(['toolkit 1: body 1', 'toolkit 2: body 2']);
   });
 
-  test('goes on by hand after the number that the toolkit skips', async () => {
+  test('continues in the independent subscriber after the toolkit skips a message', async () => {
     const { commands, byHand, runs, cursor } = await blocked();
     expect(await commands.skip(stream, 1)).toMatchObject({ kind: 'done' });
     expect(await cursor()).toMatchObject({ last: 1, attempts: 0, blocked: null, skipped: [1] });

@@ -33,7 +33,7 @@ async function setUp(stream = 's') {
   return {
     hand,
     inbox,
-    /** By hand: S4. */
+    /** Publishes without the toolkit, as step S4 of `docs/internals/protocol.md` describes. */
     send: (key: string, attributes: Record<string, string>) =>
       pubsub.topic(topic).publishMessage({ data: Buffer.from(`body of ${key}`), attributes }),
     /** Waits for the mark too, without which a relay would publish a copy. */
@@ -50,8 +50,8 @@ async function setUp(stream = 's') {
 const due = 0;
 const later = 600_000;
 
-describe('a publisher by hand', () => {
-  test('leaves numbers that the relay publishes as they stand in their entries, and not those that it marked', async () => {
+describe('an independent publisher that follows the protocol', () => {
+  test('writes entries that the relay publishes, except those marked as published', async () => {
     const { hand, send, relay, received, inbox } = await setUp('order/17.a_b');
     const [first] = await hand.number(['k1', 'k2', 'k3'], due);
     await hand.markPublished('k1', await send('k1', first?.attributes ?? {}));
@@ -80,14 +80,14 @@ describe('a publisher by hand', () => {
     expect(await relay()).toMatchObject({ published: 0 });
   });
 
-  test('keeps the relay away until what it has handed over is due', async () => {
+  test('writes entries that the relay ignores until they are due', async () => {
     const { hand, relay } = await setUp();
     await hand.number(['k1'], later);
     expect(await relay()).toMatchObject({ streams: 0, published: 0 });
     expect(await hand.entry('k1')).toMatchObject({ state: 'pending' });
   });
 
-  test('begins a stream that the toolkit continues, in one epoch, with one number for a key', async () => {
+  test('starts a stream that the toolkit continues, with one sequence number per key', async () => {
     const { hand, send, publish, received } = await setUp();
     const [first] = await hand.number(['k1', 'k2'], later);
     const messageId = await send('k1', first?.attributes ?? {});
@@ -99,7 +99,7 @@ describe('a publisher by hand', () => {
     expect((await received(2)).sort()).toEqual(['1 k1: body of k1', '3 k3: k3']);
   });
 
-  test('continues a stream that the toolkit has numbered, and gets its number for its key', async () => {
+  test('continues a stream of the toolkit, and gets the existing sequence number of a key', async () => {
     const { hand, publish, relay, received } = await setUp();
     const { epoch } = await publish('k1');
     expect(await hand.number(['k1', 'k2', 'k3'], due)).toMatchObject([
@@ -117,7 +117,7 @@ describe('a publisher by hand', () => {
     ]);
   });
 
-  test('beside the toolkit, both at once, leaves no gap and gives no number twice', async () => {
+  test('runs concurrently with the toolkit without gaps or repeated sequence numbers', async () => {
     const { hand, publish, relay, received } = await setUp();
     const byHand = async () => {
       for (const n of upTo(20)) await hand.number([`hand-${n}`], due);

@@ -22,7 +22,7 @@ beforeEach(() => {
 afterAll(() => backend.close());
 
 describe('Publisher on Pub/Sub', () => {
-  test('publishes in the order given, byte for byte, and tells the ids', async () => {
+  test('publishes byte for byte, and returns the message ids in order', async () => {
     await pubsub.createTopic('bytes');
     const inbox = await listenTo(pubsub, 'bytes');
     const data = Uint8Array.from([0, 255, 128]);
@@ -39,7 +39,7 @@ describe('Publisher on Pub/Sub', () => {
     await inbox.close();
   });
 
-  test('a topic that is not there may come yet, and a message that is refused never will', async () => {
+  test('a missing topic is retryable; a rejected message is not', async () => {
     await pubsub.createTopic('strict');
     const publisher = pubsubPublisher(pubsub);
     const message = { data: Buffer.from('x'), attributes: {} };
@@ -53,7 +53,7 @@ describe('Publisher on Pub/Sub', () => {
     expect(await publisher.publish(full, [message])).toHaveLength(1);
   });
 
-  test('a text, a value and a part of an array arrive as they were given', async () => {
+  test('a string, a JSON value and a typed array view arrive unchanged', async () => {
     await pubsub.createTopic('bodies');
     const inbox = await listenTo(pubsub, 'bodies');
     const publish = createPublisher({
@@ -74,7 +74,7 @@ describe('Publisher on Pub/Sub', () => {
     await inbox.close();
   });
 
-  test('a client that is closed publishes no more', async () => {
+  test('publishing on a closed client fails with SERVICE_UNAVAILABLE', async () => {
     await pubsub.createTopic('strict');
     const closed = new PubSub({ projectId, apiEndpoint: backend.pubsub.address });
     await closed.close();

@@ -33,7 +33,7 @@ beforeEach(() => {
 
 afterAll(() => emulator.close());
 
-test('with the real client, a message whose handler ends during close is acked and does not come again', async () => {
+test('with the real client, a message that finishes during close is acked and not redelivered', async () => {
   const [topic] = await pubsub.createTopic('orders');
   await topic.createSubscription('orders-pull');
   const started = gate();
@@ -77,7 +77,7 @@ test('with the real client, a message whose handler ends during close is acked a
   expect(received).toEqual(['last']);
 });
 
-test('with the real client, a pull that is refused at first receives once it is let in', async () => {
+test('with the real client, a pull on a missing subscription recovers once that is created', async () => {
   const [refused, received] = [gate(), gate()];
   // Seconds pass at once.
   const clock = {
@@ -118,7 +118,7 @@ function visibleStore() {
   return { store, states: () => [...records.values()].map(({ state }) => state) };
 }
 
-test('of 20 messages of which 2 run, close gives 18 to another subscriber while those 2 end, and leaves no claim behind', async () => {
+test('close nacks waiting messages, finishes running handlers and leaves no claim', async () => {
   const [topic] = await pubsub.createTopic('many');
   await topic.createSubscription('many-pull');
   const { store, states } = visibleStore();

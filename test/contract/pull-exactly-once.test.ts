@@ -76,7 +76,7 @@ async function pulled(name: string, handler: Handler) {
 }
 
 describe('with exactly-once delivery and the real client', () => {
-  test('a message whose ack is refused comes again, and is acked without a second run', async () => {
+  test('a message whose ack is refused is redelivered, and acked without a second run', async () => {
     let runs = 0;
     emulator.faults.add({ kind: 'refuse-ack', times: 1 });
     const { pull, subscription, deliveries, counted } = await pulled('ack', async () => {
@@ -91,7 +91,7 @@ describe('with exactly-once delivery and the real client', () => {
     expect(unhandled).toEqual([]);
   });
 
-  test('a handler is told when Pub/Sub refuses to extend its delivery, which is not acked then', async () => {
+  test('a refused deadline extension aborts the handler’s signal, and that delivery is not acked', async () => {
     const started: Gate = gate();
     const hold = gate();
     let runs = 0;

@@ -24,7 +24,7 @@ beforeEach(() => {
 
 afterAll(() => emulator.close());
 
-test('what a subscription says of itself is read', async () => {
+test('the settings of a subscription are read from its metadata', async () => {
   const [topic] = await pubsub.createTopic({
     name: 'orders',
     messageRetentionDuration: { seconds: 1_209_600 },
@@ -56,7 +56,7 @@ test('what a subscription says of itself is read', async () => {
   });
 });
 
-test('a subscription that was given nothing has the defaults', async () => {
+test('a subscription without explicit settings has the defaults', async () => {
   const [topic] = await pubsub.createTopic('plain');
   const [pull] = await topic.createSubscription('plain');
   const [push] = await topic.createSubscription('pushed', {
@@ -82,7 +82,7 @@ test('a subscription that was given nothing has the defaults', async () => {
   });
 });
 
-test('one that is not there is warned about and does not hinder the start', async () => {
+test('a missing subscription logs a warning and does not prevent startup', async () => {
   const warned: object[] = [];
   const log = { ...silentLog, warn: (fields: object) => void warned.push(fields) };
   expect(await checkedSubscription(pubsub.subscription('missing'), { log })).toBeUndefined();

@@ -58,7 +58,7 @@ async function expectUnreadable(
   expect(runs).toBe(0);
 }
 
-describe('a Redis key that is no record', { tags: 'redis' }, () => {
+describe('a Redis key that holds no valid record', { tags: 'redis' }, () => {
   let client: Awaited<ReturnType<typeof connect>>;
   const connect = () => createClient({ url: inject('redisUrl') }).connect();
   const prefix = newKeyPrefix();
@@ -77,7 +77,7 @@ describe('a Redis key that is no record', { tags: 'redis' }, () => {
     ['a number', '1769853000123'],
     ['lines', `1.r\n${secret}\n`],
     ['JSON without a version', JSON.stringify(ended())],
-    ['an instant that is none', `1.r\nnow\n${JSON.stringify(ended())}`],
+    ['an invalid timestamp', `1.r\nnow\n${JSON.stringify(ended())}`],
     ['a record that is an array', value([ended()])],
     ['a record that is a number', value(1)],
     ['a record of other fields', value({ [secret]: 1 })],
@@ -86,14 +86,14 @@ describe('a Redis key that is no record', { tags: 'redis' }, () => {
     ['an older format', value(ended({ v: 0 }))],
     ['a newer format', value(ended({ v: 2 }))],
     ['a state that nobody knows', value(ended({ state: 'paused' }))],
-  ])('%s is neither acked nor run, and stays', async (name, text) => {
+  ])('%s: the message is neither acked nor run, and the key is unchanged', async (name, text) => {
     await client.set(nameOf(name), text);
     await expectUnreadable(redisRecordStore(client, prefix), name, hash(name));
     expect(await client.get(nameOf(name))).toBe(text);
     await client.del(nameOf(name));
   });
 
-  test('a list is told by its type', async () => {
+  test('a list is unreadable, and the error names its type', async () => {
     await client.lPush(nameOf('list'), secret);
     await expectUnreadable(
       redisRecordStore(client, prefix),
@@ -115,7 +115,7 @@ test.each([
   'NOAUTH Authentication required.',
   'BUSY Redis is busy running a script.',
   'connect ECONNREFUSED 127.0.0.1:6379',
-])('Redis: %s: may pass', async (text) => {
+])('the Redis error "%s" is retryable', async (text) => {
   const refuse = async () => {
     throw new Error(text);
   };
@@ -127,14 +127,14 @@ test.each([
   });
 });
 
-describe('a record that Firestore does not hold', () => {
+describe('a record that Firestore cannot store', () => {
   const store = firestoreRecordStore<DedupRecord>(db, system.clock, 'ptk-refused');
   test.each<[string, object]>([
     ['over 1 MiB', { result: 'x'.repeat(1_048_577) }],
     ['with an instant before the year 1', { firstSeenAtMs: -62_135_596_800_001 }],
     ['with an instant after the year 9999', { firstSeenAtMs: 253_402_300_800_000 }],
     ['with a field that is undefined', { result: undefined }],
-  ])('%s is refused for good, and not tried for ever', async (name, changes) => {
+  ])('%s is rejected permanently', async (name, changes) => {
     await expect(store.put(name, ended(changes), 'absent', 'forever')).rejects.toMatchObject({
       code: 'REFUSED',
     });
@@ -146,7 +146,7 @@ describe('a record that Firestore does not hold', () => {
     });
   });
 
-  test('a client that was closed says nothing about the record: that may pass', async () => {
+  test('a closed client gives a retryable error, not a permanent rejection', async () => {
     const closed = databases.open().client();
     await closed.terminate();
     const put = firestoreRecordStore<DedupRecord>(closed, system.clock, 'ptk-refused').put(
@@ -159,7 +159,7 @@ describe('a record that Firestore does not hold', () => {
   });
 });
 
-describe('a document that is no record', () => {
+describe('a document that is not a valid record', () => {
   const documents: [string, object][] = [
     ['no fields', {}],
     ['other fields', { name: secret }],
@@ -171,22 +171,28 @@ describe('a document that is no record', () => {
     ['a state that nobody knows', ended({ state: 'paused' })],
   ];
 
-  test.each(documents)('%s: neither acked nor run, and stays', async (name, fields) => {
-    const document = db.collection('ptk-dedup').doc(`c~${hash(name)}`);
-    await document.set(fields);
-    await expectUnreadable(firestoreRecordStore(db, system.clock, 'ptk-dedup'), name, hash(name));
-    expect((await document.get()).data()).toEqual(fields);
-  });
+  test.each(documents)(
+    '%s: the message is neither acked nor run, and the document is unchanged',
+    async (name, fields) => {
+      const document = db.collection('ptk-dedup').doc(`c~${hash(name)}`);
+      await document.set(fields);
+      await expectUnreadable(firestoreRecordStore(db, system.clock, 'ptk-dedup'), name, hash(name));
+      expect((await document.get()).data()).toEqual(fields);
+    },
+  );
 
-  test.each(documents.slice(0, 4))('%s: a read says which document it is', async (name, fields) => {
-    await db.collection('ptk-other').doc(name).set(fields);
-    const read = firestoreRecordStore(db, system.clock, 'ptk-other').get(name);
-    await expect(read).rejects.toMatchObject({
-      code: 'RECORD_UNREADABLE',
-      message: expect.stringContaining(`ptk-other/${name}`),
-    });
-    await expect(read).rejects.not.toThrow(secret);
-  });
+  test.each(documents.slice(0, 4))(
+    '%s: the read error names the document',
+    async (name, fields) => {
+      await db.collection('ptk-other').doc(name).set(fields);
+      const read = firestoreRecordStore(db, system.clock, 'ptk-other').get(name);
+      await expect(read).rejects.toMatchObject({
+        code: 'RECORD_UNREADABLE',
+        message: expect.stringContaining(`ptk-other/${name}`),
+      });
+      await expect(read).rejects.not.toThrow(secret);
+    },
+  );
 
   test.each(documents)('%s: the inbox runs nothing and acks nothing', async (name, fields) => {
     const document = db.collection('ptk-dedup').doc(`inbox~${hash(name)}`);

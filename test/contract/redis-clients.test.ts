@@ -9,7 +9,7 @@ import { note } from './record-store.ts';
 
 const url = inject('redisUrl');
 
-describe('a client that is none', () => {
+describe('an invalid Redis client', () => {
   const connect = () => createClient({ url }).connect();
   let io: Redis;
   let node: Awaited<ReturnType<typeof connect>>;
@@ -54,7 +54,7 @@ describe('a client that is none', () => {
     );
   });
 
-  test('of ioredis that is closed for good is refused', async () => {
+  test('a permanently closed ioredis client is rejected', async () => {
     const ended = new Redis(url);
     const end = new Promise((resolve) => ended.once('end', resolve));
     await ended.quit();
@@ -63,7 +63,7 @@ describe('a client that is none', () => {
   });
 });
 
-describe('what a client makes of an answer', () => {
+describe('Redis reply formats', () => {
   const typeMapping = { [RESP_TYPES.BLOB_STRING]: Buffer };
   test.each([
     ['RESP 2', () => createClient({ url, RESP: 2 }).connect()],
@@ -84,26 +84,29 @@ describe('what a client makes of an answer', () => {
           commandOptions: { typeMapping: { [RESP_TYPES.NUMBER]: String } },
         }).connect(),
     ],
-  ])('%s: won, lost, read, absent, evicted', async (name, connect) => {
-    const client = await connect();
-    const prefix = newKeyPrefix();
-    const store = redisRecordStore<ReturnType<typeof note>>(client, prefix);
-    const key = `c~${name}`;
-    expect(await store.get(key)).toBeUndefined();
-    expect(await store.put(key, note('a', 1, 'grüße'), 'absent', 60_000)).toEqual({
-      version: '1.a',
-    });
-    expect(await store.put(key, note('b'), 'absent', 60_000)).toMatchObject({
-      conflict: { record: note('a', 1, 'grüße'), version: '1.a' },
-    });
-    expect(await store.get(key)).toMatchObject({ record: note('a', 1, 'grüße') });
-    await client.del(`${prefix}c:${name}`);
-    expect(await store.put(key, note('a', 2), '1.a', 60_000)).toEqual({ conflict: undefined });
-    expect(await checkRedis(client, prefix)).toBe('noeviction');
-    await client.close();
-  });
+  ])(
+    '%s: claims, conflicts, reads and missing keys are decoded correctly',
+    async (name, connect) => {
+      const client = await connect();
+      const prefix = newKeyPrefix();
+      const store = redisRecordStore<ReturnType<typeof note>>(client, prefix);
+      const key = `c~${name}`;
+      expect(await store.get(key)).toBeUndefined();
+      expect(await store.put(key, note('a', 1, 'grüße'), 'absent', 60_000)).toEqual({
+        version: '1.a',
+      });
+      expect(await store.put(key, note('b'), 'absent', 60_000)).toMatchObject({
+        conflict: { record: note('a', 1, 'grüße'), version: '1.a' },
+      });
+      expect(await store.get(key)).toMatchObject({ record: note('a', 1, 'grüße') });
+      await client.del(`${prefix}c:${name}`);
+      expect(await store.put(key, note('a', 2), '1.a', 60_000)).toEqual({ conflict: undefined });
+      expect(await checkRedis(client, prefix)).toBe('noeviction');
+      await client.close();
+    },
+  );
 
-  test('a pool of clients does as well as one', async () => {
+  test('a client pool grants exactly one of 20 concurrent claims', async () => {
     const pool = createClientPool({ url });
     await pool.connect();
     const store = redisRecordStore<ReturnType<typeof note>>(pool, newKeyPrefix());
@@ -115,7 +118,7 @@ describe('what a client makes of an answer', () => {
   });
 
   test.each([null, 'OK', undefined, 1, []])(
-    '%j for a script is an error, and no claim',
+    'the script reply %j is an error, not a successful claim',
     async (answer) => {
       const store = redisRecordStore(
         { isOpen: true, eval: async () => answer, evalSha: async () => answer },

@@ -21,7 +21,7 @@ recordStoreSuite('redis cluster', async () => {
 });
 
 describe('redisRecordStore on a cluster', () => {
-  test('has its keys on every node', async () => {
+  test('spreads keys across all nodes', async () => {
     const cluster = await connect();
     const store = redisRecordStore<Note>(cluster, 'ptk:spread:');
     for (let index = 0; index < 20; index++)
@@ -30,7 +30,7 @@ describe('redisRecordStore on a cluster', () => {
     await cluster.close();
   });
 
-  test('goes on with a node that has forgotten the scripts', async () => {
+  test('keeps working after the script cache is flushed', async () => {
     const cluster = await connect();
     const store = redisRecordStore<Note>(cluster, 'ptk:forgotten:');
     const keys = Array.from({ length: 20 }, (_, index) => `c~${index}`);
@@ -41,7 +41,7 @@ describe('redisRecordStore on a cluster', () => {
     await cluster.close();
   });
 
-  test('leaves every key with a time to live, and is checked like a single server', async () => {
+  test('sets a TTL on every key, and passes checkRedis', async () => {
     const cluster = await connect();
     const store = redisRecordStore<Note>(cluster, 'ptk:dedup:');
     for (const key of ['a', 'b', 'c', 'd', 'e', 'f']) {

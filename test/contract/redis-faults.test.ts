@@ -55,7 +55,7 @@ describe('Redis, a primary and a replica', () => {
     await redis.close();
   });
 
-  test('G96: of 100 that set one key with NX and PX at once, one wins, and NX with GET tells the others the owner', async () => {
+  test('conformance 96: one of 100 concurrent SET NX PX calls wins, and the rest get the owner', async () => {
     const clients = await Promise.all(Array.from({ length: 10 }, () => connect(redis.url)));
     const tokens = Array.from({ length: 100 }, (_, index) => `token-${index}`);
     const owners = await Promise.all(
@@ -68,7 +68,7 @@ describe('Redis, a primary and a replica', () => {
     for (const each of clients) each.destroy();
   });
 
-  test('G96: the end of its time frees a key, and not before', async () => {
+  test('conformance 96: a key can be claimed again after its TTL, and not before', async () => {
     const serverMs = async () => {
       const [seconds, microseconds] = await client.time();
       return Number(seconds) * 1_000 + Number(microseconds) / 1_000;
@@ -85,14 +85,14 @@ describe('Redis, a primary and a replica', () => {
     expect(await client.get('expiring')).toBe('second');
   });
 
-  test('G96: an owner whose answer was lost finds its token, and another finds that it is not its own', async () => {
+  test('conformance 96: after a lost response, the token identifies the owner of a claim', async () => {
     redis.loseNextAnswer();
     await expect(claim(client, 'lost', 'mine')).rejects.toThrow();
     expect(await claim(client, 'lost', 'mine')).toBe('mine');
     expect(await claim(client, 'lost', 'theirs')).toBe('mine');
   });
 
-  test('G96: dedup runs a message once although the answer to its claim is lost, or the one to its end', async () => {
+  test('conformance 96: a message runs once despite a lost claim or completion response', async () => {
     const { runs, deliver } = worker(client);
     redis.loseNextAnswer();
     expect(await deliver('claimed')).toEqual(ack('processed'));
@@ -111,7 +111,7 @@ describe('Redis, a primary and a replica', () => {
     expect(runs).toEqual(['claimed', 'ended']);
   });
 
-  test('G96: a failover loses the last writes: their messages run again when they come again, those before do not', async () => {
+  test('conformance 96: after a failover, only messages with unreplicated records run again', async () => {
     const { runs, deliver } = worker(client);
     await deliver('before');
     await redis.holdReplication();
@@ -140,7 +140,7 @@ describe('Redis, out of memory', () => {
     await server.kill();
   });
 
-  test('G96: volatile-lru evicts what has a time to live, dedup’s records among it, and a message that comes again runs again', async () => {
+  test('conformance 96: volatile-lru evicts dedup records, so a redelivery runs again', async () => {
     const used = Number(/used_memory:(\d+)/.exec(await client.info('memory'))?.[1]);
     await client.configSet({
       'maxmemory-policy': 'volatile-lru',
@@ -167,7 +167,7 @@ describe('Redis, out of memory', () => {
     await client.configSet('maxmemory', '0');
   });
 
-  test('G96: noeviction refuses the claim instead: the message does not run and comes again; a duplicate is still known', async () => {
+  test('conformance 96: noeviction nacks new messages, and duplicates are still detected', async () => {
     const { runs, deliver } = worker(client);
     // A refused claim is sent again until the store's timeout is over.
     const hasty = worker(client, 100);

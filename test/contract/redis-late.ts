@@ -113,8 +113,8 @@ export function lateClaimSuite(tried: readonly (keyof typeof clients)[]): void {
       await Promise.all([servers[kind].network.close(), servers[kind].server.kill()]);
   });
 
-  describe('a claim that Redis was not told in time is refused, and not made later', () => {
-    test.each(tried)('by %s whose network was cut', async (name) => {
+  describe('a Redis claim that times out is not applied later', () => {
+    test.each(tried)('with %s whose connection was cut', async (name) => {
       const { network, claim, untilClaimed, keys, close } = await claiming(clients[name]);
       await network.cut();
       // The first one finds out that the connection is gone.
@@ -126,7 +126,7 @@ export function lateClaimSuite(tried: readonly (keyof typeof clients)[]): void {
       await close();
     });
 
-    test.each(holding)('by %s whose network held it back', async (name) => {
+    test.each(holding)('with %s whose request was delayed in the network', async (name) => {
       const { network, claim, untilClaimed, keys, close } = await claiming(clients[name]);
       const release = network.hold();
       await expect(claim('late')).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' });

@@ -63,7 +63,7 @@ function worker(
   };
 }
 
-describe('Redis that cannot be asked', () => {
+describe('when Redis is unavailable', () => {
   const unavailable = { kind: 'nack', reason: 'storeUnavailable' };
   /** No call can succeed here, so its timeout may be short. */
   const hastyWorker = (client: RedisClient) => worker(client, async () => undefined, system, 100);
@@ -79,10 +79,10 @@ describe('Redis that cannot be asked', () => {
   };
   test.each([
     ['waits for the connection', node],
-    ['fails while there is none', (port: number) => node(port, { disableOfflineQueue: true })],
-    ['is one of ioredis', io],
+    ['fails while disconnected', (port: number) => node(port, { disableOfflineQueue: true })],
+    ['uses ioredis', io],
   ])(
-    'at a closed port, by a client that %s: nothing runs and nothing is acked',
+    'a closed port, with a client that %s: nothing runs and nothing is acked',
     async (_, connect) => {
       const { client, destroy } = connect(await freePort());
       const { runs, told, deliver } = hastyWorker(client);
@@ -97,7 +97,7 @@ describe('Redis that cannot be asked', () => {
     },
   );
 
-  test('while a claim waits for the connection: it ends by the client’s own timeout, and is not sent later', async () => {
+  test('a claim that waits for a connection times out in the client, and is not sent later', async () => {
     const server = await startRedisServer();
     const client = await open(server.url, { commandOptions: { timeout: 100 } }).connect();
     const store = redisRecordStore(client, prefix);
@@ -118,7 +118,7 @@ describe('Redis that cannot be asked', () => {
     await server.kill();
   });
 
-  test('that takes the connection and never answers: nothing runs and nothing is acked', async () => {
+  test('a server that never responds: nothing runs and nothing is acked', async () => {
     const sockets: Socket[] = [];
     const silent = createServer((socket) => void sockets.push(socket.on('error', () => undefined)));
     const port = await freePort();
@@ -132,7 +132,7 @@ describe('Redis that cannot be asked', () => {
     await new Promise((resolve) => silent.close(resolve));
   });
 
-  test('that is a replica: nothing runs and nothing is acked', async () => {
+  test('a read-only replica: nothing runs and nothing is acked', async () => {
     const primary = await startRedisServer('--repl-diskless-sync-delay', '0');
     const replica = await startRedisServer('--replicaof', `127.0.0.1 ${primary.port}`);
     const client = await open(replica.url).connect();
@@ -164,7 +164,7 @@ describe('Redis that loses a claim while its handler runs', () => {
   const evict = async () => client.del(await keys());
   const records = async () => Promise.all((await keys()).map((key) => client.get(key)));
 
-  test('evicted: the end is written all the same, counted and reported, and copies are duplicates', async () => {
+  test('after an eviction, the completion is still written and the loss is reported', async () => {
     const { counted, told, runs, deliver } = worker(client, evict);
     expect(await deliver('evicted')).toEqual(ack('processed'));
     expect(counted).toContain('ptk.dedup.record_lost');
@@ -184,7 +184,7 @@ describe('Redis that loses a claim while its handler runs', () => {
     ['running', 'ends', 'leaseLost'],
     ['running', 'fails', 'failed'],
   ] as const)(
-    'evicted, then claimed by another whose record is %s: the first one %s, and changes nothing',
+    'if another worker’s record is now %s, the first handler %s without changing the record',
     async (state, how, reason) => {
       const key = `${state} ${how}`;
       const hold = gate();
@@ -216,7 +216,7 @@ describe('Redis that loses a claim while its handler runs', () => {
     },
   );
 
-  test('killed before the end is written: reported and not acked; empty again, the message runs once more', async () => {
+  test('after a crash, the message is nacked, and runs again once Redis restarts empty', async () => {
     const machine = manualSystem();
     const lost = new Promise((resolve) => client.once('reconnecting', resolve));
     const handled = gate();
@@ -239,7 +239,7 @@ describe('Redis that loses a claim while its handler runs', () => {
     expect(runs).toEqual(['killed', 'killed']);
   });
 
-  test('failed over to a replica that lacks the claim: the end is written there, counted and reported', async () => {
+  test('after a failover, the completion is written to the new primary and the loss is counted', async () => {
     const redis = await startFaultyRedis();
     const failing = await open(redis.url).connect();
     const { counted, runs, deliver } = worker(failing, async () => {

@@ -27,13 +27,13 @@ recordStoreSuite('redis over TLS as a user of its own', async () => {
 });
 
 describe('Redis over TLS', () => {
-  test('is checked like any other', async () => {
+  test('passes checkRedis', async () => {
     const connected = await client().connect();
     expect(await checkRedis(connected, 'ptk:dedup:')).toBe('noeviction');
     await connected.close();
   });
 
-  test('refuses a client without the authority, and one with another password', async () => {
+  test('a client without the CA or with a wrong password cannot connect', async () => {
     const stranger = createClient({
       url: server.url,
       socket: { tls: true, reconnectStrategy: false },

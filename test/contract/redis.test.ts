@@ -41,7 +41,7 @@ describe('redisRecordStore', () => {
   });
   afterAll(() => client.close());
 
-  test('every write leaves a key with a time to live, under the wire name', async () => {
+  test('each write sets the requested TTL on the documented key', async () => {
     const prefix = newKeyPrefix();
     const store = redisRecordStore<Note>(client, prefix);
     await store.put('billing~abc', note('r'), 'absent', 5_000_000);
@@ -53,7 +53,7 @@ describe('redisRecordStore', () => {
     await client.del(`${prefix}billing:abc`);
   });
 
-  test('a claim, a renewal, an end and a failure each leave a time to live', async () => {
+  test('a claim, a renewal, a completion and a failure each set a TTL', async () => {
     const prefix = newKeyPrefix();
     const store = redisRecordStore<DedupRecord>(client, prefix);
     const left: number[] = [];
@@ -111,7 +111,7 @@ describe('redisRecordStore', () => {
   });
 });
 
-test('a record whose time to live somebody took away is unreadable: its age cannot be told, so nobody runs it again', async () => {
+test('a record whose TTL was removed is unreadable and cannot be claimed', async () => {
   const client = await connect();
   const prefix = newKeyPrefix();
   const store = redisRecordStore<Note>(client, prefix);
@@ -129,7 +129,7 @@ test('a record whose time to live somebody took away is unreadable: its age cann
 });
 
 describe('checkRedis', () => {
-  test('tells the eviction policy of the server', async () => {
+  test('returns the eviction policy of the server', async () => {
     const server = await startRedisServer('--maxmemory-policy', 'volatile-lru');
     const client = await connect(server.url);
     expect(await checkRedis(client, 'ptk:dedup:')).toBe('volatile-lru');

@@ -47,9 +47,9 @@ async function consumersStore(kind: string, projectId: string, prefix: string) {
   return { store: stores[kind as keyof typeof stores](), close };
 }
 
-describe('redrive on the store that the settings name', () => {
+describe('redrive on the configured store', () => {
   test.each(['firestore', 'redis', 'two-tier'])(
-    '%s lets the new content run once, and the old one be a duplicate',
+    '%s runs the new content once, and treats the old content as a duplicate',
     async (STORE) => {
       stretchSystemTimeouts();
       const [projectId, prefix] = [newProjectId(), newKeyPrefix()];

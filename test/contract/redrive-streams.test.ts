@@ -26,8 +26,8 @@ async function withSkipped() {
   return { ...stream, first };
 }
 
-describe('redrive of a message whose number its stream has passed', () => {
-  test('runs it once, as the next of its stream, and known as the same message', async () => {
+describe('redrive of a message that its stream has skipped', () => {
+  test('runs the message once, with the next sequence number and its original identity', async () => {
     const { redrive, publisher, deliver, ran, told, first } = await withSkipped();
     expect(await redrive()).toEqual(decided);
     expect(told).toEqual(['accepted, as sequence number 3 of stream s']);
@@ -46,7 +46,7 @@ describe('redrive of a message whose number its stream has passed', () => {
   });
 
   test.each(['before it is published', 'once it is published', 'before the ack'])(
-    'that is killed %s, and run again, gives it one number and runs it once',
+    'that is killed %s and repeated uses one sequence number and runs the message once',
     async (point) => {
       const { redrive, publisher, letters, deliver, ran, counter } = await withSkipped();
       const killed = () => Promise.reject(new Error('killed'));
@@ -68,7 +68,7 @@ describe('redrive of a message whose number its stream has passed', () => {
     },
   );
 
-  test('by two operators at once gives it one number', async () => {
+  test('by two concurrent operators uses one sequence number', async () => {
     const { redrive, letters, deliver, ran, counter } = await withSkipped();
     const [letter] = letters.kept();
     const box = () => {
@@ -82,7 +82,7 @@ describe('redrive of a message whose number its stream has passed', () => {
     expect([ran, (await counter())?.next]).toEqual([['k2', 'k1'], 4]);
   });
 
-  test('that its topic refuses leaves the letter and no gap, and gives it another number once it is taken', async () => {
+  test('that the topic rejects keeps the dead letter, leaves no gap, and can be repeated', async () => {
     const { redrive, publisher, deliver, ran, told } = await withSkipped();
     publisher.refusal = (_, [message]) =>
       message?.data.length ? new ToolkitError('REFUSED', 'it does not fit the schema') : undefined;
@@ -97,7 +97,7 @@ describe('redrive of a message whose number its stream has passed', () => {
     ]);
   });
 
-  test('to a topic that the numbers of its stream do not go to runs it without one, and says so', async () => {
+  test('to another topic drops the sequence number, and says so', async () => {
     const { redrive, publisher, told, counter } = await withSkipped();
     expect(await redrive({ topic: 'other' })).toEqual(decided);
     expect(told).toEqual([
@@ -111,7 +111,7 @@ describe('redrive of a message whose number its stream has passed', () => {
     ]).toEqual([undefined, 3]);
   });
 
-  test('of a stream that is not numbered here runs it without a number, and makes no counter', async () => {
+  test('drops the sequence number if the stream has no counter here, and creates no counter', async () => {
     const { redrive, letters, told, counter, publisher } = redrivenStream(databases, new Set());
     const place = { 'ptk-stream': 's', 'ptk-seq': '1', 'ptk-epoch': '1' };
     const why = {
@@ -133,7 +133,7 @@ describe('redrive of a message whose number its stream has passed', () => {
   });
 });
 
-test('redrive of several messages of a stream gives them numbers in the order that they had', async () => {
+test('redrive keeps the original order of several messages of a stream', async () => {
   const broken = new Set(['k1', 'k2', 'k3']);
   const { publish, publisher, deliver, skip, redrive, letters, ran } = redrivenStream(
     databases,

@@ -49,7 +49,7 @@ const queueCall = (queue: string, verb: string) =>
     headers: { 'content-type': 'application/json' },
   });
 
-test('a service records what it handles, a connection that only looks records nothing, and an idle receiver is not down', async () => {
+test('only subscribing connections are registered, and an idle receiver is not shown as down', async () => {
   const { projectId, deadLetters } = await connectedAnew();
   await deadLetters.count();
   const { registry } = await operator();

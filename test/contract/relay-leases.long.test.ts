@@ -33,8 +33,8 @@ async function setUp(entries: number) {
   return { ...parts, cutOffAfter, firstCopies };
 }
 
-describe('relays on firestore, one beside the other', () => {
-  test('two at once publish everything, in order, and never work on one stream together', async () => {
+describe('concurrent relays on firestore', () => {
+  test('two relays publish everything in order, and never work on the same stream at once', async () => {
     const { relay, publisher, client, streams } = await setUp(120);
     let atWork = 0;
     let mostAtWork = 0;
@@ -57,7 +57,7 @@ describe('relays on firestore, one beside the other', () => {
   });
 
   test.each(['pending', 'markPublished'] as const)(
-    'a store that never answers %s holds a stream for 10 s, and not as long as it is silent',
+    'a store call %s that never returns holds the stream for only 10 s',
     async (call) => {
       const { relay, streams, publisher } = await setUp(3);
       const asked = gate();
@@ -75,7 +75,7 @@ describe('relays on firestore, one beside the other', () => {
     },
   );
 
-  test('a relay killed before it published keeps the stream for its lease and no longer', async () => {
+  test('a relay killed before publishing holds the stream only until its lease expires', async () => {
     const { relay, publisher, cutOffAfter } = await setUp(3);
     const entered = gate();
     const hanging = {
@@ -93,7 +93,7 @@ describe('relays on firestore, one beside the other', () => {
     expect(publisher.numbers()).toEqual([1, 2, 3]);
   });
 
-  test('one killed between publish and mark leaves copies, of the same keys and numbers', async () => {
+  test('a relay killed between publish and mark causes duplicates with the same sequence numbers', async () => {
     const { relay, publisher, cutOffAfter, streams, entries } = await setUp(3);
     const marking = gate();
     const dying = {
@@ -117,7 +117,7 @@ describe('relays on firestore, one beside the other', () => {
     ]);
   });
 
-  test('one that outlived its lease publishes no more than the request that it was at', async () => {
+  test('a relay whose lease has expired stops after its current request', async () => {
     const { relay, publisher, cutOffAfter, firstCopies, entries } = await setUp(150);
     const [entered, hold] = [gate(), gate()];
     const slow: Publisher = {
@@ -147,7 +147,7 @@ describe('relays on firestore, one beside the other', () => {
     expect((await entries()).filter(({ state }) => state !== 'published')).toEqual([]);
   });
 
-  test('one whose stream another relay has taken stops after the request that it was at, however much is pending', async () => {
+  test('a relay whose stream was taken over stops after its current request', async () => {
     const { relay, publisher, leases: relayLeases, cutOffAfter } = await setUp(150);
     const [entered, hold, taken] = [gate(), gate(), gate()];
     const slow: Publisher = {
@@ -185,7 +185,7 @@ describe('relays on firestore, one beside the other', () => {
     expect(publisher.numbers()).toEqual(upTo(100));
   });
 
-  test('a mark that fails sets nothing back, and the next pass publishes copies', async () => {
+  test('entries that cannot be marked stay pending, and the next pass publishes duplicates', async () => {
     const { relay, publisher, streams, entry } = await setUp(2);
     const failing = {
       ...streams(),

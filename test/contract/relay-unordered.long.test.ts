@@ -30,7 +30,7 @@ const names = (count: number) => upTo(count).map((n) => `k${100 + n}`);
 
 /** One after the other: they share a clock. */
 describe('entries without a stream', () => {
-  test('are shared by two relays at once: each is published once, and none is left', async () => {
+  test('are each published once by two concurrent relays', async () => {
     const { add, relay, client, streams, keys } = setUp();
     await add(names(250));
     const passes = await Promise.all([relay()(), relay({ streams: streams(client()) })()]);
@@ -38,7 +38,7 @@ describe('entries without a stream', () => {
     expect(passes[0].published + passes[1].published).toBe(250);
   });
 
-  test('that another relay took meanwhile are not taken again', async () => {
+  test('are not claimed again after another relay has published them', async () => {
     const { add, relay, streams, keys } = setUp();
     await add(names(3));
     const store = streams();
@@ -60,7 +60,7 @@ describe('entries without a stream', () => {
     expect(keys()).toEqual(names(3));
   });
 
-  test('are claimed until a lease is over: what a killed relay had taken goes out after that', async () => {
+  test('that a killed relay had claimed are published once the lease expires', async () => {
     const { add, relay, keys, entries } = setUp();
     await add(names(3));
     const nowMs = manual.clock.nowMs();
@@ -83,7 +83,7 @@ describe('entries without a stream', () => {
     expect(keys()).toEqual(names(3));
   });
 
-  test('that are added again while they are published are published again, and hold up no others', async () => {
+  test('that are replaced during a publish are published again, and block no other entry', async () => {
     const { add, relay, publisher, entries } = setUp();
     await add(names(3));
     const [entered, go] = [gate(), gate()];
@@ -109,7 +109,7 @@ describe('entries without a stream', () => {
     expect(await relay()()).toMatchObject({ published: 0 });
   });
 
-  test('that fail are tried again after 1 s, then 2 s, and hold no others', async () => {
+  test('that fail back off for 1 s, then 2 s, and block no other entry', async () => {
     const { add, relay, publisher, keys, entries } = setUp();
     await add(['bad'], { topic: 'down' });
     await add(['good']);
@@ -134,7 +134,7 @@ describe('entries without a stream', () => {
     expect(keys()).toEqual(['bad', 'good']);
   });
 
-  test('of which one is refused for good: it is found by halves and dead, and those of its request go out', async () => {
+  test('are bisected to find a rejected entry, and the rest of the request is published', async () => {
     const { add, relay, publisher, keys, entries } = setUp();
     await add(names(99));
     let requests = 0;
@@ -156,7 +156,7 @@ describe('entries without a stream', () => {
 });
 
 describe('a stream that is stuck', () => {
-  test('is looked at once in its back-off: its entries are not read again, and other streams go on', async () => {
+  test('is not read again during its back-off, and other streams continue', async () => {
     const { sequencer, streams, relay, publisher, keys } = setUp();
     const { publish } = sequencer({ topicOrder: 'strict' });
     await Promise.all(
@@ -185,7 +185,7 @@ describe('a stream that is stuck', () => {
     expect([publisher.numbers('stuck'), keys().length]).toEqual([upTo(120), 122]);
   });
 
-  test('does not end the pass where its entries cannot be read', async () => {
+  test('does not end the relay pass if its entries cannot be read', async () => {
     const { sequencer, streams, relay, publisher } = setUp();
     const { publish } = sequencer({ topicOrder: 'strict' });
     for (const stream of ['a', 'b', 'c']) await publish(draft('k', { stream }));

@@ -48,7 +48,7 @@ const unpublishable: [string, object, string][] = [
 
 describe('an entry that can never be published', () => {
   test.each(unpublishable)(
-    'is dead where it has %s: a tombstone has its number, its stream goes on, and an error says why',
+    'with %s is marked dead, logged and replaced by a tombstone',
     async (_, fields, reason) => {
       const { relay, publisher, entry, errors, log } = await setUp(fields);
       expect(await relay({ log })()).toMatchObject({ published: 2, dead: 1, failed: 0 });
@@ -73,7 +73,7 @@ describe('an entry that can never be published', () => {
     },
   );
 
-  test('is dead where its topic is no text: nobody can take its tombstone either, and its stream goes on', async () => {
+  test('with an invalid topic is marked dead without a tombstone, and later entries follow', async () => {
     const { relay, publisher, entry } = await setUp({ topic: 17 });
     publisher.refusal = (topic) =>
       topic === 't' ? undefined : new ToolkitError('MALFORMED_MESSAGE', 'topic is of type number');
@@ -81,7 +81,7 @@ describe('an entry that can never be published', () => {
     expect([publisher.numbers(), await entry('k2')]).toMatchObject([[1, 3], { state: 'dead' }]);
   });
 
-  test('costs no other a request of its own', async () => {
+  test('does not split the other entries into single requests', async () => {
     const { relay, publisher } = await setUp({ 'message.data': 17 }, 90);
     const requests: number[] = [];
     publisher.refusal = (_, messages) => void requests.push(messages.length);
@@ -90,7 +90,7 @@ describe('an entry that can never be published', () => {
   });
 
   test.each(['MALFORMED_MESSAGE', 'MESSAGE_TOO_LARGE', 'REFUSED'] as const)(
-    'is one whose publisher throws %s',
+    'is marked dead when the publisher throws %s',
     async (code) => {
       const { relay, publisher, entry } = await setUp({});
       publisher.refusal = (_, messages) =>
@@ -105,7 +105,7 @@ describe('an entry that can never be published', () => {
     },
   );
 
-  test('without a stream is dead alone, and those that are due with it go out', async () => {
+  test('without a stream is marked dead, and the other due entries are published', async () => {
     const { relay, publisher, outbox, db, entries } = sequencing(databases, manual);
     const keys = ['a', 'b', 'c'];
     await db.runTransaction((transaction) =>
@@ -124,7 +124,7 @@ describe('an entry that can never be published', () => {
   });
 });
 
-test('where numbers do not go out, a dead entry leaves no tombstone, and what was added after it follows', async () => {
+test('in a stream without sequence numbers, a dead entry leaves no tombstone and blocks nothing', async () => {
   const { relay, publisher, outbox, db, entry } = sequencing(databases, manual);
   const drafts = ['a', 'b', 'c'].map((key) => ({ topic: 't', stream: 's', key, data: key }));
   await db.runTransaction((transaction) => outbox().add(transaction, drafts));
@@ -134,7 +134,7 @@ test('where numbers do not go out, a dead entry leaves no tombstone, and what wa
   expect(await entry('b')).toMatchObject({ state: 'dead' });
 });
 
-test('a message that is in its topic is never taken for one that was refused, whatever the store says to its mark', async () => {
+test('a published entry is not marked dead if the store rejects marking it as published', async () => {
   const { relay, publisher, streams, entry } = await setUp({});
   const store = streams();
   const markPublished = () =>
@@ -149,7 +149,7 @@ test('a message that is in its topic is never taken for one that was refused, wh
   expect(await entry('k1')).toMatchObject({ state: 'pending', attempts: 1 });
 });
 
-test('a text that an earlier version stored as a body is published as that text', async () => {
+test('a string body stored by an earlier version is published unchanged', async () => {
   const { relay, publisher } = await setUp({ 'message.data': 'order 17' });
   expect(await relay()()).toMatchObject({ published: 3, dead: 0 });
   expect(publisher.published.map(({ message }) => message.data)).toEqual(

@@ -27,7 +27,7 @@ const keys = ({ published }: RecordingPublisher) =>
   published.map(({ message }) => message.attributes['ptk-key']);
 
 describe('relay on firestore', () => {
-  test('publishes what a dead publisher left, in order, once its time is over and not before', async () => {
+  test('publishes a dead publisher’s entries in order, after handoffMs and not before', async () => {
     const { abandoned, relay, publisher, entry, db } = setUp();
     const [first] = await abandoned(
       draft('k1', { attributes: { colour: 'red' }, orderingKey: 'o' }),
@@ -65,7 +65,7 @@ describe('relay on firestore', () => {
     expect(await relay()()).toMatchObject({ published: 0 });
   });
 
-  test('publishes what is not yet due with what is, since it comes after it', async () => {
+  test('publishes a stream’s later entries together with a due entry', async () => {
     const { abandoned, relay, publisher } = setUp();
     await abandoned(draft('k1'));
     await manual.time.advance(10_000);
@@ -75,7 +75,7 @@ describe('relay on firestore', () => {
     expect(publisher.numbers()).toEqual([1, 2]);
   });
 
-  test('publishes 250 in order, 100 to a request', async () => {
+  test('publishes 250 entries in order, 100 per request', async () => {
     const { abandoned, relay, publisher } = setUp();
     const requests: number[] = [];
     publisher.refusal = (_, messages) => void requests.push(messages.length);
@@ -86,7 +86,7 @@ describe('relay on firestore', () => {
     expect(publisher.numbers()).toEqual(upTo(250));
   });
 
-  test('asked for by a request begins nothing after half a minute, since its platform would cut it off, and gives the stream free', async () => {
+  test('a pass without a signal starts no publish after 30 s, and releases the stream', async () => {
     const { abandoned, relay, publisher } = setUp();
     await abandoned(...upTo(350).map((n) => draft(`k${n}`)));
     await manual.time.advance(handoffMs);
@@ -103,7 +103,7 @@ describe('relay on firestore', () => {
     expect(publisher.numbers()).toEqual(upTo(350));
   });
 
-  test('that was cut off goes on with the streams behind the next time, so that each has its turn', async () => {
+  test('after an interrupted pass, the next pass starts with the remaining streams', async () => {
     const { sequencer, relay, streams, publisher } = setUp();
     const { publish } = sequencer({ topicOrder: 'strict' });
     const all = upTo(20).map((n) => `s${n + 10}`);
@@ -126,7 +126,7 @@ describe('relay on firestore', () => {
     expect(publisher.published).toHaveLength(40);
   });
 
-  test('keeps the order of numbers across ordering keys, of which a request holds one', async () => {
+  test('keeps sequence order across ordering keys, with one ordering key per request', async () => {
     const { abandoned, relay, publisher } = setUp();
     const requests: number[] = [];
     publisher.refusal = (_, messages) => void requests.push(messages.length);
@@ -139,7 +139,7 @@ describe('relay on firestore', () => {
     expect(publisher.numbers()).toEqual([1, 2, 3, 4]);
   });
 
-  test('a retry of the publisher in the meantime gets the same number, and the id once there is one', async () => {
+  test('a publisher’s retry gets the same sequence number, and the message id once relayed', async () => {
     const { abandoned, sequencer, relay, publisher } = setUp();
     const [left] = await abandoned(draft('k1'));
     expect(await sequencer().publish(draft('k1'))).toEqual(left);
@@ -151,7 +151,7 @@ describe('relay on firestore', () => {
 });
 
 describe('relay on firestore: a topic that fails', () => {
-  test('is tried again after 1 s, then 2 s, and what follows in its stream waits with it', async () => {
+  test('backs off for 1 s, then 2 s, and later entries of the stream wait', async () => {
     const { abandoned, relay, publisher, entry } = setUp();
     await abandoned(draft('k1'), draft('k2'), draft('k3'));
     publisher.refusal = () => down;
@@ -175,7 +175,7 @@ describe('relay on firestore: a topic that fails', () => {
     expect(publisher.numbers()).toEqual([1, 2, 3]);
   });
 
-  test('holds no other stream back, however much has piled up behind it', async () => {
+  test('blocks no other stream, even with a large backlog', async () => {
     const { abandoned, relay, publisher } = setUp();
     await abandoned(...upTo(301).map((n) => draft(`k${n}`, { topic: 'down' })));
     await manual.time.advance(1);
@@ -198,7 +198,7 @@ describe('relay on firestore: a message that is refused', () => {
         : undefined;
   };
 
-  test('is dead; a tombstone goes out under its number, and the rest follows', async () => {
+  test('is marked dead and replaced by a tombstone, and later entries follow', async () => {
     const { abandoned, relay, publisher, entry } = setUp();
     const [, second] = await abandoned(
       draft('k1'),
@@ -224,7 +224,7 @@ describe('relay on firestore: a message that is refused', () => {
   });
 
   test.each([1, 50, 100])(
-    'is found by halves as number %d of 100: few requests, one read, and the order stays',
+    'is found by bisection at position %d of 100, with few requests and the order kept',
     async (n) => {
       const { abandoned, relay, publisher, streams, entry } = setUp();
       await abandoned(...upTo(100).map((one) => draft(`k${one}`)));
@@ -254,7 +254,7 @@ describe('relay on firestore: a message that is refused', () => {
     },
   );
 
-  test('is dead though its topic has a schema and refuses the tombstone too: what follows is published', async () => {
+  test('is marked dead even if its tombstone is rejected too, and later entries follow', async () => {
     const { abandoned, relay, publisher, entry } = setUp();
     await abandoned(draft('k1'), draft('k2'));
     publisher.refusal = (_, messages) =>
@@ -264,7 +264,7 @@ describe('relay on firestore: a message that is refused', () => {
     expect([await entry('k1'), publisher.numbers()]).toMatchObject([{ state: 'dead' }, [2]]);
   });
 
-  test('is told to whoever publishes it again under its key: it never will be', async () => {
+  test('fails a later publish of the same key with REFUSED', async () => {
     const { abandoned, sequencer, relay, publisher, db } = setUp();
     await abandoned(draft('k1'), draft('k2'));
     refusing(publisher, 'k1');

@@ -44,7 +44,7 @@ describe('records by REST', () => {
   ];
   const fieldsAt = async (id: string) => (await db.doc(`records/${id}`).get()).data();
 
-  test('are the documents that Google’s client writes, and are read as it reads them', async () => {
+  test('are written and read in the same format as with Google’s client', async () => {
     const record = {
       ...note('run', 2 ** 52, 'é😀'),
       empty: '',
@@ -66,7 +66,7 @@ describe('records by REST', () => {
     });
   });
 
-  test('keep what another program has put beside them', async () => {
+  test('keep fields that another program has added', async () => {
     await ours.put('beside', note('run'), 'absent', 1_000);
     await db
       .doc('records/beside')
@@ -80,7 +80,7 @@ describe('records by REST', () => {
     });
   });
 
-  test('tell a document that is no record, and one that is too large', async () => {
+  test('are RECORD_UNREADABLE if invalid, and REFUSED if too large', async () => {
     await database.set('records/other', { total: 20 });
     await expect(ours.get('other')).rejects.toMatchObject({ code: 'RECORD_UNREADABLE' });
     await expect(
@@ -88,7 +88,7 @@ describe('records by REST', () => {
     ).rejects.toMatchObject({ code: 'REFUSED' });
   });
 
-  test('are read again on a new connection once one of many has stayed silent', async () => {
+  test('are read on a new connection after a pooled connection times out', async () => {
     const time = takeOverSystemTimers();
     const network = await openNetwork();
     onTestFinished(network.close);
@@ -103,7 +103,7 @@ describe('records by REST', () => {
     expect(await store.get('a')).toBeUndefined();
   });
 
-  test('are not written when the token comes after the call was given up', async () => {
+  test('are not written if the access token arrives after the timeout', async () => {
     const time = takeOverSystemTimers();
     const token = Promise.withResolvers<void>();
     const store = databaseAt(backend.firestore.address, 10, () =>
@@ -144,8 +144,8 @@ describe('a read by REST', () => {
     ['an outage', 503, told('UNAVAILABLE')],
     ['a stream that ends in an error', 200, told('INTERNAL')],
     ['a broken connection', 0, ''],
-    ['an answer that is cut', 200, '[{"found":'],
-    ['the page of a proxy', 404, '<html>'],
+    ['a truncated response', 200, '[{"found":'],
+    ['a proxy’s error page', 404, '<html>'],
   ])('is sent again after %s', async (_, status, text) => {
     expect(await readAfter(status, text)).toEqual([undefined, 2]);
   });
@@ -174,7 +174,7 @@ describe('Pub/Sub by REST', () => {
   const rest = restAt(`http://${backend.pubsub.address}`, owner, hangMs);
   const publisher = restPublisher(rest, projectId, { publish: async () => ['by the client'] });
 
-  test('publishes byte for byte, and tells the id', async () => {
+  test('publishes byte for byte, and returns the message id', async () => {
     await pubsub.createTopic('bytes');
     const inbox = await listenTo(pubsub, 'bytes');
     const message = {
@@ -187,7 +187,7 @@ describe('Pub/Sub by REST', () => {
     await inbox.close();
   });
 
-  test('tells a topic that may come yet from a message that is refused', async () => {
+  test('a missing topic is retryable; a rejected message is not', async () => {
     await pubsub.createTopic('strict');
     const published = (topic: string, bytes: number) =>
       publisher.publish(topic, [{ data: Buffer.alloc(bytes), attributes: {} }]);
@@ -201,7 +201,7 @@ describe('Pub/Sub by REST', () => {
   test.each([
     ['a large message', 'bytes', 1_000_001],
     ['a topic whose name a URL would change', 'a+b%20c', 1],
-  ])('leaves %s to the client', async (_, topic, bytes) => {
+  ])('falls back to Google’s client for %s', async (_, topic, bytes) => {
     expect(await publisher.publish(topic, [{ data: Buffer.alloc(bytes), attributes: {} }])).toEqual(
       ['by the client'],
     );

@@ -71,7 +71,7 @@ const withoutTimePassing = <T>(read: () => T) =>
 
 /** None is woken by its poll, which comes after ten minutes, but where it is said. */
 describe('a running relay', () => {
-  test('publishes what is there when it starts, and is woken from its rest by what comes after', async () => {
+  test('publishes existing entries at startup, and wakes for new entries', async () => {
     const { strict, db, streams, outbox, running, publisher, passes } = setUp('real time');
     await strict.publish(draft('k1'));
     const store = streams();
@@ -97,7 +97,7 @@ describe('a running relay', () => {
     expect(passes).toMatchObject(Array(3).fill({ published: 1, failed: 0, dead: 0 }));
   });
 
-  test('comes when an entry is due whose publisher died, and not before', async () => {
+  test('wakes when a dead publisher’s entry is due, and not before', async () => {
     const { sequencer, streams, running, publisher } = setUp('manual time');
     const dying = { publish: () => Promise.reject(new Error('dead')) };
     await sequencer({ publisher: dying, options: { handoffMs: 1_000 } }).publish(draft('k1'));
@@ -111,7 +111,7 @@ describe('a running relay', () => {
   });
 
   test.each(['a stream', 'no stream'])(
-    'leaves a new entry of %s to its writer until it has used the topic',
+    'gives the writer of an entry of %s a head start, until the relay has used the topic',
     async (kind) => {
       const { strict, db, outbox, streams, running, publisher } = setUp('manual time');
       const write = (key: string) =>
@@ -146,7 +146,7 @@ describe('a running relay', () => {
     await withoutTimePassing(() => publisher.numbers()).toEqual([1]);
   });
 
-  test('looks from time to time where the store wakes nobody', async () => {
+  test('polls if the store cannot be watched', async () => {
     const { strict, streams, running, publisher } = setUp('manual time');
     const deaf: StreamStore = {
       ...streams(),
@@ -163,7 +163,7 @@ describe('a running relay', () => {
     await expect.poll(() => publisher.numbers()).toEqual([1]);
   });
 
-  test('rests after each pass that could do nothing for a stream, and does not try it over and over', async () => {
+  test('waits after each pass that could not read a stream', async () => {
     const { strict, streams, running } = setUp('manual time');
     await strict.publish(draft('k1'));
     const { streams: store, resting } = withRests(streams());
@@ -189,7 +189,7 @@ describe('a running relay', () => {
     expect(done).toEqual(['look', 'rest', 'look', 'rest', 'look', 'rest']);
   });
 
-  test('comes to a stream that has news, though another one always has more than it can publish', async () => {
+  test('does not let a constantly busy stream starve other entries', async () => {
     const { strict, db, outbox, running, publisher } = setUp('manual time');
     let isBusy = true;
     let others = 0;
@@ -221,7 +221,7 @@ describe('a running relay', () => {
     await withoutTimePassing(() => keys().sort()).toEqual(['alone', 'k1']);
   });
 
-  test('publishes what comes for other topics while one does not answer, in however many streams', async () => {
+  test('publishes to other topics while one topic with many streams does not respond', async () => {
     const { strict, db, outbox, running, publisher } = setUp('manual time');
     const down = gate();
     let unanswered = 0;
@@ -273,7 +273,7 @@ describe('a running relay', () => {
     await withoutTimePassing(() => publisher.numbers()).toEqual([1]);
   });
 
-  test('when it is stopped ends its request, marks it, gives the stream free, and begins nothing more', async () => {
+  test('on stop finishes and marks its current request, and releases the lease', async () => {
     const { strict, running, publisher, entries, db } = setUp('real time');
     const [entered, go] = [gate(), gate()];
     const slow = {
@@ -296,7 +296,7 @@ describe('a running relay', () => {
     ).toEqual(['']);
   });
 
-  test('does not turn in circles while a stream backs off', async () => {
+  test('does not busy-loop while a stream backs off', async () => {
     const { strict, streams, running, publisher } = setUp('manual time');
     await Promise.all(upTo(3).map((n) => strict.publish(draft(`k${n}`))));
     publisher.refusal = () => new Error('down');

@@ -14,7 +14,7 @@ const unavailable = () => new ToolkitError('STORE_UNAVAILABLE', 'down');
 
 describe.concurrent('sequencer on firestore: faults', () => {
   test.each(['answer-lost', 'fail-before'] as const)(
-    'burns no number and uses none twice when a commit suffers %s, and publishes all the same',
+    'publishes without gaps or repeated sequence numbers despite the commit fault %s',
     async (kind) => {
       const { sequencer, publisher, entries, counter, failCommits } = sequencing(databases, system);
       const { publish, flush } = sequencer();
@@ -34,29 +34,32 @@ describe.concurrent('sequencer on firestore: faults', () => {
   );
 
   test.each([
-    ['applied, and its answer lost for good', true],
+    ['applied without a response', true],
     ['not applied', false],
-  ])('a commit that was %s is looked up, and the message has one number', async (_, isApplied) => {
-    const { sequencer, publisher, streams, entries, counter } = sequencing(databases, system);
-    const store = streams();
-    let faults = 1;
-    const lossy: StreamStore = {
-      ...store,
-      async append(...args) {
-        if (faults-- <= 0) return store.append(...args);
-        if (isApplied) await store.append(...args);
-        throw unavailable();
-      },
-    };
-    const { publish } = sequencer({ streams: lossy });
-    expect(await publish(draft('k1'))).toMatchObject({ sequence: 1, messageId: 'm1' });
-    expect(await publish(draft('k2'))).toMatchObject({ sequence: 2, messageId: 'm2' });
-    expect(publisher.numbers()).toEqual([1, 2]);
-    expect(await entries()).toHaveLength(2);
-    expect(await counter()).toMatchObject({ next: 3 });
-  });
+  ])(
+    'a commit that was %s is looked up, and the message gets one sequence number',
+    async (_, isApplied) => {
+      const { sequencer, publisher, streams, entries, counter } = sequencing(databases, system);
+      const store = streams();
+      let faults = 1;
+      const lossy: StreamStore = {
+        ...store,
+        async append(...args) {
+          if (faults-- <= 0) return store.append(...args);
+          if (isApplied) await store.append(...args);
+          throw unavailable();
+        },
+      };
+      const { publish } = sequencer({ streams: lossy });
+      expect(await publish(draft('k1'))).toMatchObject({ sequence: 1, messageId: 'm1' });
+      expect(await publish(draft('k2'))).toMatchObject({ sequence: 2, messageId: 'm2' });
+      expect(publisher.numbers()).toEqual([1, 2]);
+      expect(await entries()).toHaveLength(2);
+      expect(await counter()).toMatchObject({ next: 3 });
+    },
+  );
 
-  test('the same key from a process that saw no answer gets the number of the first, and leaves the first to publish', async () => {
+  test('a second process gets the same sequence number for a pending key, and does not publish', async () => {
     const { sequencer, publisher, client, streams, entry } = sequencing(databases, system);
     const hold = gate();
     const slow = {
@@ -79,7 +82,7 @@ describe.concurrent('sequencer on firestore: faults', () => {
     expect(await first).toMatchObject({ sequence: 1, messageId: 'm1' });
   });
 
-  test('when a publish fails it and all that follows are left pending, and their numbers are known', async () => {
+  test('a failed publish leaves that entry and later entries pending, with sequence numbers', async () => {
     const { sequencer, publisher, entries } = sequencing(databases, system);
     publisher.refusal = (_, [message]) =>
       message?.orderingKey === 'b' ? new ToolkitError('SERVICE_UNAVAILABLE', 'down') : undefined;
@@ -101,7 +104,7 @@ describe.concurrent('sequencer on firestore: faults', () => {
     ]);
   });
 
-  test('a mark that fails is no failure of the publish, whose entry a relay will find', async () => {
+  test('publish succeeds even if the entry cannot be marked, and the entry stays pending', async () => {
     const { sequencer, streams, entry } = sequencing(databases, system);
     const { publish, flush } = sequencer({
       streams: { ...streams(), markPublished: () => Promise.reject(unavailable()) },
@@ -114,7 +117,7 @@ describe.concurrent('sequencer on firestore: faults', () => {
 
 /** One after the other: they share a clock. */
 describe('sequencer on firestore: time', () => {
-  test('a topic that does not answer is left to the relay at half the time that the publisher has', async () => {
+  test('a publish without a response is left to the relay after half of handoffMs', async () => {
     const { sequencer, publisher } = sequencing(timed, manual);
     const beganAtMs = manual.clock.monotonicMs();
     const entered = gate();
@@ -146,7 +149,7 @@ describe('sequencer on firestore: time', () => {
     markPublished: async () => {},
   });
 
-  test('a store that stays away is named as such, not as contention', async () => {
+  test('a lasting store outage is STORE_UNAVAILABLE, not contention', async () => {
     const { sequencer } = sequencing(timed, manual);
     const { publish } = sequencer({ streams: emptyStreams(() => Promise.reject(unavailable())) });
     await expect(settled(manual, publish(draft('k')))).rejects.toMatchObject({
@@ -154,7 +157,7 @@ describe('sequencer on firestore: time', () => {
     });
   });
 
-  test('when the store is silent for 10 s, every message that waits in the stream fails, however many do', async () => {
+  test('when the store does not respond for 10 s, all waiting messages of the stream fail', async () => {
     const { sequencer, streams } = sequencing(timed, manual);
     const { publish } = sequencer({ streams: { ...streams(), look: () => new Promise(() => {}) } });
     const beganAtMs = manual.clock.monotonicMs();
@@ -170,7 +173,7 @@ describe('sequencer on firestore: time', () => {
     expect([rejected.length, new Set(rejected)]).toEqual([1_501, new Set([10_000])]);
   });
 
-  test('300 streams are numbered by a store that serves 100 calls in 6 s: the timeout of a call starts when it is sent', async () => {
+  test('a slow store numbers 300 streams, because a timeout starts only when its call is sent', async () => {
     const { sequencer } = sequencing(timed, manual);
     const beganAtMs = manual.clock.monotonicMs();
     let calls = 0;
@@ -197,7 +200,7 @@ describe('sequencer on firestore: time', () => {
     expect(codes).toEqual(Array(300).fill('STORE_UNAVAILABLE'));
   });
 
-  test('a counter that others always move first is STREAM_CONTENDED, which names the stream, and the next publish works', async () => {
+  test('repeated counter conflicts fail with STREAM_CONTENDED, and the next publish works', async () => {
     const { sequencer } = sequencing(timed, manual);
     let losses = 20;
     const streams = emptyStreams(async (_, { counter }) =>

@@ -23,7 +23,7 @@ describe.concurrent('direct mode', () => {
     expect([await entries(), await counter()]).toMatchObject([[], { next: 4, topic: 't' }]);
   });
 
-  test('shares its counter with publishers that have entries', async () => {
+  test('shares its counter with publishers in outbox mode', async () => {
     const { sequencer, client, streams } = setUp();
     const [direct, other] = [
       sequencer({ mode: 'direct' }),
@@ -38,7 +38,7 @@ describe.concurrent('direct mode', () => {
   });
 
   test.each(['answer-lost', 'fail-before'] as const)(
-    'gives no number twice and misses none when a commit suffers %s',
+    'has no gaps or repeated sequence numbers despite the commit fault %s',
     async (kind) => {
       const { sequencer, publisher, failCommits, counter } = setUp();
       const { publish } = sequencer({ mode: 'direct' });
@@ -58,7 +58,7 @@ describe.concurrent('direct mode', () => {
     ['outbox', 2, [1, 3, 2]],
     ['direct', 4, [1, 3, 4]],
   ] as const)(
-    'after an answer that was lost for good the counter tells, unless a direct publisher was next (%s): then the number is missing',
+    'a lost commit response leaves a gap only if a direct publisher wrote next (%s)',
     async (mode, sequence, numbers) => {
       const { sequencer, publisher, client, streams } = setUp();
       const other = sequencer({ streams: streams(client()), mode });
@@ -81,7 +81,7 @@ describe.concurrent('direct mode', () => {
     },
   );
 
-  test('a message that is not published is told by the number that is missing now; what follows is published', async () => {
+  test('a failed publish names the missing sequence number, and later messages are published', async () => {
     const { sequencer, publisher } = setUp();
     const { publish } = sequencer({ mode: 'direct' });
     publisher.refusal = (_, [message]) => (message?.orderingKey === 'b' ? down : undefined);
@@ -104,7 +104,7 @@ describe.concurrent('direct mode', () => {
     expect(publisher.numbers()).toEqual([1, 3]);
   });
 
-  test('of a group that is refused each half is tried, and a tombstone takes the number of the one that is meant', async () => {
+  test('a rejected group is bisected, and a tombstone replaces the rejected message', async () => {
     const { sequencer, publisher } = setUp();
     const { publish } = sequencer({ mode: 'direct' });
     let requests = 0;
@@ -138,7 +138,7 @@ describe.concurrent('direct mode', () => {
     expect(requests).toBeLessThanOrEqual(16);
   });
 
-  test('has no transactions, and no strict order: both need a relay', async () => {
+  test('rejects transactions and strict order, which both need a relay', async () => {
     const { sequencer, db } = setUp();
     const { publishWithin } = sequencer({ mode: 'direct' });
     await expect(db.runTransaction((tx) => publishWithin(tx, draft('k')))).rejects.toMatchObject({
@@ -150,8 +150,8 @@ describe.concurrent('direct mode', () => {
   });
 });
 
-describe.concurrent('what a publisher may ask for', () => {
-  test('strict order: only the relay publishes, and may at once', async () => {
+describe.concurrent('sequencer options', () => {
+  test('with strict order, only the relay publishes, and entries are due at once', async () => {
     const { sequencer, relay, publisher } = setUp();
     const { publish } = sequencer({ topicOrder: 'strict' });
     const given = await Promise.all(upTo(3).map((n) => publish(draft(`k${n}`))));
@@ -165,7 +165,7 @@ describe.concurrent('what a publisher may ask for', () => {
     expect(publisher.numbers()).toEqual([1, 2, 3]);
   });
 
-  test('the stream for an ordering key, which it is not by itself', async () => {
+  test("the stream becomes the ordering key only with orderingKey: 'stream'", async () => {
     const { sequencer, db, publisher, relay } = setUp();
     const plain = sequencer();
     await plain.publish(draft('k1'));
@@ -181,7 +181,7 @@ describe.concurrent('what a publisher may ask for', () => {
     ]);
   });
 
-  test('that bodies are kept: then a stub has its message, whoever published it', async () => {
+  test('with keepBodies, an entry keeps its body after the sequencer or the relay publishes', async () => {
     const { sequencer, db, relay, streams } = setUp();
     const { publish, publishWithin, flush } = sequencer({ keepBodies: true });
     const { epoch } = await publish(draft('k1'));
@@ -207,7 +207,7 @@ describe.concurrent('what a publisher may ask for', () => {
 });
 
 describe.concurrent('closing a sequencer', () => {
-  test('ends what is under way, its marks included, and refuses what comes later without numbering it', async () => {
+  test('finishes and marks running publishes, and rejects later calls without numbering', async () => {
     const { sequencer, entries, counter } = setUp();
     const { publish, close } = sequencer();
     const early = Promise.all(upTo(3).map((n) => publish(draft(`k${n}`))));

@@ -28,7 +28,7 @@ function heldBack(publisher: ReturnType<typeof sequencing>['publisher']) {
 }
 
 describe('a sequencer whose topic is slow', () => {
-  test('numbers the next group meanwhile, and publishes it after the one before', async () => {
+  test('numbers the next group while waiting, and publishes the groups in order', async () => {
     const { sequencer, publisher, counter } = sequencing(databases, system);
     const slow = heldBack(publisher);
     const { publish, flush } = sequencer({ publisher: slow });
@@ -49,7 +49,7 @@ describe('a sequencer whose topic is slow', () => {
     expect(publisher.numbers()).toEqual([1, 2, 3]);
   });
 
-  test('goes no more than four groups ahead; the next ones wait, and become one', async () => {
+  test('numbers at most four groups ahead, and merges later messages into one group', async () => {
     const { sequencer, publisher, counter } = sequencing(databases, system);
     const slow = heldBack(publisher);
     const { publish, flush } = sequencer({ publisher: slow });
@@ -68,7 +68,7 @@ describe('a sequencer whose topic is slow', () => {
     expect(await counter()).toMatchObject({ next: 9, rev: 6 });
   });
 
-  test('leaves to the relay what would be published too late, and does not try it', async () => {
+  test('leaves a group to the relay without trying once half of handoffMs has passed', async () => {
     const { sequencer, publisher, counter, entries } = sequencing(timed, manual);
     const slow = heldBack(publisher);
     const { publish } = sequencer({ publisher: slow, options: { handoffMs: 1_000 } });

@@ -15,7 +15,7 @@ const outcomeOf = (call: Promise<{ readonly sequence: number }>) =>
   );
 
 describe.concurrent.each(['outbox', 'compact'] as const)('a sequencer in mode %s', (mode) => {
-  test('refuses other data under a used key, and takes other attributes for a retry', async () => {
+  test('rejects different data under a used key, and treats different attributes as a retry', async () => {
     const { sequencer, publisher } = sequencing(databases, system);
     const { publish, flush } = sequencer({ mode });
     const together = [draft('a'), other('a'), draft('b')].map((one) => outcomeOf(publish(one)));
@@ -29,7 +29,7 @@ describe.concurrent.each(['outbox', 'compact'] as const)('a sequencer in mode %s
     expect(publisher.published.map(({ message }) => message.data.toString())).toEqual(['a', 'b']);
   });
 
-  test('fails the message that the topic refuses, ends its entry, and publishes the others', async () => {
+  test('fails only the message that the topic rejects, and marks its entry dead', async () => {
     const { sequencer, publisher, entries } = sequencing(databases, system);
     const refusal = new ToolkitError('REFUSED', 'schema');
     publisher.refusal = (_, messages) =>

@@ -12,7 +12,7 @@ const timed = await firestoreDatabases(manual.time);
 const setUp = () => sequencing(databases, patientSystem);
 
 describe.concurrent('sequencer on firestore', () => {
-  test('numbers a stream from 1 and publishes each message with its place', async () => {
+  test('numbers a stream from 1, and publishes the stream, epoch and sequence number', async () => {
     const { sequencer, publisher } = setUp();
     const { publish } = sequencer();
     const first = await publish(draft('k1', { attributes: { colour: 'red' } }));
@@ -39,7 +39,7 @@ describe.concurrent('sequencer on firestore', () => {
     });
   });
 
-  test('an attribute may have any name, also one that Firestore keeps for itself, whoever publishes it', async () => {
+  test('attribute names that Firestore reserves survive the sequencer, outbox and relay', async () => {
     const { sequencer, outbox, relay, publisher, db } = setUp();
     const attributes = { __x__: '1', '~__x__': '2' };
     const { publish, flush } = sequencer();
@@ -89,7 +89,7 @@ describe.concurrent('sequencer on firestore', () => {
     expect(await counter()).toMatchObject({ next: 101, rev: 10 });
   });
 
-  test('a key has one number and one entry, asked again at once, later, or by another process', async () => {
+  test('a key keeps one sequence number and entry across concurrent and later publishes', async () => {
     const { sequencer, client, streams, entries, counter } = setUp();
     const one = sequencer();
     const other = sequencer({ streams: streams(client()) });
@@ -106,7 +106,7 @@ describe.concurrent('sequencer on firestore', () => {
     expect(await other.publish(draft('k2'))).toMatchObject({ sequence: 2 });
   });
 
-  test('a group of old and new keys gives numbers to the new ones alone', async () => {
+  test('in a group of known and new keys, only the new keys get new sequence numbers', async () => {
     const { sequencer, publisher } = setUp();
     const first = sequencer();
     await first.publish(draft('k1'));
@@ -121,7 +121,7 @@ describe.concurrent('sequencer on firestore', () => {
     expect(publisher.numbers()).toEqual([1, 2, 3]);
   });
 
-  test('streams have counters of their own, and neighbours of one ordering key share a request', async () => {
+  test('each stream has its own counter; adjacent messages of an ordering key share a request', async () => {
     const { sequencer, publisher } = setUp();
     const requests: number[] = [];
     publisher.refusal = (_, messages) => void requests.push(messages.length);
@@ -134,7 +134,7 @@ describe.concurrent('sequencer on firestore', () => {
     expect(await publish(draft('k', { stream: 'other' }))).toMatchObject({ sequence: 1 });
   });
 
-  test('flush waits until what is published is also marked', async () => {
+  test('flush waits until entries are marked as published', async () => {
     const { sequencer, entries } = setUp();
     const { publish, flush } = sequencer();
     void publish(draft('k1'));
@@ -200,7 +200,7 @@ describe('sequencer on firestore: what is stored', () => {
   const outboxId =
     '7e1b9e4aff22917d8ea813a30f59d54f7ba5f05efe7cd339fd0e29ec0c232a78~6ab9f1eb8f7d3388f4f9d586f66e99fd54080df2c446f0e58668b09c08a16dd0';
 
-  test('the counter and a published entry, of which the number stays and the body goes', async () => {
+  test('the counter, and a published entry with its sequence number but no body', async () => {
     const { sequencer, db } = setUpTimed();
     const nowMs = manual.clock.nowMs();
     const { publish, flush } = sequencer();
@@ -233,7 +233,7 @@ describe('sequencer on firestore: what is stored', () => {
     });
   });
 
-  test('a pending entry, which has its message and the instant at which a relay may take it', async () => {
+  test('a pending entry, with its message and its due time for the relay', async () => {
     const { sequencer, publisher, db } = setUpTimed();
     publisher.refusal = () => new ToolkitError('SERVICE_UNAVAILABLE', 'down');
     const nowMs = manual.clock.nowMs();
@@ -263,7 +263,7 @@ describe('sequencer on firestore: what is stored', () => {
     });
   });
 
-  test('instants at which messages were numbered grow with the numbers, though the one that began first comes last', async () => {
+  test('origin times follow sequence order, even if the first caller commits last', async () => {
     const { sequencer, streams, client, publisher } = setUpTimed();
     const [began, go] = [gate(), gate()];
     const store = streams(client());

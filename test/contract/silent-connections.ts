@@ -153,7 +153,7 @@ export function silentConnectionSuite(names: readonly (keyof typeof clients)[]):
   describe.each(names)('a client %s', (name) => {
     const [service, open] = clients[name];
 
-    test('is answered again soon after its connection died without a word', async () => {
+    test('recovers after its connection dies silently', async () => {
       const { store, close } = await open();
       await untilAnswered(() => store.put('c~k', note('r'), 'absent', 3_600_000));
       ways[service].silence();
@@ -163,7 +163,7 @@ export function silentConnectionSuite(names: readonly (keyof typeof clients)[]):
       await close();
     });
 
-    test('is so too though its caller asks again as soon as it is refused', async () => {
+    test('recovers from a silent connection although the caller retries without a pause', async () => {
       const { store, close } = await open();
       await untilAnswered(() => store.get('c~k'));
       ways[service].silence();
@@ -181,7 +181,7 @@ export function silentConnectionSuite(names: readonly (keyof typeof clients)[]):
       await close();
     });
 
-    test('is so too while it is asked for more all the time', async () => {
+    test('recovers from a silent connection under continuous requests', async () => {
       const { store, close } = await open();
       await isAnsweredAgain(() => store.get('c~k'), service);
       await close();

@@ -3,7 +3,7 @@ import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { root } from '../rules/source.ts';
 
-test('the example’s store in SQL keeps the promises of RecordStore, by the runner of Node', async () => {
+test('the example’s SQL store passes the RecordStore contract under node:test', async () => {
   const { NODE_TEST_CONTEXT: _, ...env } = process.env;
   const args = [
     '--conditions=source',

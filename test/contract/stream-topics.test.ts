@@ -11,7 +11,7 @@ const other = (stream = 's', to = 'u') => ({
 });
 
 describe.concurrent('the topic of a stream', () => {
-  test('is fixed by its first number: another one is refused before numbering, also by a process that did not know', async () => {
+  test('is fixed by the first message, and every process rejects another topic before numbering', async () => {
     const { sequencer, publisher, client, streams, counter } = setUp();
     const [one, two] = [sequencer(), sequencer({ streams: streams(client()) })];
     expect(await one.publish(draft('k1'))).toMatchObject({ sequence: 1 });
@@ -24,7 +24,7 @@ describe.concurrent('the topic of a stream', () => {
     ]);
   });
 
-  test('is that of the first of a group; the others of the group get their numbers', async () => {
+  test('is set by the first message of a group, and only messages for other topics fail', async () => {
     const { sequencer } = setUp();
     const { publish } = sequencer();
     const topics = ['t', 'u', 't'];
@@ -39,7 +39,7 @@ describe.concurrent('the topic of a stream', () => {
   });
 
   test.each(['outbox', 'direct'] as const)(
-    'is that of the publisher which commits first, also for the rest of a group, in mode %s',
+    'is set by the publisher that commits first, in mode %s',
     async (mode) => {
       const { sequencer, client, streams } = setUp();
       const [rival, store] = [sequencer({ mode }), streams(client())];
@@ -71,14 +71,14 @@ describe.concurrent('the topic of a stream', () => {
     );
   });
 
-  test('is taken by a counter that has none at its next number', async () => {
+  test('is added to a counter without a topic by the next publish', async () => {
     const { sequencer, db, counter } = setUp();
     await db.doc('ptk-streams/s').set({ next: 8, epoch: 5, rev: 7 });
     expect(await sequencer().publish(draft('k'))).toMatchObject({ sequence: 8, epoch: 5 });
     expect(await counter()).toEqual({ v: 1, next: 9, epoch: 5, rev: 8, topic: 't' });
   });
 
-  test('is no concern of a message that is delayed, which comes to it by way of another topic', async () => {
+  test('is neither set nor checked by a message sent through a delay topic', async () => {
     const { sequencer, counter } = setUp();
     const { publish } = sequencer();
     const delayed = { topic: 'later', delayMs: 60_000 };
@@ -91,7 +91,7 @@ describe.concurrent('the topic of a stream', () => {
     );
   });
 
-  test('is no concern of messages whose numbers do not go out', async () => {
+  test('is neither set nor checked by outbox messages without sequence numbers', async () => {
     const { outbox, db, counter } = setUp();
     const add = (key: string, topic: string) =>
       db.runTransaction((tx) => outbox().add(tx, draft(key, { topic })));
@@ -116,7 +116,7 @@ describe.concurrent('a stream', () => {
     message: `stream s ${text}; use another stream`,
   });
 
-  test('that is numbered takes no message without a number: its consumers would wait for that', async () => {
+  test('with sequence numbers rejects an unnumbered message, which would leave a gap', async () => {
     const { sequencer, outbox, db, counter } = setUp();
     await sequencer().publish(draft('k1'));
     const adding = db.runTransaction((tx) => outbox().add(tx, draft('k2')));
@@ -126,7 +126,7 @@ describe.concurrent('a stream', () => {
     expect(await counter()).toMatchObject({ next: 2 });
   });
 
-  test('whose numbers do not go out takes none that has one', async () => {
+  test('without sequence numbers rejects a numbered message', async () => {
     const { sequencer, outbox, db, counter } = setUp();
     await db.runTransaction((tx) => outbox().add(tx, draft('k1')));
     const refused = why(
@@ -169,7 +169,7 @@ describe.concurrent('a counter that was edited by hand', () => {
     },
   );
 
-  test('forward goes on from there: the numbers between are missing, and theirs to explain who did it', async () => {
+  test('to a higher value continues from that value', async () => {
     const { sequencer, db } = setUp();
     const { publish } = sequencer();
     await publish(draft('k1'));
@@ -177,7 +177,7 @@ describe.concurrent('a counter that was edited by hand', () => {
     expect(await publish(draft('k2'))).toMatchObject({ sequence: 10 });
   });
 
-  test('back is refused by a publisher that remembers higher numbers, until the counter is deleted', async () => {
+  test('to a lower value is rejected by a running publisher until the counter is deleted', async () => {
     const { sequencer, db } = setUp();
     const { publish } = sequencer();
     const [first] = await Promise.all(upTo(5).map((n) => publish(draft(`k${n}`))));
@@ -190,7 +190,7 @@ describe.concurrent('a counter that was edited by hand', () => {
     expect(after.epoch).toBeGreaterThan(first?.epoch ?? 0);
   });
 
-  test('back is believed by one that has just started: numbers are given again, which the consumer reports', async () => {
+  test('to a lower value makes a new publisher reuse sequence numbers', async () => {
     const { sequencer, db, publisher } = setUp();
     await sequencer().publish(draft('k1'));
     await sequencer().publish(draft('k2'));

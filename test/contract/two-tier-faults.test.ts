@@ -75,7 +75,7 @@ describe('two tiers under dedup', { tags: 'redis-server' }, () => {
     expect(runs).toEqual(['first']);
   });
 
-  test('a copy that comes while the first is handled is not acked, whatever Redis has lost', async () => {
+  test('a duplicate of a running message is nacked, even after Redis is flushed', async () => {
     const early: unknown[] = [];
     const { runs, first, second } = workers(async () => {
       await client.flushAll();
@@ -86,7 +86,7 @@ describe('two tiers under dedup', { tags: 'redis-server' }, () => {
     expect(runs).toEqual(['first']);
   });
 
-  test('Redis dies while a message is handled: it is processed, its copies are duplicates, and Redis comes back empty', async () => {
+  test('a message runs once although Redis dies during the handler and restarts empty', async () => {
     const { runs, first, second } = workers(() => redis.kill(), 50);
     expect(await first()).toEqual(ack('processed'));
     expect(await second()).toEqual(ack('duplicate'));
@@ -97,7 +97,7 @@ describe('two tiers under dedup', { tags: 'redis-server' }, () => {
     expect(runs).toEqual(['first']);
   });
 
-  test('what stands in Redis under the key and is no record is passed over', async () => {
+  test('an invalid value in Redis is ignored', async () => {
     const { runs, first, second } = workers(async () => undefined);
     await client.flushAll();
     expect(await first()).toEqual(ack('processed'));
@@ -127,7 +127,7 @@ describe('a fast tier that fails', () => {
     };
   }
 
-  test('by an error is logged once a minute, and the truth goes on', async () => {
+  test('with an error is logged once a minute, and the durable store keeps working', async () => {
     const { machine, warnings, store } = under({ get: refuse, keep: refuse });
     for (const key of ['a', 'b', 'c']) {
       const put = (await store.put(key, claim, 'absent', 1_000)) as { version: string };
@@ -144,7 +144,7 @@ describe('a fast tier that fails', () => {
     expect(warnings).toHaveLength(2);
   });
 
-  test('by silence holds up a claim for 250 ms, and an end or a failure for as long', async () => {
+  test('by not responding delays a claim or a failure record by 250 ms', async () => {
     const { machine, store } = under({ get: () => never, keep: () => never });
     const timed = async <T>(work: Promise<T>) => {
       const fromMs = machine.clock.monotonicMs();
@@ -159,7 +159,7 @@ describe('a fast tier that fails', () => {
     ).toMatchObject({ ms: 250 });
   });
 
-  test('by a record of a format that this version does not read is passed over', async () => {
+  test('with a record in a newer format is ignored', async () => {
     const record = { ...claim, v: 2, state: 'done' } as unknown as DedupRecord;
     const stored = { record, version: '1.r', writtenAtMs: 0, nowMs: 1 };
     const { store } = under({ get: async () => ({ nowMs: 1, stored }), keep: async () => {} });
@@ -170,7 +170,7 @@ describe('a fast tier that fails', () => {
     [59_999, 'fast'],
     [60_000, '1'],
   ])(
-    'is believed until the ttl of a record is over, by its own clock: after %d ms the version is "%s"',
+    'is trusted until the record’s TTL ends by its own clock: after %d ms the version is "%s"',
     async (ageMs, version) => {
       const stored = {
         record: { ...claim, state: 'done' as const, ttlMs: 60_000 },

@@ -82,7 +82,7 @@ async function redrive(by: RecordStore<DedupRecord>, fingerprint: string): Promi
 }
 
 describe('two tiers', () => {
-  test('a finished key is known without the truth, and a key in progress is not', async () => {
+  test('only a finished key is answered without the durable store', async () => {
     const version = versionOf(await claim(store, 'a'));
     expect(await claim(store, 'b')).toMatchObject({
       conflict: { record: { runId: 'a', state: 'running' } },
@@ -95,7 +95,7 @@ describe('two tiers', () => {
     expect(asked).toEqual([]);
   });
 
-  test('a worker that stops between truth and fast tier leaves a duplicate to the truth', async () => {
+  test('the durable store detects a duplicate while the write to the fast tier is pending', async () => {
     const held = gate();
     const slow = slowWorker(held);
     const version = versionOf(await claim(slow, 'a'));
@@ -114,7 +114,7 @@ describe('two tiers', () => {
     expect(asked).toEqual([]);
   });
 
-  test('an end that the truth refuses never reaches the fast tier', async () => {
+  test('a completion that the durable store rejects never reaches the fast tier', async () => {
     const version = versionOf(await claim(store, 'outlived', { leaseMs: 1 }));
     const taken = versionOf(await store.put(key, record('second', 2), version, keepMs));
     expect(
@@ -125,7 +125,7 @@ describe('two tiers', () => {
     expect((await fast.get(key)).stored?.record.runId).toBe('second');
   });
 
-  test('the version of what the fast tier told writes nothing', async () => {
+  test('a write with a version from the fast tier conflicts and changes nothing', async () => {
     await finish(store, 'a');
     const { conflict } = (await claim(store, 'b')) as { conflict: { version: string } };
     asked = [];
@@ -135,7 +135,7 @@ describe('two tiers', () => {
     expect((await truth.get(key))?.record.runId).toBe('a');
   });
 
-  test('other content under a finished key is for the truth to judge', async () => {
+  test('different content under a finished key is checked against the durable store', async () => {
     await finish(store, 'a');
     asked = [];
     expect(await claim(store, 'b', { fingerprint: 'other' })).toMatchObject({
@@ -144,7 +144,7 @@ describe('two tiers', () => {
     expect(asked).toEqual(['running']);
   });
 
-  test('an operator who was with the truth alone is not overruled by what the fast tier remembers', async () => {
+  test('a redrive in only the durable store is not overruled by the fast tier', async () => {
     await finish(store, 'a');
     expect(await redrive(truth, 'new')).toBe(true);
     expect(await claim(store, 'b', { fingerprint: 'new' })).toMatchObject({
@@ -152,7 +152,7 @@ describe('two tiers', () => {
     });
   });
 
-  test('a redrive is not undone by a worker that comes late to the fast tier with an end from before', async () => {
+  test('a worker’s late write to the fast tier does not undo a redrive', async () => {
     const held = gate();
     const slow = slowWorker(held);
     const version = versionOf(await claim(slow, 'a'));
@@ -169,7 +169,7 @@ describe('two tiers', () => {
     });
   });
 
-  test('a failure forgets what the fast tier knew, and the next end is known again', async () => {
+  test('a failure invalidates the cached completion, and the next completion is cached', async () => {
     const done = await finish(store, 'a');
     const failed = versionOf(
       await store.put(key, record('b', 3, { state: 'failed' }), done, keepMs),
@@ -181,7 +181,7 @@ describe('two tiers', () => {
     expect(asked).toEqual([]);
   });
 
-  test('the fast tier knows a key no longer than the truth does, however late it hears of it', async () => {
+  test('a late write does not keep a key in the fast tier beyond its TTL', async () => {
     const kept: string[] = [];
     // Redis's clock moves on by a whole ttl between its answer to the claim and the arrival of the
     // end.
@@ -203,7 +203,7 @@ describe('two tiers', () => {
     expect((await fast.get(key)).stored).toBeUndefined();
   });
 
-  test('what the fast tier keeps ends with its ttl', async () => {
+  test('a record in the fast tier expires with its TTL', async () => {
     await finish(store, 'a', { ttlMs: 600_000 });
     const left = await client.pTTL(`${prefix}${key.replace('~', ':')}`);
     expect(left).toBeGreaterThan(400_000);

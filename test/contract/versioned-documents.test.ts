@@ -54,7 +54,7 @@ describe('VersionedDocuments: firestore alone', () => {
     ).rejects.toMatchObject({ code: 'REFUSED' });
   });
 
-  test.each([14, 4])('a load that fails with code %i is an error that may pass', async (code) => {
+  test.each([14, 4])('a load that fails with code %i is retryable', async (code) => {
     const get = () => Promise.reject(Object.assign(new Error('down'), { code }));
     const down = { collection: () => ({ doc: () => ({ get }) }) } as unknown as Firestore;
     await expect(firestoreVersionedDocuments(down, 'orders').load('x')).rejects.toMatchObject({
@@ -62,7 +62,7 @@ describe('VersionedDocuments: firestore alone', () => {
     });
   });
 
-  test('the second copy of the client is one', () => {
+  test('the second copy of the client has its own Timestamp class', () => {
     expect(second.copy.Timestamp).not.toBe(Timestamp);
   });
 });

@@ -42,8 +42,8 @@ function setUp() {
   };
 }
 
-describe.concurrent('events in the document that they change, on firestore', () => {
-  test('the first event makes the document, which knows it then', async () => {
+describe.concurrent('dedup inside the updated document, on firestore', () => {
+  test('the first event creates the document and is recorded there', async () => {
     const { consumer, stored } = setUp();
     expect(await consumer()(adding)(payment('k', 1_234), context())).toEqual(ack('processed'));
     expect(await stored()).toEqual({
@@ -55,7 +55,7 @@ describe.concurrent('events in the document that they change, on firestore', () 
     });
   });
 
-  test('a copy of it is a duplicate, in another process too', async () => {
+  test('a redelivered event is a duplicate, even in another process', async () => {
     const { consumer, stored } = setUp();
     await consumer()(adding)(payment('k'), context());
     expect(await consumer()(adding)(payment('k'), context())).toEqual(ack('duplicate'));
@@ -98,16 +98,19 @@ describe.concurrent('events in the document that they change, on firestore', () 
     ['answer-lost', 1],
     ['answer-lost', 3],
     ['fail-before', 2],
-  ] as const)('applied once though saves suffer %s, %i times', async (kind, times) => {
-    // Before the first wait: after it nobody knows which of the tests at once asks.
-    const { faults } = databases.emulator;
-    const { projectId, account, consumer, stored } = setUp();
-    await account.set({ balance: 5 });
-    faults.add({ kind, rpc: 'Firestore.Commit', resource: projectId, times });
-    expect(await consumer()(adding)(payment('k'), context())).toMatchObject({ kind: 'ack' });
-    expect(await consumer()(adding)(payment('k'), context())).toEqual(ack('duplicate'));
-    expect(await stored()).toMatchObject({ balance: 15 });
-  });
+  ] as const)(
+    'an event is applied once despite the commit fault %s, %i times',
+    async (kind, times) => {
+      // Before the first wait: after it nobody knows which of the tests at once asks.
+      const { faults } = databases.emulator;
+      const { projectId, account, consumer, stored } = setUp();
+      await account.set({ balance: 5 });
+      faults.add({ kind, rpc: 'Firestore.Commit', resource: projectId, times });
+      expect(await consumer()(adding)(payment('k'), context())).toMatchObject({ kind: 'ack' });
+      expect(await consumer()(adding)(payment('k'), context())).toEqual(ack('duplicate'));
+      expect(await stored()).toMatchObject({ balance: 15 });
+    },
+  );
 
   test('two consumers of one message change the document once each', async () => {
     const { consumer, stored } = setUp();

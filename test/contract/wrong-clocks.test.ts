@@ -36,7 +36,7 @@ describe.each([
   ['ahead', tenMinutes],
   ['behind', -tenMinutes],
 ])('a machine whose clock is ten minutes %s', (_, byMs) => {
-  test('writes in a transaction what is due at once, with a stream and without', async () => {
+  test('commits entries that are due at once, with and without a stream', async () => {
     const { db, machine, sequencer, relay, publisher } = setUp();
     await db.runTransaction((tx) => sequencer(machine(byMs)).publishWithin(tx, draft('k1')));
     await db.runTransaction((tx) =>
@@ -47,7 +47,7 @@ describe.each([
     expect(publisher.numbers('s')).toEqual([1, 2]);
   });
 
-  test('leaves what it could not publish to the relay after its time, and not sooner or later', async () => {
+  test('leaves a failed publish to the relay after exactly handoffMs', async () => {
     const { machine, sequencer, relay } = setUp();
     const down = { publish: () => Promise.reject(new ToolkitError('SERVICE_UNAVAILABLE', 'down')) };
     await sequencer({ ...machine(byMs), publisher: down }).publish(draft('k1'));
@@ -57,7 +57,7 @@ describe.each([
     expect(await relay()()).toMatchObject({ published: 1 });
   });
 
-  test('relays in its first pass what is due, and nothing that is not', async () => {
+  test('relays only due entries, even in its first pass', async () => {
     const { machine, sequencer, relay } = setUp();
     const down = { publish: () => Promise.reject(new ToolkitError('SERVICE_UNAVAILABLE', 'down')) };
     await sequencer({ publisher: down }).publish(draft('k1'));
@@ -67,7 +67,7 @@ describe.each([
     expect(await relay(machine(byMs))()).toMatchObject({ published: 1 });
   });
 
-  test('goes by the store’s clock for the marks of delayed messages once it has read some', async () => {
+  test('uses the store’s clock for missing-task markers after the first read', async () => {
     const { db } = setUp();
     const transactions = firestoreDelayTransactions(db, off(byMs).clock);
     await transactions.marks(transactions.nowMs(), 1);

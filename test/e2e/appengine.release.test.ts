@@ -54,7 +54,7 @@ test('a warm-up opens the connections to Pub/Sub and Cloud Tasks that the first 
   await app.kill();
 });
 
-test('an app whose port is taken does not say that it listens: it says why not, and ends with 1', async () => {
+test('an app whose port is in use reports EADDRINUSE and exits with 1', async () => {
   const { port } = await listening();
   const started = startAppEngine({ ...emulator.env, ...settings, PORT: port });
   await expect(started).rejects.toThrow(/ended with 1: appengine does not start: .*EADDRINUSE/);

@@ -152,7 +152,7 @@ describe('a message that can never be handled', () => {
       numbered('1', { 'ptk-stream': 's'.repeat(1_024) }),
       'processed',
     ],
-  ])('%s is none: it is handled', async (_, attributes, reason) => {
+  ])('%s is valid, and the message is acked', async (_, attributes, reason) => {
     const messageId = `good-${reason}`;
     expect(await post(urlOf('fifo'), pushBody(attributes, 'body', messageId))).toBe(204);
     await expect
@@ -203,7 +203,7 @@ describe('a cursor that was edited by hand', () => {
     ],
     ['all is gone', {}, /^the document ptk-cursors\/c~edited-9 is not a toolkit record/],
   ])(
-    'so that %s: old, next and early are 503 with a reason in the log, until it is mended',
+    'so that %s: every push gets 503 and the reason is logged, until the cursor is repaired',
     async (_, fields, reason) => {
       const stream = `edited-${++edits}`;
       const keyOf = (seq: number) => `${stream}/${seq}`;
@@ -239,7 +239,7 @@ describe('a cursor that was edited by hand', () => {
   );
 });
 
-describe('a body that is no push', () => {
+describe('a body that is not a valid push', () => {
   test.each<[string, unknown]>([
     ['an empty object', {}],
     ['an array', []],
@@ -261,7 +261,7 @@ describe('a body that is no push', () => {
       );
   });
 
-  test('with a dead-letter topic it is kept there, with its reason, and nothing comes again', async () => {
+  test('is acked and sent to the dead-letter topic with a reason, if that topic is set', async () => {
     const before = dead.messages.length;
     expect(
       await post(urlOf('delay'), { message: { messageId: '1', data: '%%%' }, subscription: 's' }),
@@ -277,14 +277,14 @@ describe('a body that is no push', () => {
     });
   });
 
-  test('a GET is no push: the function says that it is there, and that its stores are', async () => {
+  test('GET / and GET /ready are health checks, and get 200', async () => {
     expect([
       (await fetch(urlOf('delay'))).status,
       (await fetch(`${urlOf('delay')}/ready`)).status,
     ]).toEqual([200, 200]);
   });
 
-  test('text that is no JSON is answered 400, and the function lives on', async () => {
+  test('invalid JSON gets 400, and the function keeps running', async () => {
     expect(await post(urlOf('strict'), undefined, { raw: '{"message":' })).toBe(400);
     expect(await post(urlOf('strict'), pushBody({}, 'fine', 'ok-1'))).toBe(204);
     expect((await forwarded.count(1)).at(-1)?.data.toString()).toBe('fine');

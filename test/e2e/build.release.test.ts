@@ -15,7 +15,7 @@ describe('npm run build', () => {
         .digest('hex'),
     );
 
-  test('makes the same bytes of the same source, and leaves their folder to what runs from there', () => {
+  test('is reproducible, and does not replace the output folder', () => {
     const again = mkdtempSync(`${root}.dist-again-`);
     onTestFinished(() => rmSync(again, { recursive: true }));
     cpSync(`${root}dist`, again, { recursive: true });

@@ -30,17 +30,17 @@ async function printedBy(script: string): Promise<string> {
   ).stdout;
 }
 
-test('whoever comes from gcloud makes a topic with curl', async () => {
+test('the example for gcloud users creates a topic with curl', async () => {
   expect(await printedBy(example('gcloud.sh'))).toContain(
     'ready\n{"name":"projects/shop/topics/orders"',
   );
 });
 
-test('whoever comes from Firebase empties the database as before', async () => {
+test('the example for Firebase users clears the database', async () => {
   expect(await printedBy(example('firebase.sh'))).toContain('ready\n{}');
 });
 
-test('the command of the compose file passes its health check, and answers by the name of its service', async () => {
+test('the compose file’s command passes its health check, and accepts the service’s host name', async () => {
   const [command, check] = ['command', 'test'].map(
     (key) => new RegExp(`${key}: (.+)`).exec(example('compose.yaml'))?.[1],
   );

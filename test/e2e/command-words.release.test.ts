@@ -32,7 +32,7 @@ async function command(
   );
 }
 
-test('with --json every failure is one line on stdout, and exit codes are as scripts know them', async () => {
+test('with --json, every failure is one line on stdout, with its usual exit code', async () => {
   const failures = [
     ['emulator --json --time never', 1, 'USAGE', '--time is "never"'],
     ['emulator --json --tpoic x', 1, 'USAGE', "unknown option '--tpoic'"],
@@ -61,7 +61,7 @@ test('with --json every failure is one line on stdout, and exit codes are as scr
   );
 });
 
-test('people are told one sentence, which names what may have been meant', async () => {
+test('a misspelled command or option prints one sentence with a suggestion', async () => {
   expect(
     await Promise.all(
       ['redrive --subscripton s', 'fifo skipp s', 'doctor --jsn'].map((line) => command(line)),
@@ -110,7 +110,7 @@ test('help, version and completion need no setting', async () => {
   ]);
 });
 
-test('a Node that is too old is told so in one sentence, and nothing is loaded', async () => {
+test('an unsupported Node version prints the required version and exits with 2', async () => {
   const old =
     "data:text/javascript,Object.defineProperty(process,'versions',{value:{node:'20.20.2'}})";
   expect(await command('emulator', '--import', old)).toEqual([

@@ -90,7 +90,7 @@ test.each([
   { words: 'plan --rate 50', code: 0 },
   { words: 'plan --rate none --json', code: 2 },
 ])(
-  '$words ends with $code and in silence where its reader has left, as `head` does',
+  '$words exits silently with $code when stdout is closed, as by `head`',
   async ({ words, code }) => {
     const child = spawn(process.execPath, [`${root}dist/src/cli/main.js`, ...words.split(' ')]);
     child.stdout.destroy();

@@ -52,7 +52,7 @@ async function start(args: readonly string[], env: Readonly<Record<string, strin
   return { child, line };
 }
 
-test('it prints its address, serves the start page there, and ends with 0 on SIGTERM', async () => {
+test('console prints its address, serves the overview, and exits with 0 on SIGTERM', async () => {
   const { child, line } = await start([]);
   expect(line).toMatch(/^http:\/\/127\.0\.0\.1:\d+\/ {2}with actions$/);
   expect((await fetchPage(line.split(' ')[0] ?? '')).texts('main')).toEqual([
@@ -62,7 +62,7 @@ test('it prints its address, serves the start page there, and ends with 0 on SIG
   expect(await once(child, 'exit')).toEqual([0, null]);
 });
 
-test('the first page at its address is whole: where it looks, what needs somebody, and the way to every other page', async () => {
+test('the overview shows the project, its problems and working links to the other pages', async () => {
   const projectId = newProjectId();
   const ptk = await connect({ projectId, emulator, log: silentLog, ...databaseOptions(projectId) });
   onTestFinished(() => ptk.close());
@@ -110,7 +110,7 @@ test('the first page at its address is whole: where it looks, what needs somebod
 });
 
 // It waits until the clients have given up.
-test('its address is there before a service is asked, and a page tells that none answers', async () => {
+test('console starts without a reachable database, and pages report the outage with 503', async () => {
   const network = await openNetwork();
   onTestFinished(() => network.close());
   await network.cut();

@@ -15,7 +15,7 @@ beforeAll(() => void vi.spyOn(process.stderr, 'write').mockImplementation(() => 
 afterAll(() => void vi.restoreAllMocks());
 const consoleUrl = () => `http://${emulator().pubsub.address}/console/`;
 
-test('the time line shows what is delayed, and each click goes on to the next message, at its due time', async () => {
+test('the timeline shows delayed messages, and each click advances to the next due time', async () => {
   const ptk = await connectedAnew();
   const came: (readonly [string, number])[] = [];
   const handle = async (message: { text(): string }) =>
@@ -66,7 +66,7 @@ async function strangerWith(
   };
 }
 
-describe('a page of a stranger', () => {
+describe('a page of another origin', () => {
   test('gets 403 from each action and each request that changes the emulator, and changes nothing', async () => {
     const ptk = await connectedAnew();
     await ptk.subscribe('worker', async () => {}, { topic: 'orders' });

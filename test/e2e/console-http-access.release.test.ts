@@ -11,7 +11,7 @@ import { namesOf, populated, writes } from './console-fixtures.ts';
 const { connectedAnew, emulator } = connections();
 
 describe('a page of another site', () => {
-  test('reads nothing by a name of its own that points here', async () => {
+  test('cannot read the console through DNS rebinding', async () => {
     const { url } = await startConsole({ emulator: emulator(), project: 'shop' });
     const { port } = new URL(url);
     const statusFor = (host: string) =>
@@ -27,7 +27,7 @@ describe('a page of another site', () => {
   });
 
   test.each(['', 'console/', 'console/emulator'])(
-    'reads nothing of the emulator’s /%s by a name of its own that points here',
+    'cannot read the emulator’s /%s through DNS rebinding',
     async (path) => {
       const status = await new Promise((resolve, reject) => {
         const host = `evil.example:${emulator().pubsub.address.split(':')[1]}`;
@@ -69,7 +69,7 @@ describe('in an Express app, read-only and behind a login', () => {
     return { ptk, lines, url: await serve(app) };
   };
 
-  test('every page is served below the mount to those who have logged in, and to nobody else', async () => {
+  test('every page is served under the mount path, only to logged-in users', async () => {
     const { url } = await start();
     const mount = `${url}admin/ptk`;
     for (const path of ['', '/', '/streams', '/look.css'])
@@ -90,7 +90,7 @@ describe('in an Express app, read-only and behind a login', () => {
     expect(seen.size).toBeGreaterThan(10);
   });
 
-  test('no action is done that is asked for without a button', async () => {
+  test('every action that is posted directly gets 403 and changes nothing', async () => {
     const { ptk, url, lines } = await start();
     const before = await writes(ptk);
     const headers = { authorization: 'ada', 'sec-fetch-site': 'same-origin' };
@@ -137,7 +137,7 @@ test('without credentials for Google Cloud a page says so, and the app goes on',
   }
 });
 
-test('who may do one thing alone is offered that, and refused all else', async () => {
+test('a user with one permitted action sees only that button, and is refused other actions', async () => {
   const ptk = await connectedAnew();
   const failing = async () => {
     throw new Error('not yet');

@@ -72,7 +72,7 @@ const setHidden = (page: Page, isHidden: boolean) =>
     document.dispatchEvent(new Event('visibilitychange'));
   }, isHidden);
 
-test('a page whose answers take long asks once at a time', async () => {
+test('a page starts no refresh while the previous refresh is pending', async () => {
   const { page, asked, fetches } = await openStream();
   await page.clock.runFor(60_000);
   await expect.poll(() => asked.length).toBe(1);
@@ -82,7 +82,7 @@ test('a page whose answers take long asks once at a time', async () => {
   await expect.poll(() => page.clock.runFor(5_000).then(() => asked.length)).toBe(2);
 });
 
-test('a page that nobody sees asks nothing, and refreshes as soon as it is seen', async () => {
+test('a hidden page does not refresh until it becomes visible', async () => {
   const { page, asked, fetches } = await openStream();
   await setHidden(page, true);
   await page.clock.runFor(30_000);
@@ -91,7 +91,7 @@ test('a page that nobody sees asks nothing, and refreshes as soon as it is seen'
   await expect.poll(() => asked.length).toBe(1);
 });
 
-test('what has the focus and what is open stay so while the numbers change', async () => {
+test('a refresh keeps the focus and expanded sections', async () => {
   const { page, refresh, publish } = await openStream();
   const squares = page.locator('.squares .parked');
   await page.getByText('1 parked', { exact: true }).click();

@@ -39,7 +39,7 @@ test('120 delayed messages are on three pages, none twice or left out, while ear
   expect(shown.flat().toSorted()).toEqual(keys.toSorted());
 });
 
-test('no page reads more than 300 documents, where each list is longer than it shows', async () => {
+test('no page reads more than 300 documents when every list exceeds its page size', async () => {
   const { projectId, firestore, publish } = await connectedAnew({ relay: false });
   await publish('calls', { text: 'call back' });
   await fill(firestore, beyondReads, startMs);

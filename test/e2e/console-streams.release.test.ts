@@ -56,7 +56,7 @@ async function publish(ptk: Toolkit, numbers: readonly number[]): Promise<void> 
     await ptk.publish('orders', { stream, key: `${number}`, text: `${number}` });
 }
 
-test('a button of an old page changes nothing once the stream has moved', async () => {
+test('a button on a stale page changes nothing once the stream has advanced', async () => {
   const { publish, failing, handled, says, click, formOf, press, lines } = await started({
     maxAttempts: 1,
   });
@@ -79,7 +79,7 @@ test('a button of an old page changes nothing once the stream has moved', async 
   expect(lines.map(({ outcome }) => outcome)).toEqual(['done', 'nothing', 'nothing']);
 });
 
-test('a number is not skipped that was missing when the page was made, and has come since', async () => {
+test('skip is refused if the missing message has arrived since the page was loaded', async () => {
   const { ptk, publish, failing, says, formOf, press } = await started({ maxAttempts: 0 });
   await publish(1, 2);
   await says('Every message of the stream is done.');
@@ -96,7 +96,7 @@ test('a number is not skipped that was missing when the page was made, and has c
   expect((await ptk.streams.status('billing', stream)).skipped).toBe(0);
 });
 
-test('the first number of a stream is passed over too, before its consumer has a position', async () => {
+test('the first message of a stream can be skipped before the consumer has a cursor', async () => {
   const { ptk, publish, says, click, formOf, press, handled } = await started({}, { relay: false });
   const first = { stream, key: '1', text: '1' };
   await leaveToRelay(ptk, 'orders', first);
@@ -112,7 +112,7 @@ test('the first number of a stream is passed over too, before its consumer has a
   expect(handled).toEqual(['2', '3']);
 });
 
-test('numbers are handled again once, however often the button is clicked', async () => {
+test('clicking Replay twice starts only one replay', async () => {
   const { ptk, publish, says, formOf, press } = await started();
   await publish(1, 2, 3);
   await says('Every message of the stream is done.');
@@ -122,7 +122,7 @@ test('numbers are handled again once, however often the button is clicked', asyn
   expect(await ptk.streams.status('billing', stream)).toMatchObject({ last: 1, round: 1 });
 });
 
-test('a stream follows the new counter of its publisher', async () => {
+test('Reset moves a blocked stream to its publisher’s recreated counter', async () => {
   const { ptk, publish, says, click, handled } = await started({ onNewEpoch: 'block' });
   await publish(1, 2);
   await says('Every message of the stream is done.');
@@ -137,7 +137,7 @@ test('a stream follows the new counter of its publisher', async () => {
   expect(handled).toEqual(['1', '2', 'again']);
 });
 
-test('a stream that goes to a lane is handled here again', async () => {
+test('Resume returns a diverted stream to its original handler', async () => {
   const { ptk, publish, failing, says, click, handled, lines } = await started(
     { maxAttempts: 1 },
     { isDiverted: true },

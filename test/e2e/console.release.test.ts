@@ -24,8 +24,8 @@ const shows = (page: Page, check: () => Promise<void>) =>
 const textOf = async (page: Page, selector = 'main') =>
   (await page.locator(selector).allInnerTexts()).join('\n');
 
-describe('a stream that stands still', () => {
-  test('is named by the start page, and one click lets it go on once its handler is mended', async () => {
+describe('a blocked stream', () => {
+  test('is listed on the overview, and Retry resumes the stream once its handler is fixed', async () => {
     const ptk = await connectedAnew();
     let isBroken = true;
     const handle = async (message: { text(): string }) => {
@@ -87,7 +87,7 @@ describe('a stream that stands still', () => {
     ]);
   });
 
-  test('passes over a number that never comes, however often the button is clicked', async () => {
+  test('skips a missing message once, even after a double click', async () => {
     const ptk = await connectedAnew({ relay: false });
     const handled: string[] = [];
     await ptk.subscribe('billing', async (message) => void handled.push(message.text()), {
@@ -162,7 +162,7 @@ test('buttons work for names with line feeds, which a browser rewrites in a form
 
 const nasty = `"><img src=x onerror=alert(1)>`;
 
-test('what users wrote is shown to the letter on every page, and nothing of it runs', async () => {
+test('user content is shown literally on every page, and never runs as script', async () => {
   const ptk = await connectedAnew({ relay: false });
   await ptk.subscribe('billing', async () => {}, { topic: 'orders', ...atOnce });
   await ptk.publish('orders', { stream: nasty, key: 'first', text: '1' });

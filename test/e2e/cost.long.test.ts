@@ -4,7 +4,7 @@ import { ways } from '../../bench/cost/ways.ts';
 import { recorded } from '../../src/cli/plan/recorded.ts';
 import { expectRecordedCost, sampledWays, stale } from './cost-check.ts';
 
-test('the table of counts has every way of the benchmark, with each arrival', () => {
+test('the cost table covers every benchmark scenario and arrival pattern', () => {
   expect(
     recorded.map(({ way, arrivals }) => [way, Object.keys(arrivals)]),
     stale,

@@ -160,7 +160,7 @@ test('each cause has its own group, and a discard lists what it deletes', async 
 });
 
 describe('the console', () => {
-  test('"Retry all" runs each letter of the page once, and tells what failed again; a reload and a restart do nothing twice', async () => {
+  test('"Retry all" runs each listed dead letter once, even if resubmitted, and counts failures', async () => {
     const keys = Array.from({ length: 54 }, (_, n) => `order-${n}`);
     const { ptk, got, fail, mend } = await afterOutage([...keys, 'hopeless']);
     const { url } = await consoleOf(ptk);
@@ -344,7 +344,7 @@ describe('the commands', () => {
     await expect.poll(() => got.toSorted()).toEqual(['s3cret b', 's3cret c']);
   });
 
-  test('redrive needs no subscription, survives empty pulls, and after an import decides once each letter that was not discarded', async () => {
+  test('concurrent redrives accept each remaining dead letter once, despite empty pulls', async () => {
     const { ptk, got, fail, mend } = await afterOutage(['a', 'discarded']);
     await giveUp(ptk, 'billing', 'imported');
     await ptk.deadLetters.discard({ key: 'discarded' });

@@ -67,7 +67,7 @@ afterAll(async () => {
 });
 
 describe('functions/dedup', () => {
-  test('STORE=two-tier with DEDUP_KEY=payload:$.id: what has one id runs once, and still once when Redis forgets', async () => {
+  test('STORE=two-tier with DEDUP_KEY=payload:$.id runs an id once, even after Redis is flushed', async () => {
     ran = [];
     const dedup = await start({ STORE: 'two-tier', DEDUP_KEY: 'payload:$.id', CONSUMER: 'two' });
     expect(await post(dedup.url, pushBody({}, '{"id":7,"a":1}', 'm1'))).toBe(204);
@@ -78,7 +78,7 @@ describe('functions/dedup', () => {
   });
 
   // Its store is asked once in 5 s.
-  test('STORE=redis: without its Redis the function is not ready, and ready again with it; healthy it is all the time', async () => {
+  test('STORE=redis: readiness fails while Redis is down, and liveness does not', async () => {
     const { url } = await start({ STORE: 'redis', CONSUMER: 'probed' });
     const probes = () =>
       Promise.all(['/ready', '/'].map(async (path) => (await fetch(url + path)).status));
@@ -105,7 +105,7 @@ describe('functions/dedup', () => {
     expect(ran).toEqual(['taken']);
   });
 
-  test('DEDUP_MODE=shadow runs every copy and says which it would not have run', async () => {
+  test('DEDUP_MODE=shadow runs duplicates and logs them', async () => {
     ran = [];
     const dedup = await start({ DEDUP_MODE: 'shadow', CONSUMER: 'shadow' });
     const body = pushBody(
@@ -126,7 +126,7 @@ describe('functions/dedup', () => {
       );
   });
 
-  test('SINK=topic: a number whose message ends here goes on as a tombstone', async () => {
+  test('SINK=topic: a dropped duplicate’s sequence number is forwarded as a tombstone', async () => {
     await pubsub.createTopic('out');
     const out = await listenTo(pubsub, 'out');
     const dedup = await start({ SINK: 'topic:out', CONSUMER: 'chained' });
@@ -146,7 +146,7 @@ describe('functions/dedup', () => {
     await out.close();
   });
 
-  test('DEDUP_EFFECTS=external: what a killed process left is decided by the module’s reconcile, and not run', async () => {
+  test('DEDUP_EFFECTS=external: after a crash, reconcile is called instead of the handler', async () => {
     const [runs, asked] = [join(folder, 'runs'), join(folder, 'asked')];
     const module = join(folder, 'charge.cjs');
     // As TypeScript compiles a module to CommonJS.

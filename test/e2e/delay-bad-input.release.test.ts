@@ -65,7 +65,7 @@ const wholeMs =
 const instant =
   /^ptk-deliver-at is ".*"; it must be an RFC 3339 instant such as 2026-01-31T09:30:00Z$/;
 
-describe('what can never be delayed is one dead letter with its reason, and no task', () => {
+describe('an invalid delay request makes one dead letter with a reason, and no task', () => {
   type Row = [string, keyof typeof functions, Record<string, string>, RegExp];
   test.each<Row>([
     ['a due time that is no date', 'ledger', { 'ptk-deliver-at': 'tomorrow' }, instant],
@@ -196,7 +196,7 @@ describe('a message that is too large', () => {
     ]);
   });
 
-  test('by 200 bytes less is none: it becomes a task', async () => {
+  test('becomes a task when 200 bytes smaller', async () => {
     const before = dead.messages.length;
     await pubsub.topic('ledger').publishMessage({
       data: Buffer.alloc(9_999_700, secret),
@@ -217,7 +217,7 @@ test('no log shows a payload', () => {
   }
 });
 
-test('a topic that is the first and the final one is told at the start, by both variables', async () => {
+test('startup warns if FINAL_TOPIC is the topic of SUBSCRIPTION', async () => {
   await pubsub.topic('final').createSubscription('both');
   const settings = {
     GOOGLE_CLOUD_PROJECT: projectId,

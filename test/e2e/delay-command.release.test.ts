@@ -137,7 +137,7 @@ const ledger = (pending: number, fired: number, overdue: number) => ({
 });
 
 describe('pubsub-toolkit delay', () => {
-  test('tells of a paused queue and of what is overdue, until the queue goes on', async () => {
+  test('status reports a paused queue and its overdue message, which arrives after resume', async () => {
     const dueAtMs = await schedule('paused', q);
     expect(await told(['status'])).toMatchObject([
       0,
@@ -165,7 +165,7 @@ describe('pubsub-toolkit delay', () => {
     ]);
   });
 
-  test('gives what a purge took a task again, and the message comes once, when it is due', async () => {
+  test('repair recreates a purged task, and the message arrives once, on time', async () => {
     const dueAtMs = await schedule('purged', q);
     await tasks.purgeQueue({ name: q });
     await time.advance(minute);
@@ -182,7 +182,7 @@ describe('pubsub-toolkit delay', () => {
     expect(await come(2)).toEqual(['paused', 'purged']);
   });
 
-  test('tells of a queue that is gone, and moves what it held to one that is there', async () => {
+  test('status reports a deleted queue, and repair moves its messages to another queue', async () => {
     const dueAtMs = await schedule('gone', q);
     await tasks.deleteQueue({ name: q });
     expect(await told(['status'])).toMatchObject([
@@ -211,7 +211,7 @@ describe('pubsub-toolkit delay', () => {
     expect(await come(3)).toEqual(['paused', 'purged', 'gone']);
   });
 
-  test('lists, moves and cancels what is delayed, and refuses what has an end', async () => {
+  test('lists, reschedules and cancels pending messages, and refuses finished messages', async () => {
     env.TASK_QUEUES = r;
     const dueAtMs = await schedule('order-17', r, 30);
     await schedule('order/18', r, 31);
@@ -252,7 +252,7 @@ describe('pubsub-toolkit delay', () => {
     expect(await told(['list', '--state', 'releasing'])).toEqual([0]);
   });
 
-  test('is what doctor names where a message is overdue and its task is gone, and then the message comes', async () => {
+  test('doctor suggests repair for an overdue message without a task, and repair delivers it', async () => {
     await schedule('lost', r);
     await tasks.purgeQueue({ name: r });
     await time.advance(12 * minute);
@@ -275,7 +275,7 @@ describe('pubsub-toolkit delay', () => {
     expect(await overdue()).toEqual([]);
   });
 
-  test('tells how late messages were, as App Engine wrote it down before it ended', async () => {
+  test('status reports the lateness that App Engine recorded before shutdown', async () => {
     appEngine.kill('SIGTERM');
     expect(await once(appEngine, 'exit')).toEqual([0, null]);
     const sixHoursMs = 21_600_000;

@@ -98,7 +98,7 @@ async function unsigned(): Promise<string> {
 }
 
 describe('a release that tasks call by its URL', () => {
-  test('publishes what a task brings with its token, when it is due and not before', async () => {
+  test('publishes the message of an authenticated task when due, and not before', async () => {
     await tasks.pauseQueue({ name: queue });
     const dueAtMs = Date.now() + 700;
     const attributes = { 'ptk-deliver-at': new Date(dueAtMs).toISOString(), 'ptk-key': 'k1' };
@@ -118,7 +118,7 @@ describe('a release that tasks call by its URL', () => {
 
   test.each<[string, () => Promise<string> | undefined, string, RegExp?]>([
     ['no token', () => undefined, 'header'],
-    ['a token that is none', async () => 'x', 'token', /segments/],
+    ['a malformed token', async () => 'x', 'token', /segments/],
     [
       'a token for another audience',
       () => emulator.identity.token({ ...claims(), audience: 'https://other' }),
@@ -144,10 +144,10 @@ describe('a release that tasks call by its URL', () => {
       'token',
       /signature/,
     ],
-    ['a token that is over', () => old(65 * 60_000 + 1_000), 'token', /too late/],
+    ['an expired token', () => old(65 * 60_000 + 1_000), 'token', /too late/],
     ['a token without a signature', unsigned, 'token', /has no signature/],
   ])(
-    'takes no call with %s: 403, a reason in the log, and nothing is published',
+    'rejects a call with %s: 403, a logged reason, and no publish',
     async (_, tokenOf, reason, detail) => {
       const [before, published] = [release.log.length, final.messages.length];
       const token = await tokenOf();
@@ -167,7 +167,7 @@ describe('a release that tasks call by its URL', () => {
     },
   );
 
-  test('takes no call in the name of App Engine, whose headers nobody strips here', async () => {
+  test('rejects App Engine task headers, which any caller could set here', async () => {
     const token = await emulator.identity.token(claims());
     const appEngine = { 'x-appengine-queuename': 'q', 'x-appengine-taskname': 't' };
     expect([
@@ -176,14 +176,14 @@ describe('a release that tasks call by its URL', () => {
     ]).toEqual([403, 403]);
   });
 
-  test('takes no call of another queue', async () => {
+  test('rejects a call from another queue', async () => {
     const token = await emulator.identity.token(claims());
     expect(
       await call({ ...byTask, 'x-cloudtasks-queuename': 'r', authorization: `Bearer ${token}` }),
     ).toBe(403);
   });
 
-  test('publishes once for the very same call with its token, made as late as its clock may be wrong', async () => {
+  test('accepts a token that expired within the clock tolerance, and publishes a repeat once', async () => {
     const before = final.messages.length;
     const authorization = `Bearer ${await old(64 * 60_000)}`;
     expect([

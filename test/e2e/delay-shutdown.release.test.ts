@@ -84,7 +84,7 @@ async function pendingAfterBackoff() {
   return emulator.tasks.pending();
 }
 
-test('SIGTERM in the middle of releases: those in hand end, the others come to the next instance, and each message comes once', async () => {
+test('on SIGTERM, running releases finish and the next instance publishes the rest, each once', async () => {
   const keys = Array.from({ length: 20 }, (_, index) => `k${String(index).padStart(2, '0')}`);
   const removeFault = emulator.faults.add({
     kind: 'slow-call',

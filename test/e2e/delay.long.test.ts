@@ -75,7 +75,7 @@ async function expectOneTask(body: string, deliveries: number): Promise<void> {
 }
 
 describe('delay, from topic to topic', () => {
-  test('a message comes when it is due and not before, whole', async () => {
+  test('a message arrives intact when due, and not before', async () => {
     const data = Buffer.from([0x00, 0xff, 0x80]);
     const dueAtMs = Date.parse(new Date().toISOString()) + 700;
     const attributes = {
@@ -107,13 +107,13 @@ describe('delay, from topic to topic', () => {
     expect(emulator.faults.counts().duplicate).toBe(1);
   });
 
-  test('a task whose creation got no answer is one task', async () => {
+  test('a lost CreateTask response makes only one task', async () => {
     emulator.faults.add({ kind: 'answer-lost', rpc: 'CloudTasks.CreateTask', times: 2 });
     await expectOneTask('b', 1);
     expect(emulator.faults.counts()['answer-lost']).toBeGreaterThan(0);
   });
 
-  test('a message without a due time goes on at once, with a key', async () => {
+  test('a message without a due time is forwarded at once, with a key', async () => {
     const before = final.messages.length;
     const messageId = await pubsub.topic('source').publishMessage({ data: Buffer.from('now') });
     const message = (await final.count(before + 1)).at(-1);
@@ -123,7 +123,7 @@ describe('delay, from topic to topic', () => {
     expect(message?.attributes['ptk-delay-count']).toBeUndefined();
   });
 
-  test('a caller from outside cannot release, whatever it claims', async () => {
+  test('an external caller gets 403 from the release endpoint, even with a forged queue header', async () => {
     const before = final.messages.length;
     const forged = { headers: { 'X-AppEngine-QueueName': 'q' } };
     expect(await post(`${emulator.appEngine?.url}/tasks/release`, {}, forged)).toBe(403);

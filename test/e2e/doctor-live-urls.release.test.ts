@@ -124,7 +124,7 @@ describe('a probe of a push URL calls no handler, and leaves nothing:', () => {
         /^push URLs: .*without its signature.*token: 'platform' to receive/,
       ],
     },
-    'the same with the advised options': {
+    'a platform that removes signatures, with the advised options': {
       removesSignatures: true,
       trustsPlatform: true,
       finds: [],

@@ -239,7 +239,7 @@ const planted: Readonly<Record<string, Planted>> = {
   },
 };
 
-describe('--live names by its cause, and leaves nothing behind:', () => {
+describe('--live reports the cause, and leaves nothing behind:', () => {
   for (const [title, { plant, fails, ...mistakes }] of Object.entries(planted))
     test.concurrent(title, async ({ expect, onTestFinished }) => {
       const deployment = await deploy(onTestFinished, mistakes);

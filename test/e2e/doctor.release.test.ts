@@ -117,7 +117,7 @@ async function withWorkarounds(
   expect(await doctor(more, ...args)).toMatchObject({ code: 0, findings: [] });
 }
 
-test('it reads whether a subscription expires, and after how many attempts a queue drops a task', async () => {
+test('doctor reads the expiration policy of subscriptions and the attempt limit of queues', async () => {
   const names = ['expiring', 'lasting'];
   const queues = names.map((name) => `projects/${projectId}/locations/local/queues/${name}`);
   const [topic] = await pubsub.createTopic('limits');
@@ -146,7 +146,7 @@ test('it reads whether a subscription expires, and after how many attempts a que
   await Promise.all([...names.map((name) => pubsub.subscription(name).delete()), topic.delete()]);
 });
 
-test('topics and subscriptions that are missing are made by the commands that it names', async () => {
+test('the suggested commands create missing topics and subscriptions', async () => {
   const more = { DEAD_LETTER_TOPIC: 'letters', SINK: 'topic:out', SUBSCRIPTION: 'orders' };
   await withWorkarounds(
     ['topic letters', 'topic orders', 'topic out', 'subscription orders'],
@@ -154,7 +154,7 @@ test('topics and subscriptions that are missing are made by the commands that it
   );
 });
 
-test('a queue that is missing is made, and one that is paused goes on', async () => {
+test('the suggested commands create a missing queue and resume a paused queue', async () => {
   await withWorkarounds([`queue ${queue}`], { TASK_QUEUES: queue });
   await tasks.pauseQueue({ name: queue });
   await withWorkarounds([`queue ${queue}`], { TASK_QUEUES: queue });
@@ -162,7 +162,7 @@ test('a queue that is missing is made, and one that is paused goes on', async ()
 
 // On Postgres a migration creates every index.
 if (onFirestore)
-  test('indexes that the emulator lacks, and a setting that no program takes, are mended in the same shell', async () => {
+  test('the suggested commands fix missing emulator indexes and an invalid setting', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'ptk-doctor-'));
     writeFileSync(join(folder, 'indexes.json'), '{"indexes":[],"fieldOverrides":[]}');
     const ports = '--pubsub-port 0 --firestore-port 0 --tasks-port 0';
@@ -183,7 +183,7 @@ if (onFirestore)
     rmSync(folder, { recursive: true });
   });
 
-test('it tells people in short lines, and without a project that it could not run', async () => {
+test('doctor prints a finding with its command, and exits with 2 without a project', async () => {
   const [missing, homeless] = await Promise.all([
     shell(`${built} doctor`, { FINAL_TOPIC: 'nowhere' }),
     shell(`${built} doctor --json`, { GOOGLE_CLOUD_PROJECT: '' }),
@@ -207,7 +207,7 @@ test('it tells people in short lines, and without a project that it could not ru
   });
 });
 
-test('a subscription that fits no consumer in order is changed, and made anew where that cannot be', async () => {
+test('the suggested commands update or recreate a subscription that is unfit for streams', async () => {
   const [steps] = await pubsub.createTopic('steps');
   const deadLetterPolicy = {
     deadLetterTopic: `projects/${projectId}/topics/letters`,
@@ -220,7 +220,7 @@ test('a subscription that fits no consumer in order is changed, and made anew wh
   await withWorkarounds(['subscription steps', 'subscription ordered'], more, ...both);
 });
 
-test('streams that wait for a relay, a sweep, an operator or a lost number go on by the commands that it names', async () => {
+test('the suggested commands unblock streams that need a relay, sweep, resume, reset or skip', async () => {
   const publisher = { publish: () => Promise.reject(new Error('it is dead')) };
   const { streams } = opened.store;
   const sequencer = createSequencer({
@@ -288,7 +288,7 @@ test('streams that wait for a relay, a sweep, an operator or a lost number go on
 
 // postgres-commands.release.test.ts has a Postgres that gives none.
 if (onFirestore)
-  test('an emulator that is stopped is told from one that does not answer in time', async () => {
+  test('doctor distinguishes a stopped emulator from an emulator that times out', async () => {
     const busy = createServer(() => {});
     const addresses = {
       PUBSUB_EMULATOR_HOST: await refusingAddress(),

@@ -115,7 +115,7 @@ describe('pubsub-toolkit emulator', () => {
     });
   });
 
-  test('takes a seed, faults from a file, and time that stands still until it is told to go on; ends with exit code 0 on SIGTERM', async () => {
+  test('accepts --seed, --faults and --time manual, and exits with 0 on SIGTERM', async () => {
     const file = join(folder, 'faults.json');
     writeFileSync(
       file,
@@ -142,7 +142,7 @@ describe('pubsub-toolkit emulator', () => {
     expect((await ended).code).toBe(0);
   });
 
-  test('takes files as firebase init and Windows write them, and values with what stands around them', async () => {
+  test('accepts files with comments or in UTF-16, and values with surrounding whitespace', async () => {
     const [faults, indexes] = [join(folder, 'faults.json'), join(folder, 'firestore.indexes.json')];
     writeFileSync(
       faults,
@@ -174,7 +174,7 @@ describe('pubsub-toolkit emulator', () => {
     await db.terminate();
   });
 
-  test('keeps what was confirmed in its data folder over kill -9', async () => {
+  test('keeps confirmed writes in its data folder across kill -9', async () => {
     const data = join(folder, 'data');
     const first = await running('--data-dir', data);
     const pubsub = pubsubClient({ name: 'embedded', address: first.addresses.pubsub }, 'ptk-flags');
@@ -194,7 +194,7 @@ describe('pubsub-toolkit emulator', () => {
 });
 
 describe('pubsub-toolkit emulator env', () => {
-  test('prints the variables of the default ports, of those given, and of the emulator that uses a folder', async () => {
+  test('prints the variables for default ports, explicit ports or a data folder', async () => {
     const printed = async (...args: string[]) =>
       (await emulatorCommand('env', ...args).ended).stdout.split('\n');
     expect(await printed()).toEqual([
@@ -219,7 +219,7 @@ describe('pubsub-toolkit emulator env', () => {
     );
   });
 
-  test('says so where no emulator has used the folder', async () => {
+  test('fails for a data folder that no emulator has used', async () => {
     const { code, stderr } = await emulatorCommand('env', '--data-dir', folder).ended;
     expect(code).toBe(1);
     expect(stderr).toBe(

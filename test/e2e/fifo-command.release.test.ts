@@ -57,7 +57,7 @@ async function toldWith(
 
 const told = (...args: string[]) => toldWith({}, args);
 
-test('an operator finds a blocked stream, skips its poison, and what is behind it runs with the next sweep', async () => {
+test('after skip removes a stream’s poison message, the next sweep runs the parked messages', async () => {
   await pubsub.createTopic('dead');
   const letters = await listenTo(pubsub, 'dead');
   const runs: string[] = [];

@@ -106,7 +106,7 @@ describe('functions/dedup', () => {
     expect(calls[0]?.headers['idempotency-key']).toBe(encodeURIComponent('order 17/ü'));
   });
 
-  test('the record stands under its wire name, with its wire fields', async () => {
+  test('the dedup record has the documented id and fields', async () => {
     const { docs } = await db.collection('ptk-dedup').where('key', '==', 'order 17/ü').get();
     expect(docs[0]?.id).toMatch(/^c~[0-9a-f]{64}$/);
     expect(docs[0]?.data()).toMatchObject({
@@ -122,7 +122,7 @@ describe('functions/dedup', () => {
     );
   });
 
-  test('G92: a binary CloudEvent reaches the sink with id, subscription and ordering key, attributes only as well', async () => {
+  test('conformance 92: a binary CloudEvent reaches the sink with its metadata, even without data', async () => {
     reset();
     expect(await post(dedup.url, binary.data, binary)).toBe(204);
     expect(calls[0]?.body).toMatchObject({
@@ -136,7 +136,7 @@ describe('functions/dedup', () => {
     });
   });
 
-  test('G92: a handler of the framework’s own signature gets id, source and data of the same event', async () => {
+  test('conformance 92: a Functions Framework handler gets the event’s id, source and data', async () => {
     const events: unknown[] = [];
     cloudEvent('seen', (event: unknown) => void events.push(event));
     const server = getTestServer('seen').listen(0, '127.0.0.1');
@@ -173,7 +173,7 @@ describe('functions/dedup', () => {
     expect(calls[0]?.body).toMatchObject({ message: { messageId: 'ce-2', data: 'YQ==' } });
   });
 
-  test('G93: a sink that fails is 500, and with retry on the message comes again with back-off until it is done', async () => {
+  test('conformance 93: a sink failure is 500, and with retry on is redelivered with back-off', async () => {
     emulator.checkInspected();
     reset();
     answers = [500];
@@ -197,7 +197,7 @@ describe('functions/dedup', () => {
     expect(waits.map((waitMs) => waitMs >= 200)).toEqual([true, true]);
   });
 
-  test('G93: with retry off the trigger acks whatever the function answers, and the message is dropped', async () => {
+  test('conformance 93: with retry off, a failed message is acked and dropped', async () => {
     emulator.checkInspected();
     reset();
     answers = [500];
@@ -258,7 +258,7 @@ describe('functions/fifo', () => {
   const cursor = async () => (await db.collection('ptk-cursors').doc('f~orders%2F1').get()).data();
   const handled = () => calls.map(({ body }) => body.message.messageId);
 
-  test('delta decides: early is parked and acked, the head runs and what is parked after it, old does not run', async () => {
+  test('an early message is parked and runs after its predecessor, and duplicates do not run', async () => {
     reset();
     expect(await post(fifo.url, numbered(2))).toBe(204);
     expect([calls, (await db.collection('ptk-parked').get()).size]).toEqual([[], 1]);
@@ -276,7 +276,7 @@ describe('functions/fifo', () => {
     });
   });
 
-  test('a head that fails stays the head, and what is parked behind it is the envelope that came', async () => {
+  test('a failed message is retried before a parked message, which keeps its envelope', async () => {
     reset();
     answers = [500];
     expect(await post(fifo.url, numbered(3))).toBe(500);
@@ -292,7 +292,7 @@ describe('functions/fifo', () => {
     });
   });
 
-  test('with FIFO_EARLY=nack and FIFO_ON_POISON=dead-letter early is 429, and a stream goes on without a number that always fails', async () => {
+  test('FIFO_EARLY=nack responds with 429, and FIFO_ON_POISON=dead-letter continues the stream', async () => {
     reset();
     const settings = { FIFO_EARLY: 'nack', FIFO_ON_POISON: 'dead-letter', FIFO_MAX_ATTEMPTS: '2' };
     const chosen = await startFunction('fifo', { ...env, ...settings, CONSUMER: 'g' });

@@ -318,7 +318,7 @@ test.each([true, false].map((isInStream) => [isInStream, databasesOf(isInStream)
   },
 );
 
-test('a stream waits for a task that another database has lost: only its tools offer a fix, and none a skip', async () => {
+test('for a lost task of another database, only the publisher’s tools offer a fix, never a skip', async () => {
   const stage = await openStage(25 * minute, 'separate');
   const name = queueOf(stage.projectId);
   const ptk = await stage.service();

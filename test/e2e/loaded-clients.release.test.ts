@@ -128,7 +128,7 @@ test('a process with OpenTelemetry loads the installed clients, which that instr
   });
 });
 
-test('a message whose client cannot be loaded is given back, and taken once it can', async () => {
+test('a message is nacked while the client cannot be loaded, and acked afterwards', async () => {
   const copy = join(folder, 'functions');
   cpSync(join(root, 'dist/deploy/functions'), copy, { recursive: true });
   const { url, kill } = await startFunction('dedup', { ...common, FUNCTION_SOURCE: copy });
@@ -140,7 +140,7 @@ test('a message whose client cannot be loaded is given back, and taken once it c
   expect(await post(url, large)).toBe(204);
 });
 
-test('the bundled library gets one token of a metadata server for all calls, which no emulator asks for', async () => {
+test('the bundled library shares one metadata server token between concurrent calls', async () => {
   let tokens = 0;
   const server = createServer(({ url = '', headers }, response) => {
     const answer = url.includes('/token')

@@ -13,7 +13,12 @@ function runWithoutServers(variables: Readonly<Record<string, string>> = {}) {
     ['node_modules/vitest/vitest.mjs', 'run', ...flags, ...files],
     {
       cwd: root,
-      env: { PATH: '', NO_COLOR: '1', NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE, ...variables },
+      env: {
+        PATH: '',
+        NO_COLOR: '1',
+        NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE,
+        ...variables,
+      },
       encoding: 'utf8',
       timeout: 110_000,
     },

@@ -94,7 +94,7 @@ test('an order that is pushed without its wrapper reaches the sink with its attr
   ]);
 });
 
-test('one that comes again after a failure is the same message', async () => {
+test('an unwrapped push keeps its message id when redelivered after a failure', async () => {
   answers = [500];
   await pushed('failing', true, [
     { data: Buffer.from([0, 255]) },
@@ -105,13 +105,13 @@ test('one that comes again after a failure is the same message', async () => {
   expect(new Set(ids).size).toBe(2);
 });
 
-test('without metadata two equal orders are two orders, and none is lost', async () => {
+test('without metadata, two pushes with equal bodies are both handled', async () => {
   const order = { data: Buffer.from('{"id": 17}') };
   expect(await pushed('bare', false, [order, order])).toEqual(Array(2).fill(['{"id": 17}', {}]));
   expect(dead.messages).toEqual([]);
 });
 
-test('the event of a background function is the same message as its push, which has run', async () => {
+test('a background function event is a duplicate of the push with the same id', async () => {
   calls = [];
   const message = { messageId: '77', data: 'eA==', attributes: { a: '1' } };
   expect(
@@ -128,7 +128,7 @@ test('the event of a background function is the same message as its push, which 
   expect(calls).toHaveLength(1);
 });
 
-test('a protobuf body of 4 MB that is no push is in the dead letters byte for byte', async () => {
+test('a 4 MB protobuf body that is not a push is dead-lettered byte for byte', async () => {
   const body = new Uint8Array(4_000_000).fill(255);
   const response = await fetch(dedup.url, {
     method: 'POST',

@@ -43,7 +43,7 @@ async function asked(...args: string[]): Promise<string[]> {
   return lines;
 }
 
-test('a message that failed until Pub/Sub gave it up is shown, sent again once all is well, and runs once', async () => {
+test('redrive lists a message that Pub/Sub dead-lettered, and runs it once after the fix', async () => {
   const ran: string[] = [];
   const verdicts: string[] = [];
   let isWell = false;

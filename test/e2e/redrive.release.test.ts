@@ -125,7 +125,7 @@ test('redrive --as accept-new runs the conflicting message once, and a copy of t
   await emulator.untilEmpty(projectId, 'accepted-in', dead);
 });
 
-test('redrive --as keep-old takes the letter away, and nothing runs', async () => {
+test('redrive --as keep-old drops the dead letter, and nothing runs', async () => {
   const { ran, dead, publish } = await withConflict('kept');
   expect((await asked('--subscription', dead, '--as', 'keep-old', ...one)).at(-1)).toBe(
     '{"redrive":{"accepted":0,"kept":1,"left":0}}',
@@ -138,7 +138,7 @@ test('redrive --as keep-old takes the letter away, and nothing runs', async () =
   expect(ran).toEqual(['old payload']);
 });
 
-test('redrive gives back at once what it leaves', async () => {
+test('redrive nacks unselected dead letters at once', async () => {
   const { dead } = await withConflict('left');
   expect(await asked('--subscription', dead, '--as', 'keep-old', '--message-id', 'none')).toEqual([
     '{"redrive":{"accepted":0,"kept":0,"left":1}}',
@@ -181,7 +181,7 @@ test.each<[string[], RegExp]>([
   await expect(asked(...args)).rejects.toThrow(sentence);
 });
 
-test('redrive of a subscription that is not there says so and ends with 1', async () => {
+test('redrive reports a missing subscription and exits with 1', async () => {
   const [code, out, errors] = await command('--subscription', 'no-such', '--as', 'keep-old');
   expect([code, out]).toEqual([1, '']);
   expect(errors).toMatch(

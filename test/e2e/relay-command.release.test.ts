@@ -92,7 +92,7 @@ function start(
 const exitOf = async (child: ChildProcess): Promise<unknown> => (await once(child, 'close'))[0];
 
 describe('pubsub-toolkit relay', () => {
-  test('publishes what is there and what comes, and on SIGTERM gives its streams free and ends with 0', async () => {
+  test('publishes existing and new entries, and on SIGTERM releases its leases and exits with 0', async () => {
     await leave('s1', 'orders', 'a', 'b');
     const { child, lines, errors } = start(['--json'], { OUTBOX_RELAY_POLL_MS: '600000' });
     await vi.waitFor(() => expect(received.toSorted()).toEqual(['1 a', '2 b']), hangMs);

@@ -81,7 +81,7 @@ afterAll(async () => {
   await emulator.close();
 });
 
-test('G95: SIGTERM in the middle of two requests: both messages come again to the next instance and take effect once', async () => {
+test('conformance 95: requests interrupted by SIGTERM are redelivered and take effect once', async () => {
   emulator.checkInspected();
   const underWay: string[] = [];
   const [bothRun, bothDone] = [gate(), gate()];

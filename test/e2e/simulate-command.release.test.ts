@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { simulate } from '../support/simulator-command.ts';
 
-test('without a protection a run is found that misses it, and told in few lines', async () => {
+test('simulate --without finds a failing seed and prints a short trace', async () => {
   const { code, lines } = await simulate(
     '--without',
     'a new record never overwrites an existing one',

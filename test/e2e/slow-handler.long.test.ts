@@ -83,7 +83,7 @@ const deliveriesTo = (name: string) =>
     ).length;
 
 describe('a handler that takes longer than the ack deadline', () => {
-  test('G94: it is called again while it runs, at the deadline and not before', async () => {
+  test('conformance 94: is called again at the deadline while still running, and not before', async () => {
     await publishTo('plain', plain);
     await calledTimes(1);
     await emulator.time.advance(ackDeadlineMs - 1);
@@ -96,7 +96,7 @@ describe('a handler that takes longer than the ack deadline', () => {
     await untilAcked(emulator, projectId, 'plain');
   });
 
-  test('G94: under dedup the second delivery does not run beside the first, and both end with it', async () => {
+  test('conformance 94: runs only once with dedup, despite redeliveries', async () => {
     await publishTo('deduped', dedup);
     await calledTimes(1);
     await emulator.time.advance(ackDeadlineMs);

@@ -72,7 +72,7 @@ export const badSettings: readonly [string, Name, Record<string, string>, RegExp
     { ...project, CONSUMER: 'c', SINK: 'topic:t-out', FIFO_LEASE_MS: '99' },
     /FIFO_LEASE_MS is "99"/,
   ],
-  ['a queue that is none', 'delay', { ...delay, TASK_QUEUES: 'q' }, /TASK_QUEUES is "q"/],
+  ['an invalid queue name', 'delay', { ...delay, TASK_QUEUES: 'q' }, /TASK_QUEUES is "q"/],
   [
     'a release by plain http',
     'delay',

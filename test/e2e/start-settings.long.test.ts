@@ -22,7 +22,7 @@ describe('a deployable that cannot work does not start, and says why in one sent
     expect(await refusal(startAppEngine(env))).toMatch(expected);
   });
 
-  test('a function that there is not', async () => {
+  test('an unknown FUNCTION_TARGET', async () => {
     expect(await refusal(startFunction('relay' as 'fifo', project))).toMatch(
       /ended with 1: .*FUNCTION_TARGET is "relay"; it must be one of dedup, delay, fifo/,
     );

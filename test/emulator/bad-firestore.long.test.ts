@@ -181,7 +181,7 @@ const refused: Refused[] = [
     says: ['once', there],
   },
   {
-    what: 'a database that is none',
+    what: 'an invalid database name',
     method: 'BeginTransaction',
     request: { database: 'projects/p' },
     says: ['"projects/p"', 'databases'],

@@ -24,7 +24,7 @@ const accepted: Exception = { differs: 'takes attributes of any number and lengt
 
 const refused: Refused[] = [
   { what: 'no messages', ...published(), says: ['messages'] },
-  { what: 'a message of nothing', ...published({}), says: ['data', 'attribute'] },
+  { what: 'an empty message', ...published({}), says: ['data', 'attribute'] },
   { what: '1,001 messages', ...published(...many(1_001)), says: ['messages', '1001', '1000'] },
   {
     what: '10,000,001 bytes',

@@ -114,7 +114,7 @@ const refused: (Pick<Refused, 'what' | 'code' | 'says' | 'google'> & {
     says: ['maximum_backoff', '600001', '0 to 600000'],
   },
   {
-    what: 'a least backoff above the most',
+    what: 'a minimum back-off above the maximum',
     settings: retries(seconds(2), seconds(1)),
     says: ['minimum_backoff', '2000', 'maximum_backoff', '1000'],
   },
@@ -125,7 +125,7 @@ const refused: (Pick<Refused, 'what' | 'code' | 'says' | 'google'> & {
     google: anyFilter,
   },
   {
-    what: 'a filter that is none',
+    what: 'a malformed filter',
     settings: { filter: 'attributes.a = b' },
     says: ['filter', 'double quotes', '15'],
     google: anyFilter,

@@ -77,7 +77,7 @@ const refused: Refused[] = [
     says: ['"topics/orders"', 'projects/PROJECT'],
   },
   {
-    what: 'a project that is none',
+    what: 'an invalid project name',
     method: 'ListTopics',
     request: { project: 'projects/' },
     says: ['"projects/"', 'projects/PROJECT'],
@@ -114,7 +114,7 @@ const refused: Refused[] = [
   },
   ...['GetSubscription', 'DeleteSubscription'].map((method) => {
     return {
-      what: `${method} of a missing one`,
+      what: `${method} of a missing subscription`,
       method,
       request: { subscription: missing },
       code: 'NOT_FOUND',
@@ -144,7 +144,7 @@ const refused: Refused[] = [
     google: { differs: 'ends the stream with OK once its client has closed it' },
   },
   {
-    what: 'UpdateSubscription of a missing one',
+    what: 'UpdateSubscription of a missing subscription',
     method: 'UpdateSubscription',
     request: { subscription: { name: missing }, updateMask: { paths: ['labels'] } },
     code: 'NOT_FOUND',
@@ -186,19 +186,19 @@ const refused: Refused[] = [
     google: noDetach,
   },
   {
-    what: 'what is no ack id',
+    what: 'a malformed ack id',
     method: 'Acknowledge',
     request: { subscription: worker, ackIds: ['a'] },
     says: ['ack_ids', '"a"'],
   },
   {
-    what: 'what is no ack id to extend',
+    what: 'a malformed ack id in a deadline extension',
     method: 'ModifyAckDeadline',
     request: { subscription: worker, ackIds: ['a'] },
     says: ['ack_ids', '"a"'],
   },
   {
-    what: 'what is no ack id on a stream',
+    what: 'a malformed ack id on a stream',
     ...streamed({ ackIds: ['a'] }),
     says: ['ack_ids', '"a"'],
   },
@@ -274,7 +274,7 @@ const refused: Refused[] = [
     google: anyPage,
   },
   {
-    what: 'a page token of no page',
+    what: 'an invalid page token',
     ...paged({ pageToken: 'x' }),
     says: ['page_token', '"x"'],
     google: anyPage,

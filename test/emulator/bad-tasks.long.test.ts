@@ -43,13 +43,13 @@ const retry = (retryConfig: object) => configured({ retryConfig });
 const refused: Refused[] = [
   { what: 'a queue that exists', ...created(queue), code: 'ALREADY_EXISTS', says: [`${queue}`] },
   {
-    what: 'a queue of a name deleted of late',
+    what: 'the name of a recently deleted queue',
     ...created(deleted),
     code: 'FAILED_PRECONDITION',
     says: [`${deleted}`],
   },
   {
-    what: 'a task for a queue deleted of late',
+    what: 'a task for a recently deleted queue',
     ...task({ httpRequest: { url } }, deleted),
     code: 'FAILED_PRECONDITION',
     says: [`${deleted}`],
@@ -111,19 +111,19 @@ const refused: Refused[] = [
     says: [`${gone}`],
   },
   {
-    what: 'GetTask of one that is gone',
+    what: 'GetTask of a task that no longer exists',
     ...named('GetTask', gone),
     code: 'FAILED_PRECONDITION',
     says: [`${gone}`],
   },
   ...['DeleteTask', 'RunTask'].map((method) => ({
-    what: `${method} of one that is gone`,
+    what: `${method} of a task that no longer exists`,
     ...named(method, gone),
     code: 'NOT_FOUND',
     says: [`${gone}`],
   })),
   ...['GetTask', 'DeleteTask', 'RunTask'].map((method) => ({
-    what: `${method} of one that never was`,
+    what: `${method} of a task that never existed`,
     ...named(method, never),
     code: 'NOT_FOUND',
     says: [`${never}`],
@@ -134,7 +134,7 @@ const refused: Refused[] = [
     says: ['scheduleTime', '2026-01-31T00:00:00.001Z', '720h'],
   },
   {
-    what: 'a schedule time that is none',
+    what: 'an invalid schedule time',
     ...http({}, { scheduleTime: seconds(1, 1_000_000_000) }),
     says: ['schedule_time', '1000000000'],
   },
@@ -184,7 +184,7 @@ const refused: Refused[] = [
     says: ['HttpRequest.url', '2084', '2083'],
   },
   {
-    what: 'an access token for nobody',
+    what: 'an access token without a service account',
     ...http({ oauthToken: { scope: 'a' } }),
     says: ['HttpRequest.oauth_token.service_account_email'],
   },
@@ -230,7 +230,7 @@ const refused: Refused[] = [
     says: ['retry_config.max_attempts', '-2', '-1'],
   },
   {
-    what: 'a least backoff above the most',
+    what: 'a minimum back-off above the maximum',
     ...retry({ minBackoff: seconds(2), maxBackoff: seconds(1) }),
     says: ['retry_config.min_backoff', '2000', '1000'],
   },
@@ -252,7 +252,7 @@ const refused: Refused[] = [
     says: ['page_size', '-1'],
   },
   {
-    what: 'a page token of no page',
+    what: 'an invalid page token',
     method: 'ListTasks',
     request: { parent: queue, pageToken: 'x!' },
     says: ['page_token', '"x!"'],

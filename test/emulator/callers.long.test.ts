@@ -86,19 +86,19 @@ const pages = {
     origin: 'http://127.0.0.1:3000',
   }),
   'a page without an origin of its own': (address: string) => ({ host: address, origin: 'null' }),
-  'a page whose browser tells the site alone': (address: string) => ({
+  'a cross-site page that sends only Sec-Fetch-Site': (address: string) => ({
     host: address,
     'sec-fetch-site': 'cross-site',
   }),
-  'a page of another port whose browser tells the site alone': (address: string) => ({
+  'a page on another port that sends only Sec-Fetch-Site': (address: string) => ({
     host: address,
     'sec-fetch-site': 'same-site',
   }),
-  'a page whose name was made to point here': (address: string) => {
+  'a page that uses DNS rebinding': (address: string) => {
     const host = `evil.example:${portOf(address)}`;
     return { host, origin: `http://${host}` };
   },
-  'a page whose name in a network was made to point here': (address: string) => {
+  'a page that rebinds a local network name': (address: string) => {
     const host = `printer:${portOf(address)}`;
     return { host, origin: `http://${host}` };
   },
@@ -121,7 +121,7 @@ describe('a web page that a developer visits', () => {
     expect(emulator.faults.roll('fail-before', { resource: topic })).toBeUndefined();
   });
 
-  test('reads nothing, by a name that was made to point here', async () => {
+  test('cannot read through DNS rebinding', async () => {
     for (const address of addresses()) {
       const { status, text } = await send(address, 'GET', '/backlog', {
         host: `evil.example:${portOf(address)}`,
@@ -133,7 +133,7 @@ describe('a web page that a developer visits', () => {
     }
   });
 
-  test('gets no permission by asking first', async () => {
+  test('gets no permission from a CORS preflight', async () => {
     for (const address of addresses()) {
       const asking = {
         host: address,
@@ -168,7 +168,7 @@ describe('a program reaches the emulator', () => {
     }
   });
 
-  test('with what fetch of Node sends, to change it too', async () => {
+  test('with a POST from Node’s fetch', async () => {
     const response = await fetch(`http://${emulator.tasks.address}/time`, {
       method: 'POST',
       body: '{"advanceMs":0}',
@@ -176,7 +176,7 @@ describe('a program reaches the emulator', () => {
     expect(response.status).toBe(200);
   });
 
-  test('and a browser its console, by a name that was allowed', async () => {
+  test('and a browser reaches the console only by an allowed host name', async () => {
     for (const [host, status] of [
       ['emulator.shop.example:9000', 200],
       ['emulator:9000', 403],
@@ -186,7 +186,7 @@ describe('a program reaches the emulator', () => {
       ).toMatchObject({ status });
   });
 
-  test('as a page of its own, and by a link', async () => {
+  test('from a same-origin page, and read-only from a cross-site link', async () => {
     const address = emulator.pubsub.address;
     const own = { host: address, origin: `http://${address}`, 'sec-fetch-site': 'same-origin' };
     expect(await send(address, 'POST', '/time', own, '{"advanceMs":0}')).toMatchObject({

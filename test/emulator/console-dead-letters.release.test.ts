@@ -49,7 +49,7 @@ describe('dead letters, from their page', () => {
     expect((await pages.again()).text).toContain('order-17');
   });
 
-  test('are sent again after a trial, and once', async () => {
+  test('are redriven once, after a dry run', async () => {
     const { got, until, letters, pages } = await conflict();
     const { markup } = await pages.press(page, 'Fetch up to 50');
     const trial = await pages.pressOn(markup, page, 'Send again …');
@@ -68,7 +68,7 @@ describe('dead letters, from their page', () => {
     expect([letters(), got]).toEqual([0, ['20 EUR', `21 EUR ${secret}`]]);
   });
 
-  test('are discarded after a trial, and the handler does not run again', async () => {
+  test('are discarded after a dry run, and the handler does not run again', async () => {
     const { got, letters, pages } = await conflict();
     const { markup } = await pages.press(page, 'Fetch up to 50');
     const trial = await pages.pressOn(markup, page, 'Discard …');

@@ -35,7 +35,7 @@ async function firstOf(list: AsyncIterable<{ readonly id: string }>): Promise<st
 const advance = (ms: number) => emulator().time.advance(ms);
 
 describe('a delayed message, from its page', () => {
-  test('is listed with its due time, and is published now after a question', async () => {
+  test('is listed with its due time, and "Due now" publishes after a confirmation', async () => {
     const { ptk, id, got, until, pages } = await delayedCall();
     expect(await pages.text('delayed')).toMatch(/in 2 h\ncall-17\n.*\ncalls\n/);
     const old = await pages.markup('delayed');
@@ -64,7 +64,7 @@ describe('a delayed message, from its page', () => {
     expect(await pages.text('delayed')).toContain('No delayed messages.');
   });
 
-  test('and the list say once that its queue could not be read', async () => {
+  test('has one notice of an unreadable queue, as does the list', async () => {
     const ptk = await withQueue.connectedAnew();
     for (const id of ['a', 'b']) await ptk.publish('calls', { id, text: id, delayMs: hourMs });
     // The emulator's injected faults are transient, and the client would retry them.
@@ -76,7 +76,7 @@ describe('a delayed message, from its page', () => {
       expect((await pages.text(page)).match(/Not checked: queue /g), page).toHaveLength(1);
   });
 
-  test('comes at another time', async () => {
+  test('can be rescheduled', async () => {
     const { got, until, pages, page } = await delayedCall();
     expect(await pages.press(page, 'Reschedule', { at: 'tomorrow' })).toMatchObject({
       kind: 'refused',
@@ -93,7 +93,7 @@ describe('a delayed message, from its page', () => {
     await until(1);
   });
 
-  test('gets a task again, where its own was purged', async () => {
+  test('gets a new task after a purge', async () => {
     const { ptk, until, pages, page } = await delayedCall();
     const client = tasksClient(emulator().tasks.address);
     if (onPostgres) await testPool().query(`delete from ${schemaOf(ptk.projectId)}.retries`);
@@ -132,7 +132,7 @@ describe('a delayed message, from its page', () => {
     expect(await pages.text('delayed')).toContain('publishing it failed');
   });
 
-  test('is cancelled after a question, and once', async () => {
+  test('is cancelled once, even if the form is resubmitted', async () => {
     const { got, pages, page } = await delayedCall();
     expect(await pages.press(page, 'Cancel')).toMatchObject({ kind: 'done' });
     expect(await pages.again()).toMatchObject({
@@ -144,7 +144,7 @@ describe('a delayed message, from its page', () => {
     expect([backlog('reminders'), got]).toEqual([0, []]);
   });
 
-  test('is left as it is by a page that shows what it was', async () => {
+  test('is not changed by a stale page', async () => {
     const { ptk, pages, id, page } = await delayedCall();
     const old = await pages.markup(page);
     await ptk.delays.reschedule(id, { delayMs: hourMs });
@@ -201,7 +201,7 @@ describe('a delayed message, from its page', () => {
     });
 });
 
-test('pages of delayed messages hold each once, though earlier ones are added between them', async () => {
+test('delayed messages are paged without repeats or gaps while earlier messages are added', async () => {
   const ptk = await connectedAnew();
   const delay = (first: number, count: number, delayMs: number) =>
     ptk.publish(

@@ -26,7 +26,7 @@ async function shop() {
 }
 
 describe('the console on an emulator', () => {
-  test('is there on each port, beside the health check', async () => {
+  test('is served on each port, beside the health check', async () => {
     const { ptk } = await shop();
     const { pubsub, firestore, tasks } = emulator();
     for (const { address } of [pubsub, firestore, tasks]) {
@@ -37,7 +37,7 @@ describe('the console on an emulator', () => {
     }
   });
 
-  test('is about the project that is there, and below its name about another one', async () => {
+  test('shows the first project by default, and another project under /@project', async () => {
     await shop();
     const pubsub = emulator().pubsub.topics()[0]?.name.split('/')[1];
     await connectedAnew().then((other) => other.subscribe('far', async () => {}, { topic: 'far' }));
@@ -47,7 +47,7 @@ describe('the console on an emulator', () => {
     expect(await pagesOf(`@${other}/`).text('emulator')).toContain('\nfar\n');
   });
 
-  test('is about the project of its address, also before that has a topic and after it was emptied', async () => {
+  test('shows the project in its URL, even if the project has no topic', async () => {
     await shop();
     for (const [path, title] of [
       ['@my-shop/', 'Overview · my-shop'],
@@ -58,7 +58,7 @@ describe('the console on an emulator', () => {
       ).toContain(`<title>${title}</title>`);
   });
 
-  test('publishes a message once, however often its form is sent, and tells what became of it', async () => {
+  test('publishes once despite a resubmitted form, and shows the message’s history', async () => {
     const { got, until, pages } = await shop();
     const typed = {
       body: '{"order":17}',
@@ -87,7 +87,7 @@ describe('the console on an emulator', () => {
     );
   });
 
-  test('publishes a message at its time, before any program has delayed one', async () => {
+  test('publishes a delayed message before any program has used delays', async () => {
     const { got, until, pages } = await shop();
     expect(await pages.press('emulator', 'Publish', { body: 'later', due: 'soon' })).toMatchObject({
       kind: 'refused',
@@ -109,7 +109,7 @@ describe('the console on an emulator', () => {
     await until(2);
   });
 
-  test('shows a body that nobody has acked, and only after a click', async () => {
+  test('shows the body of an unacked message only after a click', async () => {
     const { ptk, pages } = await shop();
     const [audit] = await ptk.pubsub.topic('orders').createSubscription('audit');
     await ptk.publish('orders', { key: 'order-17', text: 's3cret' });
@@ -120,7 +120,7 @@ describe('the console on an emulator', () => {
     expect((await pages.press(life, 'Show body')).text).toContain('s3cret');
   });
 
-  test('lets things go wrong, and stops that', async () => {
+  test('adds and removes fault rules', async () => {
     const { pages } = await shop();
     const typed = { kind: 'duplicate', resource: 'worker', times: '2' };
     expect(await pages.press('emulator', 'Add rule', typed)).toMatchObject({ kind: 'done' });
@@ -136,7 +136,7 @@ describe('the console on an emulator', () => {
     expect(emulator().faults.rules()).toEqual([]);
   });
 
-  test('goes no further in time by a second click', async () => {
+  test('advances time only once for a resubmitted form', async () => {
     const { pages } = await shop();
     const beforeMs = emulator().time.nowMs();
     await pages.press('emulator', '+1 h');
@@ -144,7 +144,7 @@ describe('the console on an emulator', () => {
     expect(emulator().time.nowMs()).toBe(beforeMs + 3_600_000);
   });
 
-  test('empties the emulator after a question', async () => {
+  test('resets the emulator', async () => {
     const { ptk, pages } = await shop();
     // A running subscriber would create its topic again.
     await ptk.close();

@@ -173,7 +173,7 @@ describe('App Engine tasks', () => {
     return stack;
   };
 
-  test('that found no app go at once to the process that says later that it takes them', async () => {
+  test('that found no app are dispatched as soon as an app registers', async () => {
     const { ask, emulator: running } = await withTask();
     await expect.poll(() => running.tasks.pending()[0]?.dispatchCount).toBe(1);
     expect(await ask('PUT', '/app-engine', JSON.stringify({ url: urlOf(server) }))).toMatchObject({
@@ -183,14 +183,14 @@ describe('App Engine tasks', () => {
     expect(taken).toEqual(['/tasks/release']);
   });
 
-  test('go on to the app that the emulator was started with', async () => {
+  test('keep going to the app configured at startup when another app registers', async () => {
     const { ask, emulator: running } = await withTask({ appEngineUrl: urlOf(server) });
     await ask('PUT', '/app-engine', JSON.stringify({ url: deadApp }));
     await expect.poll(() => running.tasks.pending().length).toBe(0);
     expect(taken).toEqual(['/tasks/release']);
   });
 
-  test('go to the process before, once the last one has left or died', async () => {
+  test('fall back to an earlier app once later apps have unregistered or died', async () => {
     const { ask, emulator: running } = await started();
     for (const url of [urlOf(server), deadApp, leavingApp])
       await ask('PUT', '/app-engine', JSON.stringify({ url }));

@@ -18,7 +18,7 @@ describe.concurrent('Firestore faults: embedded', () => {
   statement(
     target,
     76,
-    'a create whose answer was lost surfaces ALREADY_EXISTS, and its token tells that it was ours',
+    'a create whose response is lost reports ALREADY_EXISTS, and its token is stored',
     withFirestore(target, async (db, projectId) => {
       failCommits('answer-lost', projectId, 1);
       expect(await codeOf(db.doc('c/a').create({ token: 'mine' }))).toBe('ALREADY_EXISTS');
@@ -92,7 +92,7 @@ describe.concurrent('Firestore faults: embedded', () => {
 });
 
 /** With dice and a clock that nobody else moves. */
-describe('Firestore faults of one: embedded', async () => {
+describe('Firestore slow calls and closed streams: embedded', async () => {
   const own = await embeddedFirestore(manualTime());
   afterAll(() => own.stop());
 

@@ -225,7 +225,7 @@ describe('Firestore indexes: strict', () => {
   });
 
   test(
-    'a listener to a query without an index is told so',
+    'a listener on a query without an index gets an error',
     withFirestore(strict.target, async (db) => {
       const { promise, reject } = Promise.withResolvers<never>();
       db.collection('c')
@@ -237,7 +237,7 @@ describe('Firestore indexes: strict', () => {
   );
 
   test(
-    'what the message asks for is enough',
+    'adding the index from the error message makes the query succeed',
     withFirestore(strict.target, async (db) => {
       const ask = (of: Firestore) =>
         of.collection('c').where('x', '==', 1).orderBy('y', 'desc').get();

@@ -60,7 +60,7 @@ describe('Firestore inspection: embedded', () => {
     }),
   );
 
-  test('a path is refused where several databases hold documents, and where it leads to none', async () => {
+  test('a path is rejected if its database is ambiguous or its document id is missing', async () => {
     for (const project of ['one', 'two']) {
       await withFirestore({ ...target, projectId: project }, (db) =>
         db
@@ -112,7 +112,7 @@ describe('Firestore inspection: embedded', () => {
   );
 
   test(
-    'usage is counted by collection id: writes without a change and deletes of nothing too, refused commits apart',
+    'usage is counted per collection id, including no-op writes; refused commits separately',
     withFirestore(target, async (db) => {
       const [billed, nested] = [db.doc('billed/a'), db.doc('billed/a/nested/b')];
       await billed.set({ n: 1 });
@@ -146,7 +146,7 @@ describe('Firestore inspection: embedded', () => {
   );
 
   test(
-    'a reset forgets documents and transactions, and turns away a commit that waits',
+    'a reset clears documents and transactions, and fails a waiting commit',
     withRawFirestore(target, async (raw, database) => {
       const name = `${database}/documents/c/a`;
       const writes = [{ update: { name } }];

@@ -159,7 +159,7 @@ for (const target of firestoreTargets(emulator)) {
     statement(
       target,
       99,
-      'what the Node client never sends is refused too',
+      'invalid raw queries that the Node client never sends are INVALID_ARGUMENT',
       withRawFirestore(target, async (raw, database) => {
         const parent = `${database}/documents`;
         const from = [{ collectionId: 'c' }];
@@ -256,7 +256,7 @@ for (const target of firestoreTargets(emulator)) {
     statement(
       target,
       101,
-      'null and NaN are not found among choices',
+      'in and array-contains-any match neither null nor NaN',
       withFirestore(target, async (db) => {
         const c = await fill(db, {
           a: { n: Number.NaN, all: [null, Number.NaN] },

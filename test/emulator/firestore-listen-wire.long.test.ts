@@ -90,7 +90,7 @@ const set = (path: string, n: number) => ({
 });
 
 describe('Firestore.Listen on the wire: embedded', () => {
-  test('a target is added, shown, current, and then everything is as of one instant', async () => {
+  test('a new target gets ADD, its documents, CURRENT and NO_CHANGE', async () => {
     await commit(set('c/a', 1));
     const listen = openListen();
     listen.add({ query: inC });
@@ -125,7 +125,7 @@ describe('Firestore.Listen on the wire: embedded', () => {
     ).toBe(true);
   });
 
-  test('a commit is one snapshot for all targets, and what concerns none of them is not told', async () => {
+  test('a commit is one snapshot for all targets, and unrelated changes are not sent', async () => {
     const listen = openListen();
     listen.add({ query: inC });
     listen.add({ targetId: 4, documents: { documents: [name('c/a'), name('d/none')] } });
@@ -153,7 +153,7 @@ describe('Firestore.Listen on the wire: embedded', () => {
     listen.end();
   });
 
-  test('a document that still exists is removed from a view, one that does not is deleted', async () => {
+  test('a document that leaves a result is reported as removed, or as deleted if deleted', async () => {
     await commit(set('c/a', 1), set('c/b', 2));
     const listen = openListen();
     const structuredQuery = {
@@ -170,7 +170,7 @@ describe('Firestore.Listen on the wire: embedded', () => {
     listen.end();
   });
 
-  test('with an offset the window moves on when a document before it goes', async () => {
+  test('a result with an offset shifts when an earlier document is deleted', async () => {
     await commit(set('c/a', 1), set('c/b', 2), set('c/c', 3));
     const listen = openListen();
     listen.add({
@@ -185,7 +185,7 @@ describe('Firestore.Listen on the wire: embedded', () => {
     listen.end();
   });
 
-  test('a client that comes back with a token or a read time is told to reset and gets everything again', async () => {
+  test('a client that resumes with a token or read time gets RESET and all documents', async () => {
     await commit(set('c/a', 1));
     for (const resume of [{ resumeToken: Buffer.from('any') }, { readTime: { seconds: '1' } }]) {
       const listen = openListen();
@@ -201,7 +201,7 @@ describe('Firestore.Listen on the wire: embedded', () => {
     }
   });
 
-  test('a target that is to be shown once goes after its first snapshot, one that is removed at once', async () => {
+  test('a once target is removed after its first snapshot, and removeTarget acts immediately', async () => {
     const listen = openListen();
     listen.add({ query: inC, once: true });
     expect(await listen.next(4)).toEqual(['ADD 2', 'CURRENT 2', 'NO_CHANGE', 'REMOVE 2']);
@@ -232,7 +232,7 @@ describe('Firestore.Listen on the wire: embedded', () => {
       says: 'limit -1; neither may be negative',
     },
   ])(
-    'a target that is wrong is removed with the reason and the stream goes on: $says',
+    'an invalid target is removed with a reason, and the stream stays open: $says',
     async ({ target, says }) => {
       const listen = openListen();
       listen.add(target);
@@ -245,7 +245,7 @@ describe('Firestore.Listen on the wire: embedded', () => {
     },
   );
 
-  test('a target id that is taken or unknown is refused, and stands for no target then', async () => {
+  test('a duplicate or unknown target id is rejected, and leaves no target with that id', async () => {
     const listen = openListen();
     listen.add({ query: inC });
     await listen.next(3);
@@ -274,7 +274,7 @@ describe('Firestore.Listen on the wire: embedded', () => {
       ],
       says: 'database is "projects/p/databases/other"; this stream listens to',
     },
-  ])('a request that concerns no target ends the stream: $title', async ({ requests, says }) => {
+  ])('an invalid request ends the stream: $title', async ({ requests, says }) => {
     const listen = openListen();
     for (const request of requests) listen.send(request);
     await expect(listen.next(4)).rejects.toMatchObject({
@@ -284,7 +284,7 @@ describe('Firestore.Listen on the wire: embedded', () => {
     expect(emulator.openListens()).toEqual([]);
   });
 
-  test('every open stream is ended at will', async () => {
+  test('endStreams ends an open stream with UNAVAILABLE', async () => {
     const listen = openListen();
     listen.add({ query: inC });
     await listen.next(3);
@@ -292,7 +292,7 @@ describe('Firestore.Listen on the wire: embedded', () => {
     await expect(listen.next(1)).rejects.toMatchObject({ code: grpc.status.UNAVAILABLE });
   });
 
-  test('a client that breaks off leaves nothing behind', async () => {
+  test('a cancelled stream leaves no open target', async () => {
     const listen = openListen();
     listen.add({ query: inC });
     await listen.next(3);

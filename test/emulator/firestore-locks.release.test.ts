@@ -108,7 +108,7 @@ describe('Firestore locks: embedded', () => {
   statement(
     target,
     71,
-    'a plain write waits for whoever had read before it came, and a later reader loses',
+    'a plain write waits for earlier readers, and aborts a later reader',
     withFirestore(target, async (db) => {
       await db.doc('c/a').set({ n: 1 });
       const earlier = await openTransaction(db, 'c/a');
@@ -141,7 +141,7 @@ describe('Firestore locks: embedded', () => {
   statement(
     target,
     73,
-    'a query of a transaction locks what takes part in its result, and nothing behind its limit',
+    'a query in a transaction locks its result range, and nothing beyond its limit',
     withFirestore(target, async (db) => {
       const c = db.collection('c');
       await Promise.all([1, 2, 3, 4].map((n) => c.doc(`d${n}`).set({ n })));

@@ -167,7 +167,7 @@ describe('Firestore mistakes: embedded', () => {
   );
 
   test(
-    'a read time now is answered, one in the future is INVALID_ARGUMENT, one before the document finds none',
+    'a read time may be now but not in the future, and finds no document created later',
     withRawFirestore(target, async (raw, database) => {
       const name = `${database}/documents/c/a`;
       const [answer] = await raw('Commit', { database, writes: [{ update: { name } }] });

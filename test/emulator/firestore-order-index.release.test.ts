@@ -22,7 +22,7 @@ const document = (id: number, fields: Fields, step: number): StoredDocument => (
   updatedAtMicros: step,
 });
 
-test('a limited query finds by its order what a look at every document finds, while documents come, change and go', () => {
+test('the order index gives the same results as a full scan while documents change', () => {
   const random = seededRandom(seed);
   const below = (most: number) => Math.floor(random() * most);
   const pick = <T>(items: readonly T[]) => items[below(items.length)] as T;

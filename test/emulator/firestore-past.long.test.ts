@@ -71,7 +71,7 @@ for (const target of firestoreTargets(emulator)) {
     statement(
       target,
       102,
-      'listings at an earlier time hold what was there',
+      'a listing at an earlier read time returns the documents and collections of that time',
       withRawFirestore(target, async (raw, database) => {
         const parent = `${database}/documents`;
         const update = (path: string) => ({ update: { name: `${parent}/${path}` } });
@@ -111,7 +111,7 @@ for (const target of firestoreTargets(emulator)) {
   });
 }
 
-describe('what is kept of the past', () => {
+describe('retention of old versions', () => {
   const name = 'projects/p/databases/d';
   const document = `${name}/documents/c/a`;
   const opened = (kept?: KeptDatabase) => {
@@ -160,7 +160,7 @@ describe('what is kept of the past', () => {
     },
   );
 
-  test('after a restart it begins with the last commit before', () => {
+  test('after a restart, reads reach back only to the last commit', () => {
     const { read } = opened({ name, committedAtMicros: 10_000_000, documents: [], outcomes: [] });
     expect(read({ readTime: { seconds: '10', nanos: 0 } }).get(document)).toBeUndefined();
     expect(() => read({ readTime: { seconds: '9', nanos: 0 } })).toThrow(

@@ -169,7 +169,7 @@ for (const target of firestoreTargets(emulator)) {
     statement(
       target,
       66,
-      'collections and documents are listed, those included that only lie above others',
+      'listings include missing documents that have subcollections',
       withFirestore(target, async (db) => {
         await db.doc('c/b').set({});
         await db.doc('c/a/deep/x').set({});

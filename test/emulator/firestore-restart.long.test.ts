@@ -89,7 +89,7 @@ describe('Firestore after kill -9', () => {
     });
   });
 
-  test('commit times go on above those of before, the deleted document included', async () => {
+  test('commit times keep increasing, even if the last commit was a delete', async () => {
     const folder = newFolder();
     const times: bigint[] = [];
     const database = 'projects/p/databases/(default)';

@@ -89,7 +89,7 @@ type Running = {
 };
 
 describe('Firestore transactions in any interleaving', () => {
-  test('every commit that succeeds has read only what still holds, and no plain write waits for ever', async () => {
+  test('no transaction commits with stale reads, and no plain write waits forever', async () => {
     const random = seededRandom(seed);
     const pick = (count: number) => Math.floor(random() * count);
     const question = () =>

@@ -91,7 +91,7 @@ describe('Firestore partitions: embedded', () => {
   );
 
   test(
-    'there are no more parts than documents, and pages of cuts join',
+    'there are no more partitions than documents, and split points are paged',
     withRawFirestore(emulator.target, async (raw, database) => {
       const parent = `${database}/documents`;
       const structuredQuery = { from: [{ collectionId: 'c', allDescendants: true }] };
@@ -121,7 +121,7 @@ describe('Firestore partitions: embedded', () => {
 });
 
 test(
-  'each UpdateDocument answers with its own write, also of those that waited for one transaction',
+  'each UpdateDocument returns its own write, even after waiting for the same transaction',
   withRawFirestore(emulator.target, async (raw, database) => {
     const name = `${database}/documents/c/a`;
     const [{ transaction } = {}] = await raw('BeginTransaction', { database });

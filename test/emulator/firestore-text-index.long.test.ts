@@ -38,8 +38,8 @@ const queries = [
   where('AND', equal('nested.colour', 'red')),
 ];
 
-describe('a query by the texts of fields', () => {
-  test('finds what a look at every document finds, while documents come, change and go', () => {
+describe('a query with string equality filters', () => {
+  test('gives the same results as a full scan while documents change', () => {
     const random = seededRandom(seed);
     const documents = createDocuments();
     const pick = <T>(items: readonly T[]) => items[Math.floor(random() * items.length)] as T;
@@ -74,7 +74,7 @@ describe('a query by the texts of fields', () => {
     expect(documents.count()).toBeGreaterThan(150);
   });
 
-  test('looks at those alone that hold the rarest text', () => {
+  test('scans only the documents with the most selective value', () => {
     const documents = createDocuments(
       Array.from({ length: 200 }, (_, id) =>
         document(id, { colour: text('red'), size: text(`${id}`) }),

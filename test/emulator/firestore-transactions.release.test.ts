@@ -21,7 +21,7 @@ for (const target of firestoreTargets(emulator)) {
     statement(
       target,
       68,
-      'begins with its first read, be it of documents, a query or an aggregation; without a read it only commits',
+      'a transaction may start with a document read, a query, an aggregation or no read',
       withFirestore(target, async (db) => {
         await db.doc('c/a').set({ n: 1 });
         await db.runTransaction(async (transaction) => {
@@ -50,7 +50,7 @@ for (const target of firestoreTargets(emulator)) {
     statement(
       target,
       68,
-      'a read-only one sees the same documents and rows to its end, whatever is written meanwhile',
+      'a read-only transaction sees a stable snapshot despite concurrent writes',
       withFirestore(target, async (db) => {
         await db.doc('c/changed').set({ n: 1 });
         await db.doc('c/deleted').set({ n: 1 });
@@ -83,7 +83,7 @@ for (const target of firestoreTargets(emulator)) {
     statement(
       target,
       69,
-      'two that both read a document before either writes it both succeed, in three runs',
+      'two transactions that read and then write the same document both succeed, in three runs',
       withFirestore(target, async (db) => {
         await db.doc('c/a').set({});
         const startedAtMs = performance.now();
@@ -112,7 +112,7 @@ for (const target of firestoreTargets(emulator)) {
     statement(
       target,
       72,
-      'a read outside is not held up by what a transaction has read',
+      'a transaction’s read locks do not block reads outside the transaction',
       withFirestore(target, async (db) => {
         await db.doc('c/a').set({ n: 1 });
         await db.runTransaction(async (transaction) => {
@@ -129,7 +129,7 @@ for (const target of firestoreTargets(emulator)) {
     statement(
       target,
       73,
-      'write skew is prevented: of two that each take one off after having counted two, only one does',
+      'write skew between two transactions is prevented',
       withFirestore(target, async (db) => {
         await db.doc('duty/ann').set({ on: true });
         await db.doc('duty/bob').set({ on: true });
@@ -149,7 +149,7 @@ for (const target of firestoreTargets(emulator)) {
     statement(
       target,
       73,
-      'phantoms are prevented: of two that insert after having found nothing, only one does',
+      'phantoms are prevented: only one of two transactions inserts into an empty range',
       withFirestore(target, async (db) => {
         const bothHaveRead = barrier(2);
         const claim = (id: string) =>

@@ -71,7 +71,7 @@ for (const target of firestoreTargets(emulator)) {
 
 describe('Firestore transforms', () => {
   test(
-    'G61: a commit answers what every transform made, in order, and null for an array',
+    'conformance 61: a commit returns each transform’s result in order, and null for arrays',
     withRawFirestore(emulator.target, async (raw, database) => {
       const [answer] = await raw('Commit', {
         database,

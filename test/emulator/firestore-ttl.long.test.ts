@@ -43,7 +43,7 @@ describe('Firestore TTL: embedded', () => {
   statement(
     target,
     79,
-    'a sweep takes what expires at this instant and leaves what expires a millisecond later, what has no timestamp, and other groups',
+    'a sweep deletes only documents of the TTL collection group whose timestamp is due',
     withFirestore(target, async (db) => {
       await Promise.all([
         db.doc('records/now').set({ expireAt: inMs(1_000) }),
@@ -75,7 +75,7 @@ describe('Firestore TTL: embedded', () => {
   );
 
   test(
-    'a document that a transaction has read goes after it, unless it was changed',
+    'a sweep waits for a transaction, and keeps a document whose expiry was removed',
     withRawFirestore(target, async (raw, database) => {
       const named = (id: string) => `${database}/documents/records/${id}`;
       const expiring = { expireAt: { timestampValue: { seconds: '1' } } };

@@ -33,7 +33,7 @@ for (const target of firestoreTargets(emulator)) {
     statement(
       target,
       61,
-      'an increment stops at both ends of int64, exact next to them, and answers what it made',
+      'an increment is exact up to the int64 limits, saturates there, and returns its result',
       withRawFirestore(target, async (raw, database) => {
         const name = `${database}/documents/c/a`;
         const made = async (start: string, by: number) => {

@@ -107,9 +107,12 @@ const steps: Steps = {
     }),
 };
 
-test('a walk of 300 calls to Firestore meets no defect', { timeout: fuzzTimeoutMs }, () =>
-  walks(steps, async () => {
-    embedded.reset();
-    begun.length = 0;
-  }, ['ABORTED']),
+test(
+  'a random sequence of 300 Firestore calls causes no unexpected error',
+  { timeout: fuzzTimeoutMs },
+  () =>
+    walks(steps, async () => {
+      embedded.reset();
+      begun.length = 0;
+    }, ['ABORTED']),
 );

@@ -123,11 +123,14 @@ const steps: Steps = {
   },
 };
 
-test('a walk of 300 calls to Pub/Sub meets no defect', { timeout: fuzzTimeoutMs }, () =>
-  walks(steps, async () => {
-    embedded.reset();
-    held.length = 0;
-    for (const name of topics) await ask('CreateTopic', { name });
-    for (const index of subscriptions.keys()) await createSubscription(index);
-  }),
+test(
+  'a random sequence of 300 Pub/Sub calls causes no unexpected error',
+  { timeout: fuzzTimeoutMs },
+  () =>
+    walks(steps, async () => {
+      embedded.reset();
+      held.length = 0;
+      for (const name of topics) await ask('CreateTopic', { name });
+      for (const index of subscriptions.keys()) await createSubscription(index);
+    }),
 );

@@ -76,13 +76,7 @@ export function takesEmptyRequests(
       client.close();
     }
   };
-  statement(
-    target,
-    4,
-    'no method answers an empty request with a code that is tried again',
-    run,
-    google,
-  );
+  statement(target, 4, 'no method responds to an empty request with a retryable code', run, google);
 }
 
 /** Every method of a service with requests of its type, and with bodies of no type. */
@@ -108,7 +102,7 @@ export function fuzzService({
     return answer.code;
   };
 
-  describe(`${service.name}, requests that nobody wrote`, () => {
+  describe(`${service.name}, generated requests`, () => {
     beforeEach(service.prepare);
     for (const method of methods) {
       const requests = fc.array(arbitraryRequest(method.requestType, plausible), {

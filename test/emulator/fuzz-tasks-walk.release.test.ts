@@ -69,9 +69,12 @@ const steps: Steps = {
   },
 };
 
-test('a walk of 300 calls to Cloud Tasks meets no defect', { timeout: fuzzTimeoutMs }, () =>
-  walks(steps, async () => {
-    emulator.reset();
-    for (const name of queues) await ask('CreateQueue', { parent, queue: { name, retryConfig } });
-  }),
+test(
+  'a random sequence of 300 Cloud Tasks calls causes no unexpected error',
+  { timeout: fuzzTimeoutMs },
+  () =>
+    walks(steps, async () => {
+      emulator.reset();
+      for (const name of queues) await ask('CreateQueue', { parent, queue: { name, retryConfig } });
+    }),
 );

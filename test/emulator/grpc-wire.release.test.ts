@@ -104,7 +104,7 @@ describe('a gRPC request', () => {
   test.each([
     ['gzip', gzipSync],
     ['deflate', deflateSync],
-  ])('may be compressed with %s, or not though its call says so', async (encoding, compress) => {
+  ])('with grpc-encoding %s may be compressed or uncompressed', async (encoding, compress) => {
     const { send } = await start();
     for (const body of [frame(compress(note('hello')), 1), hello])
       expect(await send(body, { 'grpc-encoding': encoding })).toMatchObject({
@@ -141,7 +141,7 @@ describe('a gRPC request', () => {
     ['is cut short', hello.subarray(0, 5), {}, 'INTERNAL', 'ends within a request'],
     ['is missing', Buffer.alloc(0), {}, 'UNIMPLEMENTED', 'got none'],
     ['comes twice', Buffer.concat([hello, hello]), {}, 'UNIMPLEMENTED', 'got a second'],
-    ['has a timeout that is none', hello, { 'grpc-timeout': '5s' }, 'INTERNAL', '"5s"'],
+    ['has an invalid timeout', hello, { 'grpc-timeout': '5s' }, 'INTERNAL', '"5s"'],
     ['names an unknown method', hello, { ':path': '/Other/One' }, 'UNIMPLEMENTED', '/Other/One'],
   ])(
     'that %s reaches no handler, and leaves the connection usable',
@@ -161,7 +161,7 @@ describe('a gRPC request', () => {
     expect((await send(hello, { 'content-type': 'application/json' })).said[':status']).toBe(415);
   });
 
-  test('waits while its stream is paused, as does the end', async () => {
+  test('and the end event are held back while the stream is paused', async () => {
     const { open, many, roundTrip } = await start();
     const { stream } = open('Many');
     const call = await many;
@@ -284,7 +284,7 @@ describe('a gRPC call', () => {
   });
 
   test.each(['cancels', 'fails', 'hangs up'])(
-    'is cancelled when its client %s, and takes late answers',
+    'is cancelled when its client %s, and ignores late writes',
     async (how) => {
       const { open, many, session } = await start();
       const { stream } = open('Many');

@@ -11,7 +11,7 @@ beforeEach(() => faults.replace([]));
 describe('Pub/Sub faults: acks', () => {
   for (const enableExactlyOnceDelivery of [false, true]) {
     test(
-      `a dropped ack is answered with OK, and the message comes again after its deadline (exactly once: ${enableExactlyOnceDelivery})`,
+      `a dropped ack returns OK, and the message is redelivered at its deadline (exactly once: ${enableExactlyOnceDelivery})`,
       withRawPubsub(target, async (raw) => {
         const { topic, subscription } = await worker(raw, { enableExactlyOnceDelivery });
         await raw.publish(topic, ['1']);
@@ -28,7 +28,7 @@ describe('Pub/Sub faults: acks', () => {
     );
 
     test(
-      `a refused ack comes too late for its lease, and the message comes again at once (exactly once: ${enableExactlyOnceDelivery})`,
+      `a refused ack ends the lease, and the message is redelivered at once (exactly once: ${enableExactlyOnceDelivery})`,
       withRawPubsub(target, async (raw) => {
         const { topic, subscription } = await worker(raw, { enableExactlyOnceDelivery });
         await raw.publish(topic, ['1']);
@@ -57,7 +57,7 @@ describe('Pub/Sub faults: acks', () => {
   );
 
   test(
-    'after an ack that counted a message comes once more, as the same attempt, and then no more',
+    'redeliver-after-ack redelivers once, with the same delivery attempt',
     withRawPubsub(target, async (raw) => {
       const { topic, subscription } = await worker(raw, {
         deadLetterPolicy: { deadLetterTopic: await raw.createTopic('dead') },
@@ -73,7 +73,7 @@ describe('Pub/Sub faults: acks', () => {
   );
 
   test(
-    'a message of a key that comes again after its ack takes the later ones with it, so that the order holds',
+    'redeliver-after-ack also redelivers the later messages of the ordering key',
     withRawPubsub(target, async (raw) => {
       const { topic, subscription } = await worker(raw, { enableMessageOrdering: true });
       await raw.publish(topic, ['1', '2', '3'], 'k');
@@ -87,7 +87,7 @@ describe('Pub/Sub faults: acks', () => {
   );
 
   test(
-    'no message comes again after its ack under exactly-once delivery',
+    'redeliver-after-ack has no effect with exactly-once delivery',
     withRawPubsub(target, async (raw) => {
       const { topic, subscription } = await worker(raw, { enableExactlyOnceDelivery: true });
       await raw.publish(topic, ['1']);
@@ -99,7 +99,7 @@ describe('Pub/Sub faults: acks', () => {
   );
 
   test(
-    'a push whose answer is lost comes again, as after a nack',
+    'a push whose response is lost is redelivered',
     withRawPubsub(target, async (raw) => {
       const endpoint = await pushEndpoint(204);
       const { topic, subscription } = await worker(raw, {
@@ -116,7 +116,7 @@ describe('Pub/Sub faults: acks', () => {
 
 describe('Pub/Sub faults: streams', () => {
   test(
-    'a stream ends with UNAVAILABLE instead of sending messages, which come again after their deadline',
+    'close-stream ends with UNAVAILABLE, and unsent messages return after their deadline',
     withRawPubsub(target, async (raw) => {
       const { topic, subscription } = await worker(raw);
       const stream = raw.stream(subscription);
@@ -136,7 +136,7 @@ describe('Pub/Sub faults: streams', () => {
   );
 
   test(
-    'a stream that ends instead of its first answer takes no messages',
+    'a stream that is closed before its first response leases no messages',
     withRawPubsub(target, async (raw) => {
       const { topic, subscription } = await worker(raw);
       faults.add({ kind: 'close-stream', times: 1 });
@@ -147,7 +147,7 @@ describe('Pub/Sub faults: streams', () => {
   );
 
   test(
-    'a stream that is not opened ends with UNAVAILABLE, and takes no messages',
+    'a stream that fails to open ends with UNAVAILABLE, and leases no messages',
     withRawPubsub(target, async (raw) => {
       const { topic, subscription } = await worker(raw);
       faults.add({ kind: 'fail-before', rpc: 'Subscriber.StreamingPull', times: 1 });
@@ -158,7 +158,7 @@ describe('Pub/Sub faults: streams', () => {
   );
 
   test(
-    'a stream that opens slowly does what was asked of it meanwhile, in order',
+    'a stream that opens slowly then applies the requests sent in the meantime',
     withRawPubsub(target, async (raw) => {
       const { topic, subscription } = await worker(raw);
       await raw.publish(topic, ['1']);

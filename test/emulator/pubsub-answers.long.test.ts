@@ -72,7 +72,7 @@ for (const target of pubsubTargets(embedded)) {
 }
 
 describe('Pub/Sub answers', () => {
-  test('G111: the id comes first with a data folder too', async () => {
+  test('conformance 111: with a data folder, publish also returns before delivery', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'ptk-journal-'));
     const journal = sqliteJournal(folder);
     const kept = await embeddedPubsub(undefined, { journal });
@@ -85,7 +85,7 @@ describe('Pub/Sub answers', () => {
   });
 
   test(
-    'G111: the id comes before a waiting pull is answered',
+    'conformance 111: publish returns before a waiting pull gets the message',
     withRawPubsub(embedded.target, async (raw) => {
       const { topic, subscription } = await worker(raw);
       await expectIdFirst(
@@ -96,7 +96,7 @@ describe('Pub/Sub answers', () => {
   );
 
   test(
-    'G111: the id comes before the push',
+    'conformance 111: publish returns before the message is pushed',
     withRawPubsub(embedded.target, async (raw) => {
       const endpoint = createServer((_, response) => response.end());
       await new Promise<void>((resolve) => endpoint.listen(0, '127.0.0.1', resolve));
@@ -112,7 +112,7 @@ describe('Pub/Sub answers', () => {
   );
 
   test(
-    'G111: a stream that is ended just after a publish still hands over what it has leased',
+    'conformance 111: a stream ended just after a publish still delivers its leased messages',
     withRawPubsub(embedded.target, async (raw) => {
       const { topic, subscription } = await worker(raw);
       const stream = raw.stream(subscription);
@@ -125,7 +125,7 @@ describe('Pub/Sub answers', () => {
   );
 
   test(
-    'G112: a protocol version in a later request ends the stream',
+    'conformance 112: a protocol version in a later request ends the stream',
     withRawPubsub(embedded.target, async (raw) => {
       const stream = raw.stream((await worker(raw)).subscription);
       stream.write({ protocolVersion: '1' });

@@ -194,7 +194,7 @@ function checkOrder(backlog: Backlog): void {
 }
 
 describe('Pub/Sub backlog', () => {
-  test('whatever happens, it counts what it has, keeps the order of a key, and delivers every message until its ack', async () => {
+  test('random operations keep counts and key order correct, and every unacked message deliverable', async () => {
     const property = fc.asyncProperty(modes, steps, async (mode, script) => {
       const { run, pull, backlog, out } = world(mode);
       for (const step of script) {
@@ -226,7 +226,7 @@ describe('Pub/Sub backlog', () => {
     await fc.assert(property, { numRuns: searchSize({ usual: 250, search: 2_500 }), seed });
   });
 
-  test('under exactly-once delivery no message comes again after an ack that counted, except after a seek', async () => {
+  test('with exactly-once delivery, random operations never redeliver an acked message', async () => {
     const property = fc.asyncProperty(modes, steps, async (mode, script) => {
       const { run, pull, backlog } = world({ ...mode, exactlyOnce: true });
       const done = new Set<string>();

@@ -101,7 +101,7 @@ describe('Pub/Sub exactly-once delivery: the client', () => {
   statement(
     target,
     51,
-    'a delivery whose first extension fails for good never reaches the callback; the message comes by a later one',
+    'a delivery whose first extension is refused skips the callback, and is redelivered',
     withPubsub(target, async (pubsub) => {
       // The second delivery waits until the first extension has been refused.
       const retryPolicy = { minimumBackoff: { seconds: 2 }, maximumBackoff: { seconds: 2 } };

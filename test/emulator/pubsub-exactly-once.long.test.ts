@@ -20,7 +20,7 @@ describe('Pub/Sub exactly-once delivery: on the wire', () => {
   statement(
     target,
     49,
-    'of a mixed request the good ids are applied and the bad ones named',
+    'a mixed request applies the valid ack ids and reports the invalid ack ids',
     withRawPubsub(target, async (raw) => {
       const topic = await raw.createTopic('orders');
       const subscription = await raw.createSubscription('worker', topic, exactlyOnce);
@@ -45,7 +45,7 @@ describe('Pub/Sub exactly-once delivery: on the wire', () => {
   statement(
     target,
     50,
-    'an id is of no more use once its deadline is over, even before the message comes again',
+    'an ack id is invalid after its deadline, even before redelivery',
     withRawPubsub(target, async (raw) => {
       const topic = await raw.createTopic('orders');
       const subscription = await raw.createSubscription('worker', topic, exactlyOnce);
@@ -61,7 +61,7 @@ describe('Pub/Sub exactly-once delivery: on the wire', () => {
   statement(
     target,
     50,
-    'after an ack that counted none of 1,000 messages comes again, whatever is nacked, expires or is acked late',
+    'none of 1,000 messages is redelivered after a successful ack, despite nacks and expiries',
     withRawPubsub(target, async (raw) => {
       const random = seededRandom(seed);
       const topic = await raw.createTopic('orders');
@@ -90,7 +90,7 @@ describe('Pub/Sub exactly-once delivery: on the wire', () => {
   );
 
   test(
-    'a stream says which of its acks and deadlines counted',
+    'a stream confirms which acks and deadline changes succeeded',
     withRawPubsub(target, async (raw) => {
       const topic = await raw.createTopic('orders');
       const subscription = await raw.createSubscription('worker', topic, exactlyOnce);
@@ -120,7 +120,7 @@ describe('Pub/Sub exactly-once delivery: on the wire', () => {
   );
 
   test(
-    'is refused for push, when a subscription is made and later, and is not hit by duplicates',
+    'is rejected for push subscriptions, and is immune to the duplicate fault',
     withRawPubsub(target, async (raw) => {
       const topic = await raw.createTopic('orders');
       const pushConfig = { pushEndpoint: `http://${nobody}/` };
@@ -139,7 +139,7 @@ describe('Pub/Sub exactly-once delivery: on the wire', () => {
   );
 
   test(
-    'together with ordering, a nack takes the later messages of its key along, but none that is acked',
+    'with ordering, a nack also redelivers the later unacked messages of the key',
     withRawPubsub(target, async (raw) => {
       const topic = await raw.createTopic('orders');
       const subscription = await raw.createSubscription('worker', topic, {

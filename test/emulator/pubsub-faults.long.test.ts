@@ -73,7 +73,7 @@ describe('Pub/Sub faults: what is published', () => {
   );
 
   test(
-    'a delayed message comes after delayMs and not before, and takes its ordering key with it but nothing else',
+    'the delay fault holds back only the message and its ordering key, for delayMs',
     withRawPubsub(target, async (raw) => {
       const topic = await raw.createTopic('orders');
       const subscription = await raw.createSubscription('worker', topic, {

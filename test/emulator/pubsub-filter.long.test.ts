@@ -108,7 +108,7 @@ describe('Pub/Sub filters', () => {
   statement(
     target,
     52,
-    'what a filter leaves out is no backlog, and holds no ordering key up',
+    'filtered-out messages are not backlog, and do not block their ordering key',
     withRawPubsub(target, async (raw) => {
       const topic = await raw.createTopic('orders');
       const subscription = await raw.createSubscription('worker', topic, {

@@ -22,7 +22,7 @@ const firstOf = ([id = '']: readonly string[]) => id;
 
 describe('the history of a message', () => {
   test(
-    'tells of its publish, and of each delivery and how that ended',
+    'records the publish, and each delivery with its outcome',
     withRawPubsub(target, async (raw) => {
       const { topic, subscription } = await worker(raw);
       const [id = '', other = ''] = await raw.publish(topic, ['1', '2']);
@@ -53,7 +53,7 @@ describe('the history of a message', () => {
   );
 
   test(
-    'tells of its end as a dead letter, and as one that nobody took in time',
+    'records dead-lettering, and deletion at the end of the retention',
     withRawPubsub(target, async (raw) => {
       const dead = await raw.createTopic('dead');
       const deadLetterPolicy = { deadLetterTopic: dead, maxDeliveryAttempts: 5 };

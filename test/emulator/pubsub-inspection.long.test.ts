@@ -21,7 +21,7 @@ describe('Pub/Sub inspection', () => {
   );
 
   test(
-    'shows the unacked messages of a subscription, how often each was delivered, and who has it until when',
+    'shows each unacked message with its delivery attempts and lease',
     withRawPubsub(target, async (raw) => {
       const { topic, subscription } = await worker(raw);
       const [first, second] = await raw.publish(topic, ['1', '2', '3']);
@@ -58,7 +58,7 @@ describe('Pub/Sub inspection', () => {
   );
 
   test(
-    'names the subscription of each open stream, as long as it is open, and no pull',
+    'lists the subscription of each open stream, but not of unary pulls',
     withRawPubsub(target, async (raw) => {
       const { subscription } = await worker(raw);
       const streams = [raw.stream(subscription), raw.stream(subscription)];
@@ -73,7 +73,7 @@ describe('Pub/Sub inspection', () => {
   );
 
   test(
-    'shows messages in parts, each after the last message of the one before; copies stay together',
+    'lists messages in pages, and keeps duplicates on the same page',
     withRawPubsub(target, async (raw) => {
       const { topic, subscription } = await worker(raw);
       const removeFault = emulator.faults.add({ kind: 'duplicate', times: 1 });
@@ -95,7 +95,7 @@ describe('Pub/Sub inspection', () => {
     }),
   );
 
-  test('says so where there is no such subscription', () => {
+  test('throws for a missing subscription', () => {
     expect(() => emulator.messages('projects/p/subscriptions/none')).toThrow(
       'projects/p/subscriptions/none does not exist',
     );
@@ -105,7 +105,7 @@ describe('Pub/Sub inspection', () => {
   });
 
   test(
-    'a reset ends streams with UNAVAILABLE and leaves nothing, and no id of before comes again',
+    'a reset ends streams with UNAVAILABLE, clears everything, and reuses no id',
     withRawPubsub(target, async (raw) => {
       const { topic, subscription } = await worker(raw, { retainAckedMessages: true });
       const [id] = await raw.publish(topic, ['1']);

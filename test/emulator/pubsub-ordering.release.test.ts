@@ -92,7 +92,7 @@ for (const target of pubsubTargets(embedded)) {
     statement(
       target,
       45,
-      'a nacked message takes all later ones of its key with it, acked or not',
+      'a nack also redelivers all later messages of the ordering key, acked or not',
       withRawPubsub(target, async (raw) => {
         const { topic, subscription } = await orderedSubscription(raw);
         await raw.publish(topic, ['1', '2', '3', '4', '5'], 'k');
@@ -182,7 +182,7 @@ describe('Pub/Sub ordering: manual time', () => {
   );
 
   test(
-    'messages of a key that expire together make room for no more than they took',
+    'flow control holds when messages of an ordering key expire together',
     withRawPubsub(target, async (raw) => {
       const { topic, subscription } = await orderedSubscription(raw);
       await raw.publish(topic, ['1', '2', '3'], 'k');
@@ -198,7 +198,7 @@ describe('Pub/Sub ordering: manual time', () => {
   );
 
   test(
-    'a dead letter does not come again with the messages before it',
+    'a dead-lettered message is not redelivered with earlier messages of its key',
     withRawPubsub(target, async (raw) => {
       const deadLetterTopic = await raw.createTopic('dead');
       const { topic, subscription } = await orderedSubscription(raw, {

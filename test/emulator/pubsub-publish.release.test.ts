@@ -80,7 +80,7 @@ for (const target of pubsubTargets(embedded)) {
     statement(
       target,
       14,
-      'an id or a time that the publisher gives is not taken',
+      'a message id or publish time set by the publisher is ignored',
       withRawPubsub(target, async (raw) => {
         const topic = await raw.createTopic('orders');
         const subscription = await raw.createSubscription('worker', topic);
@@ -165,7 +165,7 @@ for (const target of pubsubTargets(embedded)) {
       statement(
         target,
         17,
-        `after ${kind} the client tries again, which makes ${count} of one message`,
+        `after ${kind} the client retries, and the number of stored copies is ${count}`,
         withPubsub(target, async (pubsub) => {
           const [topic] = await pubsub.createTopic('orders');
           const [subscription] = await topic.createSubscription('worker');

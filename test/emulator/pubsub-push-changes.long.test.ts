@@ -52,7 +52,7 @@ describe('Pub/Sub push: changes while messages wait', () => {
   );
 
   test(
-    'without an endpoint a subscription is pulled, and what was under way comes after its deadline',
+    'removing the endpoint allows pulls, and in-flight pushes return after their deadline',
     withRawPubsub(target, async (raw) => {
       const endpoint = await endpointThatAnswers(0);
       const { topic, subscription } = await pushedTo(raw, endpoint);
@@ -69,7 +69,7 @@ describe('Pub/Sub push: changes while messages wait', () => {
   );
 
   test(
-    'an endpoint takes over what waits in a subscription that was pulled, and its streams end',
+    'adding an endpoint ends the streaming pulls and pushes the backlog',
     withRawPubsub(target, async (raw) => {
       const endpoint = await endpointThatAnswers(204);
       const topic = await raw.createTopic('orders');
@@ -104,7 +104,7 @@ describe('Pub/Sub push: changes while messages wait', () => {
     }),
   );
 
-  test('the end of the emulator gives up the pushes under way', async () => {
+  test('stopping the emulator aborts in-flight pushes', async () => {
     const endpoint = await endpointThatAnswers(0);
     const short = await embeddedPubsub();
     await withRawPubsub(short.target, async (raw) => {

@@ -113,7 +113,7 @@ describe('Pub/Sub push tokens', () => {
     expect(headers.authorization).toBeUndefined();
   });
 
-  test('a token for nobody is refused', async () => {
+  test('a token setting without a service account is rejected', async () => {
     const pushConfig = { pushEndpoint: endpoint.url, oidcToken: {} };
     expect(
       await codeOf(
@@ -131,13 +131,13 @@ describe('Pub/Sub push without wrapper', () => {
     orderingKey: 'k',
   };
 
-  test('the body is the data, and nothing tells of the rest', async () => {
+  test('the body is the message data, and no metadata is sent', async () => {
     const { headers, body } = await push({ noWrapper: {} }, message);
     expect(body).toEqual(data);
     expect(Object.keys(headers).filter((name) => /^x-goog|own/.test(name))).toEqual([]);
   });
 
-  test('with metadata it comes in headers, as far as an attribute can be one', async () => {
+  test('writeMetadata sends metadata and header-safe attributes as headers', async () => {
     const deadLetterPolicy = { deadLetterTopic: await raw.createTopic('dead') };
     const { headers, body, messageIds, subscription } = await push(
       { noWrapper: { writeMetadata: true } },

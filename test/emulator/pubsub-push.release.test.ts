@@ -138,23 +138,18 @@ describe('Pub/Sub push', () => {
     expect(pushes).toHaveLength(2);
   });
 
-  statement(
-    target,
-    53,
-    'an ordered key has one push under way, other keys have theirs',
-    async () => {
-      answer = () => 0;
-      const { topic } = await pushed({ enableMessageOrdering: true });
-      await raw.publish(topic, ['a1', 'a2'], 'a');
-      await raw.publish(topic, ['b1'], 'b');
-      await expect.poll(() => pushes.length).toBe(2);
-      expect(
-        pushes.map(({ message }) => Buffer.from(String(message.data), 'base64').toString()).sort(),
-      ).toEqual(['a1', 'b1']);
-    },
-  );
+  statement(target, 53, 'each ordering key has one push in flight', async () => {
+    answer = () => 0;
+    const { topic } = await pushed({ enableMessageOrdering: true });
+    await raw.publish(topic, ['a1', 'a2'], 'a');
+    await raw.publish(topic, ['b1'], 'b');
+    await expect.poll(() => pushes.length).toBe(2);
+    expect(
+      pushes.map(({ message }) => Buffer.from(String(message.data), 'base64').toString()).sort(),
+    ).toEqual(['a1', 'b1']);
+  });
 
-  test('an endpoint that refuses everything gets ten in a row, then one after each pause', async () => {
+  test('pushes back off after ten consecutive failures', async () => {
     answer = () => 500;
     const { topic } = await pushed();
     await raw.publish(topic, ['a']);

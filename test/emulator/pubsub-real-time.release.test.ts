@@ -162,7 +162,7 @@ for (const target of pubsubTargets(embedded)) {
     statement(
       target,
       50,
-      'an id is of no more use once its deadline is over',
+      'an ack id is invalid after its deadline',
       withRawPubsub(target, async (raw) => {
         const { topic, subscription } = await worker(raw, exactlyOnce);
         await raw.publish(topic, ['1']);

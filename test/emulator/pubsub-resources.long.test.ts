@@ -24,7 +24,7 @@ describe.each(pubsubTargets(embedded))('Pub/Sub resources on $name', (target) =>
   statement(
     target,
     120,
-    'a policy is given back, and goes with its resource',
+    'an IAM policy can be read back, and is deleted with its resource',
     withRawPubsub(target, async (raw) => {
       const create = async () => {
         const { topic, subscription } = await worker(raw);
@@ -196,7 +196,7 @@ describe.each(pubsubTargets(embedded))('Pub/Sub resources on $name', (target) =>
   statement(
     target,
     122,
-    'what is missing or there already is told in the words of the service',
+    'NOT_FOUND and ALREADY_EXISTS have the same text as on Google Cloud',
     withRawPubsub(target, async (raw) => {
       for (const [kind, field] of [
         ['Topic', 'topic'],

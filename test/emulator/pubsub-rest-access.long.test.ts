@@ -32,21 +32,24 @@ async function published(authorization: string) {
 
 describe('Pub/Sub over REST, access tokens', () => {
   test.each([cloud, pubsub, `${storage} ${pubsub}`])(
-    'one of the scope %s publishes',
+    'a token with the scope %s may publish',
     async (scope) => {
       const token = identity.accessToken({ email, scope });
       expect(await published(`Bearer ${token}`)).toMatchObject({ status: 200, texts: ['a'] });
     },
   );
 
-  test.each([storage, `${pubsub}.readonly`, ''])('one of the scope "%s" may not', async (scope) => {
-    const token = identity.accessToken({ email, scope });
-    const message = `the access token has the scope "${scope}"; it needs ${cloud} or ${pubsub}`;
-    const { status, body: answer } = refusal(403, 'PERMISSION_DENIED', message);
-    expect(await published(`Bearer ${token}`)).toEqual({ status, answer, texts: [] });
-  });
+  test.each([storage, `${pubsub}.readonly`, ''])(
+    'a token with the scope "%s" may not publish',
+    async (scope) => {
+      const token = identity.accessToken({ email, scope });
+      const message = `the access token has the scope "${scope}"; it needs ${cloud} or ${pubsub}`;
+      const { status, body: answer } = refusal(403, 'PERMISSION_DENIED', message);
+      expect(await published(`Bearer ${token}`)).toEqual({ status, answer, texts: [] });
+    },
+  );
 
-  test('one publishes for an hour, and then no more', async () => {
+  test('a token expires after an hour', async () => {
     const authorization = `Bearer ${identity.accessToken({ email, scope: cloud })}`;
     await time.advance(3_599_999);
     expect(await published(authorization)).toMatchObject({ status: 200, texts: ['a'] });
@@ -59,7 +62,7 @@ describe('Pub/Sub over REST, access tokens', () => {
     expect(await published(authorization)).toEqual({ status, answer, texts: [] });
   });
 
-  test('an OIDC token, one of another emulator, one that was changed and none at all are no access tokens', async () => {
+  test('an OIDC, foreign, altered or malformed token gets 401', async () => {
     const grant = { email, scope: cloud };
     const token = identity.accessToken(grant);
     const changed = `${token.slice(0, -1)}${token.endsWith('A') ? 'Q' : 'A'}`;
@@ -77,7 +80,7 @@ describe('Pub/Sub over REST, access tokens', () => {
     expect(await published(`bearer ${token}`)).toMatchObject({ status: 200 });
   });
 
-  test('a token tells its emulator for whom it speaks, and nobody else', () => {
+  test('only the issuing emulator can resolve a token to its account and scope', () => {
     const token = identity.accessToken({ email, scope: cloud });
     expect(identity.accessOf(token)).toEqual({ email, scope: cloud });
     expect(token).toMatch(/^ya29\.[\w-]+$/);

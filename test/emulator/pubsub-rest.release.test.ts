@@ -62,7 +62,7 @@ const refused: readonly { what: string; body: unknown; says: string; google?: Ex
     says: 'messages[1] is not a JSON object',
   },
   {
-    what: 'a message of nothing',
+    what: 'an empty message',
     body: { messages: [{}] },
     says: 'a message needs data or at least one attribute',
   },
@@ -247,7 +247,7 @@ describe('Pub/Sub over REST, where Google’s emulator does otherwise or says le
     ['POST', '/v1/projects/p/topics/orders'],
     ['POST', '/v1/projects/p/subscriptions/worker:publish'],
     ['POST', '/v1'],
-  ])('%s %s is not there', async (method, asked) => {
+  ])('%s %s gets 404', async (method, asked) => {
     const message = expect.stringContaining(`there is no ${method} ${asked}`);
     expect(await askRest(target, `${asked}?alt=json`, body, { method })).toEqual(
       refusal(404, 'NOT_FOUND', message),
@@ -279,7 +279,7 @@ describe('Pub/Sub over REST, where Google’s emulator does otherwise or says le
     },
   );
 
-  test('a topic in the body counts for nothing beside that of the path', async () => {
+  test('the topic in the path overrides a topic in the body', async () => {
     const answer = await askRest(target, path, { ...body, topic: 'projects/p/topics/other' });
     expect(answer).toEqual(
       refusal(
@@ -290,7 +290,7 @@ describe('Pub/Sub over REST, where Google’s emulator does otherwise or says le
     );
   });
 
-  test('parameters of the address are passed over', async () => {
+  test('query parameters are ignored', async () => {
     await withRawPubsub(target, async (raw) => {
       const { topic } = await worker(raw);
       expect(

@@ -120,7 +120,7 @@ describe('Pub/Sub after a kill', () => {
     expect(emulator.backlog()).toBe(0);
   });
 
-  test('no message id and no ack id comes a second time, and ack ids of before are stale', async () => {
+  test('message ids and ack ids are not reused, and earlier ack ids are stale', async () => {
     const before = await start();
     const { topic, subscription } = await worker(before.raw);
     const ids = new Set(await before.raw.publish(topic, ['1', '2']));

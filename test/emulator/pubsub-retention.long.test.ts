@@ -37,7 +37,7 @@ describe('Pub/Sub retention', () => {
   statement(
     target,
     40,
-    'the retention of the subscription counts, as it is at the time',
+    'a changed retention applies to existing messages',
     withRawPubsub(target, async (raw) => {
       const { topic, subscription } = await worker(raw, { messageRetentionDuration: seconds(600) });
       await raw.publish(topic, ['1']);
@@ -71,7 +71,7 @@ describe('Pub/Sub retention', () => {
   );
 
   test(
-    'a message that is out is gone with its lease, and its ack id is stale',
+    'a leased message is deleted when its retention ends, and its ack id becomes stale',
     withRawPubsub(target, async (raw) => {
       const { topic, subscription } = await worker(raw, {
         messageRetentionDuration: seconds(600),
@@ -87,7 +87,7 @@ describe('Pub/Sub retention', () => {
   );
 
   test(
-    'the head of a key that is gone lets the rest of its key go on',
+    'an ordering key continues when the retention of its first message ends',
     withRawPubsub(target, async (raw) => {
       const { topic, subscription } = await worker(raw, {
         messageRetentionDuration: seconds(600),
@@ -115,7 +115,7 @@ describe('Pub/Sub retention', () => {
   );
 
   test(
-    'a change of settings takes nothing from a key that is under way',
+    'updating a subscription keeps the in-flight state of an ordering key',
     withRawPubsub(target, async (raw) => {
       const { topic, subscription } = await worker(raw, { enableMessageOrdering: true });
       await raw.publish(topic, ['1', '2', '3'], 'k');
@@ -135,7 +135,7 @@ describe('Pub/Sub retention', () => {
   );
 
   test(
-    'a topic that keeps messages longer keeps them for its subscriptions too, which say so',
+    'a longer topic retention applies to subscriptions, and shows in their metadata',
     withRawPubsub(target, async (raw) => {
       const { topic, subscription } = await worker(raw, { messageRetentionDuration: seconds(600) });
       await raw.call('UpdateTopic', {
@@ -179,7 +179,7 @@ describe('Pub/Sub expiration', () => {
     subscriptions().some(({ name }) => name === subscription);
 
   test(
-    'a subscription that nobody uses for its time to live is deleted; a call is a use, and an open stream as long as it is open',
+    'a subscription expires after its TTL without calls or open streams',
     withRawPubsub(target, async (raw) => {
       const { topic, subscription } = await worker(raw, {
         expirationPolicy: { ttl: seconds(86_400) },

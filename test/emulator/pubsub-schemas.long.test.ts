@@ -107,7 +107,7 @@ describe.each(pubsubTargets(embedded))('Pub/Sub schemas on $name', (target) => {
   statement(
     target,
     115,
-    'a revision in Avro reads the one before and is read by it',
+    'an Avro revision must be backward and forward compatible',
     withRawPubsub(target, async (raw) => {
       const { commit } = await orderSchema(raw);
       for (const next of [
@@ -253,7 +253,7 @@ describe.each(pubsubTargets(embedded))('Pub/Sub schemas on $name', (target) => {
   statement(
     target,
     118,
-    'a topic takes what fits a revision in its range, and names the newest that fits',
+    'a topic accepts messages that fit an allowed revision, and names the newest match',
     withRawPubsub(target, async (raw) => {
       const { name, first, commit, topicWith } = await orderSchema(raw);
       const second = await commit(avro(count, note));

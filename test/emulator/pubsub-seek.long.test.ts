@@ -53,27 +53,23 @@ for (const target of pubsubTargets(embedded)) {
   ) => statement(target, number, title, withPubsub(target, run), google);
 
   describe(`Pub/Sub seek: ${target.name}`, () => {
-    statementHere(41, 'a seek to the future takes all messages for acked', async (pubsub) => {
+    statementHere(41, 'a seek to the future acks all messages', async (pubsub) => {
       const subscription = await withMessages(pubsub, ['1', '2']);
       await subscription.seek(fromNow(hourMs));
       expect(await there(pubsub, subscription)).toEqual([]);
     });
 
-    statementHere(
-      41,
-      'a seek to the past brings acked messages again where they are retained',
-      async (pubsub) => {
-        const subscription = await withMessages(pubsub, ['1', '2'], { retainAckedMessages: true });
-        expect(await ackNext(subscription, 2)).toEqual(['1', '2']);
-        const again = pubsub.subscription('worker');
-        await again.seek(fromNow(-hourMs));
-        expect(await ackNext(again, 2)).toEqual(['1', '2']);
-      },
-    );
+    statementHere(41, 'a seek to the past redelivers retained acked messages', async (pubsub) => {
+      const subscription = await withMessages(pubsub, ['1', '2'], { retainAckedMessages: true });
+      expect(await ackNext(subscription, 2)).toEqual(['1', '2']);
+      const again = pubsub.subscription('worker');
+      await again.seek(fromNow(-hourMs));
+      expect(await ackNext(again, 2)).toEqual(['1', '2']);
+    });
 
     statementHere(
       41,
-      'a seek to the past brings only the unacked again where acked ones are not retained',
+      'without retainAckedMessages, a seek to the past redelivers only unacked messages',
       async (pubsub) => {
         const subscription = await withMessages(pubsub, ['1', '2']);
         const raw = rawPubsub(target, pubsub.projectId);

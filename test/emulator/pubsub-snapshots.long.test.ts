@@ -27,7 +27,7 @@ describe('Pub/Sub seek: manual time', () => {
   statement(
     target,
     41,
-    'a message published at the very time is unacked after a seek to it, one of the ms before is acked',
+    'a seek to a time includes messages of that millisecond, and acks earlier messages',
     withRawPubsub(target, async (raw) => {
       const { topic, subscription } = await worker(raw, { retainAckedMessages: true });
       await raw.publish(topic, ['1']);
@@ -47,7 +47,7 @@ describe('Pub/Sub seek: manual time', () => {
   );
 
   test(
-    'a seek makes the ack ids of before stale, and brings a key in order from its first wanted message on',
+    'a seek invalidates earlier ack ids, and redelivers an ordering key in order',
     withRawPubsub(target, async (raw) => {
       const { topic, subscription } = await worker(raw, {
         retainAckedMessages: true,
@@ -65,7 +65,7 @@ describe('Pub/Sub seek: manual time', () => {
   );
 
   test(
-    'an acked message that waits for earlier ones of its key is acked for a seek too',
+    'a message acked ahead of its ordering key stays acked after a seek',
     withRawPubsub(target, async (raw) => {
       const { topic, subscription } = await worker(raw, { enableMessageOrdering: true });
       await raw.publish(topic, ['1', '2', '3'], 'k');
@@ -76,7 +76,7 @@ describe('Pub/Sub seek: manual time', () => {
   );
 
   test(
-    'attempts of unacked messages are counted on, those of replayed ones from the start',
+    'a seek resets the delivery attempts of acked messages only',
     withRawPubsub(target, async (raw) => {
       const deadLetterPolicy = { deadLetterTopic: await raw.createTopic('dead') };
       const { topic, subscription } = await worker(raw, {
@@ -98,7 +98,7 @@ describe('Pub/Sub seek: manual time', () => {
   );
 
   test(
-    'what a topic retains comes again after a seek, to acked and to later subscriptions, as far as the filter lets it through',
+    'a seek replays a topic’s retained messages, also to new subscriptions, within the filter',
     withRawPubsub(target, async (raw) => {
       const name = `${raw.project}/topics/kept`;
       await raw.call('CreateTopic', { name, messageRetentionDuration: { seconds: 3_600 } });

@@ -12,7 +12,7 @@ describe('Pub/Sub stream requests', () => {
   statement(
     target,
     21,
-    'a stream outlives silence, and the all-zero request that ends each 30 s of it changes nothing',
+    'empty keepalive requests every 30 s neither end nor change a stream',
     withRawPubsub(target, async (raw) => {
       const { topic, subscription } = await worker(raw);
       const stream = raw.stream(subscription, {
@@ -80,7 +80,7 @@ describe('Pub/Sub stream requests', () => {
   );
 
   test(
-    'messages on a stream that is gone wait for their deadline, and come in another then',
+    'the messages of a cancelled stream are redelivered only after their deadline',
     withRawPubsub(target, async (raw) => {
       const { topic, subscription } = await worker(raw);
       const stream = raw.stream(subscription);
@@ -123,7 +123,7 @@ describe('Pub/Sub stream requests', () => {
   }
 
   test(
-    'what follows a bad request on its stream opens no other',
+    'a valid request after an invalid request does not reopen the stream',
     withRawPubsub(target, async (raw) => {
       const { topic, subscription } = await worker(raw);
       const stream = raw.stream(subscription, { streamAckDeadlineSeconds: 9 });
@@ -135,7 +135,7 @@ describe('Pub/Sub stream requests', () => {
   );
 
   test(
-    'a client that has said its last is answered with OK, and takes no more messages',
+    'a stream that the client half-closes ends with OK, and leases no more messages',
     withRawPubsub(target, async (raw) => {
       const { topic, subscription } = await worker(raw);
       const stream = raw.stream(subscription);
@@ -147,7 +147,7 @@ describe('Pub/Sub stream requests', () => {
   );
 
   test(
-    'a pull that its client gives up takes no messages',
+    'a pull that has timed out leases no messages',
     withRawPubsub(target, async (raw) => {
       const { topic, subscription } = await worker(raw);
       expect(await codeOf(raw.call('Pull', { subscription, maxMessages: 1 }, 100))).toBe(

@@ -123,7 +123,7 @@ for (const target of pubsubTargets(embedded)) {
     statement(
       target,
       30,
-      'an ack counts on another stream than the delivery, and by a call',
+      'a message can be acked on another stream or by a unary call',
       withRawPubsub(target, async (raw) => {
         const topic = await raw.createTopic('orders');
         const subscription = await raw.createSubscription('worker', topic);

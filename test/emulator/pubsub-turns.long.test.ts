@@ -5,7 +5,7 @@ import {
   type Delivery,
 } from '../../src/emulator/pubsub/delivery.ts';
 
-test('two consumers with room take turns at messages that come one by one', async () => {
+test('messages alternate between two consumers with free capacity', async () => {
   const ready: Delivery[] = [];
   const takers: string[] = [];
   const { attach, wake } = createConsumers(() => ready.splice(0));

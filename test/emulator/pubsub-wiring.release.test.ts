@@ -118,7 +118,7 @@ for (const target of pubsubTargets(embedded)) {
     statement(
       target,
       4,
-      'no method answers an empty request with a code that is tried again',
+      'no method responds to an empty request with a retryable code',
       withRawPubsub(target, async (raw) => {
         for (const [method, { requestStream }] of Object.entries(definitions)) {
           const code = requestStream

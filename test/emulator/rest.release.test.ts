@@ -197,7 +197,7 @@ statement(
 describe('REST', () => {
   const documents = '/v1/projects/p/databases/(default)/documents';
 
-  test('every method of the protos has a path, but the one that has none in production', () => {
+  test('every method except StreamingPull has a REST route', () => {
     const methods: ProtoMethod[] = [];
     for (const { register } of [emulator.pubsub, emulator.firestore, emulator.tasks])
       register({
@@ -240,7 +240,7 @@ describe('REST', () => {
     expect(body).toMatchObject({ error: { code, message: expect.stringContaining(says) } });
   });
 
-  test('has schemas, and policies by GET as Pub/Sub has them', async () => {
+  test('serves schemas, and getIamPolicy by GET', async () => {
     const ask = asking(embedded('pubsub'));
     const schema = {
       type: 'PROTOCOL_BUFFER',
@@ -259,7 +259,7 @@ describe('REST', () => {
     expect(await ask('GET', `${name}:getIamPolicy`)).toMatchObject(policy);
   });
 
-  test('takes a packed body with a byte order mark, PATCH by its header, and a colon in a name', async () => {
+  test('accepts gzip, a byte order mark, a method override header and a colon in a name', async () => {
     const fields = { a: { stringValue: 'é' } };
     const answer = await fetch(`http://${emulator.firestore.address}${documents}/orders/urn:17`, {
       method: 'POST',

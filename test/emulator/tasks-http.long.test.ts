@@ -100,14 +100,14 @@ describe('Cloud Tasks, HTTP requests', () => {
     });
   });
 
-  test('with a token for nobody are refused', async () => {
+  test('with an OIDC token but no service account are rejected', async () => {
     const queue = await createQueue('tokenless');
     expect(await codeOf(createHttpTask(queue, app.url, { oidcToken: { audience: 'a' } }))).toBe(
       'INVALID_ARGUMENT',
     );
   });
 
-  test('reach a port that browsers refuse as a failed attempt, and are tried again', async () => {
+  test('to a port that browsers block are attempted and retried', async () => {
     const queue = await createQueue('refused');
     const { name } = await createHttpTask(queue, 'http://127.0.0.1:1/');
     await time.advance(100);
@@ -217,7 +217,7 @@ describe('Cloud Tasks, redirects of HTTP targets', () => {
     expect(other.app.received('/origins')[0]?.headers).not.toHaveProperty('authorization');
   });
 
-  test('a circle, a redirect without a place and one to another scheme are failures', async () => {
+  test('a redirect loop, a missing Location and an unsupported scheme are failures', async () => {
     const queue = await createQueue('circles', { retryConfig: { maxAttempts: 1 } });
     app.answer('/circle', (answer) => void answer.writeHead(302, { location: '/circle' }).end());
     app.answerStatus('/nowhere', 302);

@@ -22,7 +22,7 @@ describe('Cloud Tasks, seen from a test', () => {
     expect(emulator.dispatching()).toBe(1);
   });
 
-  test('pending tasks come in order of their instants, with where they go, what they carry and how often they were tried', async () => {
+  test('pending tasks are listed by due time, with their URL, body and attempts', async () => {
     const queue = await createQueue('pending', { retryConfig: { minBackoff: { seconds: 10 } } });
     const other = await createQueue('other');
     app.answerStatus('/fails', 500);
@@ -93,7 +93,7 @@ describe('Cloud Tasks, seen from a test', () => {
     expect(app.received('/reset/done')).toHaveLength(3);
   });
 
-  test('a closed emulator breaks off what is under way and sends nothing more', async () => {
+  test('closing the emulator aborts in-flight requests and dispatches nothing more', async () => {
     const closed = await startTasksStack();
     const brokenOff = new Promise<void>((resolve) =>
       closed.app.answer('/closed', (answer) => void answer.once('close', resolve)),

@@ -62,7 +62,7 @@ describe('Cloud Tasks, names', () => {
   statement(
     target,
     81,
-    'a finished task is a failed precondition to read and not found to delete or run; an unknown one is not found',
+    'a finished task is FAILED_PRECONDITION to get and NOT_FOUND to delete or run',
     async () => {
       const queue = await createQueue('finished');
       await createTask(queue, '/finished', { id: 'done' });

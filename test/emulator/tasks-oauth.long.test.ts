@@ -28,7 +28,7 @@ const accessAt = (path: string) =>
   authorizationsAt(path).map((value) => identity.accessOf(value.replace(/^Bearer /, '')));
 
 describe('Cloud Tasks, HTTP requests with an access token', () => {
-  test('carry one of the service account, of its scope or of cloud-platform, which replaces an Authorization of their own', async () => {
+  test('replace Authorization with a token for the account and scope, by default cloud-platform', async () => {
     const queue = await createQueue('oauth');
     await createHttpTask(queue, '/default', {
       headers: { Authorization: 'Basic mine' },
@@ -40,7 +40,7 @@ describe('Cloud Tasks, HTTP requests with an access token', () => {
     expect(accessAt('/scope')).toEqual([{ email: serviceAccountEmail, scope: pubsub }]);
   });
 
-  test('get a new one with each attempt, so that none has expired', async () => {
+  test('get a fresh token for each attempt', async () => {
     const queue = await createQueue('attempts', {
       retryConfig: { minBackoff: { seconds: 3_600 }, maxBackoff: { seconds: 3_600 } },
     });
@@ -58,7 +58,7 @@ describe('Cloud Tasks, HTTP requests with an access token', () => {
     ]);
   });
 
-  test('are shown with what they were made with', async () => {
+  test('show their oauthToken settings in GetTask', async () => {
     const queue = await createQueue('shown');
     const later = { scheduleTime: atTime(time.nowMs() + 60_000) };
     const oauthToken = { serviceAccountEmail, scope: pubsub };
@@ -68,7 +68,7 @@ describe('Cloud Tasks, HTTP requests with an access token', () => {
     await client.purgeQueue({ name: queue });
   });
 
-  test('do not carry it to another origin', async () => {
+  test('do not send the token to another origin on a redirect', async () => {
     const queue = await createQueue('origins');
     app.answer(
       '/home',
@@ -82,7 +82,7 @@ describe('Cloud Tasks, HTTP requests with an access token', () => {
     ]);
   });
 
-  test('are refused where it would be for nobody', async () => {
+  test('are rejected without a service account', async () => {
     const queue = await createQueue('nobody');
     expect(await codeOf(createHttpTask(queue, '/nobody', { oauthToken: { scope: pubsub } }))).toBe(
       'INVALID_ARGUMENT',

@@ -20,7 +20,7 @@ describe('Cloud Tasks, requests', () => {
   statement(
     target,
     4,
-    'an empty request to any method answers a permanent code, and the server lives on',
+    'an empty request to any method is INVALID_ARGUMENT, and the server keeps running',
     async () => {
       const raw = new grpc.Client(target.address, grpc.credentials.createInsecure());
       const bytes = (value: Buffer) => value;
@@ -58,17 +58,22 @@ describe('Cloud Tasks, requests', () => {
     },
   );
 
-  statement(target, 120, 'the policy of a queue is given back, and goes with it', async () => {
-    const resource = await createQueue('guarded');
-    const bindings = [{ role: 'roles/cloudtasks.enqueuer', members: ['user:ada@example.com'] }];
-    await client.setIamPolicy({ resource, policy: { bindings } });
-    expect((await client.getIamPolicy({ resource }))[0]).toMatchObject({ bindings });
-    await client.deleteQueue({ name: resource });
-    expect(await codeOf(client.getIamPolicy({ resource }))).toBe('NOT_FOUND');
-    await time.advance(8 * 86_400_000);
-    await client.createQueue({ parent: location, queue: { name: resource } });
-    expect((await client.getIamPolicy({ resource }))[0]).toMatchObject({ bindings: [] });
-  });
+  statement(
+    target,
+    120,
+    'a queue’s IAM policy can be read back, and is deleted with the queue',
+    async () => {
+      const resource = await createQueue('guarded');
+      const bindings = [{ role: 'roles/cloudtasks.enqueuer', members: ['user:ada@example.com'] }];
+      await client.setIamPolicy({ resource, policy: { bindings } });
+      expect((await client.getIamPolicy({ resource }))[0]).toMatchObject({ bindings });
+      await client.deleteQueue({ name: resource });
+      expect(await codeOf(client.getIamPolicy({ resource }))).toBe('NOT_FOUND');
+      await time.advance(8 * 86_400_000);
+      await client.createQueue({ parent: location, queue: { name: resource } });
+      expect((await client.getIamPolicy({ resource }))[0]).toMatchObject({ bindings: [] });
+    },
+  );
 
   statement(target, 84, 'a malformed task is an invalid argument', async () => {
     const queue = await createQueue('strict');

@@ -73,7 +73,7 @@ describe('Cloud Tasks, killed and started again on its data', () => {
     expect(second.app.received('/delayed').map(({ atMs }) => atMs)).toEqual([dueAtMs]);
   });
 
-  test('a task keeps for whom its access token is to be, and gets one of the process that sends it', async () => {
+  test('a task keeps its oauthToken settings, and gets a token from the new process', async () => {
     const queue = await first.createQueue('oauth');
     const oauthToken = {
       serviceAccountEmail: 'caller@ptk-test.iam.gserviceaccount.com',
@@ -126,7 +126,7 @@ describe('Cloud Tasks, killed and started again on its data', () => {
     expect([counts('/under-way'), counts('/run')]).toEqual([['1'], ['1']]);
   });
 
-  test('attempts and answers so far count on, and the wait after them holds', async () => {
+  test('a task keeps its attempt counts and its back-off', async () => {
     const queue = await first.createQueue('tried', { retryConfig: { minBackoff: seconds(10) } });
     first.app.answerStatus('/tried', 500);
     await first.createTask(queue, '/tried');
@@ -175,7 +175,7 @@ describe('Cloud Tasks, killed and started again on its data', () => {
     expect(second.app.received('/dropped')).toEqual([]);
   });
 
-  test('a purge stays in the past', async () => {
+  test('a purged queue stays empty and keeps its purge time', async () => {
     const queue = await first.createQueue('purged');
     await first.client.pauseQueue({ name: queue });
     await first.createTask(queue, '/purged');
@@ -186,7 +186,7 @@ describe('Cloud Tasks, killed and started again on its data', () => {
     expect(second.emulator.pending(queue)).toEqual([]);
   });
 
-  test('closing in good order keeps what waits and what is under way', async () => {
+  test('a clean shutdown keeps pending and in-flight tasks', async () => {
     const folder = join(root, 'closed');
     const closed = await startTasksStack({ journal: sqliteJournal(folder) });
     const queue = await closed.createQueue('closed');

@@ -37,7 +37,7 @@ describe('Cloud Tasks, the decision to retry', () => {
     ]);
   });
 
-  test('no wait stays none after any number of doublings', () => {
+  test('a back-off of zero stays zero after any number of doublings', () => {
     const waits = [1, 1_000, 5_000].map((retry) =>
       backoffMs(retry, { ...policy, minBackoffMs: 0, maxDoublings: 10_000 }),
     );
@@ -133,7 +133,7 @@ describe('Cloud Tasks, retries', () => {
   statement(
     target,
     87,
-    '199 is an answer and none of success, where the app ends the connection after it',
+    'status 199 followed by a closed connection is a failed response',
     async () => {
       const queue = await createQueue('below', { retryConfig: { minBackoff: seconds(1) } });
       app.answer(
@@ -154,16 +154,21 @@ describe('Cloud Tasks, retries', () => {
     },
   );
 
-  statement(target, 87, 'an answer of 102 is not the last one: what follows decides', async () => {
-    const queue = await createQueue('processing', { retryConfig: { minBackoff: seconds(1) } });
-    app.answer('/processing', (answer) => {
-      answer.writeProcessing();
-      answer.end();
-    });
-    await createTask(queue, '/processing');
-    await time.advance(3_600_000);
-    expect(app.received('/processing')).toHaveLength(1);
-  });
+  statement(
+    target,
+    87,
+    'status 102 is interim, and the final status decides the outcome',
+    async () => {
+      const queue = await createQueue('processing', { retryConfig: { minBackoff: seconds(1) } });
+      app.answer('/processing', (answer) => {
+        answer.writeProcessing();
+        answer.end();
+      });
+      await createTask(queue, '/processing');
+      await time.advance(3_600_000);
+      expect(app.received('/processing')).toHaveLength(1);
+    },
+  );
 
   statement(
     target,

@@ -48,7 +48,7 @@ test('importing the package loads four files of its own at most, no other packag
   expect(built).toEqual([]);
 });
 
-test('on a Node that is too old one sentence says which it needs, whichever entry point is imported or required', () => {
+test('on an unsupported Node version, every entry point names the required version', () => {
   const { stdout } = run(
     `
     import { createRequire } from 'node:module';

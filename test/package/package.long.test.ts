@@ -38,7 +38,7 @@ describe.each(tried)('installed beside the %s of Google’s clients that it allo
     );
   });
 
-  test('it is required by CommonJS, with the classes that an import gives', () => {
+  test('require() returns the same classes as import', () => {
     expect(run(folder, 'once.cjs')).toBe('{"handled":["last","order-17"],"isSame":true}');
   });
 

@@ -6,7 +6,7 @@ const read = (path: string) => readFileSync(new URL(`../../${path}`, import.meta
 const rules = read('terraform/prometheus-rules.yml');
 const namesIn = (text: string, pattern: RegExp) => [...new Set(text.match(pattern))].sort();
 
-test('the alert rules name only gauges that exist, under names that no exporter extends', () => {
+test('the alert rules use only existing gauges whose names get no unit suffix', () => {
   const gauges = Object.entries<Metric>(metrics)
     .filter(([name, { kind, unit }]) => kind === 'gauge' && (!unit || name.endsWith('_seconds')))
     .map(([name]) => name.replaceAll('.', '_'));

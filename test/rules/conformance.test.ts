@@ -11,16 +11,16 @@ const table = textOf('src/emulator/CONFORMANCE.md');
 const rows = readTable(table);
 
 describe('src/emulator/CONFORMANCE.md', () => {
-  test('has the 126 statements in their order and words', () => {
+  test('lists the 126 statements verbatim and in order', () => {
     expect(numbers).toEqual(Array.from({ length: 126 }, (_, index) => index + 1));
     expect(rows.map(({ number, statement }) => [number, statement])).toEqual([...statements]);
   });
 
-  test('is as it is written, with nothing by hand', () => {
+  test('matches its generated form', () => {
     expect(renderTable(rows)).toBe(table);
   });
 
-  test('has a test for each, which passes', () => {
+  test('has a passing test for each statement', () => {
     expect(numbers.filter((number) => !tests.has(number))).toEqual([]);
     expect([...tests.keys()].filter((number) => !statements.has(number))).toEqual([]);
     expect(rows.filter(({ embedded }) => embedded !== 'pass')).toEqual([]);
@@ -32,14 +32,14 @@ describe('src/emulator/CONFORMANCE.md', () => {
     );
   });
 
-  test('says that Google’s emulator differs exactly where a test does', () => {
+  test('marks Google’s emulator as different exactly where a test declares a difference', () => {
     const differing = numbers.filter((number) => tests.get(number)?.differs.length);
     expect(rows.filter(({ google }) => google === 'differs').map(({ number }) => number)).toEqual(
       differing,
     );
   });
 
-  test('explains every difference, and every test that was not put to Google’s emulator', () => {
+  test('explains every difference, and every test not run against Google’s emulator', () => {
     const differing = numbers.filter((number) => tests.get(number)?.differs.length);
     expect(Object.keys(production).map(Number)).toEqual(differing);
     const unasked = rows.filter(({ google }) => google === 'not applicable');
@@ -81,14 +81,14 @@ test.each([
     "statementHere(7, 'a', run, { differs: 'b' });",
     { numbers: [7], differs: ['b'], notApplicable: [] },
   ],
-  ["test('G7: a', run);", { numbers: [7], differs: [], notApplicable: [] }],
-  ['test.each([1])(`G7: a`, run);', { numbers: [7], differs: [], notApplicable: [] }],
-])('%s is a test of a statement', (text, call) => {
+  ["test('conformance 7: a', run);", { numbers: [7], differs: [], notApplicable: [] }],
+  ['test.each([1])(`conformance 7: a`, run);', { numbers: [7], differs: [], notApplicable: [] }],
+])('%s is recognised as a conformance test', (text, call) => {
   expect(callsIn(text)).toEqual([call]);
 });
 
-test.each(["test('a', run);", "it('about G7: a');", "stated(target, 7, 'a', run);"])(
-  '%s is none',
+test.each(["test('a', run);", "it('about conformance 7: a');", "stated(target, 7, 'a', run);"])(
+  '%s is not a conformance test',
   (text) => {
     expect(callsIn(text)).toEqual([]);
   },

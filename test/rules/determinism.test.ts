@@ -169,14 +169,14 @@ describe.each(Object.keys(checks) as Rule[])('no file under test/ %s', (rule) =>
     ).toEqual([]);
   });
 
-  test('and the rule tells such code from similar code', () => {
+  test('and the rule flags its bad examples, but not its allowed examples', () => {
     const isFound = (text: string) => linesBreaking(text)(rule).length > 0;
     const { found, allowed } = examples[rule];
     expect([...found, ...allowed].filter(isFound)).toEqual(nonEmpty(found));
   });
 });
 
-test('no contract or end-to-end test takes the real system, whose timeouts a busy machine can outlast', () => {
+test('no contract or end-to-end test uses the real system clock', () => {
   const tests = nonEmpty(files.filter((path) => /^test\/(contract|e2e)\/.*\.test\.ts$/.test(path)));
   const importsRealSystem = (text: string) =>
     /import \{[^}]*\bsystem\b[^}]*\} from '[^']*core\/time\.ts'/.test(text);
@@ -184,7 +184,7 @@ test('no contract or end-to-end test takes the real system, whose timeouts a bus
   expect(tests.filter((path) => importsRealSystem(textOf(path)))).toEqual([]);
 });
 
-test('no test spies on the timers of the system clock, because a spy keeps every store call in memory', () => {
+test('no test spies on the system clock’s timers, which would leak memory', () => {
   const spiesOnTimers = (text: string) => /spyOn\(\s*system\.clock,\s*'after'/.test(text);
   expect(spiesOnTimers("vi.spyOn(system.clock, 'after')")).toBe(true);
   expect(files.filter((path) => spiesOnTimers(textOf(path)))).toEqual([]);

@@ -20,7 +20,7 @@ function forbiddenCalls(text: string): string[] {
 }
 
 describe('files', () => {
-  test('are named by what they mean', () => {
+  test('have no vague names such as utils or helpers', () => {
     expect(typescript.length).toBeGreaterThan(100);
     expect(files.filter((path) => vague.test(path) && path !== 'docs/types.md')).toEqual([]);
     expect(
@@ -39,7 +39,7 @@ describe('files', () => {
 });
 
 describe('tests', () => {
-  test('are all run, or end with the reason why not', () => {
+  test('do not use only, skip or todo', () => {
     const tests = nonEmpty(
       typescript.filter((path) => path.startsWith('test/') && path !== 'test/support/not-run.ts'),
     );
@@ -54,7 +54,7 @@ describe('tests', () => {
     "test.skip.each([1])('a', f);",
     "test.skipIf(a)('a', f);",
     "test.todo('a');",
-  ])('%s is found', (text) => {
+  ])('the rule flags %s', (text) => {
     expect(forbiddenCalls(text)).toHaveLength(1);
   });
 
@@ -64,7 +64,7 @@ describe('tests', () => {
     'only(f);',
     'messages.skip;',
     "commands().skip('s', 1);",
-  ])('%s is let through', (text) => {
+  ])('the rule allows %s', (text) => {
     expect(forbiddenCalls(text)).toEqual([]);
   });
 });

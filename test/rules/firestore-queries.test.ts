@@ -18,6 +18,6 @@ test('every Firestore query goes through runQuery, which survives a broken strea
   ).toEqual([]);
 });
 
-test.each(['page.get()', 'all.select()\n  .get()', 'all.stream()'])('%j is found', (text) =>
+test.each(['page.get()', 'all.select()\n  .get()', 'all.stream()'])('the rule flags %j', (text) =>
   expect(directQueriesIn(text)).toHaveLength(1),
 );

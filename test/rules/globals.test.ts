@@ -60,8 +60,8 @@ function offences(folder: string, except: readonly string[]): string[] {
   ];
 }
 
-describe('time, chance and environment', () => {
-  test('come into the library as arguments; only core/time.ts asks the machine', () => {
+describe('time, randomness and environment', () => {
+  test('are injected into the library, except in the listed files', () => {
     expect(
       offences('src/shared', [
         'src/shared/core/time.ts',
@@ -78,7 +78,7 @@ describe('time, chance and environment', () => {
     ).toEqual([]);
   });
 
-  test('of the emulator are its Time; ids that it gives, and when the event loop turns, are the machine’s', () => {
+  test('are injected into the emulator, except in the listed files', () => {
     const withIds = [
       'firestore/transactions',
       'firestore/write-methods',
@@ -119,7 +119,7 @@ describe('time, chance and environment', () => {
     "import { randomBytes as bytes } from 'node:crypto';",
     "import { setTimeout as wait } from 'node:timers/promises';",
     "import process from 'node:process';",
-  ])('%s is found', (text) => {
+  ])('the rule flags %s', (text) => {
     expect(takenFromMachine(text)).not.toEqual([]);
   });
 
@@ -131,7 +131,7 @@ describe('time, chance and environment', () => {
     'const a = { process: 1 };',
     "import { createHash } from 'node:crypto';",
     'AbortSignal.any([a]);',
-  ])('%s is let through', (text) => {
+  ])('the rule allows %s', (text) => {
     expect(takenFromMachine(text)).toEqual([]);
   });
 });

@@ -93,35 +93,31 @@ function offences(layer: Layer, forbidden: (imported: Import) => boolean): strin
 }
 
 describe('imports', () => {
-  test('every file of the library is of a layer, and every layer has files', () => {
+  test('every library file belongs to a layer, and every layer has files', () => {
     expect(ourFiles('src').filter((path) => layerOf(path) === undefined)).toEqual([]);
     for (const layer of Object.keys(layers)) expect(files.map(layerOf)).toContain(layer);
   });
 
-  test.each(Object.keys(layers) as Layer[])(
-    '%s files import only the layers that they may',
-    (layer) => {
-      const mayImport = ({ target, typeOnly, isDeferred }: Import) => {
-        const other = layerOf(target);
-        if (other === undefined) return false;
-        // The one file that may touch private members of the Pub/Sub client. It loads no package.
-        if (layer === 'transport' && target === 'src/shared/google/pubsub-internals.ts')
-          return true;
-        const ways = [
-          other,
-          ...(typeOnly ? ([`type ${other}`] as const) : []),
-          ...(isDeferred ? ([`late ${other}`] as const) : []),
-        ];
-        return ways.some((way) => allowed[layer].includes(way));
-      };
-      expect(
-        offences(layer, (imported) => isOurs(imported.target) && !mayImport(imported)),
-      ).toEqual([]);
-    },
-  );
+  test.each(Object.keys(layers) as Layer[])('%s files import only permitted layers', (layer) => {
+    const mayImport = ({ target, typeOnly, isDeferred }: Import) => {
+      const other = layerOf(target);
+      if (other === undefined) return false;
+      // The one file that may touch private members of the Pub/Sub client. It loads no package.
+      if (layer === 'transport' && target === 'src/shared/google/pubsub-internals.ts') return true;
+      const ways = [
+        other,
+        ...(typeOnly ? ([`type ${other}`] as const) : []),
+        ...(isDeferred ? ([`late ${other}`] as const) : []),
+      ];
+      return ways.some((way) => allowed[layer].includes(way));
+    };
+    expect(offences(layer, (imported) => isOurs(imported.target) && !mayImport(imported))).toEqual(
+      [],
+    );
+  });
 
   test.each(['core', 'feature'] as const)(
-    '%s files import no package and of Node only async contexts, digests and timers',
+    '%s files import no SDK, and from Node only async_hooks, crypto and timers',
     (layer) => {
       expect(
         offences(
@@ -135,13 +131,13 @@ describe('imports', () => {
     },
   );
 
-  test('ports are types alone', () => {
+  test('core/ports.ts imports only types', () => {
     expect(
       nonEmpty(importsIn('src/shared/core/ports.ts')).filter(({ typeOnly }) => !typeOnly),
     ).toEqual([]);
   });
 
-  test('a backend and a transport know one SDK at most', () => {
+  test('each backend or transport file imports at most one SDK', () => {
     const several = [...filesOf('backend'), ...filesOf('transport')]
       .map((path) => [
         path,
@@ -151,7 +147,7 @@ describe('imports', () => {
     expect(several).toEqual([]);
   });
 
-  test('an entry point only hands on what stands elsewhere', () => {
+  test('entry points contain only re-exports', () => {
     const own = (path: string) =>
       nodesOf(textOf(path)).some(
         ({ type, body }) => type === 'Program' && !(body as SyntaxNode[]).every(isHandedOn),
@@ -169,7 +165,7 @@ describe('imports', () => {
     ).toEqual([]);
   });
 
-  test('the emulator is built on gRPC and not on the clients that it stands in for', () => {
+  test('the emulator imports no Google Cloud client at run time', () => {
     expect(
       offences(
         'emulator',
@@ -198,7 +194,7 @@ test.each([
   expect([...loadedWith(path)].filter((target) => !isOurs(target) && !isNodes(target))).toEqual([]);
 });
 
-test('that rule sees a package behind other files, and fails for a file that does not exist', () => {
+test('the package rule follows transitive imports, and fails for a missing file', () => {
   expect(loadedWith('src/entry/firestore.ts')).toContain('@google-cloud/firestore');
   expect(() => loadedWith('src/shared/entry/index.ts')).toThrow('is not a file of any layer');
 });

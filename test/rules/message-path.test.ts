@@ -16,7 +16,7 @@ test.each([
   expect(paths[mode]?.length).toBeLessThanOrEqual(limit);
 });
 
-test('the tour in CONTRIBUTING.md visits every folder on the path, and no file that is not on it', () => {
+test('the tour in CONTRIBUTING.md covers each folder of the message path, and nothing else', () => {
   const [, section = ''] = textOf('CONTRIBUTING.md').split('## One message through the code');
   const steps = section.slice(section.indexOf('\n1. ')).split('\n\n')[0] ?? '';
   const named = nonEmpty(steps.match(/src\/[\w/-]+\.ts/g) ?? []);

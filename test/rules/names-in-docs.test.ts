@@ -68,7 +68,7 @@ describe('names in documents', () => {
     expect(wrongImports(textOf(page))).toEqual([]);
   });
 
-  test('an inner name is found, inline and in a block, and so is an import from the wrong entry point', () => {
+  test('the rule flags internal names and imports from the wrong entry point', () => {
     expect(inner.has('createRunner')).toBe(true);
     expect(missingIn('Call `createRunner(parts)`, or createJoining.')).toEqual(['createRunner']);
     expect(missingIn('```ts\nconst run = createRunner(parts);\n```')).toEqual(['createRunner']);

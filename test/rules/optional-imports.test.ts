@@ -48,6 +48,6 @@ test.each([
   ["try { f(); } catch { await import('redis'); }", ['redis']],
   ["async function f() { try { return await import('pg'); } catch {} }", []],
   ["import('pg-other');", []],
-])('in %s that rule finds %j', (text, found) => {
+])('in %s the optional-import rule finds %j', (text, found) => {
   expect(unguardedImports(text)).toEqual(found);
 });

@@ -89,7 +89,7 @@ describe('the build', () => {
     'write({ plugins });',
     "read(file).replace(/a/, 'b');",
     "code.replaceAll('a', 'b');",
-  ])('would be refused for %s', (text) => expect(textEdits(text)).toHaveLength(1));
+  ])('may not contain %s', (text) => expect(textEdits(text)).toHaveLength(1));
 });
 
 describe('product code', () => {
@@ -118,7 +118,7 @@ describe('product code', () => {
     "process.getBuiltinModule('node:fs').readFile = read;",
     "Object.defineProperty(globalThis, 'fetch', { value });",
     'Promise.prototype.then = then;',
-  ])('would be refused for %s', (text) => expect(builtInPatches(text)).toHaveLength(1));
+  ])('may not contain %s', (text) => expect(builtInPatches(text)).toHaveLength(1));
 
   test.each([
     'process.exitCode = 1;',

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { pictured, pictureSources, sourceOf } from '../../scripts/console-pictures.ts';
 import { nonEmpty } from './source.ts';
 
-test('no picture in docs/ is older than the page that it shows: `npm run screenshots` takes them', () => {
+test('the screenshots in docs/ are up to date (`npm run screenshots` updates them)', () => {
   const made: unknown = JSON.parse(readFileSync(pictureSources, 'utf8'));
   expect(made).toEqual(
     Object.fromEntries(nonEmpty(pictured).map((page) => [page, sourceOf(page)])),

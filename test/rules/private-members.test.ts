@@ -49,7 +49,7 @@ const unrelated: Readonly<Record<string, readonly string[]>> = {
   'src/runtime/consume/schema-paths.ts': ['_def', '_zod'],
 };
 
-test('private members of Google’s clients are used in one file per client, and only those that are listed', () => {
+test('only listed private members of Google’s clients are used, in one file per client', () => {
   const files = ['src', 'functions', 'appengine', 'scripts', 'demo'].flatMap((folder) =>
     ourFiles(folder),
   );
@@ -64,4 +64,4 @@ test.each([
   'const { _pool: pool } = db;',
   "Reflect.get(db, 'pool_');",
   'message.modAckWithResponse(1);',
-])('%s is found', (text) => expect(privateNamesIn(text)).toHaveLength(1));
+])('the rule flags %s', (text) => expect(privateNamesIn(text)).toHaveLength(1));

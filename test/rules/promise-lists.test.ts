@@ -25,4 +25,4 @@ test('no list of promises awaits after its first element', () => {
 test.each([
   ['Promise.all([a(), b(await c())]);', true],
   ['Promise.all([a(await c()), b(async () => await c())]);', false],
-])('%s awaits there: %s', (text, isFound) => expect(awaitsInList(text)).toBe(isFound));
+])('the rule flags %s: %s', (text, isFound) => expect(awaitsInList(text)).toBe(isFound));

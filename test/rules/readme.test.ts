@@ -18,7 +18,7 @@ const namesIn = (text: string) =>
   [...text.matchAll(/^\| *`([^`]+)` *\|/gm)].map(([, name = '']) => name);
 
 test.each(nonEmpty(pages))(
-  '%s has its examples as their files are, and its tables as the code has them',
+  'the embedded examples and generated tables of %s are up to date',
   (page) => {
     expect(renderPage(textOf(page), tables)).toBe(textOf(page));
   },
@@ -100,7 +100,7 @@ describe('docs/reference/options.md', () => {
 describe('docs/reference/settings.md', () => {
   const listed = namesIn(textOf('docs/reference/settings.md'));
 
-  test('has a table for each program, and a row for every variable that one reads', () => {
+  test('lists exactly the variables that the programs read', () => {
     const read = new Set(Object.values(readers).flatMap((variables) => [...variables]));
     expect([...read].filter((name) => !listed.includes(name))).toEqual([]);
     expect(listed.filter((name) => /^[A-Z][A-Z0-9_]+$/.test(name) && !read.has(name))).toEqual([]);
@@ -111,7 +111,7 @@ describe('docs/reference/settings.md', () => {
     expect(nonEmpty([...readers.dedup]).filter((name) => !readers.fifo.has(name))).toEqual([]);
   });
 
-  test('has every setting and option that there is', () => {
+  test('lists every setting and option', () => {
     const text = textOf('docs/reference/settings.md');
     expect(Object.keys(settings).filter((name) => !listed.includes(name))).toEqual([]);
     expect(
@@ -121,7 +121,7 @@ describe('docs/reference/settings.md', () => {
     ).toEqual([]);
   });
 
-  test('is compared with every option table that there is', () => {
+  test('is checked against every option table in src/shared', () => {
     const found = ourFiles('src/shared').flatMap((path) =>
       [...textOf(path).matchAll(/^export const (\w+Options) = \{/gm)].map(([, name]) => name),
     );
@@ -129,7 +129,7 @@ describe('docs/reference/settings.md', () => {
   });
 });
 
-test('docs/reference/errors.md has a row for every error code, which says whether the message becomes a dead letter', () => {
+test('docs/reference/errors.md lists each error code and whether it causes a dead letter', () => {
   const rows = new Map(
     [...textOf('docs/reference/errors.md').matchAll(/^\| `([A-Z_]+)` \| (.*) \|$/gm)].map(
       ([, code = '', fate = '']) => [code, fate],
@@ -179,11 +179,11 @@ function deadLinksIn(page: string, text = textOf(page)): readonly string[] {
 }
 
 describe('documents', () => {
-  test.each(documents)('%s has no link that leads nowhere', (page) => {
+  test.each(documents)('%s has no broken link', (page) => {
     expect(deadLinksIn(page)).toEqual([]);
   });
 
-  test('those of the package link to nothing that it does not contain', () => {
+  test('in the package link only to packaged files', () => {
     const contained = [...(JSON.parse(textOf('package.json')).files as string[]), 'README.md'];
     const isContained = (path: string) =>
       contained.some((file) => path === file || path.startsWith(`${file}/`));
@@ -197,13 +197,13 @@ describe('documents', () => {
     expect(outside).toEqual([]);
   });
 
-  test('a link is found that leads to no file or to no heading', () => {
+  test('the rule flags links to missing files and headings', () => {
     const text =
       '[a](#connect) [b](#begin) [c](../internals/facts.md) [d](../fact.md) [e](../internals) [f](https://example.com) `[g](h)`';
     expect(deadLinksIn('docs/reference/api.md', text)).toEqual(['#begin', '../fact.md']);
   });
 
-  test.each(documents)('%s names no file that is not there', (page) => {
+  test.each(documents)('%s mentions only existing files', (page) => {
     const named = [
       ...textOf(page).matchAll(
         /`((?:src|test|functions|appengine|terraform|docs|examples|scripts|bench|simulate)\/[\w./-]+\.\w+)`/g,
@@ -217,7 +217,7 @@ describe('documents', () => {
   });
 
   test.each(pages.filter((page) => !/^docs\/reference\/(low-level-)?api\.md$/.test(page)))(
-    '%s shows code of more than three lines from a file that a test runs',
+    '%s takes code blocks longer than three lines from example files',
     (page) => {
       const blocks = [
         ...textOf(page).matchAll(/(<!-- example: \S+ -->\n\n)?```(?:ts|js)\n([\s\S]*?)```/g),
@@ -231,7 +231,7 @@ describe('documents', () => {
   );
 });
 
-test('no deployable replays results, so that none needs to know how large they may be', () => {
+test('no deployable uses the replay option', () => {
   const code = ['functions', 'appengine', 'src/runtime']
     .flatMap((folder) => ourFiles(folder))
     .map(textOf);

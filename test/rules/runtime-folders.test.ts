@@ -16,7 +16,7 @@ const folders = [
 
 const folderOf = (path: string) => /^src\/runtime\/([^/]+)\//.exec(path)?.[1];
 
-test('every folder of the runtime has a position in the order', () => {
+test('every runtime folder is listed in the import order', () => {
   expect(new Set(ourFiles('src/runtime').flatMap((path) => folderOf(path) ?? []))).toEqual(
     new Set(folders),
   );

@@ -9,7 +9,7 @@ import { nodesOf, nonEmpty, ourFiles, type SyntaxNode, textOf } from './source.t
 
 const promises = Object.values(scenarios).flatMap(({ rows }) => rows.map((row) => ({ row })));
 
-test('each promise that the simulator checks begins a row of docs/internals/verification.md', () => {
+test('each guarantee that the simulator checks has a row in docs/internals/verification.md', () => {
   const rows = textOf('docs/internals/verification.md').matchAll(/^\| ([^|]+) \|/gm);
   const guaranteed = [...rows].map(([, cell = '']) => cell);
   expect(

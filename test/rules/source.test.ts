@@ -21,7 +21,7 @@ test.each([
   ]);
 });
 
-test('a member is named with what it belongs to', () => {
+test('nameOf returns the full dotted path of a member', () => {
   const names = nodesOf("Date.now(); globalThis['setTimeout'](f); a.b.c;").map(nameOf);
   expect(names).toEqual(
     expect.arrayContaining(['Date.now', 'globalThis.setTimeout', 'a.b.c', 'f']),

@@ -44,7 +44,7 @@ const makers = {
 const besides = ['iam.serviceAccountUser', 'cloudbuild.builds.editor'];
 
 describe('terraform/README.md', () => {
-  test('gives who applies a role for every type of resource, and no other', () => {
+  test('lists exactly the roles needed to create the resources', () => {
     const types = resourcesOf(configurations, /^google_/).map(({ type }) => type);
     const needed = types.map(
       (type) =>
@@ -57,14 +57,14 @@ describe('terraform/README.md', () => {
   });
 
   test.each(documentedModules)(
-    'terraform/%sREADME.md has the inputs, outputs and grants of the code; npm run readme writes them',
+    'terraform/%sREADME.md is up to date (`npm run readme` updates it)',
     (module) => {
       const text = readFileSync(`${terraformFolder}${module}README.md`, 'utf8');
       expect(renderTerraformReadme(text, configurations, module)).toBe(text);
     },
   );
 
-  test('cannot leave out a grant, nor give it to another than the code does', () => {
+  test('cannot be generated with a missing, unknown or misattributed grant', () => {
     expect(() => grantRows(configurations, grants.slice(1))).toThrow(
       'scripts/terraform-grants.ts does not say what these are for: modules/functions google_cloud_run_v2_service_iam_member.invoker',
     );
@@ -85,7 +85,7 @@ describe('terraform/README.md', () => {
 });
 
 describe('terraform/settings.json', () => {
-  test('has the names and limits of the code; npm run readme writes them', () => {
+  test('is up to date (`npm run readme` updates it)', () => {
     expect(readFileSync(`${terraformFolder}settings.json`, 'utf8')).toBe(renderSettings());
   });
 });
@@ -95,7 +95,7 @@ describe('terraform/firestore.indexes.json', () => {
     readFileSync(`${terraformFolder}firestore.indexes.json`, 'utf8'),
   );
 
-  test('exempts every field of each collection that the code has', () => {
+  test('disables automatic indexing for every collection', () => {
     const named = [...source.matchAll(/refix\}(ptk-[a-z-]+)[`/]/g)].map(
       ([, collection]) => collection,
     );
@@ -108,7 +108,7 @@ describe('terraform/firestore.indexes.json', () => {
   });
 });
 
-describe('alerts on the log', () => {
+describe('alerts', () => {
   const observability = readFileSync(`${terraformFolder}modules/observability/main.tf`, 'utf8');
   const textsIn = (list: string) =>
     [...list.matchAll(/"([^"]+)\\?"/g)].map(([, message = '']) => message.replace('\\', ''));
@@ -143,7 +143,7 @@ describe('alerts on the log', () => {
   };
 
   test.each(Object.entries(deployables))(
-    'match what the deployable of %s writes, word for word',
+    'on %s match the deployable’s log messages exactly',
     (logs, path) => {
       const text = textWith(path);
       const messages = alertsOn(logs);
@@ -153,7 +153,7 @@ describe('alerts on the log', () => {
     },
   );
 
-  test('and on metrics name the type of their resource', () => {
+  test('filter by resource type', () => {
     const filters = [...observability.matchAll(/filter += "(.*)"$/gm)].map(
       ([, filter = '']) => filter,
     );

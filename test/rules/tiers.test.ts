@@ -25,9 +25,11 @@ function runsOf(...flags: string[]): readonly string[] {
     execFileSync(process.execPath, command, { cwd: root, env, encoding: 'utf8' }),
   );
   return nonEmpty(
-    listed.filter(({ projectName }) => projectName !== 'examples-oldest').map(({ file, projectName }) =>
-      projectName.endsWith('-postgres') ? onPostgres(relative(root, file)) : relative(root, file),
-    ),
+    listed
+      .filter(({ projectName }) => projectName !== 'examples-oldest')
+      .map(({ file, projectName }) =>
+        projectName.endsWith('-postgres') ? onPostgres(relative(root, file)) : relative(root, file),
+      ),
   );
 }
 

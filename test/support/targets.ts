@@ -45,7 +45,7 @@ export function statement(
   run: () => Promise<void>,
   google?: Exception,
 ): void {
-  const name = `G${number}: ${title}`;
+  const name = `conformance ${number}: ${title}`;
   const meta = { target: target.name };
   if (target.name === 'embedded' && isOfficial)
     test(name, { meta }, ({ skip }) => skip('runs on the embedded emulator alone'));

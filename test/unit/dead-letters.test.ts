@@ -45,7 +45,7 @@ describe('the id of a dead letter', () => {
   });
 });
 
-test('a letter on a topic is a copy only with the mark of its own source, and unless Pub/Sub has given it up since', () => {
+test('a topic dead letter is a copy only if its mark matches and Pub/Sub did not forward it', () => {
   const id = 'a'.repeat(32);
   const copy = { 'ptk-dead-record': copyMarkOf(id, 'billing'), 'ptk-dead-source': 'billing' };
   const others = [
@@ -56,7 +56,7 @@ test('a letter on a topic is a copy only with the mark of its own source, and un
   expect([copy, ...others].map(recordIdOfCopy)).toEqual([id, undefined, undefined, undefined]);
 });
 
-test('a closed record outlives its letter on a topic', () => {
+test('a closed record is kept over 31 days if a topic has a copy, otherwise one hour', () => {
   expect([
     closed(recordOf({ topic: 't' })).keepMs > 31 * 86_400_000,
     closed(recordOf({})).keepMs,
@@ -73,7 +73,7 @@ test.each([
   [{ imported: true, reason: 'deliveries', stream: 's' }, 'stores', false],
   [{ imported: true, detail: 'cut, as no topic takes it' }, 'stores', false],
 ] as const)(
-  'the retry of %j for a service that is %s is run by the service: %s',
+  'the service runs the retry of %j when its state is "%s": %s',
   (more, service, expected) => {
     expect(isRunByService(recordOf(more), service)).toBe(expected);
   },
@@ -82,7 +82,7 @@ test.each([
 describe('a message that becomes a dead letter again', () => {
   const again = recordOf({ deadAtMs: 9_000, attempts: 0 });
 
-  test('replaces the record that a command holds to publish it, which that command then cannot close', () => {
+  test('replaces a record that a command has leased, and clears the lease', () => {
     expect(
       decideRecord(stored({ runId: 'command', leaseMs: 1_000, batch: 'b' }), again),
     ).toMatchObject({
@@ -92,7 +92,7 @@ describe('a message that becomes a dead letter again', () => {
     });
   });
 
-  test('keeps its first time and its attempts', () => {
+  test('keeps firstDeadAtMs and the attempt count', () => {
     expect(decideRecord(stored({ attempts: 3 }), again)).toMatchObject({
       rev: 2,
       firstDeadAtMs: 1_000,
@@ -111,7 +111,7 @@ describe('a message that becomes a dead letter again', () => {
 });
 
 describe('a retry', () => {
-  test('is taken over, or discarded, only after its lease', () => {
+  test('can be taken over or discarded only after its lease expires', () => {
     expect(decideStart(stored(running, 999), 'next', 1_000, 0)).toBeUndefined();
     expect(decideStart(stored(running, 1_000), 'next', 1_000, 50)).toMatchObject({
       runId: 'next',
@@ -162,7 +162,7 @@ test.each([
   },
 );
 
-test('the causes of an error are kept as codes, also if they form a circle', () => {
+test('the causes of an error are stored as codes, even if circular', () => {
   const cause: { code: string; cause?: object } = { code: 'ELOOP' };
   cause.cause = cause;
   expect(keptFailureOf(new Error('x', { cause })).causes).toEqual(['ELOOP']);

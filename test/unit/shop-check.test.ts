@@ -34,12 +34,12 @@ function faultsOf(changes: Partial<Tables>, rolledBack: readonly string[] = []) 
 const mail = (id: string, sentAtMs = 100) => ({ id, sentAtMs });
 
 test.each<[string, Partial<Tables>, string[]]>([
-  ['nothing in sound tables', {}, []],
+  ['no fault in correct tables', {}, []],
   ['a confirmed order that is not stored', { orders: ['a', 'c'] }, ['lost b']],
   ['a payment without a charge', { charges: ['a', 'c'] }, ['lost b']],
-  ['a payment that was passed over', { payments: ['a', 'c'] }, ['lost b']],
+  ['a skipped payment', { payments: ['a', 'c'] }, ['lost b']],
   ['the first points of the new subscription missing', { points: ['c'] }, ['lost b']],
-  ['a parcel that was passed over', { shipments: ['a', 'c'] }, ['lost b']],
+  ['a skipped parcel', { shipments: ['a', 'c'] }, ['lost b']],
   ['a missing reminder', { mails: [] }, ['lost a']],
   ['a second charge', { charges: [...ids, 'a'] }, ['duplicated a']],
   ['a parcel that nobody ordered', { shipments: [...ids, 'x'] }, ['duplicated x']],

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { expect, onTestFinished, test } from 'vitest';
 import { startPaymentApi } from '../../examples/shop/local/payment-api.ts';
 
-test('chance never fails a retry, which could be the last attempt after an outage', async () => {
+test('random payment failures never hit a retry', async () => {
   const api = await startPaymentApi(() => 0);
   onTestFinished(() => api.close());
   const statusOf = async (order: string) => {

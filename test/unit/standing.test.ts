@@ -36,34 +36,44 @@ describe('a pause', () => {
   const handledAgo = (ms: number) => ({ activity: { lastHandledAtMs: nowMs - ms, buckets: [] } });
 
   test.each<[string, Partial<RegisteredSubscription>, string, string]>([
-    ['below half of the retention', { pausedSinceMs: nowMs - day + 1 }, 'warning', 'paused since'],
     [
-      'from half of the retention',
+      'shorter than half the retention is a warning',
+      { pausedSinceMs: nowMs - day + 1 },
+      'warning',
+      'paused since',
+    ],
+    [
+      'of half the retention is an error',
       { pausedSinceMs: nowMs - day },
       'error',
       'delete its backlog by 2026-06-11',
     ],
-    ['beyond the retention', { pausedSinceMs: nowMs - 3 * day }, 'error', 'has been deleting'],
     [
-      'that an older worker ignores',
+      'longer than the retention is an error',
+      { pausedSinceMs: nowMs - 3 * day },
+      'error',
+      'has been deleting',
+    ],
+    [
+      'that an older worker ignores is an error',
       { pausedSinceMs: nowMs, activity: undefined },
       'error',
       'version 0.3.0 ignores',
     ],
     [
-      'whose older worker has stopped',
+      'whose older worker has stopped is a warning',
       { pausedSinceMs: nowMs, activity: undefined, ...down },
       'warning',
       'paused since',
     ],
     [
-      'of one worker',
+      'of one worker is a warning',
       { isWorkerPaused: true, ...handledAgo(1) },
       'warning',
       'subscription.resume()',
     ],
     [
-      'of the last worker that handled anything',
+      'of a worker is an error if nothing was handled for half the retention',
       { isWorkerPaused: true, ...handledAgo(day) },
       'error',
       'delete its backlog',

@@ -40,7 +40,7 @@ const unnamed = 'unnamed-';
 const newSignal = () => new AbortController().signal;
 const utf8 = new TextDecoder();
 
-/** Only 102, 200, 201, 202 and 204 ack a push (`docs/internals/facts.md` G53). */
+/** Only 102, 200, 201, 202 and 204 ack a push (`docs/internals/facts.md` A.9). */
 const statusOfVerdict = (verdict: Verdict): number => {
   if (verdict.kind !== 'nack') return 204;
   return verdict.reason === 'failed' ? 500 : verdict.reason === 'storeUnavailable' ? 503 : 429;

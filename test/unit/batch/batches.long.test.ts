@@ -108,7 +108,7 @@ describe.each([false, true])('batches with transaction: %s', (transaction) => {
     },
   );
 
-  test('messages that arrive one by one share a batch, in which each stream is a run in order', async () => {
+  test('separately arriving messages share a batch, grouped by stream and in order', async () => {
     const { subscribe, inject, advance, calls } = serviceWith(transaction);
     await subscribe({});
     for (const text of ['a1', 'b1', '1', 'a3', 'b2', 'a2'])
@@ -117,7 +117,7 @@ describe.each([false, true])('batches with transaction: %s', (transaction) => {
     expect(calls).toEqual([['a1', 'a2', 'a3', 'b1', 'b2', '1']]);
   });
 
-  test('duplicates never reach the handler, whether they come with the first copy, later, or under another number', async () => {
+  test('duplicates are dropped in the same batch, later, or with another sequence number', async () => {
     const { subscribe, inject, advance, calls, unacked } = serviceWith(transaction);
     await subscribe({});
     const keyOf = (text: string) => (text === 'a3' ? 'a2' : text);
@@ -141,7 +141,7 @@ describe.each([false, true])('batches with transaction: %s', (transaction) => {
     expect(calls).toEqual([['1'], ['2']]);
   });
 
-  test('at most `concurrency` calls run at once, and never two of one stream', async () => {
+  test('at most `concurrency` batches run at once, and never two of the same stream', async () => {
     const { subscribe, inject, advance, pause, handled } = serviceWith(transaction);
     const running = new Set<string[]>();
     const seen = { most: 0, overlaps: 0 };
@@ -162,7 +162,7 @@ describe.each([false, true])('batches with transaction: %s', (transaction) => {
     ]);
   });
 
-  test('one bad message costs the others no attempt, and is tried alone until it is a dead letter', async () => {
+  test('a failing message is retried alone and dead-lettered; the others use no attempt', async () => {
     const { subscribe, publish, advance, calls, handled, letters, stored } =
       serviceWith(transaction);
     const attempts: string[] = [];
@@ -206,7 +206,7 @@ describe.each([false, true])('batches with transaction: %s', (transaction) => {
     expect([unacked(), await stored('ptk-parked')]).toEqual([0, []]);
   });
 
-  test('a stream that is blocked by one attempt runs nothing behind the bad message', async () => {
+  test('a stream that blocks after one attempt handles nothing after the failed message', async () => {
     const { subscribe, publish, advance, handled, settled, process } = serviceWith(transaction);
     await subscribe({ retry: { attempts: 1 } }, failsFor('a4'));
     await publish(range(10, 'a'));
@@ -215,7 +215,7 @@ describe.each([false, true])('batches with transaction: %s', (transaction) => {
     expect(await settled(process().ptk.streams.blocked())).toMatchObject([{ stream: 'a' }]);
   });
 
-  test('a stream that is diverted sends all that follows the bad message to its lane', async () => {
+  test('a diverted stream publishes the failed and all later messages to the divert topic', async () => {
     const { subscribe, publish, advance, handled, unacked } = serviceWith(transaction);
     const lane: unknown[] = [];
     const publisher = {
@@ -231,7 +231,7 @@ describe.each([false, true])('batches with transaction: %s', (transaction) => {
     expect([handled, lane, unacked()]).toEqual([range(3, 'a'), range(10, 'a').slice(3), 0]);
   });
 
-  test('deadLetter() is narrowed down to its message, whose stream goes on; its retry comes in a batch', async () => {
+  test('deadLetter() affects only the bad message; retried dead letters arrive in a batch', async () => {
     const { subscribe, publish, advance, handled, calls, letters, settled, process } =
       serviceWith(transaction);
     const bad = new Set(['a3', '2']);
@@ -249,7 +249,7 @@ describe.each([false, true])('batches with transaction: %s', (transaction) => {
     expect([calls.at(-1)?.toSorted(), await letters()]).toEqual([['2', 'a3'], []]);
   });
 
-  test('a message that a step in front of the handler refuses is a dead letter, and its stream keeps its order', async () => {
+  test('a message rejected before the handler is dead-lettered, and its stream stays in order', async () => {
     const { subscribe, deliver, advance, calls, letters, unacked } = serviceWith(transaction);
     await subscribe({});
     const early = { 'ptk-deliver-at': '2030-01-01T00:00:00Z' };
@@ -276,7 +276,7 @@ describe.each([false, true])('batches with transaction: %s', (transaction) => {
     ]);
   });
 
-  test('messages that do not fit the schema are dead letters, and the others have their values', async () => {
+  test('messages that fail the schema are dead-lettered, and the others get parsed values', async () => {
     const { subscribe, process, settled, advance, letters, unacked } = serviceWith(transaction);
     const values: unknown[][] = [];
     await subscribe(
@@ -304,28 +304,25 @@ describe.each([false, true])('batches with transaction: %s', (transaction) => {
   test.each([
     ['retry()', () => retry({ delayMs: 600_000 })],
     ['a nack with a long wait', () => nack('inProgress', 600_000)],
-  ])(
-    '%s holds for every message, without a split and without counting an attempt',
-    async (_, verdict) => {
-      const { subscribe, publish, advance, calls, handled, unacked } = serviceWith(transaction);
-      const attempts = new Set<number>();
-      await subscribe(
-        { retry: { attempts: 1 } },
-        (_texts, { attempt }) =>
-          attempts.add(attempt) && (calls.length === 1 ? verdict() : undefined),
-      );
-      await publish([...range(5, 'a'), ...range(5)]);
-      await advance(590_000);
-      expect([calls.length, unacked()]).toEqual([1, 0]);
-      await advance(20_000);
-      expect([calls.length, handled.length, ofStream(handled, 'a'), [...attempts]]).toEqual([
-        2,
-        10,
-        range(5, 'a'),
-        [1],
-      ]);
-    },
-  );
+  ])('%s applies to the whole batch, without a split or a counted attempt', async (_, verdict) => {
+    const { subscribe, publish, advance, calls, handled, unacked } = serviceWith(transaction);
+    const attempts = new Set<number>();
+    await subscribe(
+      { retry: { attempts: 1 } },
+      (_texts, { attempt }) =>
+        attempts.add(attempt) && (calls.length === 1 ? verdict() : undefined),
+    );
+    await publish([...range(5, 'a'), ...range(5)]);
+    await advance(590_000);
+    expect([calls.length, unacked()]).toEqual([1, 0]);
+    await advance(20_000);
+    expect([calls.length, handled.length, ofStream(handled, 'a'), [...attempts]]).toEqual([
+      2,
+      10,
+      range(5, 'a'),
+      [1],
+    ]);
+  });
 
   test('parked messages come in full batches once their gap is closed', async () => {
     const { subscribe, inject, advance, calls, stored } = serviceWith(transaction);
@@ -392,7 +389,7 @@ describe.each([false, true])('batches with transaction: %s', (transaction) => {
   });
 });
 
-test('a batch whose time is over waits for the messages that are claiming their keys, and not for their copies', async () => {
+test('after waitMs, a batch waits for pending claims but not for duplicates', async () => {
   const { subscribe, inject, advance, calls } = serviceWith(false, 400);
   await subscribe({ batch: { size: 10, waitMs: 500 } });
   await inject(['1']);
@@ -404,7 +401,7 @@ test('a batch whose time is over waits for the messages that are claiming their 
   expect(calls).toEqual([['1', '2']]);
 });
 
-test('a stream keeps its order when its keys are claimed in another', async () => {
+test('a stream stays in order when its claims complete out of order', async () => {
   const { subscribe, inject, advance, calls, process, pause } = serviceWith(false);
   await subscribe({});
   let claims = 0;
@@ -418,7 +415,7 @@ describe('a batch in a transaction', () => {
   const mixed = [...range(3, 'a'), ...range(3, 'b'), ...range(4)];
   const isOfBatch = (what: string) => what.includes('commit') && what.includes('rows/');
 
-  test('commits its effects, records and stream positions as one', async () => {
+  test('commits its writes, dedup records and cursors in one commit', async () => {
     const { subscribe, publish, advance, process } = serviceWith(true);
     const commits: string[] = [];
     process().afterCall = (what) => void (isOfBatch(what) && commits.push(what));
@@ -432,7 +429,7 @@ describe('a batch in a transaction', () => {
   });
 
   test.each([[mixed], [range(10)]])(
-    'whose commit is applied but not answered does not run again',
+    'does not run again if the response to its commit is lost',
     async (texts) => {
       const { subscribe, publish, advance, process, calls, unacked, letters } = serviceWith(true);
       process().afterCall = (what) => {
@@ -454,7 +451,7 @@ describe('a batch in a transaction', () => {
     expect([await letters(), (await stored('rows')).length]).toEqual([['2 attempts'], 10]);
   });
 
-  test('sends under keys that do not depend on how it is cut', async () => {
+  test('sends messages whose keys do not depend on how the batch is split', async () => {
     const { subscribe, publish, advance, keys } = serviceWith(true);
     await subscribe({ retry: { attempts: 1 } }, async (texts, { send }, messages) => {
       for (const message of messages)
@@ -467,7 +464,7 @@ describe('a batch in a transaction', () => {
     expect(keys().slice(mixed.length).toSorted()).toEqual(expected.toSorted());
   });
 
-  test('refuses a send without its source, also one that is not awaited, and names the fix', async () => {
+  test('rejects a send without a source message, even if not awaited, and names the fix', async () => {
     const { subscribe, publish, advance, stored } = serviceWith(true);
     let sent: Promise<unknown> | undefined;
     await subscribe({ retry: { attempts: 1 } }, (_, { send }) => {
@@ -580,7 +577,7 @@ describe.each([false, true])(
   },
 );
 
-test('a verdict that the rolled-back work of another message caused is not applied', async () => {
+test('a verdict caused by another message’s rolled-back work is ignored', async () => {
   const { subscribe, inject, advance, letters } = serviceWith(true);
   await subscribe({}, (texts) =>
     texts.map(() => texts.includes('2') && deadLetter('refused', 'the transaction is aborted')),

@@ -37,7 +37,7 @@ describe('dead-letter grants', () => {
   const none = { topic: { value: [] }, subscription: { value: [] } };
   const members = ['serviceAccount:service-1@gcp-sa-pubsub.iam.gserviceaccount.com'];
 
-  test('may be those of the project', () => {
+  test('are accepted at project level', () => {
     const project = { value: [{ role: 'roles/pubsub.editor', members }] };
     expect(decideForwarding(place, 'billing', found, { ...none, project })).toMatchObject({
       findings: [],
@@ -45,7 +45,7 @@ describe('dead-letter grants', () => {
     });
   });
 
-  test("are not called missing while the project's policy cannot be read", () => {
+  test('are not reported as missing if the project’s IAM policy cannot be read', () => {
     const outcome = decideForwarding(place, 'billing', found, {
       ...none,
       project: { unchecked: 'denied' },
@@ -71,14 +71,17 @@ test.each([
   [429, 9, false],
   [409, 9, false],
   [404, 1, true],
-])('a release that answers %i at attempt %i has failed: %s', (status, dispatchCount, hasFailed) => {
-  const task = {
-    dispatchCount,
-    lastAttempt: { responseStatus: { code: 2, message: `HTTP status code ${status}` } },
-  };
-  const probe = { release: {}, queue: 'q', topic: 'probe', isOwnTopic: false, hasClaimed: false };
-  expect(decideRelease(place, task, probe) !== undefined).toBe(hasFailed);
-});
+])(
+  'status %i from the release service at attempt %i counts as a failure: %s',
+  (status, dispatchCount, hasFailed) => {
+    const task = {
+      dispatchCount,
+      lastAttempt: { responseStatus: { code: 2, message: `HTTP status code ${status}` } },
+    };
+    const probe = { release: {}, queue: 'q', topic: 'probe', isOwnTopic: false, hasClaimed: false };
+    expect(decideRelease(place, task, probe) !== undefined).toBe(hasFailed);
+  },
+);
 
 describe('the output of Terraform', () => {
   const variables = { GOOGLE_CLOUD_PROJECT: 'shop' };

@@ -27,7 +27,7 @@ test('a dedup function with a queue needs the indexes of retries', () => {
   expect(scopeOf({ ...dedup, TASK_QUEUES: 'q' }).collections).toContain('ptk-retries');
 });
 
-test('two tiers need the database', () => {
+test('the two-tier store needs the database', () => {
   const scope = scopeOf({ ...dedup, STORE: 'two-tier' }, ['dedup']);
   expect(scope).toMatchObject({
     collections: ['ptk-dedup', 'ptk-duplicates', 'ptk-services'],

@@ -32,14 +32,14 @@ const linesOf = ({ findings = [], notChecked = [], checked = [] }: Outcome) =>
     ...checked.map(({ found }) => `ok: ${found}`),
   ].join('\n');
 
-describe('what is behind a push URL', () => {
+describe('the service behind a push URL', () => {
   const push = { endpoint: origin, ...token, dropsAttributes: false };
   const registration = (program: string, version = '0.3.0', delivery = 'push') =>
     ({ name: 'a-fifo', delivery, version, service: { program } }) as RegisteredSubscription;
   const of = (registered: RegisteredSubscription[], more = {}) =>
     routeOf({ name: 'a-fifo', push: { ...push, ...more }, registered, hasRelease: true });
 
-  test('is known from the registry, or from the names of the root module', () => {
+  test('is identified by the registry or by the root module’s account names', () => {
     const ofModule = { account: 'a-fifo-invoker@p.iam.gserviceaccount.com' };
     expect([
       of([registration('connect')], ofModule),
@@ -52,7 +52,7 @@ describe('what is behind a push URL', () => {
     ]);
   });
 
-  test('gets no probe otherwise, nor behind Eventarc', () => {
+  test('is not probed if unidentified or behind Eventarc', () => {
     expect(of([])).toMatch(/no receiver/);
     expect(of([registration('connect', '0.3.0', 'pull')])).toMatch(/no receiver/);
     expect(
@@ -144,7 +144,7 @@ describe('the schedule', () => {
   });
 });
 
-test("a function's queue for retries does not make it a service with a release", () => {
+test('a function with a retry queue is not checked for a release service', () => {
   const fifo = { SINK: 'topic:out', DEAD_LETTER_TOPIC: 'a-fifo-dead-letter', TASK_QUEUES: 'q' };
   for (const deployed of [undefined, ['fifo', 'delay'] as const])
     expect(scopeOf(fifo, deployed)).toMatchObject({

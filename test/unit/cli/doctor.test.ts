@@ -127,11 +127,11 @@ function withProblems(
 }
 
 describe('doctor', () => {
-  test('has nothing to say where all is well', () => {
+  test('reports nothing for a healthy project', () => {
     expect(diagnose(well)).toEqual({ findings: [], notChecked: [], notes: [] });
   });
 
-  test('takes nothing that it could not read for fine', () => {
+  test('reports unreadable resources as not checked', () => {
     const denied = { unchecked: 'PERMISSION_DENIED' };
     const { findings, notChecked } = seen({
       services: { ...well.services, pubsub: denied },
@@ -166,7 +166,7 @@ describe('doctor', () => {
     ['8.0.0', '>=5 <8', false],
     ['7.9.9', '>=5 <8', true],
     ['9.0.0', '>=5', true],
-  ])('a client of version %s, where %s is asked for: fits %s', (installed, range, fits) => {
+  ])('client version %s satisfies the range %s: %s', (installed, range, fits) => {
     const clients = [{ name: '@google-cloud/pubsub', installed, range }];
     expect(commands({ clients }).length === 0).toBe(fits);
   });
@@ -174,20 +174,20 @@ describe('doctor', () => {
   test.each([
     ['disabled', 'gcloud services enable pubsub.googleapis.com --project=shop'],
     ['stranger', 'gcloud auth application-default login'],
-  ] as const)('a service that is %s: %s', (reach, command) => {
+  ] as const)('a service in the state "%s" is fixed by %s', (reach, command) => {
     expect(commands({ services: { ...well.services, pubsub: { value: reach } } })).toEqual([
       command,
     ]);
   });
 
-  test('a service in the cloud beside emulators is led to the emulator, too', () => {
+  test('suggests FIRESTORE_EMULATOR_HOST if only Pub/Sub uses an emulator', () => {
     const place = { ...cloud, emulators: { pubsub: '127.0.0.1:8085' } };
     expect(
       commands({ place, services: { ...well.services, firestore: { value: 'elsewhere' } } }),
     ).toEqual(['export FIRESTORE_EMULATOR_HOST=127.0.0.1:8080']);
   });
 
-  test('a topic that is missing is made, and one of dead letters gets a subscription', () => {
+  test('suggests creating a missing dead-letter topic and its subscription', () => {
     const topic = { name: 'letters', need: 'dead letters go there', isForLetters: true };
     expect(commands({ topics: [{ ...topic, subscriptions: { value: undefined } }] })).toEqual([
       'gcloud pubsub topics create letters --project=shop && gcloud pubsub subscriptions create letters --topic=letters --expiration-period=never --message-retention-duration=31d --project=shop',
@@ -273,7 +273,7 @@ describe('doctor', () => {
     ],
     [{ key: 'k' }, { cause: 'unpublished', action: 'relay' }, 'relay', 'relay --once'],
     [{ key: 'k' }, { cause: 'queue-purged', action: 'repair' }, 'delayed messages', 'delay repair'],
-  ])('%j with %j', (subject, finding, what, words) => {
+  ])('suggests the matching command for %j with %j', (subject, finding, what, words) => {
     expect(seen(attending(withProblems([subject], finding))).findings).toMatchObject([
       { what, command: `npx pubsub-toolkit ${words}` },
     ]);
@@ -282,7 +282,7 @@ describe('doctor', () => {
   test.each([
     ['paused', 'gcloud tasks queues resume q --location=l --project=shop'],
     ['missing', `gcloud tasks queues create q --location=l ${queueFlags} --project=shop`],
-  ] as const)('a queue that is %s', (queueState, command) => {
+  ] as const)('suggests the gcloud command for a %s queue', (queueState, command) => {
     const stopped = withProblems([{ queue }, inStream], {
       cause: 'queue-stopped',
       action: 'resume-queue',
@@ -292,7 +292,7 @@ describe('doctor', () => {
     expect(commands(attending(stopped))).toEqual([command]);
   });
 
-  test('problems with one fix are one finding, and a list that is cut says so', () => {
+  test('merges problems with the same fix, and reports a truncated list', () => {
     const pending = withProblems(
       [{ key: 'a' }, { key: 'b' }],
       { cause: 'unpublished', action: 'relay' },
@@ -324,7 +324,7 @@ describe('doctor', () => {
     },
   );
 
-  test('dead letters whose retry has not finished are not passed over as "none is stored"', () => {
+  test('reports unfinished dead-letter retries as not checked', () => {
     const letters = {
       groups: [],
       total: none,
@@ -358,7 +358,7 @@ describe('doctor', () => {
     ]);
   });
 
-  test('a consumer narrows it to its own problems', () => {
+  test('with a consumer filter, reports only that consumer’s problems', () => {
     const blocked = withProblems([inStream, { consumer: 'other', stream: 's' }], {
       cause: 'attempts-exhausted',
       action: 'retry',
@@ -368,7 +368,7 @@ describe('doctor', () => {
     ]);
   });
 
-  test('a pull service that has stopped is a finding, unless its subscription was deleted; an idle push service is none', async () => {
+  test('reports a stopped pull service, but not a deleted subscription or an idle push service', async () => {
     const subscriptions = [
       registered('down', { status: 'down' }),
       registered('gone', { status: 'down' }),
@@ -402,7 +402,7 @@ describe('doctor', () => {
     ]);
   });
 
-  test('it has found nothing for an unknown consumer, or in an empty project unless Google Cloud has the indexes', () => {
+  test('an unknown consumer or an empty emulator project counts as nothing found', () => {
     const isNothing = (change: Partial<Attention>, place = cloud) =>
       hasFoundNothing({ ...well, place, topics: [], subscriptions: [], ...attending(change) });
     const local = { ...cloud, emulators: { firestore: '127.0.0.1:8080' } };
@@ -432,7 +432,7 @@ describe('doctor', () => {
     expect(printed).not.toContain(secret);
   });
 
-  test('names, errors and commands cannot drive the terminal', () => {
+  test('escapes control characters in names, errors and commands', () => {
     const text = 'a\n\u001b[31m\u009b\u202e';
     const failure = { name: 'Error', code: '', place: text, message: text };
     const blocked = withProblems([{ consumer: text, stream: text }], {
@@ -448,7 +448,7 @@ describe('doctor', () => {
     ).not.toMatch(/\p{C}/u);
   });
 
-  test('an index that is missing is made, under the prefix of its collection', () => {
+  test('suggests creating a missing index, with the collection prefix', () => {
     const indexes = [
       { collection: 'shop-ptk-parked', fields: ['consumer', 'dueAt'], isThere: { value: false } },
     ];
@@ -458,7 +458,7 @@ describe('doctor', () => {
   });
 });
 
-describe('whatever consumers refuse or warn of in a subscription', () => {
+describe('a subscription setting that consumers reject or warn about', () => {
   const rules = { leaseMs: 60_000, ttlSeconds: 691_200 };
   const fifo = { early: 'park', leaseMs: 60_000 } as const;
   const fixes = fixesFor(cloud);
@@ -496,10 +496,10 @@ describe('whatever consumers refuse or warn of in a subscription', () => {
   });
 });
 
-describe('settings that are wrong', () => {
+describe('invalid settings', () => {
   const GOOGLE_CLOUD_PROJECT = 'shop';
 
-  test('are told all at once, and the defaults count in their place', () => {
+  test('are reported together and replaced by their defaults', () => {
     const { wrong, settings, numbers } = soundSettings({
       GOOGLE_CLOUD_PROJECT,
       LOG_LEVEL: 'loud',
@@ -521,7 +521,7 @@ describe('settings that are wrong', () => {
     ]);
   });
 
-  test('a variable that lacks another is fixed by setting that one', () => {
+  test('a variable that requires another is fixed by setting the missing variable', () => {
     const { wrong } = soundSettings({
       GOOGLE_CLOUD_PROJECT,
       RELEASE_URL: 'https://shop.example.com',
@@ -531,11 +531,11 @@ describe('settings that are wrong', () => {
     ]);
   });
 
-  test('are those of variables that a program reads', () => {
+  test('are ignored in variables that a program does not read', () => {
     expect(soundSettings({ GOOGLE_CLOUD_PROJECT, PULL_SWEEP_EVERY_MS: 'often' }).wrong).toEqual([]);
   });
 
-  test('without a project nothing can be looked at', () => {
+  test('doctor fails without GOOGLE_CLOUD_PROJECT', () => {
     expect(() => soundSettings({})).toThrow('GOOGLE_CLOUD_PROJECT is not set; doctor needs it');
   });
 });

@@ -11,7 +11,7 @@ const linesOf = (diagnosis: Partial<Diagnosis>) =>
     ),
   );
 
-test('a delayed message that needs nothing offers to publish it now, and not "instead"', () => {
+test('a healthy delayed message shows the command that publishes it now', () => {
   expect(linesOf({ otherActions: ['release'], delay: { id: 'call', generation: 1 } })).toEqual([
     '  To publish it now: npx pubsub-toolkit delay reschedule --at now --generation 1 call',
   ]);

@@ -69,7 +69,7 @@ describe('flags', () => {
       ['90m', '90 Minutes', '1.5h', '1h30m', '1 hour 30 min', '5400s'],
     ],
     ['--duplicates', 'duplicates', 0.05, ['5%', '5 %', '0.05', '0,05']],
-  ] as const)('%s is read as people type it: %s %d', (flag, name, value, texts) => {
+  ] as const)('%s accepts common spellings of %s = %d', (flag, name, value, texts) => {
     for (const text of texts) expect(need(flag, text).load[name], text).toBeCloseTo(value, 6);
   });
 
@@ -85,7 +85,7 @@ describe('flags', () => {
     ['--keep', ['1s', '1y']],
     ['--store', ['postgres']],
     ['--order', ['strict']],
-  ])('%s names a value that is ambiguous or out of range', (flag, texts) => {
+  ])('%s rejects ambiguous and out-of-range values', (flag, texts) => {
     for (const text of texts) expect(() => need(flag, text)).toThrow(`${flag} is "${text}"`);
   });
 
@@ -96,7 +96,7 @@ describe('flags', () => {
     ['--streams 5 --queues 2', { order: 'outbox', delay: 'ledger' }],
     ['--order direct', { via: 'functions', order: 'direct' }],
     ['--delay handler-less', { via: 'functions', delay: 'handler-less' }],
-  ])('%s names a way', (line, way) => {
+  ])('%s selects the matching setup', (line, way) => {
     expect(need(...line.split(' ')).way).toEqual({ via: 'connect', store: 'firestore', ...way });
   });
 
@@ -106,17 +106,17 @@ describe('flags', () => {
     ['--early 60% --together 60%', 'at most 100%'],
     ['--order compact --delay', 'plan it with --order outbox'],
     ['--order --via functions --store redis', 'firestore, inbox'],
-  ])('%s do not go together', (line, why) => {
+  ])('the combination %s is rejected', (line, why) => {
     expect(() => plan(line)).toThrow(why);
   });
 
-  test('the rate is needed', async () => {
+  test('--rate is required', async () => {
     await expect(run('--order')).rejects.toThrow('--rate is required');
   });
 });
 
-describe('a month', () => {
-  test('costs its counts times the prices', () => {
+describe('the monthly estimate', () => {
+  test('is the operation counts multiplied by the prices', () => {
     const single = {
       'writes a': 2,
       'writes b': 1,
@@ -161,7 +161,7 @@ describe('a month', () => {
     expect(writes('2.5MB') - writes('1kB')).toBeCloseTo(3);
   });
 
-  test('of compact streams has a write more for a message behind which its stream rests, and fewer for bursts', () => {
+  test('for compact streams adds a write when a stream goes idle, and saves writes in bursts', () => {
     const writes = (line: string) =>
       amountOf(`--rate 100M/month --order compact ${line}`, 'Firestore writes') / 1e8;
     expect(writes('--streams 1M') - writes('--streams 1')).toBeCloseTo(1);
@@ -180,7 +180,7 @@ describe('a month', () => {
     expect(amountOf('--delay handler-less', 'App Engine release')).toBe(0);
   });
 
-  test('takes a larger cache where that is cheaper', () => {
+  test('chooses a larger Redis instance if that is cheaper', () => {
     const table: CountedWay[] = [
       {
         way: { via: 'connect', store: 'redis' },
@@ -193,7 +193,7 @@ describe('a month', () => {
     expect(sizes).toEqual([1, 2, 5, 21]);
   });
 
-  test('of all functions together, added up from their stages, is what was counted of the whole', () => {
+  test('summed over the functions matches the measured counts of the whole pipeline', () => {
     const { way, load } = need('--rate', '100', '--via', 'functions', '--order', '--delay');
     const operations = (counts: Counts = {}) =>
       measures.filter((name) => !name.endsWith('Bytes')).map((name) => total(counts, name));
@@ -202,7 +202,7 @@ describe('a month', () => {
     );
   });
 
-  test("goes by Terraform's defaults", () => {
+  test('uses Terraform’s defaults', () => {
     const inputs = readFileSync('terraform/README.md', 'utf8');
     const defaults = {
       'functions.concurrency': deployed.concurrency,
@@ -236,7 +236,7 @@ describe('limits', () => {
     expect(plan(line).limits.find(({ limit }) => limit === name)?.state).toBe(state);
   });
 
-  test('stored retries are billed, and refused for a way that stores none', () => {
+  test('--retries adds writes, and is rejected for a setup without stored retries', () => {
     expect(amountOf('--retries 50%', 'Firestore writes')).toBeCloseTo(
       2 * amountOf('--retries 0%', 'Firestore writes'),
     );
@@ -244,7 +244,7 @@ describe('limits', () => {
       expect(() => plan(line)).toThrow('--retries is for connect');
   });
 
-  test('a hard one ends the command with 1, and is told with its remedy', async () => {
+  test('only a hard limit exits with code 1; hard and soft limits print a remedy', async () => {
     expect(await run('--rate', '1', '--order', '--size', '2MB')).toEqual({
       code: 1,
       text: expect.stringContaining('store the body elsewhere'),
@@ -256,13 +256,13 @@ describe('limits', () => {
   });
 });
 
-describe('the cheapest way', () => {
-  test('is one that is possible', () => {
+describe('the cheapest setup', () => {
+  test('must support the requested delay', () => {
     expect(plan('--via functions --delay 29d').cheapest).toContain('handler-less');
     expect(plan('--via functions --delay 31d').cheapest).toContain('no-ledger');
   });
 
-  test('is told with what it gives up, beside the cheapest that gives up nothing', () => {
+  test('is shown with its trade-offs, next to the cheapest setup without trade-offs', () => {
     const { ways, cheapestWithoutTradeOff } = plan('--rate 50 --order');
     expect(ways[0]).toMatchObject({
       way: { order: 'compact' },
@@ -285,11 +285,11 @@ describe('a file of prices', () => {
     return JSON.parse((await run('--rate', '1', '--json', '--prices', file)).text).plan;
   };
 
-  test('is what --show-prices prints', async () => {
+  test('can be the output of --show-prices', async () => {
     expect(await withPrices((await run('--show-prices')).text)).toEqual(plan('--rate 1'));
   });
 
-  test('replaces those that it names, however it was saved', async () => {
+  test('overrides the listed prices, even with UTF-16, comments and decimal commas', async () => {
     const own = await withPrices(
       Buffer.from('\ufeff{\r\n// ours\r\n"Writes_per_100k": "0,18",\r\n}', 'utf16le'),
     );

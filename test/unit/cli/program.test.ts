@@ -14,7 +14,7 @@ const all = Object.entries<CommandDefinition>(commands).flatMap(([name, command]
 const parse = (line: string) => parseCommandLine(line.split(' '), () => {});
 
 describe('help', () => {
-  test.each(all)('of %s has an example that the command takes', (name, { examples }) => {
+  test.each(all)('of %s has examples that parse', (name, { examples }) => {
     expect(examples.length).toBeGreaterThan(0);
     for (const [line] of examples) {
       const words = /pubsub-toolkit ([^|"()>]+)/.exec(line)?.[1]?.trim() ?? '';
@@ -22,14 +22,14 @@ describe('help', () => {
     }
   });
 
-  test.each(all)('of %s names only flags that there are', (_, { flags, hidden = [] }) => {
+  test.each(all)('of %s hides only existing flags', (_, { flags, hidden = [] }) => {
     expect(hidden.filter((name) => !Object.hasOwn(flags, name))).toEqual([]);
   });
 });
 
 describe('arguments', () => {
   test.each(['migrate ', 'migrate --databaseurl='])(
-    '%sURL is refused without its password',
+    '%sURL is rejected, and the error hides the password',
     (line) => {
       expect(() => parse(`${line}postgres://app:s3cret@db/shop`)).toThrow('postgres://…@db/shop');
     },
@@ -42,7 +42,7 @@ describe('arguments', () => {
     ['help fifo skip', ['fifo', 'skip', '--help']],
     ['emulator --json', ['emulator', '--json']],
     ['redrive --subscription s', ['redrive', '--subscription', 's']],
-  ])('%s: the verb may stand behind flags', (line, words) => {
+  ])('%s: the subcommand may follow flags', (line, words) => {
     expect(verbFirst(line.split(' '))).toEqual(words);
   });
 
@@ -51,7 +51,7 @@ describe('arguments', () => {
     ['fifo blocked s', 'fifo'],
     ['fifo status s --from 1 --consumer c --json', 'fifo'],
     ['delay plan --rate 5 --queues=1', 'delay'],
-  ])('%s is taken as it always was', (line, name) => {
+  ])('%s is still accepted', (line, name) => {
     expect(parse(line)?.name).toBe(name);
   });
 
@@ -59,7 +59,7 @@ describe('arguments', () => {
     ['emulater', "unknown command 'emulater'; did you mean emulator?"],
     ['fifo skipp s', "unknown command 'skipp'; did you mean skip?"],
     ['redrive --subscripton s', "unknown option '--subscripton'; did you mean --subscription?"],
-  ])('%s: what may have been meant is named', (line, why) => {
+  ])('%s: the error suggests the closest name', (line, why) => {
     expect(() => parse(line)).toThrow(why);
   });
 
@@ -106,7 +106,7 @@ describe('a failure', () => {
   });
 });
 
-test('the least Node that the command asks for is that of package.json', () => {
+test('the CLI’s minimum Node version matches package.json', () => {
   const { engines } = JSON.parse(readFileSync('package.json', 'utf8'));
   const [, least] = /const least = '([\d.]+)'/.exec(readFileSync('src/cli/main.ts', 'utf8')) ?? [];
   expect(engines.node).toBe(`>=${least}`);

@@ -16,7 +16,7 @@ function setUp(isTerminal = true) {
   return { progress, time, written };
 }
 
-test('nothing is told of a command that takes less than two seconds', async () => {
+test('a command shorter than two seconds shows no progress', async () => {
   const { progress, time, written } = setUp();
   progress.begin('redrive: looking');
   await time.advance(1_999);
@@ -25,7 +25,7 @@ test('nothing is told of a command that takes less than two seconds', async () =
   expect(written).toEqual([]);
 });
 
-test('after two seconds a line says each second what goes on, and is gone in the end', async () => {
+test('after two seconds, a progress line updates every second and is cleared at the end', async () => {
   const { progress, time, written } = setUp();
   progress.begin('doctor: looking');
   await time.advance(2_000);
@@ -39,7 +39,7 @@ test('after two seconds a line says each second what goes on, and is gone in the
   ]);
 });
 
-test('what the command prints does not stand behind that line', async () => {
+test('the progress line is cleared before the command prints', async () => {
   const { progress, time, written } = setUp();
   progress.begin('redrive: looking');
   await time.advance(2_000);
@@ -49,7 +49,7 @@ test('what the command prints does not stand behind that line', async () => {
   progress.end();
 });
 
-test('a script that reads the output is told of no progress', async () => {
+test('no progress is shown without a terminal', async () => {
   const { progress, time, written } = setUp(false);
   progress.begin('redrive: looking');
   await time.advance(5_000);

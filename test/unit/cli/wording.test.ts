@@ -13,7 +13,7 @@ test('a process that died is not called hung', () => {
   ]);
 });
 
-test('the hashes of a conflict say what they are', () => {
+test('the content hashes of a conflict are labelled', () => {
   const [fingerprint, stored] = ['a'.repeat(64), 'b'.repeat(64)];
   const detail = JSON.stringify({
     consumer: 'c',

@@ -21,7 +21,7 @@ function world(isFree = false) {
   return { answers, clock, cost, ask: (name: string) => reader()(readPage, name), store };
 }
 
-test('who asks the same within 5 s gets the same answer, which cost nothing more', async () => {
+test('an identical query within 5 s is served from the cache without reads', async () => {
   const { clock, cost, ask } = world();
   await Promise.all([ask('a'), ask('a')]);
   clock.ms = 4_999;
@@ -33,7 +33,7 @@ test('who asks the same within 5 s gets the same answer, which cost nothing more
   expect(cost.toSorted()).toEqual([0, 0, 0, 2, 2, 7, 7, 7]);
 });
 
-test('after an action everything is read anew, and again half a second later', async () => {
+test('the cache is cleared after an action, and again 500 ms later', async () => {
   const { answers, clock, ask } = world();
   await ask('a');
   clock.ms = 100;
@@ -43,7 +43,7 @@ test('after an action everything is read anew, and again half a second later', a
   expect((await ask('a')).nowMs).toBe(600);
 });
 
-test('an error is for who has met it, and the next one asks again', async () => {
+test('errors are not cached', async () => {
   const { ask, store } = world();
   store.isDown = true;
   await expect(ask('a')).rejects.toThrow('away');
@@ -51,7 +51,7 @@ test('an error is for who has met it, and the next one asks again', async () => 
   expect((await ask('a')).name).toBe('a');
 });
 
-test('on an emulator each viewer sees what is there now', async () => {
+test('responses are not cached on an emulator', async () => {
   const { clock, ask } = world(true);
   await ask('a');
   clock.ms = 1;

@@ -3,7 +3,7 @@ import { assets } from '../../../src/console/assets.ts';
 
 const bytesOf = (name: string) => Buffer.byteLength(assets[name]?.body ?? '');
 
-test('a page loads one script of 4 kB at most, and little else', () => {
+test('the script is at most 4 kB, and all assets total less than 60 kB', () => {
   expect(bytesOf('script.js')).toBeGreaterThan(0);
   expect(bytesOf('script.js')).toBeLessThanOrEqual(4_096);
   expect(Object.keys(assets).reduce((sum, name) => sum + bytesOf(name), 0)).toBeLessThan(60_000);

@@ -7,7 +7,7 @@ const own = {
   'sec-fetch-mode': 'navigate',
 };
 
-describe('a request is taken', () => {
+describe('a request is accepted', () => {
   test.each([
     ['from a page of the console', 'GET', own],
     ['from a bookmark', 'GET', { ...own, 'sec-fetch-site': 'none' }],
@@ -17,7 +17,7 @@ describe('a request is taken', () => {
     ['by an allowed name, in any letter case', 'GET', { host: 'Console.example.com' }],
     ['as a form of a page of the console', 'POST', own],
     [
-      'as a form, from a browser that only tells its origin',
+      'as a form with an Origin header but no Sec-Fetch-Site',
       'POST',
       { host: 'localhost:8888', origin: 'http://localhost:8888' },
     ],
@@ -33,11 +33,15 @@ describe('a request is taken', () => {
 
 describe('a request is refused', () => {
   test.each([
-    ['that reads by a name which points here', 'GET', { host: 'evil.example' }],
+    ['with an unknown Host header (DNS rebinding)', 'GET', { host: 'evil.example' }],
     ['without a host', 'GET', {}],
-    ['by a name that only begins like one of ours', 'GET', { host: 'localhost.evil.example' }],
     [
-      'by a page of another site that reads',
+      'with a host name that only starts with an allowed name',
+      'GET',
+      { host: 'localhost.evil.example' },
+    ],
+    [
+      'as a cross-site no-cors GET',
       'GET',
       { ...own, 'sec-fetch-site': 'cross-site', 'sec-fetch-mode': 'no-cors' },
     ],
@@ -49,14 +53,14 @@ describe('a request is refused', () => {
       { host: 'localhost:8888', origin: 'http://localhost:9999' },
     ],
     ['as a form of a page without an origin', 'POST', { host: 'localhost:8888', origin: 'null' }],
-    ['as a form that does not say whence', 'POST', { host: 'localhost:8888' }],
-    ['by another method that does not say whence', 'DELETE', { host: 'localhost:8888' }],
+    ['as a form without Origin or Sec-Fetch-Site', 'POST', { host: 'localhost:8888' }],
+    ['as a DELETE without Origin or Sec-Fetch-Site', 'DELETE', { host: 'localhost:8888' }],
   ])('%s', (_, method, headers) => {
     expect(refusalOf({ method, headers }, ['console.example.com'])).toEqual(expect.any(String));
   });
 });
 
-test('who may act may do all, who may read nothing, and others what is named', () => {
+test('"act" permits actions, "read" and "none" do not, and a list permits its entries', () => {
   expect(
     ['act', 'read', 'none', ['fifo.resume']].map((access) =>
       mayAct(access as never, 'fifo.resume'),

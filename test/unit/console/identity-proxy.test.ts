@@ -35,14 +35,14 @@ function assertion(claims: object = {}, { privateKey }: Pair = google): string {
 const asking = (headers: Readonly<Record<string, string>>) =>
   callerOf({ headers } as unknown as IncomingMessage);
 
-test('whom the proxy lets through is known by name, and may do what the console was told', async () => {
+test('a valid IAP assertion yields the user’s email and the configured access', async () => {
   expect(await asking({ 'x-goog-iap-jwt-assertion': assertion() })).toEqual({
     access: 'act',
     name: 'ada@example.com',
   });
 });
 
-test('a request that only names a user did not come through the proxy', async () => {
+test('an email header without an IAP assertion grants no access', async () => {
   expect(
     await asking({ 'x-goog-authenticated-user-email': 'accounts.google.com:ada@example.com' }),
   ).toEqual({ access: 'none' });
@@ -51,9 +51,9 @@ test('a request that only names a user did not come through the proxy', async ()
 test.each([
   ['for another service', assertion({ aud: '/projects/1/global/backendServices/3' })],
   ['of another issuer', assertion({ iss: 'https://accounts.google.com' })],
-  ['that is over', assertion({ iat: 1, exp: 2 })],
+  ['that has expired', assertion({ iat: 1, exp: 2 })],
   ['that somebody else has signed', assertion({}, stranger)],
-  ['that is none', 'x.y.z'],
+  ['that is not a JWT', 'x.y.z'],
 ])('an assertion %s is refused', async (_, text) => {
   await expect(asking({ 'x-goog-iap-jwt-assertion': text })).rejects.toThrow();
 });

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { type ConsoleOptions, consoleHandler } from '../../../src/console/console.ts';
 
-test('an option that is misspelt is refused, and not left out', () => {
+test('a misspelt option is rejected', () => {
   expect(() => consoleHandler({ payload: false } as ConsoleOptions)).toThrow(
     'consoleHandler has no option payload; there are environment, emulator, access, hosts, payloads, redact, log, database',
   );

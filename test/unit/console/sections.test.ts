@@ -14,7 +14,7 @@ test('every action has a unique name, which the manual lists', () => {
   expect(named.filter((name) => !manual.includes(`\`${name}\``))).toEqual([]);
 });
 
-test('a page that is reached from another one is under a page of the menu', () => {
+test('the parent of every subpage is in the menu', () => {
   const menu = sections.filter(({ under }) => under === undefined).map(({ path }) => path);
   expect(
     sections.flatMap(({ under }) => under ?? []).filter((path) => !menu.includes(path)),

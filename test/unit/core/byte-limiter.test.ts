@@ -21,7 +21,7 @@ function setUp() {
   };
 }
 
-test('lets in what fits, and the others by their order as room is left', () => {
+test('admits items up to the byte limit, and queued items in order as space is freed', () => {
   const { come, go, inside } = setUp();
   for (const [name, size] of Object.entries({ a: 600, b: 400, c: 700, d: 200, e: 200 }))
     come(name, size * kb);
@@ -34,7 +34,7 @@ test('lets in what fits, and the others by their order as room is left', () => {
   expect(inside()).toEqual(['c', 'e']);
 });
 
-test('lets in what is larger than the room once nothing large is in it', () => {
+test('admits an oversized item once no other large item is active', () => {
   const { come, go, inside } = setUp();
   come('a', 200 * kb);
   come('huge', 5_000 * kb);
@@ -46,7 +46,7 @@ test('lets in what is larger than the room once nothing large is in it', () => {
   expect(inside()).toEqual(['b']);
 });
 
-test('never holds back what is small', () => {
+test('never queues a small item', () => {
   const { come, inside } = setUp();
   come('huge', 5_000 * kb);
   come('large', 101 * kb);
@@ -54,7 +54,7 @@ test('never holds back what is small', () => {
   expect(inside()).toEqual(['huge', 'small']);
 });
 
-test('lets each in once where one leaves as it comes in', () => {
+test('admits each queued item once, even if items leave synchronously', () => {
   const room = createByteLimiter(1_000 * kb);
   const came: string[] = [];
   let leaveFirst = () => {};

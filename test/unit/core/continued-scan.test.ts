@@ -53,7 +53,7 @@ test('a list whose version has not changed is not read again', async () => {
   expect(await scan([1, 3], { version: 'b' })).toEqual([1, 3]);
 });
 
-test('a list that is too long to count is never reported as whole', async () => {
+test('a list that is too long to count is never reported as complete', async () => {
   const { scan } = scanner();
   await scan([1, 2, 3], {}, true);
   expect(await scan([1, 2, 3], {}, true)).toBeUndefined();

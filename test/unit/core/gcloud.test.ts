@@ -34,7 +34,7 @@ test.each([
     { url, token, isUnwrapped: true },
     `${pushFlags} --push-auth-token-audience=${token.audience} --push-no-wrapper --push-no-wrapper-write-metadata`,
   ],
-])('a push configuration is given whole: %j', (push, flags) => {
+])('commands include the complete push configuration: %j', (push, flags) => {
   expect(gcloud.replacePush('s', push)).toBe(
     `gcloud pubsub subscriptions update s ${flags} --project=shop`,
   );
@@ -71,9 +71,12 @@ test.each([
     'projects/other/locations/europe-west1/services/s',
     `run services add-iam-policy-binding s --region=europe-west1 ${binding} --project=other`,
   ],
-])('a grant on "%s" asks for no condition wherever a policy can have one', (on, expected) => {
-  expect(gcloud.grant('r', 'a@b.c', on)).toBe(`gcloud ${expected}`);
-});
+])(
+  'a grant on "%s" has --condition=None only if the policy supports conditions',
+  (on, expected) => {
+    expect(gcloud.grant('r', 'a@b.c', on)).toBe(`gcloud ${expected}`);
+  },
+);
 
 test('the location of a database is left to the user', () => {
   expect(gcloud.createDatabase('(default)')).toBe(

@@ -31,7 +31,7 @@ const called = (make: unknown, ...args: readonly unknown[]) => {
   }
 };
 
-describe('plain JavaScript is told at construction', () => {
+describe('factories validate their arguments at run time', () => {
   test.each([
     [
       'createDedup without parts',
@@ -46,7 +46,7 @@ describe('plain JavaScript is told at construction', () => {
       /^createDedup was given no store; it needs a record store, created by firestoreRecordStore/,
     ],
     [
-      'createDedup with a promise of one',
+      'createDedup with a promise of a store',
       createDedup,
       { ...parts, store: Promise.resolve(store) },
       /given object without get as store/,
@@ -97,7 +97,7 @@ describe('plain JavaScript is told at construction', () => {
       /it needs a Firestore client/,
     ],
     [
-      'twoTierRecordStore without its truth',
+      'twoTierRecordStore without a `truth` store',
       () => called(twoTierRecordStore, { ...parts, fast: { get() {}, keep() {} } }),
       /given no truth/,
     ],
@@ -105,20 +105,20 @@ describe('plain JavaScript is told at construction', () => {
     expect(making()).toEqual(invalid(message));
   });
 
-  test('dedup around a fifo layer, which would stop its streams', () => {
+  test('dedup around a fifo layer is rejected', () => {
     const fifo = Object.assign(async () => {}, { sweep: async () => ({}) });
     expect(called(createDedup({ ...parts, store } as never), fifo)).toEqual(
       invalid(/fifo\(dedup\(handle\)\)/),
     );
   });
 
-  test.each([undefined, null, {}, Promise.resolve()])('a handler that is %o', (handle) => {
+  test.each([undefined, null, {}, Promise.resolve()])('%o is rejected as a handler', (handle) => {
     expect(called(createDedup({ ...parts, store } as never), handle)).toEqual(
       invalid(/takes a handler function/),
     );
   });
 
-  test('and what is right is taken', () => {
+  test('valid arguments are accepted', () => {
     expect(createDedup({ ...parts, store } as never)(counting())).toBeTypeOf('function');
   });
 });
@@ -131,14 +131,14 @@ test.each([
   ['5.10.0', true],
   ['6.3.0', true],
   [undefined, true],
-])('a subscription of the Pub/Sub client %s is taken: %s', (libVersion, isTaken) => {
+])('Pub/Sub client version %s is accepted: %s', (libVersion, isTaken) => {
   const subscription = { pubsub: { options: { libVersion } } } as unknown as Subscription;
   expect(called(checkClient, subscription)).toEqual(
     isTaken ? undefined : invalid(new RegExp(`${libVersion}.*needs 5.3.1 or later`)),
   );
 });
 
-test('a pull of such a client is refused at construction', () => {
+test('startPull rejects an unsupported Pub/Sub client version', () => {
   const methods = { on() {}, off() {}, close() {}, setOptions() {} };
   const subscription = { ...methods, pubsub: { options: { libVersion: '5.2.0' } } };
   const given = {

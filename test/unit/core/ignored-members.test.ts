@@ -52,7 +52,7 @@ test.each([
   expect(texts).toEqual([expect.stringContaining(text)]);
 });
 
-test('parts that several factories share, and undefined, are no cause for a warning', () => {
+test('shared dependencies and undefined members cause no warning', () => {
   const { texts, log } = warnings();
   createDedup({
     consumer: 'a',
@@ -66,7 +66,7 @@ test('parts that several factories share, and undefined, are no cause for a warn
   expect(texts).toEqual([]);
 });
 
-test("without a log the warning is Node's", () => {
+test('without a logger, the warning is a Node process warning', () => {
   const { texts } = warnings();
   createRepair({ ledger: {}, scheduler: {}, queues: [], system, payload: {} } as never);
   expect(texts).toEqual([expect.stringContaining('Did you mean payloads?')]);
@@ -93,7 +93,7 @@ test('a draft with an unknown member is published, with a warning', async () => 
   ]);
 });
 
-test('every member of the types is known', () => {
+test('knownMembers lists every member of the parameter types', () => {
   type Unknown<Taker extends keyof typeof knownMembers, Parts> = Exclude<
     keyof Parts,
     (typeof knownMembers)[Taker][number]

@@ -9,28 +9,33 @@ import {
 } from '../../../src/shared/core/errors.ts';
 
 test.each<[string, unknown, string, string]>([
-  ['an error has its class', new TypeError('card 4111'), 'TypeError', ''],
+  ['the class name of an error is stored', new TypeError('card 4111'), 'TypeError', ''],
   [
     'a code is kept',
     Object.assign(new Error('no'), { code: 'ECONNREFUSED' }),
     'Error',
     'ECONNREFUSED',
   ],
-  ['a number is a code too', Object.assign(new Error('no'), { code: 14 }), 'Error', '14'],
-  ['a text may be data', 'card 4111', '', ''],
   [
-    'so may what stands in place of a name or a code',
+    'a numeric code is stored as a string',
+    Object.assign(new Error('no'), { code: 14 }),
+    'Error',
+    '14',
+  ],
+  ['a thrown string is not stored, since it may be user data', 'card 4111', '', ''],
+  [
+    'a name or code that is not a single word is not stored',
     { name: 'card 4111', code: { card: 4111 } },
     '',
     '',
   ],
   [
-    'and what is longer than a word',
+    'a name of 65 characters is dropped, and a code of 64 is stored',
     { name: 'a'.repeat(65), code: 'a'.repeat(64) },
     '',
     'a'.repeat(64),
   ],
-  ['nothing was thrown', undefined, '', ''],
+  ['a thrown undefined has no name or code', undefined, '', ''],
 ])('%s', (_, error, name, code) => {
   expect(keptFailureOf(error)).toMatchObject({ name, code });
 });
@@ -48,20 +53,25 @@ test.each([
   ['code without a function', 'no', '    at /app/src/billing.js:17:9', 'src/billing.js:17'],
   ['a file at the root', 'no', '    at charge (/billing.js:17:9)', 'billing.js:17'],
   [
-    'a folder of Windows with a space',
+    'a Windows path with a space',
     'no',
     '    at async charge (C:\\our app\\billing.js:17:9)',
     'app\\billing.js:17',
   ],
   [
-    'what called a package',
+    'the caller of a dependency',
     'no',
     `${node}\n${packaged}\n    at async charge (/app/src/billing.js:17:9)`,
     'src/billing.js:17',
   ],
-  ['a package alone', 'no', `${packaged}\n${node}\n    at new Promise (<anonymous>)`, ''],
-  ['a text that looks like a call', 'no\n    at card (/4111/1111:2:3)\n', node, ''],
-])('the place of %s', (_, message, calls, place) => {
+  [
+    'a stack without application frames',
+    'no',
+    `${packaged}\n${node}\n    at new Promise (<anonymous>)`,
+    '',
+  ],
+  ['a message that looks like a stack frame', 'no\n    at card (/4111/1111:2:3)\n', node, ''],
+])('the source location of %s', (_, message, calls, place) => {
   expect(keptFailureOf({ name: 'Error', message, stack: `Error: ${message}\n${calls}` })).toEqual({
     name: 'Error',
     code: '',
@@ -69,16 +79,16 @@ test.each([
   });
 });
 
-test('an error whose text was changed has no place, since its stack still has the old one', () => {
+test('an error whose message no longer matches its stack has no source location', () => {
   const stack = `Error: a\n    at card (/4111/1111:2:3)\n${packaged}`;
   expect(keptFailureOf({ message: 'b', stack }).place).toBe('');
 });
 
-test('an error of this very file has its line', () => {
+test('an error created in this file is located by file and line', () => {
   expect(keptFailureOf(new Error('no')).place).toMatch(/^core\/kept-failure\.test\.ts:\d+$/);
 });
 
-test('a verdict tells the failure behind it, and looks like any other', () => {
+test('a nack carries its handler error without an enumerable field', () => {
   const verdict = verdictOfError(new TypeError('no'));
   expect(verdict).toStrictEqual({ kind: 'nack', reason: 'failed' });
   expect(failureOfVerdict(verdict)).toMatchObject({ name: 'TypeError', code: '' });
@@ -92,7 +102,7 @@ test('a verdict tells the failure behind it, and looks like any other', () => {
 
 const coded = (code: string) => Object.assign(new Error('s3cret'), { code });
 
-test('the codes inside an AggregateError are causes, each once, also in a copy', () => {
+test('the distinct codes of an AggregateError are stored as causes, even if wrapped', () => {
   const all = new AggregateError([
     coded('ECONNREFUSED'),
     coded('ECONNREFUSED'),
@@ -102,7 +112,7 @@ test('the codes inside an AggregateError are causes, each once, also in a copy',
     expect(keptFailureOf(error).causes).toEqual(['ECONNREFUSED', 'ETIMEDOUT']);
 });
 
-test('details are bounded and well-formed, and a long message leaves room for the calls', () => {
+test('details are truncated and well-formed, and a long message keeps the stack frames', () => {
   const error = new Error(`\0\u001b[2J\udc00\n${'😀'.repeat(5_000)}`);
   const { message = '', stack = '' } = keptFailureOf(asHandlerFailure(error), true);
   expect([

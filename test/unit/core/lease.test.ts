@@ -42,7 +42,7 @@ async function hold(
 const done = (record: Held): Held => ({ ...record, state: 'done' });
 
 describe('lease', () => {
-  test('is renewed each third of its length, so that it outlives it', async () => {
+  test('is renewed after each third of its duration', async () => {
     const { system, records, lease } = await hold();
     await system.time.advance(999);
     expect((await records.get('k'))?.record.rev).toBe(1);
@@ -56,21 +56,18 @@ describe('lease', () => {
 
   test.each([
     ['another run has taken over', 'other', false],
-    ['the caller has given it up', '', true],
-  ])(
-    'writes nothing more where %s while it was locked, also by a renewal that waited',
-    async (_, runId, isEnd) => {
-      const { system, records, lease } = await hold();
-      const lock = (await lease.lock()) ?? expect.fail();
-      const renewal = lease.renew();
-      await records.put('k', { ...lock.record, rev: 2, runId }, lock.version, 'forever');
-      const there = await records.get('k');
-      await lock.settle({ ...lock.record, runId: '' }, false);
-      expect(await renewal).toBe(isEnd);
-      await system.time.advance(10_000);
-      expect((await records.get('k'))?.version).toBe(there?.version);
-    },
-  );
+    ['the caller has released the lease', '', true],
+  ])('stops writing, even a queued renewal, if %s during a lock', async (_, runId, isEnd) => {
+    const { system, records, lease } = await hold();
+    const lock = (await lease.lock()) ?? expect.fail();
+    const renewal = lease.renew();
+    await records.put('k', { ...lock.record, rev: 2, runId }, lock.version, 'forever');
+    const there = await records.get('k');
+    await lock.settle({ ...lock.record, runId: '' }, false);
+    expect(await renewal).toBe(isEnd);
+    await system.time.advance(10_000);
+    expect((await records.get('k'))?.version).toBe(there?.version);
+  });
 
   test('writes nothing more after its end', async () => {
     const { system, records, lease } = await hold();
@@ -80,7 +77,7 @@ describe('lease', () => {
     expect(lease.signal().aborted).toBe(false);
   });
 
-  test('aborts its run at its end by its own count when no renewal comes through', async () => {
+  test('aborts its signal on expiry if every renewal fails', async () => {
     const { system, lease } = await hold(Array.from({ length: 200 }, () => 'failed'));
     await system.time.advance(2_999);
     expect(lease.signal().aborted).toBe(false);
@@ -93,7 +90,7 @@ describe('lease', () => {
     [2_999, 1],
     [3_500, 0],
   ])(
-    'counts from the sending of its claim: one that took %d ms is over after %d more',
+    'starts when the claim is sent: after a claim of %d ms, expires in %d ms',
     async (claimTookMs, leftMs) => {
       const { system, lease } = await hold(
         Array.from({ length: 200 }, () => 'failed'),
@@ -106,7 +103,7 @@ describe('lease', () => {
     },
   );
 
-  test('renews a third of its length after its claim was sent, and at once where that is past', async () => {
+  test('times the first renewal from when the claim was sent, and renews at once if overdue', async () => {
     for (const [claimTookMs, renewedAfterMs] of [
       [600, 400],
       [2_500, 0],
@@ -122,7 +119,7 @@ describe('lease', () => {
     }
   });
 
-  test('though outlived it ends what nobody has taken over', async () => {
+  test('can be completed after expiry if no other run has taken over', async () => {
     const { system, lease } = await hold(Array.from({ length: 30 }, () => 'failed'));
     await system.time.advance(3_500);
     expect(lease.signal().aborted).toBe(true);
@@ -146,14 +143,14 @@ describe('lease', () => {
     expect((await records.get('k'))?.record).toMatchObject({ runId: 'other', state: 'running' });
   });
 
-  test('ends though the answer of its last renewal was lost', async () => {
+  test('can be completed after the response to its last renewal is lost', async () => {
     const { system, records, lease } = await hold(['answer-lost']);
     await system.time.advance(1_100);
     expect(await lease.end(done, 'forever')).toBe('applied');
     expect((await records.get('k'))?.record).toMatchObject({ state: 'done', rev: 3 });
   });
 
-  test('is lost to a run that took over after its last renewal: its end finds that out by itself', async () => {
+  test('detects on completion that another run took over after the last renewal', async () => {
     const { records, lease } = await hold();
     const current = await records.get('k');
     await records.put(
@@ -166,7 +163,7 @@ describe('lease', () => {
     expect((await records.get('k'))?.record).toMatchObject({ runId: 'other', state: 'running' });
   });
 
-  test('whose record the store has lost goes on, is not taken for lost, and writes its end anew', async () => {
+  test('stays valid if the store loses its record, and rewrites the record on completion', async () => {
     const { system, store, lease } = await hold([], 0, (_, clock) =>
       memoryRecordStore<Held>(clock),
     );
@@ -176,7 +173,7 @@ describe('lease', () => {
     expect((await store.get('k'))?.record).toMatchObject({ runId: 'me', state: 'done' });
   });
 
-  test('sends its end only when the renewal under way has been answered', async () => {
+  test('waits for a pending renewal before the final write', async () => {
     const answers = gate();
     const { system, store, lease } = await hold([], 0, (records) => ({
       get: records.get,
@@ -210,7 +207,7 @@ describe('lease', () => {
     return { late, storeOf };
   };
 
-  test('ends with its last record though a renewal that was given up lands just before', async () => {
+  test('writes the final record even if a timed-out renewal is applied just before', async () => {
     const { late, storeOf } = landingLate();
     const { system, records, lease } = await hold([], 0, storeOf);
     await system.time.advance(1_600);
@@ -220,7 +217,7 @@ describe('lease', () => {
     expect((await records.get('k'))?.record).toMatchObject({ state: 'done' });
   });
 
-  test('gives a write of its holder’s own a revision that no renewal was sent with', async () => {
+  test('gives the holder’s write a higher revision than a timed-out renewal', async () => {
     const { late, storeOf } = landingLate();
     const { system, records, lease } = await hold([], 0, storeOf);
     await system.time.advance(1_600);
@@ -249,7 +246,7 @@ describe('lease', () => {
       return { clock, records, lease: new Lease<Held>(parts, silentLog, claimed) };
     }
 
-    test('is over for whoever asks its signal, before any timer has run', async () => {
+    test('reports expiry through its signal before any timer has fired', async () => {
       const { clock, lease } = await frozen();
       const [signal, joined, refused] = [
         lease.signal(),
@@ -263,7 +260,7 @@ describe('lease', () => {
       expect(refused.reason).toEqual(new Error('the lease of 3000 ms is over'));
     });
 
-    test('is over by its own count until it is renewed, which another run prevents', async () => {
+    test('can be renewed after expiry, unless another run has taken over', async () => {
       const { clock, records, lease } = await frozen();
       expect(lease.isOver()).toBe(false);
       clock.freeze(3_000);

@@ -9,13 +9,13 @@ const subscription = 'projects/p/subscriptions/s';
 const events = { 'ce-source': '//pubsub/t', 'ce-id': '7' };
 
 describe('dedupKeyOf', () => {
-  test('takes the key of the user before every other', () => {
+  test('prefers the key from keyOf', () => {
     expect(
       dedupKeyOf(testMessage({ attributes: { 'ptk-key': 'stamped', ...events } }), () => 'own'),
     ).toBe('own');
   });
 
-  test('takes ptk-key where the user has no key for this message', () => {
+  test('uses ptk-key if keyOf returns undefined', () => {
     expect(
       dedupKeyOf(testMessage({ attributes: { 'ptk-key': 'stamped', ...events } }), () => undefined),
     ).toBe('stamped');
@@ -26,7 +26,7 @@ describe('dedupKeyOf', () => {
   });
 
   test.each([{ 'ce-source': '//pubsub/t' }, { 'ce-id': '7' }])(
-    'takes the message id where %o is only half of a CloudEvent',
+    'uses the message id for the incomplete CloudEvent %o',
     (attributes) => {
       expect(dedupKeyOf(testMessage({ messageId: '9', subscription, attributes }))).toBe(
         'projects/p/subscriptions/s/9',
@@ -34,7 +34,7 @@ describe('dedupKeyOf', () => {
     },
   );
 
-  test('tells two subscriptions apart that hand out the same message id', () => {
+  test('differs for the same message id on two subscriptions', () => {
     const other = dedupKeyOf(
       testMessage({ messageId: '9', subscription: 'projects/p/subscriptions/other' }),
     );
@@ -54,7 +54,7 @@ describe('dedupKeyOf', () => {
     expect(() => dedupKeyOf(testMessage(), () => '')).toThrow(malformed(/keyOf is empty/));
   });
 
-  test('refuses a key with half of a character', () => {
+  test('rejects a key with a lone surrogate', () => {
     expect(() => dedupKeyOf(testMessage({ attributes: { 'ptk-key': 'a\ud83d' } }))).toThrow(
       malformed(/lone surrogate/),
     );
@@ -88,7 +88,7 @@ describe('fingerprintOf', () => {
     'CloudPubSubDeadLetterSourceDeliveryCount',
     'googclient_schemaname',
     'traceparent',
-  ])('does not see %s, which another publish try may change', (name) => {
+  ])('ignores %s, which may change when a message is republished', (name) => {
     expect(fingerprintOf({ ...plain, attributes: { ...plain.attributes, [name]: 'x' } })).toBe(
       fingerprintOf(plain),
     );
@@ -98,16 +98,19 @@ describe('fingerprintOf', () => {
     ['other data', { data: Buffer.from('bodx') }],
     ['another value', { attributes: { a: '1', b: '3' } }],
     ['one attribute less', { attributes: { a: '1' } as typeof plain.attributes }],
-    ['values that changed places', { attributes: { a: '2', b: '1' } }],
+    ['swapped attribute values', { attributes: { a: '2', b: '1' } }],
   ])('differs for %s', (_, change) => {
     expect(fingerprintOf({ ...plain, ...change })).not.toBe(fingerprintOf(plain));
   });
 
-  test.each(['xptk-key', 'traceparents', 'tracestate2'])('sees %s, which is the user’s', (name) => {
-    expect(fingerprintOf({ ...plain, attributes: { ...plain.attributes, [name]: 'x' } })).not.toBe(
-      fingerprintOf(plain),
-    );
-  });
+  test.each(['xptk-key', 'traceparents', 'tracestate2'])(
+    'includes the user attribute %s',
+    (name) => {
+      expect(
+        fingerprintOf({ ...plain, attributes: { ...plain.attributes, [name]: 'x' } }),
+      ).not.toBe(fingerprintOf(plain));
+    },
+  );
 });
 
 describe('forwarded', () => {
@@ -131,7 +134,7 @@ describe('forwarded', () => {
     });
   });
 
-  test('leaves on a later hop what the first one stamped', () => {
+  test('keeps the key and origin attributes of the first hop', () => {
     const stamps = {
       'ptk-key': 'first',
       'ptk-origin-id': '1',
@@ -140,19 +143,19 @@ describe('forwarded', () => {
     expect(forwarded({ ...message, attributes: stamps }, 'second').attributes).toEqual(stamps);
   });
 
-  test('lets what this hop adds win', () => {
+  test('lets added attributes override existing attributes', () => {
     expect(
       forwarded({ ...message, attributes: { a: '1' } }, 'k', { a: '2' }).attributes,
     ).toMatchObject({ a: '2' });
   });
 
-  test('invents neither a publish time nor an ordering key', () => {
+  test('omits a missing publish time and an empty ordering key', () => {
     const outgoing = forwarded({ ...message, publishTimeMs: undefined, orderingKey: '' }, 'k');
     expect(outgoing).not.toHaveProperty('orderingKey');
     expect(outgoing.attributes).not.toHaveProperty('ptk-origin-time');
   });
 
-  test('says to the next consumer where a message runs in place of another one, whatever key it came with', () => {
+  test('appends the replacement suffix of a key to the forwarded ptk-key', () => {
     const mark = '~0123456789abcdef';
     const keyOnward = (stamped: string, key: string) =>
       forwarded({ ...message, attributes: { 'ptk-key': stamped } }, key).attributes['ptk-key'];
@@ -164,7 +167,7 @@ describe('forwarded', () => {
     );
   });
 
-  test('leaves behind what the Pub/Sub client wrote for one topic, and goes on with its trace', () => {
+  test('drops the Pub/Sub client’s schema attributes, and keeps the trace context', () => {
     const parent = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01';
     const schema = {
       googclient_schemaname: 's',
@@ -188,7 +191,7 @@ describe('forwarded', () => {
     });
   });
 
-  test('keeps a trace that has both forms readable for Google’s clients, and the state of one that has only theirs', () => {
+  test('keeps googclient_ trace attributes that match traceparent, and converts tracestate', () => {
     const google = { googclient_traceparent: 'parent', googclient_tracestate: 'a=1' };
     const onward = (attributes: Record<string, string>) =>
       forwarded({ ...message, attributes }, 'k').attributes;
@@ -203,7 +206,7 @@ describe('forwarded', () => {
   });
 });
 
-test('the trace of a message is the one that its own publish try is part of', () => {
+test('the trace id prefers googclient_traceparent to traceparent', () => {
   const parent = (digit: string) => `00-${digit.repeat(32)}-b7ad6b7169203331-01`;
   const attributes = { traceparent: parent('a'), googclient_traceparent: parent('b') };
   expect(traceIdOf(testMessage({ attributes }))).toBe('b'.repeat(32));

@@ -28,7 +28,7 @@ describe('encodeName', () => {
     expect(encodeName(name, 'name')).toBe(encoded);
   });
 
-  test('refuses an empty name and half of a character, and says which name', () => {
+  test('rejects an empty name or a lone surrogate, and names the argument', () => {
     expect(() => encodeName('', 'the stream')).toThrow(malformed(/^the stream is empty$/));
     expect(() => encodeName('\udc00', 'the stream')).toThrow(
       malformed(/^the stream holds a lone surrogate$/),
@@ -37,7 +37,7 @@ describe('encodeName', () => {
 });
 
 describe('documentId', () => {
-  test('joins its parts so that no two lists of names meet', () => {
+  test('joins names so that different lists cannot collide', () => {
     expect(documentId(encodeName('a~b', 'name'), encodeName('c', 'name'))).toBe('a%7Eb~c');
     expect(documentId(encodeName('a', 'name'), encodeName('b~c', 'name'))).toBe('a~b%7Ec');
   });

@@ -25,7 +25,7 @@ describe('readOptions', () => {
     });
   });
 
-  test.each([100, 1_000])('takes %d, an end of the range', (leaseMs) => {
+  test.each([100, 1_000])('accepts the boundary value %d', (leaseMs) => {
     expect(readOptions(table, { leaseMs }).leaseMs).toBe(leaseMs);
     expect(readOptions(table, {}, { X_LEASE_MS: String(leaseMs) }).leaseMs).toBe(leaseMs);
   });
@@ -59,7 +59,7 @@ describe('readOptions', () => {
   });
 
   test.each([' 500', '500\n', '500\r', '"500"', "'500'", ' "500 " '])(
-    'takes %j from the environment, whatever wrote it down',
+    'ignores white space and quotes in the environment value %j',
     (text) => {
       expect(readOptions(table, {}, { X_LEASE_MS: text }).leaseMs).toBe(500);
     },
@@ -71,14 +71,14 @@ describe('readOptions', () => {
     );
   });
 
-  test('refuses an option that there is not, and lists those that there are', () => {
+  test('rejects an unknown option and lists the valid options', () => {
     const misspelt: object = { leaseMS: 500 };
     expect(() => readOptions(table, misspelt)).toThrow(
       invalid('there is no option leaseMS; there are leaseMs, attempts'),
     );
   });
 
-  test('does not care for other variables of the environment', () => {
+  test('ignores unrelated environment variables', () => {
     expect(readOptions(table, {}, { X_OTHER: 'x' })).toEqual({ leaseMs: 500, attempts: 0 });
   });
 });
@@ -96,7 +96,7 @@ describe('the time-out of stores', () => {
     expect(read(environment)).toBe(expected);
   });
 
-  test('is refused by the name of the variable that was set', () => {
+  test('is rejected if invalid, naming the variable that was set', () => {
     expect(() => read({ STORE_TIMEOUT_MS: '1' })).toThrow(
       'STORE_TIMEOUT_MS is "1"; it must be a whole number from 100 to 60000',
     );

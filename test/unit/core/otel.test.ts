@@ -40,8 +40,8 @@ function setUp() {
 const withoutStore = (counts: Record<string, number>) =>
   Object.fromEntries(Object.entries(counts).filter(([name]) => !name.startsWith('ptk.store')));
 
-describe('the numbers of dedup in OpenTelemetry', () => {
-  test('are exact: runs, and duplicates by what made them', async () => {
+describe('dedup metrics in OpenTelemetry', () => {
+  test('count runs, and duplicates by cause', async () => {
     const { counts, worker, done } = setUp();
     const deliver = worker()(done);
     const messages = [
@@ -73,7 +73,7 @@ describe('the numbers of dedup in OpenTelemetry', () => {
     expect([ok, refused]).toEqual([4, 5]);
   });
 
-  test('are exact: runs in progress, and one that is outlived', async () => {
+  test('count in-progress deliveries and lost leases', async () => {
     const { counts, system, records, worker, done } = setUp();
     const hold = gate();
     let isHeard = true;
@@ -100,7 +100,7 @@ describe('the numbers of dedup in OpenTelemetry', () => {
     });
   });
 
-  test('are exact: a record that the store lost, and results that were not kept', async () => {
+  test('count lost records and dropped results', async () => {
     const { counts, system, records, worker } = setUp();
     let store = records;
     const lossy: RecordStore<DedupRecord> = {
@@ -121,7 +121,7 @@ describe('the numbers of dedup in OpenTelemetry', () => {
     });
   });
 
-  test('are exact: runs without dedup, and what shadow mode would not have run', async () => {
+  test('count runs without dedup, and duplicates and conflicts in shadow mode', async () => {
     const { counts, system, worker, done } = setUp();
     const down = () => Promise.reject(new ToolkitError('STORE_UNAVAILABLE', 'down'));
     await settled(
@@ -149,7 +149,7 @@ describe('the numbers of dedup in OpenTelemetry', () => {
     ['runAgain', 'run_again', 'ptk.dedup.handled{processed}'],
     ['escalate', 'escalated', undefined],
   ] as const)(
-    'are exact: a dead run with effects outside, of which one says %s',
+    'count a crashed run with external effects that reconcile resolves as %s',
     async (answer, decision, then) => {
       const { counts, system, records, worker, done } = setUp();
       const silent = silentStore<DedupRecord>();
@@ -184,7 +184,7 @@ describe('the numbers of dedup in OpenTelemetry', () => {
 });
 
 describe('otelMeter', () => {
-  test('makes each number once, of the kind and with the words of the table', async () => {
+  test('creates each instrument once, with its declared kind and description', async () => {
     const { meter, reader, counts } = sdk();
     const { record } = otelMeter(meter);
     const names = Object.keys(metrics) as (keyof typeof metrics)[];
@@ -205,7 +205,7 @@ describe('otelMeter', () => {
     expect(described.find(({ name }) => name === 'ptk.store.duration')?.unit).toBe('ms');
   });
 
-  test('without an SDK gives nothing out and breaks nothing, and finds one that starts before the first number', async () => {
+  test('does not throw without an SDK, and uses an SDK registered before the first metric', async () => {
     const early = otelMeter();
     const later = otelMeter();
     expect(() => early.record('ptk.dedup.handled', {})).not.toThrow();

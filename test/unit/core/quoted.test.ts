@@ -11,7 +11,7 @@ test.each([
   ["it's $HOME", `'it'\\''s $HOME'`],
   ['a\u001b[2Jb', `$'a\\x1b[2Jb'`],
   ["\u202e'\\", `$'\\xe2\\x80\\xae\\'\\\\'`],
-])('%j is written as %s, which a shell reads as it was', (word, written) => {
+])('%j is quoted as %s, which a shell reads back unchanged', (word, written) => {
   expect(quoted(word)).toBe(written);
   expect(execFileSync('bash', ['--norc', '-c', `printf %s ${written}`]).toString()).toBe(word);
 });

@@ -8,7 +8,7 @@ import { manualSystem, settled } from '../../support/manual-system.ts';
 
 const record: Revised = { rev: 1, runId: 'me' };
 
-test('a put that is never settled says what the store said first, and takes no longer than it may', async () => {
+test('a put that keeps failing is retried, and then rejects with the first error', async () => {
   const system = manualSystem();
   let calls = 0;
   const refuse = () => Promise.reject(new ToolkitError('STORE_UNAVAILABLE', `refused ${++calls}`));
@@ -21,7 +21,7 @@ test('a put that is never settled says what the store said first, and takes no l
   expect(calls).toBeGreaterThan(2);
 });
 
-test('a put that is never answered says how long it waited', async () => {
+test('a put without a response rejects with an error that names the timeout', async () => {
   const system = manualSystem();
   const put = settledPut(
     { store: silentStore(), system, storeTimeoutMs: 500 },
@@ -40,7 +40,7 @@ test.each([
   ['failed', 2],
   ['answer-lost', 1],
   ['own-conflict', 1],
-] as const)('a put met by %s is applied once, with %d puts', async (fault, puts) => {
+] as const)('a put with the fault %s is applied once, with %d puts', async (fault, puts) => {
   const system = manualSystem();
   const store = faultyStore(memoryRecordStore<Revised>(system.clock), [fault]);
   const sentAtMs = system.clock.monotonicMs();
@@ -53,7 +53,7 @@ test.each([
   expect(store.calls.filter((call) => call === 'put')).toHaveLength(puts);
 });
 
-test('a hundred puts that a store refuses ask it again together, and all go on with its first answer', async () => {
+test('100 failing puts share one back-off, and all succeed when the store recovers', async () => {
   const system = manualSystem();
   const records = memoryRecordStore<Revised>(system.clock);
   const calls: number[] = [];

@@ -47,7 +47,7 @@ test('a lone request needs no timer, and waits for no earlier call', async () =>
   expect(await send('a')).toBe('A');
 });
 
-test('with the system clock, requests share a call however many promises lie between them', async () => {
+test('with the system clock, requests in one event loop turn share a call', async () => {
   const { send, calls } = service({ clock: system.clock });
   const first = send('a');
   for (let step = 0; step < 50; step++) await undefined;
@@ -63,13 +63,13 @@ test.each([
     ['a', 'x'.repeat(21), `b ${'y'.repeat(19)}`, 'c'],
   ],
   ['ids', ['a', 'b', 'a', 'c'], ['a b', 'a c']],
-])('calls are cut by their %s', async (_, requests, expected) => {
+])('calls are split by %s', async (_, requests, expected) => {
   const { outcomes, calls } = service();
   expect(await outcomes(...requests)).toEqual(requests.map((request) => request.toUpperCase()));
   expect(calls).toEqual(expected);
 });
 
-test('each request gets its own result, and one that was not applied goes alone', async () => {
+test('each request gets its own result, and an unapplied request is resent alone', async () => {
   const { outcomes, calls } = service();
   expect(await outcomes('a', 'taken', 'again')).toEqual(['A', 'Error: taken', 'AGAIN']);
   expect(calls).toEqual(['a taken again', 'again']);
@@ -87,7 +87,7 @@ test('a call whose outcome is unknown fails all its requests, and is not repeate
   expect(calls).toEqual(['a down']);
 });
 
-test('a slow request holds up the others only until they are resent, and the late call then fails none', async () => {
+test('requests in a slow shared call are resent alone and unaffected by its late failure', async () => {
   const { send, time, slow, calls } = service({ resendAfterMs: 1_000 });
   const [quick, late, down] = [send('a'), send('slow'), send('down').catch(String)];
   await time.advance(0);
@@ -99,7 +99,7 @@ test('a slow request holds up the others only until they are resent, and the lat
   expect([await late, await down]).toEqual(['SLOW', 'Error: down']);
 });
 
-test('a resent request that gets no answer waits for the shared call', async () => {
+test('a request whose resend fails uses the result of the shared call', async () => {
   const { send, time, slow } = service({
     resendAfterMs: 1_000,
     sendAlone: () => Promise.reject(new Error('closed')),

@@ -22,7 +22,7 @@ describe('timed', () => {
     return { system, store: withStoreTimeouts(slow, system.clock, 500) };
   };
 
-  test('a call without an answer fails when its time is over, and names itself', async () => {
+  test('a call without a response times out, and the error names the method', async () => {
     const { system, store: asked } = store();
     await expect(settled(system, asked.silent())).rejects.toMatchObject({
       code: 'STORE_UNAVAILABLE',
@@ -31,7 +31,7 @@ describe('timed', () => {
     expect(system.clock.monotonicMs()).toBeGreaterThanOrEqual(500);
   });
 
-  test('a promise of another library has an end too', async () => {
+  test('a non-native promise also times out', async () => {
     const { system, store: asked } = store();
     const answer = Promise.resolve(asked.foreign());
     await expect(settled(system, answer)).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' });
@@ -52,7 +52,7 @@ describe('timed', () => {
     expect([await asked.get(), await asked.put(), await asked.look()]).toEqual([7, 7, 7]);
   });
 
-  test('answers come as they are', async () => {
+  test('properties and synchronous results pass through unchanged', async () => {
     const { store: asked } = store();
     expect([asked.kept, await asked.count(), Object.keys(asked.beside())]).toEqual([
       'value',
@@ -61,7 +61,7 @@ describe('timed', () => {
     ]);
   });
 
-  test('each item of a list has its own time', async () => {
+  test('each item of an async iterator has its own timeout', async () => {
     const { system, store: asked } = store();
     const items = asked.each()[Symbol.asyncIterator]();
     expect(await items.next()).toEqual({ done: false, value: 1 });
@@ -70,7 +70,7 @@ describe('timed', () => {
     });
   });
 
-  test('get is left to whoever settles its outcome', async () => {
+  test('get is exempt from the timeout', async () => {
     const { system, store: asked } = store();
     let isOver = false;
     void asked.get().then(() => {
@@ -81,7 +81,7 @@ describe('timed', () => {
   });
 });
 
-test('what fails while the next item is on its way is thrown in the end, and ends no process', async () => {
+test('forEachConcurrently rethrows an error between items without an unhandled rejection', async () => {
   const unhandled: unknown[] = [];
   const note = (error: unknown) => void unhandled.push(error);
   process.on('unhandledRejection', note);

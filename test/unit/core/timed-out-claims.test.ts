@@ -12,7 +12,7 @@ const free: FreeClaim<Held> = (record, writeId) => ({
 });
 
 test.each([600, 4_000, 9_900])(
-  'a claim that was given up, and lands %i ms later, is taken back before its lease is over',
+  'a timed-out claim that is applied %i ms later is released before its lease expires',
   async (afterMs) => {
     const system = manualSystem();
     const store = memoryRecordStore<Held>(system.clock);
@@ -29,7 +29,7 @@ test.each([600, 4_000, 9_900])(
   },
 );
 
-test('a claim that landed in an outage longer than its lease is taken back once the store answers', async () => {
+test('a claim applied during an outage longer than its lease is released on recovery', async () => {
   const system = manualSystem();
   const records = memoryRecordStore<Held>(system.clock);
   let isDown = true;

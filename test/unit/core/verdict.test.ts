@@ -21,7 +21,7 @@ describe('verdictOf', () => {
     },
   );
 
-  test('knows a verdict that a second copy of the package made', () => {
+  test('recognises a verdict from a second copy of the package', () => {
     const foreign = Object.defineProperty(
       { kind: 'nack', reason: 'failed' },
       Symbol.for('pubsub-toolkit.verdict'),
@@ -38,7 +38,7 @@ describe('verdictOf', () => {
   );
 });
 
-test('a nack says when to come again only where it is known', () => {
+test('a nack has retryAfterMs only if a delay is given', () => {
   expect(nack('failed')).toEqual({ kind: 'nack', reason: 'failed' });
   expect(nack('inProgress', 0)).toEqual({ kind: 'nack', reason: 'inProgress', retryAfterMs: 0 });
 });
@@ -56,11 +56,14 @@ describe('verdictOfError', () => {
     expect(verdictOfError(new ToolkitError(code, 'why'))).toEqual(verdict);
   });
 
-  test.each(Object.entries(errorCodes))('%s has the fate that its table says', (code, { fate }) => {
-    expect(verdictOfError({ code }).kind).toBe(fate === 'deadLetter' ? 'deadLetter' : 'nack');
-  });
+  test.each(Object.entries(errorCodes))(
+    '%s yields the verdict that errorCodes declares',
+    (code, { fate }) => {
+      expect(verdictOfError({ code }).kind).toBe(fate === 'deadLetter' ? 'deadLetter' : 'nack');
+    },
+  );
 
-  test('goes by the code, since the class of a second copy of the package is another one', () => {
+  test('recognises an error by its code, not by its class', () => {
     const foreign = Object.assign(new Error('why'), { code: 'REFUSED' });
     expect(verdictOfError(foreign)).toEqual({
       kind: 'deadLetter',

@@ -4,7 +4,7 @@ import { fromWire, toWire } from '../../../src/shared/firestore/records.ts';
 const back = (fields: Record<string, unknown>) =>
   fromWire(fields, (value) => (value instanceof Date ? value.getTime() : undefined));
 
-test('instants of a record, and of objects within it, have their names of the wire there and ours here', () => {
+test('timestamps, also nested, are converted to their stored field names and back', () => {
   const record = {
     rev: 1,
     firstSeenAtMs: 7,
@@ -23,7 +23,7 @@ test('instants of a record, and of objects within it, have their names of the wi
   expect(back({ ...fields, expireAt: new Date(9) })).toEqual(record);
 });
 
-test('attributes that a user named like fields of ours come back as they went', () => {
+test('user attributes named like timestamp fields are not converted', () => {
   const message = {
     data: Buffer.from('x'),
     attributes: { expireAt: 'never', since: 'monday', seenAt: 'noon', sinceMs: '5', dueAtMs: '6' },

@@ -11,7 +11,7 @@ import { context, counting, dedupWorkers } from '../../support/memory-dedup-work
 
 const usedUp = { kind: 'deadLetter', reason: 'attempts' };
 
-test('a message that takes its process down each time is a dead letter after `maxAttempts` runs', async () => {
+test('a message that keeps crashing its process is dead-lettered after `maxAttempts` runs', async () => {
   const { system, records, worker } = dedupWorkers();
   const options = { maxAttempts: 3 };
   let runs = 0;
@@ -65,7 +65,7 @@ const inboxes = () => {
   };
 };
 
-test('an inbox counts failed runs too, and what its handler gives back is none', async () => {
+test('an inbox counts a thrown error as an attempt, but not a returned nack', async () => {
   const { inbox } = inboxes();
   const deliver = (answer: unknown) => inbox(counting(answer))(testMessage(), context());
   expect(await deliver(nack('failed'))).toEqual(nack('failed'));
@@ -75,7 +75,7 @@ test('an inbox counts failed runs too, and what its handler gives back is none',
   expect(await deliver(undefined)).toMatchObject(usedUp);
 });
 
-test('an inbox counts a run that takes its process down', async () => {
+test('an inbox counts a crashed run as an attempt', async () => {
   const { system, inbox } = inboxes();
   for (let process = 1; process <= 2; process++) {
     const begun = new Promise<void>((resolve) => {
@@ -90,7 +90,7 @@ test('an inbox counts a run that takes its process down', async () => {
   expect(await inbox(counting())(testMessage(), context())).toMatchObject(usedUp);
 });
 
-test('copies of an inbox message that come while it is handled are no attempts: they wait for it, and are duplicates then', async () => {
+test('an inbox nacks duplicates of a running message without counting attempts', async () => {
   const { inbox } = inboxes();
   const [begun, hold] = [gate(), gate()];
   const first = inbox(async () => {
@@ -107,7 +107,7 @@ test('copies of an inbox message that come while it is handled are no attempts: 
   ]);
 });
 
-test('an inbox message that is done is a duplicate, whatever its attempts were', async () => {
+test('an inbox acks a completed message as a duplicate, even with no attempts left', async () => {
   const { inbox } = inboxes();
   expect(await inbox(counting(new Error('boom')))(testMessage(), context())).toEqual(
     nack('failed'),
@@ -116,7 +116,7 @@ test('an inbox message that is done is a duplicate, whatever its attempts were',
   expect(await inbox(counting())(testMessage(), context())).toEqual(ack('duplicate'));
 });
 
-test('an inbox whose store is away when the run is to begin, or to commit, uses up no attempt of its message', async () => {
+test('an inbox does not count a store outage as an attempt', async () => {
   const system = manualSystem();
   const store = memoryInbox(memoryRecordStore<DedupRecord>(system.clock));
   const fails = new Set([1, 2, 3]);
@@ -142,7 +142,7 @@ test('an inbox whose store is away when the run is to begin, or to commit, uses 
   expect(await deliver(testMessage(), context())).toEqual(ack('processed'));
 });
 
-test('an inbox message that has never run is no dead letter, though its store counts a run long after it was given up', async () => {
+test('an inbox does not count a timed-out claim that is applied late as an attempt', async () => {
   const system = manualSystem();
   const records = memoryRecordStore<DedupRecord>(system.clock);
   const back = gate();

@@ -31,7 +31,7 @@ const earlier: KeyRules = { fingerprintOf };
 describe('a second message under a finished key', () => {
   test.each<[string, Message['attributes'], Message['attributes']]>([
     [
-      'a tracer that writes its ids anew',
+      'new trace ids',
       { 'x-b3-traceid': 'a', 'sentry-trace': 'b' },
       { 'x-b3-traceid': 'c', 'sentry-trace': 'd' },
     ],
@@ -41,14 +41,11 @@ describe('a second message under a finished key', () => {
       { notificationConfig: 'n/2' },
     ],
     ['a publisher that begins to add an attribute', {}, { version: '2' }],
-  ])(
-    'with the same data is a duplicate, whatever changed its attributes: %s',
-    async (_, one, other) => {
-      expect(
-        await secondAfter(published('{"paid":10}', one), published('{"paid":10}', other, '2')),
-      ).toBe('duplicate');
-    },
-  );
+  ])('is a duplicate if only its attributes differ: %s', async (_, one, other) => {
+    expect(
+      await secondAfter(published('{"paid":10}', one), published('{"paid":10}', other, '2')),
+    ).toBe('duplicate');
+  });
 
   test('with other data is a conflict', async () => {
     expect(await secondAfter(published('{"paid":10}'), published('{"paid":12}', {}, '2'))).toBe(
@@ -56,7 +53,7 @@ describe('a second message under a finished key', () => {
     );
   });
 
-  test('joins the first while that runs, and is a duplicate with it', async () => {
+  test('waits for the running first message, and is acked as a duplicate', async () => {
     const { worker } = dedupWorkers();
     const hold = gate();
     const handler = counting();
@@ -97,7 +94,7 @@ describe('DEDUP_FINGERPRINT', () => {
     ['payload:$.id;$.amount', published(order(1)), published(order(1, 12)), 'conflict'],
     ['payload: $.id ; $.amount', published(order(1)), published(order(2)), 'duplicate'],
     ['none', published(order(1)), published('anything else', { a: '2' }), 'duplicate'],
-  ])('%s: of %j and %j the second is a %4$s', async (setting, first, second, reason) => {
+  ])('%s: %j followed by %j yields %s', async (setting, first, second, reason) => {
     expect(await secondAfter(first, { ...second, messageId: '2' }, reading(setting))).toBe(reason);
   });
 
@@ -118,7 +115,7 @@ describe('DEDUP_FINGERPRINT', () => {
     ['payload:', 'the JSONPath "" cannot be read'],
     ['payload:$.a;b', 'the JSONPath "b" cannot be read'],
     ['Data', 'it must be data, message, none or payload:PATH[;PATH…]'],
-  ])('%s is refused, and why is said', (setting, reason) => {
+  ])('%s is rejected with a reason', (setting, reason) => {
     const message = expect.stringContaining(
       `DEDUP_FINGERPRINT is ${JSON.stringify(setting)}: ${reason}`,
     );
@@ -128,7 +125,7 @@ describe('DEDUP_FINGERPRINT', () => {
   });
 
   test.each(['data', 'message', 'payload:$.id', 'none'])(
-    '%s knows the duplicates of what an earlier version did',
+    '%s detects duplicates of messages handled by an earlier version',
     async (setting) => {
       const first = published(order(1), { colour: 'red' });
       expect(
@@ -145,7 +142,7 @@ describe('DEDUP_FINGERPRINT', () => {
   );
 
   test.each(['payload:$.id', 'none'])(
-    '%s knows the duplicates of what was done under data, its default',
+    '%s detects duplicates of messages handled under the default, data',
     async (setting) => {
       const first = published(order(1), { colour: 'red' });
       expect(
@@ -159,7 +156,7 @@ describe('DEDUP_FINGERPRINT', () => {
     },
   );
 
-  test('none leaves its records with the key alone, also once the setting is another one', async () => {
+  test('records written under none still match after the setting changes', async () => {
     const first = published(order(1));
     expect(
       await secondAfter(first, { ...first, messageId: '2' }, reading('data'), reading('none')),
@@ -168,7 +165,7 @@ describe('DEDUP_FINGERPRINT', () => {
 });
 
 describe('a record of an earlier version', () => {
-  test('knows the copies of its message', async () => {
+  test('distinguishes duplicates from conflicts', async () => {
     const first = published('x', { colour: 'red' });
     expect(await secondAfter(first, { ...first, messageId: '2' }, {}, earlier)).toBe('duplicate');
     expect(await secondAfter(first, published('y', { colour: 'red' }, '2'), {}, earlier)).toBe(
@@ -176,13 +173,13 @@ describe('a record of an earlier version', () => {
     );
   });
 
-  test('knows them under a fingerprint of the user’s own too', async () => {
+  test('detects duplicates under a custom fingerprint', async () => {
     const first = published('x', { colour: 'red' });
     const own: KeyRules = { fingerprintOf: ({ data }) => `own ${Buffer.from(data)}` };
     expect(await secondAfter(first, { ...first, messageId: '2' }, own, earlier)).toBe('duplicate');
   });
 
-  test('of a message without attributes of its own is the one that is written today, so that both versions know it', async () => {
+  test('has the same fingerprint as today if the message has no user attributes', async () => {
     const { worker, record } = dedupWorkers();
     const message = testMessage({ data: 'x', attributes: { 'ptk-key': 'k', traceparent: 't' } });
     await worker()(counting())(message, context());

@@ -3,7 +3,7 @@ import { decideClaim } from '../../../src/shared/dedup/decide.ts';
 import { claim, storedRecord as stored } from '../../support/dedup-records.ts';
 
 describe('decideClaim', () => {
-  test('an unseen key runs, as the first attempt, of a revision that begins with the time', () => {
+  test('a new key runs as attempt 1, with a revision derived from the time', () => {
     expect(decideClaim(undefined, claim)).toMatchObject({
       kind: 'run',
       write: { state: 'running', runId: 'mine', rev: 7_000, attempts: 1, firstSeenAtMs: 7 },
@@ -28,7 +28,7 @@ describe('decideClaim', () => {
     ['running with another fingerprint', { fingerprint: 'g' }, 499, { kind: 'busy' }],
     ['done', { state: 'done' }, 59_999, { kind: 'duplicate' }],
     [
-      'done, at the end of its time',
+      'done and expired',
       { state: 'done' },
       60_000,
       { kind: 'run', write: { rev: 5, attempts: 1 } },
@@ -36,7 +36,7 @@ describe('decideClaim', () => {
     ['done with another fingerprint', { state: 'done', fingerprint: 'g' }, 0, { kind: 'conflict' }],
     ['done by this delivery', { state: 'done', runId: 'mine' }, 0, { kind: 'duplicate' }],
     [
-      'done under another number',
+      'done under another sequence number',
       { state: 'done', seqRef: { stream: 's', epoch: 1, sequence: 2 } },
       0,
       { kind: 'duplicate' },
@@ -48,12 +48,7 @@ describe('decideClaim', () => {
       { kind: 'run', write: { rev: 5, attempts: 3 } },
     ],
     ['failed three times', { state: 'failed', attempts: 3 }, 0, { kind: 'exhausted' }],
-    [
-      'running for the third time, its lease over: the process died each time',
-      { attempts: 3 },
-      500,
-      { kind: 'exhausted' },
-    ],
+    ['crashed three times, lease expired', { attempts: 3 }, 500, { kind: 'exhausted' }],
     [
       'failed three times, long ago',
       { state: 'failed', attempts: 3 },
@@ -69,7 +64,7 @@ describe('decideClaim', () => {
     ['the second of three', stored({ state: 'failed', attempts: 1 }, 0), 3, 100],
     ['the last, after a failure', stored({ state: 'failed', attempts: 2 }, 0), 3, 500],
     ['the last, after a crash', stored({ attempts: 2 }, 500), 3, 500],
-    ['the only one', undefined, 1, 500],
+    ['the only attempt', undefined, 1, 500],
     ['any, without a limit', stored({ state: 'failed', attempts: 2 }, 0), 0, 100],
   ])(
     'under a row lock, only a last attempt takes the full lease: %s',
@@ -87,7 +82,7 @@ describe('decideClaim', () => {
     ['running by this delivery, 500 ms old', { runId: 'mine' }, 500, { kind: 'abandoned' }],
     ['failed', { state: 'failed' }, 500, { kind: 'run' }],
     ['done', { state: 'done' }, 500, { kind: 'duplicate' }],
-  ] as const)('with effects outside: %s', (_, changes, ageMs, expected) => {
+  ] as const)('with external effects: %s', (_, changes, ageMs, expected) => {
     expect(decideClaim(stored(changes, ageMs), { ...claim, effects: 'external' })).toMatchObject(
       expected,
     );
@@ -104,26 +99,26 @@ describe('decideClaim', () => {
     ['format 1 with missing fields', { runId: 7 }],
     ['format 1 with missing fields', { fingerprint: 7 }],
     ['format 1 with missing fields', { attempts: 1.5 }],
-  ])('what is stored is no record of this version: %s, as in %o', (found, changes) => {
+  ])('a record is unreadable: %s, as in %o', (found, changes) => {
     const odd = stored(changes as object, 0);
     expect(decideClaim(odd, claim)).toEqual({ kind: 'unreadable', found });
   });
 
   test.each([
     ['done', { state: 'done' }, 59_999, 'duplicate'],
-    ['done, at the end of its time', { state: 'done' }, 60_000, 'run'],
+    ['done and expired', { state: 'done' }, 60_000, 'run'],
     ['running', { state: 'running' }, 499, 'duplicate'],
-    ['running, its lease over', { state: 'running' }, 500, 'duplicate'],
+    ['running with an expired lease', { state: 'running' }, 500, 'duplicate'],
     ['failed', { state: 'failed' }, 0, 'duplicate'],
   ] as const)(
-    'a copy of what an operator replaced, where its successor is %s',
+    'a redelivered message that an operator replaced, when the replacement is %s',
     (_, changes, ageMs, kind) => {
       const current = stored({ ...changes, fingerprint: 'new', supersedes: 'f' }, ageMs);
       expect(decideClaim(current, claim).kind).toBe(kind);
     },
   );
 
-  test('a key whose time is over begins anew: only its revision goes on', () => {
+  test('an expired key starts again at attempt 1, and only its revision continues', () => {
     const over = stored({ state: 'done', fingerprint: 'new', supersedes: 'old' }, 60_000);
     expect(decideClaim(over, claim)).toMatchObject({
       kind: 'run',
@@ -131,7 +126,7 @@ describe('decideClaim', () => {
     });
   });
 
-  test('a claim that was given up and never run takes its key from nobody, and counts no attempt', () => {
+  test('a timed-out claim that never ran is taken over at once, without counting an attempt', () => {
     for (const effects of ['internal', 'external'] as const)
       for (const ageMs of [0, 500])
         expect(

@@ -39,7 +39,7 @@ describe('dedup', () => {
     expect(handler.runs).toBe(1);
   });
 
-  test('a delivery to another worker while the first runs is not acked, and says when to come again', async () => {
+  test('a duplicate on another worker during the run is nacked with the remaining lease time', async () => {
     const { system, worker } = setUp();
     const hold = gate();
     const first = worker()(() => hold.opened)(testMessage(), context());
@@ -97,13 +97,13 @@ describe('dedup', () => {
   });
 
   test.each<[string, (StoreFault | 'none')[]]>([
-    ['the answer of the claim', ['answer-lost']],
+    ['the response to the claim', ['answer-lost']],
     ['the claim itself', ['failed']],
-    ['the claim, in front of its own repetition', ['own-conflict']],
-    ['the answer of the end', ['none', 'answer-lost']],
-    ['the end itself', ['none', 'failed']],
-    ['the end, in front of its own repetition', ['none', 'own-conflict']],
-    ['both answers', ['answer-lost', 'answer-lost']],
+    ['the response to the claim, whose retry then conflicts', ['own-conflict']],
+    ['the response to the final write', ['none', 'answer-lost']],
+    ['the final write itself', ['none', 'failed']],
+    ['the response to the final write, whose retry then conflicts', ['none', 'own-conflict']],
+    ['both responses', ['answer-lost', 'answer-lost']],
   ])('runs once and is acked though the store loses %s', async (_, faults) => {
     const { system, worker } = setUp(faults);
     const handler = counting();
@@ -114,7 +114,7 @@ describe('dedup', () => {
     expect(handler.runs).toBe(1);
   });
 
-  test('a store that never answers gives the delivery back, unrun', async () => {
+  test('a store timeout nacks the message without running the handler', async () => {
     const { system, worker } = setUp();
     const handler = counting();
     expect(await settled(system, worker(silentStore())(handler)(testMessage(), context()))).toEqual(
@@ -123,7 +123,7 @@ describe('dedup', () => {
     expect(handler.runs).toBe(0);
   });
 
-  test('another message under a finished key is a dead letter', async () => {
+  test('different content under a completed key is dead-lettered', async () => {
     const { worker } = setUp();
     await worker()(counting())(
       testMessage({ attributes: { 'ptk-key': 'k' }, data: 'a' }),
@@ -140,7 +140,7 @@ describe('dedup', () => {
     });
   });
 
-  test('after the number of failed runs allowed the message is a dead letter', async () => {
+  test('a message is dead-lettered after maxAttempts failures', async () => {
     const { worker } = setUp([], 2);
     const failing = counting(new Error('boom'));
     await worker()(failing)(testMessage(), context());
@@ -152,7 +152,7 @@ describe('dedup', () => {
     expect(failing.runs).toBe(2);
   });
 
-  test('a verdict of the handler is passed on, and one that is not acked frees the key without counting', async () => {
+  test('a returned nack or dead letter releases the key without counting an attempt', async () => {
     const { records, worker } = setUp();
     expect(
       await worker()(counting(nack('early')))(testMessage({ messageId: '9' }), context()),
@@ -173,7 +173,7 @@ describe('dedup', () => {
     [new ToolkitError('REFUSED', 'no'), 'leaseLost'],
     [new Error('stopped'), 'failed'],
   ] as const)(
-    'a run whose key another one took is given back, whatever it says: %o',
+    'a run that lost its lease is nacked, whatever its result: %o',
     async (answer, reason) => {
       const { system, records, worker } = setUp();
       const hold = gate();
@@ -214,7 +214,7 @@ describe('dedup', () => {
     expect(handler.runs).toBe(2);
   });
 
-  test('a handler that changes its message still ends its own claim', async () => {
+  test('a handler that changes ptk-key still completes the original key', async () => {
     const { worker } = setUp();
     const deliver = worker()(
       async ({ attributes }) => void Object.assign(attributes, { 'ptk-key': 'other' }),

@@ -30,8 +30,8 @@ async function abandoned() {
   return { ...workers, external };
 }
 
-describe('dedup of effects outside', () => {
-  test('a run that died is not run again but a dead letter, where nobody can say what became of it', async () => {
+describe('dedup with external effects', () => {
+  test('without reconcile, a crashed run is dead-lettered and not retried', async () => {
     const { external, meter, logged } = await abandoned();
     const handler = counting();
     const verdict = await external()(handler)(charge, context());
@@ -62,7 +62,7 @@ describe('dedup of effects outside', () => {
     expect([handler.runs, meter.counts.get('ptk.dedup.abandoned done')]).toEqual([0, 1]);
   });
 
-  test('`done` is about what died: other content under its key is a dead letter', async () => {
+  test('after `done`, different content under the same key is dead-lettered', async () => {
     const { external, record } = await abandoned();
     const other = testMessage({
       messageId: '8',
@@ -76,7 +76,7 @@ describe('dedup of effects outside', () => {
     expect(await record('charge-7')).toMatchObject({ state: 'done', messageId: '7' });
   });
 
-  test('`runAgain` runs it as the next attempt', async () => {
+  test('`runAgain` runs the message as the next attempt', async () => {
     const { external, record } = await abandoned();
     const handler = counting();
     expect(await external(async () => 'runAgain')(handler)(charge, context())).toEqual(
@@ -99,8 +99,8 @@ describe('dedup of effects outside', () => {
 
   test.each<[string, Reconcile]>([
     ['throws', () => Promise.reject(new Error('the gateway is down'))],
-    ['answers something else', async () => 'perhaps' as 'done'],
-  ])('is given back where reconcile %s', async (_, reconcile) => {
+    ['returns an invalid value', async () => 'perhaps' as 'done'],
+  ])('the message is nacked if reconcile %s', async (_, reconcile) => {
     const { external, record } = await abandoned();
     const handler = counting();
     expect(await external(reconcile)(handler)(charge, context())).toEqual(nack('failed'));
@@ -116,7 +116,7 @@ describe('dedup of effects outside', () => {
     expect(verdicts.map(({ kind }) => kind).sort()).toEqual(['ack', 'nack']);
   });
 
-  test('a run whose lease is alive is left alone: nobody is asked, and the delivery waits for it', async () => {
+  test('during a live lease, a duplicate is nacked and reconcile is not called', async () => {
     const { worker } = dedupWorkers();
     void worker({ effects: 'external' })(() => new Promise(() => {}))(charge, context());
     const handler = counting();
@@ -131,7 +131,7 @@ describe('dedup of effects outside', () => {
     expect([asked, handler.runs]).toEqual([0, 0]);
   });
 
-  test('a handler that throws has said that it may run again', async () => {
+  test('a handler that throws is retried', async () => {
     const { worker } = dedupWorkers();
     expect(
       await worker({ effects: 'external' })(counting(new Error('refused')))(charge, context()),
@@ -141,7 +141,7 @@ describe('dedup of effects outside', () => {
     );
   });
 
-  test('in shadow mode nobody is asked about a dead run, and the message runs', async () => {
+  test('shadow mode retries a crashed run without calling reconcile', async () => {
     const { external, meter } = await abandoned();
     const handler = counting();
     let asked = 0;
@@ -159,7 +159,7 @@ describe('dedup of effects outside', () => {
     ]);
   });
 
-  test('the default, effects inside, takes a dead run over', async () => {
+  test('with the default, internal effects, a crashed run is taken over', async () => {
     const { worker } = await abandoned();
     expect(await worker()(counting())(charge, context())).toEqual(ack('processed'));
   });

@@ -15,19 +15,19 @@ import { manualSystem } from '../../support/manual-system.ts';
 
 const known = { fingerprint: 'new', formerFingerprints: () => ['first', 'second'] };
 
-describe('a message and what is stored under its key', () => {
+describe('comparing a message with its dedup record', () => {
   test.each<[string, string, boolean]>([
     ['new', 'new', true],
     ['first', 'first', true],
     ['second', 'second', true],
     ['other', 'new', false],
     [anyContent, anyContent, true],
-  ])('of the fingerprint %s it goes on by %s, and is the same: %s', (stored, kept, isSame) => {
+  ])('the stored fingerprint %s yields %s, and matches: %s', (stored, kept, isSame) => {
     expect(isSameContent({ fingerprint: stored }, known)).toBe(isSame);
     expect(keptFingerprint({ fingerprint: stored }, known)).toBe(kept);
   });
 
-  test('are the same, whatever is stored, where the key alone decides', () => {
+  test('any stored fingerprint matches if content is not compared', () => {
     expect(isSameContent({ fingerprint: 'other' }, { fingerprint: anyContent })).toBe(true);
   });
 
@@ -37,12 +37,12 @@ describe('a message and what is stored under its key', () => {
     ['other', false],
     [null, false],
     [anyContent, false],
-  ])('is one that an operator replaced, of whom the record says %s: %s', (supersedes, replaced) => {
+  ])('a record that supersedes %s marks the message as replaced: %s', (supersedes, replaced) => {
     expect(isReplaced({ supersedes }, known)).toBe(replaced);
   });
 });
 
-test('what replaced a message where the key alone decided runs: it is not taken for the replaced one', () => {
+test('a replacement is not mistaken for the replaced message if content is not compared', () => {
   expect(isReplaced({ supersedes: anyContent }, { fingerprint: anyContent })).toBe(false);
 });
 
@@ -56,7 +56,7 @@ describe('a claim', () => {
     return claims(claimedBy(message, reading)).claim;
   };
 
-  test('makes no second fingerprint of its message where the record has the first', () => {
+  test('computes former fingerprints only if the current fingerprint does not match', () => {
     const asked: string[] = [];
     const claim = claimOf({
       fingerprintOf: () => 'a'.repeat(64),
@@ -68,7 +68,7 @@ describe('a claim', () => {
     expect(asked).toEqual(['1']);
   });
 
-  test('of an inbox is a duplicate of what an earlier version committed', () => {
+  test('detects a duplicate of a message that an earlier version committed', () => {
     const done = storedRecord({ state: 'done', fingerprint: fingerprintOf(message) }, 5);
     expect(decideClaim(done, claimOf()).kind).toBe('duplicate');
     expect(

@@ -33,7 +33,7 @@ function setUp() {
   return { time: manual.time, frozen, records, charges, worker, other };
 }
 
-test('a process that was frozen between its claim and the answer begins nothing that another one has done', async () => {
+test('a process frozen during its claim does not run a message that another has completed', async () => {
   const { frozen, records, charges, worker, other } = setUp();
   const verdicts: unknown[] = [];
   let isFirst = true;
@@ -55,7 +55,7 @@ test('a process that was frozen between its claim and the answer begins nothing 
   expect([verdicts, charges]).toEqual([[ack('processed'), nack('leaseLost')], ['other']]);
 });
 
-test('a process that is frozen again while it renews its lease begins nothing either', async () => {
+test('a process frozen again during its lease renewal does not run the message', async () => {
   const { frozen, records, charges, worker, other } = setUp();
   let writes = 0;
   const freezing: RecordStore<DedupRecord> = {
@@ -90,7 +90,7 @@ test('a handler that was frozen finds its signal aborted before it goes on', asy
   expect([await thawed, charges]).toEqual([nack('failed'), ['other']]);
 });
 
-test('a run that goes on after its message became a dead letter holds its key again', async () => {
+test('a frozen run that resumes after its message was dead-lettered renews its lease', async () => {
   const { frozen, records, charges, worker, other } = setUp();
   const leases: number[] = [];
   const freezing: RecordStore<DedupRecord> = {
@@ -114,7 +114,7 @@ test('a run that goes on after its message became a dead letter holds its key ag
   expect([leases, verdict, charges]).toEqual([[3_000, 3_000], ack('processed'), ['thawed']]);
 });
 
-test('a process whose lease has expired returns no dead letter if it cannot find out who holds the key', async () => {
+test('a run with an expired lease nacks instead of dead-lettering if the store is down', async () => {
   const { time, frozen, records, charges, worker, other } = setUp();
   const down = () => Promise.reject(new ToolkitError('STORE_UNAVAILABLE', 'down'));
   const cutOff: RecordStore<DedupRecord> = {

@@ -8,7 +8,7 @@ import { context, counting, dedupWorkers } from '../../support/memory-dedup-work
 const hang = () => new Promise<never>(() => {});
 
 describe('a handler that hangs', () => {
-  test('keeps its message for `maxRunMs` and a lease; its signal aborts, and an error tells of it', async () => {
+  test('is aborted and logged after `maxRunMs`, and loses its key one lease later', async () => {
     const { system, worker, logged, meter } = dedupWorkers();
     const options = { maxRunMs: 60_000 };
     const signals: AbortSignal[] = [];
@@ -53,7 +53,7 @@ describe('a handler that hangs', () => {
     ]);
   });
 
-  test('is not waited for by a copy whose own delivery is over, nor by one that comes after `maxRunMs`', async () => {
+  test('blocks neither an aborted duplicate nor a redelivery after `maxRunMs`', async () => {
     const { system, worker } = dedupWorkers();
     const handler = counting();
     let isHung = true;
@@ -68,7 +68,7 @@ describe('a handler that hangs', () => {
     expect(await deliver(testMessage(), context())).toEqual(ack('processed'));
   });
 
-  test('and ends, or is left by a closing pull, after its delivery was lost leaves no timer behind', async () => {
+  test('past maxExtensionMs leaves no timer once it returns or the pull closes', async () => {
     const hold = gate();
     const { fake, system, pull, timers } = fakePull(
       ({ messageId }) =>
@@ -88,7 +88,7 @@ describe('a handler that hangs', () => {
     expect(timers.size).toBe(0);
   });
 
-  test('keeps no place of a pull a minute after its delivery was lost', async () => {
+  test('frees its concurrency slot one minute after maxExtensionMs', async () => {
     const hold = gate();
     let end: (verdict: Verdict) => void = () => {};
     const { fake, system, pull, logged } = fakePull(

@@ -16,7 +16,7 @@ describe('the result of the first run', () => {
     undefined,
   ];
   test.each(table.map((result) => [JSON.stringify(result) ?? 'undefined', result] as const))(
-    '%s is given again',
+    '%s is returned again to a repeated call',
     async (_, result) => {
       const { worker } = idempotentWorkers();
       const work = working(result);
@@ -26,7 +26,7 @@ describe('the result of the first run', () => {
     },
   );
 
-  test('what JSON changes comes as JSON has it', async () => {
+  test('a repeated call gets the result after a JSON round trip', async () => {
     const { worker } = idempotentWorkers();
     const work = working({ at: new Date(0), none: undefined, odd: Number.NaN });
     await worker()('k', work);
@@ -36,21 +36,21 @@ describe('the result of the first run', () => {
   const circle: { self?: unknown } = {};
   circle.self = circle;
   test.each<[string, unknown, string]>([
-    ['a circle', circle, 'form'],
+    ['a circular object', circle, 'form'],
     ['a BigInt', 7n, 'form'],
-    ['a BigInt within', { id: 7n }, 'form'],
+    ['a nested BigInt', { id: 7n }, 'form'],
     ['a function', () => 1, 'form'],
     ['a symbol', Symbol('x'), 'form'],
-    ['an error within', { failed: new RangeError('x') }, 'form'],
+    ['a nested error', { failed: new RangeError('x') }, 'form'],
     ['a map', new Map([['a', 1]]), 'form'],
     ['a set', new Set([1]), 'form'],
-    ['an answer of fetch', new Response('paid'), 'form'],
-    ['bytes within', { pdf: Uint8Array.of(1) }, 'form'],
+    ['a fetch Response', new Response('paid'), 'form'],
+    ['a nested byte array', { pdf: Uint8Array.of(1) }, 'form'],
     ['an error of another realm', runInNewContext('new Error("declined")'), 'form'],
     ['a text of 1 byte over the limit', 'x'.repeat(97), 'size'],
     ['a text of two-byte letters over the limit', 'é'.repeat(49), 'size'],
   ])(
-    '%s is given now, and not kept: with a warning, and undefined again',
+    '%s is returned but not stored; a repeated call warns and gets undefined',
     async (_, result, reason) => {
       const { worker, warnings } = idempotentWorkers({ options: { maxResultBytes: 100 } });
       const work = working(result);
@@ -62,7 +62,7 @@ describe('the result of the first run', () => {
     },
   );
 
-  test('an error that the work resolves with is no `{}` for whoever asks again', async () => {
+  test('a returned Error is replayed as undefined, not as `{}`', async () => {
     const { worker } = idempotentWorkers();
     expect(await worker()('k', async () => new Error('declined'))).toEqual(new Error('declined'));
     expect(await worker()('k', working())).toBeUndefined();
@@ -94,7 +94,7 @@ test('each outcome is counted', async () => {
   ]);
 });
 
-test('work may put a signal of its own into its context, as in 0.1.0', async () => {
+test('the callback may overwrite context.signal, as in 0.1.0', async () => {
   const own = new AbortController().signal;
   const isOwn = await idempotentWorkers().worker()(
     'k',

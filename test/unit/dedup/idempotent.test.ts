@@ -23,22 +23,22 @@ async function diedAfterClaim({
   await system.time.advance(3_000);
 }
 
-describe('who may run', () => {
-  test('another key runs, and another consumer with the same key', async () => {
+describe('idempotent calls', () => {
+  test('keys and consumers are independent of each other', async () => {
     const { worker, store } = idempotentWorkers();
     expect(await worker()('a', working(1))).toBe(1);
     expect(await worker()('b', working(2))).toBe(2);
     expect(await worker(store, { consumer: 'others' })('a', working(3))).toBe(3);
   });
 
-  test('a throw is thrown on, and frees the key', async () => {
+  test('an error is rethrown and releases the key', async () => {
     const { worker } = idempotentWorkers();
     const boom = new Error('boom');
     await expect(worker()('k', working(boom))).rejects.toBe(boom);
     expect(await worker()('k', working('done'))).toBe('done');
   });
 
-  test('after as many throws as are allowed the key is refused, unless its time is over', async () => {
+  test('after maxAttempts failures, the key is rejected until its record expires', async () => {
     const { system, worker } = idempotentWorkers({ options: { maxAttempts: 2, ttlSeconds: 60 } });
     const boom = new Error('boom');
     await expect(worker()('k', working(boom))).rejects.toBe(boom);
@@ -50,7 +50,7 @@ describe('who may run', () => {
     expect(await worker()('k', working('done'))).toBe('done');
   });
 
-  test('a second call while the first runs is told when to come again', async () => {
+  test('a call during the first run fails with IN_PROGRESS and retryAfterMs', async () => {
     const { system, worker } = idempotentWorkers();
     const hold = gate();
     const first = worker()('k', async () => {
@@ -78,7 +78,7 @@ describe('who may run', () => {
     expect(work.runs).toBe(1);
   });
 
-  test('other work under a finished key is a conflict, and the first stays', async () => {
+  test('another fingerprint under a completed key conflicts, and the first result is kept', async () => {
     const { worker } = idempotentWorkers();
     await worker()('k', working(1), 'print a');
     await expect(worker()('k', working(2), 'print b')).rejects.toEqual(code('KEY_CONFLICT'));
@@ -95,7 +95,7 @@ describe('who may run', () => {
     },
   );
 
-  test('a key of 2,000 characters is one, and is told from another one', async () => {
+  test('keys of 2,000 and 2,001 characters are accepted and distinct', async () => {
     const { worker } = idempotentWorkers();
     expect(await worker()('k'.repeat(2_000), working(1))).toBe(1);
     expect(await worker()('k'.repeat(2_001), working(2))).toBe(2);
@@ -104,7 +104,7 @@ describe('who may run', () => {
 });
 
 describe('leases', () => {
-  test('the work is told its key and a fence that grows', async () => {
+  test('the callback receives its key and an increasing fencing token', async () => {
     const { worker } = idempotentWorkers();
     const seen: Context[] = [];
     const failing = async (context: Context) => {
@@ -119,7 +119,7 @@ describe('leases', () => {
     expect(second).toBeGreaterThan(first ?? Number.NaN);
   });
 
-  test('a run that outlived its lease is told, and its end is not recorded', async () => {
+  test('a run that loses its lease is aborted, and its result is not stored', async () => {
     const { system, records, worker } = idempotentWorkers();
     const silent = silentStore<DedupRecord>();
     let cut = false;
@@ -158,7 +158,7 @@ describe('leases', () => {
   });
 });
 
-describe('with effects outside', () => {
+describe('with external effects', () => {
   const effects = 'external' as const;
   test.each([
     ['done', undefined, 0],
@@ -178,7 +178,7 @@ describe('with effects outside', () => {
   });
 
   test.each([['escalate' as const], [undefined]])(
-    'where the answer is %s it is not run',
+    'a crashed run is not retried if the reconcile result is %s',
     async (answer) => {
       const parts = idempotentWorkers({
         effects,
@@ -191,7 +191,7 @@ describe('with effects outside', () => {
     },
   );
 
-  test('what reconcile throws is thrown on, and the run stays where it is', async () => {
+  test('an error from reconcile is rethrown, and the crashed run stays unresolved', async () => {
     const boom = new Error('bank closed');
     const parts = idempotentWorkers({ effects, reconcile: () => Promise.reject(boom) });
     await diedAfterClaim(parts);
@@ -202,13 +202,13 @@ describe('with effects outside', () => {
   });
 });
 
-describe('the store', () => {
+describe('store failures', () => {
   test.each<[string, (StoreFault | 'none')[]]>([
-    ['the answer of the claim', ['answer-lost']],
+    ['the response to the claim', ['answer-lost']],
     ['the claim', ['failed']],
-    ['the answer of the end', ['none', 'answer-lost']],
-    ['the end, in front of its own repetition', ['none', 'own-conflict']],
-  ])('run once though it loses %s', async (_, faults) => {
+    ['the response to the final write', ['none', 'answer-lost']],
+    ['the response to the final write, whose retry then conflicts', ['none', 'own-conflict']],
+  ])('the callback runs once although the store loses %s', async (_, faults) => {
     const { system, worker } = idempotentWorkers({ faults });
     const work = working('done');
     expect(await settled(system, worker()('k', work))).toBe('done');
@@ -216,7 +216,7 @@ describe('the store', () => {
     expect(work.runs).toBe(1);
   });
 
-  test('nothing is run while it is down', async () => {
+  test('the callback does not run while the store is down', async () => {
     const { system, worker } = idempotentWorkers({ options: { storeTimeoutMs: 1_000 } });
     const work = working();
     await expect(settled(system, worker(silentStore())('k', work))).rejects.toEqual(
@@ -225,7 +225,7 @@ describe('the store', () => {
     expect(work.runs).toBe(0);
   });
 
-  test('what it holds under the key and is no record is left alone', async () => {
+  test('an unreadable record fails the call with RECORD_UNREADABLE', async () => {
     const { worker, records } = idempotentWorkers();
     const foreign: RecordStore<DedupRecord> = {
       get: async () => ({

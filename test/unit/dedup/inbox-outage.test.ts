@@ -25,8 +25,8 @@ function setUp(store: Partial<InboxStore<undefined>>, handler = counting()) {
   return { system, handler, verdicts };
 }
 
-describe('an inbox whose store gives no answer', () => {
-  test('gives the delivery back once its time is over, first for the transaction and then for the look at the record', async () => {
+describe('an inbox whose store does not respond', () => {
+  test('nacks after both the transaction and the read-back time out', async () => {
     const { system, verdicts } = setUp({});
     await system.time.advance(1_999);
     expect(verdicts).toEqual([]);
@@ -34,7 +34,7 @@ describe('an inbox whose store gives no answer', () => {
     expect(verdicts).toEqual([nack('storeUnavailable')]);
   });
 
-  test('runs no handler when the answer comes after that', async () => {
+  test('does not run the handler if the transaction starts after the timeout', async () => {
     const late = gate();
     const { system, handler, verdicts } = setUp({
       get: async () => undefined,
@@ -49,7 +49,7 @@ describe('an inbox whose store gives no answer', () => {
     expect([verdicts, handler.runs]).toEqual([[nack('storeUnavailable')], 0]);
   });
 
-  test('to the commit gives it back too, and not while the handler runs, however long', async () => {
+  test('nacks when the commit times out, not counting the handler’s run time', async () => {
     const hold = gate();
     const handler = Object.assign(() => hold.opened, { runs: 0 });
     const transact: InboxStore<undefined>['transact'] = async (_key, work) => {
@@ -69,7 +69,7 @@ describe('an inbox whose store gives no answer', () => {
   });
 });
 
-test('an inbox whose store refuses at once gives its deliveries back only when its time is over, and asks again by one of them', async () => {
+test('an inbox whose store fails fast shares its retries and nacks only after the timeout', async () => {
   const system = manualSystem();
   let calls = 0;
   const refuse = async () => {

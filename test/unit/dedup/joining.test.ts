@@ -8,10 +8,10 @@ import { context, counting, dedupWorkers } from '../../support/memory-dedup-work
 const keyed = (given: Parameters<typeof testMessage>[0] = {}) =>
   testMessage({ ...given, attributes: { 'ptk-key': 'k', ...given.attributes } });
 
-describe('a copy that comes while this process handles the message', () => {
+describe('a duplicate that arrives while this process handles the message', () => {
   test.each([
     ['fails', () => Promise.reject(new Error('declined')), nack('failed')],
-    ['gives the message back', async () => nack('failed', 700), nack('failed', 700)],
+    ['returns a nack', async () => nack('failed', 700), nack('failed', 700)],
   ])('is not acked where the run %s', async (_, handle, given) => {
     const { worker } = dedupWorkers();
     const deliver = worker()(handle);
@@ -42,23 +42,20 @@ describe('a copy that comes while this process handles the message', () => {
   test.each([
     ['other content', keyed({ data: 'pay 99' })],
     [
-      'another number',
+      'another sequence number',
       keyed({ attributes: { 'ptk-stream': 's', 'ptk-seq': '2', 'ptk-epoch': '1' } }),
     ],
-  ])(
-    'is none with %s under the same key: the store judges it, as it would from another process',
-    async (_, other) => {
-      const { worker } = dedupWorkers();
-      const hold = gate();
-      const handler = counting();
-      const deliver = worker()(async () => {
-        await handler();
-        await hold.opened;
-      });
-      const first = deliver(keyed(), context());
-      expect(await deliver(other, context())).toEqual(nack('inProgress', 3_000));
-      hold.open();
-      expect([await first, handler.runs]).toEqual([ack('processed'), 1]);
-    },
-  );
+  ])('is nacked instead of sharing the run if it has %s', async (_, other) => {
+    const { worker } = dedupWorkers();
+    const hold = gate();
+    const handler = counting();
+    const deliver = worker()(async () => {
+      await handler();
+      await hold.opened;
+    });
+    const first = deliver(keyed(), context());
+    expect(await deliver(other, context())).toEqual(nack('inProgress', 3_000));
+    hold.open();
+    expect([await first, handler.runs]).toEqual([ack('processed'), 1]);
+  });
 });

@@ -10,7 +10,7 @@ const order = (messageId: string) =>
   testMessage({ messageId, attributes: { 'ptk-key': 'order-17' } });
 
 describe('where the store applies a write late', () => {
-  test('a message is done once though a renewal lands as its handler ends', async () => {
+  test('a message runs once although a late renewal is applied just before completion', async () => {
     const { system, records, worker, record } = dedupWorkers();
     const late = gate();
     const renewed = lateStore(records, ({ nth }) => (nth === 2 ? late.opened : undefined));
@@ -38,7 +38,7 @@ describe('where the store applies a write late', () => {
     ['external', 'the same process'],
     ['external', 'another process'],
   ] as const)(
-    'with %s effects, a claim that lands after its delivery was given back keeps the message from nobody: %s',
+    'with %s effects, a claim applied after the nack does not block %s',
     async (effects, by) => {
       const { system, records, worker } = dedupWorkers();
       const late = gate();
@@ -61,7 +61,7 @@ describe('where the store applies a write late', () => {
     },
   );
 
-  test('a claim that never lands is looked for no longer than a lease', async () => {
+  test('polling for a claim that is never applied stops after the lease time', async () => {
     const { system, records, worker } = dedupWorkers();
     let reads = 0;
     const store = {
@@ -78,7 +78,7 @@ describe('where the store applies a write late', () => {
     expect([then > 0, reads - then]).toEqual([true, 0]);
   });
 
-  test('a claim that a record of another format has refused is not looked for', async () => {
+  test('a claim that fails on an unreadable record is not polled for', async () => {
     const { system, worker } = dedupWorkers();
     let reads = 0;
     const refuse = async (): Promise<never> => {

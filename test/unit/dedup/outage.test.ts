@@ -10,7 +10,7 @@ const down = silentStore<DedupRecord>();
 const message = testMessage({ attributes: { 'ptk-key': 'k' } });
 
 describe('dedup while its store is down', () => {
-  test('closed, the default: nothing runs, and the delivery is given back', async () => {
+  test('closed, the default: the message is nacked without running', async () => {
     const { system, worker, meter } = dedupWorkers();
     const handler = counting();
     expect(await settled(system, worker({ store: down })(handler)(message, context()))).toEqual(
@@ -19,7 +19,7 @@ describe('dedup while its store is down', () => {
     expect([handler.runs, meter.counts.get('ptk.dedup.unguarded outage')]).toEqual([0, undefined]);
   });
 
-  test('open: it runs without dedup, once a delivery, which is counted and said', async () => {
+  test('open: the handler runs without dedup, with a metric and a warning', async () => {
     const { system, worker, meter, logged } = dedupWorkers();
     const handler = counting();
     const deliver = worker({ store: down, onOutage: 'open' })(handler);
@@ -34,7 +34,7 @@ describe('dedup while its store is down', () => {
     ['open', { onOutage: 'open' }],
     ['shadow', { shadow: true }],
   ] as const)(
-    '%s: it runs while the shortest ack deadline leaves time, however long the store may take otherwise',
+    '%s: the handler runs within 3 s, even with a long storeTimeoutMs',
     async (_, parts) => {
       const { system, worker } = dedupWorkers();
       const handler = counting();
@@ -46,7 +46,7 @@ describe('dedup while its store is down', () => {
     },
   );
 
-  test('closed: what a claim waits for includes the look at what became of it', async () => {
+  test('closed: the store timeout covers both the claim and its read-back', async () => {
     const { system, worker } = dedupWorkers();
     const delivered = worker({ store: down })(counting())(message, context());
     await system.time.advance(1_000);
@@ -57,7 +57,7 @@ describe('dedup while its store is down', () => {
     ['closed', nack('storeUnavailable')],
     ['open', ack('processed')],
   ] as const)(
-    '%s: an end that cannot be written is %o, and the handler ran once',
+    '%s: a failed final write yields %o, and the handler runs once',
     async (onOutage, verdict) => {
       const { system, records, worker } = dedupWorkers();
       const handler = counting();
@@ -78,7 +78,7 @@ describe('dedup while its store is down', () => {
     [2_900, 1],
     [6_000, 2],
   ])(
-    'that is back %i ms after a handler ended is told of it then, within a lease: %i runs',
+    'the final write is retried for one lease: an outage of %i ms leads to %i runs',
     async (awayMs, runs) => {
       const { system, records, worker } = dedupWorkers();
       let backAtMs = Number.POSITIVE_INFINITY;
@@ -102,13 +102,13 @@ describe('dedup while its store is down', () => {
     },
   );
 
-  test('open: what the handler throws is given back all the same', async () => {
+  test('open: a handler error is still nacked', async () => {
     const { system, worker } = dedupWorkers();
     const deliver = worker({ store: down, onOutage: 'open' })(counting(new Error('boom')));
     expect(await settled(system, deliver(message, context()))).toEqual(nack('failed'));
   });
 
-  test('open is about outages: a record that cannot be read is not run over', async () => {
+  test('open: an unreadable record is not an outage, so the message is nacked', async () => {
     const { records, worker } = dedupWorkers();
     const handler = counting();
     const odd = {
@@ -132,7 +132,7 @@ describe('dedup while its store is down', () => {
 describe('dedup in shadow mode', () => {
   const shadow = { shadow: true } as const;
 
-  test('runs a duplicate, and counts that it would not have', async () => {
+  test('runs a duplicate, and counts and logs it', async () => {
     const { worker, meter, logged } = dedupWorkers();
     const handler = counting();
     const deliver = worker(shadow)(handler);
@@ -166,7 +166,7 @@ describe('dedup in shadow mode', () => {
     ]).toEqual([1, 1]);
   });
 
-  test('passes on what the handler says, and runs it once though the store is down', async () => {
+  test('returns the handler’s verdict after one run while the store is down', async () => {
     const { system, worker } = dedupWorkers();
     const refused = counting(deadLetter('refused', 'no'));
     expect(

@@ -24,7 +24,7 @@ describe('a duplicate', () => {
     ]);
   });
 
-  test('is counted where it joins the first run too', async () => {
+  test('is also counted if it arrives during the first run', async () => {
     const { worker, meter } = dedupWorkers();
     const deliver = worker()(counting());
     await Promise.all([deliver(keyed(), context()), deliver(keyed({ messageId: '2' }), context())]);
@@ -58,7 +58,7 @@ describe('the result of the first run', () => {
   circle.self = circle;
   test.each([
     ['of 1.2 MB', 'x'.repeat(1_200_000), 'size'],
-    ['that is a circle', circle, 'form'],
+    ['that is circular', circle, 'form'],
     ['that is a BigInt', 7n, 'form'],
     ['that is a function', () => 7, 'form'],
   ])('%s is dropped with a warning, and the message is done', async (_, value, reason) => {
@@ -84,7 +84,7 @@ describe('the result of the first run', () => {
     }
   });
 
-  test('that cannot be replayed now leaves the duplicate unacked', async () => {
+  test('nacks the duplicate if the replay callback fails', async () => {
     const { worker } = dedupWorkers();
     await worker({ replay: async () => {} })(counting('x'))(keyed(), context());
     const failing = worker({ replay: () => Promise.reject(new Error('the other topic is away')) })(
@@ -93,13 +93,13 @@ describe('the result of the first run', () => {
     expect(await failing(keyed(), context())).toEqual(nack('failed'));
   });
 
-  test('is not stored where nobody replays it', async () => {
+  test('is not stored without the replay option', async () => {
     const { worker, record } = dedupWorkers();
     await worker()(counting('secret'))(keyed(), context());
     expect(await record('k')).toMatchObject({ state: 'done', result: null });
   });
 
-  test('is replayed to a copy in the same process too, and what the handler says by a verdict is no result', async () => {
+  test('is not stored if it is a verdict, and a concurrent duplicate still calls replay', async () => {
     const { worker } = dedupWorkers();
     const seen: FirstResult[] = [];
     const hold = gate();
@@ -113,7 +113,7 @@ describe('the result of the first run', () => {
   });
 });
 
-test('a handler that cannot parse its message leaves nothing of it in the log', async () => {
+test('a handler’s JSON.parse error is logged without the payload', async () => {
   const { worker, logged } = dedupWorkers();
   const parse = worker()(async ({ data }) => JSON.parse(Buffer.from(data).toString()));
   for (const data of ['card=4111', 'undefined', `{"card": ${'x'.repeat(50)}}`, '"card"\ncard'])
@@ -130,7 +130,7 @@ describe('other content under a finished key', () => {
   const first = keyed({ data: 'pay 10' });
   const second = keyed({ messageId: '2', data: 'pay 99' });
 
-  test('is a dead letter with both fingerprints, the first sight, and no payload', async () => {
+  test('is dead-lettered with both fingerprints and firstSeenAt, but no payload in the detail', async () => {
     const { system, worker, meter } = dedupWorkers();
     await worker()(counting())(first, context());
     const verdict = await worker()(counting())(second, context());
@@ -154,7 +154,7 @@ describe('other content under a finished key', () => {
   });
 });
 
-describe('a number whose message ends here goes on as a tombstone', () => {
+describe('a tombstone for the sequence number of a dropped message', () => {
   const numbered = (sequence: string, given: Parameters<typeof testMessage>[0] = {}) =>
     keyed({
       ...given,
@@ -176,7 +176,7 @@ describe('a number whose message ends here goes on as a tombstone', () => {
     return { passed, deliver };
   };
 
-  test('a duplicate with another number, without its body, and with the user’s attributes for filters', async () => {
+  test('is sent for a duplicate with a new sequence number, with attributes but no body', async () => {
     const { passed, deliver } = passing();
     await deliver(numbered('1', { data: 'x' }));
     expect(await deliver(numbered('2', { data: 'x', messageId: '2' }))).toEqual(ack('duplicate'));
@@ -197,7 +197,7 @@ describe('a number whose message ends here goes on as a tombstone', () => {
     ).toEqual(['colour']);
   });
 
-  test('but no duplicate with the same number, in whatever order the store gives the fields of an object back', async () => {
+  test('is not sent for the same sequence number, even if the store reorders fields', async () => {
     const { records, worker } = dedupWorkers();
     const reordered: typeof records = {
       get: records.get,
@@ -223,7 +223,7 @@ describe('a number whose message ends here goes on as a tombstone', () => {
     expect(passed).toEqual([]);
   });
 
-  test('a conflict, and none for a duplicate with the same number', async () => {
+  test('is sent for a conflict, but not for a duplicate with the same sequence number', async () => {
     const { passed, deliver } = passing();
     await deliver(numbered('1'));
     await deliver(numbered('1'));

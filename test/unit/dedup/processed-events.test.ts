@@ -30,114 +30,114 @@ const runs = (text: string, watermarkMs = 0): EventDecision => ({
 
 describe('decideEvent', () => {
   test.each<[string, ProcessedEvents, string, number | undefined, EventDecision]>([
-    ['the first of a document', noEvents, 'a', 100, runs('a100')],
-    ['a second one', known('a100'), 'b', 200, runs('a100 b200')],
-    ['one that happened before those that are known', known('b200'), 'a', 100, runs('b200 a100')],
-    ['another one of the same instant', known('a100'), 'b', 100, runs('a100 b100')],
-    ['one that is in the list', known('a100 b200'), 'a', 100, { kind: 'duplicate' }],
+    ['the first event of a document runs', noEvents, 'a', 100, runs('a100')],
+    ['a second event runs', known('a100'), 'b', 200, runs('a100 b200')],
+    ['an event older than the listed events runs', known('b200'), 'a', 100, runs('b200 a100')],
+    ['a new event with the same timestamp runs', known('a100'), 'b', 100, runs('a100 b100')],
+    ['a listed event is a duplicate', known('a100 b200'), 'a', 100, { kind: 'duplicate' }],
     [
-      'one that is in the list, with another instant',
+      'a listed event with another timestamp is a duplicate',
       known('a100 b200'),
       'a',
       999,
       { kind: 'duplicate' },
     ],
     [
-      'one that is in the list, without an instant',
+      'a listed event without a timestamp is a duplicate',
       known('a100 b200'),
       'a',
       undefined,
       { kind: 'duplicate' },
     ],
     [
-      'one that is in the list and below the watermark',
+      'a listed event below the watermark is a duplicate',
       known('a100 b400', 300),
       'a',
       100,
       { kind: 'duplicate' },
     ],
     [
-      'one that is in the list and at the watermark',
+      'a listed event at the watermark is a duplicate',
       known('a300 b400', 300),
       'a',
       300,
       { kind: 'duplicate' },
     ],
-    ['another one just above the watermark', known('b400', 300), 'c', 301, runs('b400 c301', 300)],
     [
-      'another one at the watermark',
+      'a new event just above the watermark runs',
+      known('b400', 300),
+      'c',
+      301,
+      runs('b400 c301', 300),
+    ],
+    [
+      'a new event at the watermark is too old',
       known('b400', 300),
       'c',
       300,
       { kind: 'tooOld', watermarkMs: 300 },
     ],
     [
-      'another one just below the watermark',
+      'a new event just below the watermark is too old',
       known('b400', 300),
       'c',
       299,
       { kind: 'tooOld', watermarkMs: 300 },
     ],
-    [
-      'the earliest instant there is, while nothing has been dropped',
-      known('b400'),
-      'c',
-      1,
-      runs('b400 c1'),
-    ],
+    ['the earliest timestamp runs if no event was evicted', known('b400'), 'c', 1, runs('b400 c1')],
   ])('%s', (_, before, hash, atMs, decision) => {
     expect(decided(before, hash, atMs)).toEqual(decision);
   });
 
   test.each<[string, ProcessedEvents, string, number | undefined, EventDecision]>([
-    ['the last that fits drops none', known('a100 b200'), 'c', 300, runs('a100 b200 c300')],
+    ['the third event evicts nothing', known('a100 b200'), 'c', 300, runs('a100 b200 c300')],
     [
-      'one more drops the earliest, which the watermark takes',
+      'a fourth event evicts the oldest and raises the watermark',
       known('a100 b200 c300'),
       'd',
       400,
       runs('b200 c300 d400', 100),
     ],
     [
-      'the earliest is dropped, wherever it stands',
+      'the oldest event is evicted from any position',
       known('c300 a100 b200'),
       'd',
       400,
       runs('c300 b200 d400', 100),
     ],
     [
-      'of two of one instant, the one applied first is dropped',
+      'with equal timestamps, the event applied first is evicted',
       known('a100 b100 c300'),
       'd',
       400,
       runs('b100 c300 d400', 100),
     ],
     [
-      'the event itself stays, though it is the earliest',
+      'the new event is kept even if it is the oldest',
       known('b200 c300 d400', 100),
       'e',
       150,
       runs('c300 d400 e150', 200),
     ],
     [
-      'one below the watermark that goes does not lower it',
+      'an eviction never lowers the watermark',
       known('c300 d400 e150', 200),
       'f',
       500,
       runs('c300 d400 f500', 200),
     ],
     [
-      'a limit that was lowered drops as many as are too many',
+      'a lowered limit evicts all excess events',
       known('a100 b200 c300 d400'),
       'e',
       500,
       runs('c300 d400 e500', 200),
     ],
-  ])('of three places: %s', (_, before, hash, atMs, decision) => {
+  ])('with maxEvents 3: %s', (_, before, hash, atMs, decision) => {
     expect(decided(before, hash, atMs)).toEqual(decision);
   });
 
-  test('with one place the event itself is known and each one before it is too old', () => {
+  test('with maxEvents 1, the last event is a duplicate and earlier events are too old', () => {
     const first = decided(noEvents, 'a', 100, 1);
     expect(first).toEqual(runs('a100'));
     expect(decided(known('a100'), 'b', 100, 1)).toEqual(runs('b100', 100));
@@ -145,13 +145,13 @@ describe('decideEvent', () => {
     expect(decided(known('b100', 100), 'a', 100, 1)).toEqual({ kind: 'tooOld', watermarkMs: 100 });
   });
 
-  test('one without an instant is never too old, and ages with the latest that is known', () => {
+  test('an event without a timestamp is never too old, and gets the latest known timestamp', () => {
     expect(decided(noEvents, 'a', undefined)).toEqual(runs('a0'));
     expect(decided(known('b400 c350', 300), 'a', undefined)).toEqual(runs('b400 c350 a400', 300));
     expect(decided(known('', 300), 'a', undefined)).toEqual(runs('a300', 300));
   });
 
-  test('whatever the order, no event runs twice and none is lost without a word', () => {
+  test('in any delivery order, each event runs once or is reported as too old', () => {
     const instants = [300, 100, 100, 200, 100, 300, 200, 200, 100, 300, 300, 100];
     let before = noEvents;
     const outcomes = new Map<number, string[]>();
@@ -194,6 +194,6 @@ test.each<[unknown, string | undefined]>([
   [{ events: [], watermarkMs: '0' }, 'it lacks events or watermarkMs'],
   [{ events: [null], watermarkMs: 0 }, 'one of its events lacks hash or atMs'],
   [{ events: [{ hash: 'a' }], watermarkMs: 0 }, 'one of its events lacks hash or atMs'],
-])('of %j in the field it is said: %s', (value, fault) => {
+])('validating the field value %j yields: %s', (value, fault) => {
   expect(processedEventsFault(value)).toBe(fault);
 });

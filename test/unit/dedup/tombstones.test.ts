@@ -25,7 +25,7 @@ const numbered = (attributes: Record<string, string> = {}) =>
 const tombstone = numbered({ 'ptk-tombstone': 'refused' });
 const refusing = counting(deadLetter('refused', 'no'));
 
-describe('the number of a dead letter goes on to the fifo layer behind', () => {
+describe('a tombstone is forwarded for a dead letter', () => {
   test.each<[string, Partial<DedupParts>, string]>([
     ['that the handler refused', {}, 'refused'],
     [
@@ -36,7 +36,7 @@ describe('the number of a dead letter goes on to the fifo layer behind', () => {
     ['that the handler refused in shadow mode', { shadow: true }, 'refused'],
     ['without its key', { keyOf: attributeKey('order') }, 'malformed'],
     [
-      'without its key that ran all the same',
+      'that ran despite a missing key',
       { keyOf: attributeKey('order'), onMissingKey: 'run' },
       'refused',
     ],
@@ -63,7 +63,7 @@ describe('the number of a dead letter goes on to the fifo layer behind', () => {
     ]);
   });
 
-  test('unless it has none that can be read', async () => {
+  test('unless its sequence number is missing or invalid', async () => {
     const { worker } = dedupWorkers();
     const passed: object[] = [];
     const deliver = worker({ tombstones: async (left) => void passed.push(left) })(refusing);
@@ -72,7 +72,7 @@ describe('the number of a dead letter goes on to the fifo layer behind', () => {
     expect(passed).toEqual([]);
   });
 
-  test('before the letter: where it cannot, the delivery is given back', async () => {
+  test('and the message is nacked if forwarding fails', async () => {
     const { worker } = dedupWorkers();
     const down = () => Promise.reject(new ToolkitError('SERVICE_UNAVAILABLE', 'the topic is away'));
     expect(await worker({ tombstones: down })(refusing)(numbered(), context())).toEqual(
@@ -82,7 +82,7 @@ describe('the number of a dead letter goes on to the fifo layer behind', () => {
 });
 
 describe('a tombstone', () => {
-  test('has no message to run: it goes on as it came, and claims no key', async () => {
+  test('is forwarded unchanged, without running the handler or claiming a key', async () => {
     const { worker, record } = dedupWorkers();
     const handler = counting();
     const passed: object[] = [];

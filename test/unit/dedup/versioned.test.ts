@@ -65,7 +65,7 @@ function faulty(...faults: Fault[]): Documents & { saves: number } {
 }
 
 describe('which event is applied', () => {
-  test('one from before what the document remembers is a dead letter, without a change', async () => {
+  test('an event at the watermark is dead-lettered without changing the document', async () => {
     const { deliver, balance } = setUp({ options: { maxEvents: 1 } });
     await deliver(payment('a', Date.UTC(2026, 0, 1)));
     await deliver(payment('b', Date.UTC(2026, 0, 2)));
@@ -77,7 +77,7 @@ describe('which event is applied', () => {
     expect(await balance()).toBe(20);
   });
 
-  test('of a message that made a hop it is the first publication that counts', async () => {
+  test('a forwarded message is ordered by its original publish time', async () => {
     const { deliver, events } = setUp();
     await deliver(payment('a', 9_000, { 'ptk-origin-time': '1970-01-01T00:00:05.000Z' }));
     await deliver(payment('b', undefined, { 'ptk-origin-time': '1970-01-01T00:00:06.000Z' }));
@@ -90,7 +90,7 @@ describe('which event is applied', () => {
   });
 
   test.each([Number.NaN, Number.POSITIVE_INFINITY, 0, -1, undefined])(
-    'an order of %s is none',
+    '%s from orderOf counts as no timestamp',
     async (order) => {
       const { deliver, events } = setUp({ orderOf: () => order });
       await deliver();
@@ -98,13 +98,13 @@ describe('which event is applied', () => {
     },
   );
 
-  test('an order of the user’s own is taken', async () => {
+  test('a valid value from orderOf is stored', async () => {
     const { deliver, events } = setUp({ orderOf: () => 7 });
     await deliver();
     expect((await events())?.events.map(({ atMs }) => atMs)).toEqual([7]);
   });
 
-  test('the event is known by the key of the message, and by the one that keyOf makes', async () => {
+  test('an event is identified by keyOf, or otherwise by the message key', async () => {
     const { deliver, balance } = setUp({ keyOf: ({ attributes }) => attributes.payment });
     expect(await deliver(payment('a', 1, { payment: 'p' }))).toEqual(ack('processed'));
     expect(await deliver(payment('b', 1, { payment: 'p' }))).toEqual(ack('duplicate'));
@@ -113,8 +113,8 @@ describe('which event is applied', () => {
   });
 });
 
-describe('what apply sees and may say', () => {
-  test('it sees the data without the list of events, nothing at first, and the key', async () => {
+describe('the apply callback', () => {
+  test('receives the key and the document without its event list, or undefined at first', async () => {
     const { deliver } = setUp();
     const seen: unknown[] = [];
     const apply: Apply<Account> = (_, account, { idempotencyKey }) => {
@@ -139,7 +139,7 @@ describe('what apply sees and may say', () => {
     },
   );
 
-  test('a throw has changed nothing, and the next delivery is applied', async () => {
+  test('an error writes nothing, and the redelivered message is applied', async () => {
     const { deliver, balance } = setUp();
     const failing: Apply<Account> = () => Promise.reject(new Error('boom'));
     expect(await deliver(payment('a', 1), failing)).toEqual(nack('failed'));
@@ -147,21 +147,24 @@ describe('what apply sees and may say', () => {
     expect(await balance()).toBe(10);
   });
 
-  test.each([undefined, null, 7, 'x'])('%s is no data of a document', async (made) => {
-    const { deliver, balance } = setUp();
-    expect(await deliver(payment('a', 1), () => made as never)).toEqual(nack('failed'));
-    expect(await balance()).toBeUndefined();
-  });
+  test.each([undefined, null, 7, 'x'])(
+    'returning %s nacks the message and writes nothing',
+    async (made) => {
+      const { deliver, balance } = setUp();
+      expect(await deliver(payment('a', 1), () => made as never)).toEqual(nack('failed'));
+      expect(await balance()).toBeUndefined();
+    },
+  );
 });
 
-describe('a store that loses and contends', () => {
+describe('store failures and contention', () => {
   test.each<[string, Fault[], number]>([
-    ['the answer of a save', ['answer-lost', 'none'], 1],
+    ['the response to a save', ['answer-lost', 'none'], 1],
     ['a save', ['failed', 'none'], 2],
     ['two saves', ['failed', 'failed', 'none'], 3],
     ['a race', ['conflict', 'none'], 2],
     ['19 races', [...Array(19).fill('conflict'), 'none'], 20],
-  ])('applied once though it loses %s', async (_, faults, saves) => {
+  ])('an event is applied once after losing %s', async (_, faults, saves) => {
     const documents = faulty(...faults);
     const { deliver, balance } = setUp({ documents });
     expect(await deliver()).toEqual(ack(faults[0] === 'answer-lost' ? 'duplicate' : 'processed'));
@@ -169,14 +172,14 @@ describe('a store that loses and contends', () => {
     expect(await deliver()).toEqual(ack('duplicate'));
   });
 
-  test('given back when the last try too comes second', async () => {
+  test('the message is nacked after 20 write conflicts', async () => {
     const documents = faulty('conflict');
     const { deliver } = setUp({ documents });
     expect(await deliver()).toEqual(nack('inProgress', 1_000));
     expect(documents.saves).toBe(20);
   });
 
-  test('given back when the store stays down', async () => {
+  test('the message is nacked if the store stays down', async () => {
     const documents = faulty('failed');
     const { deliver, system } = setUp({ documents, options: { storeTimeoutMs: 1_000 } });
     const startMs = system.clock.monotonicMs();
@@ -185,7 +188,7 @@ describe('a store that loses and contends', () => {
     expect(system.clock.monotonicMs() - startMs).toBeLessThan(1_300);
   });
 
-  test('given back when the store never answers', async () => {
+  test('the message is nacked if the store never responds', async () => {
     const silent = {
       load: () => new Promise<never>(() => {}),
       save: () => new Promise<never>(() => {}),
@@ -194,7 +197,7 @@ describe('a store that loses and contends', () => {
     expect(await deliver()).toEqual(nack('storeUnavailable'));
   });
 
-  test('what the store refuses for good is a dead letter', async () => {
+  test('a permanent store error dead-letters the message', async () => {
     const refusing: Documents = {
       load: async () => undefined,
       save: () => Promise.reject(new ToolkitError('REFUSED', 'too large')),
@@ -208,7 +211,7 @@ describe('a store that loses and contends', () => {
     { processedEvents: 'x' },
     { processedEvents: null },
     { processedEvents: { events: [{}], watermarkMs: 0 } },
-  ])('a list that this version does not read is left alone: %j', async (fields) => {
+  ])('an unreadable event list nacks the message and writes nothing: %j', async (fields) => {
     const { documents, deliver, balance } = setUp();
     await documents.save('a', { balance: 5, ...fields } as never, 'absent');
     expect(await deliver()).toEqual(nack('storeUnavailable'));
@@ -217,7 +220,7 @@ describe('a store that loses and contends', () => {
 });
 
 describe('deliveries of one process', () => {
-  test('for one document run one after the other, after a failed one too, and make no conflict', async () => {
+  test('for one document run in sequence without conflicts, even after a failure', async () => {
     const documents = faulty('none');
     const { deliver, balance } = setUp({ documents });
     const failing: Apply<Account> = () => Promise.reject(new Error('boom'));
@@ -229,7 +232,7 @@ describe('deliveries of one process', () => {
     expect([documents.saves, await balance()]).toEqual([5, 50]);
   });
 
-  test('for another document wait for nobody', async () => {
+  test('for different documents run concurrently', async () => {
     const { versioned } = setUp({ documentOf: ({ attributes }) => attributes['ptk-key'] ?? '' });
     const hold = gate();
     const first = versioned(async () => {
@@ -250,7 +253,7 @@ test.each(['', '\ud800', undefined, 7])('a document id of %j is a dead letter', 
 });
 
 test.each(['documentOf', 'orderOf'])(
-  'what %s throws is told by its name alone, for it may quote the payload',
+  'an error from %s is logged by name only, since it may quote the payload',
   async (name) => {
     const reasons: unknown[] = [];
     const log = { ...silentLog, warn: (fields: object) => void reasons.push(fields) };
@@ -260,14 +263,14 @@ test.each(['documentOf', 'orderOf'])(
   },
 );
 
-test.each([0, 10_001])('room for %d events is refused at start', (maxEvents) => {
+test.each([0, 10_001])('maxEvents of %d is rejected at start', (maxEvents) => {
   const message = `maxEvents is ${maxEvents}; it must be a whole number from 1 to 10000`;
   expect(() => setUp({ options: { maxEvents } })).toThrow(
     expect.objectContaining({ code: 'INVALID_SETTINGS', message }),
   );
 });
 
-test('an event whose handler hangs holds the next one of its document up for no longer than a store may take', async () => {
+test('a hung handler delays its document’s next event by at most the store timeout', async () => {
   const system = manualSystem();
   const documents = memoryVersionedDocuments<{ readonly last: string }>();
   const versioned = createVersioned<{ readonly last: string }>({

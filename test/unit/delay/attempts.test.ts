@@ -37,8 +37,8 @@ async function setUp(inMs: number, release: Partial<ReleaseParts> = {}) {
   return { ...world, system, reading: failure, only, waits };
 }
 
-describe('the last attempt at an entry of the ledger', () => {
-  test('leaves another task, which waits a minute and publishes once', async () => {
+describe('the last release attempt for a ledger entry', () => {
+  test('creates a new task on failure, which waits a minute and publishes once', async () => {
     const { topics, failure, deadLetters, release, only, task, waits, dispatched } =
       await setUp(5_000);
     failure.publish = later;
@@ -53,7 +53,7 @@ describe('the last attempt at an entry of the ledger', () => {
     expect([topics.length, deadLetters.kept]).toEqual([1, []]);
   });
 
-  test('is told as an error, as a tenth attempt is, which may never come', async () => {
+  test('logs an error on failure, even before the tenth attempt', async () => {
     const errors: string[] = [];
     const log = { ...silentLog, error: (_: object, text: string) => void errors.push(text) };
     const { failure, release, task } = await setUp(5_000, { log });
@@ -62,7 +62,7 @@ describe('the last attempt at an entry of the ledger', () => {
     expect(errors).toEqual(['still not released']);
   });
 
-  test('leaves one too where the ledger is down, and on the way to a later due time, which it keeps', async () => {
+  test('creates a new task if the ledger is down, and keeps a later due time', async () => {
     const { topics, reading, release, task, waits, system } = await setUp(23 * day);
     reading.get = new ToolkitError('STORE_UNAVAILABLE', 'down');
     expect(await release(task(0), 3)).toEqual({ kind: 'hop', hop: 2 });
@@ -74,7 +74,7 @@ describe('the last attempt at an entry of the ledger', () => {
     expect(await release(task(0))).toEqual({ kind: 'published', messageId: 'out-0' });
   });
 
-  test('leaves one too where another dispatch is at it, whose message comes once', async () => {
+  test('creates a new task during another dispatch, and the message is published once', async () => {
     const opened = gate();
     const came: string[] = [];
     const publisher = {
@@ -94,7 +94,7 @@ describe('the last attempt at an entry of the ledger', () => {
   });
 });
 
-test('the last attempt at a message without an id leaves a dead letter, and its entry says so; a newer one under its key comes', async () => {
+test('a failed last attempt dead-letters a message without an id, and its key stays usable', async () => {
   const { delay, failure, release, dispatched, task, tasks, deadLetters, topics, system, delays } =
     setUpDelay({}, { options: { maxAttempts: 3 } });
   const publish = (messageId: string) =>
@@ -123,7 +123,7 @@ test('the last attempt at a message without an id leaves a dead letter, and its 
   expect([topics.length, deadLetters.kept.length]).toEqual([1, 1]);
 });
 
-test('the last attempt at a message whose entry is gone leaves another task where its dead letter cannot be stored', async () => {
+test('with a lost ledger entry, the last attempt creates a task if dead-lettering fails', async () => {
   const kept: string[] = [];
   const state: { down?: Error | undefined } = { down: later };
   const deadLetters: ReleaseParts['deadLetters'] = {
@@ -144,7 +144,7 @@ test('the last attempt at a message whose entry is gone leaves another task wher
   expect(kept).toEqual(['ledgerMissing']);
 });
 
-test('the last attempt at a message without an entry leaves another task where its dead letter cannot be stored', async () => {
+test('without the ledger, the last attempt creates a task if dead-lettering fails', async () => {
   const kept: string[] = [];
   const state: { down?: Error | undefined } = { down: later };
   const deadLetters: ReleaseParts['deadLetters'] = {

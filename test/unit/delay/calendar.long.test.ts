@@ -26,7 +26,7 @@ const machines: [zone: string, now: string, hourOf1970: number][] = [
 ];
 
 describe.each(machines)(
-  'a pattern, on a machine in %s whose clock says %s',
+  'a cron pattern, with the system time zone %s and the time %s',
   (zone, now, hourOf1970) => {
     beforeEach(() => {
       vi.stubEnv('TZ', zone);
@@ -37,7 +37,7 @@ describe.each(machines)(
       vi.unstubAllEnvs();
     });
 
-    test('the machine is as said', () => {
+    test('the fake time zone and clock are in effect', () => {
       expect([Date.now(), new Date(0).getHours()]).toEqual([Date.parse(now), hourOf1970]);
     });
 
@@ -110,7 +110,7 @@ describe.each(machines)(
         ['2026-02-13T00:00:00Z', '2026-03-13T00:00:00Z'],
       ],
       [
-        'half an hour off',
+        'a half-hour UTC offset',
         '0 9 * * *',
         'Asia/Kolkata',
         '2026-01-01T00:00:00Z',
@@ -216,44 +216,49 @@ describe.each(machines)(
      */
     test.each<[what: string, cron: string, after: string, next: string[]]>([
       [
-        'daily, left out: it comes when the clock has jumped',
+        'daily, skipped hour: runs after the jump',
         '30 2 * * *',
         '2026-03-27T12:00:00Z',
         ['2026-03-28T01:30:00Z', '2026-03-29T01:00:00Z', '2026-03-30T00:30:00Z'],
       ],
       [
-        'daily, repeated: once',
+        'daily, repeated hour: runs once',
         '30 2 * * *',
         '2026-10-23T12:00:00Z',
         ['2026-10-24T00:30:00Z', '2026-10-25T00:30:00Z', '2026-10-26T01:30:00Z'],
       ],
-      ['between the two', '30 2 * * *', '2026-10-25T00:30:00.001Z', ['2026-10-26T01:30:00Z']],
       [
-        'twice a day, left out',
+        'daily, from within the repeated hour',
+        '30 2 * * *',
+        '2026-10-25T00:30:00.001Z',
+        ['2026-10-26T01:30:00Z'],
+      ],
+      [
+        'twice a day, skipped hour',
         '30 2,14 * * *',
         '2026-03-28T12:00:00Z',
         ['2026-03-28T13:30:00Z', '2026-03-29T01:00:00Z', '2026-03-29T12:30:00Z'],
       ],
       [
-        'twice a day, repeated',
+        'twice a day, repeated hour',
         '30 2,14 * * *',
         '2026-10-24T13:00:00Z',
         ['2026-10-25T00:30:00Z', '2026-10-25T13:30:00Z'],
       ],
       [
-        'hours in a range, left out',
+        'a range of hours, skipped hour',
         '0 1-3 * * *',
         '2026-03-28T12:00:00Z',
         ['2026-03-29T00:00:00Z', '2026-03-29T01:00:00Z', '2026-03-29T23:00:00Z'],
       ],
       [
-        'each half hour, left out',
+        'every half hour, skipped hour',
         '*/30 * * * *',
         '2026-03-29T00:00:00Z',
         ['2026-03-29T00:30:00Z', '2026-03-29T01:00:00Z', '2026-03-29T01:30:00Z'],
       ],
       [
-        'each half hour, repeated',
+        'every half hour, repeated hour',
         '*/30 * * * *',
         '2026-10-25T00:00:00Z',
         [
@@ -264,12 +269,12 @@ describe.each(machines)(
         ],
       ],
       [
-        'each minute of an hour that is left out',
+        'every minute of the skipped hour',
         '* 2 * * *',
         '2026-03-28T01:59:00Z',
         ['2026-03-30T00:00:00Z'],
       ],
-    ])('where clocks change: %s: %s after %s', (_, cron, after, next) => {
+    ])('daylight saving time: %s: %s after %s', (_, cron, after, next) => {
       expect(occurrences(cron, 'Europe/Berlin', after, next.length)).toEqual(next);
     });
   },
@@ -293,9 +298,12 @@ describe('an interval', () => {
     [7 * day, 1_767_225_600_123, 1_767_830_400_123, 1_768_435_200_123],
     [31_622_400_000, 0, 31_622_400_000, 63_244_800_000],
     [1_000, 1, 8_640_000_000_000_000, 8_640_000_000_000_001],
-  ])('of %i ms from %i on has, after %i, the occurrence %i', (everyMs, anchorMs, afterMs, next) => {
-    expect(calendar.next({ everyMs }, afterMs, anchorMs)).toBe(next);
-  });
+  ])(
+    'of %i ms starting at %i: the next occurrence after %i is %i',
+    (everyMs, anchorMs, afterMs, next) => {
+      expect(calendar.next({ everyMs }, afterMs, anchorMs)).toBe(next);
+    },
+  );
 
   test.each([
     0,
@@ -318,7 +326,7 @@ describe('an interval', () => {
   });
 });
 
-describe('what cannot be read', () => {
+describe('cron validation', () => {
   const refused = (cron: unknown, timeZone: unknown, message: string) =>
     expect(() =>
       calendar.next({ cron: cron as string, timeZone: timeZone as string }, 0, 0),
@@ -331,7 +339,7 @@ describe('what cannot be read', () => {
     ['@reboot', '"@reboot" has 1 fields'],
     [undefined, 'undefined is not a string'],
     [5, '5 is not a string'],
-  ])('a pattern of other than five or six fields: %s', (cron, told) => {
+  ])('rejects a pattern without five or six fields: %s', (cron, told) => {
     refused(cron, 'UTC', `the cron pattern ${told}; it must have 5 or 6`);
   });
 
@@ -353,7 +361,7 @@ describe('what cannot be read', () => {
     '* * * FOO *',
     '* * * * MON#6',
     '1 Jan 2026 10:00 UTC',
-  ])('the pattern %s', (cron) => {
+  ])('rejects the pattern %s', (cron) => {
     const fields =
       'minute 0-59, hour 0-23, day 1-31, month 1-12 or JAN-DEC and weekday 0-7 or SUN-SAT';
     const message = `the cron pattern "${cron}" cannot be read; its fields are ${fields}, with seconds 0-59 in front of them if there are six`;
@@ -366,7 +374,7 @@ describe('what cannot be read', () => {
     ['CEST', '"CEST"'],
     [undefined, 'undefined'],
     [60, '60'],
-  ])('the zone %s', (timeZone, told) => {
+  ])('rejects the time zone %s', (timeZone, told) => {
     refused(
       '0 0 * * *',
       timeZone,
@@ -374,7 +382,7 @@ describe('what cannot be read', () => {
     );
   });
 
-  test('its last values are read', () => {
+  test('accepts the highest and lowest field values', () => {
     expect(occurrences('59 59 23 31 12 *', 'UTC', '2026-01-01T00:00:00Z', 1)).toEqual([
       '2026-12-31T23:59:59Z',
     ]);

@@ -23,7 +23,7 @@ async function run(...args: string[]): Promise<[number, ...string[]]> {
   return [code, ...lines];
 }
 
-describe('pubsub-toolkit delay, before it asks any service', () => {
+describe('pubsub-toolkit delay, before any network call', () => {
   test.each<[string[], string]>([
     [[], 'a subcommand is required: one of status, repair, list, get, cancel, reschedule, plan'],
     [['toString'], "unknown command 'toString'"],
@@ -82,7 +82,7 @@ describe('pubsub-toolkit delay, before it asks any service', () => {
     await expect(runCli(['delay', 'status'], environment, () => {})).rejects.toThrow(sentence);
   });
 
-  test('the highest numbers, and a time that is over, are taken', () => {
+  test('accepts maximum values and a time in the past', () => {
     expect(delayCommandOf(invocationOf('delay', ['status', '--hours', '168']))).toEqual({
       verb: 'status',
       hours: 168,
@@ -106,7 +106,7 @@ describe('pubsub-toolkit delay, before it asks any service', () => {
     });
   });
 
-  test('plan needs no settings, and says what a rate asks for', async () => {
+  test('plan needs no settings, and prints the queues required for a rate', async () => {
     expect(await run('plan', '--rate', '2000')).toEqual([
       0,
       '2000 messages a second need 5 queues',
@@ -126,7 +126,7 @@ describe('pubsub-toolkit delay, before it asks any service', () => {
   });
 });
 
-describe('what pubsub-toolkit delay prints', () => {
+describe('the output of pubsub-toolkit delay', () => {
   const status: DelayStatus = {
     queues: [{ queue, state: 'running' }],
     ledger: { pending: 3, releasing: 1, fired: 5, cancelled: 2, overdue: 1 },
@@ -226,7 +226,7 @@ describe('what pubsub-toolkit delay prints', () => {
     expect(lineOfDelayed({ ...delayed, ...changes })).toBe(line);
   });
 
-  test('of a cancel, and of what is refused', () => {
+  test('of a cancellation and of rejected commands', () => {
     expect(lineOfCancelled('a', true)).toBe('"a": cancelled');
     expect(lineOfCancelled('a', false)).toMatch(
       /^"a": cancelled; the id was unknown, and a message that was already published under it is discarded/,

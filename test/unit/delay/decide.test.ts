@@ -38,23 +38,23 @@ describe('planDelay', () => {
     ['the publish time itself', delayed(0), {}, { kind: 'now' }],
     ['1 ms', delayed(1), {}, { kind: 'hold', forMs: 1 }],
     ['249 ms', delayed(249), {}, { kind: 'hold', forMs: 249 }],
-    ['250 ms, as long as it may hold', delayed(250), {}, { kind: 'hold', forMs: 250 }],
+    ['250 ms, equal to holdMs', delayed(250), {}, { kind: 'hold', forMs: 250 }],
     ['251 ms', delayed(251), {}, task(251)],
-    ['1 ms and no hold', delayed(1), { holdMs: 0 }, task(1)],
+    ['1 ms with holdMs 0', delayed(1), { holdMs: 0 }, task(1)],
     [
-      '5,000 ms and a hold of them',
+      '5,000 ms with holdMs 5,000',
       delayed(5_000),
       { holdMs: 5_000 },
       { kind: 'hold', forMs: 5_000 },
     ],
-    ['5,001 ms and a hold of 5,000', delayed(5_001), { holdMs: 5_000 }, task(5_001)],
+    ['5,001 ms with holdMs 5,000', delayed(5_001), { holdMs: 5_000 }, task(5_001)],
     ['18 days', delayed(18 * day), {}, task(18 * day)],
     ['18 days and 1 ms', delayed(18 * day + 1), {}, task(18 * day + 1, 18 * day)],
     ['400 days', delayed(400 * day), {}, task(400 * day, 18 * day)],
     ['a default of 250 ms', {}, { defaultMs: 250 }, { kind: 'hold', forMs: 250 }],
     ['a default of 251 ms', {}, { defaultMs: 251 }, task(251)],
-    ['a default beside the publish time', delayed(0), { defaultMs: 5_000 }, { kind: 'now' }],
-    ['a default beside a delay', delayed(7_000), { defaultMs: 5_000 }, task(7_000)],
+    ['a delay of 0 overrides the default', delayed(0), { defaultMs: 5_000 }, { kind: 'now' }],
+    ['an explicit delay overrides the default', delayed(7_000), { defaultMs: 5_000 }, task(7_000)],
   ])('%s', (_, attributes, given, plan) => {
     expect(planDelay({ attributes, publishTimeMs }, 0, { ...rules, ...given })).toEqual(plan);
   });
@@ -72,13 +72,13 @@ describe('planDelay', () => {
       {},
       task(-1_000, -1_000, 'at 2025-12-31T23:59:59Z'),
     ],
-  ])('with the ledger there is a task, with %s too', (_, attributes, given, plan) => {
+  ])('a ledger entry always gets a task: %s', (_, attributes, given, plan) => {
     expect(
       planDelay({ attributes, publishTimeMs }, 0, { ...rules, ...given, isLedgered: true }),
     ).toEqual(plan);
   });
 
-  test('without a publish time nothing is due now or held, and the first hop begins at receipt', () => {
+  test('without a publish time, a task is always planned and hops count from receipt', () => {
     const plan = (text: string, isLedgered = false) =>
       planDelay(
         { attributes: { 'ptk-deliver-at': text }, publishTimeMs: undefined },
@@ -95,7 +95,7 @@ describe('planDelay', () => {
     );
   });
 
-  test('the clock of the function changes nothing where there is a publish time', () => {
+  test('clock skew does not affect a message with a publish time', () => {
     const plan = (aheadMs: number) =>
       planDelay({ attributes: delayed(60_000), publishTimeMs }, publishTimeMs + aheadMs, rules);
     expect([plan(-60_000), plan(60_000)]).toEqual([task(60_000), task(60_000)]);
@@ -110,7 +110,7 @@ describe('hops', () => {
     [0, 18, 18],
     [60, 60, 60],
     [0, -1, -1],
-  ])('after one at day %i of %i comes one at day %i', (hopDay, dueDay, nextDay) => {
+  ])('a hop on day %i of %i is followed by a hop on day %i', (hopDay, dueDay, nextDay) => {
     expect(nextHop(publishTimeMs + hopDay * day, publishTimeMs + dueDay * day)).toBe(
       publishTimeMs + nextDay * day,
     );
@@ -125,7 +125,7 @@ describe('hops', () => {
     [50 * day, 2],
     [50 * day + 1, 3],
     [400 * day, 16],
-  ])('after %i ms under one generation version 0.1.0 was at hop %i at most', (waitMs, hops) => {
+  ])('a wait of %i ms took at most %i hops in version 0.1.0', (waitMs, hops) => {
     expect(hopsOf(publishTimeMs, publishTimeMs + waitMs)).toBe(hops);
   });
 });
@@ -133,7 +133,7 @@ describe('hops', () => {
 describe('names', () => {
   const identity = { source: 's', key: 'k', instruction: 'after 5', delayCount: '0', hop: 1 };
 
-  test('are 64 hex digits, the same for the same thing', () => {
+  test('are deterministic and have 64 hex digits', () => {
     expect(taskId(identity)).toBe(
       '0936d0da1b95bf12c570914b40cb4f3ce44c381bd568eea438061e67c32de82c',
     );
@@ -166,7 +166,7 @@ describe('names', () => {
     expect(new Set(names).size).toBe(18);
   });
 
-  test('of instructions differ by key, words and how often the message was delayed', () => {
+  test('of instructions differ by key, requested delay and delay count', () => {
     const names = ['k', 'l'].flatMap((key) =>
       ['after 5', 'after 6'].flatMap((words) =>
         ['0', '1'].map((n) => instructionKey(key, words, n)),
@@ -191,7 +191,7 @@ describe('queueOf', () => {
       expect(taskQueueOf(id, ten.toReversed())).toBe(taskQueueOf(id, ten));
   });
 
-  test('is the only one there is', () => {
+  test('returns the only queue', () => {
     expect(taskQueueOf('a', ['q'])).toBe('q');
   });
 
@@ -204,7 +204,7 @@ describe('queueOf', () => {
     expect(moved.length).toBeLessThan(241);
   });
 
-  test('ten queues get about the same', () => {
+  test('spreads ids evenly over ten queues', () => {
     const counts = new Map<string, number>();
     for (const id of ids) {
       const queue = taskQueueOf(id, ten);

@@ -26,8 +26,8 @@ const newer = (changes: Partial<Instruction> = {}) =>
   });
 const unreadable = expect.objectContaining({ code: 'RECORD_UNREADABLE' });
 
-describe('decideSchedule, by a message', () => {
-  test('where nothing is stored it creates the entry', () => {
+describe('decideSchedule for a message', () => {
+  test('creates the entry if none is stored', () => {
     expect(decideSchedule(undefined, wanted())).toEqual({
       kind: 'write',
       record: created(wanted()),
@@ -72,7 +72,7 @@ describe('decideSchedule, by a message', () => {
       'same',
     ],
     [
-      'the same, published before it',
+      'identical, but published earlier',
       { publishTimeMs: 999, messageId: '49', key: 'instruction 1' },
       {},
       'same',
@@ -84,7 +84,7 @@ describe('decideSchedule, by a message', () => {
       'superseded',
     ],
     [
-      'seen before what replaced it, and published again',
+      'republished after it was replaced',
       { publishTimeMs: 5_000 },
       { seen: ['instruction 2', 'instruction 0'] },
       'write',
@@ -106,19 +106,23 @@ describe('decideSchedule, by a message', () => {
     ['a week later, due at once', week, week, 'a', 'write'],
     ['at once, with another content', 1_001, 90_000, 'b', 'write'],
     ['a week later, for the same instant, with another content', week, 90_000, 'b', 'write'],
-  ])('what was published and is published again %s', (_, publishTimeMs, dueAtMs, content, kind) => {
-    const again = { ...newer({ publishTimeMs, key: 'instruction 1', content }), dueAtMs };
-    const decided = (changes: Partial<DelayRecord>) =>
-      decideSchedule(storedEntry({ instr: instruction({ content: 'a' }), ...changes }), again).kind;
-    expect([decided({ state: 'releasing' }), decided({ state: 'fired' })]).toEqual([kind, kind]);
-    // What did not go out gives way to the newest.
-    expect([decided({ state: 'pending' }), decided({ state: 'cancelled' })]).toEqual([
-      'write',
-      'write',
-    ]);
-  });
+  ])(
+    'detects whether a released message is a duplicate when republished %s',
+    (_, publishTimeMs, dueAtMs, content, kind) => {
+      const again = { ...newer({ publishTimeMs, key: 'instruction 1', content }), dueAtMs };
+      const decided = (changes: Partial<DelayRecord>) =>
+        decideSchedule(storedEntry({ instr: instruction({ content: 'a' }), ...changes }), again)
+          .kind;
+      expect([decided({ state: 'releasing' }), decided({ state: 'fired' })]).toEqual([kind, kind]);
+      // What did not go out gives way to the newest.
+      expect([decided({ state: 'pending' }), decided({ state: 'cancelled' })]).toEqual([
+        'write',
+        'write',
+      ]);
+    },
+  );
 
-  test('what became a dead letter comes when it is published again', () => {
+  test('a dead-lettered message is scheduled again when republished', () => {
     const again = newer({ publishTimeMs: 100_000, key: 'instruction 1' });
     expect(decideSchedule(storedEntry({ state: 'fired', messageId: 'out' }), again).kind).toBe(
       'same',
@@ -128,7 +132,7 @@ describe('decideSchedule, by a message', () => {
     );
   });
 
-  test('what version 0.1.0 entered, and published, is the same message whatever it said', () => {
+  test('an entry released by 0.1.0 matches a republished message with any content', () => {
     const again = newer({ publishTimeMs: 1_001, key: 'instruction 1', content: 'b' });
     expect(decideSchedule(storedEntry({ state: 'fired' }), again).kind).toBe('same');
     expect(decideSchedule(storedEntry({ state: 'pending' }), again).kind).toBe('write');
@@ -137,46 +141,55 @@ describe('decideSchedule, by a message', () => {
   test.each<[number, ScheduleDecision['kind']]>([
     [6_999, 'superseded'],
     [7_001, 'write'],
-  ])('after a cancel at 7,000 a message that was published at %i', (publishTimeMs, kind) => {
-    const after = [
-      neverScheduled('order 7', 7_000, 'op', 'i'),
-      cancelled(entry(), 7_000, 'op'),
-      rescheduled(entry(), 99_000, 7_000, 'op'),
-    ];
-    for (const record of after)
-      expect(decideSchedule({ ...storedEntry(), record }, newer({ publishTimeMs })).kind).toBe(
-        kind,
-      );
-  });
+  ])(
+    'a message published at %i applies only if newer than a cancel or reschedule at 7,000',
+    (publishTimeMs, kind) => {
+      const after = [
+        neverScheduled('order 7', 7_000, 'op', 'i'),
+        cancelled(entry(), 7_000, 'op'),
+        rescheduled(entry(), 99_000, 7_000, 'op'),
+      ];
+      for (const record of after)
+        expect(decideSchedule({ ...storedEntry(), record }, newer({ publishTimeMs })).kind).toBe(
+          kind,
+        );
+    },
+  );
 
   test.each<[number, ScheduleDecision['kind']]>([
     [1_000, 'superseded'],
     [1_001, 'write'],
-  ])('after a call at 1,000 a message that was published at %i', (publishTimeMs, kind) => {
-    const called = storedEntry({ instr: instruction({ messageId: '', key: 'call 1' }) });
-    expect(decideSchedule(called, newer({ publishTimeMs })).kind).toBe(kind);
-  });
+  ])(
+    'a message published at %i applies only if newer than an API call at 1,000',
+    (publishTimeMs, kind) => {
+      const called = storedEntry({ instr: instruction({ messageId: '', key: 'call 1' }) });
+      expect(decideSchedule(called, newer({ publishTimeMs })).kind).toBe(kind);
+    },
+  );
 
-  test('what was written by a later version is left alone', () => {
+  test('rejects an entry written by a later version', () => {
     expect(() => decideSchedule(storedEntry({ v: 2 as 1 }), wanted())).toThrow(unreadable);
   });
 });
 
-describe('decideSchedule, by a call', () => {
+describe('decideSchedule for an API call', () => {
   const call = (publishTimeMs: number) => newer({ publishTimeMs, messageId: '', key: 'call 2' });
   test.each<[string, number, number]>([
-    ['after what it replaces', 1_001, 1_001],
+    ['after the stored instruction', 1_001, 1_001],
     ['in the same ms', 1_000, 1_000],
-    ['by a clock that is behind', 999, 1_000],
-  ])('%s it replaces what it has read, and counts from there', (_, calledAtMs, publishTimeMs) => {
-    const { record } = storedEntry();
-    expect(decideSchedule(storedEntry(), call(calledAtMs))).toEqual({
-      kind: 'write',
-      record: replaced(record, newer({ publishTimeMs, messageId: '', key: 'call 2' })),
-    });
-  });
+    ['with a clock that is behind', 999, 1_000],
+  ])(
+    'a call made %s replaces the entry and keeps the later time',
+    (_, calledAtMs, publishTimeMs) => {
+      const { record } = storedEntry();
+      expect(decideSchedule(storedEntry(), call(calledAtMs))).toEqual({
+        kind: 'write',
+        record: replaced(record, newer({ publishTimeMs, messageId: '', key: 'call 2' })),
+      });
+    },
+  );
 
-  test('replaces what was cancelled or published, too', () => {
+  test('also replaces a cancelled or published entry', () => {
     for (const state of ['releasing', 'fired', 'cancelled'] as const)
       expect(decideSchedule(storedEntry({ state }), call(1_001))).toMatchObject({
         kind: 'write',
@@ -194,30 +207,33 @@ describe('decideSchedule, by a call', () => {
     ],
     ['a minute later with another key', 60_000, { key: 'order 18' }, 'write'],
     ['a minute later to another topic', 60_000, { target: 'projects/p/topics/other' }, 'write'],
-    ['an hour later, for a time to come', 3_600_000, { dueAtMs: 3_700_000 }, 'write'],
-    ['an hour later, for a time that is over', 3_600_000, { dueAtMs: 3_500_000 }, 'same'],
-  ])('made again %s for what went out', (_, publishTimeMs, changes, kind) => {
-    const again = {
-      ...newer({ publishTimeMs, messageId: '', key: 'call 2', content: 'a' }),
-      dueAtMs: 70_000,
-      target: 'final',
-      key: 'k',
-      ...changes,
-    };
-    const stored = storedEntry({
-      state: 'fired',
-      messageId: '17',
-      instr: instruction({ messageId: '', key: 'call 1', content: 'a' }),
-    });
-    expect(decideSchedule(stored, again).kind).toBe(kind);
-  });
+    ['an hour later, for a future time', 3_600_000, { dueAtMs: 3_700_000 }, 'write'],
+    ['an hour later, for a past time', 3_600_000, { dueAtMs: 3_500_000 }, 'same'],
+  ])(
+    'detects whether a call duplicates a released message when repeated %s',
+    (_, publishTimeMs, changes, kind) => {
+      const again = {
+        ...newer({ publishTimeMs, messageId: '', key: 'call 2', content: 'a' }),
+        dueAtMs: 70_000,
+        target: 'final',
+        key: 'k',
+        ...changes,
+      };
+      const stored = storedEntry({
+        state: 'fired',
+        messageId: '17',
+        instr: instruction({ messageId: '', key: 'call 1', content: 'a' }),
+      });
+      expect(decideSchedule(stored, again).kind).toBe(kind);
+    },
+  );
 
-  test('that finds its own write has done it', () => {
+  test('a retry that finds its own write changes nothing', () => {
     const stored = storedEntry({ instr: call(1_001).instr });
     expect(decideSchedule(stored, call(1_001))).toEqual({ kind: 'same', record: stored.record });
   });
 
-  test('that finds what replaced its own write leaves it', () => {
+  test('a retry whose write has been replaced is superseded', () => {
     const stored = storedEntry({ seen: ['call 2'] });
     expect(decideSchedule(stored, call(1_001))).toEqual({
       kind: 'superseded',
@@ -226,14 +242,14 @@ describe('decideSchedule, by a call', () => {
   });
 });
 
-describe('a call on what is stored', () => {
+describe('decideCancel and decideReschedule', () => {
   test.each<[DelayRecord['state'], Partial<DelayRecord>, string]>([
     ['pending', {}, 'write'],
     ['releasing', { runId: 'run', leaseMs: 500 }, 'tooLate'],
     ['releasing', { runId: '', leaseMs: 0 }, 'tooLate'],
     ['fired', {}, 'tooLate'],
     ['cancelled', { message: null }, 'cancelled'],
-  ])('that is %s (%j)', (state, changes, kind) => {
+  ])('succeed only if the entry’s state allows: %s (%j)', (state, changes, kind) => {
     // The lease is over: the run may have published all the same.
     const stored = storedEntry({ state, ...changes }, 60_000);
     const { record, nowMs } = stored;
@@ -249,7 +265,7 @@ describe('a call on what is stored', () => {
     });
   });
 
-  test('that cancels a recurrence while it is released ends it after this occurrence, and leaves it to its run', () => {
+  test('cancelling a recurrence during release makes the current occurrence the last', () => {
     const recurrence = { everyMs: 60_000 };
     expect(
       decideCancel(
@@ -270,7 +286,7 @@ describe('a call on what is stored', () => {
     });
   });
 
-  test('counts by the store’s clock', () => {
+  test('use the store’s clock', () => {
     expect(decideCancel(storedEntry({}, 6_000), 'op').record.instr.publishTimeMs).toBe(7_000);
     expect(decideReschedule(storedEntry({}, 6_000), 99_000, 'op').record).toMatchObject({
       armedAtMs: 7_000,
@@ -278,7 +294,7 @@ describe('a call on what is stored', () => {
     });
   });
 
-  test('that a later version wrote does nothing', () => {
+  test('reject an entry written by a later version', () => {
     expect(() => decideCancel(storedEntry({ v: 2 as 1 }), 'op')).toThrow(unreadable);
     expect(() => decideReschedule(storedEntry({ v: 2 as 1 }), 99_000, 'op')).toThrow(unreadable);
   });
@@ -308,7 +324,7 @@ describe('decideRelease', () => {
 
   test.each<[string, Partial<DelayRecord>, number, Partial<Dispatched>, ReleaseDecision]>([
     [
-      'an entry that was deleted and made anew',
+      'an entry that was deleted and recreated',
       { incarnation: 'second' },
       0,
       {},
@@ -339,7 +355,7 @@ describe('decideRelease', () => {
       record('rearm', { generation: 5 }),
     ],
     [
-      'a newer generation that is published',
+      'a newer generation that is being released',
       { ...running, generation: 5 },
       0,
       {},
@@ -347,15 +363,15 @@ describe('decideRelease', () => {
     ],
     ['an older generation', { generation: 3 }, 0, {}, record('ended', { generation: 3 })],
     [
-      'an older generation that is published',
+      'an older generation that is being released',
       { ...running, generation: 3 },
       0,
       {},
       record('ended', { ...running, generation: 3 }),
     ],
-    ['its own, at a hop', {}, 0, { hasMoreHops: true }, record('hop')],
-    ['its own, pending', {}, 0, {}, claim()],
-    ['its own, pending for long', {}, 86_400_000, {}, claim()],
+    ['the task’s generation, at a hop', {}, 0, { hasMoreHops: true }, record('hop')],
+    ['the task’s generation, pending', {}, 0, {}, claim()],
+    ['the task’s generation, pending for a day', {}, 86_400_000, {}, claim()],
     ['another run, just begun', running, 0, {}, { kind: 'busy', retryAfterMs: 500 }],
     [
       'another run, 1 ms before its lease is over',
@@ -364,38 +380,38 @@ describe('decideRelease', () => {
       {},
       { kind: 'busy', retryAfterMs: 1 },
     ],
-    ['another run, as its lease is over', running, 500, {}, claim(running)],
+    ['another run whose lease just expired', running, 500, {}, claim(running)],
     [
-      'another run that gave up',
+      'another run that released its lease',
       { state: 'releasing', runId: '', leaseMs: 0 },
       0,
       {},
       claim({ state: 'releasing', runId: '', leaseMs: 0 }),
     ],
-  ])('finds %s', (_, changes, ageMs, dispatched, decision) => {
+  ])('decides for the stored state: %s', (_, changes, ageMs, dispatched, decision) => {
     expect(decideRelease(storedEntry(changes, ageMs), { ...task, ...dispatched })).toEqual(
       decision,
     );
   });
 
-  test('finds nothing', () => {
+  test('reports a missing entry', () => {
     expect(decideRelease(undefined, task)).toEqual({ kind: 'missing' });
   });
 
-  test('what was written by a later version is left alone', () => {
+  test('rejects an entry written by a later version', () => {
     expect(() => decideRelease(storedEntry({ v: 2 as 1 }), task)).toThrow(unreadable);
   });
 });
 
-describe('whether a repair looks at what is', () => {
+describe('whether a repair checks an entry that is', () => {
   const running = { state: 'releasing', runId: 'other', leaseMs: 70_000 } as const;
   test.each<[string, Partial<DelayRecord>, number, boolean]>([
     ['pending, written 59,999 ms ago', {}, 59_999, false],
     ['pending, written 60,000 ms ago', {}, 60_000, true],
     ['releasing, 1 ms before its lease is over', running, 69_999, false],
-    ['releasing, as its lease is over', running, 70_000, true],
-    ['releasing and given up, written 59,999 ms ago', { state: 'releasing' }, 59_999, false],
-    ['releasing and given up, written 60,000 ms ago', { state: 'releasing' }, 60_000, true],
+    ['releasing, with a lease that just expired', running, 70_000, true],
+    ['releasing without a lease, written 59,999 ms ago', { state: 'releasing' }, 59_999, false],
+    ['releasing without a lease, written 60,000 ms ago', { state: 'releasing' }, 60_000, true],
     ['fired', { state: 'fired' }, 86_400_000, false],
     ['cancelled', { state: 'cancelled' }, 86_400_000, false],
   ])('%s: $3', (_, changes, ageMs, looks) => {

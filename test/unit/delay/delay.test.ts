@@ -70,17 +70,17 @@ describe('delay', () => {
 
   test.each<[string, Error, object]>([
     [
-      'a task that is too large',
+      'a task that is too large dead-letters the message',
       new ToolkitError('MESSAGE_TOO_LARGE', 'big'),
       { kind: 'deadLetter', reason: 'tooLarge', detail: 'big' },
     ],
     [
-      'a task that is refused',
+      'a rejected task dead-letters the message',
       new ToolkitError('REFUSED', 'no'),
       { kind: 'deadLetter', reason: 'refused', detail: 'no' },
     ],
     [
-      'a queue that does not answer',
+      'an unavailable queue causes a nack',
       new ToolkitError('SERVICE_UNAVAILABLE', 'later'),
       { kind: 'nack', reason: 'failed' },
     ],
@@ -120,7 +120,7 @@ describe('a message that is due soon', () => {
     [1, [0, 1]],
     [250, [249, 250]],
   ])(
-    'of %i ms waits in the function, and is never early',
+    'waits in the function for a delay of %i ms, and is never early',
     async (delayMs, [before = 0, after = 0]) => {
       const { topics, tasks, delay, system } = setUpDelay();
       const verdict = delay(delayed(delayMs), context);
@@ -138,13 +138,13 @@ describe('a message that is due soon', () => {
     },
   );
 
-  test('of 251 ms gets a task', async () => {
+  test('gets a task for a delay of 251 ms', async () => {
     const { topics, tasks, delay } = setUpDelay();
     expect(await delay(delayed(251), context)).toEqual({ kind: 'ack', reason: 'scheduled' });
     expect([topics.length, tasks.size]).toEqual([0, 1]);
   });
 
-  test('waits its whole time from receipt, whatever the clocks say', async () => {
+  test('waits its full delay from receipt, despite clock skew', async () => {
     const { topics, delay, system } = setUpDelay();
     // The function's clock is a minute ahead of the service's.
     await system.time.advance(60_000);
@@ -156,7 +156,7 @@ describe('a message that is due soon', () => {
     expect(topics).toHaveLength(1);
   });
 
-  test('and that is delivered again meanwhile is published once, and one of another id again', async () => {
+  test('is published once per message id, even if redelivered while waiting', async () => {
     const { topics, delay, system } = setUpDelay();
     const first = delay(delayed(250), context);
     await system.time.advance(100);
@@ -173,7 +173,7 @@ describe('a message that is due soon', () => {
     expect(topics).toHaveLength(2);
   });
 
-  test('is published once by every process that gets it, where they share a store; a second publish of it is another message', async () => {
+  test('is published once per message id across processes that share a store', async () => {
     const { topics, system, parts } = setUpDelay();
     const store = memoryRecordStore<never>(system.clock);
     const [first, second] = [createDelay({ ...parts, store }), createDelay({ ...parts, store })];
@@ -192,7 +192,7 @@ describe('a message that is due soon', () => {
     expect(topics).toHaveLength(2);
   });
 
-  test('is not acked where it cannot be published, and waits again', async () => {
+  test('is nacked if publishing fails, and published when redelivered', async () => {
     const { topics, delay, system, failure } = setUpDelay();
     failure.publish = new ToolkitError('SERVICE_UNAVAILABLE', 'later');
     const first = delay(delayed(250), context);
@@ -205,25 +205,22 @@ describe('a message that is due soon', () => {
     expect(topics).toHaveLength(1);
   });
 
-  test.each(['x', '-1', ''])(
-    'and says that it was delayed %j times is dead-lettered',
-    async (count) => {
-      const { topics, delay } = setUpDelay();
-      const attributes = { 'ptk-delay-ms': '5', 'ptk-delay-count': count };
-      expect(await delay(testMessage({ attributes }), context)).toEqual({
-        kind: 'deadLetter',
-        reason: 'malformed',
-        detail: 'ptk-delay-count must be an integer from 0 to 999999999',
-      });
-      expect(topics).toEqual([]);
-    },
-  );
+  test.each(['x', '-1', ''])('is dead-lettered if ptk-delay-count is %j', async (count) => {
+    const { topics, delay } = setUpDelay();
+    const attributes = { 'ptk-delay-ms': '5', 'ptk-delay-count': count };
+    expect(await delay(testMessage({ attributes }), context)).toEqual({
+      kind: 'deadLetter',
+      reason: 'malformed',
+      detail: 'ptk-delay-count must be an integer from 0 to 999999999',
+    });
+    expect(topics).toEqual([]);
+  });
 });
 
 describe('a default delay', () => {
   const setUp = () => setUpDelay({ options: { defaultMs: 5_000 } });
 
-  test('is that of a message without a due time', async () => {
+  test('applies to a message without a due time', async () => {
     const { tasks, delay } = setUp();
     expect(await delay(testMessage(), context)).toEqual({ kind: 'ack', reason: 'scheduled' });
     expect([...tasks.values()].map(({ scheduledForMs }) => scheduledForMs - published)).toEqual([
@@ -231,7 +228,7 @@ describe('a default delay', () => {
     ]);
   });
 
-  test('is not that of a message that is to go at once', async () => {
+  test('does not apply to a message with a delay of 0', async () => {
     const { topics, tasks, delay } = setUp();
     expect(await delay(testMessage({ attributes: { 'ptk-delay-ms': '0' } }), context)).toEqual({
       kind: 'ack',
@@ -240,7 +237,7 @@ describe('a default delay', () => {
     expect([topics.length, tasks.size]).toEqual([1, 0]);
   });
 
-  test('is not that of a message without a publish time, which is dead-lettered', async () => {
+  test('dead-letters a message without a publish time', async () => {
     const { delay } = setUp();
     expect(await delay(testMessage({ publishTimeMs: undefined }), context)).toMatchObject({
       kind: 'deadLetter',
@@ -257,7 +254,7 @@ describe('with every delayed message in the ledger', () => {
     return listed;
   };
 
-  test('each has an entry, and is published once', async () => {
+  test('a delayed message gets an entry and is published once', async () => {
     const world = setUp();
     const { topics, bodies, task, delay, delays, release } = world;
     await delay(testMessage({ attributes: { 'ptk-key': 'k', 'ptk-delay-ms': '5000' } }), context);
@@ -278,7 +275,7 @@ describe('with every delayed message in the ledger', () => {
     });
   });
 
-  test('one that is due as soon as a task could be made has one too, and one that is due now has none', async () => {
+  test('a delay of 251 ms gets an entry, and a delay of 0 does not', async () => {
     const world = setUp();
     await world.delay(
       testMessage({ attributes: { 'ptk-key': 'k', 'ptk-delay-ms': '251' } }),
@@ -292,7 +289,7 @@ describe('with every delayed message in the ledger', () => {
     expect(world.topics.map(([, { attributes }]) => attributes['ptk-key'])).toEqual(['l']);
   });
 
-  test('an id of its own names its entry', async () => {
+  test('ptk-delay-id becomes the id of the entry', async () => {
     const world = setUp();
     await world.delay(
       testMessage({
@@ -306,7 +303,7 @@ describe('with every delayed message in the ledger', () => {
     ]);
   });
 
-  test('one key on two subscriptions, or with two due times, is as many messages, and each delivered twice is one', async () => {
+  test('a key gets one entry per subscription and due time, despite redeliveries', async () => {
     const world = setUp();
     for (const delayMs of ['5000', '5000', '7000'])
       for (const name of ['emails', 'invoices']) {
@@ -320,7 +317,7 @@ describe('with every delayed message in the ledger', () => {
     expect([world.topics.length, (await entries(world, 'fired')).length]).toEqual([4, 4]);
   });
 
-  test('one that is delayed again after its release has another entry', async () => {
+  test('a message that is delayed again after its release gets a new entry', async () => {
     const world = setUp();
     const { topics, task, delay, release } = world;
     await delay(testMessage({ attributes: { 'ptk-key': 'k', 'ptk-delay-ms': '5000' } }), context);

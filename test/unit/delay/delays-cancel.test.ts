@@ -37,7 +37,7 @@ const ordered = (
   });
 
 describe('cancel', () => {
-  test('of what is pending: it is never published, and its task is gone', async () => {
+  test('of a pending message deletes its task and prevents publishing', async () => {
     const world = setUpDelay();
     await world.delays.schedule(draft, inFive);
     const only = world.task(0) ?? expect.fail();
@@ -50,7 +50,7 @@ describe('cancel', () => {
     expect(world.topics).toEqual([]);
   });
 
-  test('twice has the same outcome, and repeats what the first one may not have done', async () => {
+  test('can be retried, and then publishes the tombstone that failed', async () => {
     const world = setUpDelay();
     await world.delays.schedule({ ...draft, attributes: number }, inFive);
     world.failure.publish = later;
@@ -60,7 +60,7 @@ describe('cancel', () => {
     expect(sent(world)).toEqual([['final', 'k', 'cancelled']]);
   });
 
-  test('again drops what was published since the first one', async () => {
+  test('called again also drops messages published since the first call', async () => {
     const world = setUpDelay();
     await world.delay(ordered('a', 0), context);
     await world.system.time.advance(1_000);
@@ -78,7 +78,7 @@ describe('cancel', () => {
     expect(world.tasks.size).toBe(1);
   });
 
-  test('of a sequenced message leaves its number to its stream, once', async () => {
+  test('of a stream message publishes one tombstone', async () => {
     const world = setUpDelay();
     await world.delays.schedule({ ...draft, attributes: { ...number, a: 'b' } }, inFive);
     expect(await world.delays.cancel('order 7')).toEqual({ outcome: 'cancelled' });
@@ -94,7 +94,7 @@ describe('cancel', () => {
     expect(await payloads.get(payload)).toBeUndefined();
   });
 
-  test('after it was published is too late', async () => {
+  test('of a published message returns tooLate', async () => {
     const world = setUpDelay();
     await world.delays.schedule(draft, inFive);
     await world.release(world.task(0));
@@ -102,7 +102,7 @@ describe('cancel', () => {
     expect(world.topics).toHaveLength(1);
   });
 
-  test('while it is published is too late, also where that run is over', async () => {
+  test('during publishing returns tooLate, even a minute later', async () => {
     const opened = gate();
     const publisher = { publish: () => opened.opened.then(() => ['m1']) };
     const { delays, task, dispatched, system } = setUpDelay({}, { publisher });
@@ -116,7 +116,7 @@ describe('cancel', () => {
     expect(await released).toEqual({ kind: 'published', messageId: 'm1' });
   });
 
-  test('of an entry that is deleted meanwhile may be tried again', async () => {
+  test('of a concurrently deleted entry fails with a retryable error', async () => {
     const { delays, ledger } = setUpDelay();
     await delays.schedule(draft, inFive);
     ledger.put = async () => ({ conflict: undefined });
@@ -142,7 +142,7 @@ describe('cancel of a recurrence that is being released', () => {
   };
   const ended = { state: 'fired', recurrence: null, generation: 1 };
 
-  test('is too late for this occurrence, and there is none after it', async () => {
+  test('returns tooLate for the current occurrence, and stops later occurrences', async () => {
     const opened = gate();
     const { delays, dispatched, system, tasks, names, first } = await setUp({
       publisher: { publish: () => opened.opened.then(() => ['m1']) },
@@ -156,7 +156,7 @@ describe('cancel of a recurrence that is being released', () => {
     expect([tasks.size, names.size]).toEqual([1, 1]);
   });
 
-  test('while Pub/Sub is down leaves this one to come later, once, with its own key', async () => {
+  test('during a Pub/Sub outage still publishes the current occurrence once', async () => {
     const world = await setUp();
     world.failure.publish = later;
     await expect(world.dispatched(world.first)).rejects.toThrow(later);
@@ -168,11 +168,11 @@ describe('cancel of a recurrence that is being released', () => {
   });
 });
 
-describe('cancel of what nobody knows yet', () => {
+describe('cancel of an unknown id', () => {
   test.each([
-    ['before it drops the message', 999, 'superseded', []],
-    ['after it leaves the message', 1_001, 'scheduled', [['final', 'a', undefined]]],
-  ])('and a message that was published %s', async (_, publishedMs, reason, published) => {
+    ['drops a message published before the cancel', 999, 'superseded', []],
+    ['keeps a message published after the cancel', 1_001, 'scheduled', [['final', 'a', undefined]]],
+  ])('%s that arrives later', async (_, publishedMs, reason, published) => {
     const world = setUpDelay();
     await world.system.time.advance(1_000);
     expect(await world.delays.cancel('order 7')).toEqual({ outcome: 'cancelled' });
@@ -181,7 +181,7 @@ describe('cancel of what nobody knows yet', () => {
     expect(sent(world)).toEqual(published);
   });
 
-  test('gives back the number of the message that is dropped', async () => {
+  test('publishes a tombstone for the dropped message', async () => {
     const world = setUpDelay();
     await world.system.time.advance(1_000);
     await world.delays.cancel('order 7');
@@ -195,7 +195,7 @@ describe('cancel of what nobody knows yet', () => {
 });
 
 describe('messages under one id', () => {
-  test('replace each other by when they were published, and not by when they come', async () => {
+  test('replace each other in publish order, not in arrival order', async () => {
     const world = setUpDelay();
     for (const [key, publishedMs, reason] of [
       ['b', 2_000, 'scheduled'],
@@ -214,14 +214,14 @@ describe('messages under one id', () => {
     expect(sent(world)).toEqual([['final', 'c', undefined]]);
   });
 
-  test('of the same ms go by their ids', async () => {
+  test('with the same publish time are ordered by message id', async () => {
     const world = setUpDelay();
     for (const id of ['9', '11', '10']) await world.delay(ordered(`k${id}`, 0, {}, id), context);
     await world.release(world.task(0));
     expect(sent(world)).toEqual([['final', 'k11', undefined]]);
   });
 
-  test('are one, delivered again or published again', async () => {
+  test('are released once, even if redelivered or republished', async () => {
     const world = setUpDelay();
     for (const [messageId, publishedMs] of [
       ['1', 0],
@@ -245,7 +245,7 @@ describe('messages under one id', () => {
     expect([world.topics.length, world.tasks.size]).toEqual([1, 0]);
   });
 
-  test('get their task by another delivery where the first one made the entry alone', async () => {
+  test('get their task on redelivery if creating the task failed', async () => {
     const world = setUpDelay();
     world.failure.schedule = later;
     expect(await world.delay(ordered('a', 0), context)).toEqual({ kind: 'nack', reason: 'failed' });
@@ -258,7 +258,7 @@ describe('messages under one id', () => {
     expect([world.tasks.size, (await world.delays.get('order 7'))?.generation]).toEqual([1, 1]);
   });
 
-  test('give back the numbers of those that are replaced, and of those that come too late', async () => {
+  test('leave tombstones when replaced or superseded', async () => {
     const world = setUpDelay();
     await world.delay(ordered('a', 1_000, number), context);
     await world.delay(ordered('b', 2_000, { ...number, 'ptk-seq': '6' }), context);
@@ -280,7 +280,7 @@ describe('messages under one id', () => {
     ]);
   });
 
-  test('give back the number of a correction that comes too late', async () => {
+  test('leave a tombstone for a superseded correction, but not again for a redelivery', async () => {
     const world = setUpDelay();
     await world.delay(ordered('a', 0, number), context);
     await world.delay(ordered('b', 2_000), context);
@@ -292,7 +292,7 @@ describe('messages under one id', () => {
     expect(numbers()).toEqual(['5', '6']);
   });
 
-  test('give back each number, by the one that replaces it and by the next, which makes sure', async () => {
+  test('leave a tombstone when replaced, which the next replacement repeats', async () => {
     const world = setUpDelay();
     for (let seq = 1; seq <= 4; seq++) {
       const attributes = { ...number, 'ptk-seq': String(seq) };
@@ -319,7 +319,7 @@ describe('messages under one id', () => {
     expect(sent(world)).toEqual([['final', 'a', undefined]]);
   });
 
-  test('with an id that cannot be one are dead-lettered', async () => {
+  test('are dead-lettered if the id is empty', async () => {
     const world = setUpDelay();
     expect(await world.delay(ordered('a', 0, { 'ptk-delay-id': '' }), context)).toMatchObject({
       kind: 'deadLetter',

@@ -47,7 +47,7 @@ describe('a recurrence', () => {
       '2026-01-01T00:03:00.000Z',
     ],
     [
-      'of a minute, from an instant on',
+      'of a minute, with a start time',
       { everyMs: 60_000, at: '2026-01-01T00:00:30Z' },
       ...([
         '2026-01-01T00:00:30.000Z',
@@ -56,7 +56,7 @@ describe('a recurrence', () => {
       ] as const),
     ],
     [
-      'of a cron pattern, in UTC where nothing is said',
+      'of a cron pattern, in UTC by default',
       { cron: '30 2 * * *' },
       ...([
         '2026-01-01T02:30:00.000Z',
@@ -74,7 +74,7 @@ describe('a recurrence', () => {
       ] as const),
     ],
   ])(
-    '%s comes again, each time under a key of its own',
+    '%s repeats, with a distinct key for each occurrence',
     async (_, schedule, first, again, third) => {
       const { keys, next } = await run(schedule, [0, 0]);
       expect(keys).toEqual([`k@${first}`, `k@${again}`]);
@@ -88,48 +88,45 @@ describe('a recurrence', () => {
     [60_000, '2026-01-01T00:03:00.000Z'],
     [600_000, '2026-01-01T00:12:00.000Z'],
   ])(
-    'that is %i ms late leaves out what it missed, and keeps its pace',
+    'that is %i ms late skips missed occurrences and keeps its schedule',
     async (late, following) => {
       const { keys, next } = await run({ everyMs: 60_000 }, [late]);
       expect([keys, next]).toEqual([['k@2026-01-01T00:01:00.000Z'], following]);
     },
   );
 
-  test('of a cron pattern that is late leaves out what it missed', async () => {
+  test('of a cron pattern skips missed occurrences', async () => {
     const { keys, next } = await run({ cron: '0 * * * *' }, [150 * 60 * second]);
     expect([keys, next]).toEqual([['k@2026-01-01T01:00:00.000Z'], '2026-01-01T04:00:00.000Z']);
   });
 
   test.each<[string, Schedule]>([
     ['each 24 h', { everyMs: 24 * hour }],
-    ['each 24 h, from an instant on', { everyMs: 24 * hour, at: midnight + 24 * hour }],
+    ['each 24 h, with a start time', { everyMs: 24 * hour, at: midnight + 24 * hour }],
     ['at 0:00', { cron: '0 0 * * *' }],
-  ])(
-    '%s that a service schedules at each of its starts, every 20 h, comes each day',
-    async (_, schedule) => {
-      const { delays, system, task, tasks, release, topics } = setUp();
-      for (let start = 0; start <= 6; start++) {
-        // Every other one is another version of the service, whose message has changed.
-        await delays.schedule(
-          { data: Buffer.from(`version ${start >> 1}`) },
-          { id: 'order 7', ...schedule },
-        );
-        const nextMs = midnight + 20 * hour * (start + 1);
-        const due = task(0) ?? expect.fail();
-        if (due.scheduledForMs < nextMs) {
-          await system.time.advance(due.scheduledForMs - system.clock.nowMs());
-          await release(due);
-        }
-        await system.time.advance(nextMs - system.clock.nowMs());
-      }
-      expect(topics.map(([, { attributes }]) => attributes['ptk-key']?.slice(-24))).toEqual(
-        [1, 2, 3, 4, 5].map((day) => new Date(midnight + day * 24 * hour).toISOString()),
+  ])('%s fires daily although a service schedules it again every 20 h', async (_, schedule) => {
+    const { delays, system, task, tasks, release, topics } = setUp();
+    for (let start = 0; start <= 6; start++) {
+      // Every other one is another version of the service, whose message has changed.
+      await delays.schedule(
+        { data: Buffer.from(`version ${start >> 1}`) },
+        { id: 'order 7', ...schedule },
       );
-      expect(tasks.size).toBe(1);
-    },
-  );
+      const nextMs = midnight + 20 * hour * (start + 1);
+      const due = task(0) ?? expect.fail();
+      if (due.scheduledForMs < nextMs) {
+        await system.time.advance(due.scheduledForMs - system.clock.nowMs());
+        await release(due);
+      }
+      await system.time.advance(nextMs - system.clock.nowMs());
+    }
+    expect(topics.map(([, { attributes }]) => attributes['ptk-key']?.slice(-24))).toEqual(
+      [1, 2, 3, 4, 5].map((day) => new Date(midnight + day * 24 * hour).toISOString()),
+    );
+    expect(tasks.size).toBe(1);
+  });
 
-  test('that is scheduled again while an occurrence cannot be published goes on with that one', async () => {
+  test('that is scheduled again keeps an occurrence whose publish is failing', async () => {
     const { delays, system, task, dispatched, topics, failure } = setUp();
     const schedule = () =>
       delays.schedule({ data: Buffer.from('x') }, { id: 'order 7', everyMs: hour });
@@ -147,7 +144,7 @@ describe('a recurrence', () => {
     ]);
   });
 
-  test('has a task again once it is scheduled again, where its queue was purged', async () => {
+  test('gets a new task when scheduled again after a queue purge', async () => {
     const { delays, tasks } = setUp();
     for (let start = 0; start < 2; start++) {
       tasks.clear();
@@ -158,7 +155,7 @@ describe('a recurrence', () => {
     ]);
   });
 
-  test('that is scheduled with other times takes them', async () => {
+  test('that is scheduled with different times uses the new times', async () => {
     const { delays, system } = setUp();
     const dueAfter = async (schedule: Schedule) =>
       (await delays.schedule(draft, { id: 'order 7', ...schedule })).dueAtMs - midnight;
@@ -171,7 +168,7 @@ describe('a recurrence', () => {
     expect(await dueAfter({ cron: '0 9 * * *', timeZone: 'Europe/Berlin' })).toBe(8 * hour);
   });
 
-  test('tells what was published last, and what comes next', async () => {
+  test('reports the last message id and the next due time', async () => {
     const { delays } = await run({ everyMs: 60_000 }, [0]);
     expect(await delays.get('order 7')).toMatchObject({
       state: 'pending',
@@ -183,7 +180,7 @@ describe('a recurrence', () => {
     });
   });
 
-  test('keeps its payload for all of them', async () => {
+  test('keeps its payload for every occurrence', async () => {
     const world = setUp();
     await world.delays.schedule(
       { ...draft, data: Buffer.alloc(100_000, 7) },
@@ -193,7 +190,7 @@ describe('a recurrence', () => {
     expect(world.topics.map(([, { data }]) => data.length)).toEqual([100_000, 100_000]);
   });
 
-  test('whose task is dispatched again makes the next one where that is not there', async () => {
+  test('creates a missing next task when its task is retried', async () => {
     const { topics, tasks, failure, task, delays, dispatched, release } = setUp();
     await delays.schedule(draft, { id: 'order 7', everyMs: 60_000 });
     const first = task(0) ?? expect.fail();
@@ -207,7 +204,7 @@ describe('a recurrence', () => {
     ]).toEqual([1, [120_000]]);
   });
 
-  test('whose payload goes while an occurrence is being published ends there', async () => {
+  test('ends with a dead letter if its payload disappears during release', async () => {
     const payloads = memoryPayloadStore();
     let reads = 0;
     const going: PayloadStore = {
@@ -223,7 +220,7 @@ describe('a recurrence', () => {
     expect(await delays.get('order 7')).toMatchObject({ state: 'fired' });
   });
 
-  test('whose occurrences are refused leaves each as a dead letter under the key that it would have had', async () => {
+  test('dead-letters each rejected occurrence under the occurrence’s key', async () => {
     const { delays, failure, task, release, deadLetters } = setUp();
     await delays.schedule(draft, { id: 'order 7', everyMs: 60_000 });
     failure.publish = new ToolkitError('REFUSED', 'no');
@@ -233,7 +230,7 @@ describe('a recurrence', () => {
     expect(keys).toEqual(['k@2026-01-01T00:01:00.000Z', 'k@2026-01-01T00:02:00.000Z']);
   });
 
-  test('of a number of a stream is refused: a number comes once', async () => {
+  test('is rejected for a message with a sequence number', async () => {
     const { delays, tasks } = setUp();
     const attributes = { 'ptk-stream': 's', 'ptk-epoch': '100', 'ptk-seq': '5' };
     const scheduled = delays.schedule({ ...draft, attributes }, { id: 'order 7', everyMs: 60_000 });
@@ -244,14 +241,14 @@ describe('a recurrence', () => {
     expect([tasks.size, await delays.get('order 7')]).toEqual([0, undefined]);
   });
 
-  test('that is cancelled between two occurrences comes no more', async () => {
+  test('stops if cancelled between two occurrences', async () => {
     const { delays, tasks, task, dispatched, topics } = await run({ everyMs: 60_000 }, [0]);
     const next = task(0) ?? expect.fail();
     expect(await delays.cancel('order 7')).toEqual({ outcome: 'cancelled' });
     expect([await dispatched(next), tasks.size, topics.length]).toEqual([{ kind: 'ended' }, 0, 1]);
   });
 
-  test('is moved by a new time, and goes on from there', async () => {
+  test('continues from the new time after a reschedule', async () => {
     const { delays, task, release, topics, tasks } = await run({ everyMs: 60_000 }, [0]);
     await delays.reschedule('order 7', '2026-01-01T00:05:10Z');
     await release(task(0));
@@ -274,7 +271,7 @@ describe('a recurrence', () => {
 
   test.each<[string, Calendar]>([
     ['where there is no further occurrence', { next: () => undefined }],
-    ['where it can be read no more', unreadable],
+    ['if its schedule can no longer be parsed', unreadable],
   ])('ends %s', async (_, later) => {
     const { delays, topics, tasks, task, release } = setUpDelay(
       {},
@@ -292,7 +289,7 @@ describe('a recurrence', () => {
 
   test.each<[string, object, RegExp]>([
     ['999 ms', { everyMs: 999 }, /everyMs is 999/],
-    ['no number', { everyMs: Number.NaN }, /everyMs is NaN/],
+    ['NaN ms', { everyMs: Number.NaN }, /everyMs is NaN/],
     ['a pattern of four fields', { cron: '* * * *' }, /has 4 fields/],
     ['an unknown zone', { cron: '* * * * *', timeZone: 'Berlin' }, /the time zone is "Berlin"/],
     ['30 February', { cron: '0 0 30 2 *' }, /has no future occurrence/],

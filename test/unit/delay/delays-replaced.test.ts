@@ -48,8 +48,8 @@ function interrupted(
   return createDelays({ ...world.parts, ...parts, ledger });
 }
 
-describe('numbers of messages that were replaced', () => {
-  test('take little room in the entry, however many they are, and each goes back to its stream', async () => {
+describe('tombstones for replaced messages', () => {
+  test('are all published, while the entry stores at most 16', async () => {
     const world = setUpDelay();
     for (let sequence = 1; sequence <= 300; sequence++)
       await world.delays.schedule(
@@ -66,7 +66,7 @@ describe('numbers of messages that were replaced', () => {
     expect(new Set(numbers(world).map(([sequence]) => sequence)).size).toBe(300);
   });
 
-  test('are not given back where the message was published before', async () => {
+  test('are not published for a message that was already released', async () => {
     const world = setUpDelay();
     const ordered = (key: string, publishedMs: number, sequence: number) =>
       testMessage({
@@ -90,10 +90,10 @@ describe('numbers of messages that were replaced', () => {
   });
 });
 
-describe('the number of a message that is replaced while Pub/Sub is down is given back long before the newer one is due', () => {
+describe('a tombstone that fails during a Pub/Sub outage is published', () => {
   const later = new ToolkitError('SERVICE_UNAVAILABLE', 'later');
 
-  test('where the call is repeated', async () => {
+  test('when the call is retried', async () => {
     const world = setUpDelay();
     await world.delays.schedule({ ...draft, attributes: numbered(5) }, inFive);
     const again = () =>
@@ -108,7 +108,7 @@ describe('the number of a message that is replaced while Pub/Sub is down is give
     expect([numbers(world), world.tasks.size]).toEqual([[[5, 'replaced']], 1]);
   });
 
-  test('where the message is delivered again', async () => {
+  test('when the replacing message is redelivered', async () => {
     const world = setUpDelay();
     const ordered = (sequence: number, delayMs: number) =>
       testMessage({
@@ -133,9 +133,9 @@ describe('the number of a message that is replaced while Pub/Sub is down is give
   });
 });
 
-describe('a number that comes again', () => {
+describe('a sequence number that is scheduled again', () => {
   test.each([inFive, { inMs: 5_000 }])(
-    'with the same message, after an error of %j, is not given back',
+    'after a failed call with %j gets no tombstone',
     async (when) => {
       const world = setUpDelay();
       const five = { ...draft, attributes: numbered(5) };
@@ -152,7 +152,7 @@ describe('a number that comes again', () => {
     [0, 100],
     [100, 0],
   ])(
-    'with another due time, published after %i and %i ms, is not given back',
+    'with another due time, published at %i and %i ms, gets no tombstone',
     async (...publishedMs) => {
       const world = setUpDelay();
       const deliverAt = (ms: number) => ({
@@ -172,7 +172,7 @@ describe('a number that comes again', () => {
     },
   );
 
-  test('to another topic is given back to the first one', async () => {
+  test('for another topic gets a tombstone on the first topic', async () => {
     const world = setUpDelay({}, {}, { targets: ['other'] });
     await world.delays.schedule({ ...draft, attributes: numbered(5) }, inFive);
     await world.delays.schedule({ ...draft, attributes: numbered(5), target: 'other' }, inFive);
@@ -182,8 +182,8 @@ describe('a number that comes again', () => {
   });
 });
 
-describe('the same id again', () => {
-  test('leaves a message that is being published its body', async () => {
+describe('reusing a delay id', () => {
+  test('keeps the payload of a message that is being published', async () => {
     const opened = gate();
     const payloads = memoryPayloadStore();
     const slow: PayloadStore = {
@@ -203,7 +203,7 @@ describe('the same id again', () => {
     ]);
   });
 
-  test('by another subscription to one large message leaves the body that the first one stored', async () => {
+  test('from a second subscription keeps the payload that the first subscription stored', async () => {
     const world = setUpDelay();
     const { data } = large;
     const attributes = { 'ptk-delay-id': 'order 7', 'ptk-delay-ms': '5000' };
@@ -219,7 +219,7 @@ describe('the same id again', () => {
     expect(await world.release(world.task(0))).toMatchObject({ kind: 'published' });
   });
 
-  test('whose answer is lost, and which is cancelled meanwhile, says so', async () => {
+  test('reports a cancellation that happens after the write’s response is lost', async () => {
     const world = setUpDelay();
     const delays = interrupted(world, 'answerLost', () => world.delays.cancel('order 7'));
     const scheduled = delays.schedule(draft, inFive);
@@ -229,7 +229,7 @@ describe('the same id again', () => {
   });
 });
 
-test('a message whose answer is lost, and which is replaced meanwhile, does not come instead of the newer one', async () => {
+test('a write whose response is lost does not overwrite a newer message', async () => {
   const world = setUpDelay();
   const delays = interrupted(world, 'answerLost', () =>
     world.delays.schedule({ ...draft, key: 'l', attributes: numbered(6) }, inFive),
@@ -241,7 +241,7 @@ test('a message whose answer is lost, and which is replaced meanwhile, does not 
   expect(numbers(world).filter(([, tombstone]) => !tombstone)).toEqual([[6, undefined]]);
 });
 
-test('a new time keeps the body that it is for, also of one that came in its place at that moment', async () => {
+test('reschedule extends the payload retention of a concurrent replacement', async () => {
   const keptUntil = new Map<string, number>();
   const store = memoryPayloadStore();
   const payloads: PayloadStore = {
@@ -266,7 +266,7 @@ test('a new time keeps the body that it is for, also of one that came in its pla
   expect(keptUntil.get(payload?.id ?? '')).toBe(nowMs + 445 * day);
 });
 
-test('a new time for a large message that is published at that moment comes too late', async () => {
+test('reschedule returns tooLate for a large message that is published concurrently', async () => {
   const world = setUpDelay();
   await world.delays.schedule(large, { id: 'order 7', inMs: 0 });
   const payloads: PayloadStore = {
@@ -278,7 +278,7 @@ test('a new time for a large message that is published at that moment comes too 
   ).toEqual({ outcome: 'tooLate' });
 });
 
-test('a message without an id whose entry was written without an answer is cancelled once the store answers again', async () => {
+test('an unconfirmed entry without an id is cancelled when the store recovers', async () => {
   const world = setUpDelay();
   let isDown = false;
   const down = new ToolkitError('STORE_UNAVAILABLE', 'down');
@@ -311,7 +311,7 @@ test('a message without an id whose entry was written without an answer is cance
   expect(world.tasks.size).toBe(1);
 });
 
-test('a message without an id whose task cannot be made is cancelled, so that a call again and a repair make one', async () => {
+test('an entry without an id is cancelled if its task fails, so a retry leaves one task', async () => {
   const world = setUpDelay();
   world.failure.schedule = new ToolkitError('SERVICE_UNAVAILABLE', 'later');
   await expect(world.delays.schedule(draft, { inMs: 5_000 })).rejects.toThrow('later');

@@ -25,7 +25,7 @@ const listed = async ({ list }: World['delays'], state?: DelayState) => {
 };
 const malformed = expect.objectContaining({ code: 'MALFORMED_MESSAGE' });
 
-test('an entry whose message can never be published says that it became a dead letter, until it is scheduled again', async () => {
+test('an entry whose publish was rejected reports isDeadLetter until scheduled again', async () => {
   const { delays, failure, release, task } = setUpDelay();
   await delays.schedule(draft, inFive);
   failure.publish = new ToolkitError('REFUSED', 'no');
@@ -35,7 +35,7 @@ test('an entry whose message can never be published says that it became a dead l
 });
 
 describe('schedule', () => {
-  test('makes an entry and its task, and says what there is', async () => {
+  test('creates an entry and a task, and returns the entry', async () => {
     const { delays, tasks, bodies } = setUp();
     const delayed = await delays.schedule({ ...draft, attributes: { a: 'b' } }, inFive);
     expect(delayed).toEqual({
@@ -65,7 +65,7 @@ describe('schedule', () => {
     ['an instant in ms', { at: nowMs + 1 }, nowMs + 1],
     ['an instant of the past', { at: '2020-10-08T15:01:23Z' }, 1_602_169_283_000],
     ['a date', { at: new Date(nowMs + 7) }, nowMs + 7],
-    ['no time', { inMs: 0 }, nowMs],
+    ['a delay of 0', { inMs: 0 }, nowMs],
     ['400 days', { inMs: 400 * 86_400_000 }, nowMs + 34_560_000_000],
   ])('takes %s', async (_, schedule, dueAtMs) => {
     const { delays } = setUp();
@@ -74,17 +74,17 @@ describe('schedule', () => {
 
   test.each<[string, object, object]>([
     ['seconds', draft, { at: 1_767_225_600 }],
-    ['a wait in text', draft, { inMs: '60' }],
+    ['a delay given as a string', draft, { inMs: '60' }],
     ['an empty id', draft, { id: '', inMs: 1 }],
     ['an id of 1,025 bytes', draft, { id: 'a'.repeat(1_025), inMs: 1 }],
     ['a target that is not allowed', { ...draft, target: 'other' }, { inMs: 1 }],
     ['an empty key', { ...draft, key: '' }, { inMs: 1 }],
     [
-      'a number that cannot be read',
+      'an invalid sequence number',
       { ...draft, attributes: { ...number, 'ptk-seq': '0' } },
       { inMs: 1 },
     ],
-    ['a recurrence that never comes', draft, { cron: '* * * * *' }],
+    ['a recurrence without an occurrence', draft, { cron: '* * * * *' }],
   ])('refuses %s, and leaves nothing', async (_, given, schedule) => {
     const { delays, tasks } = setUp();
     await expect(delays.schedule(given as typeof draft, schedule as Schedule)).rejects.toThrow(
@@ -93,7 +93,7 @@ describe('schedule', () => {
     expect([tasks.size, (await listed(delays)).length]).toEqual([0, 0]);
   });
 
-  test('makes an id where none is given, and each another one', async () => {
+  test('generates a unique id if none is given', async () => {
     const { delays, tasks } = setUp();
     const [one, two] = [
       await delays.schedule(draft, { inMs: 1 }),
@@ -102,7 +102,7 @@ describe('schedule', () => {
     expect([one.id === two.id, tasks.size]).toEqual([false, 2]);
   });
 
-  test('goes to the target that is given, and its own attributes delay it no more', async () => {
+  test('publishes to the given target, and drops the draft’s delay attributes', async () => {
     const world = setUp();
     const attributes = {
       'ptk-deliver-at': '2027-01-01T00:00:00Z',
@@ -120,7 +120,7 @@ describe('schedule', () => {
     ]);
   });
 
-  test('after an error may be called again, and then there is one task', async () => {
+  test('can be retried after an error, and leaves one task', async () => {
     const { delays, failure, tasks } = setUp();
     failure.schedule = later;
     await expect(delays.schedule(draft, inFive)).rejects.toThrow(later);
@@ -130,8 +130,8 @@ describe('schedule', () => {
   });
 });
 
-describe('the same id again', () => {
-  test('replaces what is pending: the last of three is published, once, at its own time', async () => {
+describe('reusing a delay id', () => {
+  test('replaces the pending message, so only the last is published, at its own due time', async () => {
     const world = setUp();
     for (const [index, key] of ['a', 'b', 'c'].entries()) {
       await world.system.time.advance(1_000);
@@ -147,7 +147,7 @@ describe('the same id again', () => {
     expect(sent(world)).toEqual([['final', 'c', undefined]]);
   });
 
-  test('leaves an older task that runs already to find the newer generation', async () => {
+  test('makes an already dispatched older task end without publishing', async () => {
     const world = setUp();
     await world.delays.schedule({ ...draft, key: 'a' }, inFive);
     const older = world.task(0) ?? expect.fail();
@@ -165,7 +165,7 @@ describe('the same id again', () => {
     expect((await payloads.get(bodies()[0].payload))?.at(-1)).toBe(2);
   });
 
-  test('gives back the number of what it replaces, before its own is published', async () => {
+  test('publishes a tombstone for the replaced message at once', async () => {
     const world = setUp();
     await world.delays.schedule({ ...draft, attributes: number }, inFive);
     await world.delays.schedule(
@@ -180,7 +180,7 @@ describe('the same id again', () => {
     });
   });
 
-  test('leaves a number that could not be given back to the release, where nobody calls again', async () => {
+  test('publishes a failed tombstone at release if the call is not retried', async () => {
     const world = setUp();
     await world.delays.schedule({ ...draft, attributes: number }, inFive);
     world.failure.publish = later;
@@ -194,7 +194,7 @@ describe('the same id again', () => {
     ]);
   });
 
-  test('may be used anew after it was published or cancelled', async () => {
+  test('works after the message was published or cancelled', async () => {
     const world = setUp();
     await world.delays.schedule({ ...draft, key: 'a' }, inFive);
     await world.release(world.task(0));
@@ -217,7 +217,7 @@ describe('the same id again', () => {
 });
 
 describe('reschedule', () => {
-  test('gives the same message a new time, and takes its older task away', async () => {
+  test('changes the due time and deletes the old task', async () => {
     const world = setUp();
     await world.delays.schedule(draft, inFive);
     const older = world.task(0) ?? expect.fail();
@@ -234,7 +234,7 @@ describe('reschedule', () => {
     expect(sent(world)).toEqual([['final', 'k', undefined]]);
   });
 
-  test('keeps a payload, and needs it', async () => {
+  test('keeps the payload, and fails if the payload is missing', async () => {
     const { delays, payloads, bodies } = setUp();
     await delays.schedule({ ...draft, data: Buffer.alloc(100_000) }, inFive);
     expect(await delays.reschedule('order 7', nowMs + 9_000)).toMatchObject({
@@ -249,7 +249,7 @@ describe('reschedule', () => {
     expect(await delays.get('order 7')).toMatchObject({ dueAtMs: nowMs + 9_000 });
   });
 
-  test('of what nobody knows, was cancelled or published changes nothing', async () => {
+  test('of an unknown, cancelled or published message changes nothing', async () => {
     const world = setUp();
     expect(await world.delays.reschedule('order 8', nowMs)).toEqual({ outcome: 'unknown' });
     await world.delays.schedule(draft, inFive);
@@ -262,7 +262,7 @@ describe('reschedule', () => {
     expect(world.tasks.size).toBe(0);
   });
 
-  test('to what is no instant is refused', async () => {
+  test('rejects an invalid time', async () => {
     const { delays } = setUp();
     await delays.schedule(draft, inFive);
     await expect(delays.reschedule('order 7', 60)).rejects.toThrow(malformed);
@@ -284,14 +284,14 @@ describe('list', () => {
     expect([due[0], due[250]]).toEqual([0, 12_000]);
   });
 
-  test.each([100, 200])('ends where %i entries fill its pages', async (count) => {
+  test.each([100, 200])('ends when %i entries fill the last page exactly', async (count) => {
     const { delays } = setUp();
     for (let index = 0; index < count; index++)
       await delays.schedule(draft, { id: `order ${index}`, inMs: 1 });
     expect(await listed(delays)).toHaveLength(count);
   });
 
-  test('has those of one state', async () => {
+  test('filters by state', async () => {
     const { delays, release, task } = setUp();
     for (const id of ['a', 'b', 'c']) await delays.schedule(draft, { id, inMs: 1 });
     await release(task(0));
@@ -303,6 +303,6 @@ describe('list', () => {
   });
 });
 
-test('nothing is known of an id that was never used', async () => {
+test('get returns undefined for an unknown id', async () => {
   expect(await setUp().delays.get('order 7')).toBeUndefined();
 });

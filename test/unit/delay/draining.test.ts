@@ -27,8 +27,8 @@ function setUp() {
   };
 }
 
-describe('of a queue that takes no new tasks', () => {
-  test('a recurrence goes to another one with its next occurrence', async () => {
+describe('a draining queue', () => {
+  test('a recurrence moves to an active queue with its next occurrence', async () => {
     const { delays, release, task, waiting, topics } = setUp();
     await delays.schedule(draft, { id: 'order 7', everyMs: day });
     expect(waiting()).toEqual([[old, day]]);
@@ -36,7 +36,7 @@ describe('of a queue that takes no new tasks', () => {
     expect([waiting(), topics.length]).toEqual([[[fresh, 2 * day]], 1]);
   });
 
-  test('a long wait goes to another one with its next hop, where a repair finds it, and ends with one message', async () => {
+  test('a long delay moves to an active queue at its next hop, and is published once', async () => {
     const { delays, release, dispatched, task, waiting, topics, repair, system } = setUp();
     await delays.schedule(draft, { id: 'order 7', inMs: 45 * day });
     const first = task(0) ?? expect.fail();
@@ -53,7 +53,7 @@ describe('of a queue that takes no new tasks', () => {
     expect([waiting(), topics.length]).toEqual([[], 1]);
   });
 
-  test('a message whose task could not be made there goes to another one when it is delivered again', async () => {
+  test('a message whose task could not be created moves to an active queue when redelivered', async () => {
     const { parts, failure, waiting } = setUp();
     const attributes = { 'ptk-key': 'k', 'ptk-delay-id': 'order 7', 'ptk-delay-ms': '5000' };
     const message = testMessage({ publishTimeMs: Date.UTC(2026, 0, 1), attributes });
@@ -70,7 +70,7 @@ describe('of a queue that takes no new tasks', () => {
     expect(waiting()).toEqual([[fresh, 5_000]]);
   });
 
-  test('what gets a new due time goes to another one', async () => {
+  test('a rescheduled message moves to an active queue', async () => {
     const { delays, delaysSince, waiting } = setUp();
     await delays.schedule(draft, { id: 'order 7', inMs: day });
     await delaysSince.reschedule('order 7', Date.UTC(2026, 0, 3));

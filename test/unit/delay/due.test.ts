@@ -92,7 +92,7 @@ const noInstants: string[] = [
 
 describe('dueOf', () => {
   test.each(instants)(
-    'ptk-deliver-at %s is that instant, and never an earlier ms',
+    'ptk-deliver-at %s is parsed and rounded up to a millisecond',
     (text, dueAtMs) => {
       expect(dueOf(message({ 'ptk-deliver-at': text }))).toEqual({
         dueAtMs,
@@ -115,7 +115,7 @@ describe('dueOf', () => {
     },
   );
 
-  test('an instant without a time zone has several meanings, and the error says what is missing', () => {
+  test('a timestamp without a time zone is rejected, and the error asks for an offset', () => {
     expect(() => dueOf(message({ 'ptk-deliver-at': '2026-01-31T09:30' }))).toThrow(
       malformed(
         'ptk-deliver-at is "2026-01-31T09:30", which has no time zone; it must end in Z or an offset such as +01:00',
@@ -123,17 +123,14 @@ describe('dueOf', () => {
     );
   });
 
-  test.each(before1970)(
-    'ptk-deliver-at %s is the first instant of 1970, which every service holds',
-    (text) => {
-      expect(dueOf(message({ 'ptk-deliver-at': text }))).toEqual({
-        dueAtMs: 0,
-        instruction: `at ${text}`,
-      });
-    },
-  );
+  test.each(before1970)('ptk-deliver-at %s is clamped to the Unix epoch', (text) => {
+    expect(dueOf(message({ 'ptk-deliver-at': text }))).toEqual({
+      dueAtMs: 0,
+      instruction: `at ${text}`,
+    });
+  });
 
-  test.each(noInstants)('ptk-deliver-at %j is no due time', (text) => {
+  test.each(noInstants)('ptk-deliver-at %j is rejected', (text) => {
     expect(() => dueOf(message({ 'ptk-deliver-at': text }))).toThrow(malformed());
   });
 
@@ -163,17 +160,17 @@ describe('dueOf', () => {
     '0x10',
     '251635075200000',
     '9999999999999999',
-  ])('ptk-delay-ms %j is no delay', (text) => {
+  ])('ptk-delay-ms %j is rejected', (text) => {
     expect(() => dueOf(message({ 'ptk-delay-ms': text }))).toThrow(malformed());
   });
 
-  test('both at once contradict each other', () => {
+  test('setting both ptk-deliver-at and ptk-delay-ms is rejected', () => {
     expect(() =>
       dueOf(message({ 'ptk-delay-ms': '1', 'ptk-deliver-at': '2026-01-01T00:00:00Z' })),
     ).toThrow(malformed('ptk-deliver-at and ptk-delay-ms are both set'));
   });
 
-  test('a delay counts from the publish time and needs one', () => {
+  test('a relative delay is rejected without a publish time', () => {
     expect(() => dueOf({ attributes: { 'ptk-delay-ms': '1' }, publishTimeMs: undefined })).toThrow(
       malformed(/publish time, which is missing/),
     );
@@ -182,35 +179,35 @@ describe('dueOf', () => {
     );
   });
 
-  test('a message without a due time has none', () => {
+  test('returns undefined without a delay attribute', () => {
     expect(dueOf(message({}))).toBeUndefined();
   });
 });
 
 describe('a default delay', () => {
   test.each<[string, Record<string, string>, number, ReturnType<typeof dueOf>]>([
-    ['of 0 ms is none', {}, 0, undefined],
-    ['of 1 ms is one', {}, 1, { dueAtMs: 1_767_225_600_001, instruction: 'after 1' }],
+    ['of 0 ms sets no due time', {}, 0, undefined],
+    ['of 1 ms applies', {}, 1, { dueAtMs: 1_767_225_600_001, instruction: 'after 1' }],
     [
-      'of a year is one',
+      'of a year applies',
       {},
       31_536_000_000,
       { dueAtMs: 1_798_761_600_000, instruction: 'after 31536000000' },
     ],
     [
-      'gives way to an instant',
+      'is overridden by ptk-deliver-at',
       { 'ptk-deliver-at': '2020-10-08T15:01:23Z' },
       5,
       { dueAtMs: 1_602_169_283_000, instruction: 'at 2020-10-08T15:01:23Z' },
     ],
     [
-      'gives way to a delay',
+      'is overridden by ptk-delay-ms',
       { 'ptk-delay-ms': '7' },
       5,
       { dueAtMs: 1_767_225_600_007, instruction: 'after 7' },
     ],
     [
-      'gives way to a delay of 0 ms',
+      'is overridden by a ptk-delay-ms of 0',
       { 'ptk-delay-ms': '0' },
       5,
       { dueAtMs: 1_767_225_600_000, instruction: 'after 0' },
@@ -219,7 +216,7 @@ describe('a default delay', () => {
     expect(dueOf(message(attributes), defaultMs)).toEqual(due);
   });
 
-  test('takes the place of no delay that cannot be read', () => {
+  test('does not replace an invalid ptk-delay-ms', () => {
     expect(() => dueOf(message({ 'ptk-delay-ms': '1h' }), 5)).toThrow(
       malformed(
         'ptk-delay-ms is "1h"; it must be a whole number of ms from 0, or a duration such as PT15M',
@@ -230,35 +227,31 @@ describe('a default delay', () => {
 
 const nowMs = 1_767_225_600_000;
 
-describe('instantOf', () => {
-  test.each(instants)('at %s is that instant, and never an earlier ms', (at, atMs) => {
+describe('dueTimestampOf', () => {
+  test.each(instants)('at %s is parsed and rounded up to a millisecond', (at, atMs) => {
     expect(dueTimestampOf({ at }, nowMs)).toBe(atMs);
   });
 
   test.each<[string, When, number]>([
-    [
-      'ms of the year 2001, the oldest that cannot be seconds by far',
-      { at: 1e12 },
-      1_000_000_000_000,
-    ],
+    ['ms of the year 2001', { at: 1e12 }, 1_000_000_000_000],
     ['ms of March 1973', { at: 100_000_000_000 }, 100_000_000_000],
     ['a fraction of a ms, rounded up', { at: 1_767_225_600_000.001 }, 1_767_225_600_001],
     ['the last ms of the year 9999', { at: 253_402_300_799_999 }, 253_402_300_799_999],
     ['a date', { at: new Date('2020-10-08T15:01:23Z') }, 1_602_169_283_000],
     ['a date of the year 9999', { at: new Date(253_402_300_799_999) }, 253_402_300_799_999],
-    ['no time from now', { inMs: 0 }, 1_767_225_600_000],
+    ['a delay of 0', { inMs: 0 }, 1_767_225_600_000],
     ['a ms from now', { inMs: 1 }, 1_767_225_600_001],
     ['60.5 ms from now, rounded up', { inMs: 60.5 }, 1_767_225_600_061],
-    ['as long as the year 9999 lasts', { inMs: 251_635_075_199_999 }, 253_402_300_799_999],
+    ['a delay until the end of the year 9999', { inMs: 251_635_075_199_999 }, 253_402_300_799_999],
   ])('takes %s', (_, when, atMs) => {
     expect(dueTimestampOf(when, nowMs)).toBe(atMs);
   });
 
-  test.each(durations)('at %s is so long from now', (at, ms) => {
+  test.each(durations)('at %s is a duration from now', (at, ms) => {
     expect(dueTimestampOf({ at }, nowMs)).toBe(nowMs + ms);
   });
 
-  test.each(before1970)('at %s is the first instant of 1970', (at) => {
+  test.each(before1970)('at %s is clamped to the Unix epoch', (at) => {
     expect(dueTimestampOf({ at }, nowMs)).toBe(0);
   });
 
@@ -279,8 +272,8 @@ describe('instantOf', () => {
     ],
     ['the last ms before March 1973', at(99_999_999_999), /most likely in seconds/],
     ['NaN', at(Number.NaN), /^at is "NaN", which is not a valid time$/],
-    ['what is endless', at(Number.POSITIVE_INFINITY), /after the year 9999/],
-    ['what has no beginning', at(Number.NEGATIVE_INFINITY), /most likely in seconds/],
+    ['Infinity', at(Number.POSITIVE_INFINITY), /after the year 9999/],
+    ['-Infinity', at(Number.NEGATIVE_INFINITY), /most likely in seconds/],
     ['an invalid date', at(new Date('nonsense')), /not a valid time/],
     [
       'a date of the year 10000',
@@ -293,9 +286,9 @@ describe('instantOf', () => {
     ['null', at(null), /not a valid time/],
     ['seconds with nanos', at({ seconds: 1_767_225_600, nanos: 0 }), /not a valid time/],
     ['a wait of -5 ms', inMs(-5), /^inMs is "-5"; it must be a number of ms from 0$/],
-    ['a wait of nearly no ms before now', inMs(-0.001), /number of ms from 0/],
+    ['a wait of -0.001 ms', inMs(-0.001), /number of ms from 0/],
     ['a wait of NaN', inMs(Number.NaN), /number of ms from 0/],
-    ['a wait without end', inMs(Number.POSITIVE_INFINITY), /after the year 9999/],
+    ['an infinite wait', inMs(Number.POSITIVE_INFINITY), /after the year 9999/],
     ['a wait into the year 10000', inMs(251_635_075_200_000), /after the year 9999/],
     ['a wait in text', inMs('60'), /^inMs is "60"; it must be a number of ms from 0$/],
     ['a wait in words', inMs('1h'), /number of ms from 0/],

@@ -5,7 +5,7 @@ import { freezingClock } from '../../support/frozen-clock.ts';
 import { manualSystem } from '../../support/manual-system.ts';
 import { setUpDelay } from '../../support/memory-delay-layer.ts';
 
-test('a release that was frozen between its claim and its publish publishes nothing that another dispatch has published', async () => {
+test('a release frozen after its claim does not repeat another dispatch’s publish', async () => {
   const manual = manualSystem();
   const clock = freezingClock(manual.time);
   const system = { ...manual, clock };

@@ -9,8 +9,8 @@ const published = Date.UTC(2026, 0, 1);
 const setUp = () =>
   setUpDelay({ handlerless: true, targets: ['audit', 'projects/other/topics/billing'] });
 
-describe('a task that publishes by itself', () => {
-  test('carries a request that publishes the message as it was, without the instruction', async () => {
+describe('a handlerless task', () => {
+  test('carries a publish request for the message, without its scheduling attributes', async () => {
     const { bodies, tasks, delay } = setUp();
     const attributes = {
       a: 'é',
@@ -64,7 +64,7 @@ describe('a task that publishes by itself', () => {
     expect([...tasks.values()]).toMatchObject([{ publishTo }]);
   });
 
-  test('is one, however often its message is delivered, and another one for another delay', async () => {
+  test('is created once despite redeliveries, and again if the message is delayed again', async () => {
     const { tasks, delay } = setUp();
     const attributes = { 'ptk-key': 'k', 'ptk-delay-ms': '5000' };
     for (const messageId of ['1', '1', '2'])
@@ -95,7 +95,7 @@ describe('a task that publishes by itself', () => {
     expect(tasks.size).toBe(0);
   });
 
-  test('that is too large leaves the number of its message to the stream', async () => {
+  test('that is too large dead-letters its message and publishes a tombstone', async () => {
     const { topics, failure, delay } = setUp();
     failure.schedule = new ToolkitError('MESSAGE_TOO_LARGE', 'the task takes too much');
     const attributes = {
@@ -115,8 +115,8 @@ describe('a task that publishes by itself', () => {
   });
 });
 
-describe('without a release there is', () => {
-  test('no ledger, and a delay id is dead-lettered', async () => {
+describe('without a release service', () => {
+  test('the ledger is unused, and a message with a delay id is dead-lettered', async () => {
     const { tasks, delay, delays } = setUpDelay({ handlerless: true, ledgerAll: true });
     const attributes = { 'ptk-key': 'k', 'ptk-delay-ms': '5000' };
     expect(
@@ -138,7 +138,7 @@ describe('without a release there is', () => {
     ]);
   });
 
-  test('a hold and a message that is due all the same', async () => {
+  test('due messages and short delays are still published without a task', async () => {
     const { topics, tasks, delay, system } = setUp();
     await delay(testMessage({ messageId: '1' }), context);
     const held = delay(

@@ -68,25 +68,25 @@ test.each([
   ['after a hop', 1, 0],
   ['after 40 hops', 40, 0],
   ['after 40 hops, each 12 days late', 40, 12],
-])(
-  'what is due in the year 9999 and cancelled %s leaves no task, and costs two calls',
-  async (_, hops, late) => {
-    const { delays, tasks, asked } = await setUp(hops, late);
-    expect(await delays.cancel('order 7')).toEqual({ outcome: 'cancelled' });
-    expect([tasks.size, asked.length]).toEqual([0, 2]);
+])('cancelling a message due in 9999 %s deletes its task in two calls', async (_, hops, late) => {
+  const { delays, tasks, asked } = await setUp(hops, late);
+  expect(await delays.cancel('order 7')).toEqual({ outcome: 'cancelled' });
+  expect([tasks.size, asked.length]).toEqual([0, 2]);
+});
+
+test.each([0, 40])(
+  'a message replaced and rescheduled after %i hops has only the new task',
+  async (hops) => {
+    const { delays, tasks, asked, system } = await setUp(hops);
+    const atMs = system.clock.nowMs() + 5_000;
+    await delays.schedule(draft, never);
+    await delays.reschedule('order 7', atMs);
+    expect([...tasks.values()].map(({ scheduledForMs }) => scheduledForMs)).toEqual([atMs]);
+    expect(asked.length).toBeLessThanOrEqual(4);
   },
 );
 
-test.each([0, 40])('replaced or moved after %i hops it has one task, the new one', async (hops) => {
-  const { delays, tasks, asked, system } = await setUp(hops);
-  const atMs = system.clock.nowMs() + 5_000;
-  await delays.schedule(draft, never);
-  await delays.reschedule('order 7', atMs);
-  expect([...tasks.values()].map(({ scheduledForMs }) => scheduledForMs)).toEqual([atMs]);
-  expect(asked.length).toBeLessThanOrEqual(4);
-});
-
-test('a repair finds its task after 40 hops, and asks for few where there is none', async () => {
+test('a repair finds the task after 40 hops, and detects a missing task in two calls', async () => {
   const { repair, tasks, asked, system } = await setUp(40);
   await system.time.advance(17 * day);
   expect(await repair()).toMatchObject({ checked: 1, rearmed: 0 });
@@ -97,7 +97,7 @@ test('a repair finds its task after 40 hops, and asks for few where there is non
 });
 
 describe.each([1, 2, 14])('a task that version 0.1.0 made as hop %i', (hops) => {
-  test('is found by a repair, and goes on in hops that are found too', async () => {
+  test('is found by a repair, and so is its next hop', async () => {
     const { repair, tasks, release, task, system, delays } = await setUpOld(hops);
     expect(await repair()).toMatchObject({ checked: 1, rearmed: 0, tooNew: 0 });
     await system.time.advance(day);
@@ -107,14 +107,14 @@ describe.each([1, 2, 14])('a task that version 0.1.0 made as hop %i', (hops) => 
     expect([tasks.size, (await delays.get('order 7'))?.generation]).toEqual([1, 2]);
   });
 
-  test('is taken away where its entry is cancelled', async () => {
+  test('is deleted when its entry is cancelled', async () => {
     const { delays, tasks } = await setUpOld(hops);
     expect(await delays.cancel('order 7')).toEqual({ outcome: 'cancelled' });
     expect(tasks.size).toBe(0);
   });
 });
 
-test('a hop that comes again while version 0.1.0 releases the one behind it waits, and takes nothing from that run', async () => {
+test('a retried hop waits for the lease of a release that version 0.1.0 is running', async () => {
   const { delays, dispatched, task, ledger, system } = await setUp(0);
   const hop = task(0) ?? expect.fail();
   const key = ledgerKeyOf('order 7');
@@ -132,7 +132,7 @@ test('a hop that comes again while version 0.1.0 releases the one behind it wait
   expect(await delays.cancel('order 7')).toEqual({ outcome: 'tooLate' });
 });
 
-test('a repair finds the task of what was due 30 days ago and waits in a queue that stands still', async () => {
+test('a repair finds a task that is 30 days overdue', async () => {
   const { repair, delays, system } = setUpDelay();
   await delays.schedule(draft, { id: 'order 7', inMs: 1_000 });
   await system.time.advance(30 * day);

@@ -134,7 +134,7 @@ test.each([
   { dispatches: 2, faults: 0, least: 500 },
   { dispatches: 1, faults: 1, least: 40 },
 ])(
-  'a cancel against $dispatches dispatched at once, with $faults of the answers lost, however their calls interleave, has one outcome, and its answer says which',
+  'cancel reports who won each race ($dispatches dispatches, $faults lost responses)',
   async ({ dispatches, faults, least }) => {
     const answers = new Set<string>();
     const ways = await everyWay(async (choose) => {
@@ -157,7 +157,7 @@ test.each([
   },
 );
 
-test('a new time against a dispatch, however their calls interleave, has one outcome, and its answer says which', async () => {
+test('reschedule reports the true outcome in every race with a dispatch', async () => {
   const answers = new Set<string>();
   await everyWay(async (choose) => {
     const { answer, published, entryState, tasks } = await raced(choose, 1, 1, ({ reschedule }) =>
@@ -176,7 +176,7 @@ test('a new time against a dispatch, however their calls interleave, has one out
   expect(seen(answers)).toEqual(['rescheduled', 'tooLate']);
 });
 
-test('a cancel of a recurrence against a dispatch, however their calls interleave, ends it, and its answer says whether this one comes', async () => {
+test('cancel ends a recurrence and reports the true outcome in every race with a dispatch', async () => {
   const found = new Set<string>();
   const everyMinute = { everyMs: 60_000, at: 1_767_225_600_000 };
   await everyWay(async (choose) => {
@@ -196,7 +196,7 @@ test('a cancel of a recurrence against a dispatch, however their calls interleav
   ]);
 });
 
-test('two cancels and a dispatch, however their calls interleave, agree', async () => {
+test('two cancels report the same outcome in every race with a dispatch', async () => {
   const answers = new Set<string>();
   await everyWay(async (choose) => {
     const { answer, published } = await raced(choose, 1, 0, ({ cancel }) =>
@@ -209,7 +209,7 @@ test('two cancels and a dispatch, however their calls interleave, agree', async 
   expect(seen(answers)).toEqual(['cancelled,cancelled', 'tooLate,tooLate']);
 });
 
-test('the same id again against a dispatch, however their calls interleave, is published itself, and what it replaces at most once', async () => {
+test('a replacement racing a dispatch is published, and the original at most once', async () => {
   const before = new Set<number>();
   await everyWay(async (choose) => {
     const again = { ...draft, key: 'l', attributes: {} };

@@ -31,9 +31,9 @@ function setUp() {
 test.each<[string, number, Record<string, string>, number]>([
   ['in 10 days', 10 * day, {}, 55 * day],
   ['in 1 s', 1_000, {}, 45 * day + 1_000],
-  ['in 10 days, by its id', 10 * day, byId, 55 * day],
-  ['now, by its id', 0, byId, 45 * day],
-  ['a year ago, by its id', -365 * day, byId, 45 * day],
+  ['in 10 days, with a delay id', 10 * day, byId, 55 * day],
+  ['now, with a delay id', 0, byId, 45 * day],
+  ['a year ago, with a delay id', -365 * day, byId, 45 * day],
 ])(
   'the payload of a message that is due %s is kept until its task has ended',
   async (_, delayMs, id, keptMs) => {
@@ -49,14 +49,17 @@ test.each<[string, number, Record<string, string>, number]>([
 test.each([
   ['in 10 days', 10 * day, 55 * day],
   ['a year ago', -365 * day, 45 * day],
-])('so is that of a call for %s, and of one that moves it there', async (_, delayMs, keptMs) => {
-  const { delays, keptMs: kept } = setUp();
-  await delays.schedule({ data, key: 'k' }, { id: 'order 7', at: nowMs + delayMs });
-  await delays.reschedule('order 7', nowMs + delayMs);
-  expect(kept).toEqual([keptMs, keptMs]);
-});
+])(
+  'schedule and reschedule keep a payload due %s until its task has ended',
+  async (_, delayMs, keptMs) => {
+    const { delays, keptMs: kept } = setUp();
+    await delays.schedule({ data, key: 'k' }, { id: 'order 7', at: nowMs + delayMs });
+    await delays.reschedule('order 7', nowMs + delayMs);
+    expect(kept).toEqual([keptMs, keptMs]);
+  },
+);
 
-test('that of a recurrence is kept for each occurrence, once more before the one before is published', async () => {
+test('releasing an occurrence extends the payload’s retention for the next occurrence', async () => {
   const { delays, release, task, keptMs, system } = setUp();
   await delays.schedule({ data, key: 'k' }, { id: 'order 7', everyMs: 10 * day });
   await system.time.advance(10 * day);
@@ -64,7 +67,7 @@ test('that of a recurrence is kept for each occurrence, once more before the one
   expect(keptMs).toEqual([55 * day, 55 * day]);
 });
 
-test('the entry of a recurrence that is cancelled while it is released is kept until its message is published', async () => {
+test('a recurrence cancelled during release keeps its entry until the message is published', async () => {
   const { delays, dispatched, task, failure, parts, system } = setUp();
   await delays.schedule({ data: Buffer.from('x'), key: 'k' }, { id: 'order 7', everyMs: 10 * day });
   await system.time.advance(10 * day);

@@ -77,9 +77,9 @@ const around = [12_000, 20_600, 32_000];
 /** 150 s after the start. */
 const laterOn = '2026-01-01T00:02:30Z';
 
-describe('a ledger that applies writes late, whichever it is', () => {
+describe('when any one ledger write is applied late', () => {
   test.each(around)(
-    'has a message published once or cancelled, as the answer to a cancel after %i ms says',
+    'a cancel after %i ms correctly reports whether the message is published',
     async (callAtMs) => {
       for (const late of anyWrite) {
         const { answer, publishedAfterMs, isGivenBack } = await raced(late, callAtMs, (delays) =>
@@ -96,7 +96,7 @@ describe('a ledger that applies writes late, whichever it is', () => {
   );
 
   test.each(around)(
-    'has a message published once, and at the new time where the answer to one after %i ms says so',
+    'a reschedule after %i ms reports the true outcome, and the message is published once',
     async (callAtMs) => {
       for (const late of anyWrite) {
         const { answer, publishedAfterMs, isGivenBack } = await raced(late, callAtMs, (delays) =>

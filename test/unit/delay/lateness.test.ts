@@ -36,7 +36,7 @@ describe('a histogram of lateness', () => {
     [86_400_000, '86400000'],
     [86_400_001, 'Infinity'],
     [31_536_000_000, 'Infinity'],
-  ])('counts %d ms up to %s', (latenessMs, bound) => {
+  ])('counts %d ms in the bucket up to %s', (latenessMs, bound) => {
     expect(of(latenessMs)).toEqual({ [bound]: 1 });
   });
 
@@ -50,7 +50,7 @@ describe('a histogram of lateness', () => {
     }
   });
 
-  test('adds up with others, and changes none', () => {
+  test('merges with other histograms without changing them', () => {
     const [a, b] = [of(1, 7), of(8, 200_000_000)];
     expect(mergeHistograms([a, b, {}])).toEqual({ 1: 1, 10: 2, Infinity: 1 });
     expect([a, b, mergeHistograms([]), histogramTotal(mergeHistograms([a, b]))]).toEqual([
@@ -72,7 +72,7 @@ describe('a histogram of lateness', () => {
     [{ 100: 1, 20: 1, 3600000: 1 }, 100, 3_600_000],
     [{ Infinity: 1, 5: 99 }, 99, 5],
     [{ Infinity: 1, 5: 99 }, 100, Number.POSITIVE_INFINITY],
-  ])('%j is late by at most, at %i %%: %d ms', (histogram, percent, boundMs) => {
+  ])('%j has its %i %% quantile at %d ms', (histogram, percent, boundMs) => {
     expect(quantileMs(histogram, percent)).toBe(boundMs);
   });
 
@@ -118,7 +118,7 @@ describe('createLateness', () => {
   }
   const hourAtMs = Date.parse(`${hour}:00:00Z`);
 
-  test('writes what it counted 10 s after the first message, and nothing while there is none', async () => {
+  test('writes its counts 10 s after the first message, and nothing while idle', async () => {
     const { system, written, lateness } = await setUp();
     await system.time.advance(60_000);
     for (const latenessMs of [3, 4, 70]) lateness.add(latenessMs);
@@ -133,7 +133,7 @@ describe('createLateness', () => {
     expect(written[1]).toEqual({ counter: 'id-1', hourAtMs, counts: { 5: 3, 100: 1 } });
   });
 
-  test('says of each message how late it was, for metrics that are made of the log', async () => {
+  test('logs the lateness of each message for log-based metrics', async () => {
     const { store, system } = await setUp();
     const lines: string[] = [];
     const lateness = createLateness({
@@ -159,7 +159,7 @@ describe('createLateness', () => {
     expect(written.map(({ counts }) => counts[1])).toEqual([167, 334, 501, 668, 835, 1_000]);
   });
 
-  test('each process counts for itself, and each hour', async () => {
+  test('keeps separate counts per process and hour', async () => {
     const { system, written, lateness, store, log } = await setUp();
     const other = createLateness({ store, system, log });
     await system.time.advance(3_593_000);
@@ -181,7 +181,7 @@ describe('createLateness', () => {
     expect(written.slice(3)).toEqual([{ counter: 'id-1', hourAtMs: next, counts: { 5: 2 } }]);
   });
 
-  test('a write that fails is tried again 10 s later, with what has come since', async () => {
+  test('a failed write is retried after 10 s with the latest counts', async () => {
     let failures = 2;
     const { system, written, warned, lateness } = await setUp(async () => {
       if (failures-- > 0) throw new ToolkitError('STORE_UNAVAILABLE', 'down');
@@ -217,7 +217,7 @@ describe('createLateness', () => {
     expect(ended).toEqual([{ 1: 1 }, { 1: 2 }]);
   });
 
-  test('a close writes at once, a second one what came since, and none leaves a timer', async () => {
+  test('each close flushes new counts at once and leaves no timer', async () => {
     const { system, written, lateness } = await setUp();
     lateness.add(1);
     await lateness.close();
@@ -229,7 +229,7 @@ describe('createLateness', () => {
     expect(written.map(({ counts }) => counts)).toEqual([{ 1: 1 }, { 1: 1, 20: 1 }]);
   });
 
-  test('a close is over after a second where the store says nothing, and never fails', async () => {
+  test('close resolves with a warning after a second if the store does not respond', async () => {
     const { system, warned, lateness } = await setUp(() => new Promise(() => {}));
     lateness.add(1);
     let isOver = false;

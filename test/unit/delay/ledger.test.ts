@@ -52,11 +52,11 @@ describe('an entry', () => {
     });
   });
 
-  test('refers to what it cannot hold', () => {
+  test('stores a reference to a large payload', () => {
     expect(created(wanted({ packed: { payload } }))).toMatchObject({ message: null, payload });
   });
 
-  test('that is cancelled before it is scheduled ends what was published until then', () => {
+  test('that is cancelled before being scheduled records the time of the cancellation', () => {
     expect(neverScheduled('order 7', 5_000, 'op', 'i')).toEqual({
       v: 1,
       id: 'order 7',
@@ -85,7 +85,7 @@ describe('an entry', () => {
   });
 });
 
-describe('each transition changes this, raises `rev` by one, and leaves all else', () => {
+describe('a transition increments `rev` and changes only the expected fields', () => {
   const running = { state: 'releasing', runId: 'run', opId: '', leaseMs: 500 } as const;
   const { incarnation: _, packed: __, ...fresh } = wanted();
   test.each<
@@ -201,21 +201,25 @@ describe('each transition changes this, raises `rev` by one, and leaves all else
     expect(transition(record)).toEqual({ ...record, ...changes, rev: 10 });
   });
 
-  test('a call that comes by an earlier clock than the instruction sets nothing back', () => {
+  test('reschedule and cancel with a lagging clock keep the stored instruction time', () => {
     const record = entry({ instr: instruction({ publishTimeMs: 8_000 }) });
     expect(rescheduled(record, 99_000, 7_000, 'op').instr.publishTimeMs).toBe(8_000);
     expect(cancelled(record, 7_000, 'op').instr.publishTimeMs).toBe(8_000);
   });
 });
 
-describe('earlier instructions', () => {
+describe('a transition appends to the list of seen instructions, which holds', () => {
   const keys = (from: number, to: number) =>
     Array.from({ length: to - from + 1 }, (_, index) => `key ${from + index}`);
   test.each([
     ['none', [], ['instruction 1']],
     ['fifteen', keys(1, 15), [...keys(1, 15), 'instruction 1']],
-    ['sixteen, of which the oldest goes', keys(1, 16), [...keys(2, 16), 'instruction 1']],
-    ['itself among them', ['key 1', 'instruction 1', 'key 2'], ['key 1', 'key 2', 'instruction 1']],
+    ['sixteen, so the oldest is dropped', keys(1, 16), [...keys(2, 16), 'instruction 1']],
+    [
+      'the current instruction already',
+      ['key 1', 'instruction 1', 'key 2'],
+      ['key 1', 'key 2', 'instruction 1'],
+    ],
   ])('%s', (_, seen, seenNow) => {
     expect(replaced(entry({ seen }), wanted()).seen).toEqual(seenNow);
     expect(rescheduled(entry({ seen }), 1, 1, 'op').seen).toEqual(seenNow);
@@ -223,24 +227,24 @@ describe('earlier instructions', () => {
   });
 });
 
-describe('a number that its stream waits for', () => {
+describe('a tombstone', () => {
   const own = { target: 'final', key: 'k', seqRef, reason: 'replaced' };
   test.each<[string, Partial<DelayRecord>, DelayRecord['owed']]>([
-    ['is owed, of what is pending', { seqRef }, [own]],
-    ['is owed, of what is being published', { seqRef, state: 'releasing' }, [own]],
-    ['is owed beside those that are owed already', { seqRef, owed: [older] }, [older, own]],
-    ['is not owed, of what was published', { seqRef, state: 'fired' }, []],
+    ['is queued when a pending message is replaced', { seqRef }, [own]],
+    ['is queued when a message is replaced during release', { seqRef, state: 'releasing' }, [own]],
+    ['is appended to the queued tombstones', { seqRef, owed: [older] }, [older, own]],
+    ['is not queued when a published message is replaced', { seqRef, state: 'fired' }, []],
     [
-      'is not owed twice, of what was cancelled',
+      'is not queued again when a cancelled message is replaced',
       { seqRef, state: 'cancelled', owed: [{ ...own, reason: 'cancelled' }] },
       [{ ...own, reason: 'cancelled' }],
     ],
-    ['is not owed where there is none', { owed: [older] }, [older]],
+    ['is not queued for a message without a sequence number', { owed: [older] }, [older]],
   ])('%s', (_, from, owed) => {
     expect(replaced(entry(from), wanted()).owed).toEqual(owed);
   });
 
-  test('is owed for a cancel as well', () => {
+  test('is queued when a message is cancelled', () => {
     expect(cancelled(entry({ seqRef, owed: [older] }), 7_000, 'op').owed).toEqual([
       older,
       { ...own, reason: 'cancelled' },
@@ -251,13 +255,13 @@ describe('a number that its stream waits for', () => {
   test.each<[string, (record: DelayRecord) => DelayRecord]>([
     ['a new due time', (record) => rescheduled(record, 99_000, 7_000, 'op')],
     ['a claim', (record) => claimed(record, 'run', 500)],
-    ['a run that gives up', freed],
+    ['a released claim', freed],
     ['a repair', (record) => rearmed(record, 'q', 7_000, 'op')],
-  ])('stays owed over %s', (_, transition) => {
+  ])('stays queued after %s', (_, transition) => {
     expect(transition(entry({ seqRef, owed: [older] })).owed).toEqual([older]);
   });
 
-  test('is passed on as a tombstone', () => {
+  test('has the key, stream position and reason, and no body', () => {
     expect(tombstoneFor(own.key, own.seqRef, 'cancelled')).toEqual({
       data: new Uint8Array(),
       attributes: {
@@ -271,7 +275,7 @@ describe('a number that its stream waits for', () => {
   });
 });
 
-describe('what is stored', () => {
+describe('a stored entry', () => {
   test('is read in format 1', () => {
     expect(readable(storedEntry())).toEqual(entry());
   });
@@ -288,7 +292,7 @@ describe('what is stored', () => {
     );
   });
 
-  test('holds a message or refers to one', () => {
+  test('must contain a message or a payload reference', () => {
     const { message } = entry();
     expect(packedOf(entry())).toEqual({ message });
     expect(packedOf(entry({ message: null, payload }))).toEqual({ payload });
@@ -312,7 +316,7 @@ describe('a delay id', () => {
     );
   });
 
-  test.each(['', ' \n', '\ud800', 7, undefined])('%j is none', (id) => {
+  test.each(['', ' \n', '\ud800', 7, undefined])('%j is rejected', (id) => {
     expect(() => ledgerKeyOf(id as string)).toThrow(
       expect.objectContaining({ code: 'MALFORMED_MESSAGE' }),
     );

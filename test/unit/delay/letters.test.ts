@@ -58,12 +58,12 @@ async function setUp(
   };
 }
 
-describe('the dead letter of a message that no task holds', () => {
+describe('the dead letter of a message with a stored payload', () => {
   test.each([
     ['a task alone', byMessage],
     ['the ledger', underId],
   ])(
-    'known to %s is what was read to be published, though its store is down since',
+    'scheduled with %s uses the loaded payload although the store has since failed',
     async (_, schedule) => {
       const { failure, dispatched, only, letters } = await setUp(schedule, 1);
       failure.publish = refused;
@@ -72,7 +72,7 @@ describe('the dead letter of a message that no task holds', () => {
     },
   );
 
-  test('whose entry was deleted waits for its store', async () => {
+  test('waits for the payload store if the ledger entry was deleted', async () => {
     const { left, only, failing: payloads } = await setUp(underId, 0);
     const { dispatched, deadLetters } = setUpDelay({}, { payloads });
     await expect(dispatched(only)).rejects.toThrow(down);
@@ -81,7 +81,7 @@ describe('the dead letter of a message that no task holds', () => {
     expect(lettersOf(deadLetters)).toEqual([[200_000, 'k']]);
   });
 
-  test('whose attempts are used up while its store is down is the body of its task, and its payload stays', async () => {
+  test('holds the task body if the store is down on the last attempt; the payload is kept', async () => {
     const { dispatched, only, letters, storedBytes } = await setUp(byMessage, 0, 3);
     await expect(dispatched(only, 2)).rejects.toThrow(down);
     expect(await dispatched(only, 3)).toEqual({ kind: 'deadLettered', reason: 'attempts' });
@@ -89,7 +89,7 @@ describe('the dead letter of a message that no task holds', () => {
     expect(await storedBytes()).toBeGreaterThan(200_000);
   });
 
-  test('that cannot be decoded is the body of its task, and its payload stays', async () => {
+  test('holds the task body if the payload cannot be decoded; the payload is kept', async () => {
     const { releasing, payloads, deadLetters } = setUpDelay();
     const bytes = Buffer.from('no line of JSON');
     const payload = payloadRef('p', bytes);

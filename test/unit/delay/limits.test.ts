@@ -56,7 +56,7 @@ const limits: [
 
 describe('schedule', () => {
   test.each(limits)(
-    'takes what Pub/Sub takes and refuses at once what it will refuse when it is due: %s',
+    'enforces Pub/Sub’s limits at once: %s',
     async (_, allowed, refused, code, message) => {
       const world = setUpDelay();
       await expect(world.delays.schedule({ data, ...refused }, inAYear)).rejects.toMatchObject({
@@ -77,23 +77,20 @@ describe('a delayed message', () => {
   test.each<[string, Record<string, string>, object]>([
     ['without the ledger', {}, {}],
     ['with the ledger', { 'ptk-delay-id': 'order 7' }, {}],
-    ['whose task publishes by itself', {}, { handlerless: true }],
-  ])(
-    '%s may have 96 attributes of its own, as four are added; with 97 it is a dead letter at once',
-    async (_, id, parts) => {
-      const { delay, tasks } = setUpDelay(parts);
-      expect(await delay(delayed(many(97), id), context)).toMatchObject({
-        kind: 'deadLetter',
-        reason: 'tooLarge',
-        detail: 'the message has 101 attributes; at most 100 are allowed',
-      });
-      expect(tasks.size).toBe(0);
-      expect(await delay(delayed(many(96), id), context)).toEqual({
-        kind: 'ack',
-        reason: 'scheduled',
-      });
-    },
-  );
+    ['in handlerless mode', {}, { handlerless: true }],
+  ])('%s may have 96 user attributes, and is dead-lettered with 97', async (_, id, parts) => {
+    const { delay, tasks } = setUpDelay(parts);
+    expect(await delay(delayed(many(97), id), context)).toMatchObject({
+      kind: 'deadLetter',
+      reason: 'tooLarge',
+      detail: 'the message has 101 attributes; at most 100 are allowed',
+    });
+    expect(tasks.size).toBe(0);
+    expect(await delay(delayed(many(96), id), context)).toEqual({
+      kind: 'ack',
+      reason: 'scheduled',
+    });
+  });
 
   test('has 100 attributes at most when it is released', async () => {
     const { delay, release, task, topics } = setUpDelay();

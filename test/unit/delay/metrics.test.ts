@@ -39,7 +39,7 @@ async function setUp(id?: string) {
   return { ...delaying, told, task, recorded };
 }
 
-test('OpenTelemetry tells a message that is a minute late from one that is an hour late, or a day', async () => {
+test('OpenTelemetry has separate lateness buckets for a minute, an hour and a day', async () => {
   const { meter, reader } = sdk();
   const { record } = otelMeter(meter);
   for (const latenessMs of [12_000, 60_000, 60_001, 3_600_000, 86_400_000, 86_400_001])
@@ -70,7 +70,7 @@ describe.each([['without an id', undefined] as const, ['with an id', 'order-17']
       ['a minute late', 65_000, 60_000],
       ['early by the clock of the release', 4_990, 0],
     ])(
-      'that is released %s is recorded once in OpenTelemetry and told once',
+      'that is released %s reports its lateness once, also to OpenTelemetry',
       async (_title, afterMs, latenessMs) => {
         const { system, task, release, dispatched, told, recorded } = await setUp(id);
         expect(await recorded()).toEqual([]);
@@ -82,7 +82,7 @@ describe.each([['without an id', undefined] as const, ['with an id', 'order-17']
       },
     );
 
-    test('that could not be published is recorded when it was', async () => {
+    test('reports its lateness only after the publish succeeds', async () => {
       const { system, task, failure, release, told, recorded } = await setUp(id);
       await system.time.advance(5_000);
       failure.publish = new ToolkitError('SERVICE_UNAVAILABLE', 'later');
@@ -99,19 +99,16 @@ describe.each([['without an id', undefined] as const, ['with an id', 'order-17']
 test.each([
   ['a message', 'by message'],
   ['a call', 'by call'],
-])(
-  'what %s schedules for a time that is over is no later than it was asked for',
-  async (_, how) => {
-    const told: number[] = [];
-    const { delay, delays, system, release, task } = setUpDelay(
-      {},
-      { onPublished: (latenessMs) => void told.push(latenessMs) },
-    );
-    const attributes = { 'ptk-deliver-at': '2020-10-08T15:01:23Z', 'ptk-delay-id': 'order-17' };
-    if (how === 'by message') await delay(testMessage({ attributes }), context);
-    else await delays.schedule({ data: Buffer.from('x') }, { at: '2020-10-08T15:01:23Z' });
-    await system.time.advance(70);
-    await release(task(0));
-    expect(told).toEqual([70]);
-  },
-);
+])('lateness counts from the request if %s asks for a time in the past', async (_, how) => {
+  const told: number[] = [];
+  const { delay, delays, system, release, task } = setUpDelay(
+    {},
+    { onPublished: (latenessMs) => void told.push(latenessMs) },
+  );
+  const attributes = { 'ptk-deliver-at': '2020-10-08T15:01:23Z', 'ptk-delay-id': 'order-17' };
+  if (how === 'by message') await delay(testMessage({ attributes }), context);
+  else await delays.schedule({ data: Buffer.from('x') }, { at: '2020-10-08T15:01:23Z' });
+  await system.time.advance(70);
+  await release(task(0));
+  expect(told).toEqual([70]);
+});

@@ -53,8 +53,8 @@ function setUp(attributes: Record<string, string>, parts: Parameters<typeof setU
 describe.each<[string, Record<string, string>, object]>([
   ['with an id', { 'ptk-delay-id': 'invoice 17' }, {}],
   ['without an id', {}, {}],
-])('of the messages of one key %s the newest comes:', (_, attributes, parts) => {
-  test('a correction for the same instant', async () => {
+])('the newest message of a key, %s', (_, attributes, parts) => {
+  test('replaces an earlier message with the same due time', async () => {
     const { publish, pass, came } = setUp(attributes, parts);
     await publish('pay 1000', { at: 100 });
     await pass(1);
@@ -63,7 +63,7 @@ describe.each<[string, Record<string, string>, object]>([
     expect(came()).toEqual(['pay 100']);
   });
 
-  test('the same again once the first one came, where a delay counts from each; a retry in between is none', async () => {
+  test('is delivered again after the first release, while a publisher retry is not', async () => {
     const { publish, pass, came } = setUp(attributes, parts);
     await publish('come back', { ms: 60_000 });
     await pass(0.1);
@@ -75,7 +75,7 @@ describe.each<[string, Record<string, string>, object]>([
     expect(came()).toHaveLength(2);
   });
 
-  test('one whose task was purged', async () => {
+  test('is delivered after the earlier task was purged', async () => {
     const { publish, pass, came, tasks } = setUp(attributes, parts);
     await publish('pay 100', { at: 100 });
     tasks.clear();
@@ -86,7 +86,7 @@ describe.each<[string, Record<string, string>, object]>([
   });
 });
 
-test('what got its task before every message had an entry comes once, also where it is delivered again or corrected since', async () => {
+test('a message scheduled without the ledger is published once if redelivered or corrected', async () => {
   for (const data of ['pay 1000', 'pay 100']) {
     const { delay, parts, tasks, task, release, topics, system } = setUpDelay();
     const message = (text: string) =>
@@ -99,7 +99,7 @@ test('what got its task before every message had an entry comes once, also where
   }
 });
 
-test('what was published before every message had an entry is not published again where it is delivered again', async () => {
+test('a message released without the ledger is not published again when redelivered', async () => {
   const { delay, parts, tasks, task, release, topics, system } = setUpDelay();
   const message = testMessage({ attributes: { 'ptk-key': 'invoice 17', 'ptk-delay-ms': '60000' } });
   await createDelay({ ...parts, ...unentered })(message, context);
@@ -110,7 +110,7 @@ test('what was published before every message had an entry is not published agai
   expect(topics).toHaveLength(1);
 });
 
-test('a message that had an entry comes once, where it is delivered again when messages have none any more', async () => {
+test('a message with an entry is published once if redelivered with the ledger disabled', async () => {
   const { delay, parts, tasks, task, release, topics } = setUpDelay();
   const message = testMessage({ attributes: { 'ptk-key': 'invoice 17', 'ptk-delay-ms': '60000' } });
   await delay(message, context);
@@ -122,7 +122,7 @@ test('a message that had an entry comes once, where it is delivered again when m
   expect(topics).toHaveLength(1);
 });
 
-test('a message that was scheduled without an entry is scheduled also by an account that may delete no tasks', async () => {
+test('moving a message to the ledger succeeds without permission to delete its old task', async () => {
   const { parts, tasks } = setUpDelay();
   const scheduler = {
     ...parts.scheduler,
@@ -160,7 +160,7 @@ describe('a dead letter that is published again by hand', () => {
   }
 
   test.each(['Pub/Sub', 'the delay function'])(
-    'by %s brings nothing where its id was cancelled or scheduled meanwhile',
+    'and was dead-lettered by %s is dropped if its id was since cancelled or reused',
     async (who) => {
       const attributes = await letterBy(who);
       for (const meanwhile of ['nothing', 'cancel', 'schedule'] as const) {
@@ -183,7 +183,7 @@ describe('a dead letter that is published again by hand', () => {
   );
 });
 
-test('a message that is due in a moment goes out once, however often it is delivered, also by a function without a store', async () => {
+test('a redelivered message with a 1 ms delay is published once, even without a store', async () => {
   const { parts, topics, release, tasks, task, system } = setUpDelay();
   const message = testMessage({
     publishTimeMs: system.clock.nowMs(),
@@ -194,7 +194,7 @@ test('a message that is due in a moment goes out once, however often it is deliv
   expect(topics).toHaveLength(1);
 });
 
-test('a dead letter that is published again is due when it was to be at first, also where the delay is that of its topic', async () => {
+test('a republished dead letter counts the default delay from its original publish time', async () => {
   const { delay, bodies } = setUpDelay({ options: { defaultMs: hour } });
   const first = { ...testMessage({ attributes: { 'ptk-key': 'k', ...policyAttributes } }) };
   const firstMs = Date.parse(policyAttributes.CloudPubSubDeadLetterSourceTopicPublishTime);
@@ -205,7 +205,7 @@ test('a dead letter that is published again is due when it was to be at first, a
 describe('under one id', () => {
   const setUpId = () => setUp({ 'ptk-delay-id': 'invoice 17' });
 
-  test('a message that is moved and moved back comes when it was to come first', async () => {
+  test('a message that is rescheduled and moved back keeps its original due time', async () => {
     const { publish, pass, came, delays } = setUpId();
     for (const at of [10, 11, 10]) await publish('pay', { at });
     expect(await delays.get('invoice 17')).toMatchObject({
@@ -216,7 +216,7 @@ describe('under one id', () => {
     expect(came()).toEqual(['pay']);
   });
 
-  test('a message that is published again after its cancel comes', async () => {
+  test('a message that is republished after a cancel is delivered', async () => {
     const { publish, pass, came, delays } = setUpId();
     await publish('pay', { at: 10 });
     await pass(1);

@@ -45,7 +45,7 @@ async function endAfter({ system }: World, ms: number, work: Promise<unknown>) {
   return end;
 }
 
-describe('a payload store that gives no answer', () => {
+describe('a payload store that does not respond', () => {
   const unavailable = (what: string, ms: number) => ({
     code: 'STORE_UNAVAILABLE',
     message: `the ${what} of a payload gave no answer within ${ms} ms`,
@@ -57,7 +57,7 @@ describe('a payload store that gives no answer', () => {
     [3_999_904, 10_000],
     [3_999_905, 20_000],
     [9_999_000, 30_000],
-  ])('has a delivery of %i bytes given back after %i ms', async (bytes, ms) => {
+  ])('causes a message of %i bytes to be nacked after %i ms', async (bytes, ms) => {
     const world = setUp('put');
     expect(await endAfter(world, ms, deliver(world, Buffer.alloc(bytes)))).toEqual({
       kind: 'nack',
@@ -65,7 +65,7 @@ describe('a payload store that gives no answer', () => {
     });
   });
 
-  test('ends a call after 10 s', async () => {
+  test('fails a schedule call after 10 s', async () => {
     const world = setUp('put');
     expect(await endAfter(world, 10_000, call(world, Buffer.alloc(100_000)))).toMatchObject(
       unavailable('put', 10_000),
@@ -75,7 +75,7 @@ describe('a payload store that gives no answer', () => {
   test.each([
     ['a task alone', deliver],
     ['the ledger', call],
-  ])('has a dispatch of what is known to %s given back after 10 s', async (_, schedule) => {
+  ])('fails the release of a message scheduled with %s after 10 s', async (_, schedule) => {
     const world = setUp('get');
     await schedule(world, Buffer.alloc(100_000));
     expect(await endAfter(world, 10_000, dispatch(world))).toMatchObject(
@@ -88,12 +88,9 @@ describe('a payload store that gives no answer', () => {
   test.each([
     ['a task alone', deliver],
     ['the ledger', call],
-  ])(
-    'has a dispatch of what is known to %s published, and ended after 10 s though its payload is not removed',
-    async (_, schedule) => {
-      const world = setUp('remove');
-      await schedule(world, Buffer.alloc(100_000));
-      expect(await endAfter(world, 10_000, dispatch(world))).toMatchObject({ kind: 'published' });
-    },
-  );
+  ])('to a delete still lets a release from %s succeed after 10 s', async (_, schedule) => {
+    const world = setUp('remove');
+    await schedule(world, Buffer.alloc(100_000));
+    expect(await endAfter(world, 10_000, dispatch(world))).toMatchObject({ kind: 'published' });
+  });
 });

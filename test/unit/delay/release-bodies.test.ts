@@ -26,7 +26,7 @@ const body = (changes: object = {}): string =>
   });
 
 describe('the body of a task', () => {
-  test('is released as it stands there', async () => {
+  test('is published with its data and attributes', async () => {
     const { topics, releasing } = setUpDelay(unentered);
     expect(await releasing({ id: 't', queue: 'q', body: body(), attempt: 1 })).toEqual({
       kind: 'published',
@@ -51,15 +51,18 @@ describe('the body of a task', () => {
     ['is an empty object', '{}'],
     ['is no JSON', '{"v":1,'],
     ['is base64 of a body', Buffer.from(body()).toString('base64')],
-    ['is base64 of that', Buffer.from(Buffer.from(body()).toString('base64')).toString('base64')],
+    [
+      'is base64-encoded twice',
+      Buffer.from(Buffer.from(body()).toString('base64')).toString('base64'),
+    ],
     ['is JSON in JSON', JSON.stringify(body())],
     ['has data that is no base64', body({ message: { data: '%', attributes: {} } })],
     ['lacks its message', body({ message: undefined })],
     [
-      'tells of a payload without its digest',
+      'references a payload without a digest',
       body({ message: undefined, payload: { id: 'p', bytes: 5 } }),
     ],
-  ])('that %s is one dead letter, however often it is dispatched', async (_, malformed) => {
+  ])('that %s is dead-lettered once, even if dispatched again', async (_, malformed) => {
     const { topics, tasks, deadLetters, releasing } = setUpDelay(unentered);
     for (const attempt of [1, 2]) {
       expect(await releasing({ id: 't', queue: 'q', body: malformed, attempt })).toEqual({
@@ -78,7 +81,7 @@ describe('the body of a task', () => {
     expect([topics.length, tasks.size]).toEqual([0, 0]);
   });
 
-  test('whose next hop can never be made is one dead letter', async () => {
+  test('whose next hop is invalid is dead-lettered once', async () => {
     const { deadLetters, releasing } = setUpDelay(unentered);
     const message = { data: '', attributes: { 'ptk-delay-count': 'x' } };
     for (const attempt of [1, 2]) {
@@ -93,7 +96,7 @@ describe('the body of a task', () => {
     expect(deadLetters.kept).toHaveLength(1);
   });
 
-  test('of a format that is newer than this release waits for a later one', async () => {
+  test('of a newer format is retried, not dead-lettered', async () => {
     const { topics, deadLetters, releasing } = setUpDelay(unentered);
     for (const attempt of [1, 2]) {
       await expect(
@@ -106,7 +109,7 @@ describe('the body of a task', () => {
     });
   });
 
-  test('of a newer format is kept as it is where no dispatch may follow', async () => {
+  test('of a newer format is dead-lettered unchanged on the last attempt', async () => {
     const { deadLetters, releasing } = setUpDelay(unentered, { options: { maxAttempts: 3 } });
     expect(await releasing({ id: 't', queue: 'q', body: body({ v: 2 }), attempt: 3 })).toEqual({
       kind: 'deadLettered',
@@ -117,7 +120,7 @@ describe('the body of a task', () => {
 });
 
 describe('a message that can never be published', () => {
-  test('is one dead letter, however often its task is dispatched', async () => {
+  test('is dead-lettered once, even if its task is dispatched again', async () => {
     const { failure, deadLetters, task, delay, dispatched } = setUpDelay(unentered);
     await delay(testMessage({ data: 'x', attributes: { ...delayed, a: 'b' } }), context);
     const only = task(0) ?? expect.fail();
@@ -163,7 +166,7 @@ describe('a message that can never be published', () => {
     };
   };
 
-  test('leaves its number to its stream once, at the target that it had', async () => {
+  test('gets one tombstone on its target topic', async () => {
     const { deadLetters, sent, dispatch } = await setUp((_, messages) =>
       isTombstone(messages) ? undefined : refused,
     );
@@ -173,7 +176,7 @@ describe('a message that can never be published', () => {
     expect(deadLetters.kept).toHaveLength(1);
   });
 
-  test('is no dead letter before its number is left, or each dispatch would make one', async () => {
+  test('is dead-lettered only after its tombstone is published', async () => {
     const { publisher, deadLetters, sent, dispatch } = await setUp((_, messages) =>
       isTombstone(messages) ? later : refused,
     );
@@ -185,7 +188,7 @@ describe('a message that can never be published', () => {
     expect(deadLetters.kept).toHaveLength(1);
   });
 
-  test('is one dead letter also where its topic refuses the tombstone', async () => {
+  test('is dead-lettered once even if the topic rejects the tombstone', async () => {
     const { deadLetters, dispatch } = await setUp(() => refused);
     for (const attempt of [1, 2])
       expect(await dispatch(attempt)).toEqual({ kind: 'deadLettered', reason: 'refused' });
@@ -193,7 +196,7 @@ describe('a message that can never be published', () => {
   });
 });
 
-describe('a message that no task holds', () => {
+describe('a large message', () => {
   const sizes = [85_000, 1_000_000, 9_999_000];
   const setUp = async (bytes: number) => {
     const data = Buffer.alloc(bytes, 'grüße');
@@ -208,7 +211,7 @@ describe('a message that no task holds', () => {
   };
 
   test.each(sizes)(
-    'of %i bytes comes back byte for byte, and is kept no longer than that',
+    'of %i bytes is released unchanged, and its stored payload is then deleted',
     async (bytes) => {
       const { topics, task, release, payloads, data, payload, bodies } = await setUp(bytes);
       expect(bodies()[0].message).toBeUndefined();
@@ -225,7 +228,7 @@ describe('a message that no task holds', () => {
     },
   );
 
-  test('goes with the task as long as it fits', async () => {
+  test('is stored outside the task only if it does not fit', async () => {
     const { bodies, delay } = setUpDelay(unentered);
     // In base64 84,920 and 84,924 bytes, beside 80 of its attributes; a task carries 85,000.
     await delay(testMessage({ data: Buffer.alloc(63_690), attributes: delayed }), context);
@@ -240,7 +243,7 @@ describe('a message that no task holds', () => {
     expect(bodies().map(({ payload }) => payload !== undefined)).toEqual([false, true]);
   });
 
-  test('and is dispatched again is published once', async () => {
+  test('is published once if its task is dispatched again', async () => {
     const { topics, task, dispatched } = await setUp(1_000_000);
     for (const attempt of [1, 2])
       expect(await dispatched(task(0) ?? expect.fail(), attempt)).toMatchObject({
@@ -249,7 +252,7 @@ describe('a message that no task holds', () => {
     expect(topics).toHaveLength(1);
   });
 
-  test('stays where it is until it is published', async () => {
+  test('keeps its stored payload until publishing succeeds', async () => {
     const { topics, failure, task, dispatched, payloads, payload } = await setUp(1_000_000);
     failure.publish = later;
     await expect(dispatched(task(0) ?? expect.fail())).rejects.toThrow(later);
@@ -259,7 +262,7 @@ describe('a message that no task holds', () => {
     expect(topics).toHaveLength(1);
   });
 
-  test('is a dead letter, once, where it is gone', async () => {
+  test('is dead-lettered once if its payload is missing', async () => {
     const { topics, deadLetters, task, dispatched, payloads, payload } = await setUp(1_000_000);
     await payloads.remove(payload);
     const only = task(0) ?? expect.fail();
@@ -283,7 +286,7 @@ describe('a message that no task holds', () => {
     [9_999_875, 'scheduled'],
     [9_999_876, 'tooLarge'],
   ])(
-    'is delayed with %i bytes of data: %s, for Pub/Sub takes 10 MB with what is added',
+    'with %i bytes of data is %s, since added attributes count towards 10 MB',
     async (bytes, reason) => {
       const { delay, task, release, topics } = setUpDelay(unentered);
       expect(
@@ -296,7 +299,7 @@ describe('a message that no task holds', () => {
   );
 });
 
-test('of payloads of 9 MB two are in hand at a time, and a small message waits for none', async () => {
+test('two 9 MB payloads are released at a time, and small messages do not wait', async () => {
   const published: string[] = [];
   const opened = gate();
   const publisher: Publisher = {

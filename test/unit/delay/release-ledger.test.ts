@@ -33,7 +33,7 @@ const sent = (topics: [string, OutgoingMessage][]) =>
   ]);
 
 describe('a task of the ledger', () => {
-  test('publishes what is under its id, and a second dispatch of it nothing', async () => {
+  test('publishes its entry once, even if dispatched again', async () => {
     const { topics, dispatched, only, delays } = await setUp();
     expect(await dispatched(only)).toEqual({ kind: 'published', messageId: 'out-0' });
     expect(await dispatched(only, 2)).toEqual({ kind: 'ended' });
@@ -43,7 +43,7 @@ describe('a task of the ledger', () => {
     expect(await delays.get('order 7')).toMatchObject({ state: 'fired', messageId: 'out-0' });
   });
 
-  test('is busy until the lease of another dispatch is over, and then publishes a copy under the same key', async () => {
+  test('waits for another dispatch’s lease, and then publishes a copy with the same key', async () => {
     const opened = gate();
     const keys: (string | undefined)[] = [];
     const publisher = {
@@ -66,7 +66,7 @@ describe('a task of the ledger', () => {
     expect(await delays.get('order 7')).toMatchObject({ state: 'fired', messageId: 'm2' });
   });
 
-  test('that could not publish may at once, is never busy, and can be cancelled no more', async () => {
+  test('can retry a failed publish at once, but can no longer be cancelled or rescheduled', async () => {
     const { topics, failure, dispatched, only, delays, stateOf } = await setUp();
     failure.publish = later;
     for (const attempt of [1, 2]) await expect(dispatched(only, attempt)).rejects.toThrow(later);
@@ -87,7 +87,7 @@ describe('a task of the ledger', () => {
     expect(topics[1]).toEqual(topics[0]);
   });
 
-  test('is one dead letter where its entry was deleted, however often it is dispatched', async () => {
+  test('is dead-lettered once if its entry was deleted, even if dispatched again', async () => {
     const { only } = await setUp();
     const { dispatched, deadLetters } = setUpDelay();
     for (let dispatch = 0; dispatch < 3; dispatch++)
@@ -96,12 +96,12 @@ describe('a task of the ledger', () => {
   });
 
   test.each<[string, StoreFault[]]>([
-    ['the answer of its claim is lost', ['answer-lost']],
+    ['the response to its claim is lost', ['answer-lost']],
     ['its claim fails at first', ['failed']],
-    ['its client repeats its claim by itself', ['own-conflict']],
-    ['the answer of its end is lost', ['own-conflict', 'answer-lost']],
-    ['its end fails at first', ['own-conflict', 'failed']],
-  ])('publishes once where %s', async (_, faults) => {
+    ['the client library retries its claim', ['own-conflict']],
+    ['the response to its final write is lost', ['own-conflict', 'answer-lost']],
+    ['its final write fails at first', ['own-conflict', 'failed']],
+  ])('publishes once if %s', async (_, faults) => {
     const { topics, parts, system, deadLetters, only, stateOf } = await setUp();
     const ledger = { ...parts.ledger, ...faultyStore(parts.ledger, [...faults]) };
     const releasing = createRelease({
@@ -121,7 +121,7 @@ describe('a task of the ledger', () => {
   });
 });
 
-describe('a task that finds another entry', () => {
+describe('a task whose ledger entry has changed', () => {
   /** The task of one ledger, dispatched where there is another one. */
   const dispatchedElsewhere = async (task: Task, other: ReturnType<typeof setUpDelay>) => {
     const found = await other.dispatched(task);
@@ -129,7 +129,7 @@ describe('a task that finds another entry', () => {
   };
 
   test.each(['none', 'one that was made anew'])(
-    'namely %s ends as a dead letter, and its number goes to its stream',
+    'is dead-lettered with a tombstone if the entry is lost (current entry: %s)',
     async (which) => {
       const { only } = await setUp({ attributes: number });
       const other = setUpDelay();
@@ -151,7 +151,7 @@ describe('a task that finds another entry', () => {
     },
   );
 
-  test('of a newer generation makes the task that this one lacks', async () => {
+  test('creates the missing task of a newer generation', async () => {
     const { topics, tasks, failure, delays, release, only, dispatched, task } = await setUp();
     failure.schedule = later;
     await expect(
@@ -169,7 +169,7 @@ describe('a task that finds another entry', () => {
     expect(sent(topics)).toEqual([['final', 'l', undefined]]);
   });
 
-  test('that was cancelled gives back the number that is still owed', async () => {
+  test('publishes the outstanding tombstone of a cancelled entry', async () => {
     const { topics, failure, delays, dispatched, only } = await setUp({ attributes: number });
     failure.publish = later;
     await expect(delays.cancel('order 7')).rejects.toThrow(later);
@@ -179,10 +179,10 @@ describe('a task that finds another entry', () => {
   });
 });
 
-describe('what is under an id and can never be published', () => {
+describe('a ledger message that can never be published', () => {
   const refused = new ToolkitError('REFUSED', 'no');
 
-  test('is one dead letter, and its entry has ended', async () => {
+  test('is dead-lettered once, and its entry becomes fired', async () => {
     const { topics, failure, deadLetters, dispatched, only, stateOf, tasks } = await setUp();
     failure.publish = refused;
     expect(await dispatched(only)).toEqual({ kind: 'deadLettered', reason: 'refused' });
@@ -196,14 +196,14 @@ describe('what is under an id and can never be published', () => {
     ]);
   });
 
-  test('is one dead letter also where its topic refuses the tombstone of its number', async () => {
+  test('is dead-lettered once even if the topic rejects the tombstone', async () => {
     const { failure, deadLetters, dispatched, only, stateOf } = await setUp({ attributes: number });
     failure.publish = refused;
     expect(await dispatched(only)).toEqual({ kind: 'deadLettered', reason: 'refused' });
     expect([deadLetters.kept.length, await stateOf()]).toEqual([1, 'fired']);
   });
 
-  test('is one dead letter, with its number left, where its payload is gone', async () => {
+  test('is dead-lettered once, with a tombstone, if its payload is missing', async () => {
     const { topics, payloads, bodies, deadLetters, dispatched, only, stateOf } = await setUp({
       attributes: number,
       data: Buffer.alloc(100_000),
@@ -219,8 +219,8 @@ describe('what is under an id and can never be published', () => {
   });
 });
 
-describe('under an id', () => {
-  test('10 MB come back byte for byte, and are kept no longer than that', async () => {
+describe('with a delay id', () => {
+  test('a 10 MB payload is released unchanged and then deleted', async () => {
     const data = Buffer.alloc(9_999_875, 'grüße');
     const { topics, payloads, bodies, dispatched, only } = await setUp({ data });
     const { payload } = bodies()[0];
@@ -229,7 +229,7 @@ describe('under an id', () => {
     expect(await payloads.get(payload)).toBeUndefined();
   });
 
-  test('400 days are 23 tasks, each of a generation of its own, and a new due time ends the older ones', async () => {
+  test('a 400-day delay takes 23 generations, and a reschedule invalidates the last task', async () => {
     const { topics, delays, task, release, system } = setUpDelay();
     await delays.schedule(draft, { id: 'order 7', inMs: 400 * day });
     for (let hop = 1; hop < 23; hop++) {

@@ -13,7 +13,7 @@ const delayed = { 'ptk-key': 'k', 'ptk-delay-ms': '5000' };
 const number = { 'ptk-stream': 's', 'ptk-epoch': '100', 'ptk-seq': '5' };
 
 describe('release', () => {
-  test('publishes what was delayed as it was, without the instruction, and with how often it was delayed', async () => {
+  test('publishes the message without its delay attribute, and adds ptk-delay-count', async () => {
     const { topics, task, delay, release } = setUpDelay(unentered);
     const attributes = {
       a: 'é',
@@ -47,7 +47,7 @@ describe('release', () => {
     ]);
   });
 
-  test('a released message that is delayed again gets a new task and counts on', async () => {
+  test('a released message that is delayed again gets a new task and a higher delay count', async () => {
     const { topics, task, names, delay, release } = setUpDelay(unentered);
     await delay(testMessage({ attributes: delayed }), context);
     await release(task(0));
@@ -64,19 +64,16 @@ describe('release', () => {
     [0, 0],
     [-40, 0],
     [40, 40],
-  ])(
-    'tells how late it is: %i ms after the due time by the clock here it is late by %i',
-    async (afterMs, latenessMs) => {
-      const late: number[] = [];
-      const { task, delay, release, system } = setUpDelay(unentered, {
-        onPublished: (ms) => void late.push(ms),
-      });
-      await delay(testMessage({ attributes: delayed }), context);
-      await system.time.advance(5_000 + afterMs);
-      await release(task(0));
-      expect(late).toEqual([latenessMs]);
-    },
-  );
+  ])('%i ms after the due time, reports a lateness of %i ms', async (afterMs, latenessMs) => {
+    const late: number[] = [];
+    const { task, delay, release, system } = setUpDelay(unentered, {
+      onPublished: (ms) => void late.push(ms),
+    });
+    await delay(testMessage({ attributes: delayed }), context);
+    await system.time.advance(5_000 + afterMs);
+    await release(task(0));
+    expect(late).toEqual([latenessMs]);
+  });
 });
 
 describe('a task of several hops', () => {
@@ -87,27 +84,24 @@ describe('a task of several hops', () => {
       '2027-02-05T00:00:00Z',
       Array.from({ length: 23 }, (_, hop) => Math.min(18 * (hop + 1), 400)),
     ],
-  ])(
-    'makes one after the other until its %s are over, and publishes once',
-    async (_, text, days) => {
-      const { topics, task, tasks, delay, release, dispatched } = setUpDelay(unentered);
-      await delay(testMessage({ attributes: { 'ptk-key': 'k', 'ptk-deliver-at': text } }), context);
-      const scheduled: number[] = [];
-      for (let hop = 1; hop < days.length; hop++) {
-        const current = task(0) ?? expect.fail();
-        scheduled.push((current.scheduledForMs - published) / day);
-        expect(await dispatched(current)).toEqual({ kind: 'hop', hop: hop + 1 });
-        expect(await release(current)).toEqual({ kind: 'hop', hop: hop + 1 });
-        expect([topics.length, tasks.size]).toEqual([0, 1]);
-      }
-      scheduled.push(((task(0)?.scheduledForMs ?? 0) - published) / day);
-      expect(scheduled).toEqual(days);
-      expect(await release(task(0))).toEqual({ kind: 'published', messageId: 'out-0' });
-      expect(topics.map(([, { attributes }]) => attributes['ptk-delay-count'])).toEqual(['1']);
-    },
-  );
+  ])('chains tasks for %s, and publishes once', async (_, text, days) => {
+    const { topics, task, tasks, delay, release, dispatched } = setUpDelay(unentered);
+    await delay(testMessage({ attributes: { 'ptk-key': 'k', 'ptk-deliver-at': text } }), context);
+    const scheduled: number[] = [];
+    for (let hop = 1; hop < days.length; hop++) {
+      const current = task(0) ?? expect.fail();
+      scheduled.push((current.scheduledForMs - published) / day);
+      expect(await dispatched(current)).toEqual({ kind: 'hop', hop: hop + 1 });
+      expect(await release(current)).toEqual({ kind: 'hop', hop: hop + 1 });
+      expect([topics.length, tasks.size]).toEqual([0, 1]);
+    }
+    scheduled.push(((task(0)?.scheduledForMs ?? 0) - published) / day);
+    expect(scheduled).toEqual(days);
+    expect(await release(task(0))).toEqual({ kind: 'published', messageId: 'out-0' });
+    expect(topics.map(([, { attributes }]) => attributes['ptk-delay-count'])).toEqual(['1']);
+  });
 
-  test('is dispatched again where the next one could not be made', async () => {
+  test('is retried if the next task cannot be created', async () => {
     const { failure, task, tasks, delay, release, dispatched } = setUpDelay(unentered);
     await delay(
       testMessage({ attributes: { 'ptk-key': 'k', 'ptk-deliver-at': '2026-03-02T00:00:00Z' } }),
@@ -131,7 +125,7 @@ describe('a task that is dispatched again', () => {
     expect(topics).toHaveLength(1);
   });
 
-  test('while another dispatch holds it is busy, and then done', async () => {
+  test('is busy during another dispatch, and succeeds afterwards without publishing', async () => {
     const opened = gate();
     const publishing: string[] = [];
     const publisher = {
@@ -153,7 +147,7 @@ describe('a task that is dispatched again', () => {
     expect(publishing).toEqual(['final']);
   });
 
-  test('after a failed publish may publish at once, and is never busy', async () => {
+  test('after a failed publish retries without waiting for a lease', async () => {
     const { topics, failure, task, delay, dispatched } = setUpDelay(unentered);
     await delay(testMessage({ attributes: delayed }), context);
     const only = task(0) ?? expect.fail();
@@ -178,7 +172,7 @@ describe('a task that is dispatched again', () => {
 });
 
 describe('attempts', () => {
-  test.each([1, 2])('%i of 3 fail, and the task is dispatched again', async (attempt) => {
+  test.each([1, 2])('a failure on attempt %i of 3 is retried', async (attempt) => {
     const { failure, deadLetters, task, delay, dispatched } = setUpDelay(unentered, {
       options: { maxAttempts: 3 },
     });
@@ -189,7 +183,7 @@ describe('attempts', () => {
   });
 
   test.each([3, 4])(
-    '%i of 3 fail, and the message is a dead letter with its own attributes',
+    'a failure on attempt %i of 3 dead-letters the message with its attributes',
     async (attempt) => {
       const { failure, deadLetters, task, delay, dispatched } = setUpDelay(unentered, {
         options: { maxAttempts: 3 },
@@ -226,7 +220,7 @@ describe('attempts', () => {
     },
   );
 
-  test('that succeed at last are no dead letter', async () => {
+  test('a success on the last attempt leaves no dead letter', async () => {
     const { deadLetters, task, delay, dispatched } = setUpDelay(unentered, {
       options: { maxAttempts: 3 },
     });
@@ -238,14 +232,14 @@ describe('attempts', () => {
     expect(deadLetters.kept).toEqual([]);
   });
 
-  test('are not counted without a limit', async () => {
+  test('are unlimited by default', async () => {
     const { failure, task, delay, dispatched } = setUpDelay(unentered);
     await delay(testMessage({ attributes: delayed }), context);
     failure.publish = later;
     await expect(dispatched(task(0) ?? expect.fail(), 1_000)).rejects.toThrow(later);
   });
 
-  test('that are used up leave the number of the message to its stream', async () => {
+  test('a failed last attempt publishes a tombstone', async () => {
     const { topics, failure, task, delay, dispatched } = setUpDelay(unentered, {
       options: { maxAttempts: 3 },
     });
@@ -271,7 +265,7 @@ describe('attempts', () => {
 describe('the last attempt', () => {
   const setUp = () => setUpDelay(unentered, { options: { maxAttempts: 3 } });
 
-  test('that finds another dispatch at it leaves the number to that one', async () => {
+  test('publishes no tombstone while another dispatch is publishing', async () => {
     const opened = gate();
     const topics: string[] = [];
     const publisher = {
@@ -297,7 +291,7 @@ describe('the last attempt', () => {
     expect([deadLetters.kept.length, topics]).toEqual([1, ['the message']]);
   });
 
-  test('is a dead letter also where the number cannot be given back', async () => {
+  test('dead-letters the message even if the tombstone cannot be published', async () => {
     const { deadLetters, failure, task, delay, dispatched } = setUp();
     await delay(testMessage({ attributes: { ...delayed, ...number } }), context);
     failure.publish = later;

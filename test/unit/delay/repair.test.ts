@@ -23,7 +23,7 @@ async function setUp(inMs = 60 * minute) {
 }
 
 describe('a repair', () => {
-  test('gives an entry whose task is gone another one, under a name that was never used, which fires once', async () => {
+  test('recreates a missing task under a new name, and the message is published once', async () => {
     const { topics, tasks, names, repair, task, release, dispatched, only, delays, system } =
       await setUp();
     tasks.clear();
@@ -83,7 +83,7 @@ describe('a repair', () => {
     expect([(await ledger.get(key))?.version, names.size]).toEqual([before?.version, 1]);
   });
 
-  test('beside another one makes one task', async () => {
+  test('creates one task when two repairs run concurrently', async () => {
     const { tasks, names, repair, delays } = await setUp();
     tasks.clear();
     const both = await Promise.all([repair(), repair()]);
@@ -91,7 +91,7 @@ describe('a repair', () => {
     expect([tasks.size, names.size, (await delays.get('order 7'))?.generation]).toEqual([1, 2, 2]);
   });
 
-  test('counts what has no task and was written less than a minute ago, and leaves it: its task may be under way', async () => {
+  test('counts an entry without a task as too new for its first minute', async () => {
     const { tasks, repair, system, delays } = setUpDelay();
     await delays.schedule(draft, { id: 'order 7', inMs: 0 });
     tasks.clear();
@@ -105,7 +105,7 @@ describe('a repair', () => {
     [minute, 0],
     [minute + 1, 1],
   ])(
-    'counts what is %i ms overdue though its task is there, and leaves it: %i',
+    'leaves an existing task that is %i ms late, and reports %i overdue',
     async (overdueMs, overdue) => {
       const { tasks, names, repair, system, delays, state } = await setUp(minute);
       state.of = 'paused';
@@ -117,7 +117,7 @@ describe('a repair', () => {
     },
   );
 
-  test('counts an entry once whose new task is dispatched at once, and is being released while the repair goes on', async () => {
+  test('counts an entry once if its new task is dispatched during the repair', async () => {
     const { tasks, scheduler, repair, system, delays, ledger, dispatched } = setUpDelay(
       {},
       { publisher: { publish: () => new Promise(() => {}) } },
@@ -134,7 +134,7 @@ describe('a repair', () => {
     expect(await repair()).toEqual(found({ checked: 1, rearmed: 1 }));
   });
 
-  test('leaves alone what ended', async () => {
+  test('ignores published and cancelled entries', async () => {
     const { tasks, repair, system, delays, release, only } = await setUp();
     await release(only);
     await delays.schedule(draft, { id: 'order 8', inMs: 1 });
@@ -158,7 +158,7 @@ describe('a repair', () => {
   test.each([
     [59_999, 0],
     [60_000, 1],
-  ])('of a run that died %i ms ago makes %i tasks, which publish', async (agoMs, rearmed) => {
+  ])('%i ms after a release crashed creates %i tasks', async (agoMs, rearmed) => {
     const { topics, tasks, ledger, payloads, repair, system, task, release, only, delays } =
       await setUp();
     const publisher = { publish: () => new Promise<string[]>(() => {}) };
@@ -175,7 +175,7 @@ describe('a repair', () => {
     expect([topics.length, (await delays.get('order 7'))?.state]).toEqual([1, 'fired']);
   });
 
-  test('counts what it could not help, and helps it once there is a queue', async () => {
+  test('reports a failure while the queue is missing, and succeeds once the queue exists', async () => {
     const { tasks, failure, state, repair, system, release, task, topics } = await setUp();
     tasks.clear();
     failure.schedule = later;
@@ -200,7 +200,7 @@ describe('a repair', () => {
     expect(topics).toHaveLength(1);
   });
 
-  test('counts an entry whose task could not be looked up, and helps the others', async () => {
+  test('reports a failed task lookup, and repairs the other entries', async () => {
     const { tasks, parts, scheduler, system, delays } = setUpDelay();
     for (let index = 0; index < 250; index++)
       await delays.schedule(draft, { id: `order ${index}`, inMs: 60 * minute });
@@ -226,7 +226,7 @@ describe('a repair', () => {
     expect(tasks.size).toBe(250);
   });
 
-  test('does not count what was published while it looked', async () => {
+  test('does not recreate the task of a message that is published during the check', async () => {
     const { task, release, parts, scheduler, delays } = setUpDelay();
     await delays.schedule(draft, { id: 'order 7', inMs: 0 });
     const exists: typeof scheduler.exists = async (name) => {
@@ -238,7 +238,7 @@ describe('a repair', () => {
     );
   });
 
-  test('goes over all pages, and to the queues that there are now', async () => {
+  test('reads all pages, and uses the currently configured queues', async () => {
     const { tasks, parts, system, delays } = setUpDelay();
     for (let index = 0; index < 250; index++)
       await delays.schedule(draft, { id: `order ${index}`, inMs: index * minute });

@@ -50,7 +50,7 @@ describe('the status of the delay layer', () => {
     expect((await status(24)).ledger).toMatchObject({ pending: 2, overdue });
   });
 
-  test('an entry whose release was begun and not ended is overdue too', async () => {
+  test('an entry whose release is unfinished also becomes overdue', async () => {
     const { status, schedule, system, task, release, failure } = setUp();
     await schedule('a', 1_000);
     await system.time.advance(1_000);
@@ -60,7 +60,7 @@ describe('the status of the delay layer', () => {
     expect((await status(24)).ledger).toMatchObject({ pending: 0, releasing: 1, overdue: 1 });
   });
 
-  test('what is overdue is told by the clock of the store and not by that of the machine', async () => {
+  test('uses the store’s clock to decide which entries are overdue', async () => {
     const { schedule, ledger, lateness, scheduler, system } = setUp();
     await schedule('a', 1_000);
     const clock = { ...system.clock, nowMs: () => system.clock.nowMs() + 10 * minute };
@@ -74,7 +74,7 @@ describe('the status of the delay layer', () => {
     expect((await status(24)).ledger).toMatchObject({ pending: 1, overdue: 0 });
   });
 
-  test('tells of tasks that are gone long before they are due, and not of those that may be under way', async () => {
+  test('reports missing tasks before their due time, except for very new entries', async () => {
     const { status, schedule, tasks, system, repair } = setUp();
     for (let days = 1; days <= 100; days++) await schedule(`day ${days}`, days * 24 * hour);
     await system.time.advance(minute);
@@ -96,14 +96,14 @@ describe('the status of the delay layer', () => {
   });
 
   test.each([
-    ['has no way to', {}],
+    ['cannot', {}],
     [
-      'may not',
+      'is not permitted to',
       {
         exists: () => Promise.reject(new ToolkitError('SERVICE_UNAVAILABLE', 'PERMISSION_DENIED')),
       },
     ],
-  ])('tells all but the tasks where it %s look for them', async (_, able) => {
+  ])('omits only the task check if the scheduler %s look up tasks', async (_, able) => {
     const { ledger, lateness, system, schedule } = setUp();
     await schedule('a', hour);
     const status = createDelayStatus({
@@ -117,7 +117,7 @@ describe('the status of the delay layer', () => {
     expect([told.tasks, told.ledger.pending, isOnTime(told)]).toEqual([undefined, 1, true]);
   });
 
-  test('tells how late messages were in the hours asked for, the first of them as a whole', async () => {
+  test('reports lateness for the requested hours, including the whole first hour', async () => {
     const { status, lateness, system } = setUp();
     const startMs = Math.floor(system.time.nowMs() / hour) * hour;
     await system.time.advance(startMs + 30 * hour + minute - system.time.nowMs());
@@ -179,7 +179,7 @@ describe('the status of the delay layer', () => {
     expect(isOnTime({ ...told, ledger })).toBe(false);
   });
 
-  test('a store that says nothing is STORE_UNAVAILABLE after its time', async () => {
+  test('fails with STORE_UNAVAILABLE if the store times out', async () => {
     const { ledger, lateness, scheduler, system } = setUp();
     const silent = { ...lateness, since: () => new Promise<never>(() => {}) };
     const status = createDelayStatus({

@@ -39,7 +39,7 @@ describe('the target of a message', () => {
     );
   });
 
-  test('is the final topic alone where no other one is allowed', () => {
+  test('must be the final topic if no other target is allowed', () => {
     expect(() =>
       targetOf({ attributes: { 'ptk-target': 'audit' } }, { finalTopic: 'final' }),
     ).toThrow('it must be one of final');
@@ -48,7 +48,7 @@ describe('the target of a message', () => {
   test.each([
     ['final', 'projects/p/topics/final'],
     ['projects/q/topics/final', 'projects/q/topics/final'],
-  ])('%s is in full %s', (topic, full) => {
+  ])('%s has the full name %s', (topic, full) => {
     expect(fullTopic(topic, 'projects/p/subscriptions/s')).toBe(full);
   });
 });
@@ -56,7 +56,7 @@ describe('the target of a message', () => {
 describe('a message with a target', () => {
   const setUp = () => setUpDelay({ options: { holdMs: 250 }, targets: ['audit'] });
 
-  test('goes to each of several, with the same key and the same delay', async () => {
+  test('reaches each of two targets, even with the same key and delay', async () => {
     const { topics, task, delay, release } = setUp();
     for (const [messageId, target] of [
       ['1', 'audit'],
@@ -77,7 +77,7 @@ describe('a message with a target', () => {
     ['audit', '1h', 'audit'],
     ['other', '5000', 'final'],
   ])(
-    '%s that ends here leaves its number to the stream of that topic, if it may go there',
+    '%s leaves a tombstone when dead-lettered, on the target only if allowed',
     async (target, delayMs, topic) => {
       const { topics, delay } = setUp();
       const number = { 'ptk-stream': 's', 'ptk-epoch': '100', 'ptk-seq': '5' };
@@ -97,7 +97,7 @@ describe('a message with a target', () => {
     },
   );
 
-  test('goes there at once, after a hold and by a task, and the target does not travel on', async () => {
+  test('reaches the target with no, a short or a long delay, and loses ptk-target', async () => {
     const { topics, task, delay, release, system } = setUp();
     await delay(testMessage({ messageId: '1', attributes: { 'ptk-target': 'audit' } }), context);
     const held = delay(
@@ -137,7 +137,7 @@ describe('a message with a target', () => {
     expect([topics.length, tasks.size]).toEqual([0, 0]);
   });
 
-  test('that is not allowed leaves the number that it had to its stream, once', async () => {
+  test('that is not allowed gets one tombstone on the final topic', async () => {
     const { topics, delay } = setUp();
     const number = { 'ptk-key': 'k', 'ptk-stream': 's', 'ptk-epoch': '100', 'ptk-seq': '5' };
     const message = testMessage({
@@ -159,7 +159,7 @@ describe('a message with a target', () => {
   });
 });
 
-test('a tombstone that ends here leaves none of its own, or two topics would pass them on for ever', async () => {
+test('a dead-lettered tombstone creates no further tombstone', async () => {
   const { topics, delay } = setUpDelay();
   const attributes = {
     'ptk-stream': 's',
@@ -219,7 +219,7 @@ const times = <T>(count: number, ...items: T[]): T[] =>
   Array.from({ length: count }, () => items).flat();
 
 describe('a topic that is its own target', () => {
-  test('has its message delayed once, and then it stays there', async () => {
+  test('delays a message once, and does not republish it afterwards', async () => {
     expect(
       await goingRound({ a: { finalTopic: 'a', topicOf } }, { 'ptk-delay-ms': '5000' }),
     ).toMatchObject({
@@ -229,27 +229,27 @@ describe('a topic that is its own target', () => {
     });
   });
 
-  test('keeps a message without a due time where it is', async () => {
+  test('does not republish a message without a due time', async () => {
     expect(await goingRound({ a: { finalTopic: 'a', topicOf } })).toMatchObject({
       verdicts: ['a: processed'],
       published: [],
     });
   });
 
-  test('delays by default once', async () => {
+  test('applies the default delay once', async () => {
     const found = await goingRound({
       a: { finalTopic: 'a', topicOf, options: { defaultMs: 5_000 } },
     });
     expect(found).toMatchObject({ verdicts: ['a: scheduled', 'a: processed'], published: ['a'] });
   });
 
-  test('ends after 16 passes where nobody can tell that it is', async () => {
+  test('dead-letters a message after 16 passes if the source topic is unknown', async () => {
     const found = await goingRound({ a: { finalTopic: 'a' } }, { 'ptk-delay-ms': '5000' });
     expect(found.verdicts).toEqual(['a: scheduled', ...times(15, 'a: processed'), 'a: loop']);
     expect(found.attributes).toMatchObject({ 'ptk-delay-count': '1', 'ptk-delay-passes': '16' });
   });
 
-  test('delays by default 16 times at most where nobody can tell that it is', async () => {
+  test('applies the default delay at most 16 times if the source topic is unknown', async () => {
     const found = await goingRound({ a: { finalTopic: 'a', options: { defaultMs: 5_000 } } });
     expect(found.verdicts).toEqual([
       ...times(16, 'a: scheduled'),
@@ -263,13 +263,13 @@ describe('two topics that are each other’s target', () => {
   const a = { finalTopic: 'b', topicOf };
   const b = { finalTopic: 'a', topicOf };
 
-  test('end a message without a due time after 16 passes', async () => {
+  test('dead-letter a message without a due time after 16 passes', async () => {
     const found = await goingRound({ a, b });
     expect(found.verdicts).toEqual([...times(8, 'a: processed', 'b: processed'), 'a: loop']);
     expect(found.published).toEqual(times(8, 'b', 'a'));
   });
 
-  test('leave no tombstone of a message that they end, which would go round as well', async () => {
+  test('publish no tombstone for a looping message', async () => {
     const found = await goingRound(
       { a, b },
       { 'ptk-key': 'k', 'ptk-stream': 's', 'ptk-epoch': '100', 'ptk-seq': '5' },
@@ -278,7 +278,7 @@ describe('two topics that are each other’s target', () => {
     expect(found.attributes).not.toHaveProperty('ptk-tombstone');
   });
 
-  test('delay a message once, which is a pass too, and end it after 15 more', async () => {
+  test('delay a message once, and dead-letter it after 15 more passes', async () => {
     const found = await goingRound({ a, b }, { 'ptk-delay-ms': '5000' });
     expect(found.verdicts).toEqual([
       'a: scheduled',
@@ -288,7 +288,7 @@ describe('two topics that are each other’s target', () => {
     ]);
   });
 
-  test('delay by default 16 times together', async () => {
+  test('apply the default delay 16 times in total', async () => {
     const options = { defaultMs: 5_000 };
     const found = await goingRound({ a: { ...a, options }, b: { ...b, options } });
     expect(found.verdicts).toEqual([
@@ -300,7 +300,7 @@ describe('two topics that are each other’s target', () => {
   });
 });
 
-describe('how often a message passed', () => {
+describe('the loop counter ptk-delay-passes', () => {
   test.each([
     [undefined, 1],
     ['0', 1],
@@ -308,14 +308,14 @@ describe('how often a message passed', () => {
     ['15', 16],
     ['16', undefined],
     ['999999999', undefined],
-  ])('after %s comes %s', (passes, pass) => {
+  ])('%s is followed by %s', (passes, pass) => {
     expect(passOf({ attributes: passes === undefined ? {} : { 'ptk-delay-passes': passes } })).toBe(
       pass,
     );
   });
 
   test.each(['', '-5', '1.5', '1e3', 'x', 'NaN', '-Infinity', '1000000000'])(
-    '%j is no count',
+    '%j is rejected',
     (passes) => {
       expect(() => passOf({ attributes: { 'ptk-delay-passes': passes } })).toThrow(
         malformed('ptk-delay-passes must be an integer from 0 to 999999999'),

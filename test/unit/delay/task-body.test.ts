@@ -23,11 +23,11 @@ test('a task is JSON with format 1 and the data in base64', () => {
   expect(wire()).toEqual({ ...task, message: { ...task.message, data: 'AP8=' } });
 });
 
-test('binary data, attributes and ordering key come back as they went', () => {
+test('binary data, attributes and ordering key survive a round trip', () => {
   expect(decodeTask(wire())).toEqual(task);
 });
 
-test('an empty body and no ordering key come back as they went', () => {
+test('a message without a body or ordering key survives a round trip', () => {
   const message = { data: Buffer.of(), attributes: {} };
   expect(
     decodeTask(JSON.parse(Buffer.from(encodeTask({ ...task, message })).toString())),

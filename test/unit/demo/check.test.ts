@@ -21,7 +21,7 @@ const effect = (
 const clean = { lost: 0, doubled: 0, outOfOrder: 0, early: 0 };
 
 describe('checkEffects', () => {
-  test('finds nothing where every message had its effect once, in order and in time', () => {
+  test('reports nothing if every effect happens once, in order and not early', () => {
     expect(checkEffects(['a', 'b'], [effect('a', 1, 1_000), effect('b', 2, 1_001)])).toEqual({
       effects: 2,
       ...clean,
@@ -36,7 +36,7 @@ describe('checkEffects', () => {
     });
   });
 
-  test('finds each effect too many', () => {
+  test('counts each duplicate effect', () => {
     const effects = [effect('a', 1, 1_000), effect('a', 1, 1_001), effect('a', 1, 1_002)];
     expect(checkEffects(['a'], effects)).toEqual({ effects: 3, ...clean, doubled: 2 });
   });
@@ -46,7 +46,7 @@ describe('checkEffects', () => {
     expect(checkEffects(['a', 'b', 'c'], effects)).toEqual({ effects: 3, ...clean, outOfOrder: 1 });
   });
 
-  test('goes by the time of commit, to the nanosecond, and not by the order of the list', () => {
+  test('orders effects by commit time, to the nanosecond', () => {
     const at = (nanoseconds: number) => ({ committedAt: { seconds: 1, nanoseconds } });
     expect(checkEffects(['a', 'b'], [effect('b', 2, 0, at(2)), effect('a', 1, 0, at(1))])).toEqual({
       effects: 2,
@@ -57,7 +57,7 @@ describe('checkEffects', () => {
     ).toBe(1);
   });
 
-  test('compares numbers within a stream only, and none where there is no stream', () => {
+  test('checks the order only within a stream', () => {
     const effects = [
       effect('a', 2, 1_000),
       effect('b', 1, 1_001, { stream: 't' }),

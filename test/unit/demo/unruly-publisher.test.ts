@@ -26,7 +26,7 @@ describe('unruly publisher', () => {
     expect(ids[0]).toEqual(['m1', 'm2', 'm3', 'm4', 'm5']);
   });
 
-  test('with chaos changes the order of requests and sends some again, and says how often', async () => {
+  test('with chaos reorders and duplicates messages, and counts both', async () => {
     const { recording, unruly } = await published(1, 20);
     expect(unruly.counts.reorder).toBe(20);
     expect(unruly.counts.duplicate).toBeGreaterThan(0);
@@ -34,7 +34,7 @@ describe('unruly publisher', () => {
     expect(recording.numbers().slice(0, 5)).not.toEqual([1, 2, 3, 4, 5]);
   });
 
-  test('resolves to the id of each message, whatever place it was sent in', async () => {
+  test('returns message ids in input order, even after reordering', async () => {
     const { recording, ids } = await published(1, 1);
     const texts = ids[0]?.map(
       (id) => recording.published.find(({ messageId }) => messageId === id)?.message.data,
@@ -42,7 +42,7 @@ describe('unruly publisher', () => {
     expect(texts).toEqual(messages.map(({ data }) => data));
   });
 
-  test('never changes the order of one message, nor loses the error of a request', async () => {
+  test('does not reorder a single message, and rethrows publish errors', async () => {
     const recording = recordingPublisher();
     const unruly = unrulyPublisher(recording, 1, () => 0);
     await unruly.publish('t', messages.slice(0, 1));

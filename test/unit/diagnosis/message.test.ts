@@ -130,23 +130,23 @@ describe('the diagnosis of a message', () => {
       'retry-requested problem',
     ],
     [
-      'given up by version 0.2.0',
+      'dead-lettered by version 0.2.0',
       failed({ failure: { ...failure, code: 'MALFORMED_MESSAGE' } }),
       'dead-letter problem',
     ],
-    ['given up, onto a topic', failed({ givenUp: true }), 'dead-letter problem'],
+    ['dead-lettered to a topic', failed({ givenUp: true }), 'dead-letter problem'],
     [
-      'given up, into the store',
+      'dead-lettered to the store',
       { ...failed({ givenUp: true }), letter },
       'dead-letter problem retry',
     ],
     [
-      'given up, and its retry is requested',
+      'dead-lettered, with a retry requested',
       { ...failed(), letter: { ...letter, state: 'retrying' } },
       'retry-requested waiting',
     ],
     [
-      'given up, and discarded',
+      'dead-lettered and discarded',
       { ...failed({ givenUp: true }), letter: { ...letter, state: 'closed' } },
       'discarded ok',
     ],
@@ -192,38 +192,38 @@ describe('the diagnosis of a message', () => {
   });
 });
 
-describe('its steps are in order of time', () => {
+describe('the timeline of a message is chronological', () => {
   const steps = (changes: Partial<MessageRecords>) =>
     historyEventsOf(traces(changes)).map(({ what, atMs }) => `${what} ${atMs}`);
 
   test.each<[string, Partial<MessageRecords>, string[]]>([
     [
-      'also where its publisher wrote down last that it was published',
+      'if the outbox entry was marked as published last',
       { entry: { state: 'published', ...written(1_000, 9_000) }, record: record({}) },
       ['numbered 1000', 'published 2000', 'running 2000', 'done 3000'],
     ],
     [
-      'where its record is made with the effect',
+      'if the dedup record was committed with the effect',
       { record: record({}, written(3_000)) },
       ['numbered 1000', 'published 1500', 'running 1900', 'done 3000'],
     ],
     [
-      'in the present life of its key',
+      'if the key was reused after expiry',
       { entry: undefined, record: record({ firstSeenAtMs: 900_000_000 }, written(5, 900_000_009)) },
       ['running 900000000', 'done 900000009'],
     ],
     [
-      'where its run failed before',
+      'if an earlier attempt failed',
       { record: record({ failure }) },
       ['numbered 1000', 'published 1500', 'running 2000', 'failed 2500', 'done 3000'],
     ],
     [
-      'where nobody wrote down when it was done',
+      'if the completion time was not recorded',
       { cursor: cursor({ last: 4 }) },
       ['numbered 1000', 'published 1500', 'done undefined'],
     ],
     [
-      'where it waited',
+      'if the message was delayed',
       {
         entry: undefined,
         place: undefined,

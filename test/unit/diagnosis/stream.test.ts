@@ -191,18 +191,18 @@ const cases: [string, Partial<StreamFacts>, string, object?][] = [
     },
   ],
   [
-    'is of a new counter',
+    'belongs to a new epoch',
     { cursor: at3({ blocked: newEpoch }), lowest: parked(1, { epoch: 200 }) },
     'new-epoch problem reset',
     { sequence: 1, epoch: 200 },
   ],
   [
-    'is parked, and a new counter waits',
+    'is parked, and a new epoch waits',
     { cursor: at3({ blocked: newEpoch }), lowest: parked(4) },
     'parked waiting retry',
   ],
   [
-    'is retried, and a new counter waits',
+    'is retried, and a new epoch waits',
     { cursor: at3({ blocked: newEpoch, attempts: 1 }, 1) },
     'handler-failed problem',
   ],
@@ -212,7 +212,7 @@ const cases: [string, Partial<StreamFacts>, string, object?][] = [
     'not-swept problem retry',
   ],
   [
-    'is with its publisher',
+    'is still being published',
     { entry: entry({ state: 'pending', nextAttemptAtMs: nowMs + 1 }) },
     'unpublished waiting',
   ],
@@ -398,7 +398,7 @@ const cases: [string, Partial<StreamFacts>, string, object?][] = [
     { sequence: 3 },
   ],
   [
-    'is the first that it has seen',
+    'is the first that the consumer has seen',
     { cursor: undefined, lowest: parked(57, { reason: 'start' }) },
     'parked waiting retry',
     { sequence: 57 },
@@ -476,13 +476,13 @@ const cases: [string, Partial<StreamFacts>, string, object?][] = [
     { advice: expect.stringContaining('conflict') },
   ],
   [
-    'is of a new counter that the stream follows by itself',
+    'belongs to a new epoch that the stream will follow automatically',
     { cursor: at3({ blocked: follows }), lowest: parked(1, { epoch: 200 }) },
     'epoch-ending waiting',
     { sequence: 1, epoch: 200, dueAtMs: follows.untilMs },
   ],
   [
-    'is of a new counter that the stream should have followed',
+    'belongs to a new epoch that the stream should have followed already',
     {
       cursor: at3({ blocked: { ...follows, untilMs: ago(15) } }),
       lowest: parked(1, { epoch: 200 }),
@@ -491,7 +491,7 @@ const cases: [string, Partial<StreamFacts>, string, object?][] = [
     { sequence: 1 },
   ],
   [
-    'is missing, and holds up a new counter that the stream follows by itself',
+    'is missing, and delays the automatic change to a new epoch',
     { cursor: at3({ blocked: follows }), counter: { next: 2, epoch: 200 } },
     'publisher-unseen problem',
     { epoch: 100 },
@@ -532,7 +532,11 @@ describe('the next message of a stream', () => {
 test.each<[string, Partial<StreamFacts>, string]>([
   ['all messages are done', { counter: { next: 4, epoch: 100 }, lowest: undefined }, 'done'],
   ['its counter is gone', { counter: undefined, lowest: undefined }, 'done'],
-  ['it is another consumer’s', { cursor: undefined, lowest: undefined, entry: entry() }, 'unknown'],
+  [
+    'it belongs to another consumer',
+    { cursor: undefined, lowest: undefined, entry: entry() },
+    'unknown',
+  ],
 ])('a stream needs nothing if %s', (_, facts, state) => {
   const diagnosis = diagnosisOf(facts);
   expect(diagnosis).toMatchObject({ state, level: 'ok', otherActions: [] });
@@ -547,7 +551,7 @@ test.each<[Partial<StreamFacts>, string]>([
     { counter: { next: 4, epoch: 100 }, furtherOrigins: ['s#origin-shop0001'] },
     'Every message from the stream’s first origin is done.',
   ],
-])('an idle stream claims only what can be seen: %j', (facts, summary) => {
+])('the summary of an idle stream states only what is known: %j', (facts, summary) => {
   expect(diagnosisOf({ ...facts, lowest: undefined }).summary).toBe(summary);
 });
 

@@ -19,7 +19,7 @@ describe('faults', () => {
     expect(hits).toBeLessThan(130);
   });
 
-  test('a rule fires as often as it says, at the calls and resources it names', () => {
+  test('a rule fires `times` times, and only for its rpc and resource', () => {
     const faults = createFaults({
       seed: 1,
       rules: [{ kind: 'answer-lost', rpc: 'Firestore.Commit', resource: 'projects/p/', times: 2 }],
@@ -41,7 +41,7 @@ describe('faults', () => {
     expect(rolls(3, [{ kind: 'duplicate', probability: 1 }])).not.toContain(false);
   });
 
-  test('a rule falls alike at a place whatever happens elsewhere, and in whatever order', () => {
+  test('faults on one resource are independent of calls to other resources', () => {
     const falls = (elsewhere: number) => {
       const faults = createFaults({ seed: 7, rules: [{ kind: 'fail-before', probability: 0.5 }] });
       return Array.from({ length: 50 }, () => {
@@ -57,7 +57,7 @@ describe('faults', () => {
     expect(falls(0)).toContain(false);
   });
 
-  test('reset brings the same faults once more', () => {
+  test('reset replays the same sequence of faults', () => {
     const faults = createFaults({
       seed: 9,
       rules: [{ kind: 'reorder', probability: 0.5, delayMs: 1_000 }],
@@ -72,7 +72,7 @@ describe('faults', () => {
     expect(faults.roll('duplicate', { resource: 's' })).toBeUndefined();
   });
 
-  test('a reordered message waits a tenth to all of the time, a delayed one all of it', () => {
+  test('reorder waits 10 to 100 percent of delayMs, and delay waits exactly delayMs', () => {
     const faults = createFaults({
       seed: 2,
       rules: [
@@ -135,7 +135,7 @@ describe('faults', () => {
     [{ kind: 'delay', delayMs: 0 }, '"delay" needs delayMs above 0'],
     [{ kind: 'slow-call', delayMs: -1 }, '"slow-call" needs delayMs above 0'],
     [{ kind: 'duplicate', delayMs: 5 }, '"duplicate" does not take delayMs'],
-  ])('the rule %j is refused, wherever it comes from', (given, reason) => {
+  ])('createFaults, add and replace reject the rule %j', (given, reason) => {
     const rule = given as FaultRule;
     const faults = createFaults();
     expect(() => createFaults({ seed: 1, rules: [{ kind: 'duplicate' }, rule] })).toThrow(
@@ -145,7 +145,7 @@ describe('faults', () => {
     expect(() => faults.replace([rule])).toThrow(reason);
   });
 
-  test('an added rule goes before the others and can be taken back; replacing keeps the counts', () => {
+  test('an added rule takes precedence until removed, and replace keeps the counts', () => {
     const faults = createFaults({ seed: 1, rules: [{ kind: 'delay', delayMs: 9 }] });
     const site = { resource: 's' };
     const remove = faults.add({ kind: 'delay', delayMs: 5 });

@@ -27,7 +27,7 @@ const close = (journal: Journal) => {
 };
 
 describe('the journal of a data folder', () => {
-  test('gives back what was put, by kind and in the order of the keys', async () => {
+  test('loads saved entries by kind, sorted by key', async () => {
     const journal = journalIn();
     journal.put('topic', 'b', { name: 'b', data: Buffer.from([0, 255]), at: 1.5, none: undefined });
     journal.put('topic', 'a', 'first');
@@ -43,7 +43,7 @@ describe('the journal of a data folder', () => {
     expect([...again.load('snapshot')]).toEqual([]);
   });
 
-  test('a change is on disk once saved() resolves: a copy of the folder taken then holds it, as after kill -9', async () => {
+  test('a change is on disk once saved() resolves', async () => {
     const journal = journalIn();
     const copy = join(folder, 'copy');
     for (let round = 0; round < 5; round++) {
@@ -59,7 +59,7 @@ describe('the journal of a data folder', () => {
     }
   });
 
-  test('changes of one turn are one transaction, the last of a key wins, and there is nothing to wait for afterwards', async () => {
+  test('changes in one event loop turn share a transaction, and the last write wins', async () => {
     const journal = journalIn();
     const task = { dispatches: 0 };
     journal.put('task', 'x', task);
@@ -73,7 +73,7 @@ describe('the journal of a data folder', () => {
     expect([...journal.load('task')]).toEqual([['x', { dispatches: 2 }]]);
   });
 
-  test('what no call waits for is written within two turns', async () => {
+  test('changes are written within two event loop turns, even if not awaited', async () => {
     const journal = journalIn();
     journal.put('task', 'x', 1);
     for (let turn = 0; turn < 2; turn++) await new Promise((resolve) => setImmediate(resolve));
@@ -81,7 +81,7 @@ describe('the journal of a data folder', () => {
     expect(journal.saved()).toBeUndefined();
   });
 
-  test('what cannot be written is refused to whoever waits, and kept for the next try', async () => {
+  test('a failed write rejects saved(), and its changes are retried', async () => {
     const journal = journalIn();
     journal.put('topic', 'a', { broken: () => {} });
     await expect(journal.saved()).rejects.toThrow('could not be cloned');
@@ -95,7 +95,7 @@ describe('the journal of a data folder', () => {
     ]);
   });
 
-  test('a folder in use, one that cannot be written and one of another format are refused in a sentence', () => {
+  test('rejects a folder that is in use, not writable or of another format', () => {
     const journal = journalIn();
     expect(() => sqliteJournal(folder)).toThrow(
       `the data folder ${folder} is in use by another emulator`,

@@ -19,7 +19,7 @@ const setOf = (document: string, n: number): Write => ({
   currentDocument: null,
 });
 
-test('with waiting locks, random transfers never deadlock, lose no update, and each is aborted only while an older one is open', async () => {
+test('concurrent transfers never deadlock or lose updates, and the oldest is never aborted', async () => {
   const database = createDatabase({
     name,
     // The clock stands still, so no timeout can end a deadlock.

@@ -70,7 +70,7 @@ describe('the push window', () => {
     expect(afterRound(3_000)).toBeCloseTo(3_001);
   });
 
-  test('returns to 3,000 after a nack or a slow ack, and below that a slow ack still counts', () => {
+  test('returns to 3,000 after a nack or slow ack; below that, a slow ack still grows it', () => {
     expect([windowAfterNack(4_000), windowAfterAck(4_000, 1_001)]).toEqual([3_000, 3_000]);
     expect(windowAfterAck(10, 5_000)).toBe(11);
   });

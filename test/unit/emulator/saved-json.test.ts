@@ -29,15 +29,15 @@ describe('a file of JSON is read', () => {
   });
 });
 
-describe('a file that is no JSON is refused with what is wrong', () => {
+describe('invalid JSON is rejected with a reason', () => {
   test.each([
     [
-      'a code page',
+      'Latin-1 encoding',
       Buffer.from(text, 'latin1'),
       'it is neither UTF-8 nor UTF-16; save it as UTF-8',
     ],
     [
-      'a word that is no value, in one line',
+      'NaN, reported on one line',
       Buffer.from('{\n  "times": NaN,\n  "kind": "delay"\n}'),
       /^Unexpected token 'N'.*NaN, "ki/,
     ],
@@ -64,7 +64,7 @@ describe('index definitions', () => {
     ],
   };
 
-  test('are taken as firebase init writes them, with its example made real', () => {
+  test('are accepted in the format that firebase init writes', () => {
     const written = `{
   // Example (Standard Edition):
   //
@@ -82,7 +82,7 @@ describe('index definitions', () => {
     expect(checkIndexes(savedJson(Buffer.from(written)))).toEqual(today);
   });
 
-  test('are taken in the form of the first API', () => {
+  test('are accepted in the legacy collectionId format', () => {
     const fields = [
       { fieldPath: 'foo', mode: 'ARRAY_CONTAINS' },
       { fieldPath: 'bar', mode: 'DESCENDING' },
@@ -101,7 +101,7 @@ describe('index definitions', () => {
       },
     ],
     ['widgets'],
-  ])('%j is refused with its place', (entry) => {
+  ])('%j is rejected with its array position', (entry) => {
     expect(() => checkIndexes({ indexes: [entry] })).toThrow(
       /^indexes\[0\] needs collectionGroup, queryScope and fields/,
     );

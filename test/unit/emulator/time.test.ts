@@ -4,7 +4,7 @@ import { manualTime, realTime } from '../../../src/emulator/core/time.ts';
 import { timerHeap } from '../../../src/emulator/core/timer-heap.ts';
 
 describe('manual time', () => {
-  test('runs what is due in order of its instant, each at that instant, and nothing else', async () => {
+  test('advance runs only due timers, in order and at their due times', async () => {
     const time = manualTime(0);
     const ran: [string, number][] = [];
     const note = (name: string) => () => void ran.push([name, time.nowMs()]);
@@ -21,7 +21,7 @@ describe('manual time', () => {
     expect(time.nowMs()).toBe(30);
   });
 
-  test('runs what a timer sets on the way, thirty days of it', async () => {
+  test('advance runs timers set by other timers, over thirty days', async () => {
     const time = manualTime(0);
     let days = 0;
     const nextDay = () => {
@@ -33,7 +33,7 @@ describe('manual time', () => {
     expect(days).toBe(30);
   });
 
-  test('goes on only when work that a timer began has ended', async () => {
+  test('advance waits for a timer’s tracked work before the next timer', async () => {
     const time = manualTime(0);
     const seen: number[] = [];
     const work = async () => {
@@ -59,7 +59,7 @@ describe('manual time', () => {
 });
 
 describe('settled', () => {
-  test('resolves once what is due now has run, what that sets for now as well, and nothing of later', async () => {
+  test('runs timers due now, including newly set timers, but no later timers', async () => {
     const time = manualTime(0);
     const ran: string[] = [];
     time.at(0, () => {
@@ -72,7 +72,7 @@ describe('settled', () => {
     expect(time.nowMs()).toBe(0);
   });
 
-  test('on real time too, and it waits for work under way', async () => {
+  test('waits for tracked work in real time', async () => {
     const time = realTime();
     const ran: string[] = [];
     const work = async () => {
@@ -87,7 +87,7 @@ describe('settled', () => {
   });
 });
 
-test('a hundred thousand timers run in order of their instants, those of one instant in order of their making', () => {
+test('100,000 timers run by due time, and ties in creation order', () => {
   const random = seededRandom(3);
   const expected: [number, number][] = [];
   const ran: [number, number][] = [];
@@ -104,7 +104,7 @@ test('a hundred thousand timers run in order of their instants, those of one ins
   );
 });
 
-test('real time holds a timer of thirty days, which Node itself would fire at once', async () => {
+test('a real 30-day timer does not overflow and fire at once', async () => {
   const time = realTime();
   let ran = false;
   time.after(30 * 86_400_000, () => {

@@ -17,7 +17,7 @@ const holdIn = (phase: Phase | undefined, isLastAttempt: boolean, crashes = 0): 
   changePhase: vi.fn(async () => {}),
 });
 
-test("a message that waits for a suspect's last attempt records its start, so that its crash counts", async () => {
+test('a message queued behind a crash suspect records its start only when admitted', async () => {
   const admission = createAdmission(manualTime());
   const suspect = await admission.acquire([holdIn('suspect', true, 3)], true, undefined, false);
   const next = holdIn(admission.phaseOfClaim(false, false, undefined), false);

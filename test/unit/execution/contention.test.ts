@@ -74,7 +74,7 @@ test('rare conflicts neither slow other messages nor cause a warning', async () 
   expect(warn).not.toHaveBeenCalled();
 });
 
-test('the limit ends with the contention', async () => {
+test('full concurrency returns when the contention ends', async () => {
   const { seen, executor, drain } = consumer();
   await drain(100, () => 'hot');
   seen.mostOpen = 0;
@@ -110,7 +110,7 @@ test('a message that waits for its turn has not started, and a close ends the wa
   expect(await waiting).toBe('deferred');
 });
 
-test('the pause grows with each conflict, and the eighth conflict ends the tries', async () => {
+test('the back-off grows with each conflict, and retries stop after the eighth', async () => {
   const { system, executor } = consumer();
   const slot = (await executor.acquire([])) as Slot;
   const times: number[] = [];

@@ -62,7 +62,7 @@ describe.each([
     return { service, done, publish, start, killWhileRunning };
   }
 
-  test('one kill costs one round of handlers', async () => {
+  test('after one crash, all interrupted messages rerun concurrently', async () => {
     const { service, done, start, killWhileRunning } = fleet();
     await killWhileRunning(keysOf('old'));
     await start();

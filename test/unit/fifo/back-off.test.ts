@@ -19,7 +19,7 @@ describe('the attempts of a message in a stream', () => {
     return { ...world, handle, worker: world.process({ backOffMs: retryBackOffMs })(handle) };
   };
 
-  test('are spaced by a back-off that doubles, however often the message is redelivered', async () => {
+  test('use exponential back-off, however often the message is redelivered', async () => {
     const { system, handle, worker, cursor } = setUp(10);
     const seconds: number[] = [];
     for (let second = 0; !(await cursor())?.blocked; second++) {
@@ -32,7 +32,7 @@ describe('the attempts of a message in a stream', () => {
     expect(seconds).toEqual([0, 1, 3, 7, 15, 31, 63, 127, 255, 511]);
   });
 
-  test('are not triggered by messages that are parked behind it, nor by sweeps', async () => {
+  test('are not triggered early by later parked messages or by sweeps', async () => {
     const { system, handle, worker, parked } = setUp(1);
     await worker(numbered(1), context());
     // Under a dead-letter policy it is parked at once, and uses up no delivery attempts.
@@ -48,7 +48,7 @@ describe('the attempts of a message in a stream', () => {
     expect([handle.runs, parked()]).toEqual([[1, 1, 2, 3], []]);
   });
 
-  test('wait in the park when the retention of the subscription is about to end', async () => {
+  test('continue from a parked copy when the subscription’s retention is about to end', async () => {
     const { system, process, handle, worker, parked } = setUp(1);
     await worker(numbered(1), context());
     const late = process({ backOffMs: retryBackOffMs, isExpiring: () => true })(handle);
@@ -59,7 +59,7 @@ describe('the attempts of a message in a stream', () => {
     expect([handle.runs, parked()]).toEqual([[1, 1, 2], []]);
   });
 
-  test('wait in the park once the back-off is long, and run at once after resume', async () => {
+  test('continue from a parked copy once the back-off is long, and at once after resume', async () => {
     const { system, handle, worker, commands } = setUp(5);
     for (let attempt = 0; attempt < 5; attempt++) {
       await system.time.advance(8_000);
@@ -87,7 +87,7 @@ describe('a stream that waits for a sequence number', () => {
     return { ...world, gaps, sweepFor };
   }
 
-  test('is looked up once in a sweep, and in fewer and fewer sweeps', async () => {
+  test('looks up the missing message once per sweep, with a back-off', async () => {
     const { gaps, sweepFor } = await waitingFor({ state: 'published', topic: 't', message: null });
     await sweepFor(5);
     expect(gaps.ledger.find).toHaveBeenCalledTimes(1);
@@ -97,7 +97,7 @@ describe('a stream that waits for a sequence number', () => {
   });
 });
 
-test('a sweep neither runs nor postpones what another subscription of its consumer parked', async () => {
+test('a sweep ignores messages parked by another subscription of the same consumer', async () => {
   const { system, process } = fifoProcesses('park');
   const [orders, refunds] = [recording(), recording(new Error('down'))];
   const layerOf = (name: string) =>

@@ -21,8 +21,8 @@ const failure: Failure = { name: 'TypeError', code: '', place: 'crm.ts:7', cause
 const exhausted: Blocked = { seq: 1, reason: 'attempts', sinceMs: 5, failure };
 const counts = (some: object) => ({ ...countsBefore(0), ...some });
 
-describe('a cause', () => {
-  test('has an id that scripts can keep, and no text of the error', () => {
+describe('the cause of a blocked stream', () => {
+  test('has a stable id, and omits the error’s message and stack', () => {
     const detailed = { ...failure, message: 'order 17', stack: 'at order 17' };
     expect(blockCauseOf({ ...exhausted, seq: 9, sinceMs: 6, failure: detailed })).toEqual({
       id: 'cbbdcd5a875f',
@@ -43,7 +43,7 @@ describe('a cause', () => {
   });
 });
 
-describe('a plan', () => {
+describe('a bulk plan', () => {
   const listed = (
     [
       ['c', 'a', {}],
@@ -66,7 +66,7 @@ describe('a plan', () => {
     ['skip', { consumer: 'c' }, ['a', 'late'], 3],
     ['skip', { cause: 'diverted' }, [], 1],
     ['skip', { cause: 'publisher-restored' }, [], 1],
-  ])('to %s %j has %j, and excludes %i groups', (verb, selection, streams, excluded) => {
+  ])('to %s %j selects %j, and excludes %i groups', (verb, selection, streams, excluded) => {
     const plan = planBulk(verb, listed, selection);
     expect(plan.streams.map(({ stream }) => stream)).toEqual(streams);
     expect(plan.excluded).toHaveLength(excluded);
@@ -78,7 +78,7 @@ describe('a plan', () => {
     expect(groups[0]).toMatchObject({ consumer: 'c', oldestAtMs: 5, latestAtMs: 9 });
   });
 
-  test('has a stream once, as it was seen last, if it is on two pages', async () => {
+  test('lists a stream that appears on two pages once, in its latest state', async () => {
     const row = { ...exhausted, consumer: 'c', stream: 's' };
     const streams = await listBlocked({
       blocked: async (_, after) =>
@@ -108,7 +108,7 @@ describe('a plan', () => {
     expect([streams.length, queries]).toEqual([20_000, 8]);
   });
 
-  test('is an error, and not empty, without its index', async () => {
+  test('fails instead of being empty if the index is missing', async () => {
     await expect(
       listBlocked({
         blocked: async () => ({ rows: [], isMore: false, next: undefined }),
@@ -156,7 +156,7 @@ async function outage(count: number, failing = new Set([1])) {
   return { store, failing, handled, plan, run, hold, sweep, commands, letters, fifo };
 }
 
-describe('a run', () => {
+describe('a bulk run', () => {
   test('makes the resumed streams due, and a repeat changes nothing', async () => {
     const { failing, handled, plan, run, sweep } = await outage(2);
     failing.clear();
@@ -177,7 +177,7 @@ describe('a run', () => {
     expect((await plan('resume')).streams).toHaveLength(2);
   });
 
-  test('skips one message in each stream, beside another run of the same plan', async () => {
+  test('skips one message per stream, even if the same plan runs twice concurrently', async () => {
     const { handled, plan, run, sweep, letters } = await outage(3);
     const planned = await plan('skip');
     const [one, other] = await Promise.all([run(planned), run(planned)]);
@@ -259,7 +259,7 @@ describe('a run', () => {
     expect([failed + pending, pending > 300]).toEqual([500, true]);
   });
 
-  test('that is interrupted leaves the rest to the next one', async () => {
+  test('that is interrupted leaves the remaining streams to the next run', async () => {
     const { plan, run } = await outage(80);
     const stop = new AbortController();
     const how = { signal: stop.signal, onResult: () => stop.abort() };

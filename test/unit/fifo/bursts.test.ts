@@ -45,8 +45,8 @@ function pulling(flowControl = { maxMessages: 1_000, maxBytes: 1e8 }) {
   return { deliver, advance: system.time.advance, pull, park, seen, count };
 }
 
-describe('a burst that may wait', () => {
-  test('runs in order without the park, however long it takes, and holds up no other stream', async () => {
+describe('a burst of stream messages held in memory', () => {
+  test('runs in order without parking, and does not delay other streams', async () => {
     const { deliver, advance, seen, count } = pulling();
     deliver('a', range(1, 50));
     deliver('b', [1]);
@@ -55,14 +55,14 @@ describe('a burst that may wait', () => {
     expect([seen.mostParked, count('ack')]).toEqual([0, 51]);
   });
 
-  test('has no more handlers at work than the concurrency', async () => {
+  test('respects the concurrency limit', async () => {
     const { deliver, advance, seen, count } = pulling();
     for (const stream of 'abcdefgh') deliver(stream, range(1, 20));
     await advance(20_000);
     expect([seen.most, seen.runs.length, count('ack')]).toEqual([3, 160, 160]);
   });
 
-  test('is parked where its stream makes no way', async () => {
+  test('is parked if its stream makes no progress', async () => {
     const { deliver, advance, park, count } = pulling();
     deliver('a', range(2, 21));
     await advance(1_001);
@@ -80,7 +80,7 @@ describe('a burst that may wait', () => {
     expect(park.size).toBe(13);
   });
 
-  test('is given back when its pull closes', async () => {
+  test('is nacked when the pull closes', async () => {
     const { deliver, advance, pull, seen, count } = pulling();
     deliver('a', range(1, 50));
     await advance(150);

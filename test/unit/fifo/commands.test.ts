@@ -29,7 +29,7 @@ async function blockedStream() {
 }
 
 describe('status', () => {
-  test('of a stream that nobody has seen', async () => {
+  test('is "unknown" for a stream without messages', async () => {
     const { commands } = fifoProcesses();
     expect(await commands().status('s')).toEqual({
       consumer: 'c',
@@ -48,7 +48,7 @@ describe('status', () => {
     });
   });
 
-  test('of one that waits, is held, and is idle', async () => {
+  test('changes from held to waiting to idle as the stream progresses', async () => {
     const { system, process, commands } = fifoProcesses('park');
     const hold = gate();
     const worker = process()(() => hold.opened);
@@ -71,7 +71,7 @@ describe('status', () => {
     expect(await commands().status('s')).toMatchObject({ state: 'idle', last: 3, parked: 0 });
   });
 
-  test('blocked lists the streams that stand still, and only those', async () => {
+  test('blocked lists only the blocked streams', async () => {
     const { worker, commands } = await blockedStream();
     await worker(numbered(2, { 'ptk-stream': 't' }), context());
     const found = await commands().blocked();
@@ -87,7 +87,7 @@ describe('status', () => {
   });
 });
 
-test('blocked asks for few streams at a time: where a sink was down for an hour there are thousands', async () => {
+test('blocked reads at most 50 streams concurrently', async () => {
   const { store, system, commands } = fifoProcesses();
   const blocked = { seq: 1, reason: 'attempts', sinceMs: 5 } as const;
   const found = Array.from({ length: 1_000 }, (_, index) => {
@@ -112,7 +112,7 @@ test('blocked asks for few streams at a time: where a sink was down for an hour 
 });
 
 describe('resume', () => {
-  test('goes on with the number at which the stream stopped, in this process', async () => {
+  test('retries the blocked message at once if this process can sweep', async () => {
     const { worker, commands, handle, parked } = await blockedStream();
     const done = await commands({ sweep: worker.sweep }).resume('s');
     expect(done).toMatchObject({
@@ -122,7 +122,7 @@ describe('resume', () => {
     expect([handle.runs, parked()]).toEqual([[1, 1, 2, 3], []]);
   });
 
-  test('or in whichever sweeps next, for which it is due at once', async () => {
+  test('otherwise makes the stream due for the next sweep', async () => {
     const { worker, commands, handle } = await blockedStream();
     expect(await commands().resume('s')).toMatchObject({
       kind: 'done',
@@ -141,7 +141,7 @@ describe('resume', () => {
 });
 
 describe('skip', () => {
-  test('makes a dead letter of the parked message, and the stream goes on behind it', async () => {
+  test('dead-letters the parked message, and the stream continues', async () => {
     const { worker, commands, handle, deadLetters, cursor, parked } = await blockedStream();
     expect(await commands({ sweep: worker.sweep }).skip('s', 1)).toMatchObject({
       kind: 'done',
@@ -156,7 +156,7 @@ describe('skip', () => {
     });
   });
 
-  test('of a number that never came', async () => {
+  test('continues past a sequence number that never arrived', async () => {
     const { process, commands } = fifoProcesses('park');
     const handle = recording();
     const worker = process()(handle);
@@ -168,7 +168,7 @@ describe('skip', () => {
     expect(handle.runs).toEqual([1, 3]);
   });
 
-  test('loses no message that is parked while it goes on', async () => {
+  test('dead-letters a message that is parked during the skip', async () => {
     const { system, process, commands, store, deadLetters, parked } = fifoProcesses('park');
     const worker = process({ options: { leaseMs, maxAttempts: 1 } })(
       recording(new Error('poison')),
@@ -192,14 +192,14 @@ describe('skip', () => {
     ]);
   });
 
-  test('is refused for any other number than the next', async () => {
+  test('is rejected for any sequence number but the next', async () => {
     const { commands, cursor } = await blockedStream();
     const reason = 'sequence number 2 of stream s is not the next one, which is 1';
     expect(await commands().skip('s', 2)).toEqual({ kind: 'refused', reason });
     expect(await cursor()).toMatchObject({ last: 0, skipped: [] });
   });
 
-  test('makes no dead letter where another process changes the stream meanwhile', async () => {
+  test('creates no dead letter if another process changes the stream concurrently', async () => {
     const { store, commands, deadLetters } = await blockedStream();
     let others = 0;
     const put: typeof store.put = async (...args) => {
@@ -229,7 +229,7 @@ describe('skip', () => {
     expect(await cursor()).toMatchObject({ last: 1, skipped: [1] });
   });
 
-  test('says that it may have taken effect where its response is lost and another process writes after it', async () => {
+  test('reports an unknown outcome if its response is lost and another write follows', async () => {
     const { store, commands, cursor } = await blockedStream();
     const beside: typeof store.beside = (change) => ({
       get: store.get,
@@ -248,7 +248,7 @@ describe('skip', () => {
     expect(await cursor()).toMatchObject({ last: 1 });
   });
 
-  test('leaves everything as it is where the dead letter cannot be stored', async () => {
+  test('changes nothing if the dead letter cannot be stored', async () => {
     const { commands, cursor, parked } = await blockedStream();
     const deadLetters = { publish: () => Promise.reject(new Error('topic down')) };
     await expect(commands({ deadLetters }).skip('s', 1)).rejects.toThrow('topic down');
@@ -259,8 +259,8 @@ describe('skip', () => {
   });
 });
 
-describe('a stream that is held', () => {
-  test('is left alone unless it is forced; then its holder commits nothing', async () => {
+describe('a leased stream', () => {
+  test('can be skipped only with force, and the lease holder then commits nothing', async () => {
     const { system, process, commands, cursor } = fifoProcesses('park');
     const hold = gate();
     const first = process()(() => hold.opened)(numbered(1), context());
@@ -276,7 +276,7 @@ describe('a stream that is held', () => {
     expect(await cursor()).toMatchObject({ last: 1, skipped: [1], runId: '' });
   });
 
-  test('by a command that died is free ten seconds later', async () => {
+  test('is free ten seconds after the command that held the lease crashed', async () => {
     const { system, records, commands } = fifoProcesses();
     await records.put(
       'c~s',
@@ -292,7 +292,7 @@ describe('a stream that is held', () => {
 });
 
 describe('replay', () => {
-  test('has numbers handled again, in a round of their own', async () => {
+  test('handles completed messages again, in a new round', async () => {
     const { process, commands, cursor } = fifoProcesses('park');
     const rounds: unknown[] = [];
     const worker = process()(
@@ -315,7 +315,7 @@ describe('replay', () => {
     expect(await cursor()).toMatchObject({ last: 3, round: 1 });
   });
 
-  test('has them handled again though dedup has seen them, once', async () => {
+  test('handles messages once more despite their dedup records', async () => {
     const { system, process, commands } = fifoProcesses('park');
     const dedup = createDedup({
       consumer: 'c',
@@ -334,7 +334,7 @@ describe('replay', () => {
   test.each<[string, (worker: FifoHandler) => Promise<unknown>]>([
     ['copy', (worker) => worker(numbered(3), context())],
     ['sweep', (worker) => worker.sweep()],
-  ])('loses no message to a %s that took its number for done before', async (_, begins) => {
+  ])('loses no parked message to a concurrent %s that saw it as completed', async (_, begins) => {
     const { system, process, commands, store } = fifoProcesses('park');
     const handle = recording();
     const worker = process()(handle);

@@ -34,8 +34,8 @@ function consumers() {
   return { ...world, dedup, recordOf, puts: vi.spyOn(store, 'put') };
 }
 
-describe('a message that is numbered once', () => {
-  test('runs once and in order without a dedup record, also from the park', async () => {
+describe('a message of a compact stream', () => {
+  test('runs once and in order without a dedup record, even if parked', async () => {
     const { process, dedup, puts, cursor } = consumers();
     const handle = recording();
     const verdicts = [];
@@ -49,7 +49,7 @@ describe('a message that is numbered once', () => {
     expect(await cursor()).toMatchObject({ last: 2, unrecorded: 2 });
   });
 
-  test('has a record from its first failure on', async () => {
+  test('gets a dedup record on its first failure', async () => {
     const { process, dedup, recordOf, cursor } = consumers();
     const deliver = process()(dedup(recording(new RangeError('no'))));
     await deliver(once(1), context());
@@ -63,7 +63,7 @@ describe('a message that is numbered once', () => {
     expect(await cursor()).not.toHaveProperty('unrecorded');
   });
 
-  test('has a record from its first renewal on', async () => {
+  test('gets a dedup record on its first lease renewal', async () => {
     const { system, process, dedup, recordOf } = consumers();
     const hold = gate();
     const verdict = process()(dedup(() => hold.opened))(once(1), context());
@@ -73,7 +73,7 @@ describe('a message that is numbered once', () => {
     expect([await verdict, (await recordOf('k1'))?.state]).toEqual([ack('processed'), 'done']);
   });
 
-  test('does not run again where the store did not take its cursor', async () => {
+  test('does not run again if the cursor write failed', async () => {
     const { system, records, process, dedup } = consumers();
     const handle = recording();
     const away = new ToolkitError('STORE_UNAVAILABLE', 'away');
@@ -88,7 +88,7 @@ describe('a message that is numbered once', () => {
     ]);
   });
 
-  test('does not run again where the store took neither its renewal nor its record', async () => {
+  test('does not run again if both the renewal and the dedup write failed', async () => {
     const { system, process, dedup, puts } = consumers();
     const hold = gate();
     const handle = vi.fn(() => hold.opened);
@@ -104,7 +104,7 @@ describe('a message that is numbered once', () => {
     expect(handle).toHaveBeenCalledTimes(1);
   });
 
-  test('has a record where an operator took the stream from its run, so that a redrive is a duplicate', async () => {
+  test('gets a dedup record if an operator forces a skip during its run', async () => {
     const { process, dedup, commands, recordOf } = consumers();
     const deliver = process()(
       dedup(async () => void (await commands().skip('s', 1, { force: true }))),
@@ -114,7 +114,7 @@ describe('a message that is numbered once', () => {
   });
 
   test.each([1, 2])(
-    'does not run beside the run of number %i from which an operator took the stream',
+    'does not run concurrently after a forced resume during sequence number %i',
     async (seq) => {
       const { system, process, dedup, commands } = consumers();
       const hold = gate();
@@ -134,7 +134,7 @@ describe('a message that is numbered once', () => {
     },
   );
 
-  test('has a higher fence after a death, also by a clock that is a minute behind', async () => {
+  test('gets a higher fencing token after a crash, even with a clock a minute behind', async () => {
     const { system, process, dedup } = consumers();
     const fences: number[] = [];
     const handle: Handler = (_, { fence = 0 }) =>
@@ -150,19 +150,19 @@ describe('a message that is numbered once', () => {
   });
 
   test.each<[string, Partial<DedupParts>, string?]>([
-    ['effects outside', { effects: 'external' }],
+    ['external effects', { effects: 'external' }],
     ['results to replay', { replay: async () => {} }],
     ['a limit of attempts', { options: { maxAttempts: 3 } }],
     ['shadow mode', { shadow: true }],
     ['another consumer', { consumer: 'd' }],
-    ['keys of its own', { keyOf: () => 'own' }, 'own'],
-  ])('has a record under a dedup with %s', async (_, parts, key = 'k1') => {
+    ['a custom keyOf', { keyOf: () => 'own' }, 'own'],
+  ])('gets a dedup record if dedup has %s', async (_, parts, key = 'k1') => {
     const { process, dedup, recordOf } = consumers();
     await process()(dedup(recording(), parts))(once(1), context());
     expect(await recordOf(key, parts.consumer)).toMatchObject({ state: 'done' });
   });
 
-  test('has a record where commits are coalesced, code stands between the layers, it came by a hop, or after a command', async () => {
+  test('gets a dedup record with commitEvery, a wrapped layer, a hop or after a command', async () => {
     const { process, dedup, recordOf, commands } = consumers();
     const handle = dedup(recording());
     await process({ options: { commitEvery: 5 } })(handle)(once(1), context());
@@ -176,7 +176,7 @@ describe('a message that is numbered once', () => {
     expect(states).toEqual(['done', 'done', 'done', 'done', undefined]);
   });
 
-  test('does not say so once it is published again', () => {
+  test('loses ptk-numbered-once when republished', () => {
     const { attributes } = once(1);
     expect(forwarded(once(1), 'k1').attributes).not.toHaveProperty('ptk-numbered-once');
     expect(stamped({ data: 'x', attributes }, consumers().system).attributes).not.toHaveProperty(
@@ -184,7 +184,7 @@ describe('a message that is numbered once', () => {
     );
   });
 
-  test('runs again by a replay, and not by a reset, which is refused', async () => {
+  test('runs again after a replay, while a backward reset is rejected', async () => {
     const { process, dedup, commands } = consumers();
     const handle = recording();
     const deliver = process()(dedup(handle));

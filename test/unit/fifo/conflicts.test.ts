@@ -20,7 +20,7 @@ test('a handler that changes its message does not turn a duplicate into a confli
   expect(reasons).toEqual(['processed', 'old', 'conflict']);
 });
 
-test('a parked message becomes a dead letter if a delivery with other data takes its sequence number', async () => {
+test('a parked message is dead-lettered if different data takes its sequence number', async () => {
   const { process, store, deadLetters, parked } = fifoProcesses('park');
   const handle = process()(recording(new Error('failed')));
   await handle(first('20'), context());

@@ -54,7 +54,7 @@ const recent = [
 const reused = { kind: 'lost', reason: 'sequenceReused' };
 
 describe('decideSequence', () => {
-  test('an old message under a new number does not make reused numbers of the copies before it', () => {
+  test('a renumbered old message does not make earlier duplicates look like reused numbers', () => {
     const sentAgain = { seq: 6, key: 'again', originMs: 1 };
     const after = Array.from({ length: 19 }, (_, at) => ({
       seq: at + 7,
@@ -75,7 +75,7 @@ describe('decideSequence', () => {
     });
   });
 
-  test('without a cursor number 1 is the head and fixes the epoch', () => {
+  test('without a cursor, sequence number 1 runs and sets the epoch', () => {
     expect(decideSequence(undefined, at(1), run(1), 1)).toEqual({
       kind: 'process',
       write: { ...freshCursor(100, 1), rev: 1, runId: 'mine', by: 1, started: 1, leaseMs: 700 },
@@ -94,46 +94,46 @@ describe('decideSequence', () => {
     ['delta -4', stored(), at(1), { kind: 'old' }],
     ['number 2 without a cursor', undefined, at(2), { kind: 'early', delta: 2 }],
     [
-      'head, held for another 1 ms',
+      'the next message, with 1 ms left on another lease',
       stored({ runId: 'other', started: 6, by: 5 }, 499),
       at(6),
       { kind: 'busy', retryAfterMs: 1 },
     ],
     [
-      'head, held on its own behalf',
+      'the next message, leased by its own earlier delivery',
       stored({ runId: 'other', started: 6, by: 6 }, 499),
       at(6),
       { kind: 'own', retryAfterMs: 1 },
     ],
-    ['head of a blocked stream', stored({ blocked }), at(6), { kind: 'blocked' }],
-    ['behind the head of a blocked stream', stored({ blocked }), at(9), { kind: 'blocked' }],
+    ['the next message of a blocked stream', stored({ blocked }), at(6), { kind: 'blocked' }],
+    ['a later message of a blocked stream', stored({ blocked }), at(9), { kind: 'blocked' }],
     [
-      'head of a stream that goes to a lane',
+      'the next message of a diverted stream',
       stored({ blocked: { ...blocked, lane: 'l' } }),
       at(6),
       { kind: 'process' },
     ],
     [
-      'behind the head of a stream that goes to a lane',
+      'a later message of a diverted stream',
       stored({ blocked: { ...blocked, lane: 'l' } }),
       at(7),
       { kind: 'early', delta: 2 },
     ],
     ['old in a blocked stream', stored({ blocked }), at(5), { kind: 'old' }],
     [
-      'head, lease over while it ran',
+      'the next message, whose lease expired during its run',
       stored({ runId: 'other', started: 6 }, 500),
       at(6),
       { kind: 'process', write: { attempts: 1 } },
     ],
     [
-      'head, lease over before it began',
+      'the next message, whose lease expired before its run',
       stored({ runId: 'other', started: 5 }, 500),
       at(6),
       { kind: 'process', write: { attempts: 0 } },
     ],
     [
-      'early is early though the lease is held',
+      'an early message of a leased stream',
       stored({ runId: 'other' }, 0),
       at(7),
       { kind: 'early', delta: 2 },
@@ -172,23 +172,28 @@ describe('decideSequence', () => {
     ],
     ['below the start', stored({ start: 4 }), at(3), { kind: 'lost', reason: 'beforeStart' }],
     ['at the start', stored({ start: 4 }), at(4), { kind: 'old' }],
-    ['a number done lately, by its key', stored({ recent }), at(4), { kind: 'old' }],
-    ['a number done lately, by another key', stored({ recent }), at(5), reused],
-    ['a number of long ago', stored({ recent }), at(2, { originMs: 40 }), { kind: 'old' }],
+    ['a recent sequence number with the same key', stored({ recent }), at(4), { kind: 'old' }],
+    ['a recent sequence number with another key', stored({ recent }), at(5), reused],
     [
-      'a number of long ago, made after those of lately',
+      'an old sequence number with an old origin time',
+      stored({ recent }),
+      at(2, { originMs: 40 }),
+      { kind: 'old' },
+    ],
+    [
+      'an old sequence number with a recent origin time',
       stored({ recent }),
       at(2, { originMs: 41 }),
       reused,
     ],
     [
-      'a number of long ago that does not say when',
+      'an old sequence number without an origin time',
       stored({ recent }),
       at(2, { originMs: undefined }),
       { kind: 'old' },
     ],
     [
-      'a number done lately, of a message without a key',
+      'a recent sequence number without a key',
       stored({ recent }),
       at(5, { key: '' }),
       { kind: 'old' },
@@ -217,7 +222,7 @@ describe('decideSequence', () => {
     ['epoch', { epoch: undefined }],
     ['fields of other forms', { skipped: 'none' }],
     ['fields of other forms', { blocked: 'yes' }],
-  ])('a cursor that was edited is no cursor, and its %s is named', (named, changes) => {
+  ])('a corrupt cursor is rejected with an error that mentions "%s"', (named, changes) => {
     const edited = { ...stored(), record: { ...cursor(), ...changes } as Cursor };
     expect(() => decideSequence(edited, at(6), run(6), 1)).toThrow(named);
   });
@@ -225,7 +230,7 @@ describe('decideSequence', () => {
 
 describe('decideNewEpoch', () => {
   const rules = { writeId: 'w', follows: false, startAt: 1, nowMs: 77 } as const;
-  test('stops the stream, where nobody holds it', () => {
+  test('blocks the stream unless it is leased or already blocked', () => {
     const write = {
       rev: 10,
       last: 5,
@@ -244,7 +249,7 @@ describe('decideNewEpoch', () => {
     expect(decideNewEpoch(stored({ blocked }), { epoch: 101, sequence: 3 }, rules)).toBeUndefined();
   });
 
-  test('or goes on in it, and remembers how far it had come', () => {
+  test('with follow, enters the new epoch and remembers the previous position', () => {
     const write = {
       rev: 10,
       last: 0,
@@ -265,10 +270,10 @@ describe('decideNewEpoch', () => {
   });
 });
 
-describe('what becomes of a cursor', () => {
+describe('cursor transitions', () => {
   const held = cursor({ runId: 'mine', by: 6, started: 6, attempts: 2 });
 
-  test('moved on it has no attempts, and remembers the last twenty', () => {
+  test('advancing resets the attempts and remembers the last 20 messages', () => {
     const many = Array.from({ length: 25 }, (_, index) => ({
       seq: index + 6,
       key: 'k',
@@ -285,7 +290,7 @@ describe('what becomes of a cursor', () => {
     });
   });
 
-  test('released it stays where it was, and only a failure counts', () => {
+  test('releasing the lease keeps the position, and only a failure counts an attempt', () => {
     expect(withLeaseReleased(held)).toMatchObject({
       last: 5,
       runId: '',
@@ -303,7 +308,7 @@ describe('what becomes of a cursor', () => {
     });
   });
 
-  test('a skip goes one number on and remembers it, of the last thousand', () => {
+  test('a skip advances by one and remembers the last 1,000 skipped sequence numbers', () => {
     const long = cursor({ skipped: Array.from({ length: 1_000 }, (_, index) => index) });
     expect(skippedNext(cursor({ blocked, attempts: 3 }), 'w')).toMatchObject({
       rev: 10,
@@ -318,7 +323,7 @@ describe('what becomes of a cursor', () => {
     ]);
   });
 
-  test('a replay goes back, in another round', () => {
+  test('a replay rewinds the cursor and starts a new round', () => {
     const before = cursor({ recent, skipped: [2, 5], start: 4 });
     expect(replayedFrom(before, 'w', 5)).toMatchObject({
       rev: 10,
@@ -331,7 +336,7 @@ describe('what becomes of a cursor', () => {
     expect(replayedFrom(before, 'w', 2)).toMatchObject({ last: 1, start: 2 });
   });
 
-  test('set to another number it remembers what it passes over, and what is too much for that as before its start', () => {
+  test('a reset records up to 1,000 skipped sequence numbers, and raises start for the rest', () => {
     const before = cursor({ recent, skipped: [2, 5], start: 2, blocked, attempts: 3 });
     expect(placedAt(before, 'w', 8)).toMatchObject({
       rev: 10,
@@ -366,7 +371,7 @@ describe('what becomes of a cursor', () => {
   });
 });
 
-test('what arrives is told from another message by the first digits of its hashed key', () => {
+test('arrivalOf identifies a message by 16 hex digits of its key hash', () => {
   const attributes = { 'ptk-key': 'k1', 'ptk-origin-time': '2026-01-01T00:00:00.000Z' };
   const arrival = {
     epoch: 1,
@@ -390,7 +395,7 @@ test('what arrives is told from another message by the first digits of its hashe
   });
 });
 
-test('an early message that is given back waits the longer the further ahead it is, a second at most', () => {
+test('the retry delay of an early message grows with its distance, up to one second', () => {
   expect([2, 3, 11, 12, 500].map(earlyRetryMs)).toEqual([100, 200, 1_000, 1_000, 1_000]);
 });
 

@@ -21,7 +21,7 @@ function shuffled<T>(items: readonly T[], random: () => number): T[] {
 }
 
 describe('fifo', () => {
-  test('runs the head, acks what is behind the cursor and gives back what is ahead of it', async () => {
+  test('runs the next message, acks old messages and nacks early messages', async () => {
     const { process, cursor } = fifoProcesses();
     const handle = recording();
     const deliver = process()(handle);
@@ -36,7 +36,7 @@ describe('fifo', () => {
   });
 
   test.each([1, 2, 3, 4, 5])(
-    'ends 1 to 20 in order and each once, shuffled, doubled and failing, on three processes (seed %i)',
+    'three processes handle shuffled, duplicated, failing messages in order (seed %i)',
     async (seed) => {
       const { system, process, cursor } = fifoProcesses();
       const random = seededRandom(seed);
@@ -85,7 +85,7 @@ describe('fifo', () => {
     expect(handle.runs).toEqual([1, 1]);
   });
 
-  test('of two processes that have the head at once one runs it; the other says when the lease will be over', async () => {
+  test('if two processes receive the next message, one runs it and the other nacks', async () => {
     const { system, process } = fifoProcesses();
     const hold = gate();
     let runs = 0;
@@ -107,7 +107,7 @@ describe('fifo', () => {
     expect(runs).toBe(1);
   });
 
-  test('a killed process keeps the stream until its lease is over, by no clock but that of the store', async () => {
+  test('the lease of a killed process expires by the store’s clock', async () => {
     const { system, records, process, cursor } = fifoProcesses();
     void process({ store: dying(records) })(() => new Promise(() => {}))(numbered(1), context());
     const handle = recording();
@@ -125,7 +125,7 @@ describe('fifo', () => {
     expect(await cursor()).toMatchObject({ last: 1 });
   });
 
-  test('a process that outlived its lease is told to stop, and moves nothing after another took over', async () => {
+  test('a process that loses its lease is aborted and cannot advance the cursor', async () => {
     const { system, records, process, cursor } = fifoProcesses();
     const hold = gate();
     let isCutOff = false;
@@ -159,14 +159,14 @@ describe('fifo', () => {
   });
 
   test.each<[string, (StoreFault | 'none')[]]>([
-    ['the answer of the claim', ['answer-lost']],
+    ['the response to the claim', ['answer-lost']],
     ['the claim itself', ['failed']],
-    ['the claim, in front of its own repetition', ['own-conflict']],
-    ['the answer of the move', ['none', 'answer-lost']],
-    ['the move itself', ['none', 'failed']],
-    ['the move, in front of its own repetition', ['none', 'own-conflict']],
-    ['both answers, and the move before that', ['answer-lost', 'failed', 'answer-lost']],
-  ])('runs once and moves by one though the store loses %s', async (_, faults) => {
+    ['the response to the claim, whose retry then conflicts', ['own-conflict']],
+    ['the response to the commit', ['none', 'answer-lost']],
+    ['the commit itself', ['none', 'failed']],
+    ['the response to the commit, whose retry then conflicts', ['none', 'own-conflict']],
+    ['both responses and the first commit', ['answer-lost', 'failed', 'answer-lost']],
+  ])('runs and advances once although the store loses %s', async (_, faults) => {
     const { system, records, process, cursor } = fifoProcesses();
     const handle = recording();
     const store = faultyStore(records, faults);
@@ -178,7 +178,7 @@ describe('fifo', () => {
     expect(handle.runs).toEqual([1]);
   });
 
-  test('a store that answers no more after the claim gives the delivery back, and the next one repeats it when the lease is over', async () => {
+  test('a store outage after the claim nacks the message, which reruns after the lease', async () => {
     const { system, records, process } = fifoProcesses();
     const handle = recording();
     expect(
@@ -190,7 +190,7 @@ describe('fifo', () => {
     expect(handle.runs).toEqual([1, 1]);
   });
 
-  test('a store that never answers gives the delivery back, unrun', async () => {
+  test('a store timeout nacks the message without running the handler', async () => {
     const { system, process } = fifoProcesses();
     const handle = recording();
     expect(

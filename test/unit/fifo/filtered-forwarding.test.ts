@@ -57,7 +57,7 @@ async function subscriber(options: object, stream = derivedFrom('order'), metada
 }
 
 describe.each([{}, { transaction: true }, { batch: { size: 3 } }])('%j', (options) => {
-  test('all gaps are passed after one timeout, and each late message runs once', async () => {
+  test('all gaps are skipped after one timeout, and each late message runs once', async () => {
     const { service, handled, failOnce, deliver, deadLetters } = await subscriber(options);
     await deliver([6, 2, 4]);
     expect(handled).toEqual([2, 4, 6]);
@@ -68,7 +68,7 @@ describe.each([{}, { transaction: true }, { batch: { size: 3 } }])('%j', (option
     expect([await deadLetters(), service.unacked()]).toEqual([[], 0]);
   });
 
-  test('a message that was parked while its gap was being passed runs once', async () => {
+  test('a message that was parked while its gap was being skipped runs once', async () => {
     const { service, worker, stream, messages, handled, failOnce, deliver } =
       await subscriber(options);
     await deliver([1, 3]);

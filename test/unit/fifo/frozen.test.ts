@@ -51,7 +51,7 @@ test('a handler of a stream that was frozen finds its signal aborted before it g
   expect([(await thawed).kind, effects]).toEqual(['nack', ['other']]);
 });
 
-test('a process that was frozen between its claim and the answer begins no number that another one has done', async () => {
+test('a process frozen during its claim does not run a message that another has completed', async () => {
   const { frozen, records, effects, process, other } = setUp();
   const verdicts: unknown[] = [];
   let isFirst = true;
@@ -71,7 +71,7 @@ test('a process that was frozen between its claim and the answer begins no numbe
   expect([verdicts, effects]).toEqual([[ack('processed'), nack('leaseLost')], ['other']]);
 });
 
-test('a process that was frozen at one number begins no other that another process has taken meanwhile', async () => {
+test('a process frozen in a handler starts no further message after a takeover', async () => {
   const manual = manualSystem();
   const clock = freezingClock(manual.time);
   const records = memoryRecordStore<Cursor>(clock);
@@ -112,7 +112,7 @@ test('a process that was frozen at one number begins no other that another proce
   );
 });
 
-test('a process that loses its stream while claiming the dedup key does not call the handler, and releases the key', async () => {
+test('losing the stream during the dedup claim releases the key without calling the handler', async () => {
   const { frozen, records, effects, process, other, keys, dedup } = setUp();
   const freezing: RecordStore<DedupRecord> = {
     get: keys.get,
@@ -135,7 +135,7 @@ test('a process that loses its stream while claiming the dedup key does not call
   });
 });
 
-test('a process whose renewal finds its stream taken while it claims the dedup key does not call the handler', async () => {
+test('the handler is not called if a renewal detects a takeover during the dedup claim', async () => {
   const { time, frozen, records, effects, process, other, keys, dedup } = setUp();
   const freezing: RecordStore<DedupRecord> = {
     get: keys.get,
@@ -155,7 +155,7 @@ test('a process whose renewal finds its stream taken while it claims the dedup k
   expect([verdict, effects]).toEqual([nack('leaseLost'), ['other']]);
 });
 
-test('a process that has lost its stream publishes no dead letter of a message that another process has handled', async () => {
+test('a process that lost its stream does not dead-letter a message handled elsewhere', async () => {
   const { frozen, records, process, other, deadLetters } = setUp();
   const verdict = await process(records, async () => {
     frozen.freeze(leaseMs);

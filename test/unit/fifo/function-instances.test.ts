@@ -79,7 +79,7 @@ describe.each([
   });
 });
 
-test('a function that is given its subscription joins new streams, and keeps waiting for an earlier gap', async () => {
+test('with SUBSCRIPTION set, a function joins new streams but still waits at an earlier gap', async () => {
   const { startFifoFunction, settled, advance } = virtualService({ callMs: 2 });
   const handled: unknown[] = [];
   const start = (variables: Record<string, string>) =>

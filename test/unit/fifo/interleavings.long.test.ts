@@ -79,7 +79,7 @@ describe('fifo over three processes, shuffled and with copies', () => {
   const length = searchSize({ usual: 60, search: 600 });
   const seeds = Array.from({ length }, (_, index) => firstSeed + index);
   test.each(seeds)(
-    'ends every number in order, and leaves nothing parked (seed %i)',
+    'handles every message in order, and leaves nothing parked (seed %i)',
     async (seed) => {
       const holdMs = seed % 4 < 2 ? 0 : 400;
       const commitEvery = seed % 5 < 3 ? 1 : 3;

@@ -55,8 +55,8 @@ const unused = {
 };
 const anyPut = Array.from({ length: 12 }, (_, index) => index + 1);
 
-describe('a store that applies writes late, under fifo', () => {
-  test('for a quarter of an hour uses up no attempts: no handler has begun', async () => {
+describe('fifo with a store that applies writes late', () => {
+  test('timed-out claims use no attempts, since no handler has started', async () => {
     const world = fifoProcesses();
     const { clock } = world.system;
     let isSlow = true;
@@ -83,7 +83,7 @@ describe('a store that applies writes late, under fifo', () => {
   });
 
   test.each(lateness)(
-    'by %i ms, whichever write it is: no number is acked before the cursor has passed it, and none is lost',
+    'with any write %i ms late, no message is lost or acked before the cursor advances',
     async (lateMs) => {
       for (const late of anyPut) {
         const world = fifoProcesses();
@@ -107,7 +107,7 @@ describe('a store that applies writes late, under fifo', () => {
   );
 
   test.each(lateness)(
-    'by %i ms, whichever write it is: each number has its effect in a transaction exactly once',
+    'with any write %i ms late, each transactional effect happens exactly once',
     async (lateMs) => {
       for (const late of anyPut) {
         const system = manualSystem();
@@ -136,7 +136,7 @@ describe('a store that applies writes late, under fifo', () => {
     },
   );
 
-  test('a commit that wrote nothing renews no lease: it is renewed before what is run again for it begins', async () => {
+  test('the lease is renewed before a contended transaction is retried', async () => {
     const system = manualSystem();
     const { clock } = system;
     const records = memoryRecordStore<Cursor>(clock);

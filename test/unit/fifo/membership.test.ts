@@ -36,7 +36,7 @@ test('a subscription that is recorded at once is known as just created', async (
   expect(subscriptions).toMatchObject([{ absentMs: 1_000, existedMs: 1_100 }]);
 });
 
-test('a subscription that is recorded only after a failure may have a backlog, as one that somebody else created', async () => {
+test('a subscription registered only after a failure is assumed to have a backlog', async () => {
   const membership = consumer()(1_000, failingOnce(60_000));
   await expect(membership.register()).rejects.toThrow('no answer');
   expect((await membership.read()).subscriptions).toMatchObject([
@@ -44,7 +44,7 @@ test('a subscription that is recorded only after a failure may have a backlog, a
   ]);
 });
 
-test('such a subscription still replaces the record of a deleted one of its name', async () => {
+test('a late registration still replaces the record of a deleted subscription', async () => {
   const joining = consumer();
   await joining(100, async () => 200).register();
   const membership = joining(1_000, failingOnce(60_000));
@@ -54,7 +54,7 @@ test('such a subscription still replaces the record of a deleted one of its name
   ]);
 });
 
-test('a deletion is asked about once for many streams, and not again after the takeover', async () => {
+test('streams share one check for a deleted subscription, which stops after the takeover', async () => {
   let nowMs = 1_000_000;
   const clock = { ...system.clock, nowMs: () => nowMs };
   const store = memoryRecordStore<ConsumerRecord>(clock);
@@ -94,7 +94,7 @@ test.each([
   ['storeUnavailable', 150_000, 200_000],
   ['early', 30_000, 200_000],
 ] as const)(
-  'after a nack for %s of a message from %i ms after the first subscribe, the quiet time is %i ms',
+  'a %s nack of a message published %i ms after subscribing gives quietMs %i',
   async (reason, afterMs, quietMs) => {
     const beganMs = 1_000_000;
     let nowMs = beganMs;

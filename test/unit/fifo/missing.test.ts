@@ -257,22 +257,19 @@ test.each<[string, number, (number | undefined)[], number]>([
   ['received as a duplicate', 100, [5_000], 5_000],
   ['received as a duplicate, after an earlier message that came on time', 100, [20, minute], 100],
   ['published and marked after retries', minute + 100, [minute], 3 * minute],
-])(
-  'what a handled message shows about later messages: %s',
-  (_, writtenAtMs, publishTimes, expected) => {
-    const recent = publishTimes.map((publishedMs, seq) => ({
-      seq,
-      key: 'k',
-      originMs: 1,
-      ...(publishedMs && { publishedMs }),
-    }));
-    expect(
-      handledMsOf({ entry: { state: 'published' } as Entry, createdAtMs: 0, writtenAtMs }, recent),
-    ).toBe(expected);
-  },
-);
+])('handledMsOf a message %s', (_, writtenAtMs, publishTimes, expected) => {
+  const recent = publishTimes.map((publishedMs, seq) => ({
+    seq,
+    key: 'k',
+    originMs: 1,
+    ...(publishedMs && { publishedMs }),
+  }));
+  expect(
+    handledMsOf({ entry: { state: 'published' } as Entry, createdAtMs: 0, writtenAtMs }, recent),
+  ).toBe(expected);
+});
 
-test('a compact entry is written before its publish, which does not make its message a duplicate', () => {
+test('handledMsOf allows for a compact entry being written before its publish', () => {
   const dated = {
     entry: { state: 'published', messageId: null } as Entry,
     createdAtMs: 0,
@@ -296,7 +293,7 @@ describe('a filter', () => {
     'NOT attributes:a AND -attributes:b-c',
     'hasPrefix(attributes.a, "x") OR attributes:constructor OR attributes.b-c = ""',
     'NOT (attributes:a AND (attributes.a = "xy" OR NOT attributes:b-c))',
-  ])('%s takes what it takes on the emulator', (source) => {
+  ])('%s matches the same messages as the emulator’s filter', (source) => {
     const messages: Record<string, string>[] = [
       {},
       { a: 'x' },

@@ -68,7 +68,7 @@ test.each([
   },
 );
 
-test('the owner of a derived key is remembered too', async () => {
+test('a long-parked duplicate of a derived key is still recognised by its sender', async () => {
   const sentBy = (sender: string) => ({ 'ptk-key': 'k>0', 'ptk-sender': sender });
   const { runs, deliver, sweepHourly } = await waitingStream(sentBy('first'));
   await deliver(3, sentBy('second'));

@@ -20,7 +20,7 @@ const tooLarge = () =>
   Promise.reject(new ToolkitError('MESSAGE_TOO_LARGE', 'a parked message may take 1000000 bytes'));
 
 describe('an early message', () => {
-  test('is parked and acked; whoever ends the number before it runs it, and all that follow', async () => {
+  test('is parked and acked, and runs in order once the gap closes', async () => {
     const { process, cursor, parked, meter } = parking();
     const handle = recording();
     const deliver = process()(handle);
@@ -36,7 +36,7 @@ describe('an early message', () => {
     ]);
   });
 
-  test('that comes while another delivery holds the stream is parked and found by that one', async () => {
+  test('is parked while the stream is leased, and run by the lease holder', async () => {
     const { system, process, cursor, parked } = parking();
     const hold = gate();
     const runs: number[] = [];
@@ -52,7 +52,7 @@ describe('an early message', () => {
     expect(await cursor()).toMatchObject({ last: 2, runId: '' });
   });
 
-  test('that is too large to be parked is given back, and counted', async () => {
+  test('that is too large to park is nacked and counted', async () => {
     const { process, meter, parked } = parking();
     const handle = recording();
     const deliver = process({ park: tooLarge })(handle);
@@ -60,7 +60,7 @@ describe('an early message', () => {
     expect([meter.counts.get('ptk.fifo.not_parked'), parked(), handle.runs]).toEqual([1, [], []]);
   });
 
-  test('that is too large to be parked is where its consumer starts, if it is the first one that it sees', async () => {
+  test('that is too large to park still sets the start with startAt firstSeen', async () => {
     const { system, process, cursor } = parking();
     const handle = recording();
     const deliver = process({ startAt: 'firstSeen', park: tooLarge })(handle);
@@ -74,7 +74,7 @@ describe('an early message', () => {
     expect([handle.runs, await cursor()]).toMatchObject([[7, 8], { start: 7, last: 8 }]);
   });
 
-  test('that comes again when it is done is old, and leaves nothing in the park', async () => {
+  test('that is redelivered after completion is acked and not parked again', async () => {
     const { process, parked } = parking();
     const handle = recording();
     const deliver = process()(handle);
@@ -85,8 +85,8 @@ describe('an early message', () => {
   });
 });
 
-describe('what was parked and fails', () => {
-  test('is tried again by the delivery that brought it on, which is not acked until then', async () => {
+describe('the delivery that triggers a parked message', () => {
+  test('is nacked if the parked message fails, and retries it when redelivered', async () => {
     const { process, cursor, parked } = parking();
     const failing = recording(undefined as never, new Error('down'));
     const deliver = process()(failing);
@@ -99,7 +99,7 @@ describe('what was parked and fails', () => {
     expect(await cursor()).toMatchObject({ last: 2, attempts: 0 });
   });
 
-  test('a copy of that delivery waits while the parked message runs on its behalf', async () => {
+  test('has its duplicate nacked while the parked message runs', async () => {
     const { system, process } = parking();
     const hold = gate();
     const handle = async ({ attributes }: { attributes: Readonly<Record<string, string>> }) => {
@@ -117,7 +117,7 @@ describe('what was parked and fails', () => {
   });
 
   test.each(['the same', 'another'])(
-    'a pulled copy of it in %s process keeps its delivery attempts meanwhile',
+    'has its pulled duplicate in %s process wait without a nack',
     async (where) => {
       const { system, process } = parking();
       const hold = gate();
@@ -140,7 +140,7 @@ describe('what was parked and fails', () => {
     },
   );
 
-  test('a pulled copy of it runs the parked message once the lease of a dead process is over', async () => {
+  test('runs the parked message when redelivered, once a crashed process’s lease expires', async () => {
     const { system, process, records, parked } = parking();
     const handle = recording();
     await process()(handle)(numbered(2), pulled());
@@ -155,8 +155,8 @@ describe('what was parked and fails', () => {
   });
 });
 
-describe('what is parked behind a delivery that must stop', () => {
-  test('is not begun: the delivery is given back, and goes on where it comes again', async () => {
+describe('messages parked behind an aborted delivery', () => {
+  test('do not start until the nacked message is redelivered', async () => {
     const { process, cursor, parked } = parking();
     const closing = new AbortController();
     const handle = recording();
@@ -176,7 +176,7 @@ describe('what is parked behind a delivery that must stop', () => {
   });
 });
 
-describe('what is parked behind a push', () => {
+describe('a backlog of parked messages', () => {
   /** Numbers 2 to 8 are parked, and each takes ten seconds. */
   async function backlog() {
     const world = parking();
@@ -189,7 +189,7 @@ describe('what is parked behind a push', () => {
     return { ...world, handle, deliver };
   }
 
-  test('is run for half a minute, since its platform ends the request; then the push comes again and goes on', async () => {
+  test('runs for 30 s per push, which is then nacked and continues when redelivered', async () => {
     const { system, deliver, handle, cursor } = await backlog();
     const first = deliver(numbered(1), context());
     await system.time.advance(30_000);
@@ -200,14 +200,14 @@ describe('what is parked behind a push', () => {
     expect([await again, handle.runs]).toEqual([nack('inProgress'), [1, 2, 3, 4, 5, 6]]);
   });
 
-  test('is run to its end on behalf of a delivery that was pulled', async () => {
+  test('runs to completion for a pulled message', async () => {
     const { system, deliver, handle } = await backlog();
     const first = deliver(numbered(1), { ...context(), places: 10 });
     await system.time.advance(80_000);
     expect([await first, handle.runs]).toEqual([ack('processed'), [1, 2, 3, 4, 5, 6, 7, 8]]);
   });
 
-  test('is run for as long by a sweep that was asked for by a request, and by a pull until nothing is left', async () => {
+  test('runs for 30 s in a requested sweep, and to completion in a pull’s sweep', async () => {
     const { system, deliver, handle, store } = await backlog();
     await store.put(
       'c~s',
@@ -226,11 +226,11 @@ describe('what is parked behind a push', () => {
   });
 });
 
-describe('a number whose attempts are used up', () => {
+describe('a stream message that has used all its attempts', () => {
   const failing = (times: number) =>
     recording(...Array.from({ length: times }, () => new Error('poison')));
 
-  test('blocks its stream: parked and acked with all that follows, while other streams go on', async () => {
+  test('blocks only its own stream, and is parked with all later messages', async () => {
     const { process, cursor, parked, meter } = parking();
     const handle = failing(3);
     const deliver = process({ options: { maxAttempts: 3 } })(handle);
@@ -252,7 +252,7 @@ describe('a number whose attempts are used up', () => {
     expect(await deliver(numbered(1, { 'ptk-stream': 't' }), context())).toEqual(ack('processed'));
   });
 
-  test('blocks its stream where it is too large to be parked too, and stays with its topic', async () => {
+  test('blocks its stream and is nacked if too large to park', async () => {
     const { process, cursor, parked, meter } = parking();
     const deliver = process({ park: tooLarge, options: { maxAttempts: 1 } })(failing(1));
     expect(await deliver(numbered(1), context())).toMatchObject({
@@ -264,7 +264,7 @@ describe('a number whose attempts are used up', () => {
     expect([parked(), meter.counts.get('ptk.fifo.not_parked')]).toEqual([[], 2]);
   });
 
-  test('is a dead letter where the stream is to go on without it', async () => {
+  test('is dead-lettered with onPoison: deadLetter, and the stream continues', async () => {
     const { process, cursor, deadLetters } = parking();
     const deliver = process({ onPoison: 'deadLetter', options: { maxAttempts: 2 } })(failing(2));
     await deliver(numbered(2), context());
@@ -307,7 +307,7 @@ describe('a number whose attempts are used up', () => {
     },
   );
 
-  test('is a dead letter where its lane refuses it for good, and its stream goes on to the lane', async () => {
+  test('is dead-lettered if the divert topic rejects it, and the stream stays diverted', async () => {
     const { process, cursor, deadLetters } = parking();
     const publisher = recordingPublisher();
     publisher.refusal = (_, [message]) =>
@@ -331,7 +331,7 @@ describe('a number whose attempts are used up', () => {
     ]);
   });
 
-  test('is not begun again where its runs took their processes down', async () => {
+  test('does not run again if its attempts ended in crashes', async () => {
     const { system, process, cursor } = parking();
     for (let deaths = 0; deaths < 3; deaths++) {
       void process({ dies: true, options: { maxAttempts: 2 } })(() => new Promise(() => {}))(
@@ -347,7 +347,7 @@ describe('a number whose attempts are used up', () => {
     expect([handle.runs, await cursor()]).toMatchObject([[], { blocked: { seq: 1 } }]);
   });
 
-  test('waiting counts for nothing: neither early deliveries nor a handler that gives back', async () => {
+  test('neither an early delivery nor a returned nack counts as an attempt', async () => {
     const { process, cursor } = parking();
     const deliver = process({ options: { maxAttempts: 1 } })(
       recording(nack('inProgress', 5), nack('inProgress', 5)),
@@ -361,7 +361,7 @@ describe('a number whose attempts are used up', () => {
 });
 
 describe('a commit', () => {
-  test('deletes nothing in the park for a number that never waited there', async () => {
+  test('deletes parked copies only of messages that were parked', async () => {
     const { system, store, deadLetters } = parking();
     const beside = vi.spyOn(store, 'beside');
     const deliver = createFifo({ consumer: 'c', store, system, log: silentLog, deadLetters })(
@@ -372,7 +372,7 @@ describe('a commit', () => {
     expect(deleted).toEqual([3]);
   });
 
-  test('deletes the parked copy of a number that has stopped its stream, and is delivered to another process', async () => {
+  test('deletes the parked copy of a resumed message that another process handles', async () => {
     const { process, commands, parked } = parking();
     await process({ options: { maxAttempts: 1 } })(recording(new Error('no')))(
       numbered(1),

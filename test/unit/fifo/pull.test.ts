@@ -9,7 +9,7 @@ import { fakePull } from '../../support/fake-subscription.ts';
 import { gate } from '../../support/manual-system.ts';
 
 describe('a pull', () => {
-  test('has its fifo layer sweep every minute, one sweep at a time, and not once it is closed', async () => {
+  test('sweeps periodically, one sweep at a time, until closed', async () => {
     const begunAtMs: number[] = [];
     const hold = gate();
     const handle = Object.assign(async () => ack('processed'), {
@@ -40,7 +40,7 @@ describe('a pull', () => {
     expect(begunAtMs).toEqual([45_000, 90_000]);
   });
 
-  test('counts what a sweep runs as one of those that it handles at once', async () => {
+  test('counts a sweep’s handlers towards its concurrency limit', async () => {
     let running = 0;
     let most = 0;
     const run = async () => {
@@ -62,7 +62,7 @@ describe('a pull', () => {
     await pull.close();
   });
 
-  test('gives places to deliveries and to a sweep in turn, however much either has to do', async () => {
+  test('alternates concurrency slots between deliveries and a sweep', async () => {
     const begun: string[] = [];
     const run = async (name: string) => {
       begun.push(name);
@@ -84,7 +84,7 @@ describe('a pull', () => {
     await pull.close();
   });
 
-  test('that is closed waits for what a sweep has left running', async () => {
+  test('waits on close for handlers that a sweep started', async () => {
     const hold = gate();
     const sweep = async (_: undefined, { inPlace }: SweepPlaces) => void inPlace(() => hold.opened);
     const { system, pull } = fakePull(
@@ -102,7 +102,7 @@ describe('a pull', () => {
     await closed;
   });
 
-  test('that is closed stops a sweep as it stops its handlers, and leaves one that does not stop', async () => {
+  test('aborts a sweep after closeTimeoutMs, and abandons a sweep that does not stop', async () => {
     const seen: AbortSignal[] = [];
     const sweep = (_: undefined, { signal, inPlace }: SweepPlaces) =>
       inPlace(() => {
@@ -126,7 +126,7 @@ describe('a pull', () => {
     expect(logged).toEqual(['error: sweep abandoned: it did not stop {}']);
   });
 
-  test('tells a handler how many it handles at once', async () => {
+  test('passes its concurrency to the handler’s context', async () => {
     const seen: Context[] = [];
     const { fake, pull } = fakePull(
       async (_, context) => {
@@ -160,31 +160,41 @@ describe('a subscription under fifo', () => {
     ).map(({ level }) => level);
 
   test.each<[string, object, Partial<FifoSubscriptionRules>, string[]]>([
-    ['without ordering and dead letters fits', {}, {}, []],
+    ['without ordering or a dead-letter policy is accepted', {}, {}, []],
     ['push with ordering is refused', { isPush: true, ordering: true }, {}, ['refuse']],
-    ['pull with ordering fits while early messages are parked', { ordering: true }, {}, []],
+    ['pull with ordering is accepted if early messages are parked', { ordering: true }, {}, []],
     [
-      'pull with ordering is refused where they are given back',
+      'pull with ordering is rejected if early messages are nacked',
       { ordering: true },
       { early: 'nack' },
       ['refuse'],
     ],
-    ['whose attempts outlast the lease fits', { maxDeliveryAttempts: 7 }, {}, []],
-    ['whose attempts end with the lease is warned of', { maxDeliveryAttempts: 6 }, {}, ['warn']],
-    ['without back-off is warned of', { retryPolicy: undefined }, {}, ['warn']],
+    ['whose delivery attempts outlast the lease is accepted', { maxDeliveryAttempts: 7 }, {}, []],
     [
-      'without back-off, and with attempts that end, is warned of both',
+      'whose delivery attempts end within the lease gets a warning',
+      { maxDeliveryAttempts: 6 },
+      {},
+      ['warn'],
+    ],
+    ['without back-off gets a warning', { retryPolicy: undefined }, {}, ['warn']],
+    [
+      'without back-off and with limited attempts gets two warnings',
       { maxDeliveryAttempts: 100, retryPolicy: undefined },
       {},
       ['warn', 'warn'],
     ],
     [
-      'whose early messages are given back needs 100 attempts',
+      'whose early messages are nacked needs 100 delivery attempts',
       { maxDeliveryAttempts: 99 },
       { early: 'nack' },
       ['refuse'],
     ],
-    ['with 100 attempts may give them back', { maxDeliveryAttempts: 100 }, { early: 'nack' }, []],
+    [
+      'with 100 delivery attempts may nack early messages',
+      { maxDeliveryAttempts: 100 },
+      { early: 'nack' },
+      [],
+    ],
   ])('%s', (_, changes, rules, levels) => {
     expect(found(changes, rules)).toEqual(levels);
   });

@@ -4,7 +4,7 @@ import { createLocalDeliveries } from '../../../src/shared/fifo/waiting.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { gate, manualSystem } from '../../support/manual-system.ts';
 
-test('what all runs of a process read ahead takes 64 MB at most, and one message more for each stream', async () => {
+test('a process prefetches at most 64 MB, plus one message per stream', async () => {
   const deliveries = createLocalDeliveries(manualSystem().clock);
   const end = gate();
   const streams = Array.from({ length: 20 }, (_, index) => `s${index}`);

@@ -12,7 +12,7 @@ import {
 const epoch = (value: number) => ({ 'ptk-epoch': String(value) });
 
 describe('reset', () => {
-  test('follows the newer epoch that waits, and what came of the old one late is a dead letter', async () => {
+  test('moves to the waiting epoch, and dead-letters parked messages of the old epoch', async () => {
     const { process, commands, deadLetters } = fifoProcesses('park');
     const handle = recording();
     const worker = process()(handle);
@@ -40,7 +40,7 @@ describe('reset', () => {
     expect([handle.runs, await cursor()]).toMatchObject([[101], { epoch: 100, start: 101 }]);
   });
 
-  test('to a higher number passes over those between, of which none is lost: parked or late, each is a dead letter', async () => {
+  test('to a higher sequence number dead-letters the skipped messages, parked or late', async () => {
     const { process, commands, deadLetters, parked } = fifoProcesses('park');
     const handle = recording(new Error('poison'));
     const worker = process({ options: { leaseMs, maxAttempts: 1 } })(handle);
@@ -61,7 +61,7 @@ describe('reset', () => {
     });
   });
 
-  test('lets the stream go on at once, however long it takes to clear what was passed over', async () => {
+  test('lets the stream continue while skipped messages are still being dead-lettered', async () => {
     const { system, process, commands, deadLetters, cursor, parked } = fifoProcesses('park');
     const handle = recording();
     const hold = gate();
@@ -83,7 +83,7 @@ describe('reset', () => {
     expect([await swept, parked()]).toEqual([{ run: 2, removed: 2, gaps: 0, blocked: 0 }, []]);
   });
 
-  test('to a number of a newer epoch makes dead letters of those up to it', async () => {
+  test('into a newer epoch dead-letters messages up to the given sequence number', async () => {
     const { process, commands, deadLetters } = fifoProcesses('park');
     const handle = recording();
     const worker = process()(handle);
@@ -99,7 +99,7 @@ describe('reset', () => {
     ]);
   });
 
-  test('without a number is refused where no newer epoch waits: it would begin anew with a stream that goes on', async () => {
+  test('without a position is rejected unless a newer epoch is waiting', async () => {
     const { process, commands, cursor } = fifoProcesses('park');
     await process()(recording())(numbered(1), context());
     const reason =

@@ -36,13 +36,13 @@ test('a rolled-back message that arrives long after a rewind is not a duplicate'
   expect(decisionsOn(cursor, old3, inBackup, new2)).toEqual(['lost', 'old', 'old']);
 });
 
-test('after a confirmed restore, that also holds for a cursor that did not have to rewind', () => {
+test('after a confirmed restore without a rewind, a rolled-back message is not a duplicate', () => {
   const [first, second] = [message(2, 100, 10, 90_000), message(3, 110, 100, 90_000)];
   const cursor = passed(freshCursor(5, 1), inBackup, first, second);
   expect(decisionsOn(cursor, old2, old3, inBackup, first)).toEqual(['lost', 'lost', 'old', 'old']);
 });
 
-test('no message that a skip after a restore passes is a duplicate', () => {
+test('messages skipped after a restore are not treated as duplicates', () => {
   const before = passed(freshCursor(5, 1), inBackup, old2, old3);
   const skip = decideSkipAfterRestore(before, new4, 3);
   if (typeof skip === 'string') throw new Error(skip);

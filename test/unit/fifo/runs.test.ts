@@ -41,7 +41,7 @@ function counted(options: object = {}) {
 }
 
 describe('a run', () => {
-  test('takes the numbers that follow from hand, keeps its lease, and writes the cursor once for each', async () => {
+  test('handles messages held in memory under one lease, with one cursor write each', async () => {
     const { system, worker, calls, cursor, parked } = counted();
     const handle = recording();
     const deliver = worker(handle);
@@ -56,7 +56,7 @@ describe('a run', () => {
     expect(await cursor()).toMatchObject({ last: 5, rev: 6, runId: '', by: 0 });
   });
 
-  test('answers a number as soon as the next one stands for the stream, and not before the cursor has moved', async () => {
+  test('acks a message once the cursor has advanced, while the next message still runs', async () => {
     const { system, worker, cursor } = counted();
     const holds = [gate(), gate()];
     const deliver = worker(
@@ -74,7 +74,7 @@ describe('a run', () => {
     expect(await second).toEqual(ack('processed'));
   });
 
-  test('writes once for as many as it may, and answers none of them before', async () => {
+  test('writes the cursor once per commitEvery messages, and acks only afterwards', async () => {
     const { system, worker, calls, cursor } = counted({ commitEvery: 3 });
     const hold = gate();
     const handle = recording();
@@ -94,7 +94,7 @@ describe('a run', () => {
     expect(calls.put).toBe(1 + 2);
   });
 
-  test('commits what is done when a number of its group fails, and gives back that number alone', async () => {
+  test('commits the messages before a failure, and nacks the failed message', async () => {
     const { system, worker, cursor } = counted({ commitEvery: 3 });
     const deliver = worker(recording(undefined as never, new Error('not now')));
     const deliveries = [2, 3, 1].map((number) => deliver(numbered(number), context()));
@@ -104,7 +104,7 @@ describe('a run', () => {
     expect(await deliveries[0]).toEqual(nack('failed'));
   });
 
-  test('gives back its whole group when another process has taken the stream, and the number that would have followed', async () => {
+  test('nacks its whole group and the next message after a takeover', async () => {
     const { system, worker, records, cursor, meter } = counted({ commitEvery: 2 });
     const hold = gate();
     const deliver = worker(({ attributes }) =>
@@ -130,7 +130,7 @@ describe('a run', () => {
     expect(meter.counts.get('ptk.fifo.lease_lost')).toBe(1);
   });
 
-  test('begins no further number of its group once its lease is lost', async () => {
+  test('starts no further message once its lease is lost', async () => {
     const { system, worker, records } = counted({ commitEvery: 3 });
     const hold = gate();
     const handle = recording();
@@ -155,7 +155,7 @@ describe('a run', () => {
     expect(await deliveries[2]).toEqual(nack('leaseLost'));
   });
 
-  test('after a death runs one number for each write, so that the one that takes its process down is found', async () => {
+  test('commits each message separately after a crash, to isolate the cause', async () => {
     const { system, process, calls, worker } = counted({ commitEvery: 3 });
     void process({ dies: true })(() => new Promise(() => {}))(numbered(1), context());
     await system.time.advance(leaseMs);
@@ -166,7 +166,7 @@ describe('a run', () => {
     expect(calls.put).toBe(1 + 3);
   });
 
-  test('goes on with what is parked, read ahead, for one write each', async () => {
+  test('continues with prefetched parked messages, with one write each', async () => {
     const { system, process, records, parked, cursor } = fifoProcesses('park');
     const other = process()(recording());
     for (const number of [2, 3, 4, 5]) await other(numbered(number), context());
@@ -216,7 +216,7 @@ describe('a run', () => {
     ]);
   });
 
-  test('is not begun with a store that is silent: what waits in hand is parked or given back in its time', async () => {
+  test('does not start if the store times out, and waiting messages are nacked', async () => {
     const { system, process } = fifoProcesses('park');
     const deliver = process({ store: silentStore<Cursor>(), options: { holdMs: 5_000 } })(
       recording(),
@@ -229,8 +229,8 @@ describe('a run', () => {
   });
 });
 
-describe('what waits in hand', () => {
-  test('is parked at once where no place is left for others', async () => {
+describe('a message held in memory', () => {
+  test('is parked at once if it would occupy the last concurrency slot', async () => {
     const { system, worker, parked } = counted();
     const deliver = worker(recording());
     expect(await deliver(numbered(2), { ...context(), places: 1 })).toEqual(ack('parked'));
@@ -241,7 +241,7 @@ describe('what waits in hand', () => {
     expect(parked()).toEqual([2, 4]);
   });
 
-  test('is bounded over all streams', async () => {
+  test('counts towards holdMessages across all streams', async () => {
     const { worker, parked, system } = counted({ holdMessages: 1 });
     const deliver = worker(recording());
     void deliver(numbered(2), context());
@@ -250,7 +250,7 @@ describe('what waits in hand', () => {
     expect(parked()).toEqual([2]);
   });
 
-  test('is parked when its time is over, and when its signal aborts', async () => {
+  test('is parked after holdMs, or when its signal aborts', async () => {
     const { worker, parked, system } = counted();
     const deliver = worker(recording());
     const abort = new AbortController();
@@ -267,7 +267,7 @@ describe('what waits in hand', () => {
     expect(await deliveries[1]).toEqual(ack('parked'));
   });
 
-  test('is also a copy of what another process runs, on a pull: until that one is done, or its lease is over', async () => {
+  test('waits as a pulled duplicate until the other process finishes or its lease expires', async () => {
     const { system, process } = fifoProcesses('park');
     const pulled = () => ({ ...context(), places: 100 });
     const hold = gate();
@@ -292,7 +292,7 @@ describe('what waits in hand', () => {
     expect(await heir).toEqual(ack('processed'));
   });
 
-  test('finds by itself that another process has moved the cursor, a quarter of a second later at most', async () => {
+  test('detects within 250 ms that another process has advanced the cursor', async () => {
     const { worker, process, system } = counted();
     const handle = recording();
     const second = worker(handle)(numbered(2), context());

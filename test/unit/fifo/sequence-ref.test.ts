@@ -55,7 +55,7 @@ describe('sequenceRefOf', () => {
     ['ptk-seq is missing', { 'ptk-stream': 's', 'ptk-epoch': '1' }],
     ['ptk-stream is empty', { 'ptk-stream': '', 'ptk-seq': '1', 'ptk-epoch': '1' }],
     ['ptk-seq is set without ptk-stream', { 'ptk-seq': '1', 'ptk-epoch': '1' }],
-  ])('refuses a half place: %s', (reason, attributes) => {
+  ])('rejects an incomplete position: %s', (reason, attributes) => {
     expect(() => sequenceRefOf({ attributes })).toThrow(malformed(new RegExp(`^${reason}`)));
   });
 

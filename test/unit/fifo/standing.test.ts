@@ -26,8 +26,8 @@ const arrival = (sequence: number): Arrival => ({
 const stored = (record: Cursor, nowMs = 0) => ({ record, version: 'v', writtenAtMs: 0, nowMs });
 const taking = { runId: 'mine', leaseMs: 1, by: 1 };
 
-describe('numbers that were passed over', () => {
-  test('are dead letters when they come late, however many they are', () => {
+describe('skipped sequence numbers', () => {
+  test('are dead-lettered if they arrive late, even after more than 1,000 skips', () => {
     let cursor = { ...freshCursor(100, 1), last: 1 };
     for (let count = 0; count < 1_300; count++) cursor = skippedNext(cursor, `write ${count}`);
     expect([cursor.last, cursor.start, cursor.skipped.length]).toEqual([1_301, 302, 1_000]);
@@ -46,7 +46,7 @@ describe('a diverted stream', () => {
     blocked: { seq: 2, reason: 'attempts', sinceMs: 1, lane: 'lane' },
   };
 
-  test('goes on to its lane behind a number that was passed over', () => {
+  test('stays diverted after a skip', () => {
     expect(skippedNext(diverted, 'w')).toMatchObject({ last: 5, blocked: { lane: 'lane' } });
     expect(
       skippedNext({ ...diverted, blocked: { seq: 5, reason: 'attempts', sinceMs: 1 } }, 'w')
@@ -54,7 +54,7 @@ describe('a diverted stream', () => {
     ).toBeNull();
   });
 
-  test('is resumed behind its lane, and tells what is there: sent back, that is handled after a replay', async () => {
+  test('reports the diverted range on resume, and handles that range after a replay', async () => {
     const lane = recordingPublisher();
     const { process, commands, cursor } = fifoProcesses('park');
     const handle = recording(new Error('poison'));
@@ -76,15 +76,15 @@ describe('a diverted stream', () => {
   });
 });
 
-describe('a number that fails', () => {
-  test('is no gap while its message is on its way again', () => {
+describe('a failing stream message', () => {
+  test('does not count as a gap for 30 minutes while it awaits redelivery', () => {
     const failing = { ...freshCursor(100, 1), last: 1, started: 2, attempts: 3 };
     expect(isAwaitingRedelivery(failing, 1_799_999)).toBe(true);
     expect(isAwaitingRedelivery(failing, 1_800_000)).toBe(false);
     expect(isAwaitingRedelivery({ ...failing, started: 1, attempts: 0 }, 0)).toBe(false);
   });
 
-  test('is not passed over by a sweep, though those behind it wait for longer than a gap may last', async () => {
+  test('is not skipped by a sweep, even after the gap timeout', async () => {
     const gaps = {
       ledger: { find: async () => undefined },
       publisher: recordingPublisher(),
@@ -106,7 +106,7 @@ describe('a number that fails', () => {
     expect(await cursor()).toMatchObject({ last: 3 });
   });
 
-  test('tells since when it has been tried, over all its tries', async () => {
+  test('reports the time since its first attempt', async () => {
     const { system, process, records } = fifoProcesses('park');
     const worker = process()(recording(new Error('no'), new Error('no')));
     await worker(numbered(1), context());
@@ -124,7 +124,7 @@ describe('a number that fails', () => {
 describe('what the operator is shown', () => {
   const long = 300_000;
 
-  test('a stream whose handler does not end, or whose next number does not come, is among those that stand still', async () => {
+  test('blocked lists streams with a hung handler or a missing message after the gap timeout', async () => {
     const { system, process, commands } = fifoProcesses('park');
     const worker = process()(({ attributes }) =>
       attributes['ptk-stream'] === 'hung' ? new Promise(() => {}) : Promise.resolve(),
@@ -143,7 +143,7 @@ describe('what the operator is shown', () => {
     expect(await stands()).toEqual(['hung held', 'missing waiting', 'never begun unknown']);
   });
 
-  test('a sweep tells of a handler that does not end, once it has had the time of a gap, and not of one whose messages all came in time', async () => {
+  test('a sweep logs a hung handler after the gap timeout, but not a healthy stream', async () => {
     const { system, process, logged, meter } = fifoProcesses('park');
     const worker = process()(({ attributes }) =>
       attributes['ptk-stream'] === 'hung' ? new Promise(() => {}) : Promise.resolve(),
@@ -169,7 +169,7 @@ describe('what the operator is shown', () => {
     expect(meter.counts.get('ptk.fifo.stuck')).toBe(1);
   });
 
-  test('what can run after a command is delivered again, and runs at once', async () => {
+  test('resume redelivers the parked message, which runs at once', async () => {
     const { process, commands, cursor } = fifoProcesses('park');
     const handle = recording(new Error('no price'));
     const worker = process({ options: { maxAttempts: 1 } })(handle);
@@ -184,7 +184,7 @@ describe('what the operator is shown', () => {
   });
 });
 
-test('a delayed message that was replaced during its release, and comes after its tombstone, is no dead letter', async () => {
+test('a replaced delayed message that arrives after its tombstone is acked as old', async () => {
   const worker = fifoProcesses('park').process()(recording());
   const message = (seq: number, key: string) =>
     numbered(seq, { 'ptk-key': key, 'ptk-origin-time': `2026-01-01T00:00:0${seq}Z` });

@@ -22,7 +22,7 @@ const at = (minute: number) => ({
 const parking = () => fifoProcesses('park');
 
 describe('a newer epoch', () => {
-  test('stops the stream, parked and acked, and says so once', async () => {
+  test('blocks the stream, parks its messages and is logged once', async () => {
     const { process, cursor, parked, meter, logged } = parking();
     const handle = recording();
     const deliver = process()(handle);
@@ -42,7 +42,7 @@ describe('a newer epoch', () => {
     expect(logged).toHaveLength(1);
   });
 
-  test('lets numbers of the one before that are still on their way be handled, in their order', async () => {
+  test('still lets late messages of the previous epoch run in order', async () => {
     const { system, process, cursor, parked, commands } = parking();
     const handle = recording();
     const deliver = process()(handle);
@@ -63,7 +63,7 @@ describe('a newer epoch', () => {
     });
   });
 
-  test('is followed at once where that was chosen, and copies of the one before are still known', async () => {
+  test('is entered at once with follow, and old duplicates are still recognised', async () => {
     const { process, cursor } = parking();
     const handle = recording();
     const deliver = process({ onNewEpoch: 'follow' })(handle);
@@ -79,7 +79,7 @@ describe('a newer epoch', () => {
     expect(handle.runs).toEqual([1, 1, 2]);
   });
 
-  test('stops a stream whose lease is over; the run that outlived it is told so, and acks nothing', async () => {
+  test('blocks a stream whose lease has expired, and the former holder nacks', async () => {
     const { system, process, records, cursor } = parking();
     const hold = gate();
     let puts = 0;
@@ -103,7 +103,7 @@ describe('a newer epoch', () => {
     expect(await cursor()).toMatchObject({ last: 0, epoch: 100, blocked: { reason: 'epoch' } });
   });
 
-  test('waits while the stream is held, and is found by the sweep', async () => {
+  test('is parked while the stream is leased, and found by the sweep', async () => {
     const { system, process, cursor, parked } = parking();
     void process({ dies: true })(() => new Promise(() => {}))(numbered(1), context());
     await system.time.advance(0);
@@ -116,8 +116,8 @@ describe('a newer epoch', () => {
   });
 });
 
-describe('an old number that nobody has seen', () => {
-  test('is a dead letter, where a number is used again after its counter went back', async () => {
+describe('a message that reuses a sequence number', () => {
+  test('is dead-lettered if another message has completed that number', async () => {
     const { process, cursor } = parking();
     const deliver = process()(recording());
     for (const number of [1, 2, 3]) await deliver(numbered(number, at(number)), context());
@@ -132,7 +132,7 @@ describe('an old number that nobody has seen', () => {
     expect(await cursor()).toMatchObject({ last: 3 });
   });
 
-  test('and where another message waits under the same number; a copy of that one is just acked', async () => {
+  test('is dead-lettered if another message is parked under that number', async () => {
     const { process, parked } = parking();
     const handle = recording();
     const deliver = process()(handle);
@@ -147,7 +147,7 @@ describe('an old number that nobody has seen', () => {
     expect([handle.runs, parked()]).toEqual([[1, 2], []]);
   });
 
-  test('and where it is parked the sweep takes it there', async () => {
+  test('is dead-lettered by the sweep if already parked', async () => {
     const { system, process, records, deadLetters, parked } = parking();
     await process()(recording())(numbered(3, { ...at(9), 'ptk-key': 'another' }), context());
     const done = {
@@ -162,7 +162,7 @@ describe('an old number that nobody has seen', () => {
     expect([deadLetters.kept, parked()]).toMatchObject([[{ reason: 'sequenceReused' }], []]);
   });
 
-  test('and so does a copy of the message that had the number, which finds the other one parked', async () => {
+  test('is dead-lettered if found parked by a redelivery of the original', async () => {
     const { process, store, deadLetters, parked } = parking();
     const deliver = process()(recording());
     for (const number of [1, 2, 3]) await deliver(numbered(number, at(number)), context());
@@ -175,8 +175,8 @@ describe('an old number that nobody has seen', () => {
   });
 });
 
-describe('a consumer that comes to a stream in mid-stream', () => {
-  test('starts at the number it is given; what is below is a dead letter, and not acked away', async () => {
+describe('a consumer that joins mid-stream', () => {
+  test('starts at startAt, and dead-letters lower sequence numbers', async () => {
     const { process, cursor } = parking();
     const handle = recording();
     const deliver = process({ startAt: 8 })(handle);
@@ -189,7 +189,7 @@ describe('a consumer that comes to a stream in mid-stream', () => {
     expect(handle.runs).toEqual([8]);
   });
 
-  test('starts at the first number that it sees, the lowest of those that come within a second', async () => {
+  test('with firstSeen starts at the lowest sequence number seen within a second', async () => {
     const { system, process, cursor, parked } = parking();
     const handle = recording();
     const deliver = process({ startAt: 'firstSeen', options: { leaseMs } })(handle);
@@ -210,7 +210,7 @@ describe('a consumer that comes to a stream in mid-stream', () => {
 });
 
 describe('a diverted stream', () => {
-  test('goes on to its lane, in its order, from the number that failed, while other streams stay', async () => {
+  test('forwards the failed and later messages in order, without affecting other streams', async () => {
     const { process, cursor } = parking();
     const handle = recording(new Error('poison'), new Error('poison'));
     const publisher = recordingPublisher();
@@ -233,7 +233,7 @@ describe('a diverted stream', () => {
     });
   });
 
-  test('waits where its lane cannot be reached, or is not known', async () => {
+  test('nacks if the divert topic is unavailable or not configured', async () => {
     const { process, cursor } = parking();
     const publisher = { publish: () => Promise.reject(new Error('down')) };
     const options = { maxAttempts: 1 };
@@ -252,7 +252,7 @@ describe('a diverted stream', () => {
   });
 });
 
-describe('a number that does not come', () => {
+describe('a missing sequence number', () => {
   const entry = (state: Entry['state'], hasBody = false) => ({
     state,
     topic: 't',
@@ -280,7 +280,7 @@ describe('a number that does not come', () => {
     return { ...world, worker, publisher, handle };
   }
 
-  test('is reported, with what its publisher wrote down, and published again where the outbox has its message', async () => {
+  test('is logged with its outbox state, and republished if the outbox has the message', async () => {
     const { worker, publisher, logged, handle } = await missing({
       2: entry('published', true),
       3: entry('pending'),
@@ -296,7 +296,7 @@ describe('a number that does not come', () => {
     expect(handle.runs).toEqual([1]);
   });
 
-  test('is passed over where that was chosen and nobody wrote it down; if it still comes it is a dead letter', async () => {
+  test('without an outbox entry is skipped if configured, and dead-lettered if it arrives', async () => {
     const { worker, cursor, handle, meter } = await missing({}, 'skip');
     expect(await worker.sweep()).toEqual({ ...nothing, gaps: 1, run: 1 });
     expect([handle.runs, meter.counts.get('ptk.fifo.skipped')]).toEqual([[1, 5], 1]);
@@ -308,13 +308,13 @@ describe('a number that does not come', () => {
     expect(await worker(numbered(3, { 'ptk-tombstone': 'late' }), context())).toEqual(ack('old'));
   });
 
-  test('is passed over only up to one that was written down', async () => {
+  test('is skipped only up to the first number with an outbox entry', async () => {
     const { worker, cursor, handle } = await missing({ 3: entry('pending') }, 'skip');
     expect(await worker.sweep()).toEqual({ ...nothing, gaps: 1 });
     expect([handle.runs, await cursor()]).toMatchObject([[1], { last: 2, skipped: [2] }]);
   });
 
-  test('is not passed over once it has come and is run', async () => {
+  test('is not skipped if its message starts during the lookup', async () => {
     const { system, process, cursor, parked } = parking();
     const hold = gate();
     let second: Promise<unknown> | undefined;
@@ -335,7 +335,7 @@ describe('a number that does not come', () => {
     expect([await cursor(), parked()]).toMatchObject([{ last: 3, skipped: [] }, []]);
   });
 
-  test('of a stream without a cursor is for an operator: nobody knows where it stood', async () => {
+  test('is not skipped automatically if the stream has no cursor', async () => {
     const { system, process, cursor, parked } = parking();
     const ledger = { find: async () => undefined };
     const gaps = { ledger, publisher: recordingPublisher(), onMissing: 'skip' } as const;

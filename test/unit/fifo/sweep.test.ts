@@ -26,7 +26,7 @@ async function forgotten(...numbers: readonly number[]) {
 }
 
 describe('a sweep', () => {
-  test('runs what was forgotten and all that follows it, a minute after it was parked and not before', async () => {
+  test('runs orphaned parked messages one minute after they were parked', async () => {
     const { system, process, cursor, parked } = await forgotten(3);
     const handle = recording();
     const worker = process()(handle);
@@ -38,7 +38,7 @@ describe('a sweep', () => {
     expect(await cursor()).toMatchObject({ last: 3, runId: '', by: 0 });
   });
 
-  test('leaves a stream alone that is held, and looks again a minute later', async () => {
+  test('skips a leased stream, and checks again a minute later', async () => {
     const { system, process } = await forgotten();
     const handle = recording();
     const worker = process()(handle);
@@ -53,7 +53,7 @@ describe('a sweep', () => {
     expect(handle.runs).toEqual([2]);
   });
 
-  test('counts what it runs in several streams at once', async () => {
+  test('counts the messages of concurrently swept streams', async () => {
     const { system, process, records } = fifoProcesses('park');
     const worker = process()(
       () => new Promise<void>((resolve) => void system.clock.after(10, resolve)),
@@ -72,7 +72,7 @@ describe('a sweep', () => {
     expect(await settled(system, worker.sweep())).toEqual({ ...nothing, run: 4 });
   });
 
-  test('of two at once runs a number once', async () => {
+  test('runs a message once if two sweeps overlap', async () => {
     const { system, process } = await forgotten();
     const handle = recording();
     await system.time.advance(60_000);
@@ -81,7 +81,7 @@ describe('a sweep', () => {
     expect(handle.runs).toEqual([2]);
   });
 
-  test('removes what is parked and done', async () => {
+  test('deletes parked copies of completed messages', async () => {
     const { system, process, records, parked } = fifoProcesses('park');
     await process()(recording())(numbered(2), context());
     const write = { ...freshCursor(100, 1), rev: 1, last: 2, started: 2, leaseMs };
@@ -91,7 +91,7 @@ describe('a sweep', () => {
     expect(parked()).toEqual([]);
   });
 
-  test('counts a missing number as a gap, and reports it once it is missing for long', async () => {
+  test('counts a gap at once, and records its metric after gapTimeoutMs', async () => {
     const { system, process, meter, parked } = fifoProcesses('park');
     const worker = process({ options: { gapTimeoutMs: 120_000 } })(recording());
     await worker(numbered(3), context());
@@ -103,7 +103,7 @@ describe('a sweep', () => {
     expect([meter.counts.get('ptk.fifo.gaps'), parked()]).toEqual([1, [3]]);
   });
 
-  test('counts a number as missing from when its turn came, however long those behind it have waited', async () => {
+  test('measures the gap timeout from when the missing sequence number became next', async () => {
     const { system, process, cursor, parked } = fifoProcesses('park');
     const gaps = {
       ledger: { find: async () => undefined },
@@ -122,7 +122,7 @@ describe('a sweep', () => {
     expect(await cursor()).toMatchObject({ last: 4, skipped: [3] });
   });
 
-  test('passes over a long gap a hundred numbers at a time, without waiting anew for each hundred', async () => {
+  test('skips a long gap 100 sequence numbers at a time, without restarting the timeout', async () => {
     const { system, process, cursor } = fifoProcesses('park');
     const gaps = {
       ledger: { find: async () => undefined },
@@ -139,7 +139,7 @@ describe('a sweep', () => {
     expect(await cursor()).toMatchObject({ last: 152 });
   });
 
-  test('passes over a number whose message was refused for good, and which has no tombstone', async () => {
+  test('skips a permanently rejected message that has no tombstone', async () => {
     const { system, process, cursor } = fifoProcesses('park');
     const ledger = { find: async () => ({ state: 'dead', topic: 't', message: null }) as const };
     const worker = process({ gaps: { ledger, publisher: recordingPublisher() } })(recording());
@@ -149,7 +149,7 @@ describe('a sweep', () => {
     expect(await cursor()).toMatchObject({ last: 3, skipped: [2] });
   });
 
-  test('publishes a missing number again after twice as long each time: it may be on its way, behind a backlog', async () => {
+  test('republishes a missing message with exponential back-off', async () => {
     const { system, process } = fifoProcesses('park');
     const publisher = recordingPublisher();
     const entry = {
@@ -170,7 +170,7 @@ describe('a sweep', () => {
     expect(minutes).toEqual([5, 6, 10, 11, 20, 21, 40, 41]);
   });
 
-  test('reports a blocked stream, and runs nothing of it', async () => {
+  test('reports a blocked stream without running its messages', async () => {
     const { system, process, parked } = fifoProcesses('park');
     const handle = recording(new Error('poison'));
     const worker = process({ options: { maxAttempts: 1 } })(handle);
@@ -198,7 +198,7 @@ describe('a sweep', () => {
     expect(await worker.sweep()).toEqual({ ...nothing, run: 1 });
   });
 
-  test('counts a failure of what it runs as an attempt, and goes on with other streams', async () => {
+  test('counts a handler failure as an attempt, and continues with other streams', async () => {
     const { system, process, cursor, parked } = await forgotten();
     const handle = recording(new Error('down'));
     const worker = process()(handle);
@@ -211,7 +211,7 @@ describe('a sweep', () => {
     expect(handle.runs).toEqual([2, 2]);
   });
 
-  test('goes on where one stream cannot be looked at, and says so', async () => {
+  test('logs an unreadable stream and continues', async () => {
     const { system, process, logged } = await forgotten();
     const handle = recording();
     const broken = process({
@@ -230,7 +230,7 @@ describe('a sweep', () => {
     expect(handle.runs).toEqual([2]);
   });
 
-  test('looks past the many messages of a stream that waits', async () => {
+  test('reaches other streams behind a stream with 700 parked messages', async () => {
     const { system, process } = fifoProcesses('park');
     const handle = recording();
     const worker = process()(handle);
@@ -241,7 +241,7 @@ describe('a sweep', () => {
     expect(await worker.sweep()).toEqual({ ...nothing, gaps: 2 });
   });
 
-  test('goes on with other streams where a handler does not end, and comes again', async () => {
+  test('continues with other streams and returns although a handler hangs', async () => {
     const { system, process, records } = await forgotten();
     await process()(recording())(numbered(2, { 'ptk-stream': 'a' }), context());
     await records.put(
@@ -261,7 +261,7 @@ describe('a sweep', () => {
     expect([await swept, runs]).toEqual([{ ...nothing, run: 1 }, ['a', 's']]);
   });
 
-  test('keeps the place of a stream until its handler has ended, and goes on with others after a minute', async () => {
+  test('returns after a minute, while a slow handler keeps its concurrency slot', async () => {
     const { system, process, records } = await forgotten();
     await process()(recording())(numbered(2, { 'ptk-stream': 'a' }), context());
     await records.put('c~a', { ...freshCursor(100, 1), rev: 2, last: 1 }, 'absent', 'forever');
@@ -284,7 +284,7 @@ describe('a sweep', () => {
     expect(places).toBe(0);
   });
 
-  test('that was cut off is followed by one that goes on with the streams behind', async () => {
+  test('continues after the last stream of an interrupted sweep', async () => {
     const { system, store, deadLetters } = fifoProcesses('park');
     const begun: (string | undefined)[] = [];
     const due: typeof store.due = async function* (consumer, nowMs, after) {
@@ -310,7 +310,7 @@ describe('a sweep', () => {
     expect(begun).toEqual([undefined, 'b', undefined, undefined]);
   });
 
-  test('runs a stream where there is a place for it, and begins nothing more once it is told to stop', async () => {
+  test('runs a stream in a concurrency slot, and starts no message after an abort', async () => {
     const { system, process, parked } = await forgotten(3);
     const handle = recording();
     const stop = new AbortController();
@@ -332,7 +332,7 @@ describe('a sweep', () => {
     expect([places, handle.runs, parked()]).toEqual([1, [2], [3]]);
   });
 
-  test('whose handler gives the number back has run nothing', async () => {
+  test('counts neither a run nor an attempt if the handler nacks', async () => {
     const { system, process, cursor } = await forgotten();
     const worker = process()(recording(nack('inProgress', 5)));
     await system.time.advance(60_000);

@@ -13,8 +13,8 @@ import {
   recording,
 } from '../../support/memory-fifo-processes.ts';
 
-describe('fifo: what the handler says', () => {
-  test('a dead letter is published, and then its number is done', async () => {
+describe('fifo: handler results', () => {
+  test('a dead letter is published, and then the cursor advances', async () => {
     const { deadLetters, process, cursor } = fifoProcesses();
     const handle = recording(deadLetter('refused', 'no such customer'));
     const deliver = process()(handle);
@@ -27,7 +27,7 @@ describe('fifo: what the handler says', () => {
     expect(handle.runs).toEqual([1, 2]);
   });
 
-  test('an error that no retry can mend is a dead letter too', async () => {
+  test('a permanent error dead-letters the message', async () => {
     const { deadLetters, process, cursor } = fifoProcesses();
     const handle = recording(new ToolkitError('REFUSED', 'the sink answered 400'));
     expect(await process()(handle)(numbered(1), context())).toEqual(ack('skipped'));
@@ -46,7 +46,7 @@ describe('fifo: what the handler says', () => {
     expect(await process()(handle)(numbered(1), context())).toEqual(ack('processed'));
   });
 
-  test('a nack of its own is passed on with its wait and frees the stream', async () => {
+  test('a returned nack keeps its retry delay and releases the stream', async () => {
     const { process, cursor } = fifoProcesses();
     expect(await process()(recording(nack('inProgress', 700)))(numbered(1), context())).toEqual(
       nack('inProgress', 700),
@@ -54,7 +54,7 @@ describe('fifo: what the handler says', () => {
     expect(await cursor()).toMatchObject({ last: 0, runId: '' });
   });
 
-  test('an ack of its own is passed on and its number is done', async () => {
+  test('a returned ack keeps its reason and advances the cursor', async () => {
     const { process, cursor } = fifoProcesses();
     expect(await process()(recording(ack('scheduled')))(numbered(1), context())).toEqual(
       ack('scheduled'),
@@ -63,7 +63,7 @@ describe('fifo: what the handler says', () => {
   });
 });
 
-describe('fifo: what the message says', () => {
+describe('fifo: message attributes', () => {
   test('a tombstone moves the cursor in its turn and runs nothing', async () => {
     const { process, cursor } = fifoProcesses();
     const handle = recording();
@@ -90,7 +90,7 @@ describe('fifo: what the message says', () => {
     expect(await cursor()).toBeUndefined();
   });
 
-  test('an older epoch is a dead letter, a newer one waits, and neither runs or moves', async () => {
+  test('an older epoch is dead-lettered, and a newer epoch blocks the stream', async () => {
     const { process, cursor } = fifoProcesses();
     const handle = recording();
     const deliver = process()(handle);
@@ -143,7 +143,7 @@ describe('fifo: what the message says', () => {
 });
 
 describe('fifo(dedup(handle))', () => {
-  test('one key under two numbers runs once, and both numbers pass', async () => {
+  test('one key under two sequence numbers runs once, and the cursor passes both', async () => {
     const { system, process, cursor } = fifoProcesses();
     const store = memoryRecordStore<DedupRecord>(system.clock);
     const handle = recording();
@@ -168,7 +168,7 @@ describe('fifo(dedup(handle))', () => {
     expect(await deliver(numbered(1), context())).toEqual(ack('processed'));
   });
 
-  test('another message under a finished key is a dead letter whose number passes', async () => {
+  test('different content under a completed key is dead-lettered, and the cursor advances', async () => {
     const { system, deadLetters, process, cursor } = fifoProcesses();
     const store = memoryRecordStore<DedupRecord>(system.clock);
     const deliver = process()(
@@ -189,7 +189,7 @@ describe('fifo(dedup(handle))', () => {
 describe('fifo: waiting in the process', () => {
   const options = { holdMs: 1_000 };
 
-  test('early deliveries run as soon as the one before them is done', async () => {
+  test('early messages run as soon as their predecessor completes', async () => {
     const { system, process } = fifoProcesses();
     const handle = recording();
     const deliver = process({ options })(handle);
@@ -201,7 +201,7 @@ describe('fifo: waiting in the process', () => {
     expect(handle.runs).toEqual([1, 2, 3]);
   });
 
-  test('an early delivery is given back when its time is over', async () => {
+  test('an early message is nacked after holdMs', async () => {
     const { system, process } = fifoProcesses();
     const early = process({ options })(recording())(numbered(2), context());
     const settledAtMs = early.then(() => system.clock.monotonicMs());

@@ -125,7 +125,7 @@ describe.each([
   );
 });
 
-test('a worker that is left alone stops parking', async () => {
+test('the last remaining worker stops parking', async () => {
   const { add, send, advance, settled, counts, handled } = fleet({ batch: { waitMs: 10 } });
   const [first] = [await add(), await add()];
   await send('shared', upTo(20));
@@ -233,7 +233,7 @@ describe('a stream with a parked backlog', () => {
       if (sequence === seq && attempt <= times) throw new Error('down');
     };
 
-  test('does not use the delivery attempts of a finished message for the failures of the next', async () => {
+  test('does not nack a completed message when the next message fails', async () => {
     const { send, advance, handled, nacked } = await subscribed(
       failing(2, 3),
       parksAtOnce,
@@ -246,7 +246,7 @@ describe('a stream with a parked backlog', () => {
     expect([handled, nacked]).toEqual([[1, 2], []]);
   });
 
-  test('retries a failed message after its back-off under a dead-letter policy, and not at a sweep', async () => {
+  test('under a dead-letter policy retries after the back-off, without waiting for a sweep', async () => {
     const { send, advance, handled } = await subscribed(failing(1, 2), parksAtOnce, underPolicy);
     await advance(1_000);
     await send(1);
@@ -255,7 +255,7 @@ describe('a stream with a parked backlog', () => {
   });
 
   test.each([0, 5_000])(
-    'aborts no handler because its deliveries are held too long, with holdMs %i',
+    'aborts no handler if the backlog outlasts maxExtensionMs, with holdMs %i',
     async (holdMs) => {
       const aborted: number[] = [];
       const { send, advance, handled } = await subscribed(

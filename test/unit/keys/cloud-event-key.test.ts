@@ -27,7 +27,7 @@ const keyOf = (data: string | Uint8Array, attributes: Message['attributes'] = {}
 const error = (code: string, message: string) => expect.objectContaining({ code, message });
 
 describe('cloudEventKey of a structured event', () => {
-  test('is that of the same event in binary mode', () => {
+  test('equals the key of the same event in binary mode', () => {
     const binary = testMessage({
       data: '{"order":7}',
       attributes: { 'ce-specversion': '1.0', 'ce-source': '/shop', 'ce-id': '17' },
@@ -39,7 +39,7 @@ describe('cloudEventKey of a structured event', () => {
   });
 
   test.each(['content-type', 'Content-Type', 'CONTENT-TYPE'])(
-    'is found by the attribute %s, whatever the payload says of itself',
+    'is detected by the %s attribute, even without specversion',
     (name) => {
       const data = '{"source":"/shop","id":"17"}';
       for (const type of [
@@ -54,12 +54,12 @@ describe('cloudEventKey of a structured event', () => {
     },
   );
 
-  test('is that of its attributes where it has them too, in whatever case they are written', () => {
+  test('prefers the ce-source and ce-id attributes, in any letter case', () => {
     expect(keyOf(json, { 'ce-source': '/shop', 'ce-id': '18' })).toBe('/shop 18');
     expect(keyOf('x', { 'CE-Source': '/shop', 'Ce-Id': '18' })).toBe('/shop 18');
   });
 
-  test('goes before a key that was stamped', () => {
+  test('takes precedence over ptk-key', () => {
     expect(
       dedupKeyOf(
         testMessage({ data: json, attributes: { 'ptk-key': 'stamped' } }),
@@ -94,14 +94,14 @@ describe('cloudEventKey of a structured event', () => {
       'id of the CloudEvent is empty',
     ],
     [
-      'half of a character',
+      'a lone surrogate',
       '{"specversion":"1.0","source":"\\ud83d","id":"1"}',
       'MALFORMED_MESSAGE',
       'source of the CloudEvent holds a lone surrogate',
     ],
     ['no JSON at all', 'secret', 'MALFORMED_MESSAGE', 'the payload is not JSON'],
     ['no object', '17', 'KEY_MISSING', 'the CloudEvent in the payload has no source'],
-  ])('cannot be made of one with %s', (_, data, code, message) => {
+  ])('rejects an event with %s', (_, data, code, message) => {
     expect(() => keyOf(data, { 'content-type': 'application/cloudevents+json' })).toThrow(
       error(code, message),
     );
@@ -116,13 +116,13 @@ describe('cloudEventKey', () => {
       { 'content-type': 'application/cloudevents-batch+json; charset=utf-8' },
     ],
     ['by its payload', `[${json},${json}]`, {}],
-  ])('says of a batch that it has no key of its own, known %s', (_, data, attributes) => {
+  ])('rejects a batch of events, detected %s', (_, data, attributes) => {
     const message =
       'the message is a batch of CloudEvents, which has no key; publish them one by one';
     expect(() => keyOf(data, attributes)).toThrow(error('KEY_MISSING', message));
   });
 
-  test('says of another format than JSON that it is not read', () => {
+  test('rejects an event format other than JSON', () => {
     expect(() => keyOf('\u0000', { 'content-type': 'application/cloudevents+avro' })).toThrow(
       error('KEY_MISSING', 'the CloudEvent is in the format avro; keys can only be read from JSON'),
     );
@@ -138,7 +138,7 @@ describe('cloudEventKey', () => {
     '{}',
     '{"id":"17","source":"/shop"}',
     Buffer.from([0xff]),
-  ])('says of %j, which is no event, that its attributes are missing', (data) => {
+  ])('reports missing attributes for the non-event payload %j', (data) => {
     expect(() => keyOf(data)).toThrow(error('KEY_MISSING', 'the attribute ce-source is missing'));
     expect(() => keyOf(data, { 'ce-source': '/shop' })).toThrow(
       error('KEY_MISSING', 'the attribute ce-id is missing'),
@@ -160,11 +160,7 @@ describe('under DEDUP_KEY=cloudevent', () => {
   };
 
   test.each<[string, Message, Message]>([
-    [
-      'its tracer wrote new ids into it',
-      structured({ traceparent: 'a' }),
-      structured({ traceparent: 'b' }),
-    ],
+    ['its trace ids differ', structured({ traceparent: 'a' }), structured({ traceparent: 'b' })],
     ['it came in binary mode first', binary('{"order":7}'), structured({ data: { order: 7 } })],
     ['its data are bytes', binary('\u0001x'), structured({ data: undefined, data_base64: 'AXg=' })],
     [
@@ -182,12 +178,12 @@ describe('under DEDUP_KEY=cloudevent', () => {
     expect(await secondAfter(first, second)).toBe('duplicate');
   });
 
-  test('other data under the ids of an event are a conflict', async () => {
+  test('different data with the same source and id is a conflict', async () => {
     expect(await secondAfter(structured({}), structured({ data: { order: 8 } }))).toBe('conflict');
     expect(await secondAfter(binary('{"order":7}'), binary('{"order":8}'))).toBe('conflict');
   });
 
-  test('what is no event counts by its data', () => {
+  test('a payload that is not an event is fingerprinted by its data', () => {
     for (const data of ['x', '17', '[]'])
       expect(cloudEventFingerprint()(testMessage({ data }))).toBe(
         dataFingerprintOf(testMessage({ data })),

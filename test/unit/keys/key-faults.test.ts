@@ -27,7 +27,7 @@ const secret = testMessage({ data: '{"id": "secret"}' });
 const returning = (key: unknown) => (() => key) as KeyOf;
 
 describe('a key function', () => {
-  test('that throws gives the delivery back: nothing is claimed, and the log holds no payload', async () => {
+  test('that throws nacks the message, without a claim or a logged payload', async () => {
     const keyOf = () => {
       throw new TypeError('no tenant');
     };
@@ -52,7 +52,7 @@ describe('a key function', () => {
     [null, /is not a string/],
     [Promise.resolve('k'), /is not a string/],
     ['a\ud83d', /lone surrogate/],
-  ])('that returns %j makes a dead letter: nothing is claimed', async (key, detail) => {
+  ])('that returns %j dead-letters the message without a claim', async (key, detail) => {
     const { deliver, claimed, logged } = setUp({ keyOf: returning(key) });
     const handler = counting();
     expect(await deliver(handler, secret)).toEqual(
@@ -75,7 +75,7 @@ describe('a key function', () => {
     'a'.repeat(1_024),
     '😀'.repeat(256),
   ])(
-    'may return %j: one record, under its digest, and the handler gets the key as it is',
+    'may return %j, which is stored by digest and passed to the handler unchanged',
     async (key) => {
       const { deliver, claimed } = setUp({ keyOf: () => key });
       const keys: unknown[] = [];
@@ -89,7 +89,7 @@ describe('a key function', () => {
   );
 
   test.each(['a'.repeat(1_025), 'a'.repeat(2_000), '😀'.repeat(257)])(
-    'may return %j, which no attribute holds: the handler gets a digest of it',
+    'may return the oversized key %j, and the handler gets its digest',
     async (key) => {
       const { deliver, claimed } = setUp({ keyOf: () => key });
       const keys: unknown[] = [];
@@ -132,7 +132,7 @@ describe('a message without its key', () => {
     ]).toEqual([0, 0, undefined]);
   });
 
-  test('runs each time where that is asked for, which is counted and said', async () => {
+  test('runs on every delivery with onMissingKey: run, with a metric and a warning', async () => {
     const { deliver, claimed, meter, logged } = setUp({ keyOf, onMissingKey: 'run' });
     const handler = counting();
     expect([await deliver(handler), await deliver(handler)]).toEqual([
@@ -152,13 +152,13 @@ describe('a message without its key', () => {
     expect(logged).toEqual([warning, warning]);
   });
 
-  test('that runs all the same has the verdict of its handler', async () => {
+  test('gets the handler’s verdict with onMissingKey: run', async () => {
     const { deliver } = setUp({ keyOf, onMissingKey: 'run' });
     expect(await deliver(counting(new Error('boom')))).toEqual(nack('failed'));
     expect(await deliver(counting(nack('early')))).toEqual(nack('early'));
   });
 
-  test('is not one whose key is empty or unreadable: that is a dead letter however missing keys are taken', async () => {
+  test('is dead-lettered despite onMissingKey: run if the key is empty or unreadable', async () => {
     const { deliver } = setUp({ onMissingKey: 'run' });
     const handler = counting();
     const empty = testMessage({ attributes: { order: '' } });
@@ -172,7 +172,7 @@ describe('a message without its key', () => {
     expect(handler.runs).toBe(0);
   });
 
-  test('has none of its own to fall back on: a stamped key and the message id do not count', async () => {
+  test('does not fall back to ptk-key or the message id', async () => {
     const { deliver } = setUp({ keyOf });
     const stamped = testMessage({ attributes: { 'ptk-key': 'k' } });
     expect(await deliver(counting(), stamped)).toEqual(
@@ -182,7 +182,7 @@ describe('a message without its key', () => {
 });
 
 describe('a fingerprint function', () => {
-  test('that throws gives the delivery back, and the log holds no payload', async () => {
+  test('that throws nacks the message without logging the payload', async () => {
     const { deliver, logged } = setUp({
       fingerprintOf: ({ data }) => JSON.parse(`secret ${data}`),
     });
@@ -191,7 +191,7 @@ describe('a fingerprint function', () => {
   });
 
   test.each([undefined, 7, null])(
-    'that returns %j makes a dead letter: nothing is claimed',
+    'that returns %j dead-letters the message without a claim',
     async (fingerprint) => {
       const { deliver, claimed } = setUp({ fingerprintOf: returning(fingerprint) as () => string });
       expect(await deliver(counting(), secret)).toEqual(
@@ -201,7 +201,7 @@ describe('a fingerprint function', () => {
     },
   );
 
-  test('may return a piece of the payload: only its digest is kept, and told of a conflict', async () => {
+  test('may return payload data, since only its digest is stored and reported', async () => {
     const { deliver, record } = setUp({
       keyOf: () => 'k',
       fingerprintOf: ({ data }) => Buffer.from(data).toString(),
@@ -233,7 +233,7 @@ describe('a handler that changes data and attributes', () => {
     ['payloadKey', payloadKey('$.id'), '[7]'],
     ['attributeKey', attributeKey('order'), '["a"]'],
   ])(
-    'ends its own claim, made with %s, when it is done and when it throws',
+    'still updates the record claimed with %s, on success and on failure',
     async (_, keyOf, key) => {
       const { deliver, claimed, record } = setUp({ keyOf });
       expect(await deliver(spoilAndThrow, fresh())).toEqual(nack('failed'));
@@ -255,19 +255,16 @@ describe('consumers over one store', () => {
     ['a', `a~${hash('k')}`, 'k', 'k'],
     ['a~b', 'a%7Eb', 'k', 'k'],
     ['A', 'a', 'k', 'k'],
-  ])(
-    '%j and %j run a message each under the keys %j and %j, and once',
-    async (one, other, oneKey, otherKey) => {
-      const { deliver, claimed } = setUp();
-      const handler = counting();
-      const deliverBoth = async () => [
-        await deliver(handler, testMessage(), { consumer: one, keyOf: () => oneKey }),
-        await deliver(handler, testMessage(), { consumer: other, keyOf: () => otherKey }),
-      ];
-      expect(await deliverBoth()).toEqual([ack('processed'), ack('processed')]);
-      expect(await deliverBoth()).toEqual([ack('duplicate'), ack('duplicate')]);
-      expect([handler.runs, claimed.size]).toEqual([2, 2]);
-      for (const id of claimed) expect(id).toMatch(/^[\w%]+~[\da-f]{64}$/);
-    },
-  );
+  ])('%j and %j do not collide with the keys %j and %j', async (one, other, oneKey, otherKey) => {
+    const { deliver, claimed } = setUp();
+    const handler = counting();
+    const deliverBoth = async () => [
+      await deliver(handler, testMessage(), { consumer: one, keyOf: () => oneKey }),
+      await deliver(handler, testMessage(), { consumer: other, keyOf: () => otherKey }),
+    ];
+    expect(await deliverBoth()).toEqual([ack('processed'), ack('processed')]);
+    expect(await deliverBoth()).toEqual([ack('duplicate'), ack('duplicate')]);
+    expect([handler.runs, claimed.size]).toEqual([2, 2]);
+    for (const id of claimed) expect(id).toMatch(/^[\w%]+~[\da-f]{64}$/);
+  });
 });

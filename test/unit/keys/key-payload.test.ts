@@ -19,7 +19,7 @@ describe('payloadKey', () => {
     );
   });
 
-  test('of one path or several is an array of what stands there, in the order of the paths', () => {
+  test('with paths is a JSON array of the selected values, in path order', () => {
     const data =
       '{"order": {"id": 7, "lines": [{"sku": "b"}, {"sku": "a"}]}, "at": {"b": 1, "a": 2}}';
     expect(keyOf(data, '$.order.id')).toBe('[7]');
@@ -27,7 +27,7 @@ describe('payloadKey', () => {
     expect(keyOf(data, '$.order.lines[?@.sku == "b"]')).toBe('[{"sku":"b"}]');
   });
 
-  test('tells a text from a number, and several values from one that holds them', () => {
+  test('distinguishes strings from numbers, and several values from one array', () => {
     expect(keyOf('{"a": 1}', '$.a')).not.toBe(keyOf('{"a": "1"}', '$.a'));
     expect(keyOf('{"a": [1, 2]}', '$.a')).not.toBe(keyOf('{"x": 1, "y": 2}', '$.x', '$.y'));
     expect(keyOf('{"x": "a", "y": "b\\",\\"c"}', '$.x', '$.y')).not.toBe(
@@ -52,7 +52,7 @@ describe('payloadKey', () => {
     ['9007199254740993', '"\\u00009007199254740993e0"'],
     ['"\\u0000"', '"\\u0000\\u0000"'],
     ['1e99999999999999999999', '1e99999999999999999998'],
-  ])('is another one for %s than for %s', (one, other) => {
+  ])('differs for %s and %s', (one, other) => {
     expect(keyOf(`[${one}]`)).not.toBe(keyOf(`[${other}]`));
     expect(keyOf(`{"id": ${one}}`, '$.id')).not.toBe(keyOf(`{"id": ${other}}`, '$.id'));
   });
@@ -71,7 +71,7 @@ describe('payloadKey', () => {
     expect(keyOf(one)).toBe(keyOf(other));
   });
 
-  test('keeps a member named as one of the language, and finds no member that is not there', () => {
+  test('treats __proto__ and toString as data, and ignores inherited properties', () => {
     expect(keyOf('{"__proto__": {"a": 1}}')).toBe(whole('{"__proto__":{"a":1}}'));
     expect(keyOf('{"__proto__": 9007199254740993}')).not.toBe(
       keyOf('{"__proto__": 9007199254740992}'),
@@ -91,14 +91,14 @@ describe('payloadKey', () => {
     expect(keyOf('{"a": 9007199254740993, "a": 2}')).toBe(whole('{"a":2}'));
   });
 
-  test('takes null for none', () => {
+  test('treats null as a missing key', () => {
     expect(() => keyOf('{"a": {"b": null}}', '$.a.b')).toThrow(
       error('KEY_MISSING', 'the payload at $.a.b is null'),
     );
     expect(() => keyOf('null')).toThrow(error('KEY_MISSING', 'the payload is null'));
   });
 
-  test('takes one value a path, and says how many there are', () => {
+  test('rejects a path with several matches, and reports their count', () => {
     const many = 200_000;
     const data = JSON.stringify({ a: Array.from({ length: many }, (_, index) => index) });
     expect(() => keyOf('{"a": [1, 1]}', '$.a[*]')).toThrow(
@@ -132,7 +132,7 @@ describe('payloadKey', () => {
     '$[?@.a ==]',
     '$[9007199254740992]',
     '$[?nosuch(@)]',
-  ])('is not made of the path %j', (path) => {
+  ])('rejects the invalid path %j', (path) => {
     expect(() => payloadKey('$.ok', path)).toThrow(
       expect.objectContaining({
         code: 'INVALID_SETTINGS',
@@ -149,54 +149,64 @@ describe('payloadKey of a payload that cannot be read', () => {
   test.each<[string, string | Uint8Array, string[], string]>([
     ['nothing', '', ['$.a'], 'the payload is not JSON'],
     ['text', 'secret text', [], 'the payload is not JSON'],
-    ['half of JSON', '{"a": "secret', ['$.a'], 'the payload is not JSON'],
+    ['truncated JSON', '{"a": "secret', ['$.a'], 'the payload is not JSON'],
     [
-      'half of JSON with a long number',
+      'truncated JSON with a long number',
       '{"a": 9007199254740993, "secret',
       ['$.a'],
       'the payload is not JSON',
     ],
     ['NaN', '{"a": NaN}', ['$.a'], 'the payload is not JSON'],
     [
-      'other bytes than UTF-8',
+      'invalid UTF-8',
       Buffer.from('7b2261223a22ff227d', 'hex'),
       ['$.a'],
       'the payload is not UTF-8',
     ],
     [
-      'half of a character',
+      'a lone surrogate',
       '{"secret": {"a": "\\ud83d"}}',
       ['$.secret.a'],
       'the payload at $.secret.a holds a lone surrogate',
     ],
     [
-      'half of a character in a name',
+      'a lone surrogate in a name',
       '{"a": {"\\ude00": "secret"}}',
       ['$.a'],
       'the payload at $.a holds a lone surrogate',
     ],
     [
-      'half of a character somewhere',
+      'a lone surrogate anywhere',
       '["secret", "\\ud83d"]',
       [],
       'the payload holds a lone surrogate',
     ],
     ['an empty text', '{"a": " "}', ['$.a'], 'the payload at $.a is empty'],
-    ['many levels', nested(501), ['$[0]'], 'the payload is nested more than 500 levels deep'],
-    ['a great many levels', nested(100_000), [], 'the payload is nested more than 500 levels deep'],
     [
-      'a great many levels and a long number',
+      '501 nesting levels',
+      nested(501),
+      ['$[0]'],
+      'the payload is nested more than 500 levels deep',
+    ],
+    [
+      '100,000 nesting levels',
+      nested(100_000),
+      [],
+      'the payload is nested more than 500 levels deep',
+    ],
+    [
+      '100,000 nesting levels and a long number',
       nested(100_000, '1e400'),
       [],
       'the payload is nested more than 500 levels deep',
     ],
     [
-      'many levels for a descent',
+      '60 nesting levels for a recursive path',
       nested(60, '{"a": "secret"}'),
       ['$..a'],
       'the payload is nested too deeply for $..a',
     ],
-  ])('says so of %s, and holds nothing of it', (_, data, paths, message) => {
+  ])('throws without quoting the payload: %s', (_, data, paths, message) => {
     let thrown: unknown;
     try {
       keyOf(data, ...paths);
@@ -210,11 +220,11 @@ describe('payloadKey of a payload that cannot be read', () => {
     ]);
   });
 
-  test('half of a character elsewhere is no obstacle', () => {
+  test('a lone surrogate outside the key path is accepted', () => {
     expect(keyOf('{"a": 1, "b": "\\ud83d"}', '$.a')).toBe('[1]');
   });
 
-  test('five hundred levels are none either', () => {
+  test('500 nesting levels are accepted', () => {
     expect(keyOf(nested(500))).toBe(whole(nested(500)));
     expect(keyOf(nested(500, '1e2'))).toBe(whole(nested(500, '100')));
   });
@@ -224,17 +234,17 @@ describe('payloadFingerprint', () => {
   const fingerprint = (data: string, attributes = {}) =>
     payloadFingerprint()(testMessage({ data, attributes }));
 
-  test('is one for payloads that differ in white space or the order of members alone', () => {
+  test('ignores white space and member order, but not values or attributes', () => {
     expect(fingerprint('{"b": 2, "a": 1}')).toBe(fingerprint('{"a":1,"b":2}'));
     expect(fingerprint('{"a":1}')).not.toBe(fingerprint('{"a":2}'));
     expect(fingerprint('{"a":1}', { kind: 'x' })).not.toBe(fingerprint('{"a":1}', { kind: 'y' }));
   });
 
-  test.each(['no JSON', 'null', '""', '[1'])('takes %j as it is', (data) => {
+  test.each(['no JSON', 'null', '""', '[1'])('uses the raw bytes of %j', (data) => {
     expect(fingerprint(data)).toBe(fingerprintOf(testMessage({ data })));
   });
 
-  test('lets a publisher that writes its members in another order be a duplicate, and no conflict', async () => {
+  test('treats a payload with reordered members as a duplicate, not a conflict', async () => {
     const { worker } = dedupWorkers();
     const deliver = worker({ keyOf: payloadKey('$.id'), fingerprintOf: payloadFingerprint() })(
       counting(),

@@ -50,7 +50,7 @@ describe('payloadKey', () => {
     );
   });
 
-  test('is RFC 8785 where doubles hold the numbers, and no text begins with a zero byte', () => {
+  test('matches RFC 8785 for doubles and for strings without a leading NUL', () => {
     fc.assert(
       fc.property(jsonValue, (value) => {
         const text = JSON.stringify(value);
@@ -61,7 +61,7 @@ describe('payloadKey', () => {
     );
   });
 
-  test('takes numbers for the same where their digits say so, and only there', () => {
+  test('compares numbers by their exact decimal value', () => {
     const written = fc.record({
       digits: fc.bigInt(9_007_199_254_740_980n, 9_007_199_254_741_000n),
       zeros: fc.nat(3),

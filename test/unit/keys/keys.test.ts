@@ -25,12 +25,12 @@ describe('attributeKey', () => {
     ['a comma', { x: 'a', y: 'b,c' }, { x: 'a,b', y: 'c' }],
     ['a quote', { x: 'a","b', y: 'c' }, { x: 'a', y: 'b","c' }],
     ['a backslash', { x: 'a\\', y: ',"b' }, { x: 'a\\",', y: 'b' }],
-  ])('tells values apart that hold %s', (_, one, other) => {
+  ])('distinguishes values that contain %s', (_, one, other) => {
     const key = attributeKey('x', 'y');
     expect(key(withAttributes(one))).not.toBe(key(withAttributes(other)));
   });
 
-  test('of one name is no key of several, even where the value looks like one', () => {
+  test('of one attribute cannot collide with a key of several attributes', () => {
     const pair = attributeKey('x', 'y')(withAttributes({ x: 'a', y: 'b' }));
     expect(attributeKey('x')(withAttributes({ x: '["a","b"]' }))).not.toBe(pair);
   });
@@ -47,13 +47,13 @@ describe('attributeKey', () => {
     );
   });
 
-  test('refuses a value with half of a character', () => {
+  test('rejects a value with a lone surrogate', () => {
     expect(() => attributeKey('order')(withAttributes({ order: 'a\ud83d' }))).toThrow(
       error('MALFORMED_MESSAGE', 'order holds a lone surrogate'),
     );
   });
 
-  test.each([[[]], [['']], [['order', '']]])('is not made of the names %j', (names) => {
+  test.each([[[]], [['']], [['order', '']]])('rejects the attribute names %j', (names) => {
     expect(() => attributeKey(...names)).toThrow(
       error(
         'INVALID_SETTINGS',
@@ -64,24 +64,24 @@ describe('attributeKey', () => {
 });
 
 describe('cloudEventKey', () => {
-  test('is the key that a message with source and id has by itself', () => {
+  test('equals the default key of a message with ce-source and ce-id', () => {
     expect(cloudEventKey()(withAttributes(event))).toBe('//pubsub/t 7');
     expect(cloudEventKey()(withAttributes(event))).toBe(dedupKeyOf(withAttributes(event)));
   });
 
-  test('goes before a key that was stamped', () => {
+  test('takes precedence over ptk-key', () => {
     expect(dedupKeyOf(withAttributes({ ...event, 'ptk-key': 'stamped' }), cloudEventKey())).toBe(
       '//pubsub/t 7',
     );
   });
 
-  test('is over long the digest that such a message has by itself', () => {
+  test('hashes an oversized key in the same way as the default key', () => {
     const long = withAttributes({ 'ce-source': 's'.repeat(1_020), 'ce-id': '12345' });
     expect(cloudEventKey()(long)).toMatch(/^sha256:[\da-f]{64}$/);
     expect(cloudEventKey()(long)).toBe(dedupKeyOf(long));
   });
 
-  test.each(['ce-source', 'ce-id'] as const)('needs %s, and not empty', (name) => {
+  test.each(['ce-source', 'ce-id'] as const)('requires a non-empty %s', (name) => {
     const { [name]: _, ...half } = event;
     expect(() => cloudEventKey()(withAttributes(half))).toThrow(
       error('KEY_MISSING', `the attribute ${name} is missing`),
@@ -108,7 +108,7 @@ describe('keyOfSetting', () => {
     data: '{"b": 1, "a": [5, 6, 7]}',
   });
 
-  test.each([undefined, ''])('makes nothing of %j', (text) => {
+  test.each([undefined, ''])('returns undefined for %j', (text) => {
     expect(keyOfSetting(text)).toBeUndefined();
   });
 
@@ -123,7 +123,7 @@ describe('keyOfSetting', () => {
     ['payload:$.a[0];$.b', '[5,1]'],
     ["payload: $['a'][0:1] ; $['b','c']", '[5,1]'],
     ['payload:$["b","\\u003b"]', '[1]'],
-  ])('makes of %s the key %s', (text, key) => {
+  ])('%s yields the key %s', (text, key) => {
     expect(keyOfSetting(text)?.(message)).toBe(key);
   });
 
@@ -136,7 +136,7 @@ describe('keyOfSetting', () => {
     'attribute',
     ' payload',
     'constructor',
-  ])('refuses %j and names the forms that there are', (text) => {
+  ])('rejects %j and lists the valid forms', (text) => {
     expect(() => keyOfSetting(text)).toThrow(
       error(
         'INVALID_SETTINGS',
@@ -152,7 +152,7 @@ describe('keyOfSetting', () => {
     ['payload:$.a;', 'the JSONPath "" cannot be read'],
     ['payload:$.a;b', 'the JSONPath "b" cannot be read'],
     ['payload:$.a,$.b', 'the JSONPath "$.a,$.b" cannot be read'],
-  ])('says of %s what is wrong', (text, reason) => {
+  ])('rejects %s with a reason', (text, reason) => {
     if (reason.includes('JSONPath "'))
       expect(() => keyOfSetting(text)).toThrow('write a path such as $.id');
     expect(() => keyOfSetting(text)).toThrow(

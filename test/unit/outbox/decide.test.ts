@@ -18,7 +18,7 @@ const unnumbered = (key: string) => ({
 });
 
 describe('planNumbers', () => {
-  test('begins a stream at 1, in an epoch that is the instant at which it was not there', () => {
+  test('starts a stream at 1, with the time of the counter read as its epoch', () => {
     expect(
       planNumbers({ absentAtMs: 1_000 }, [unnumbered('k')], { nowMs, handoffMs: 30_000 }),
     ).toEqual({
@@ -53,7 +53,7 @@ describe('planNumbers', () => {
     });
   });
 
-  test('gives a group the numbers that follow, in its order', () => {
+  test('assigns consecutive sequence numbers in input order', () => {
     const state = { counter: { next: 7, epoch: 5, rev: 6 }, version: 'v6' };
     const plan = planNumbers(state, [unnumbered('a'), unnumbered('b'), unnumbered('c')], {
       nowMs,
@@ -72,7 +72,7 @@ describe('planNumbers', () => {
     ]);
   });
 
-  test('gives the numbers below 2^53 - 1 and no other: above, two of them are one', () => {
+  test('rejects sequence numbers from 2^53 - 1', () => {
     const plan = (next: number, count: number) =>
       planNumbers(
         { counter: { next, epoch: 5, rev: 6 }, version: 'v' },
@@ -88,7 +88,7 @@ describe('planNumbers', () => {
     expect(() => plan(9_007_199_254_740_991, 1)).toThrow('fewer than 1 sequence numbers left');
   });
 
-  test('writes its own place over one that the message brought, and keeps where the message came from', () => {
+  test('overwrites an existing stream position, and keeps ptk-origin-time', () => {
     const attributes = {
       'ptk-stream': 'old',
       'ptk-seq': '99',
@@ -126,7 +126,7 @@ describe('tombstoneOfEntry', () => {
   } as const;
   const entry = { ...unnumbered('k'), ...numbers };
 
-  test('keeps the key, the place and the user’s attributes, and nothing else of the message', () => {
+  test('keeps only the key, the stream position and the user’s attributes', () => {
     expect(
       tombstoneOfEntry({
         ...entry,
@@ -145,7 +145,7 @@ describe('tombstoneOfEntry', () => {
     });
   });
 
-  test('there is none where the number did not go out', () => {
+  test('returns undefined for a message without a stream position', () => {
     expect(
       tombstoneOfEntry({ ...entry, message: { data: Buffer.of(), attributes: {} } }),
     ).toBeUndefined();
@@ -164,16 +164,16 @@ describe('decideRelay', () => {
     nowMs: atMs,
   });
 
-  test('takes a stream that nobody has held', () => {
+  test('claims a stream without a lease record', () => {
     expect(decideRelay(undefined, mine)).toEqual({ v: 1, rev: 1, runId: 'me', leaseMs: 500 });
   });
 
-  test('leaves a stream to its holder until the holder’s lease is over', () => {
+  test('claims a leased stream only after the lease expires', () => {
     expect(decideRelay(held(10_999), mine)).toBeUndefined();
     expect(decideRelay(held(11_000), mine)).toEqual({ v: 1, rev: 4, runId: 'me', leaseMs: 500 });
   });
 
-  test('leaves a stream alone for as long as its lowest entry backs off, by the store’s clock', () => {
+  test('skips a stream during the back-off of its first entry, by the store’s clock', () => {
     const resting = (atMs: number) => ({
       ...held(atMs, ''),
       record: { rev: 3, runId: '', leaseMs: 1_000, restMs: 4_000 },
@@ -182,7 +182,7 @@ describe('decideRelay', () => {
     expect(decideRelay(resting(14_000), mine)).toEqual({ v: 1, rev: 4, runId: 'me', leaseMs: 500 });
   });
 
-  test('takes a stream that it is asked for though its lowest entry backs off, and never from its holder', () => {
+  test('on request ignores a back-off, but not a lease', () => {
     const resting = {
       ...held(10_000, ''),
       record: { rev: 3, runId: '', leaseMs: 1_000, restMs: 4_000 },
@@ -191,7 +191,7 @@ describe('decideRelay', () => {
     expect(decideRelay(held(10_999), mine, true)).toBeUndefined();
   });
 
-  test('takes a stream that was given back at once', () => {
+  test('claims a released stream at once', () => {
     expect(decideRelay(held(10_000, ''), mine)).toEqual({
       v: 1,
       rev: 4,
@@ -207,23 +207,19 @@ describe('planRelay', () => {
     dues.map(([nextAttemptAtMs, attempts = 0]) => ({ nextAttemptAtMs, attempts }) as Entry);
 
   test.each([
-    ['the lowest is due now', pending([1_000])],
-    ['the lowest is due, the next is not', pending([1_000], [9_000])],
-    ['the lowest is due again', pending([1_000, 3])],
-  ])('publishes where %s', (_, entries) => {
+    ['the first entry is due now', pending([1_000])],
+    ['the first entry is due and the second is not', pending([1_000], [9_000])],
+    ['the first entry is due for a retry', pending([1_000, 3])],
+  ])('publishes if %s', (_, entries) => {
     expect(planRelay(entries, 1_000)).toEqual({ kind: 'publish' });
   });
 
   test.each([
     ['nothing is pending', pending(), 0],
-    ['the lowest is due in 1 ms', pending([1_001]), 0],
-    ['only a later one is due, which may not overtake', pending([9_000], [1_000]), 0],
-    [
-      'the lowest backs off for 8 s, which nobody need look at meanwhile',
-      pending([9_000, 1], [1_000]),
-      8_000,
-    ],
-  ])('waits where %s', (_, entries, restMs) => {
+    ['the first entry is due in 1 ms', pending([1_001]), 0],
+    ['only a later entry is due', pending([9_000], [1_000]), 0],
+    ['the first entry backs off for 8 s', pending([9_000, 1], [1_000]), 8_000],
+  ])('waits if %s', (_, entries, restMs) => {
     expect(planRelay(entries, 1_000)).toEqual({ kind: 'wait', restMs });
   });
 });

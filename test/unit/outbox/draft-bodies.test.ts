@@ -14,7 +14,7 @@ const bytes = Uint8Array.of(9, 1, 0, 255, 7, 9);
 
 describe('the body of a draft', () => {
   test.each(['order123', 'order 17', 'text', '', '{"id":17}', 'żółć 💶\u0000'])(
-    'is the text %j in UTF-8, and nobody takes it for base64',
+    'encodes the string %j as UTF-8, without base64 decoding',
     (text) => {
       expect(published({ data: text }).data).toEqual(Buffer.from(text));
     },
@@ -34,7 +34,7 @@ describe('the body of a draft', () => {
       [1, 2],
     ],
     ['no bytes', new Uint8Array(), []],
-  ])('is every byte of %s, and no other', (_, data, expected) => {
+  ])('contains exactly the bytes of %s', (_, data, expected) => {
     expect([...published({ data }).data]).toEqual(expected);
   });
 
@@ -51,7 +51,7 @@ describe('the body of a draft', () => {
     ],
     [Object.assign(Object.create(null), { a: 1 }), '{"a":1}'],
     [runInNewContext('({ a: [{}] })'), '{"a":[{}]}'],
-  ])('is the JSON of a value that is given as such: %j', (json, text) => {
+  ])('is the serialized json field: %j', (json, text) => {
     expect(textOf({ json })).toBe(text);
   });
 
@@ -59,14 +59,14 @@ describe('the body of a draft', () => {
     ['nothing', undefined, 'undefined'],
     ['null', null, 'null'],
     ['an object', { secret: 17 }, 'Object'],
-    ['a Buffer that was JSON', JSON.parse(JSON.stringify(Buffer.from('x'))), 'Object'],
+    ['a JSON-serialized Buffer', JSON.parse(JSON.stringify(Buffer.from('x'))), 'Object'],
     ['a list', ['secret'], 'Array'],
     ['a number', 17, 'number'],
-    ['a switch', true, 'boolean'],
+    ['a boolean', true, 'boolean'],
     ['a bigint', 17n, 'bigint'],
     ['a function', () => 'secret', 'function'],
-    ['what nobody awaited', Promise.resolve('secret'), 'Promise'],
-  ])('is refused where data is %s, by field and type and without its content', (_, data, type) => {
+    ['a promise', Promise.resolve('secret'), 'Promise'],
+  ])('is rejected if data is %s, naming the type but not the content', (_, data, type) => {
     const refusal = malformed(
       `data is of type ${type}; it must be bytes or a string; use json for other values`,
     );
@@ -74,7 +74,7 @@ describe('the body of a draft', () => {
     expect(() => published({ data })).not.toThrow(/secret|17/);
   });
 
-  test('is refused where there are two, or none', () => {
+  test('is rejected unless exactly one of data and json is set', () => {
     expect(() => published({ data: 'a', json: 'a' })).toThrow(
       malformed('data and json are both set'),
     );
@@ -82,11 +82,11 @@ describe('the body of a draft', () => {
     expect(() => published({ json: undefined })).toThrow(malformed('data is of type undefined'));
   });
 
-  test('is refused where its text has half a character, which no bytes can tell', () => {
+  test('is rejected if it contains a lone surrogate', () => {
     expect(() => published({ data: 'a\ud83d' })).toThrow(malformed('data holds a lone surrogate'));
   });
 
-  test('is refused where its bytes were handed over to another thread', () => {
+  test('is rejected if its buffer is detached', () => {
     const data = Uint8Array.of(1, 2);
     structuredClone(data.buffer, { transfer: [data.buffer] });
     expect(() => published({ data })).toThrow(malformed('data is in a detached buffer'));
@@ -97,20 +97,20 @@ describe('the body of a draft', () => {
   test.each<[string, unknown, string]>([
     ['a bigint', { secret: 17n }, 'a value of type bigint'],
     ['a function', () => 1, 'a value of type function'],
-    ['a number that JSON has not', { secret: Number.NaN }, 'a number that is not finite'],
+    ['NaN', { secret: Number.NaN }, 'a number that is not finite'],
     ['a gap in a list', ['secret', undefined], 'a list with undefined in it'],
-    ['a Map, of which JSON shows nothing', { secret: new Map([['a', 1]]) }, 'a value of type Map'],
-    ['what nobody awaited', { secret: Promise.resolve(17) }, 'a value of type Promise'],
+    ['a Map', { secret: new Map([['a', 1]]) }, 'a value of type Map'],
+    ['a promise', { secret: Promise.resolve(17) }, 'a value of type Promise'],
     ['an error', new Error('secret'), 'a value of type Error'],
     ['bytes', { secret: Buffer.from('x') }, 'a value of type Uint8Array'],
-    ['a date that is none', { secret: new Date(Number.NaN) }, 'an invalid Date'],
+    ['an invalid Date', { secret: new Date(Number.NaN) }, 'an invalid Date'],
     ['itself', circular, 'it has a circular reference'],
-  ])('is refused where JSON would lose or change what its value holds: %s', (_, json, reason) => {
+  ])('is rejected if json contains %s', (_, json, reason) => {
     expect(() => published({ json })).toThrow(malformed(reason));
     expect(() => published({ json })).not.toThrow(/secret|17/);
   });
 
-  test('is what it was when the message was published, whatever becomes of the buffer', async () => {
+  test('is copied at publish, so later changes to the buffer have no effect', async () => {
     const publisher = recordingPublisher();
     const data = Buffer.from('order-17');
     const attributes = { colour: 'red' };
@@ -128,9 +128,9 @@ describe('the body of a draft', () => {
   });
 });
 
-describe('what else a draft says', () => {
+describe('a draft', () => {
   test.each([null, undefined, 1, true, { a: 1 }, ['a']])(
-    'is refused where an attribute is %j, and no text is made of it',
+    'is rejected if an attribute is the non-string %j',
     (value) => {
       expect(() => published({ data: 'x', attributes: { colour: 'red', total: value } })).toThrow(
         malformed('attributes.total is of type'),
@@ -139,7 +139,7 @@ describe('what else a draft says', () => {
   );
 
   test.each([['a=1'], 'a=1', 1, new Map([['a', '1']])])(
-    'is refused where the attributes are %j',
+    'is rejected if attributes is %j',
     (attributes) => {
       expect(() => published({ data: 'x', attributes })).toThrow(
         malformed('attributes is of type'),
@@ -148,7 +148,7 @@ describe('what else a draft says', () => {
   );
 
   test.each([{ a: '\ud83d' }, { '\ud83d': 'a' }])(
-    'is refused where an attribute has half a character: %j',
+    'is rejected if an attribute has a lone surrogate: %j',
     (attributes) => {
       expect(() => published({ data: 'x', attributes })).toThrow(malformed('a lone surrogate'));
     },
@@ -165,11 +165,11 @@ describe('what else a draft says', () => {
     ['delayMs', 17n, 'delayMs is of type bigint; it must be a number'],
     ['delayMs', true, 'delayMs is of type boolean; it must be a number'],
     ['delayMs', '', 'delayMs is of type string; it must be a number'],
-  ])('is refused where %s is %s', (field, value, reason) => {
+  ])('is rejected if %s is %s', (field, value, reason) => {
     expect(() => published({ data: 'x', [field]: value })).toThrow(malformed(reason));
   });
 
-  test('may be absent as null where it then means the same as nothing, and be a delay in digits', () => {
+  test('may have null attributes, a null orderingKey and a numeric string as delayMs', () => {
     const { attributes, ...rest } = published({
       data: '',
       key: 'k',

@@ -37,7 +37,7 @@ function setUp(failing: readonly number[] = []) {
   };
 }
 
-test('while four commits are under way the marks of other streams gather, and share the next; one that fails fails those in it', async () => {
+test('publish marks queued behind four commits share the next commit and its failure', async () => {
   const { mark, commits, letGo } = setUp([5]);
   const first = ['a', 'b', 'c', 'd'].map((stream) => mark(marksOf(stream, 1)));
   const then = Promise.allSettled([mark(marksOf('e', 2)), mark(marksOf('f', 3))]);

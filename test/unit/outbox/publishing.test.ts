@@ -15,13 +15,13 @@ const attributesOf = (draft: Omit<Draft, 'data'>) =>
   stamped({ data, ...draft }, manualSystem()).attributes;
 
 describe('stamped', () => {
-  test('makes a key where none is given, another one for each draft', () => {
+  test('generates a unique key for each draft without a key', () => {
     const system = manualSystem();
     expect(stamped({ data }, system)).toEqual({ data, attributes: { 'ptk-key': 'id-1' } });
     expect(stamped({ data }, system).attributes).toEqual({ 'ptk-key': 'id-2' });
   });
 
-  test('takes the key of the draft before the one among its attributes', () => {
+  test('prefers the key field to the ptk-key attribute', () => {
     expect(attributesOf({ key: 'own', attributes: { 'ptk-key': 'other', a: '1' } })).toEqual({
       'ptk-key': 'own',
       a: '1',
@@ -35,7 +35,7 @@ describe('stamped', () => {
     );
   });
 
-  test('turns a delay into an instant, so that a second try is not due later', () => {
+  test('converts a delay to a timestamp, so that a retry is not due later', () => {
     const counted = {
       'ptk-key': 'k',
       'ptk-deliver-at': '2026-01-01T00:01:00.500Z',
@@ -49,7 +49,7 @@ describe('stamped', () => {
   });
 
   test.each([-600_000, -1, 0, 90_000])(
-    'whose clock is wrong by %i ms delays for as long as it says, from the publish time on',
+    'counts a delay from the publish time despite a clock skew of %i ms',
     (wrongMs) => {
       const system = manualSystem();
       const publishTimeMs = system.clock.nowMs();
@@ -78,7 +78,7 @@ describe('stamped', () => {
     ['a delay below 0', { delayMs: -1 }, /ptk-delay-ms is "-1"/],
     ['a delay that is no number', { delayMs: Number.NaN }, /ptk-delay-ms is "NaN"/],
     [
-      'an instant that is none',
+      'a deliverAtMs of NaN',
       { deliverAtMs: Number.NaN },
       /^deliverAtMs is "NaN", which is not a valid time$/,
     ],
@@ -107,7 +107,7 @@ describe('stamped', () => {
     expect(() => attributesOf(draft)).toThrow(malformed(reason));
   });
 
-  test('leaves room for the attributes of the toolkit: 85 of your own, and not one more', () => {
+  test('allows at most 85 user attributes', () => {
     const many = (count: number) =>
       Object.fromEntries(Array.from({ length: count }, (_, index) => [`a${index}`, '']));
     expect(Object.keys(attributesOf({ attributes: many(85) }))).toHaveLength(86);
@@ -116,14 +116,14 @@ describe('stamped', () => {
     );
   });
 
-  test('keeps an ordering key and makes none of an empty one', () => {
+  test('keeps an ordering key, and omits an empty ordering key', () => {
     const system = manualSystem();
     expect(stamped({ data, orderingKey: 'o' }, system).orderingKey).toBe('o');
     expect(stamped({ data, orderingKey: '' }, system)).not.toHaveProperty('orderingKey');
   });
 });
 
-test('a publisher answers the message id and the key under which to try again', async () => {
+test('a publisher returns the message id and the key to use for a retry', async () => {
   const published: [string, readonly OutgoingMessage[]][] = [];
   const publish = createPublisher({
     publisher: {
@@ -140,28 +140,23 @@ test('a publisher answers the message id and the key under which to try again', 
 });
 
 test.each<[string, number, Pick<Draft, 'deliverAtMs' | 'delayMs'>]>([
-  ['an instant', 1, { deliverAtMs: 1_767_225_660_000 }],
-  ['a delay, which counts from each call', 2, { delayMs: 60_000 }],
-])(
-  'a message with %s that is published again under its key after an error makes %i in all',
-  async (_, tasks, due) => {
-    const world = setUpDelay();
-    const publish = createPublisher({
-      publisher: world.parts.publisher,
-      topic: 'reminders',
-      system: world.system,
+  ['a fixed due time', 1, { deliverAtMs: 1_767_225_660_000 }],
+  ['a relative delay', 2, { delayMs: 60_000 }],
+])('retrying a publish with %s under the same key creates %i tasks', async (_, tasks, due) => {
+  const world = setUpDelay();
+  const publish = createPublisher({
+    publisher: world.parts.publisher,
+    topic: 'reminders',
+    system: world.system,
+  });
+  world.failure.answer = new Error('the answer was lost');
+  await expect(publish({ data, key: 'reminder-4', ...due })).rejects.toThrow('the answer was lost');
+  world.failure.answer = undefined;
+  await world.system.time.advance(200);
+  await publish({ data, key: 'reminder-4', ...due });
+  for (const [index, [, { attributes }]] of [...world.topics.entries()])
+    await world.delay(testMessage({ messageId: `${index}`, attributes }), {
+      signal: new AbortController().signal,
     });
-    world.failure.answer = new Error('the answer was lost');
-    await expect(publish({ data, key: 'reminder-4', ...due })).rejects.toThrow(
-      'the answer was lost',
-    );
-    world.failure.answer = undefined;
-    await world.system.time.advance(200);
-    await publish({ data, key: 'reminder-4', ...due });
-    for (const [index, [, { attributes }]] of [...world.topics.entries()])
-      await world.delay(testMessage({ messageId: `${index}`, attributes }), {
-        signal: new AbortController().signal,
-      });
-    expect(world.tasks.size).toBe(tasks);
-  },
-);
+  expect(world.tasks.size).toBe(tasks);
+});

@@ -16,7 +16,7 @@ function client(failure?: Error) {
   return { requests, publisher: pubsubPublisher(pubsub as unknown as PubSub) };
 }
 
-test('what a caller gives directly goes out as it is: text, any view, and no "null" for what there is none', async () => {
+test('publish copies strings and typed arrays, and omits a null ordering key', async () => {
   const { requests, publisher } = client();
   const buffer = Buffer.from('later');
   const given = [
@@ -45,7 +45,7 @@ test.each<[unknown, unknown, string]>([
   ['orders', good, 'messages is of type Object'],
   [undefined, [good], 'topic is of type undefined'],
 ])(
-  'a request to %j with %j is refused by the name of its field, and none of it is sent',
+  'a request to %j with %j is rejected before sending, naming the field',
   async (topic, messages, reason) => {
     const { requests, publisher } = client();
     const refusal = { code: 'MALFORMED_MESSAGE', message: expect.stringContaining(reason) };
@@ -60,23 +60,19 @@ const coded = (code: number, text: string) => Object.assign(new Error(text), { c
 test.each<[string, Error, string]>([
   ['the service finds an argument invalid', coded(3, '3 INVALID_ARGUMENT'), 'REFUSED'],
   [
-    'the client cannot write the request',
+    'the client cannot serialize the request',
     coded(13, '13 INTERNAL: Request message serialization failure: x'),
     'REFUSED',
   ],
   [
-    'it was tried again until its time was over',
+    'a serialization failure is retried until the deadline',
     coded(4, 'retrying error Request message serialization failure: x'),
     'REFUSED',
   ],
-  ['the topic is missing, and may come', coded(5, '5 NOT_FOUND'), 'SERVICE_UNAVAILABLE'],
-  [
-    'the client cannot reach who gives it a token',
-    new TypeError('fetch failed'),
-    'SERVICE_UNAVAILABLE',
-  ],
+  ['the topic is missing', coded(5, '5 NOT_FOUND'), 'SERVICE_UNAVAILABLE'],
+  ['the client cannot fetch a token', new TypeError('fetch failed'), 'SERVICE_UNAVAILABLE'],
   ['the client is closed', new Error('The client has already been closed.'), 'SERVICE_UNAVAILABLE'],
-])('where %s, the caller hears %s as %s', async (_, failure, code) => {
+])('if %s, %s is reported as %s', async (_, failure, code) => {
   await expect(client(failure).publisher.publish('orders', [good] as never)).rejects.toMatchObject({
     code,
   });

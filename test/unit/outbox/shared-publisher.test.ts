@@ -25,7 +25,7 @@ function topics() {
   return { calls, publish };
 }
 
-test('requests share a call only within a topic and without an ordering key, and each gets its own message ids', async () => {
+test('unordered requests for one topic share a call, and each gets its own message ids', async () => {
   const { calls, publish } = topics();
   const ordered = { orderingKey: 'k' };
   const all = [
@@ -38,7 +38,7 @@ test('requests share a call only within a topic and without an ordering key, and
   expect(calls.toSorted()).toEqual(['t: a b e', 't: d', 'u: c']);
 });
 
-test('a refused request fails as a whole, and no other does', async () => {
+test('a rejected request fails entirely, without affecting other requests', async () => {
   const { calls, publish } = topics();
   const all = [publish('t', ['a']), publish('t', ['b', 'bad']), publish('t', ['c'])];
   expect(await Promise.all(all)).toEqual([['id-a'], 'REFUSED', ['id-c']]);

@@ -35,7 +35,7 @@ function setUp() {
 }
 const resting = 'topic silent is not responding; publishing is retried later';
 
-test('a topic that does not answer fails after 20 s, and is asked by nobody else from the second second on', async () => {
+test('an unresponsive topic times out after 20 s, and new requests fail fast after 2 s', async () => {
   const { system, outcome, askedAfterS } = setUp();
   const first = outcome('silent');
   await system.time.advance(1_999);
@@ -47,7 +47,7 @@ test('a topic that does not answer fails after 20 s, and is asked by nobody else
   expect(askedAfterS()).toEqual([0, 1.999]);
 });
 
-test('it is asked again with pauses that double, by one request at a time, until it answers', async () => {
+test('an unresponsive topic is probed by one request at a time, with exponential back-off', async () => {
   const { system, answers, outcome, askedAfterS } = setUp();
   void outcome('silent');
   for (let second = 1; second <= 70; second++) {
@@ -63,7 +63,7 @@ test('it is asked again with pauses that double, by one request at a time, until
   expect([await outcome('silent'), await outcome('silent')]).toEqual(['m', 'm']);
 });
 
-test('an error that comes at once is an answer: the next message is tried', async () => {
+test('an immediate error starts no back-off for the next message', async () => {
   const { answers, outcome, askedAfterS } = setUp();
   answers.silent = () => Promise.reject(new ToolkitError('SERVICE_UNAVAILABLE', 'down'));
   expect([await outcome('silent'), await outcome('silent')]).toEqual(['down', 'down']);

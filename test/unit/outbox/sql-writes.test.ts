@@ -41,7 +41,7 @@ test('concurrent calls for one stream are numbered in the order of the calls', a
   expect(entries()).toEqual(['a:1', 'b:2', 'c:3']);
 });
 
-test('what a handler has sent is numbered after a call that wrote to its stream in the meantime', async () => {
+test('a handler’s sent message is numbered after an intervening add to its stream', async () => {
   const { db, outbox, entries } = setUp();
   await db.transaction(async (transaction) => {
     const sending = outbox.within(transaction, 'sender');
@@ -66,7 +66,7 @@ test('a failed write fails the call after the other writes have ended, and does 
   expect(entries().sort()).toEqual(['b:1', 'c:2', 'd:1', 'e:3']);
 });
 
-test('a buffering store gets all writes of a call in one tick, so a commit cannot split a call that is not awaited', async () => {
+test('a buffering store gets all writes of a call in one tick', async () => {
   let writes = 0;
   const seenNextTick: number[] = [];
   const buffer = () => {

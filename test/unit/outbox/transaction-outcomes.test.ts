@@ -41,7 +41,7 @@ test('the outcome of a transaction is remembered for ten minutes', async () => {
   expect(kept.has(id)).toBe(false);
 });
 
-test('of 20,001 commits the first is forgotten, in the journal too', () => {
+test('only the last 20,000 commit outcomes are kept, also in the journal', () => {
   expect(committedOnes(20_000).kept.size).toBe(20_000);
   const { transactions, kept, ids } = committedOnes(20_001);
   expect(transactions.outcomeOf(ids[0] ?? '')).toBeUndefined();

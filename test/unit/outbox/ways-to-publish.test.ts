@@ -70,29 +70,18 @@ const good = { key: 'k', stream: 's', topic: 't', data: 'x' };
 const bad: [string, object, string][] = [
   ['an object as data', { data: { id: 17 } }, 'data is of type Object'],
   ['no body', { data: undefined }, 'data is of type undefined'],
-  [
-    'a value that JSON has not',
-    { data: undefined, json: 17n },
-    'json holds a value of type bigint',
-  ],
-  [
-    'an attribute that is no text',
-    { attributes: { total: 17 } },
-    'attributes.total is of type number',
-  ],
-  ['an ordering key that is no text', { orderingKey: 17 }, 'orderingKey is of type number'],
+  ['a BigInt as json', { data: undefined, json: 17n }, 'json holds a value of type bigint'],
+  ['a non-string attribute', { attributes: { total: 17 } }, 'attributes.total is of type number'],
+  ['a non-string ordering key', { orderingKey: 17 }, 'orderingKey is of type number'],
 ];
 
 describe.each(Object.keys(ways))('%s', (way) => {
-  test.each(bad)(
-    'refuses %s by the name of its field, and nothing is read, written or sent',
-    async (_, more, reason) => {
-      const { calls, port } = watched();
-      const refusal = { code: 'MALFORMED_MESSAGE', message: expect.stringContaining(reason) };
-      await expect(ways[way]?.({ ...good, ...more } as never, port)).rejects.toMatchObject(refusal);
-      expect(calls).toEqual([]);
-    },
-  );
+  test.each(bad)('rejects %s before any I/O, naming the field', async (_, more, reason) => {
+    const { calls, port } = watched();
+    const refusal = { code: 'MALFORMED_MESSAGE', message: expect.stringContaining(reason) };
+    await expect(ways[way]?.({ ...good, ...more } as never, port)).rejects.toMatchObject(refusal);
+    expect(calls).toEqual([]);
+  });
 });
 
 const keyed = [
@@ -130,7 +119,7 @@ test.each<[string, object, string]>([
   expect(calls).toEqual([]);
 });
 
-test('a text and a value that are delayed come out as they went in, though their caller changes the value at once', async () => {
+test('schedule copies the body, so the caller’s later changes have no effect', async () => {
   const { delays, release, task, topics, system } = setUpDelay();
   const order = { id: 17 };
   const scheduled = [

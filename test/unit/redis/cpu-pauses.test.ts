@@ -38,7 +38,7 @@ async function opened() {
 }
 
 test.each([0, 1])(
-  'a connection that timed out while the process stood still is no warning, %i beats after it woke',
+  'a timeout after a CPU pause logs no warning, %i timer ticks after resuming',
   async (beats) => {
     const { warn, standStill, run, timeOut } = await opened();
     standStill(9);
@@ -48,7 +48,7 @@ test.each([0, 1])(
   },
 );
 
-test('a connection that timed out while the process ran is a warning, and so is any other error after a standstill', async () => {
+test('a timeout without a recent CPU pause logs a warning, as does any other error', async () => {
   const { client, warn, standStill, run, timeOut } = await opened();
   standStill(60);
   client.emit('error', new Error('read ECONNRESET'));

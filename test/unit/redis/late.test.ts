@@ -3,7 +3,7 @@ import type { RedisClient } from '../../../src/shared/redis/client.ts';
 import { redisRecordStore } from '../../../src/shared/redis/records.ts';
 import { manualSystem } from '../../support/manual-system.ts';
 
-test('where a client may hold a write back, the server takes it no longer than until just before its caller gives it up', async () => {
+test('a write carries a server-side deadline just before its caller’s timeout', async () => {
   const { clock } = manualSystem();
   const serverMs = 1_800_000_000_000;
   const latest: (string | undefined)[] = [];

@@ -33,7 +33,7 @@ describe('a dead letter that is listed', () => {
     expect(listRowOf(parseDeadLetter(letter()), publishedMs + ageMs)).toContain(` ${age} `);
   });
 
-  test('says what its consumer wrote beside the reason, and drives no terminal', () => {
+  test('shows the consumer’s detail, with control characters replaced', () => {
     const attributes = {
       'ptk-dead-reason': 'skipped',
       'ptk-dead-detail': 'number 2\u009b2J',
@@ -44,13 +44,13 @@ describe('a dead letter that is listed', () => {
     );
   });
 
-  test("keeps an application's reason, after which its stream has moved on", () => {
+  test('keeps a custom reason, and treats its sequence number as consumed', () => {
     const info = parseDeadLetter(letter({ 'ptk-dead-reason': 'no-customer\u009b' }));
     expect(info.isSequenceConsumed).toBe(true);
     expect(listRowOf(info, publishedMs)).toMatch(/^17 +no-customer\uFFFD /);
   });
 
-  test('is one line of JSON, which drives no terminal either', () => {
+  test('is one line of JSON, with control characters escaped', () => {
     const line = jsonOf(
       parseDeadLetter(letter({ 'ptk-key': 'k\u009b\u202e\u{e0001} é' })),
       publishedMs + 5,
@@ -89,7 +89,7 @@ describe('redrive', () => {
     [['--older-than', '10m'], true],
     [['--older-than', '601s'], false],
     [['--key', 'k', '--reason', 'skipped'], false],
-  ])('%j chooses a letter of ten minutes: %s', (flags, chosen) => {
+  ])('%j selects a ten-minute-old dead letter: %s', (flags, chosen) => {
     const { choice } = redriveCommandOf(
       invocationOf('redrive', ['--subscription', 'dead', '--list', ...flags]),
     );

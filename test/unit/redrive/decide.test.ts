@@ -12,7 +12,7 @@ const redrive = (stored: Partial<DedupRecord> | undefined, ageMs: number, as: Re
   });
 
 describe('decideRedrive', () => {
-  test('accept-new lets the new message run in place of the one that is done', () => {
+  test('accept-new lets the new message replace the completed message', () => {
     const decision = redrive(
       { state: 'done', fingerprint: 'old', result: '["x"]' },
       5,
@@ -41,13 +41,13 @@ describe('decideRedrive', () => {
       { kind: 'settled' },
     ],
     [
-      'let through already, and not run yet',
+      'already accepted, but not yet run',
       { state: 'failed', attempts: 0, fingerprint: 'new', supersedes: 'old' },
       5,
       { kind: 'publish' },
     ],
     [
-      'another one that failed, or was let through, and may come again',
+      'of another failed message',
       { state: 'failed', fingerprint: 'old', supersedes: 'older' },
       5,
       {
@@ -57,7 +57,7 @@ describe('decideRedrive', () => {
       },
     ],
     [
-      'another one that was let through in place of this',
+      'of another message that replaced this message',
       { state: 'failed', attempts: 0, fingerprint: 'old', supersedes: 'new' },
       5,
       {
@@ -73,13 +73,13 @@ describe('decideRedrive', () => {
       { kind: 'busy', retryAfterMs: 1 },
     ],
     [
-      'a dead run of the same message',
+      'a crashed run of the same message',
       { state: 'running', fingerprint: 'new' },
       500,
       { kind: 'write', runs: true, write: { state: 'failed', attempts: 0, supersedes: null } },
     ],
     [
-      'a dead run of another message',
+      'a crashed run of another message',
       { state: 'running', fingerprint: 'old' },
       500,
       { kind: 'write', write: { supersedes: 'old' } },
@@ -98,7 +98,7 @@ describe('decideRedrive', () => {
     ['done', { state: 'done', fingerprint: 'old' }, 5, { kind: 'settled' }],
     ['failed', { state: 'failed', fingerprint: 'old' }, 5, { kind: 'settled' }],
     [
-      'a dead run',
+      'a crashed run',
       { state: 'running', fingerprint: 'new' },
       500,
       {
@@ -124,7 +124,7 @@ describe('decideRedrive', () => {
     ]).toEqual(['publish', 'settled']);
   });
 
-  test('after accept-new the new message runs, and a late copy of the old one is a duplicate before and after that', () => {
+  test('after accept-new the new message runs, and the old message stays a duplicate', () => {
     const decision = redrive({ state: 'done', fingerprint: 'old' }, 5, 'accept-new');
     if (decision.kind !== 'write') throw new Error('nothing is written');
     const accepted = { record: decision.write, version: 'v5', writtenAtMs: 1_000, nowMs: 1_001 };
@@ -140,33 +140,38 @@ describe('decideRedrive', () => {
 
 describe('decideResend', () => {
   test.each<[string, Partial<DedupRecord> | undefined, number, object]>([
-    ['there is none', undefined, 0, { kind: 'publish' }],
-    ['it is done, by whatever message', { state: 'done' }, 5, { kind: 'publish' }],
-    ['no attempt is used up', { state: 'failed', attempts: 0 }, 5, { kind: 'publish' }],
+    ['publishes if there is no record', undefined, 0, { kind: 'publish' }],
+    ['publishes if the key is completed', { state: 'done' }, 5, { kind: 'publish' }],
+    ['publishes if no attempt was used', { state: 'failed', attempts: 0 }, 5, { kind: 'publish' }],
     [
-      'runs failed',
+      'resets the attempts after failed runs',
       { state: 'failed' },
       5,
       { kind: 'write', runs: true, write: { state: 'failed', attempts: 0, rev: 5, leaseMs: 500 } },
     ],
     [
-      'a run died',
+      'resets the attempts after a crashed run',
       { state: 'running' },
       500,
       { kind: 'write', runs: true, write: { state: 'running', attempts: 0, rev: 5, leaseMs: 0 } },
     ],
-    ['a run is alive', { state: 'running' }, 499, { kind: 'busy', retryAfterMs: 1 }],
     [
-      'it is of another format',
+      'reports busy during a live lease',
+      { state: 'running' },
+      499,
+      { kind: 'busy', retryAfterMs: 1 },
+    ],
+    [
+      'reports a record of another format as unreadable',
       { v: 2 } as unknown as Partial<DedupRecord>,
       5,
       { kind: 'unreadable', found: 'format 2' },
     ],
-  ])('where %s', (_, stored, ageMs, decision) => {
+  ])('%s', (_, stored, ageMs, decision) => {
     expect(decideResend(stored && storedRecord(stored, ageMs), 'operator')).toMatchObject(decision);
   });
 
-  test('leaves it to the consumer what became of a dead run with effects outside', () => {
+  test('leaves a crashed run with external effects for the consumer to reconcile', () => {
     const decision = decideResend(storedRecord({ state: 'running' }, 500), 'operator');
     if (decision.kind !== 'write') throw new Error('nothing is written');
     const written = { record: decision.write, version: 'v5', writtenAtMs: 1_000, nowMs: 1_000 };

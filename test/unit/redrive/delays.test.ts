@@ -54,13 +54,13 @@ test.each<[string, (world: World) => Promise<unknown>, string[]]>([
     ['new amount'],
   ],
 ])(
-  'a delayed message that is sent again where %s publishes what its id said last',
+  'a redriven delayed message respects the latest state of its id if %s',
   async (_, happens, published) => {
     expect(await sentAgainAfter(happens)).toEqual(published);
   },
 );
 
-test('a delayed message that dies again after it was sent again is still no later word than at first', async () => {
+test('a delayed message that is redriven twice does not override a later cancel', async () => {
   const world = setUpDelay();
   const { letters, ask, publisher } = redriving();
   const due = { 'ptk-deliver-at': new Date(world.system.clock.nowMs() + 50 * hour).toISOString() };
@@ -88,7 +88,7 @@ test('a delayed message that dies again after it was sent again is still no late
   expect([publisher.published.length, await release(world)]).toEqual([1, []]);
 });
 
-test('a dead letter of another subscription that is scheduled under an id is a new word on it', async () => {
+test('a dead letter of another subscription counts as a new schedule for its delay id', async () => {
   const world = setUpDelay();
   await world.system.time.advance(hour);
   await world.delays.schedule({ key: 'v2', data: Buffer.from('before') }, { id, inMs: hour });
@@ -129,7 +129,7 @@ test.each<[string, (world: World, dueAtMs: number) => Promise<unknown>]>([
       delays.schedule({ key: 'v1', data: Buffer.from('call back'), target: 'mails' }, { id, at }),
   ],
 ])(
-  'what was scheduled by %s for a topic of its own, and could not be released, goes there when it is sent again',
+  'a failed release that was scheduled by %s is redriven to its own target topic',
   async (_, schedule) => {
     const { letters, ask, publisher } = redriving();
     const targets = ['mails'];
@@ -186,7 +186,7 @@ async function afterOneAttempt(
   return { ...world, told, sent };
 }
 
-test('a large message whose payload could not be read at its last attempt is read when it is sent again, and keeps its number', async () => {
+test('a redrive loads a previously unreadable payload, and keeps the sequence number', async () => {
   const place = { 'ptk-stream': 's', 'ptk-seq': '7', 'ptk-epoch': '1' };
   const attributes = { 'ptk-delay-ms': '60000', ...place };
   const { topics, told } = await afterOneAttempt(
@@ -207,7 +207,7 @@ test('a large message whose payload could not be read at its last attempt is rea
   ).toMatchObject([['final', 200_000, { 'ptk-key': 'v1', ...place }]]);
 });
 
-test('a message that dies between two hops is not due yet when it is sent again', async () => {
+test('a message dead-lettered between hops keeps its due time when redriven', async () => {
   const due = { 'ptk-deliver-at': new Date(Date.UTC(2026, 0, 1) + 40 * 24 * hour).toISOString() };
   const { topics, tasks, sent } = await afterOneAttempt(
     { attributes: due },

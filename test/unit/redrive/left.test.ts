@@ -8,7 +8,7 @@ import { testMessage } from '../../../src/testing/doubles.ts';
 import { keyed, recordId, redriving, withConflict } from '../../support/memory-redriving.ts';
 
 describe('redrive --as keep-old', () => {
-  test('takes the letter away and runs nothing', async () => {
+  test('discards the dead letter without running the message', async () => {
     const { ask, ran, letters, publisher, store, told } = await withConflict();
     const before = await store.get(recordId);
     expect(await ask('keep-old')).toEqual({ accepted: 0, kept: 1, left: 0 });
@@ -41,7 +41,7 @@ describe('redrive --as keep-old', () => {
   });
 
   test.each([{ namesUnhandled: true }, { messageIds: new Set(['m1']) }])(
-    'drops such a message if it is named: %o',
+    'discards an unhandled message if explicitly selected: %o',
     async (named) => {
       const { ask, letters, told } = await withFailed();
       expect(await ask('keep-old', named)).toEqual({ accepted: 0, kept: 0, left: 0, dropped: 1 });
@@ -52,7 +52,7 @@ describe('redrive --as keep-old', () => {
 
 describe('redrive', () => {
   test.each<Redrive>(['accept-new', 'keep-old'])(
-    '--as %s leaves the letter of a key that a run holds',
+    '--as %s leaves a dead letter whose key is leased',
     async (as) => {
       const { ask, store, letters, told } = await withConflict();
       const stored = await store.get(recordId);
@@ -66,7 +66,7 @@ describe('redrive', () => {
     },
   );
 
-  test('leaves and counts letters of which nothing says where they came from, and says so of each', async () => {
+  test('leaves and reports dead letters without a source', async () => {
     const { ask, letters, told } = redriving();
     const evidence = {
       consumer: 'c',
@@ -104,7 +104,7 @@ describe('redrive', () => {
     expect([told, letters.released()]).toEqual([strays.map(() => why), 8]);
   });
 
-  test('leaves the letter of a record that it cannot read', async () => {
+  test('leaves a dead letter whose dedup record has an unknown format', async () => {
     const { ask, store, told } = await withConflict();
     const stored = await store.get(recordId);
     if (!stored) throw new Error('nothing is stored');
@@ -113,7 +113,7 @@ describe('redrive', () => {
     expect(told).toEqual(['left: its dedup record is unreadable: format 2']);
   });
 
-  test('leaves the letter whose record no store can make sense of, and ends where the store is down', async () => {
+  test('leaves a dead letter on RECORD_UNREADABLE, and fails if the store is down', async () => {
     const { ask, store, told } = await withConflict();
     const failing = (code: ErrorCode) => ({
       ...store,
@@ -130,7 +130,7 @@ describe('redrive', () => {
     );
   });
 
-  test('leaves the letter whose message its topic refuses, and goes on with those behind it', async () => {
+  test('leaves a dead letter that the topic rejects, and continues with the rest', async () => {
     const { ask, deliver, publisher, told, letters } = await withConflict();
     await deliver(testMessage({ messageId: 'm5', data: 'a', attributes: { 'ptk-key': 'other' } }));
     await deliver(testMessage({ messageId: 'm6', data: 'b', attributes: { 'ptk-key': 'other' } }));
@@ -145,7 +145,7 @@ describe('redrive', () => {
     ]);
   });
 
-  test('looks again where a run takes the key meanwhile', async () => {
+  test('reports busy if a run claims the key concurrently', async () => {
     const { ask, store, told, publisher } = await withConflict();
     let puts = 0;
     const raced: typeof store = {
@@ -170,7 +170,7 @@ describe('redrive', () => {
     ]);
   });
 
-  test('settles a letter that is delivered twice once, by the ack id that it has last', async () => {
+  test('processes a redelivered dead letter once, and settles its latest ack id', async () => {
     const { ask, letters, deliver, told } = await withConflict();
     await deliver(testMessage({ messageId: 'm5' }));
     const given = letters.kept();
@@ -211,7 +211,7 @@ describe('redrive', () => {
     [{ messageIds: new Set(['none']) }, 0],
     [{ limit: 2 }, 2],
     [{ limit: 3 }, 3],
-  ])('of what is asked by %j decides %i letters', async (which, kept) => {
+  ])('with the selection %j processes %i dead letters', async (which, kept) => {
     const { ask, deliver, letters } = await withConflict();
     for (const id of ['m3', 'm4']) await deliver(keyed(id, `new ${id}`));
     expect(await ask('keep-old', which)).toEqual({ accepted: 0, kept, left: 3 - kept });
@@ -230,7 +230,7 @@ describe('redrive', () => {
   });
 });
 
-test('a line of the table shows no payload, and drives no terminal', async () => {
+test('a table row shows no payload, and replaces control characters', async () => {
   const { ask } = await withConflict();
   const lines: string[] = [];
   await ask('keep-old', {

@@ -5,8 +5,8 @@ import { keyed, recordId, redriving, withConflict } from '../../support/memory-r
 
 const first = { 'ptk-origin-time': '2026-01-01T00:00:00.000Z' };
 
-describe('redrive of a message that Pub/Sub gave up', () => {
-  test('sends it to its topic as it was, judged by when it was first published', async () => {
+describe('redrive of a message that Pub/Sub dead-lettered', () => {
+  test('republishes to the source topic with the original publish time', async () => {
     const { ask, letters, publisher, told } = redriving();
     await letters.topic.publish('dead', [
       givenUp('a', { 'ptk-key': 'k', own: '1', googclient_schemaname: 's' }),
@@ -26,7 +26,7 @@ describe('redrive of a message that Pub/Sub gave up', () => {
   test.each([
     ['test', 'test'],
     ['projects/test/subscriptions/test', ''],
-  ])('finds its topic where Pub/Sub calls the subscription %s', async (subscription, project) => {
+  ])('finds the topic if the source subscription is named %s', async (subscription, project) => {
     const { ask, letters, publisher } = redriving();
     const message = givenUp('a');
     const named = {
@@ -40,7 +40,7 @@ describe('redrive of a message that Pub/Sub gave up', () => {
     expect(publisher.published.map(({ topic }) => topic)).toEqual(['projects/test/topics/source']);
   });
 
-  test('that had no key gives it one, so that a second redrive of the letter runs nothing', async () => {
+  test('assigns a missing key, so that a second redrive is a duplicate', async () => {
     const { ask, letters, ran, deliverPublished } = redriving();
     await letters.topic.publish('dead', [givenUp('a')]);
     const ack = () => Promise.reject(new Error('killed'));
@@ -49,7 +49,7 @@ describe('redrive of a message that Pub/Sub gave up', () => {
     expect([await deliverPublished(), ran]).toEqual([['processed', 'duplicate'], ['a']]);
   });
 
-  test('leaves what is done by now to its consumer, who runs it no more', async () => {
+  test('republishes a since completed message, which the consumer acks as a duplicate', async () => {
     const { ask, letters, ran, deliver, deliverPublished } = redriving();
     await letters.topic.publish('dead', [givenUp('a', { 'ptk-key': 'k' })]);
     await deliver(keyed('m9', 'a'));
@@ -57,7 +57,7 @@ describe('redrive of a message that Pub/Sub gave up', () => {
     expect([await deliverPublished(), ran, letters.kept()]).toEqual([['duplicate'], ['a'], []]);
   });
 
-  test('gives it all its attempts again where its consumer is known', async () => {
+  test('resets the attempts if the consumer is known', async () => {
     let failures = 2;
     const onRun = () => {
       if (failures-- > 0) throw new Error('not yet');
@@ -76,7 +76,7 @@ describe('redrive of a message that Pub/Sub gave up', () => {
     expect([await deliverPublished(), ran]).toEqual([['processed'], ['a']]);
   });
 
-  test('keeps the number that its stream may still wait for', async () => {
+  test('keeps the sequence number', async () => {
     const { ask, letters, publisher } = redriving();
     const place = { 'ptk-stream': 's', 'ptk-seq': '7', 'ptk-epoch': '1' };
     await letters.topic.publish('dead', [givenUp('a', { 'ptk-key': 'k', ...place })]);
@@ -95,7 +95,7 @@ describe('redrive of a message that Pub/Sub gave up', () => {
     expect([deliverAt, delayMs]).toEqual(['2026-01-01T00:01:00.000Z', undefined]);
   });
 
-  test('is due when its publisher said, and not so long after the redrive', async () => {
+  test('keeps the original due time', async () => {
     const { ask, letters, publisher } = redriving();
     const counted = {
       'ptk-deliver-at': '2026-01-01T00:01:00.000Z',
@@ -116,7 +116,7 @@ describe('redrive of a message that Pub/Sub gave up', () => {
     ]);
   });
 
-  test('is nothing for --as keep-old, which would lose it', async () => {
+  test('with --as keep-old leaves the dead letter', async () => {
     const { ask, letters, told } = redriving();
     await letters.topic.publish('dead', [givenUp('a')]);
     expect(await ask('keep-old')).toEqual({ accepted: 0, kept: 0, left: 1 });
@@ -153,7 +153,7 @@ describe('redrive', () => {
 
   test.each<[string, OutgoingMessage, RegExp]>([
     [
-      'a tombstone whose number is over',
+      'a tombstone for a skipped sequence number',
       dead('skipped', {
         'ptk-tombstone': 'conflict',
         'ptk-stream': 's',
@@ -172,7 +172,7 @@ describe('redrive', () => {
       /^left: the dead letter holds a task instead of its message, and the payload aa of 1 bytes is missing or corrupted$/,
     ],
     [
-      'a message of which something was cut',
+      'a truncated message',
       dead('tooLarge', { 'ptk-dead-detail': 'cut, as no topic takes it: attribute values; why' }),
       /^left: it was truncated: cut, as no topic takes it: attribute values; why$/,
     ],
@@ -183,14 +183,14 @@ describe('redrive', () => {
       }),
       /^left: it was truncated: cut, as the letter has no room for them: attributes; /,
     ],
-  ])('leaves the letter of %s, and says why', async (_, message, why) => {
+  ])('leaves the dead letter of %s, and reports why', async (_, message, why) => {
     const { ask, letters, publisher, told } = redriving();
     await letters.topic.publish('dead', [message]);
     expect(await ask('accept-new')).toEqual({ accepted: 0, kept: 0, left: 1 });
     expect([told, publisher.published]).toEqual([[expect.stringMatching(why)], []]);
   });
 
-  test('leaves what dies again while it is at work, and so comes to an end', async () => {
+  test('does not loop on a message that is dead-lettered again during the run', async () => {
     const { ask, letters, told, publisher } = redriving();
     await letters.topic.publish('dead', [dead('malformed')]);
     const dying = {
@@ -210,7 +210,7 @@ describe('redrive', () => {
     ]);
   });
 
-  test('gives two bodies that were no push keys of their own', async () => {
+  test('assigns distinct keys to two invalid push bodies', async () => {
     const { ask, letters, publisher } = redriving();
     const stray = { 'ptk-key': '/none', 'ptk-origin-id': 'none', 'ptk-dead-source': '' };
     await letters.topic.publish('dead', [dead('malformed', stray), dead('malformed', stray)]);
@@ -230,7 +230,7 @@ describe('redrive', () => {
     expect(asked).toEqual(['projects/test/subscriptions/test']);
   });
 
-  test('chooses among the letters, and gives back the others', async () => {
+  test('republishes the selected dead letters, and nacks the others', async () => {
     const { ask, letters, publisher } = await withConflict();
     await letters.topic.publish('dead', [givenUp('a')]);
     const isChosen = ({ reason }: { readonly reason: string }) => reason === 'deliveries';

@@ -10,7 +10,7 @@ import { manualSystem } from '../../support/manual-system.ts';
 import { redriving } from '../../support/memory-redriving.ts';
 import { recordingPublisher } from '../../support/recording-publisher.ts';
 
-test('what an operator accepted in place of another message is no conflict at the next consumer, and runs there', async () => {
+test('an accepted replacement runs at the next consumer without a conflict', async () => {
   const system = manualSystem();
   const store = memoryRecordStore<DedupRecord>(system.clock);
   const { letters, ask } = redriving();

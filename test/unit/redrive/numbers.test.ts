@@ -12,7 +12,7 @@ import { context } from '../../support/memory-dedup-workers.ts';
 import { memoryLetters } from '../../support/memory-letters.ts';
 import { recordingPublisher } from '../../support/recording-publisher.ts';
 
-test('redrive --as accept-new runs a message whose number its stream has counted, though it is late for its turn', async () => {
+test('redrive --as accept-new runs a message whose sequence number is already consumed', async () => {
   const system = manualSystem();
   const store = memoryRecordStore<DedupRecord>(system.clock);
   const letters = memoryLetters();

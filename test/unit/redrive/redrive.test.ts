@@ -8,7 +8,7 @@ import { manualSystem } from '../../support/manual-system.ts';
 import { keyed, recordId, redriving, withConflict } from '../../support/memory-redriving.ts';
 
 describe('redrive --as accept-new', () => {
-  test('runs the message once, and copies of the old one stay duplicates', async () => {
+  test('runs the new message once, and the old message stays a duplicate', async () => {
     const { ask, ran, deliver, deliverPublished, letters, publisher } = await withConflict();
     expect(await ask('accept-new')).toEqual({ accepted: 1, kept: 0, left: 0 });
     expect(publisher.published).toEqual([
@@ -35,7 +35,7 @@ describe('redrive --as accept-new', () => {
     expect(ran).toEqual(['old', 'new']);
   });
 
-  test('runs a message that died in a stream that was replayed', async () => {
+  test('runs a message that was dead-lettered during a replay', async () => {
     const { ask, ran, deliverPublished } = await withConflict({ round: 2 });
     await ask('accept-new');
     expect([await deliverPublished(), ran]).toEqual([['processed'], ['old', 'new']]);
@@ -78,10 +78,10 @@ describe('redrive --as accept-new', () => {
   });
 
   test.each([
-    ['of the toolkit', {}],
-    ['of their own', { fingerprintOf: ({ data }: Message) => `own ${Buffer.from(data)}` }],
+    ['default', {}],
+    ['custom', { fingerprintOf: ({ data }: Message) => `own ${Buffer.from(data)}` }],
   ])(
-    'twice, the second time after the message has run, publishes nothing more, with fingerprints %s',
+    'publishes nothing if repeated after the message has run, with %s fingerprints',
     async (_, parts) => {
       const { ask, ran, letters, deliverPublished, publisher } = await withConflict(parts);
       const ack = async () => {
@@ -96,7 +96,7 @@ describe('redrive --as accept-new', () => {
     },
   );
 
-  test('runs a dead run with effects outside again', async () => {
+  test('retries a crashed run with external effects', async () => {
     const { ask, ran, dieWith, deliver, deliverPublished } = redriving({ effects: 'external' });
     await dieWith(keyed('m1', 'a'));
     expect(await deliver(keyed('m1', 'a'))).toBe('abandoned');
@@ -106,7 +106,7 @@ describe('redrive --as accept-new', () => {
     expect(ran).toEqual(['a']);
   });
 
-  test('twice of a dead run, killed before the message is published, runs it once', async () => {
+  test('retries a crashed run once, even if killed before publishing and repeated', async () => {
     const { ask, ran, dieWith, deliver, deliverPublished } = redriving({ effects: 'external' });
     await dieWith(keyed('m1', 'a'));
     await deliver(keyed('m1', 'a'));
@@ -118,7 +118,7 @@ describe('redrive --as accept-new', () => {
     expect(ran).toEqual(['a']);
   });
 
-  test('leaves a second letter of the same key, which would undo the first', async () => {
+  test('leaves a second dead letter with the same key and different content', async () => {
     const { ask, deliver, ran, deliverPublished, told } = await withConflict();
     await deliver(keyed('m4', 'newer'));
     await deliver(keyed('m2', 'new', { own: '1' }));
@@ -132,7 +132,7 @@ describe('redrive --as accept-new', () => {
     expect(ran).toEqual(['old', 'new']);
   });
 
-  test('runs a message again whose runs were used up, with all its attempts', async () => {
+  test('resets the attempts of a message that used them all', async () => {
     let failures = 3;
     const onRun = () => {
       if (failures-- > 0) throw new Error('not yet');
@@ -149,7 +149,7 @@ describe('redrive --as accept-new', () => {
     ]);
   });
 
-  test('gives the message a key of its own for its effects: that of the old one is used', async () => {
+  test('gives the replacement a new idempotency key', async () => {
     const keys: unknown[] = [];
     const { ask, deliverPublished, deliver } = await withConflict({
       onRun: (_, key) => void keys.push(key),
@@ -160,7 +160,7 @@ describe('redrive --as accept-new', () => {
     expect(await deliver(keyed('m3', 'new', { own: '1' }))).toBe('duplicate');
   });
 
-  test('of two letters of a key, one after the other, loses none: the second one to run is a dead letter again', async () => {
+  test('dead-letters the second of two separately accepted messages with one key again', async () => {
     const { ask, deliver, ran, deliverPublished, letters } = await withConflict();
     await deliver(keyed('m4', 'newer'));
     for (const id of ['letter-1', 'letter-2'])
@@ -169,7 +169,7 @@ describe('redrive --as accept-new', () => {
     expect([ran, letters.kept().length]).toEqual([['old', 'new'], 1]);
   });
 
-  test('publishes to the topic that is named, and needs to know no other', async () => {
+  test('publishes to --topic even if the source topic is unknown', async () => {
     const { ask, letters, publisher, told } = await withConflict();
     const lost = { ...letters, topicOf: () => Promise.reject(new Error('the topic is deleted')) };
     expect(await ask('accept-new', { deadLetters: lost })).toEqual({
@@ -184,7 +184,7 @@ describe('redrive --as accept-new', () => {
     expect(publisher.published.map(({ topic }) => topic)).toEqual(['other']);
   });
 
-  test('publishes where the record is gone', async () => {
+  test('publishes even if the dedup record is gone', async () => {
     const { ask, deliverPublished } = await withConflict();
     const { clock } = manualSystem();
     const empty = memoryRecordStore<DedupRecord>(clock);
@@ -193,7 +193,7 @@ describe('redrive --as accept-new', () => {
     expect(await deliverPublished()).toEqual(['conflict']);
   });
 
-  test('writes once where another operator does the same at the same time', async () => {
+  test('runs the message once if two operators redrive concurrently', async () => {
     const { ask, ran, store, letters, deliverPublished } = await withConflict();
     let pulls = 0;
     const other = { ...letters, pull: async () => (++pulls === 1 ? letters.kept() : []) };

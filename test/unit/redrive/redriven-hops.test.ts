@@ -12,49 +12,46 @@ import { memoryLetters } from '../../support/memory-letters.ts';
 import { recordingPublisher } from '../../support/recording-publisher.ts';
 
 test.each<[string, KeyRules]>([
-  ['the key that it came with', {}],
-  ['a key of its own', { keyOf: attributeKey('order') }],
-])(
-  'what an operator let run in place of another message runs behind a topic sink too, in front of which it had %s',
-  async (_, reading) => {
-    const { worker, records, system } = dedupWorkers();
-    const letters = memoryLetters();
-    const publisher = recordingPublisher();
-    const ran: string[] = [];
-    const first = worker(reading)(await createSink('topic:next', publisher, '.'));
-    const next = worker({ consumer: 'next' })(
-      async ({ data }) => void ran.push(Buffer.from(data).toString()),
-    );
-    let ids = 0;
-    const deliver = async (handle: VerdictHandler, { data, attributes }: OutgoingMessage) => {
-      const message = testMessage({ messageId: `d${++ids}`, data, attributes });
-      const verdict = await handle(message, context());
-      if (verdict.kind === 'deadLetter')
-        await deadLetterTopic(letters.topic, 'dead').publish(message, verdict);
-      return verdict.reason;
-    };
-    const order = (data: string) => ({
-      data: Buffer.from(data),
-      attributes: { 'ptk-key': 'order-17', order: '17' },
-    });
-    const published = () => publisher.published.splice(0).map(({ message }) => message);
+  ['its ptk-key', {}],
+  ['a custom key', { keyOf: attributeKey('order') }],
+])('an accepted replacement with %s also runs behind a topic sink', async (_, reading) => {
+  const { worker, records, system } = dedupWorkers();
+  const letters = memoryLetters();
+  const publisher = recordingPublisher();
+  const ran: string[] = [];
+  const first = worker(reading)(await createSink('topic:next', publisher, '.'));
+  const next = worker({ consumer: 'next' })(
+    async ({ data }) => void ran.push(Buffer.from(data).toString()),
+  );
+  let ids = 0;
+  const deliver = async (handle: VerdictHandler, { data, attributes }: OutgoingMessage) => {
+    const message = testMessage({ messageId: `d${++ids}`, data, attributes });
+    const verdict = await handle(message, context());
+    if (verdict.kind === 'deadLetter')
+      await deadLetterTopic(letters.topic, 'dead').publish(message, verdict);
+    return verdict.reason;
+  };
+  const order = (data: string) => ({
+    data: Buffer.from(data),
+    attributes: { 'ptk-key': 'order-17', order: '17' },
+  });
+  const published = () => publisher.published.splice(0).map(({ message }) => message);
 
-    expect([await deliver(first, order('10 EUR')), await deliver(first, order('12 EUR'))]).toEqual([
-      'processed',
-      'conflict',
-    ]);
-    const before = published();
-    const asked = {
-      as: 'accept-new',
-      messageIds: new Set<string>(),
-      limit: 10,
-      dryRun: false,
-      report: () => {},
-    } as const;
-    await redrive({ deadLetters: letters, store: records, publisher, system, ...asked });
-    for (const redriven of published()) expect(await deliver(first, redriven)).toBe('processed');
-    for (const message of [...before, ...published()])
-      expect(await deliver(next, message)).toBe('processed');
-    expect(ran).toEqual(['10 EUR', '12 EUR']);
-  },
-);
+  expect([await deliver(first, order('10 EUR')), await deliver(first, order('12 EUR'))]).toEqual([
+    'processed',
+    'conflict',
+  ]);
+  const before = published();
+  const asked = {
+    as: 'accept-new',
+    messageIds: new Set<string>(),
+    limit: 10,
+    dryRun: false,
+    report: () => {},
+  } as const;
+  await redrive({ deadLetters: letters, store: records, publisher, system, ...asked });
+  for (const redriven of published()) expect(await deliver(first, redriven)).toBe('processed');
+  for (const message of [...before, ...published()])
+    expect(await deliver(next, message)).toBe('processed');
+  expect(ran).toEqual(['10 EUR', '12 EUR']);
+});

@@ -4,7 +4,7 @@ import { deadLetterSubscription } from '../../../src/shared/google/dead-letter-s
 import type { AckHandle } from '../../../src/shared/redrive/subscription.ts';
 import { keyed, redriving } from '../../support/memory-redriving.ts';
 
-test('letters are given back by as many requests as Pub/Sub takes their ids in', async () => {
+test('dead letters are nacked in requests of at most 1,000 ack ids', async () => {
   const requests: number[] = [];
   const request = (
     { reqOpts }: { reqOpts: { ackIds: string[] } },
@@ -23,7 +23,7 @@ test('letters are given back by as many requests as Pub/Sub takes their ids in',
   expect(requests).toEqual([1_000, 1_000, 1]);
 });
 
-test('of letters that are left no body is kept', async () => {
+test('only the ids of skipped dead letters are kept in memory', async () => {
   const { ask, letters, deliver } = redriving();
   await deliver(keyed('m1', 'old'));
   await deliver(keyed('m2', 'new'));

@@ -81,7 +81,7 @@ async function withTooOld() {
   return all;
 }
 
-test('what an operator accepted is applied to the versioned document that refused it as too old, and once', async () => {
+test('an accepted tooOld event is applied to its versioned document once', async () => {
   const { redrive, deliverPublished, applied, system, publisher } = await withTooOld();
   await system.time.advance(day);
   expect(await redrive()).toEqual({ accepted: 1, kept: 0, left: 0 });
@@ -93,7 +93,7 @@ test('what an operator accepted is applied to the versioned document that refuse
   ]);
 });
 
-test('a second copy of what an operator accepted is not applied again by a document that has forgotten the first', async () => {
+test('a repeated redrive is not applied again after the document has evicted the event', async () => {
   const { redrive, deliverPublished, applied, system, event, letters } = await withTooOld();
   await system.time.advance(1_000);
   await expect(
@@ -107,7 +107,7 @@ test('a second copy of what an operator accepted is not applied again by a docum
   expect([await deliverPublished(), applied]).toEqual([['tooOld'], ['a', 'b', 'late', 'c']]);
 });
 
-test('of two operators who accept a letter at once one sends it, and the other one leaves it', async () => {
+test('if two operators accept a dead letter concurrently, only one republishes it', async () => {
   const { redrive, deliverPublished, letters, applied, system } = await withTooOld();
   await system.time.advance(1_000);
   const given = letters.kept();
@@ -124,60 +124,57 @@ test('of two operators who accept a letter at once one sends it, and the other o
 });
 
 test.each([
-  ['the next consumer', 'remembers the other one', 0],
-  ['the next consumer', 'has forgotten its time', 2],
-  ['the same one', 'remembers the other one', 0],
-  ['the same one', 'has forgotten its time', 2],
-])(
-  'what an operator accepted in place of another message changes the versioned document of %s, which %s',
-  async (whose, _, later) => {
-    const { event, versioned, letters, ask, applied, system } = setUp();
-    const store = memoryRecordStore<DedupRecord>(system.clock);
-    const next = recordingPublisher();
-    const first = createDedup({ consumer: 'first', store, system, log: silentLog })(
-      whose === 'the next consumer' ? await createSink('topic:next', next, '.') : versioned,
-    );
-    const order = async (
-      messageId: string,
-      { data, attributes }: Pick<Message, 'data' | 'attributes'>,
-    ) => {
-      const message = testMessage({
-        messageId,
-        data,
-        attributes,
-        publishTimeMs: system.clock.nowMs(),
-      });
-      const verdict = await settled(system, first(message, { signal }));
-      if (verdict.kind === 'deadLetter')
-        await deadLetterTopic(letters.topic, 'dead').publish(message, verdict);
-      for (const sent of next.published.splice(0))
-        await settled(system, versioned({ ...message, ...sent.message }, { signal }));
-      return verdict.reason;
-    };
-    const attributes = { 'ptk-key': 'order' };
-    expect(await order('1', { data: Buffer.from('10 EUR'), attributes })).toBe('processed');
-    expect(await order('2', { data: Buffer.from('12 EUR'), attributes })).toBe('conflict');
-    await system.time.advance(day);
-    for (const data of ['a', 'b'].slice(0, later)) {
-      await event(data);
-      await system.time.advance(1);
-    }
-    const publisher = recordingPublisher();
-    expect(await ask('accept-new', { store, system, publisher })).toEqual({
-      accepted: 1,
-      kept: 0,
-      left: 0,
+  ['the next consumer', 'still lists the original', 0],
+  ['the next consumer', 'has evicted the original', 2],
+  ['the same consumer', 'still lists the original', 0],
+  ['the same consumer', 'has evicted the original', 2],
+])('an accepted replacement updates the document of %s, which %s', async (whose, _, later) => {
+  const { event, versioned, letters, ask, applied, system } = setUp();
+  const store = memoryRecordStore<DedupRecord>(system.clock);
+  const next = recordingPublisher();
+  const first = createDedup({ consumer: 'first', store, system, log: silentLog })(
+    whose === 'the next consumer' ? await createSink('topic:next', next, '.') : versioned,
+  );
+  const order = async (
+    messageId: string,
+    { data, attributes }: Pick<Message, 'data' | 'attributes'>,
+  ) => {
+    const message = testMessage({
+      messageId,
+      data,
+      attributes,
+      publishTimeMs: system.clock.nowMs(),
     });
-    const [sent] = publisher.published;
-    if (sent)
-      expect(await order('3', { ...sent.message, data: Buffer.from(sent.message.data) })).toBe(
-        'processed',
-      );
-    expect([applied[0], applied.slice(later + 1)]).toEqual(['10 EUR', ['12 EUR']]);
-  },
-);
+    const verdict = await settled(system, first(message, { signal }));
+    if (verdict.kind === 'deadLetter')
+      await deadLetterTopic(letters.topic, 'dead').publish(message, verdict);
+    for (const sent of next.published.splice(0))
+      await settled(system, versioned({ ...message, ...sent.message }, { signal }));
+    return verdict.reason;
+  };
+  const attributes = { 'ptk-key': 'order' };
+  expect(await order('1', { data: Buffer.from('10 EUR'), attributes })).toBe('processed');
+  expect(await order('2', { data: Buffer.from('12 EUR'), attributes })).toBe('conflict');
+  await system.time.advance(day);
+  for (const data of ['a', 'b'].slice(0, later)) {
+    await event(data);
+    await system.time.advance(1);
+  }
+  const publisher = recordingPublisher();
+  expect(await ask('accept-new', { store, system, publisher })).toEqual({
+    accepted: 1,
+    kept: 0,
+    left: 0,
+  });
+  const [sent] = publisher.published;
+  if (sent)
+    expect(await order('3', { ...sent.message, data: Buffer.from(sent.message.data) })).toBe(
+      'processed',
+    );
+  expect([applied[0], applied.slice(later + 1)]).toEqual(['10 EUR', ['12 EUR']]);
+});
 
-test('a message that was delayed on purpose happens when it is released', async () => {
+test('a delayed event is ordered by its release time, so it is not too old', async () => {
   const { event, applied, system } = setUp();
   await event('a');
   await event('b');

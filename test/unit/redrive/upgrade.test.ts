@@ -23,7 +23,7 @@ const own = { colour: 'red' };
 const killed = () => Promise.reject(new Error('killed'));
 
 describe('a consumer that was upgraded', () => {
-  test('runs again what its earlier version left half done, once an operator says so', async () => {
+  test('retries a crashed run of the earlier version after accept-new', async () => {
     const { dieWith, deliver, upgrade, ask, deliverPublished, ran } = upgradable({
       effects: 'external',
     });
@@ -34,7 +34,7 @@ describe('a consumer that was upgraded', () => {
     expect([await deliverPublished(), ran]).toEqual([['processed'], ['a']]);
   });
 
-  test('runs a message whose dead letter is of its earlier version once, however often that is accepted', async () => {
+  test('runs a dead letter of the earlier version once, even if accepted twice', async () => {
     const { deliver, upgrade, ask, letters, deliverPublished, ran } = upgradable();
     await deliver(keyed('m1', 'old', own));
     await deliver(keyed('m2', 'new', own));
@@ -51,7 +51,7 @@ describe('a consumer that was upgraded', () => {
     ]).toEqual(['duplicate', 'duplicate']);
   });
 
-  test('gives a message that runs in place of another one the idempotency key that it had before', async () => {
+  test('keeps the idempotency key of an accepted replacement', async () => {
     const keys: (string | undefined)[] = [];
     const onRun = (data: string, key?: string) => {
       if (data === 'new') keys.push(key);
@@ -67,7 +67,7 @@ describe('a consumer that was upgraded', () => {
     expect(keys).toEqual([expect.stringMatching(/^k~[\da-f]{16}$/), keys[0]]);
   });
 
-  test('takes what its earlier version left half done for done, once reconcile has said so', async () => {
+  test('completes a crashed run of the earlier version if reconcile returns done', async () => {
     const { dieWith, deliver, upgrade } = upgradable({
       effects: 'external',
       reconcile: async () => 'done',

@@ -130,7 +130,7 @@ test('a delivery that was parked while its stream was rewound keeps its parked c
   expect([handler.runs, parked()]).toEqual([[], [3]]);
 });
 
-test('the run of a message ends the search, so a cursor that is set back later is not rewound', async () => {
+test('running a message finalizes the start position of the replay', async () => {
   const { prepare, process, cursor } = await handledFour();
   await prepare(3);
   expect(await process(workerThatKnows(replay))(recording())(replayed(2), context())).toEqual(

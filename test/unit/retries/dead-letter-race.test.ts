@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { virtualService } from '../../support/memory-runtimes.ts';
 
-test("the retry of a stream's dead letter runs although the commit of its last attempt lands after the attempts were reset", async () => {
+test('a retried stream dead letter runs even if its last failure commits after the reset', async () => {
   const { start, settled, advance, pause, unacked } = virtualService();
   const process = start();
   const { ptk } = process;

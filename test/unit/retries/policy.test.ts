@@ -50,7 +50,7 @@ test.each<[unknown, string]>([
   [{ at: '2030-01-01T09:00' }, 'has no time zone'],
   [{ at: 'PT5M' }, 'use delayMs'],
   [{ deliverAt: new Date() }, 'Did you mean at?'],
-])('retry refuses %j with an error that makes no dead letter', async (when, text) => {
+])('retry rejects %j with INVALID_SETTINGS', async (when, text) => {
   const error = await (async () => retry(when as never))().catch((thrown) => thrown);
   expect([errorCodeOf(error), error.message]).toEqual([
     'INVALID_SETTINGS',

@@ -7,7 +7,7 @@ const day = 1_440 * minute;
 const keyed = (key: string) => ({ data: Buffer.from(key), attributes: { 'ptk-key': key } });
 
 test.each([false, true])(
-  'a redelivery that runs and asks for a shorter wait advances its stored retry (transaction: %s)',
+  'a redelivery can shorten the wait of its stored retry (transaction: %s)',
   async (transaction) => {
     const { start, settled, advance, deliver, redeliver, unacked } = virtualService();
     const process = start();
@@ -38,10 +38,10 @@ test.each([false, true])(
 );
 
 test.each([
-  ['gives its claim back', 500, true],
+  ['releases its claim', 500, true],
   ['keeps its claim', 5_000, false],
 ])(
-  'the wait that a batch asks for holds if a copy claims a key during the transaction, and %s',
+  'a batch’s retry delay holds if a concurrent duplicate claims a key and %s',
   async (_, claimMs, isRecorded) => {
     const { start, settled, advance, deliver, redeliver, pause, unacked } = virtualService({
       callMs: 5,

@@ -51,7 +51,7 @@ describe.each([
     return { service, first, finish: result.resolve, handleDuplicate };
   }
 
-  test('while its database client is open, an abandoned handler keeps its lease and its success is recorded', async () => {
+  test('an abandoned handler keeps its lease and records success while the database is open', async () => {
     const { service, first, finish, handleDuplicate } = await withStoredDuplicate();
     await service.settled(first.ptk.close());
     await service.advance(1_200_000);

@@ -60,7 +60,7 @@ async function setUp({
   return { app, released, forged, warned, failures, origin, post };
 }
 
-describe('a call that no queue of ours made is 403, releases nothing, and is counted', () => {
+describe('a request that is not from a configured queue gets 403 and is counted', () => {
   test.each<[string, Record<string, string>, string]>([
     ['without a header', {}, 'header'],
     ['with an empty queue', { 'X-AppEngine-QueueName': '' }, 'queue'],
@@ -83,7 +83,7 @@ describe('a call that no queue of ours made is 403, releases nothing, and is cou
     if (token !== 'good') throw new Error('no');
   };
   test.each<[string, Record<string, string>, string]>([
-    ['App Engine’s header, which nobody strips here', task, 'token'],
+    ['a forgeable App Engine header', task, 'token'],
     [
       'a token that is refused',
       { 'X-CloudTasks-QueueName': 'q', Authorization: 'Bearer bad' },
@@ -95,7 +95,7 @@ describe('a call that no queue of ours made is 403, releases nothing, and is cou
       'queue',
     ],
     ['a good token without a queue', { ...task, Authorization: 'Bearer good' }, 'header'],
-  ])('where tokens count: %s', async (_, headers, reason) => {
+  ])('with token verification: %s', async (_, headers, reason) => {
     const { released, forged, post } = await setUp({ verify });
     expect(await post('{"v":1}', headers)).toBe(403);
     expect(released).toEqual([]);
@@ -103,15 +103,15 @@ describe('a call that no queue of ours made is 403, releases nothing, and is cou
   });
 
   test.each<[string, Record<string, string>, Given, unknown[]]>([
-    ['a call from outside, which has no such header, wakes nobody', {}, {}, []],
+    ['a request without a queue header logs no warning', {}, {}, []],
     [
-      'a task of a queue that the release does not know is not published, and somebody should hear of it',
+      'a task of an unknown queue is rejected with a warning',
       { ...task, 'X-AppEngine-QueueName': 'other' },
       {},
       [['task refused: its queue is not in TASK_QUEUES', { queue: 'other', task: 't1' }]],
     ],
     [
-      'a call from outside that names a queue is no task, where tokens count',
+      'a bad token is logged as a rejected token, not as an unknown queue',
       { 'X-CloudTasks-QueueName': 'other', Authorization: 'Bearer bad' },
       { verify },
       [['token rejected', { reason: 'no' }]],
@@ -122,7 +122,7 @@ describe('a call that no queue of ours made is 403, releases nothing, and is cou
     expect(warned).toEqual(lines);
   });
 
-  test('where tokens count, a good one of our queue releases', async () => {
+  test('a valid token from a configured queue releases the task', async () => {
     const { released, post } = await setUp({ verify });
     const headers = {
       'X-CloudTasks-QueueName': 'r',
@@ -136,7 +136,7 @@ describe('a call that no queue of ours made is 403, releases nothing, and is cou
 
 describe('POST /tasks/release', () => {
   test.each(['application/json', 'application/octet-stream', 'text/plain'])(
-    'hands on the text of a task, sent as %s',
+    'passes on the task body as text when sent as %s',
     async (type) => {
       const { released, post } = await setUp();
       expect(await post('{"v":1,"é":[null]}', { ...task, 'Content-Type': type })).toBe(200);
@@ -147,7 +147,7 @@ describe('POST /tasks/release', () => {
   test.each([
     ['x-appengine-queuename', 'x-appengine-taskname', 'x-appengine-taskretrycount'],
     ['X-Appengine-Queuename', 'X-Appengine-Taskname', 'X-Appengine-Taskretrycount'],
-  ])('knows the headers however they are written: %s', async (queue, name, retries) => {
+  ])('reads headers in any letter case: %s', async (queue, name, retries) => {
     const { released, post } = await setUp();
     expect(await post('{}', { [queue]: 'q', [name]: 't1', [retries]: '4' })).toBe(200);
     expect(released).toEqual([{ id: 't1', queue: 'q', body: '{}', attempt: 5 }]);
@@ -158,7 +158,7 @@ describe('POST /tasks/release', () => {
     expect(await post(JSON.stringify({ data: 'x'.repeat(1_048_576) }), task)).toBe(200);
   });
 
-  test('hands on an empty body', async () => {
+  test('passes on an empty body', async () => {
     const { released, post } = await setUp();
     expect(await post('', task)).toBe(200);
     expect(released.map(({ body }) => body)).toEqual(['']);
@@ -169,7 +169,7 @@ describe('POST /tasks/release', () => {
     ['a hop', { kind: 'hop', hop: 2 }, 200],
     ['a task that is over', { kind: 'ended' }, 200],
     ['a dead letter that is stored', { kind: 'deadLettered', reason: 'refused' }, 200],
-    ['another dispatch at work', { kind: 'busy' }, 429],
+    ['a concurrent dispatch', { kind: 'busy' }, 429],
     ['a service that is down', new ToolkitError('SERVICE_UNAVAILABLE', 'later'), 503],
     [
       'a topic that is not there',
@@ -188,12 +188,12 @@ describe('POST /tasks/release', () => {
     ],
     ['a store that is down', new ToolkitError('STORE_UNAVAILABLE', 'later'), 503],
     ['anything else', new Error('boom'), 500],
-  ])('answers %s', async (_, outcome, status) => {
+  ])('returns the matching status for %s', async (_, outcome, status) => {
     const { post } = await setUp({ outcome });
     expect(await post('{}', task)).toBe(status);
   });
 
-  test('answers another dispatch at work by 409 where Cloud Tasks calls a URL: there 429 would slow the queue', async () => {
+  test('an HTTP target returns 409 for a concurrent dispatch, since 429 slows the queue', async () => {
     const { post } = await setUp({ outcome: { kind: 'busy' }, verify: async () => {} });
     expect(await post('{}', { 'X-CloudTasks-QueueName': 'q', Authorization: 'Bearer good' })).toBe(
       409,
@@ -203,21 +203,18 @@ describe('POST /tasks/release', () => {
   test.each([
     ['8', 'warn', 'not released'],
     ['9', 'error', 'still not released'],
-  ])(
-    'after %s retries that failed, another one is told at the level %s',
-    async (retries, level, text) => {
-      const { post, warned, failures } = await setUp({
-        outcome: new ToolkitError('SERVICE_UNAVAILABLE', 'later'),
-      });
-      await post('{}', { ...task, 'X-AppEngine-TaskRetryCount': retries });
-      const line = [
-        [text, { task: 't1', queue: 'q', attempt: Number(retries) + 1, reason: 'later' }],
-      ];
-      expect([warned, failures]).toEqual(level === 'warn' ? [line, []] : [[], line]);
-    },
-  );
+  ])('a failure after %s retries is logged at level %s', async (retries, level, text) => {
+    const { post, warned, failures } = await setUp({
+      outcome: new ToolkitError('SERVICE_UNAVAILABLE', 'later'),
+    });
+    await post('{}', { ...task, 'X-AppEngine-TaskRetryCount': retries });
+    const line = [
+      [text, { task: 't1', queue: 'q', attempt: Number(retries) + 1, reason: 'later' }],
+    ];
+    expect([warned, failures]).toEqual(level === 'warn' ? [line, []] : [[], line]);
+  });
 
-  test('keeps no connection once the instance is to end', async () => {
+  test('responds with Connection: close while draining', async () => {
     const { app, origin } = await setUp();
     const connection = async () => {
       const response = await fetch(`${origin}/healthz`);
@@ -229,7 +226,7 @@ describe('POST /tasks/release', () => {
     expect(await connection()).toBe('close');
   });
 
-  test('keeps no connection of a task that was in hand then', async () => {
+  test('closes the connection of a task that was running when draining began', async () => {
     const [atWork, done] = [gate(), gate()];
     const release = async (): Promise<Released> => {
       atWork.open();
@@ -273,7 +270,7 @@ test.each([
   expect(response.headers.has('x-powered-by')).toBe(false);
 });
 
-test('an app whose stores do not answer is not ready, and healthy all the same', async () => {
+test('an app whose stores do not respond is healthy but not ready', async () => {
   const { origin } = await setUp({ isReady: async () => false });
   const [ready, health] = await Promise.all([fetch(`${origin}/ready`), fetch(`${origin}/health`)]);
   expect([ready.status, await ready.text(), health.status, await health.text()]).toEqual([

@@ -42,7 +42,7 @@ describe('idle processes', () => {
     [1, 145],
     [3, 20],
   ])(
-    '%i with %i subscriptions cost at most twice as much as with one',
+    '%i with %i subscriptions cost at most twice as much as with one subscription',
     async (instances, count) => {
       const [one, many] = [await idleHour(instances, 1), await idleHour(instances, count)];
       for (const name of ['reads', 'queries', 'listeners'] as const)
@@ -145,7 +145,7 @@ describe('a fleet', () => {
     expect(await requestsOf(20)).toBeLessThanOrEqual(few);
   });
 
-  test('a silent listener delays a retry by seconds if another has just run', async () => {
+  test('a silent listener delays a retry by only seconds after a recent retry', async () => {
     const { send, finishedBy, workers } = await fleet(1);
     await send(8_000);
     for (const worker of workers) worker.isDeaf = true;

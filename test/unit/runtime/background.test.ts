@@ -5,27 +5,30 @@ import { virtualService } from '../../support/memory-runtimes.ts';
 
 const numberings = ['outbox', 'compact'] as const;
 
-describe.each(numberings)('what a publisher with numbering %s left', (numbering) => {
-  test.each(['was running', 'starts later'])(
-    'is published within 70 s by a process without that option that %s',
-    async (when) => {
-      const { start, settled, advance, keys } = virtualService();
-      if (when === 'was running') start();
-      await advance(3_600_000);
-      const publisher = start({ numbering });
-      publisher.isPubsubDown = true;
-      await settled(publisher.ptk.publish('orders', { key: 'a', text: 'a', stream: 's' }));
-      publisher.isDead = true;
-      if (when === 'starts later') start();
-      await advance(70_000);
-      expect(keys()).toEqual(['a']);
-    },
-  );
-});
+describe.each(numberings)(
+  'an unpublished message of a crashed publisher with numbering %s',
+  (numbering) => {
+    test.each(['was running', 'starts later'])(
+      'is published within 70 s by a process without that option that %s',
+      async (when) => {
+        const { start, settled, advance, keys } = virtualService();
+        if (when === 'was running') start();
+        await advance(3_600_000);
+        const publisher = start({ numbering });
+        publisher.isPubsubDown = true;
+        await settled(publisher.ptk.publish('orders', { key: 'a', text: 'a', stream: 's' }));
+        publisher.isDead = true;
+        if (when === 'starts later') start();
+        await advance(70_000);
+        expect(keys()).toEqual(['a']);
+      },
+    );
+  },
+);
 
 describe('flush', () => {
   test.each(numberings)(
-    'ends while other calls keep publishing, and makes no copies, with numbering %s',
+    'finishes during continuous publishing, without duplicates, with numbering %s',
     async (numbering) => {
       const { start, settled, advance, pause, keys } = virtualService();
       const { ptk, firestore } = start({ numbering });
@@ -55,7 +58,7 @@ describe('flush', () => {
     },
   );
 
-  test('leaves nothing of a compact stream for a relay to copy, if the process is frozen right after it', async () => {
+  test('prevents relay duplicates in a compact stream if the process then freezes', async () => {
     const { start, settled, advance, keys } = virtualService();
     const publisher = start({ numbering: 'compact' });
     const request = async () => {
@@ -90,7 +93,7 @@ describe('flush', () => {
 });
 
 describe('close', () => {
-  test('goes on for longer than 8 s while it gets messages published', async () => {
+  test('continues beyond 8 s while publishing makes progress', async () => {
     const { start, settled, keys, warnings } = virtualService({ callMs: 100 });
     const { ptk, firestore } = start({ cpu: 'always' });
     const messages = Array.from({ length: 300 }, (_, index) => ({
@@ -106,7 +109,7 @@ describe('close', () => {
     expect([keys().length, warnings]).toEqual([messages.length, []]);
   });
 
-  test('gives up with a warning after 8 s in which it has finished nothing', async () => {
+  test('gives up with a warning after 8 s without progress', async () => {
     const { start, settled, pause, warnings } = virtualService();
     const publisher = start();
     const { ptk, firestore } = publisher;

@@ -58,7 +58,7 @@ describe('REDIS_CA_FILE', () => {
     expect(await trusts(readCaFile(file))).toBe(true);
   });
 
-  test('that holds another certificate makes no server trusted', async () => {
+  test('with an unrelated certificate does not trust the server', async () => {
     writeFileSync(file, pem('address'));
     expect(await trusts(readCaFile(file))).toBe(false);
   });
@@ -67,7 +67,7 @@ describe('REDIS_CA_FILE', () => {
     ['a key', Buffer.from(pem('server-key'))],
     ['a certificate in DER', Buffer.from(pem('ca').replace(/-----.*-----/g, ''), 'base64')],
     ['nothing', Buffer.of()],
-  ])('that holds %s is refused by name', (_, bytes) => {
+  ])('that holds %s is rejected, naming the file', (_, bytes) => {
     writeFileSync(file, bytes);
     const message = `REDIS_CA_FILE is "${file}", which holds no certificate; it must be a PEM file, with -----BEGIN CERTIFICATE-----`;
     expect(() => readCaFile(file)).toThrow(
@@ -75,7 +75,7 @@ describe('REDIS_CA_FILE', () => {
     );
   });
 
-  test('that is not there is refused by name', () => {
+  test('that does not exist is rejected, naming the file', () => {
     const none = join(folder, 'none.pem');
     expect(() => readCaFile(none)).toThrow(
       `REDIS_CA_FILE is "${none}", which cannot be read: ENOENT`,

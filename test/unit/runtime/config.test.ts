@@ -21,7 +21,7 @@ const required = {
 const emulated = { PUBSUB_EMULATOR_HOST: '127.0.0.1:1' };
 
 describe('the configuration', () => {
-  test('is the same whether an option or a variable says it', () => {
+  test('is the same from options as from environment variables', () => {
     const release = { url: 'https://release.example', account: 'tasks@p.example' };
     const variables = {
       DEAD_LETTER_TOPIC: 'dead',
@@ -42,7 +42,7 @@ describe('the configuration', () => {
     });
   });
 
-  test('has the numeric defaults of its preset, and only a function takes numbers from the environment', () => {
+  test('uses its preset’s numeric defaults, which variables override only in functions', () => {
     const numbersOf = (program: Program, environment = {}) => {
       const { tuning } = configOf(program, { ...required, ...environment });
       return [
@@ -88,7 +88,7 @@ describe('the configuration', () => {
   });
 });
 
-describe('a dead letter', () => {
+describe('the destination of a dead letter', () => {
   const policy = 'of-policy';
   const redis = { STORE: 'redis', REDIS_URL: 'redis://127.0.0.1' };
   test.each<

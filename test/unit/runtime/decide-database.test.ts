@@ -31,7 +31,7 @@ test.each<[Environment, DatabaseFlags, DatabaseProbe | undefined, boolean]>([
   });
 });
 
-test('the flag for the schema goes before the variable, and asks for Postgres', () => {
+test('--database-schema overrides DATABASE_SCHEMA and selects Postgres', () => {
   const environment = { DATABASE_URL, DATABASE_SCHEMA: 'a' };
   expect(decideDatabase(environment)).toMatchObject({ address: { schema: 'a' } });
   expect(decideDatabase(environment, { schema: 'b' }, 'no schema')).toMatchObject({
@@ -75,7 +75,7 @@ test.each<[Environment, DatabaseFlags, RegExp]>([
   expect(() => decideDatabase(environment, flags)).toThrow(message);
 });
 
-test('only STORE=postgres switches a deployable, and no value of the variables stops one', () => {
+test('a deployable uses Postgres only with STORE=postgres, and ignores unused variables', () => {
   expect(explicitPostgresOf({ DATABASE_URL })).toBeUndefined();
   expect(explicitPostgresOf({ DATABASE_URL, STORE: 'postgres' })).toEqual({ url, schema });
   expect(() =>

@@ -36,6 +36,9 @@ test.each([
   [2, true, 7],
   [8, false, 31],
   [32, false, undefined],
-])('a function takes a message of %d days (trigger: %s) to be kept for %s', (age, is, days) => {
-  expect(likelyRetentionOfFunction(age * dayMs, is)?.retentionMs).toBe(days && days * dayMs);
-});
+])(
+  'for a message aged %d days (trigger: %s), a function assumes %s days of retention',
+  (age, is, days) => {
+    expect(likelyRetentionOfFunction(age * dayMs, is)?.retentionMs).toBe(days && days * dayMs);
+  },
+);

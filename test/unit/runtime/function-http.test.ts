@@ -61,14 +61,14 @@ const posted = async (body: Buffer, headers: Record<string, string>) => {
   return response.status;
 };
 
-describe('a push without wrapper reaches its handler byte for byte,', () => {
+describe('an unwrapped push reaches its handler byte for byte,', () => {
   test.each<[string, Record<string, string>, Buffer]>([
     ['without a type', {}, Buffer.from('{"id": 17}')],
     ['as JSON', { 'content-type': 'application/json' }, Buffer.from('{"id": 17}')],
-    ['as JSON that is a text', { 'content-type': 'application/json' }, Buffer.from('"order-17"')],
-    ['as JSON that is none', { 'content-type': 'application/json' }, Buffer.from('order-17')],
+    ['as a JSON string', { 'content-type': 'application/json' }, Buffer.from('"order-17"')],
+    ['as invalid JSON', { 'content-type': 'application/json' }, Buffer.from('order-17')],
     [
-      'as text in a character set that nobody knows',
+      'as text in an unknown charset',
       { 'content-type': 'text/plain; charset=own' },
       Buffer.from([0, 255]),
     ],
@@ -78,7 +78,7 @@ describe('a push without wrapper reaches its handler byte for byte,', () => {
       { 'content-type': 'application/json', 'content-encoding': 'gzip' },
       gzipSync('{"id": 17}'),
     ],
-    ['said to be compressed', { 'content-encoding': 'own' }, Buffer.from('x')],
+    ['with an unknown content encoding', { 'content-encoding': 'own' }, Buffer.from('x')],
     ['without data', {}, Buffer.of()],
   ])('%s', async (_, attributes, data) => {
     expect(await posted(data, { ...metadata, ...attributes })).toBe(204);
@@ -94,7 +94,7 @@ describe('a push without wrapper reaches its handler byte for byte,', () => {
   });
 });
 
-test('a wrapped push is read as before, compressed as well', async () => {
+test('a wrapped push is decoded, with or without gzip', async () => {
   const body = Buffer.from(
     JSON.stringify({ message: { messageId: '5', data: 'eA==' }, subscription: 's' }),
   );
@@ -112,14 +112,14 @@ test.each<[string, Buffer]>([
   ['gzip', gzipSync('{"id": 17}')],
   ['gzip', Buffer.from('no gzip')],
   ['zstd', Buffer.from([0, 255])],
-])('a body that is no push is kept as it came, sent as %s', async (encoding, body) => {
+])('a non-push body with the encoding %s is dead-lettered unchanged', async (encoding, body) => {
   expect(
     await posted(body, { 'content-type': 'application/json', 'content-encoding': encoding }),
   ).toBe(204);
   expect(strays.kept.map(({ message }) => [...message.data])).toEqual([[...body]]);
 });
 
-test('a body that is cut is kept as it came', async () => {
+test('a truncated body is dead-lettered unchanged', async () => {
   expect(await posted(Buffer.from('{"message":'), { 'content-type': 'application/json' })).toBe(
     204,
   );
@@ -156,7 +156,7 @@ describe('a probe', () => {
     },
   );
 
-  test('is not taken for a command: a schedule that asks by GET is refused', async () => {
+  test('of /sweep by GET or HEAD gets 405 and runs no sweep', async () => {
     expect([await probed('/sweep', 'GET'), await probed('/sweep', 'HEAD'), swept]).toEqual([
       [405, 'only POST is answered'],
       [405, ''],
@@ -170,7 +170,7 @@ describe('a probe', () => {
   });
 });
 
-test('takes a request whose body is parsed already, as a test gives it to the result of getFunction', async () => {
+test('a function accepts a request with an already parsed body', async () => {
   const body = {
     message: { data: btoa('paid'), messageId: '9' },
     subscription: 'projects/p/subscriptions/s',

@@ -31,8 +31,8 @@ async function service(key = 'k') {
   return { post, sink, begun, hold, attempts, runs: () => runs };
 }
 
-describe('an HTTP sink in front of a service that heeds its idempotency key', () => {
-  test('waits for a try whose answer was lost, and then has handled the message', async () => {
+describe('an HTTP sink whose service supports Idempotency-Key', () => {
+  test('retries after a lost response, and the service runs once', async () => {
     const { post, begun, hold, attempts } = await service();
     const lost = new AbortController();
     const first = post(1, lost.signal);
@@ -45,7 +45,7 @@ describe('an HTTP sink in front of a service that heeds its idempotency key', ()
     expect(attempts).toEqual([1]);
   });
 
-  test('has handled a message that its publisher sends again, with another id and the attributes of another trace', async () => {
+  test('deduplicates a republished message with a new id and trace attributes', async () => {
     const { sink, hold, runs } = await service();
     hold.open();
     const context = { signal: new AbortController().signal, idempotencyKey: 'k' };
@@ -70,7 +70,7 @@ describe('an HTTP sink in front of a service that heeds its idempotency key', ()
     [255, 'k'.repeat(255)],
     [256, 'k'.repeat(256)],
     [500, 'ö'.repeat(500)],
-  ])('has a key of %i characters taken', async (_, key) => {
+  ])('deduplicates with a key of %i characters', async (_, key) => {
     const { post, hold, runs } = await service(key);
     hold.open();
     await post(1);
@@ -79,7 +79,7 @@ describe('an HTTP sink in front of a service that heeds its idempotency key', ()
   });
 
   test.each(['order-17', '17', 'a "quoted" \\ key', 'ö; 😀, \t', 'k'.repeat(255), 'k'.repeat(256)])(
-    'has the key %j taken for the same, quoted or not',
+    'treats the key %j as the same, quoted or not',
     async (key) => {
       const { post, hold, runs } = await service(key);
       hold.open();

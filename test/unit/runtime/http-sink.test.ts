@@ -57,7 +57,7 @@ const post = async (status: number, headers = {}, idempotencyKey = 'k', keyForm 
 };
 
 describe('an HTTP sink', () => {
-  test('is posted the push envelope as it came, with the dedup key as its idempotency key', async () => {
+  test('receives the push envelope, with the dedup key as Idempotency-Key', async () => {
     await post(200);
     expect(seen).toMatchObject([
       { method: 'POST', headers: { 'content-type': 'application/json', 'idempotency-key': 'k' } },
@@ -68,7 +68,7 @@ describe('an HTTP sink', () => {
     });
   });
 
-  test('gets a key that no header could hold in percent-encoding', async () => {
+  test('receives a non-ASCII key percent-encoded', async () => {
     await post(200, {}, 'ö\n😀');
     expect(seen[0]?.headers['idempotency-key']).toBe('%C3%B6%0A%F0%9F%98%80');
   });
@@ -79,41 +79,38 @@ describe('an HTTP sink', () => {
     ['a "quoted" \\ key', '"a%20%22quoted%22%20%5C%20key"'],
     ['ö\n😀', '"%C3%B6%0A%F0%9F%98%80"'],
     ['k'.repeat(256), expect.stringMatching(/^"sha256:[0-9a-f]{64}"$/)],
-  ])(
-    'gets the key %j as the string that a strict server reads, where it is to be quoted',
-    async (key, header) => {
-      await post(200, {}, key, 'quoted');
-      expect(seen[0]?.headers['idempotency-key']).toEqual(header);
-      expect(parseItem(String(seen[0]?.headers['idempotency-key']))[0]).toBeTypeOf('string');
-    },
-  );
+  ])('receives the key %j as a structured header string in quoted mode', async (key, header) => {
+    await post(200, {}, key, 'quoted');
+    expect(seen[0]?.headers['idempotency-key']).toEqual(header);
+    expect(parseItem(String(seen[0]?.headers['idempotency-key']))[0]).toBeTypeOf('string');
+  });
 
   test.each([200, 201, 202, 204])('that answers %d has handled the message', async (status) => {
     await expect(post(status)).resolves.toBeUndefined();
   });
 
   test.each([400, 402, 405, 406, 410, 411, 412, 413, 414, 415, 422, 451])(
-    'that answers %d refuses it for good',
+    'that returns %d fails permanently',
     async (status) => {
       await expect(post(status)).rejects.toMatchObject({ code: 'REFUSED' });
     },
   );
 
   test.each([401, 403, 404, 407, 408, 409, 421, 423, 425, 429, 500, 502, 503, 504])(
-    'that answers %d may take it later',
+    'that returns %d is retried',
     async (status) => {
       await expect(post(status)).rejects.toMatchObject({ code: 'SERVICE_UNAVAILABLE' });
     },
   );
 
-  test('that refuses it for now, and says when to ask again, may take it later', async () => {
+  test('that returns 422 with Retry-After is retried', async () => {
     await expect(post(422, { 'retry-after': '1' })).rejects.toMatchObject({
       code: 'SERVICE_UNAVAILABLE',
     });
   });
 
   test.each([401, 403])(
-    'that answers %d without a token is told how to send one',
+    'that returns %d without a token causes an error that suggests SINK_AUDIENCE',
     async (status) => {
       await expect(post(status)).rejects.toThrow(/needs SINK_AUDIENCE, and roles\/run\.invoker/);
       expect(seen[0]?.headers).not.toHaveProperty('authorization');
@@ -139,7 +136,7 @@ describe('an HTTP sink', () => {
     expect(seen).toHaveLength(2);
   });
 
-  test('that asks for a short delay gets a longer one with each attempt', async () => {
+  test('that sends a short Retry-After still gets exponential back-off', async () => {
     answer = { status: 429, headers: { 'retry-after': '2' } };
     const sink = await createSink(url, { publish: async () => [] }, '.');
     const delayAt = (attempt: number) =>
@@ -147,7 +144,7 @@ describe('an HTTP sink', () => {
     expect(await Promise.all([1, 3, 8].map(delayAt))).toEqual([2_000, 4_000, 128_000]);
   });
 
-  test('that sends elsewhere is not followed, and has not handled it', async () => {
+  test('that redirects is retried, and the redirect is not followed', async () => {
     await expect(post(307, { location: '/other' })).rejects.toMatchObject({
       code: 'SERVICE_UNAVAILABLE',
     });
@@ -161,7 +158,7 @@ describe('an HTTP sink', () => {
     });
   });
 
-  test('that does not answer may take it later', async () => {
+  test('that is unreachable is retried', async () => {
     const sink = await createSink(
       `http://127.0.0.1:${await freePort()}/`,
       { publish: async () => [] },
@@ -183,7 +180,7 @@ describe('an HTTP sink', () => {
     expect(sinkTimeoutMsOf(configOf('dedup', { ...required, ...variables }))).toBe(timeoutMs);
   });
 
-  test('is left alone once the run must stop', async () => {
+  test('is not called once the signal has aborted', async () => {
     const sink = await createSink(url, { publish: async () => [] }, '.');
     await expect(sink(testMessage(), { signal: AbortSignal.abort() })).rejects.toMatchObject({
       code: 'SERVICE_UNAVAILABLE',
@@ -191,7 +188,7 @@ describe('an HTTP sink', () => {
     expect(seen).toEqual([]);
   });
 
-  test('whose 409 never passes is asked as often as dedup allows, and then somebody is told', async () => {
+  test('that keeps returning 409 causes a dead letter after maxAttempts', async () => {
     const system = manualSystem();
     answer = { status: 409, headers: {} };
     const told: string[] = [];

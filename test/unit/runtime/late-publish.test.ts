@@ -69,7 +69,7 @@ function twoProcesses() {
   return { other, finished, publishFrozen };
 }
 
-test('a publish that was frozen before its transaction does not restore a message that was cancelled meanwhile', async () => {
+test('a frozen publish does not restore a message that was cancelled during the freeze', async () => {
   const { other, finished, publishFrozen } = twoProcesses();
   const thaw = publishFrozen();
   await finished(other.publish('orders', reminder));
@@ -78,7 +78,7 @@ test('a publish that was frozen before its transaction does not restore a messag
   expect(await finished(other.delays.get('reminder'))).toMatchObject({ state: 'cancelled' });
 });
 
-test('a publish that was frozen before its transaction replaces a message that was cancelled before the call', async () => {
+test('a frozen publish replaces a message that was cancelled before the call', async () => {
   const { other, finished, publishFrozen } = twoProcesses();
   await finished(other.publish('orders', reminder));
   await finished(other.delays.cancel('reminder'));

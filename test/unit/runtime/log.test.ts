@@ -25,7 +25,7 @@ test.each([
   ['info', 3],
   ['warn', 2],
   ['error', 1],
-] as const)('with the least severity %s, %d of four are written', (least, count) => {
+] as const)('at log level %s, %d of four lines are written', (least, count) => {
   expect(lines(least)).toHaveLength(count);
 });
 

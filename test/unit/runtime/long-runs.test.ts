@@ -11,14 +11,17 @@ test.each([
   ['the claim of a later attempt', { startedAtMs: 20 }, 20, 20],
   ['the end of a long run', { state: 'done' }, 9_000, undefined],
   ['a run that has failed', { state: 'failed' }, 9_000, undefined],
-] as const)('%s is noted as it should be', (_, changes, nowMs, renewedAtMs) => {
-  const record = dedupRecord({ firstSeenAtMs: 10, leaseMs: 600, ...changes });
-  expect(markIfLong(record, nowMs, process)).toEqual(
-    renewedAtMs === undefined ? record : { ...record, renewedAtMs, process },
-  );
-});
+] as const)(
+  'only a renewed or retried running record is marked as long: %s',
+  (_, changes, nowMs, renewedAtMs) => {
+    const record = dedupRecord({ firstSeenAtMs: 10, leaseMs: 600, ...changes });
+    expect(markIfLong(record, nowMs, process)).toEqual(
+      renewedAtMs === undefined ? record : { ...record, renewedAtMs, process },
+    );
+  },
+);
 
-test('a write that is sent again, as its answer was lost, is the same to the last field', async () => {
+test('a retried write stores an identical record', async () => {
   let nowMs = 0;
   const clock = { nowMs: () => nowMs };
   const store = memoryRecordStore<ReturnType<typeof dedupRecord>>(clock);

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { nextRelayAtMs } from '../../../src/runtime/background/background.ts';
 
-test('a message that a relay moves from its counter to the outbox between two reads still gets a wake-up', async () => {
+test('a message that moves from its counter to the outbox between reads gets a wake-up', async () => {
   let place = 'counter';
   const reading = (asked: string) =>
     async function* () {

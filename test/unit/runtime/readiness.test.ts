@@ -47,6 +47,6 @@ test('a store that refuses is not ready, and the log says why', async () => {
   expect(reasons).toEqual([{ reason: 'no permission' }]);
 });
 
-test('who has no store is ready', async () => {
+test('a service without a store is ready', async () => {
   expect(await createReadiness([], manualSystem().time, silentLog)()).toBe(true);
 });

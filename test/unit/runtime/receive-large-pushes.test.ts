@@ -102,7 +102,7 @@ async function* after(ready: Promise<unknown>, name: string) {
   yield JSON.stringify(envelope(name));
 }
 
-test('a slow upload is ended only when another push needs its share', async () => {
+test('a slow upload times out only when another push needs its reserved memory', async () => {
   const { send, large, advance, statuses, finish } = await setUp();
   finish.open();
   const rest = gate();
@@ -116,7 +116,7 @@ test('a slow upload is ended only when another push needs its share', async () =
   expect(statuses).toEqual({ a: 408, b: 204, c: 204 });
 });
 
-test('an aborted upload and an invalid body free their shares', async () => {
+test('an aborted upload and an invalid body free their reserved memory', async () => {
   const { send, large, statuses, finish } = await setUp();
   finish.open();
   for (const name of 'ab')

@@ -108,7 +108,7 @@ describe('reading the registry', () => {
     ]);
   });
 
-  test('a list that is cut says so', async () => {
+  test('a truncated list sets isMore', async () => {
     expect(await read([subscribing(), subscribing(), subscribing()], 0, 2)).toMatchObject({
       isMore: true,
       reads: 3,
@@ -157,7 +157,7 @@ describe('settings from the registry', () => {
       { service: 'x' },
     ],
     [
-      'a variable settles a shared queue',
+      'RELEASE_SERVICE selects the release service of a shared queue',
       shared,
       { RELEASE_SERVICE: 'default' },
       a,

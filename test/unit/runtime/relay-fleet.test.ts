@@ -35,7 +35,7 @@ async function busyFleetOf(size: number) {
   return { ...fleet, writer: fleet.start({ relay: false }) };
 }
 
-describe('20 processes make at most 1.5 times the calls and reads of one', () => {
+describe('20 processes make at most 1.5 times the calls and reads of a single process', () => {
   const measuredSeconds = searchSize({ usual: 20, search: 60 });
   type Fleet = Awaited<ReturnType<typeof fleetOf>>;
   const ordered = (key: string, n: number) => ({ key, text: 'a', stream: `s${n % 20}` });
@@ -137,7 +137,7 @@ describe('while all relays stand by', () => {
     expect(keys()).toContain('left');
   });
 
-  test('a relay that is denied a topic alerts the one that may publish to it', async () => {
+  test('a relay without permission for a topic wakes a relay that has permission', async () => {
     const { all, writer, advance, keys } = await busyFleetOf(20);
     await advance(20_000);
     for (const one of all.slice(1)) one.isDenied = true;

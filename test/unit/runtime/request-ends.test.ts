@@ -6,7 +6,7 @@ import { manualSystem } from '../../support/manual-system.ts';
 import { virtualService } from '../../support/memory-runtimes.ts';
 import { envelope, numbered, push } from '../../support/pushes.ts';
 
-test('a request that is answered begins no more work', async () => {
+test('no work starts after a request has been answered', async () => {
   const scope = await createPushSlots(1, manualSystem().clock).inRequest(async (given) => given);
   const work = vi.fn(async () => {});
   await scope.inPlace(work);

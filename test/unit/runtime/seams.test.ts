@@ -18,7 +18,7 @@ async function subscribed<Input = Delivered>(
 }
 
 describe.each([false, true])('transaction: %s', (transaction) => {
-  test('retried dead letters keep the keys that a rule made of their sequence numbers', async () => {
+  test('retried dead letters keep custom keys derived from their sequence numbers', async () => {
     const handled: unknown[] = [];
     let isBroken = true;
     const { ptk, settled, advance } = await subscribed(
@@ -35,7 +35,7 @@ describe.each([false, true])('transaction: %s', (transaction) => {
   });
 
   test.each([undefined, 's'])(
-    'a retry gets the message as it was published, whatever the handler changed (stream: %s)',
+    'a retry gets the original message although the handler changed it (stream: %s)',
     async (stream) => {
       const seen: string[] = [];
       const { ptk, settled, advance } = await subscribed(
@@ -56,7 +56,7 @@ describe.each([false, true])('transaction: %s', (transaction) => {
   test.each([
     ['waits', 1_000],
     ['is being claimed', 0],
-  ])('a pause gives back a message that %s for its batch', async (_, pauseAfterMs) => {
+  ])('a pause nacks a message that %s for its batch', async (_, pauseAfterMs) => {
     const calls: string[] = [];
     const { start, deliver, settled, advance, subscription } = await subscribed(
       () => void calls.push('paused'),
@@ -100,6 +100,6 @@ test.each<[AnySubscribeOptions, string]>([
     { dedup: { maxRunMs: 1_000 }, timeoutMs: 1_001 },
     'timeoutMs is 1001, but dedup.maxRunMs ends a handler after 1000',
   ],
-])('a time limit that another one would cut short is rejected: %j', async (options, text) => {
+])('a time limit that conflicts with another limit is rejected: %j', async (options, text) => {
   await expect(subscribed(() => {}, options)).rejects.toThrow(text);
 });

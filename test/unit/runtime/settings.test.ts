@@ -28,7 +28,7 @@ function refusal(deployable: Deployable, environment: Record<string, string>): s
 
 describe('readSettings', () => {
   test.each(Object.entries(needed) as [Deployable, Record<string, string>][])(
-    '%s starts with what it needs, and with nothing less',
+    '%s starts with its required variables, and fails if any is missing',
     (deployable, environment) => {
       expect(readSettings(deployable, environment)).toMatchObject(environment);
       for (const name of Object.keys(environment)) {
@@ -43,7 +43,7 @@ describe('readSettings', () => {
     },
   );
 
-  test('fills in what is not set', () => {
+  test('applies defaults to unset variables', () => {
     expect(readSettings('dedup', dedup)).toEqual({
       ...dedup,
       FIRESTORE_DATABASE: '(default)',
@@ -111,7 +111,7 @@ describe('readSettings', () => {
     ['DELAY_LEDGER', 'none', 'ids, all'],
     ['DELAY_MODE', 'handlerless', 'handler, handler-less'],
     ['LOG_LEVEL', 'trace', 'debug, info, warn, error'],
-  ])('%s=%s is refused with what it may be', (name, value, allowed) => {
+  ])('%s=%s is rejected, and the error lists the valid values', (name, value, allowed) => {
     expect(refusal('dedup', { ...dedup, [name]: value })).toBe(
       `${name} is "${value}"; it must be one of ${allowed}`,
     );
@@ -134,7 +134,7 @@ describe('readSettings', () => {
     ['FIFO_LANE_TOPIC', 'lane'],
     ['REDIS_URL', 'redis://h'],
     ['REDIS_URL', 'rediss://:secret@h:6379/1'],
-  ])('%s=%s is taken', (name, value) => {
+  ])('%s=%s is accepted', (name, value) => {
     expect(readSettings('delay', { ...delay, [name]: value })).toMatchObject({ [name]: value });
   });
 
@@ -162,7 +162,7 @@ describe('readSettings', () => {
     ['COLLECTION_PREFIX', 'x'.repeat(65)],
     ['REDIS_URL', 'http://h'],
     ['REDIS_URL', 'redis://'],
-  ])('%s=%s is refused for its form', (name, value) => {
+  ])('%s=%s is rejected for its invalid format', (name, value) => {
     expect(refusal('delay', { ...delay, [name]: value })).toContain(
       `${name} is "${value}", which has an invalid format.`,
     );
@@ -193,18 +193,18 @@ describe('readSettings', () => {
     ['REDIS_URL', '"redis://:Se cret @h/0"\n', 'redis://:Se cret @h/0'],
     ['TASK_QUEUES', `${queue}, ${queue}-2`, `${queue},${queue}-2`],
     ['TARGET_TOPICS', '"one" ,\n two', 'one,two'],
-  ])('%s=%j is %j, whatever wrote it down', (name, given, value) => {
+  ])('%s=%j is normalized to %j', (name, given, value) => {
     expect(readSettings('dedup', { ...dedup, [name]: given })).toMatchObject({ [name]: value });
   });
 
   test.each(['billing ', ' billing', 'billing\n', '"billing"', 'Billing'])(
-    'the consumer %j keeps its name to the letter, since its keys stand under it',
+    'the consumer name %j is not normalized, since dedup keys depend on it',
     (CONSUMER) => {
       expect(readSettings('dedup', { ...dedup, CONSUMER })).toMatchObject({ CONSUMER });
     },
   );
 
-  test('a consumer whose name has something around it is doubted', () => {
+  test('a consumer name with surrounding white space causes a warning', () => {
     expect(consumerNameWarning({ CONSUMER: 'billing\r' })).toMatch(
       /^CONSUMER is "billing\\r", white space and quotes included: /,
     );
@@ -216,14 +216,14 @@ describe('readSettings', () => {
     ['DEDUP_KEY', 'attribute:orderId # of the shop', 'attribute:orderId #…'],
     ['SINK', 'https://shop.example/orders\t#old', 'https://shop.example/orders\t#…'],
     ['REDIS_URL', 'redis://:secret@h # was old-secret', '…@h #…'],
-  ])('a remark that an env file left in %s is refused', (name, value, shown) => {
+  ])('an inline comment in the value of %s is rejected', (name, value, shown) => {
     expect(refusal('dedup', { ...dedup, [name]: value })).toBe(
       `${name} is "${shown}": the # comment was read as part of the value; remove the comment`,
     );
   });
 
   test.each(["payload:$['order #']", 'attribute:order#,id'])(
-    'DEDUP_KEY=%s has no remark',
+    'the # in DEDUP_KEY=%s is not treated as a comment',
     (DEDUP_KEY) => {
       expect(readSettings('dedup', { ...dedup, DEDUP_KEY })).toMatchObject({ DEDUP_KEY });
     },
@@ -236,7 +236,7 @@ describe('readSettings', () => {
     'http://localhost',
     'http://127.0.0.1:8080',
     'http://[::1]:8080',
-  ])('tasks may call the release at %s, in the name of an account', (url) => {
+  ])('RELEASE_URL=%s is accepted, and requires RELEASE_ACCOUNT', (url) => {
     expect(readSettings('delay', { ...delay, ...account, RELEASE_URL: url })).toMatchObject({
       RELEASE_URL: url,
     });
@@ -256,13 +256,13 @@ describe('readSettings', () => {
     'https://a b',
     'https://h:x',
     'http://127.0.0.10',
-  ])('tasks cannot call a release at %s', (url) => {
+  ])('RELEASE_URL=%s is rejected', (url) => {
     expect(refusal('delay', { ...delay, ...account, RELEASE_URL: url })).toContain(
       `RELEASE_URL is "${url}", which has an invalid format.`,
     );
   });
 
-  test('tasks that publish by themselves need an account, and know no ledger', () => {
+  test('DELAY_MODE=handler-less requires RELEASE_ACCOUNT, and rejects DELAY_LEDGER=all', () => {
     const handlerless = { ...delay, DELAY_MODE: 'handler-less' };
     expect(refusal('delay', handlerless)).toBe(
       'RELEASE_ACCOUNT is not set; DELAY_MODE=handler-less needs it',
@@ -293,7 +293,7 @@ describe('readSettings', () => {
     expect(refusal('dedup', { ...dedup, SINK, SINK_AUDIENCE })).toMatch(reason);
   });
 
-  test('a lane needs its topic', () => {
+  test('FIFO_ON_POISON=divert requires FIFO_LANE_TOPIC', () => {
     expect(refusal('fifo', { ...dedup, FIFO_ON_POISON: 'divert' })).toBe(
       'FIFO_LANE_TOPIC is not set; FIFO_ON_POISON=divert needs it',
     );
@@ -322,7 +322,7 @@ describe('readSettings', () => {
     ['DEDUP_EFFECTS', 'external'],
     ['DEDUP_ON_OUTAGE', 'open'],
     ['DEDUP_MISSING_KEY', 'run'],
-  ])('%s=%s has no meaning in an inbox', (name, value) => {
+  ])('%s=%s is rejected with DEDUP_MODE=inbox', (name, value) => {
     expect(refusal('dedup', { ...dedup, DEDUP_MODE: 'inbox', [name]: value })).toMatch(
       `${name}=${value} needs DEDUP_MODE=lease`,
     );

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { virtualService } from '../../support/memory-runtimes.ts';
 
 test.each([false, true])(
-  'parked messages go on after a pause that ends before their stream is free (transaction: %s)',
+  'parked messages continue after a brief pause during a run (transaction: %s)',
   async (transaction) => {
     const { start, settled, advance } = virtualService({ callMs: 50, redeliverMs: 100 });
     const { ptk } = start();

@@ -59,12 +59,7 @@ test.each([
     "export default () => { throw Object.assign(new Error('no order'), { code: 'REFUSED' }); };",
     { status: 204, letters: [['refused', 'no order']] },
   ],
-])(
-  'a module sink that is no async function and %s is judged as one that is',
-  async (_, name, text, result) => {
-    expect(await resultOf(name, text)).toEqual(result);
-    expect(await resultOf(`${name}-async`, text.replace('default', 'default async'))).toEqual(
-      result,
-    );
-  },
-);
+])('a module sink that %s has the same result, sync or async', async (_, name, text, result) => {
+  expect(await resultOf(name, text)).toEqual(result);
+  expect(await resultOf(`${name}-async`, text.replace('default', 'default async'))).toEqual(result);
+});

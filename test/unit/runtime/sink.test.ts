@@ -49,11 +49,11 @@ test.each([
   'http://localhost:1/x',
   'http://127.0.0.1:1/x',
   'http://[::1]:1/x',
-])('%s is taken', async (sink) => {
+])('the sink URL %s is accepted', async (sink) => {
   await expect(createSink(sink, noPublisher, '.')).resolves.toBeTypeOf('function');
 });
 
-describe('a topic', () => {
+describe('a topic sink', () => {
   test('gets the message under its dedup key', async () => {
     const published: [string, readonly OutgoingMessage[]][] = [];
     const publisher = {
@@ -77,13 +77,13 @@ describe('a topic', () => {
     ]);
   });
 
-  test('that fails fails the handler', async () => {
+  test('rethrows a publish error', async () => {
     const sink = await createSink('topic:out', noPublisher, '.');
     await expect(sink(testMessage(), context)).rejects.toThrow('not asked');
   });
 });
 
-describe('a module', () => {
+describe('a module sink', () => {
   let folder = '';
   beforeAll(async () => {
     folder = await mkdtemp(join(tmpdir(), 'sink-'));
@@ -104,7 +104,7 @@ describe('a module', () => {
   });
   afterAll(() => rm(folder, { recursive: true }));
 
-  test('is found in the folder of the deployable, and its default export handles', async () => {
+  test('is loaded from the deployable’s folder, and its default export is the handler', async () => {
     const sink = await createSink('module:./good.mjs', noPublisher, folder);
     expect(await sink(testMessage({ messageId: '5' }), context)).toBe('5');
   });
@@ -120,7 +120,7 @@ describe('a module', () => {
     await expect(createSink(sink, noPublisher, folder)).rejects.toMatchObject(invalid(reason));
   });
 
-  test('may export what reconciles a run that died', async () => {
+  test('may export a reconcile function', async () => {
     const record = {} as DedupRecord;
     expect(await (await sinkReconcile('module:./reconciling.mjs', folder))?.(record)).toBe('done');
     expect([

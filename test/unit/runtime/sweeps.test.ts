@@ -6,7 +6,7 @@ import { manualSystem } from '../../support/manual-system.ts';
 
 const emptySweep = { run: 0, removed: 0, gaps: 0, blocked: 0 };
 
-test('an idle consumer is swept twice an hour, and one with a parked message every time', async () => {
+test('a consumer is swept twice an hour if idle, and every minute with parked messages', async () => {
   const system = manualSystem();
   const stop = vi.fn();
   const watchParked = vi.fn((_consumer: string, _onChange: (isAnyParked: boolean) => void) => stop);

@@ -67,7 +67,7 @@ describe('Terraform', () => {
     );
   });
 
-  test('pushes with message ordering off, and nowhere else', () => {
+  test('configures push only in the subscription module, with ordering off by default', () => {
     const pushing = only('google_pubsub_subscription').filter(
       ({ body }) => 'push_config' in ((body.dynamic ?? {}) as object),
     );
@@ -83,7 +83,7 @@ describe('Terraform', () => {
     ).toEqual([]);
   });
 
-  test('removes by TTL exactly what ends, by expireAt', () => {
+  test('has a TTL policy on expireAt for exactly the expiring collections', () => {
     const ttl = definitions.fieldOverrides.filter((override: { ttl?: boolean }) => override.ttl);
     expect(
       ttl.map(({ collectionGroup, fieldPath }: Record<string, string>) => [
@@ -134,18 +134,18 @@ describe('environment variables', () => {
     ),
   ]);
 
-  test('that Terraform gives are all declared by the code', () => {
+  test('that Terraform sets are all declared in the code', () => {
     expect([...given].filter((name) => !declared.has(name))).toEqual([]);
   });
 
-  test('of the code are given by Terraform, or left to the user, or of what is not deployed', () => {
+  test('in the code are set by Terraform, settable by the user, or listed as not deployed', () => {
     expect([...declared].filter((name) => !given.has(name) && !settable.has(name)).sort()).toEqual(
       notDeployed.sort(),
     );
   });
 
   test.each(['dedup', 'fifo', 'delay', 'appengine', 'release'])(
-    'that %s requires are given',
+    'that %s requires are set by Terraform',
     (program) => {
       const required = Object.entries(settings).filter(
         ([, setting]) =>
@@ -155,7 +155,7 @@ describe('environment variables', () => {
     },
   );
 
-  test('never let keys live longer than they may: 31 days, 31 days more as a dead letter, and one', () => {
+  test('allow a dedup TTL of twice the longest retention plus a day', () => {
     const limit = /retention_seconds\] : seconds >= 600 && seconds <= (\d+)/.exec(
       textOf('variables.tf'),
     )?.[1];
@@ -163,7 +163,7 @@ describe('environment variables', () => {
     expect(dedupOptions.ttlSeconds.max).toBeGreaterThanOrEqual(2 * Number(limit) + 86_400);
   });
 
-  test('have a lease for the longest ack deadline, and the defaults of the code', () => {
+  test('allow a lease as long as the longest ack deadline, and match the code’s defaults', () => {
     expect(dedupOptions.leaseMs.max).toBeGreaterThanOrEqual(600_000);
     expect(textOf('environment.tf')).toContain(
       `max(${dedupOptions.leaseMs.default}, var.subscription.ack_deadline_seconds * 1000)`,

@@ -58,7 +58,7 @@ describe('publishing', () => {
     },
   );
 
-  test('looks again after growing pauses, without waiting for the answer', async () => {
+  test('retries the look-up in the background, with a back-off', async () => {
     const { publish, advance, countOf, outageWarnings, lookUps, ptk, keys } = inOutage();
     for (let second = 0; second < 100; second++)
       await publish(`m${second}`).then(() => advance(900));
@@ -79,7 +79,7 @@ describe('publishing', () => {
     await expect(publish('b')).rejects.toMatchObject({ code: 'NOT_FOUND' });
   });
 
-  test('still fails for a fault that waiting does not end', async () => {
+  test('still fails on a permanent look-up error', async () => {
     await expect(inOutage(unauthenticated).publish('a')).rejects.toThrow('cannot be looked up');
   });
 
@@ -93,7 +93,7 @@ describe('publishing', () => {
 });
 
 describe('subscribe', () => {
-  test('handles messages, and stops looking once it has the settings', async () => {
+  test('handles messages, and stops its look-ups once it has the settings', async () => {
     const { ptk, settled, handle, deliver, advance, got, recover, countOf, outageWarnings } =
       inOutage();
     await settled(ptk.subscribe('orders', handle));
@@ -151,7 +151,7 @@ describe('subscribe', () => {
     ]);
   });
 
-  test('looks no more after close', async () => {
+  test('stops its look-ups after close', async () => {
     const { ptk, settled, handle, recover, countOf } = inOutage();
     await settled(ptk.subscribe('orders', handle));
     await settled(ptk.close());

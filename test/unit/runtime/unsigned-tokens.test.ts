@@ -43,7 +43,7 @@ test.each([
   expect(release).not.toHaveBeenCalled();
 });
 
-test("release: { token: 'platform' } opens release and work, and leaves receive and the queues checked", async () => {
+test("release token 'platform' skips the token check only for release and work", async () => {
   const { routes } = routesOf({ release: { token: 'platform' } });
   const call = { headers, body: '' };
   const ofOtherQueue = { headers: { 'x-cloudtasks-queuename': 'other' }, body: '' };
@@ -71,7 +71,7 @@ test('the option keeps the release target of the variables', () => {
   expect(delays.release).toEqual({ url, account });
 });
 
-test('a probe ends by itself, and no message can pose as one', () => {
+test('a probe task is acked after ten retries, and a message cannot pose as a probe', () => {
   const route = { kind: 'receive', subscription: 'shipping' };
   const probe = { 'x-cloudtasks-taskname': probeIdOf(run, route) };
   expect(

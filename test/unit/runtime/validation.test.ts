@@ -13,7 +13,7 @@ import { testMessage } from '../../../src/testing/doubles.ts';
 const pathsAt = async (schema: StandardSchema, value: unknown) =>
   Reflect.get(await validated(schema, value), 'paths');
 
-describe('the paths of a value that does not fit', () => {
+describe('the paths in a validation error', () => {
   const value = {
     items: [{ price: 1 }, { price: 'secret' }],
     accounts: { alice: { limit: 'secret' }, 4711: { limit: 'secret' } },
@@ -55,7 +55,7 @@ describe('the paths of a value that does not fit', () => {
         accounts: { '[string]': { limit: 'number' } },
       }),
     ],
-  ])('have the names that a schema of %s declares, and no key of a record', async (_, schema) => {
+  ])('show the field names of a %s schema, and mask record keys', async (_, schema) => {
     expect((await pathsAt(schema, value)).split(', ').sort()).toEqual([
       '$.accounts.*.limit',
       '$.items[1].price',
@@ -100,7 +100,7 @@ describe('the paths of a value that does not fit', () => {
     ).toBe('$.shape.entries["a b"]');
   });
 
-  test('of another library have plain words, and no ids or addresses; five at most', async () => {
+  test('of an unknown library mask ids and addresses, and are limited to five', async () => {
     const paths = [
       ['customer', { key: 'email' }],
       ['by', 'a@example.com'],

@@ -24,7 +24,7 @@ test.each([
   expect(wakeTimeOf(dueAtMs, 10_200)).toBe(atMs);
 });
 
-test('the next pass is at the earliest due time; for work that a whole pass could not do, at the next check', () => {
+test('the next pass is at the earliest due time, or at the next check for stuck work', () => {
   const pass = { startedAtMs: 1_000, nowMs: 2_000, isCutShort: false };
   expect(nextPassOf({ ...pass, dueAtMs: [undefined] })).toBeUndefined();
   expect(nextPassOf({ ...pass, dueAtMs: [9_000, 1_500] })).toBe(1_500);
@@ -40,7 +40,7 @@ test('only the body of a wake-up names a subscription', () => {
   ).toEqual(['a', undefined, undefined, undefined]);
 });
 
-test('closing aborts a handler that hangs, skips work that waits, and ends before the platform kills the process', async () => {
+test('close aborts hung handlers, skips queued work and finishes within 9 s', async () => {
   const system = manualSystem();
   const slots = createPushSlots(1, system.clock);
   const events: string[] = [];
@@ -83,7 +83,7 @@ test('the check of a serverless run counts each kind of fault', () => {
   });
 });
 
-test('with a rate, requests wait before they have a place, and are skipped after 30 s', async () => {
+test('rate-limited requests wait without a concurrency slot, and are skipped after 30 s', async () => {
   const { time, clock } = manualSystem();
   const rate = createRate(clock, 1);
   const slots = createPushSlots(100, clock, { ...rate, running: () => 0 });

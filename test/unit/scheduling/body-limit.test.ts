@@ -16,7 +16,7 @@ function limited() {
   return { loaded, limit, load };
 }
 
-test('bodies are loaded in turn as far as they fit, and a run may read its own again', async () => {
+test('bodies load in order within the byte limit, and a run can reload its own body', async () => {
   const { loaded, load } = limited();
   const [a, b] = [load('a', 6), load('b', 20), load('c', 1)];
   await a.first;
@@ -30,7 +30,7 @@ test('bodies are loaded in turn as far as they fit, and a run may read its own a
   expect(loaded).toEqual(['a', 'a', 'b', 'c']);
 });
 
-test('closing ends the wait for room', async () => {
+test('close rejects loads that wait for memory', async () => {
   const { limit, load } = limited();
   const [, b] = [load('a', 6), load('b', 6)];
   limit.close();

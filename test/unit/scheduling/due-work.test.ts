@@ -137,7 +137,7 @@ describe('retried dead letters', () => {
     },
   );
 
-  test('wait behind one that asks for a delay, and continue after one that fails', async () => {
+  test('wait behind a postponed retry, and continue after a failed retry', async () => {
     const verdicts = [retry({ delayMs: 600_000 }), deadLetter('refused', 'no')];
     const { retryAll, advance, calls } = await dead(3, { stream: 's' }, () => verdicts.shift());
     await retryAll();
@@ -147,7 +147,7 @@ describe('retried dead letters', () => {
     expect(calls).toEqual(['m1', ...names(3)]);
   });
 
-  test('that pauses keep from starting stay due, and are never given up', async () => {
+  test('stay due however often a pause prevents their start', async () => {
     const { retryAll, advance, calls, first } = await dead(1, {}, () => {});
     first.afterCall = (what) => what.includes('ptk-dedup') && first.subscription.pause();
     await retryAll();

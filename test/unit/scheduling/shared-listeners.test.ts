@@ -30,7 +30,7 @@ async function watching() {
   return { worker, reports, stops, put, advance, store, settled };
 }
 
-test('a backlog, also of another service, hides no owner', async () => {
+test('a backlog, even of another service, hides no subscription’s due work', async () => {
   const { worker, reports, put } = await watching();
   expect([worker.listeners, new Set(reports)]).toEqual([1, new Set([undefined])]);
   for (let index = 40; index < 45; index++) await put(index, 5);
@@ -45,7 +45,7 @@ test('a backlog, also of another service, hides no owner', async () => {
   expect(worker.listeners).toBe(40);
 });
 
-test('listeners are joined again once their owners have no records, and end with the last watch', async () => {
+test('listeners merge again when their records are gone, and close with the last watch', async () => {
   const { worker, stops, put, advance } = await watching();
   for (const remove of [await put(3, 1), await put(7, 1), await put(50, 1)]) await remove();
   await advance(hourMs);

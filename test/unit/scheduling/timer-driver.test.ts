@@ -43,7 +43,7 @@ test('idle work keeps one watch across its polls, and closes it when it stops', 
   expect(watches).toMatchObject([{ isOpen: false }]);
 });
 
-test('a due time beyond the next poll still wakes it, and then it polls with a growing back-off', async () => {
+test('a due time beyond the next poll triggers a pass, followed by polls with back-off', async () => {
   const { time, startMs, passesAtMs, watches } = started();
   await time.advance(0);
   watches[0]?.onNext(startMs + 700_000);

@@ -56,7 +56,7 @@ function withRenamedVariables(text: string): string {
     );
 }
 
-test('renaming variables affects only the few bugs that insert one, and they report its name', {
+test('renaming variables breaks only five planted bugs, whose errors name the variable', {
   timeout: 90_000,
 }, () => {
   const renamed = new Map([...sources].map(([path, text]) => [path, withRenamedVariables(text)]));

@@ -81,7 +81,7 @@ const rare = [
   8_074_318_743, 594_550_369, 594_553_564, 594_554_165, 7_171_847_596, 8_307_014_370, 2_456_108_372,
 ];
 
-test('the runs that break a promise without one of the protections break none with all of them', {
+test('the seeds that detect planted bugs violate no guarantee in the unmodified code', {
   timeout: 240_000,
 }, async () => {
   const broken: string[] = [];
@@ -93,7 +93,7 @@ test('the runs that break a promise without one of the protections break none wi
   expect(broken).toEqual([]);
 });
 
-test('processes of 0.1.0 and of today share the messages of a run, and break no promise', async () => {
+test('0.1.0 and current processes share a run without violating a guarantee', async () => {
   const ranOld = new Set<boolean>();
   for (const plan of seeds(1, 80)
     .map((seed) => planOf(seed))
@@ -132,7 +132,7 @@ test('each program runs, under the preset of connect or of functions, and some r
   ]);
 });
 
-test('a seed is the same run again, to the last event', async () => {
+test('the same seed reproduces a run event by event', async () => {
   for (const seed of [...seeds(1, 8), 15, 32, 7_000_000_002, 8_000_000_001]) {
     const [first, again] = [
       await scenarioOf(seed).run(seed, true),

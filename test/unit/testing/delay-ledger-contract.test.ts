@@ -31,7 +31,7 @@ const broken: Broken<DelayLedger>[] = [
     })),
   ],
   [
-    'a message without data is none',
+    'a message without data is dropped',
     'an entry whose message has no data, attributes or key comes back as it was',
     writing(({ message }) => ({ message: message?.data.length ? message : null })),
   ],
@@ -46,7 +46,7 @@ const broken: Broken<DelayLedger>[] = [
     writing(() => ({ recurrence: null })),
   ],
   [
-    'owed numbers are not kept',
+    'queued tombstones are not stored',
     'an entry that owes numbers and has seen others comes back as it was',
     writing(() => ({ owed: [] })),
   ],
@@ -72,7 +72,7 @@ const broken: Broken<DelayLedger>[] = [
     ],
   ),
   [
-    'where nothing is stored its clock tells nothing',
+    'the store’s time is 0 for a missing entry',
     clock,
     ({ look }) => ({
       async look(key) {
@@ -82,7 +82,7 @@ const broken: Broken<DelayLedger>[] = [
     }),
   ],
   [
-    'its clock tells seconds',
+    'the store’s time is in seconds',
     clock,
     ({ look }) => ({
       async look(key) {
@@ -100,14 +100,14 @@ const broken: Broken<DelayLedger>[] = [
     }),
   ],
   [
-    'a page begins behind all entries that are due with its last',
+    'paging skips entries with the same due time',
     pages,
     ({ inState }) => ({
       inState: (state, limit, after) => inState(state, limit, after && { ...after, key: '~' }),
     }),
   ],
   [
-    'a list tells versions of its own',
+    'listed entries have wrong versions',
     'a listed entry is stored as it is read by its key',
     ({ inState }) => ({
       inState: async (...args) =>
@@ -118,7 +118,7 @@ const broken: Broken<DelayLedger>[] = [
     }),
   ],
   [
-    'an entry that is due at the instant counts as due before it',
+    'the due-before count includes its upper bound',
     'counts entries by state, and those that are due before an instant',
     ({ count }) => ({
       count: (state, beforeMs) =>

@@ -18,7 +18,7 @@ const broken: Broken<FifoStore>[] = [
     }),
   ],
   [
-    'an attribute is lost whose name objects have for themselves',
+    'an attribute named __proto__ is lost',
     'a parked message has attributes of whatever name',
     ({ park }) => ({
       park(parked) {
@@ -30,7 +30,7 @@ const broken: Broken<FifoStore>[] = [
     }),
   ],
   [
-    'a second copy takes the place of the first',
+    'a duplicate overwrites the parked message',
     'a message is parked once: a second copy changes nothing, and is told what was there',
     ({ park, unpark }) => ({
       async park(parked) {
@@ -40,7 +40,7 @@ const broken: Broken<FifoStore>[] = [
     }),
   ],
   [
-    'messages are taken out though the cursor does not move',
+    'messages are unparked although the cursor write fails',
     'the cursor moves and the park changes in one commit, or neither',
     ({ beside, unpark }) => ({
       beside: (change) => ({
@@ -53,7 +53,7 @@ const broken: Broken<FifoStore>[] = [
     }),
   ],
   [
-    'a message is parked behind the commit of the cursor',
+    'the cursor commit does not park its message',
     'the cursor moves and the park changes in one commit, or neither',
     ({ beside }) => ({ beside: ({ unpark }) => beside({ unpark }) }),
   ],
@@ -78,7 +78,7 @@ const broken: Broken<FifoStore>[] = [
     }),
   ],
   [
-    'numbers behind a gap are read ahead',
+    'prefetching reads past a gap',
     'reads ahead without a gap, of one epoch, and no more than asked',
     ({ ahead }) => ({
       async ahead(place, limit) {
@@ -91,19 +91,19 @@ const broken: Broken<FifoStore>[] = [
     }),
   ],
   [
-    'one message is taken out beside a write',
+    'a commit unparks only its first message',
     'many messages are taken out beside one write',
     ({ beside }) => ({
       beside: (change) => beside({ ...change, unpark: change.unpark.slice(0, 1) }),
     }),
   ],
   [
-    'no stream stands still',
+    'blocked streams are not listed',
     'tells the streams of a consumer that stand still',
     () => ({ blockedStreams: async () => [] }),
   ],
   [
-    'the streams of all consumers are told',
+    'blocked streams of other consumers are listed',
     'tells the streams of a consumer that stand still',
     ({ blockedStreams }) => ({
       blockedStreams: async (consumer) => [
@@ -113,7 +113,7 @@ const broken: Broken<FifoStore>[] = [
     }),
   ],
   [
-    'what is not there cannot be taken out',
+    'unparking a missing message throws',
     'what is not there is taken out and postponed without harm',
     ({ lowest, unpark }) => ({
       async unpark(place, seen) {
@@ -123,12 +123,12 @@ const broken: Broken<FifoStore>[] = [
     }),
   ],
   [
-    'a message is taken out whatever was seen',
+    'unpark ignores its precondition',
     'takes out what was seen, and not what was parked, or parked again, since',
     ({ unpark }) => ({ unpark: (place) => unpark(place) }),
   ],
   [
-    'a stream that was looked at is due at once',
+    'postpone has no effect',
     'tells the streams whose lowest message is due, of one consumer, and not those that were looked at',
     () => ({ postpone: async () => {} }),
   ],

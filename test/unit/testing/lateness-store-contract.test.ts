@@ -5,17 +5,17 @@ import { type Broken, findsBrokenStores } from '../../support/broken-stores.ts';
 
 const broken: Broken<LatenessStore>[] = [
   [
-    'an hour without messages is told',
+    'an hour without messages is returned',
     'holds nothing at first',
     ({ since }) => ({ since: async (fromMs) => [...(await since(fromMs)), {}] }),
   ],
   [
-    'of two counters of an hour one is kept',
+    'two counters of one hour overwrite each other',
     'gives back the counts of each counter and hour',
     ({ put }) => ({ put: (hour) => put({ ...hour, counter: 'any' }) }),
   ],
   [
-    'counts of the same hour are kept beside those before',
+    'new counts do not replace earlier counts of the hour',
     'counts of the same hour take the place of those before',
     ({ put }) => {
       let puts = 0;
@@ -23,7 +23,7 @@ const broken: Broken<LatenessStore>[] = [
     },
   ],
   [
-    'the hour that begins at the instant is left out',
+    'the hour at the lower bound is omitted',
     'tells the hours that begin at an instant or later',
     ({ since }) => ({ since: (fromMs) => since(fromMs + 1) }),
   ],

@@ -35,7 +35,7 @@ const fits = 'length and digest must both fit: a reference with';
 
 const broken: Broken<PayloadStore>[] = [
   [
-    'what is not there is empty',
+    'a missing payload is returned as empty',
     'what was never put is not there',
     ({ get }) => ({ get: async (ref) => (await get(ref)) ?? Buffer.alloc(0) }),
   ],
@@ -47,7 +47,7 @@ const broken: Broken<PayloadStore>[] = [
     ],
   ),
   [
-    'no bytes are nothing',
+    'an empty payload is returned as missing',
     '0 bytes come back as they were',
     ({ get }) => ({
       async get(ref) {
@@ -57,7 +57,7 @@ const broken: Broken<PayloadStore>[] = [
     }),
   ],
   [
-    'the whole buffer of a part is stored',
+    'the whole underlying buffer of a view is stored',
     'a part of a larger buffer is stored, and nothing around it',
     ({ put, ...store }) => {
       const whole = new Map<string, Uint8Array>();
@@ -96,7 +96,7 @@ const broken: Broken<PayloadStore>[] = [
     },
   ],
   [
-    'the last put says how long the bytes are kept',
+    'a later put shortens the retention',
     'a put that is to keep the bytes for less time than one before takes none of that',
     ({ put, get }) => {
       const until = new Map<string, number>();
@@ -121,12 +121,12 @@ const broken: Broken<PayloadStore>[] = [
       onlyId,
     ],
   ),
-  ['another digest fits', `${fits} another digest gets none`, onlyLength],
+  ['a wrong digest is accepted', `${fits} another digest gets none`, onlyLength],
   ...['a digest in upper case', 'one byte less', 'one byte more'].map(
     (wrong): Broken<PayloadStore> => [`${wrong} fits`, `${fits} ${wrong} gets none`, onlyDigest],
   ),
   [
-    'the first bytes under an id stay',
+    'a second put does not replace the payload',
     'other bytes under an id take the place of those that were there',
     ({ put }) => {
       const ids = new Set<string>();
@@ -144,7 +144,7 @@ const broken: Broken<PayloadStore>[] = [
     () => ({ remove: async () => {} }),
   ],
   [
-    'what is not there cannot be removed',
+    'removing a missing payload throws',
     'what is not there is removed without harm, and may be put again',
     ({ get, remove }) => ({
       async remove(ref) {

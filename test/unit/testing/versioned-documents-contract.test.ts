@@ -34,7 +34,7 @@ const versioned =
 
 const broken: Broken<Documents>[] = [
   [
-    'what was never saved is empty',
+    'a missing document is returned as empty',
     'what was never saved is not there',
     ({ load }) => ({ load: async (id) => (await load(id)) ?? { data: {}, version: '0' } }),
   ],
@@ -51,7 +51,7 @@ const broken: Broken<Documents>[] = [
     }),
   ],
   [
-    'a save replaces whatever is there',
+    'a save ignores the expected version',
     'a save where something is stored is a conflict, and changes nothing',
     ({ load, save }) => ({
       save: async (id, data) => save(id, data, (await load(id))?.version ?? 'absent'),
@@ -71,7 +71,7 @@ const broken: Broken<Documents>[] = [
     versioned((data) => JSON.stringify(data)),
   ],
   [
-    'a save with a version inserts what is not there',
+    'a save with a version creates a missing document',
     'a save with a version where nothing is stored is a conflict, and stores nothing',
     ({ load, save }) => ({
       save: async (id, data, expected) => save(id, data, (await load(id)) ? expected : 'absent'),

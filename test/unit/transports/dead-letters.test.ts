@@ -41,24 +41,27 @@ function setUp(isRefused: (message: OutgoingMessage) => boolean = () => false) {
 }
 
 describe('a dead letter on a topic', () => {
-  test.each([94, 95, 100])('of %i attributes keeps within 100, with its reason', async (count) => {
-    const { published, letters } = setUp();
-    const attributes = Object.fromEntries(
-      Array.from({ length: count }, (_, index) => [`own-${index}`, 'x']),
-    );
-    await letters.publish(testMessage({ attributes }), why);
-    expect(Object.keys(published[0]?.attributes ?? {})).toHaveLength(100);
-    expect(published[0]?.attributes).toMatchObject({
-      'own-0': 'x',
-      'own-93': 'x',
-      'ptk-dead-reason': 'malformed',
-    });
-  });
+  test.each([94, 95, 100])(
+    'with %i attributes stays within the limit of 100, and keeps its reason',
+    async (count) => {
+      const { published, letters } = setUp();
+      const attributes = Object.fromEntries(
+        Array.from({ length: count }, (_, index) => [`own-${index}`, 'x']),
+      );
+      await letters.publish(testMessage({ attributes }), why);
+      expect(Object.keys(published[0]?.attributes ?? {})).toHaveLength(100);
+      expect(published[0]?.attributes).toMatchObject({
+        'own-0': 'x',
+        'own-93': 'x',
+        'ptk-dead-reason': 'malformed',
+      });
+    },
+  );
 
   test.each([
     [94, 'ptk-seq is "1e3"'],
     [95, 'cut, as the letter has no room for them: attributes; ptk-seq is "1e3"'],
-  ])('of %i attributes tells whether some had to stay behind', async (count, detail) => {
+  ])('with %i attributes reports whether any were dropped', async (count, detail) => {
     const { published, letters } = setUp();
     const attributes = Object.fromEntries(
       Array.from({ length: count }, (_, index) => [`own-${index}`, 'x']),
@@ -67,7 +70,7 @@ describe('a dead letter on a topic', () => {
     expect(published[0]?.attributes['ptk-dead-detail']).toBe(detail);
   });
 
-  test('is the message as it came, with why and from where', async () => {
+  test('is the original message plus its reason and source', async () => {
     const { published, letters } = setUp();
     const data = Buffer.from([0x00, 0xff]);
     await letters.publish(
@@ -100,7 +103,7 @@ describe('a dead letter on a topic', () => {
     [93, '4'],
     [94, undefined],
   ])(
-    'of %i attributes says how often its message was delivered, where there is room: %s',
+    'with %i attributes includes the delivery attempts only if there is room: %s',
     async (count, attempts) => {
       const { published, letters } = setUp();
       const attributes = Object.fromEntries(
@@ -112,13 +115,13 @@ describe('a dead letter on a topic', () => {
     },
   );
 
-  test('says why it died this time where it died before', async () => {
+  test('overwrites an earlier dead-letter reason', async () => {
     const { published, letters } = setUp();
     await letters.publish(testMessage({ attributes: { 'ptk-dead-reason': 'conflict' } }), why);
     expect(published[0]?.attributes['ptk-dead-reason']).toBe('malformed');
   });
 
-  test('is published though its key is what is wrong', async () => {
+  test('is published even if its key is invalid', async () => {
     const { published, letters } = setUp();
     await letters.publish(testMessage({ attributes: { 'ptk-key': '' } }), why);
     await letters.publish(testMessage({ messageId: '' }), why);
@@ -134,7 +137,7 @@ describe('a dead letter on a topic', () => {
     ['€', 342, 341],
     ['😀', 256, 256],
     ['😀', 257, 256],
-  ])('keeps of %j × %i the first %i, in detail and source', async (char, count, kept) => {
+  ])('truncates a detail and source of %j × %i to %i characters', async (char, count, kept) => {
     const { published, letters } = setUp();
     await letters.publish(testMessage({ subscription: char.repeat(count) }), {
       ...why,
@@ -155,7 +158,7 @@ describe('a dead letter on a topic', () => {
   );
 
   test.each(['c'.repeat(256), '\u0001'.repeat(85), 'é'.repeat(42)])(
-    'of a conflict keeps its evidence whole, for the consumer %j',
+    'of a conflict keeps its complete detail, for the consumer %j',
     async (consumer) => {
       const { published, letters } = setUp();
       const system = manualSystem();
@@ -200,7 +203,7 @@ describe('a dead letter on a topic', () => {
     [9_999_935, '', { ...reason, ...id }],
     [9_999_999, '', {}],
   ])(
-    'of %i bytes of data with the ordering key "%s" keeps within 10 MB, whole',
+    'with %i bytes and the ordering key "%s" keeps its data and stays within 10 MB',
     async (bytes, orderingKey, fits) => {
       const { published, letters } = setUp();
       const data = Buffer.alloc(bytes);
@@ -233,7 +236,7 @@ describe('a dead letter on a topic', () => {
       { attributes: { a: 'x'.repeat(1_024) } },
     ],
     [
-      'half a character',
+      'a lone surrogate',
       { attributes: { 'a\ud800': 'x' } },
       'attribute names',
       { attributes: { 'a\ufffd': 'x' } },
@@ -245,7 +248,7 @@ describe('a dead letter on a topic', () => {
       { attributes: { a0: 'x', a93: 'x' } },
     ],
     [
-      '101 attributes of ours',
+      '101 ptk- attributes',
       { attributes: names(101, 'ptk-') },
       'attributes',
       { attributes: { 'ptk-100': 'x' } },
@@ -257,7 +260,7 @@ describe('a dead letter on a topic', () => {
       { orderingKey: 'o'.repeat(1_024) },
     ],
   ])(
-    'of a message with %s, which no topic takes, is stored, and tells what was cut',
+    'with %s is truncated to Pub/Sub’s limits, and reports the truncation',
     async (_, message, cut, stored) => {
       const { published, letters } = setUp();
       await letters.publish(testMessage(message), why);
@@ -268,7 +271,7 @@ describe('a dead letter on a topic', () => {
     },
   );
 
-  test('is stored without attributes of its own where they are refused for a reason that is not known here', async () => {
+  test('is republished without user attributes if the topic rejects it', async () => {
     const { published, letters } = setUp((message) => 'refused-a' in message.attributes);
     await letters.publish(
       testMessage({ attributes: { 'refused-a': 'x', 'ptk-key': 'k' }, orderingKey: 'o' }),
@@ -284,7 +287,7 @@ describe('a dead letter on a topic', () => {
     ]);
   });
 
-  test('is not done before the topic has it', async () => {
+  test('fails if the publish fails', async () => {
     const letters = deadLetterTopic(
       { publish: () => Promise.reject(new Error('no topic')) },
       'dead',

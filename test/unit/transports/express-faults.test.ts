@@ -74,8 +74,8 @@ async function settled({ post }: Served) {
   }
 }
 
-describe('requests of one key at once', () => {
-  test('run once: the others are told that it is in progress, and then what it answered', async () => {
+describe('concurrent requests with one key', () => {
+  test('run once; the others get 409 during the run, and the stored response afterwards', async () => {
     const { post, hold, begun, runs } = await waiting();
     const all = Array.from({ length: 20 }, () => post('/'));
     await begun.opened;
@@ -92,7 +92,7 @@ describe('requests of one key at once', () => {
     expect(runs()).toBe(1);
   });
 
-  test('say when to come again in whole seconds, rounded up', async () => {
+  test('get Retry-After in whole seconds, rounded up', async () => {
     const { post, hold, begun } = await waiting(withStore(records(), { leaseMs: 1_500 }));
     const first = post('/');
     await begun.opened;
@@ -101,7 +101,7 @@ describe('requests of one key at once', () => {
     await first;
   });
 
-  test('of other content are refused once the first is done', async () => {
+  test('with a different body get 409 during the first request, and 422 afterwards', async () => {
     const { post, hold, begun } = await waiting();
     const first = post('/', '"k"', { a: 1 });
     await begun.opened;
@@ -112,8 +112,8 @@ describe('requests of one key at once', () => {
   });
 });
 
-describe('a client that hangs up', () => {
-  test('finds its result when it asks again', async () => {
+describe('a client that disconnects', () => {
+  test('gets the stored response on retry', async () => {
     const served = await waiting();
     await hangUp(served, served.begun.opened);
     served.hold.open();
@@ -121,32 +121,35 @@ describe('a client that hangs up', () => {
     expect(served.runs()).toBe(1);
   });
 
-  test.each(['a pipe', 'a pipeline'])('in the middle of %s finds the whole of it', async (way) => {
-    const app = guardedApp();
-    const begun = gate();
-    const hold = gate();
-    let runs = 0;
-    app.post('/', async (request, response) => {
-      runs += 1;
-      const parts = async function* () {
-        yield 'first ';
-        begun.open();
-        await hold.opened;
-        yield 'second';
-      };
-      request.socket.once('close', () => hold.open());
-      if (way === 'a pipe') Readable.from(parts()).pipe(response);
-      else await pipeline(Readable.from(parts()), response).catch(() => {});
-    });
-    const served = await serve(app);
-    await hangUp(served, begun.opened);
-    expect(await settled(served)).toMatchObject({
-      status: 200,
-      text: 'first second',
-      isReplay: true,
-    });
-    expect(runs).toBe(1);
-  });
+  test.each(['a pipe', 'a pipeline'])(
+    'during %s gets the complete response on retry',
+    async (way) => {
+      const app = guardedApp();
+      const begun = gate();
+      const hold = gate();
+      let runs = 0;
+      app.post('/', async (request, response) => {
+        runs += 1;
+        const parts = async function* () {
+          yield 'first ';
+          begun.open();
+          await hold.opened;
+          yield 'second';
+        };
+        request.socket.once('close', () => hold.open());
+        if (way === 'a pipe') Readable.from(parts()).pipe(response);
+        else await pipeline(Readable.from(parts()), response).catch(() => {});
+      });
+      const served = await serve(app);
+      await hangUp(served, begun.opened);
+      expect(await settled(served)).toMatchObject({
+        status: 200,
+        text: 'first second',
+        isReplay: true,
+      });
+      expect(runs).toBe(1);
+    },
+  );
 });
 
 describe('a handler that destroys its response', () => {
@@ -164,7 +167,7 @@ describe('a handler that destroys its response', () => {
 });
 
 describe('a store that is down', () => {
-  test('is told as 503 without its address, and nothing runs', async () => {
+  test('causes a 503 that hides the store’s address, and the handler does not run', async () => {
     const { post, runs } = await waiting(
       withStore({ get: down, put: down }, { storeTimeoutMs: 100 }),
     );
@@ -175,7 +178,7 @@ describe('a store that is down', () => {
     expect(runs()).toBe(0);
   });
 
-  test('at the end keeps no response back: its client would try again what was done', async () => {
+  test('for the final write does not withhold a successful response', async () => {
     const store = records();
     const ends: RecordStore<DedupRecord> = {
       get: store.get,
@@ -190,7 +193,7 @@ describe('a store that is down', () => {
     expect(logged).toEqual([expect.objectContaining({ wasRun: true })]);
   });
 
-  test('for the end of a failed run answers the failure all the same', async () => {
+  test('for the final write does not withhold the handler’s error response', async () => {
     const store = records();
     const frees: RecordStore<DedupRecord> = {
       get: store.get,
@@ -203,7 +206,7 @@ describe('a store that is down', () => {
   });
 });
 
-test('a run that another one outlived is told by its signal, and answers 409', async () => {
+test('a request that loses its lease is aborted and gets 409', async () => {
   const store = records();
   const { post, hold, begun, context } = await waiting(
     withStore(store, { leaseMs: 300, ttlSeconds: 60 }),

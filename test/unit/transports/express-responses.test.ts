@@ -66,8 +66,18 @@ const ways: readonly (readonly [string, Handle, number, string])[] = [
     200,
     'pq',
   ],
-  ['a refusal', (_, response) => response.status(404).json({ no: 1 }), 404, '{"no":1}'],
-  ['a conflict of its own', (_, response) => response.status(409).json({ no: 1 }), 409, '{"no":1}'],
+  [
+    'a 404 from the handler',
+    (_, response) => response.status(404).json({ no: 1 }),
+    404,
+    '{"no":1}',
+  ],
+  [
+    'a 409 from the handler',
+    (_, response) => response.status(409).json({ no: 1 }),
+    409,
+    '{"no":1}',
+  ],
 ];
 
 describe('a response', () => {
@@ -82,7 +92,7 @@ describe('a response', () => {
     expect(runs()).toBe(1);
   });
 
-  test('is replayed with the headers of its content, and without cookies and those of the connection', async () => {
+  test('is replayed with content headers, but without cookies or connection headers', async () => {
     const { ask } = await route((_, response) => {
       response
         .cookie('session', 'secret')
@@ -96,7 +106,7 @@ describe('a response', () => {
     expect(headers.get('connection')).not.toBe('close');
   });
 
-  test('keeps the headers that middleware in front has set, on a replay too', async () => {
+  test('is replayed with the headers that earlier middleware sets', async () => {
     const app = guardedApp();
     app.post('/', (_request, response) => {
       response.removeHeader('X-Powered-By');
@@ -107,7 +117,7 @@ describe('a response', () => {
     expect((await post('/')).headers.get('x-powered-by')).toBe('Express');
   });
 
-  test('that is ended twice is the first one', async () => {
+  test('that is ended twice keeps the first status and body', async () => {
     const { ask } = await route((_, response) => {
       response.status(201).json({ first: 1 });
       response.status(200).json({ second: 1 });
@@ -116,7 +126,7 @@ describe('a response', () => {
     for (const _ of [1, 2]) expect(await ask()).toMatchObject({ status: 201, text: '{"first":1}' });
   });
 
-  test('that is sent before the handler throws stands', async () => {
+  test('that is sent before the handler throws is stored and replayed', async () => {
     const { ask, runs } = await route((_, response) => {
       response.status(201).json({ first: 1 });
       throw new Error('too late');
@@ -138,24 +148,27 @@ describe('a response', () => {
 
   test.each<[string, Handle]>([
     ['throws', () => Promise.reject(new Error('boom'))],
-    ['hands on an error', (_request, _response, next) => next(new Error('boom'))],
+    ['calls next with an error', (_request, _response, next) => next(new Error('boom'))],
     [
-      'breaks off in its response',
+      'throws after a partial write',
       (_, response) => {
         response.write('part');
         throw new Error('boom');
       },
     ],
-  ])('of a handler that %s is the error handler’s, and the key is free', async (_, fails) => {
-    const { ask, runs } = await route((request, response, next) =>
-      runs() === 1 ? fails(request, response, next) : response.send('ok'),
-    );
-    const first = await ask();
-    expect([first.status, first.text.startsWith('<!DOCTYPE html>')]).toEqual([500, true]);
-    expect(await ask()).toMatchObject({ status: 200, text: 'ok', isReplay: false });
-  });
+  ])(
+    'comes from the error handler if the handler %s, and the key is released',
+    async (_, fails) => {
+      const { ask, runs } = await route((request, response, next) =>
+        runs() === 1 ? fails(request, response, next) : response.send('ok'),
+      );
+      const first = await ask();
+      expect([first.status, first.text.startsWith('<!DOCTYPE html>')]).toEqual([500, true]);
+      expect(await ask()).toMatchObject({ status: 200, text: 'ok', isReplay: false });
+    },
+  );
 
-  test('of the app’s own error handler is kept where it is a refusal', async () => {
+  test('of 422 from the app’s error handler is stored and replayed', async () => {
     const { ask, runs } = await route(
       () => Promise.reject(new Error('no such order')),
       {},
@@ -174,7 +187,7 @@ describe('a response', () => {
     expect(runs()).toBe(1);
   });
 
-  test('waits for middleware that sets its headers with the first byte', async () => {
+  test('includes headers that middleware sets in writeHead', async () => {
     const { ask } = await route((_, response) => {
       const { writeHead } = response;
       response.writeHead = ((...args: Parameters<typeof writeHead>) => {
@@ -191,7 +204,7 @@ describe('a body', () => {
   test.each([
     [100, true],
     [101, false],
-  ])('of %i bytes, where 100 are kept, is kept: %s', async (bytes, isKept) => {
+  ])('of %i bytes is stored with maxBodyBytes 100: %s', async (bytes, isKept) => {
     const { ask } = await route(
       (_, response) => response.location('/o/1').status(201).send('x'.repeat(bytes)),
       { maxBodyBytes: 100 },
@@ -208,7 +221,7 @@ describe('a body', () => {
     expect(headers.get('content-type')).toBe(isKept ? 'text/html; charset=utf-8' : null);
   });
 
-  test('that fits here and not in the record is gone: 410', async () => {
+  test('that exceeds maxResultBytes gets 410 on replay', async () => {
     const over = { options: { maxResultBytes: 50 } };
     const { ask, runs } = await route((_, response) => response.send('x'.repeat(100)), { over });
     expect((await ask()).status).toBe(200);

@@ -14,7 +14,7 @@ async function counted(options: Parameters<typeof guardedApp>[0] = {}) {
 }
 
 describe('the header Idempotency-Key', () => {
-  test('makes the second request the first one’s echo', async () => {
+  test('replays the first response for a repeated key', async () => {
     const { post, runs } = await counted();
     const first = await post('/orders', '"a"');
     expect(first).toMatchObject({ status: 201, text: '{"run":1}', isReplay: false });
@@ -83,7 +83,7 @@ describe('the header Idempotency-Key', () => {
     expect(runs()).toBe(1);
   });
 
-  test('is asked for with POST and PATCH alone, and others pass untouched', async () => {
+  test('is required only for POST and PATCH, and ignored for other methods', async () => {
     const { send, runs } = await counted();
     for (const method of ['GET', 'PUT', 'DELETE', 'OPTIONS']) {
       for (const repeated of [1, 2])
@@ -97,7 +97,7 @@ describe('the header Idempotency-Key', () => {
     expect((await send('/o', { method: 'HEAD' })).status).toBe(201);
   });
 
-  test('is asked for with the methods that are named', async () => {
+  test('is required for the methods in requiredOn', async () => {
     const { send } = await counted({ requiredOn: ['PUT'] });
     expect((await send('/o', { method: 'PUT' })).status).toBe(400);
     expect((await send('/o', { method: 'POST' })).status).toBe(201);
@@ -105,7 +105,7 @@ describe('the header Idempotency-Key', () => {
 });
 
 describe('a key', () => {
-  test('belongs to its method, its route and its scope', async () => {
+  test('is scoped by method, route and scopeOf', async () => {
     const { send, runs } = await counted({
       scopeOf: ({ headers }) => String(headers['x-tenant'] ?? 'none'),
     });
@@ -122,7 +122,7 @@ describe('a key', () => {
     expect(runs()).toBe(4);
   });
 
-  test('of a guarded route is used for another path of it: 422', async () => {
+  test('that is reused with other route parameters gets 422', async () => {
     const app = express();
     const router = express.Router();
     router.post(
@@ -152,7 +152,7 @@ describe('a key', () => {
       201,
     ],
   ])(
-    'that comes with %s is judged by its content',
+    'that is reused with %s is compared by content',
     async (_, path, body, otherPath, otherBody, status) => {
       const { post, runs } = await counted();
       await post(path, 'k', body);
@@ -164,40 +164,44 @@ describe('a key', () => {
     },
   );
 
-  test.each(['text/plain', 'application/octet-stream'])('covers a body of %s', async (type) => {
-    const { send } = await counted();
-    const ask = (body: string) =>
-      send('/o', {
-        method: 'POST',
-        body,
-        headers: { 'idempotency-key': 'k', 'content-type': type },
-      });
-    expect([(await ask('a')).status, (await ask('a')).isReplay, (await ask('b')).status]).toEqual([
-      201,
-      true,
-      422,
-    ]);
-  });
+  test.each(['text/plain', 'application/octet-stream'])(
+    'that is reused with a different %s body gets 422',
+    async (type) => {
+      const { send } = await counted();
+      const ask = (body: string) =>
+        send('/o', {
+          method: 'POST',
+          body,
+          headers: { 'idempotency-key': 'k', 'content-type': type },
+        });
+      expect([(await ask('a')).status, (await ask('a')).isReplay, (await ask('b')).status]).toEqual(
+        [201, true, 422],
+      );
+    },
+  );
 
-  test('cannot guard a body that no parser reads: 415', async () => {
+  test('with an unparsed body gets 415', async () => {
     const { send, runs } = await counted();
     const headers = { 'idempotency-key': 'k', 'content-type': 'application/xml' };
     expect((await send('/o', { method: 'POST', body: '<a/>', headers })).status).toBe(415);
     expect(runs()).toBe(0);
   });
 
-  test('cannot guard a body that is nested too deeply: 400', async () => {
+  test('with a too deeply nested body gets 400', async () => {
     const { send } = await counted();
     const body = '['.repeat(40_000) + ']'.repeat(40_000);
     const headers = { 'idempotency-key': 'k', 'content-type': 'application/json' };
     expect((await send('/o', { method: 'POST', body, headers })).status).toBe(400);
   });
 
-  test.each([undefined, '', 7])('whose scope is %j runs nothing', async (scope) => {
-    const { post, runs } = await counted({ scopeOf: () => scope as string });
-    expect((await post('/o')).status).toBe(500);
-    expect(runs()).toBe(0);
-  });
+  test.each([undefined, '', 7])(
+    'with the invalid scope %j gets 500, and the handler does not run',
+    async (scope) => {
+      const { post, runs } = await counted({ scopeOf: () => scope as string });
+      expect((await post('/o')).status).toBe(500);
+      expect(runs()).toBe(0);
+    },
+  );
 });
 
 test.each<[object, RegExp]>([

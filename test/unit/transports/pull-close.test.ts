@@ -25,7 +25,7 @@ function busyPull() {
 }
 
 describe('close', () => {
-  test('waits for what is running, and acks it', async () => {
+  test('waits for running handlers, and acks their messages', async () => {
     const { fake, system, pull, hold, signals, timers } = busyPull();
     fake.deliver('1');
     const closed = pull.close();
@@ -37,7 +37,7 @@ describe('close', () => {
     expect([fake.done, timers.size]).toEqual([[...closing, 'ack 1'], 0]);
   });
 
-  test('gives back at once what waits, and what comes after', async () => {
+  test('nacks queued and newly arriving messages at once', async () => {
     const { fake, pull, hold, signals } = busyPull();
     for (const id of ['1', '2', '3']) fake.deliver(id);
     const closed = pull.close();
@@ -49,7 +49,7 @@ describe('close', () => {
     expect(fake.listenerCount('message')).toBe(0);
   });
 
-  test('gives back at once what is held, and holds nothing more', async () => {
+  test('sends delayed nacks at once, and delays no further nack', async () => {
     const hold = gate();
     const { fake, system, pull, timers } = fakePull(async ({ messageId }) => {
       if (messageId === '2') await hold.opened;
@@ -69,7 +69,7 @@ describe('close', () => {
     [undefined, 700],
     [{ timeoutMs: 3_000 }, 3_000],
     [{ timeoutMs: 0 }, 0],
-  ])('aborts the signals once its time is over: %o', async (within, timeoutMs) => {
+  ])('aborts running handlers after the timeout: %o', async (within, timeoutMs) => {
     const { fake, system, pull, hold, signals } = busyPull();
     fake.deliver('1');
     const closed = pull.close(within);
@@ -84,7 +84,7 @@ describe('close', () => {
     expect(fake.done).toEqual([...closing, 'ack 1']);
   });
 
-  test('gives a handler a second to stop; what it says later settles nothing', async () => {
+  test('nacks a second after the abort, and ignores the handler’s later result', async () => {
     const { fake, system, pull, hold, logged } = busyPull();
     fake.deliver('1');
     const closed = pull.close();
@@ -109,7 +109,7 @@ describe('close', () => {
     expect(fake.done).toEqual(closing);
   });
 
-  test('ends though the client does not, and says so', async () => {
+  test('resolves with a warning if the client does not close', async () => {
     const { fake, system, pull, logged } = busyPull();
     fake.close = () => Promise.race([]);
     const closed = pull.close();
@@ -121,7 +121,7 @@ describe('close', () => {
   });
 });
 
-test('a handler that stops when it is told to frees its key at once', async () => {
+test('a handler that stops on abort releases its key at once', async () => {
   const system = manualSystem();
   const records = new Map<string, DedupRecord>();
   const memory = memoryRecordStore<DedupRecord>(system.clock);

@@ -6,7 +6,7 @@ import { gate } from '../../support/manual-system.ts';
 const ids = (count: number) => Array.from({ length: count }, (_, at) => String(at + 1));
 
 describe('concurrency', () => {
-  test('of 10 deliveries that the client emits at once, 2 run at most, in order, and each is settled once', async () => {
+  test('of 2 runs a burst of 10 messages two at a time, in order, settling each once', async () => {
     let running = 0;
     let most = 0;
     const started: string[] = [];
@@ -31,7 +31,7 @@ describe('concurrency', () => {
     );
   });
 
-  test('a place is free again however its handler ends', async () => {
+  test('a slot is freed after a nack, a delayed nack or an error', async () => {
     const ends: (() => Verdict)[] = [
       () => nack('failed'),
       () => nack('inProgress', 60_000),
@@ -51,7 +51,7 @@ describe('concurrency', () => {
     expect(fake.done).toEqual(['nack 1', 'nack 3', 'ack 4']);
   });
 
-  test('is 100 where nothing else is said', async () => {
+  test('defaults to 100', async () => {
     let running = 0;
     const { fake } = fakePull(() => {
       running += 1;
@@ -69,7 +69,7 @@ describe('a delivery that is in progress elsewhere', () => {
     [1_000, 750],
     [60_000, 750],
   ])(
-    'and is to come again in %d ms is given back after %d ms, where the dice fall in the middle',
+    'with a retry delay of %d ms is nacked after %d ms, at median jitter',
     async (retryAfterMs, heldMs) => {
       const { fake, system } = fakePull(async () => nack('inProgress', retryAfterMs));
       fake.deliver('1');
@@ -80,7 +80,7 @@ describe('a delivery that is in progress elsewhere', () => {
     },
   );
 
-  test('comes less than 5 times a second, and lets another one through', async () => {
+  test('is redelivered fewer than 5 times a second, and does not block other messages', async () => {
     let busyTimes = 0;
     const { fake, system } = fakePull(
       async ({ messageId }) => {
@@ -102,7 +102,7 @@ describe('a delivery that is in progress elsewhere', () => {
   });
 });
 
-test('what waits is run even if what ran before has failed to be settled', async () => {
+test('a queued message runs even if the previous ack fails', async () => {
   const hold = gate();
   const { fake, system, counted } = fakePull(
     async ({ messageId }) => {

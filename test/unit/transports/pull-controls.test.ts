@@ -9,7 +9,7 @@ const { signal } = new AbortController();
 
 describe('rate', () => {
   test.each([0.5, 1, 2.5, 20, 3_000])(
-    '%d a second is reached and never exceeded, also with late timers and after a rest',
+    '%d a second is reached but not exceeded, even with late timers or after idling',
     async (perSecond) => {
       const { clock, time } = manualSystem();
       const rate = createRate(
@@ -39,7 +39,7 @@ describe('rate', () => {
     expect(await Promise.all(runs)).toEqual([true, false, true]);
   });
 
-  test('the pull takes about a second of messages, and gives a place only to work that starts soon', async () => {
+  test('the pull leases about a second of messages, and assigns slots just before a start', async () => {
     const { fake, limits, advance, pull, guarded } = sharedPull(async () => {}, { perSecond: 2 });
     let placed = 0;
     const work = async () => {
@@ -68,7 +68,7 @@ describe('rate', () => {
     expect(streams[1]?.done).toEqual(['closed']);
   });
 
-  test('close nacks what waits for the rate, at once', async () => {
+  test('close at once nacks messages that wait for the rate limit', async () => {
     const { fake, close, advance } = sharedPull(async () => {}, { perSecond: 1 });
     for (const id of ids(4)) fake.deliver(id);
     await advance();
@@ -78,7 +78,7 @@ describe('rate', () => {
 });
 
 describe('pause', () => {
-  test('closes the stream before it nacks, lets the running handler end, and holds other work for hours', async () => {
+  test('closes the stream before nacking, finishes running handlers and defers other work', async () => {
     const { handle, started, end } = heldHandler();
     const { fake, streams, controls, pull, advance } = sharedPull(handle, {
       options: { concurrency: 1 },
@@ -112,7 +112,7 @@ describe('pause', () => {
     expect(streams[1]?.done).toEqual(['closed']);
   });
 
-  test('refuses a start that already waits for the rate', async () => {
+  test('nacks a message that is waiting for the rate limit', async () => {
     const { handle, started } = heldHandler();
     const { fake, controls, advance } = sharedPull(handle, { perSecond: 1 });
     for (const id of ids(2)) fake.deliver(id);
@@ -123,7 +123,7 @@ describe('pause', () => {
     expect(fake.done).toContain('nack 1');
   });
 
-  test('close ends it, with the work that waits; resume does nothing then', async () => {
+  test('close during a pause drops waiting work, and a later resume does nothing', async () => {
     const { controls, pull, close, streams, advance } = sharedPull(async () => {});
     controls.pause();
     await advance();
@@ -139,7 +139,7 @@ describe('health', () => {
     [7, 'refused'],
     [16, 'refused'],
     [2, 'disconnected'],
-  ])('status %i is %s, until a new stream has lasted', async (code, state) => {
+  ])('status %i is reported as %s until a new stream stays open', async (code, state) => {
     const { fake, controls, advance } = sharedPull(async () => {});
     const fail = () =>
       fake.emit('error', Object.assign(new Error('no'), { code })) && fake.emit('close');

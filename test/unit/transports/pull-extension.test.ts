@@ -22,8 +22,8 @@ function waitingPull(verdict: Verdict = ack('processed')) {
   return { ...fakePull(handle, { options, deadLetters }), hold, signals, deadLetters };
 }
 
-describe('when the client extends a delivery no more', () => {
-  test('the signal says so at that instant and not before', async () => {
+describe('when ack deadline extension ends', () => {
+  test('the signal aborts exactly at maxExtensionMs', async () => {
     const { fake, system, signals, counted, logged } = waitingPull();
     fake.deliver('1');
     await system.time.advance(4_999);
@@ -35,7 +35,7 @@ describe('when the client extends a delivery no more', () => {
     expect(fake.done).toEqual([]);
   });
 
-  test('because Pub/Sub refuses it, the signal says that', async () => {
+  test('because Pub/Sub rejects the extension, the abort reason says so', async () => {
     const { fake, system, signals, counted } = waitingPull();
     const delivery = fake.deliver('1', refusing);
     await expect(delivery.modAckWithResponse(10)).rejects.toThrow('INVALID : late');
@@ -44,7 +44,7 @@ describe('when the client extends a delivery no more', () => {
     expect(counted).toEqual(['ptk.pull.extension_ended refused']);
   });
 
-  test('a handler that asks for its signal only then finds it aborted', async () => {
+  test('a signal that is first read afterwards is already aborted', async () => {
     const hold = gate();
     const signals: AbortSignal[] = [];
     const { fake, system } = fakePull(
@@ -78,7 +78,7 @@ describe('when the client extends a delivery no more', () => {
     expect(deadLetters.kept).toEqual([]);
   });
 
-  test('while its dead letter is stored, it is not acked', async () => {
+  test('while a dead letter is being stored, the message is nacked', async () => {
     const stored = gate();
     const { fake, system } = fakePull(async () => deadLetter('conflict', 'why'), {
       options,
@@ -91,7 +91,7 @@ describe('when the client extends a delivery no more', () => {
     expect(fake.done).toEqual(['nack 1']);
   });
 
-  test('and it still waits, it is given back and never started', async () => {
+  test('a queued message is nacked and never started', async () => {
     const { fake, system, hold, signals } = waitingPull();
     fake.deliver('1');
     await system.time.advance(1_000);
@@ -106,7 +106,7 @@ describe('when the client extends a delivery no more', () => {
     expect(signals).toHaveLength(1);
   });
 
-  test('and its nack is held, it is given back at once', async () => {
+  test('a delayed nack is sent at once', async () => {
     const { fake, system } = fakePull(async () => nack('inProgress', 60_000), { options });
     fake.deliver('1', { received: system.clock.nowMs() - 4_900 });
     await system.time.advance(99);
@@ -136,7 +136,7 @@ test('a delivery that is settled leaves no timer behind', async () => {
   expect(timers.size).toBe(0);
 });
 
-test('after its ack a delivery is not lost any more', async () => {
+test('a failed extension after the ack is ignored', async () => {
   const { fake, system, counted, logged } = fakePull(async () => ack('processed'), { options });
   const delivery = fake.deliver('1', refusing);
   await system.time.settled();
@@ -145,7 +145,7 @@ test('after its ack a delivery is not lost any more', async () => {
   expect([counted, logged, fake.done]).toEqual([[], [], ['ack 1']]);
 });
 
-test('a delivery is extended for an hour where nothing else is said', async () => {
+test('ack deadlines are extended for an hour by default', async () => {
   const { fake, system, counted } = fakePull(() => Promise.race([]));
   fake.deliver('1');
   await system.time.advance(3_599_999);

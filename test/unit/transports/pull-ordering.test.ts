@@ -17,7 +17,7 @@ function ordered(given: Parameters<typeof sharedPull>[1] = {}) {
   return { ...world, started: handler.started, deliver, end };
 }
 
-test('only the head of a key takes a place, and its ack starts the next message', async () => {
+test('only the first message of an ordering key takes a slot, and its ack starts the next', async () => {
   const { deliver, end, started, pull } = ordered({ options: { concurrency: 2 } });
   deliver('a1', 'a2', 'a3', 'b1');
   expect(started).toEqual(['a1', 'b1']);
@@ -27,7 +27,7 @@ test('only the head of a key takes a place, and its ack starts the next message'
   expect(pull.isIdle()).toBe(true);
 });
 
-test('a nack takes the queue with it, and a delivery that was on the wire does not pass the failed message', async () => {
+test('a nack also nacks queued messages, and a message in transit does not overtake', async () => {
   const { deliver, end, started, fake } = ordered();
   deliver('a1', 'a2');
   await end('a1', nack('failed'));
@@ -51,25 +51,22 @@ test('if another worker has handled the failed message, the next one is nacked o
 
 test.each([
   ['the failed message', ['a1', 'a2', 'a3'], ['a1', 'a1']],
-  ['one that was nacked with it', ['a2', 'a3'], ['a1']],
-])(
-  'a late delivery that was nacked does not pass %s when both come again',
-  async (_, again, expected) => {
-    const { deliver, end, started, advance } = ordered();
-    deliver('a1', 'a2');
-    await end('a1', nack('failed'));
-    deliver('a3');
-    await advance(inTransitMs);
-    deliver(...again);
-    expect(started).toEqual(expected);
-  },
-);
+  ['another nacked message', ['a2', 'a3'], ['a1']],
+])('a late, nacked delivery does not overtake %s on redelivery', async (_, again, expected) => {
+  const { deliver, end, started, advance } = ordered();
+  deliver('a1', 'a2');
+  await end('a1', nack('failed'));
+  deliver('a3');
+  await advance(inTransitMs);
+  deliver(...again);
+  expect(started).toEqual(expected);
+});
 
 test.each([
-  ['was nacked with it', ['a1', 'a2', 'a3'], []],
+  ['was also nacked', ['a1', 'a2', 'a3'], []],
   ['arrived after the nack', ['a1'], ['a2', 'a3']],
 ])(
-  'the rest of an old batch arrives behind the redelivered message, and does not pass one that %s',
+  'a stale delivery behind the redelivered message does not overtake a message that %s',
   async (_, before, after) => {
     const { deliver, end, started } = ordered();
     deliver(...before);
@@ -86,7 +83,7 @@ test.each([
   ['before', ['a3'], ['a1', 'a2', 'a3']],
   ['after', ['a2'], ['a1', 'a3', 'a2']],
 ])(
-  'an unknown message among redelivered ones keeps its place %s the expected one',
+  'an unknown message among redeliveries stays %s the expected message',
   async (_, late, arrivals) => {
     const { deliver, end, started, advance } = ordered();
     deliver('a1');
@@ -139,7 +136,7 @@ test('a duplicate among redelivered messages causes no further nack', async () =
   expect(fake.done.slice(3)).toEqual(['ack a1', 'ack a1', 'ack a2', 'ack a3', 'ack a4']);
 });
 
-test('if another worker has handled the rest of a redelivered batch, the next message is nacked once', async () => {
+test('the next message is nacked once if another worker finished the redelivered batch', async () => {
   const { deliver, end, started, fake, advance } = ordered();
   deliver('a1', 'a2');
   await end('a1', nack('failed'));
@@ -154,7 +151,7 @@ test('if another worker has handled the rest of a redelivered batch, the next me
   ]);
 });
 
-test('nothing passes a message whose nack is held back', async () => {
+test('no message overtakes a message whose nack is delayed', async () => {
   const { deliver, end, started, fake, advance } = ordered();
   deliver('a1', 'a2');
   await end('a1', nack('inProgress', 500));
@@ -162,7 +159,7 @@ test('nothing passes a message whose nack is held back', async () => {
   expect([started, fake.done]).toEqual([['a1'], ['nack a1', 'nack a2']]);
 });
 
-test('nothing passes a queued delivery that was lost', async () => {
+test('no message overtakes a queued message whose ack deadline expired', async () => {
   const { deliver, end, started, fake, advance, clock } = ordered({
     options: { maxExtensionMs: 10_000 },
   });
@@ -174,7 +171,7 @@ test('nothing passes a queued delivery that was lost', async () => {
   expect([started, fake.done]).toEqual([['a1'], ['nack a2', 'ack a1', 'nack a3']]);
 });
 
-test('the redelivery of a lost message does not run beside its first run', async () => {
+test('a message redelivered after maxExtensionMs waits for its first run', async () => {
   const { deliver, started, advance } = ordered({ options: { maxExtensionMs: 10_000 } });
   deliver('a1');
   await advance(10_000);
@@ -183,7 +180,7 @@ test('the redelivery of a lost message does not run beside its first run', async
 });
 
 test.each(['pause', 'close'])(
-  'on %s the queue is nacked only once its head has ended',
+  'on %s, queued messages are nacked only after the running message ends',
   async (how) => {
     const { deliver, end, started, fake, advance, controls, close } = ordered();
     deliver('a1', 'a2', 'a3');

@@ -5,7 +5,7 @@ import { createWindow } from '../../../src/shared/transports/pull-window.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { manualSystem } from '../../support/manual-system.ts';
 
-test('the window doubles while waiting deliveries fill it, and narrows 30 s after they no longer do', async () => {
+test('the flow control window doubles when full, and shrinks 30 s after the load falls', async () => {
   const { clock, time } = manualSystem();
   const streams: EventEmitter[] = [];
   const limits: unknown[] = [];

@@ -37,7 +37,7 @@ describe('a delivery is settled once', () => {
     expect(fake.done).toEqual([`${settled} 1`, ...closing]);
   });
 
-  test('and a dead letter is stored before, and told of with its detail', async () => {
+  test('and a dead letter is stored and logged with its detail', async () => {
     const deadLetters = keptDeadLetters();
     const { fake, pull, logged } = fakePull(async () => deadLetter('malformed', 'why'), {
       deadLetters,
@@ -129,7 +129,7 @@ test('the handler sees the message that the client received', async () => {
 });
 
 describe('a subscription that its client closes', () => {
-  test('by an error is opened again, each time, and the error is logged and not thrown', async () => {
+  test('after an error is reopened each time, and the error is logged', async () => {
     const { fake, system, pull, logged, timers } = fakePull(async () => ack('processed'));
     for (let time = 1; time <= 2; time++) {
       fake.emit('error', new Error('PERMISSION_DENIED'));
@@ -149,7 +149,7 @@ describe('a subscription that its client closes', () => {
     expect([fake.done, timers.size]).toEqual([['opened', 'opened', ...closing], 0]);
   });
 
-  test('because somebody asked for it stays closed', async () => {
+  test('without an error stays closed', async () => {
     const { fake, system } = fakePull(async () => ack('processed'));
     fake.emit('close');
     await system.time.advance(60_000);

@@ -63,7 +63,7 @@ describe('messageOf reads', () => {
     },
   );
 
-  test('names with underscores, which older senders use alone', () => {
+  test('the snake_case field names of older senders', () => {
     const older = { message_id: '6', publish_time: '2026-01-01T00:00:00Z', data: '' };
     expect(messageOf({ headers: json, body: { message: older, subscription: 's' } })).toMatchObject(
       {
@@ -107,12 +107,9 @@ describe('messageOf reads', () => {
     ['soon', undefined],
     [undefined, undefined],
     [7, undefined],
-  ])(
-    'the publish time %s as %s: what is no time is none, not a very old one',
-    (publishTime, atMs) => {
-      expect(read({ publishTime }).publishTimeMs).toBe(atMs);
-    },
-  );
+  ])('the publish time %s as %s', (publishTime, atMs) => {
+    expect(read({ publishTime }).publishTimeMs).toBe(atMs);
+  });
 
   test('no delivery attempt where the subscription counts none', () => {
     expect(
@@ -186,13 +183,13 @@ describe('messageOf refuses', () => {
 });
 
 describe('envelopeOf', () => {
-  test('is what messageOf reads back', () => {
+  test('produces a body that messageOf parses to the same message', () => {
     expect(
       messageOf({ headers: json, body: JSON.parse(JSON.stringify(envelopeOf(message))) }),
     ).toEqual(message);
   });
 
-  test('carries id and time under both names, as Pub/Sub does', () => {
+  test('has the id and time in camelCase and snake_case, as Pub/Sub does', () => {
     expect(envelopeOf(message)).toEqual({
       message: {
         messageId: '5',
@@ -208,7 +205,7 @@ describe('envelopeOf', () => {
     });
   });
 
-  test('leaves out what the message has not', () => {
+  test('omits absent fields', () => {
     expect(envelopeOf(testMessage({ publishTimeMs: undefined, subscription: 's' }))).toEqual({
       message: { messageId: '1', message_id: '1', data: '', attributes: {} },
       subscription: 's',

@@ -20,7 +20,7 @@ async function paced(nacks: number) {
   return { time, pace, wokenAtMs };
 }
 
-test('nine nacks in a row pause nothing, the tenth 100 ms', async () => {
+test('nine consecutive nacks cause no pause, and the tenth pauses pushes for 100 ms', async () => {
   expect(isPaused((await paced(9)).pace)).toBe(false);
   const { time, pace, wokenAtMs } = await paced(10);
   expect(isPaused(pace)).toBe(true);
@@ -40,7 +40,7 @@ test('each nack after a pause doubles it, up to a minute', async () => {
   ]);
 });
 
-test('nacks of what was under way when the pause began do not lengthen it, and an ack ends the row', async () => {
+test('nacks during a pause do not extend the pause, and an ack resets the count', async () => {
   const { time, pace, wokenAtMs } = await paced(10);
   for (let nack = 0; nack < 50; nack++) pace.nacked(false);
   await time.advance(100);

@@ -52,14 +52,14 @@ function setUp() {
   return { push, handled, strays: strays.kept, lines };
 }
 
-describe('a push without wrapper, whose metadata are headers,', () => {
-  test('is the same message as with its wrapper, and has the same key', () => {
+describe('an unwrapped push with metadata headers', () => {
+  test('yields the same message and key as a wrapped push', () => {
     const message = messageOf({ headers: metadata, rawBody: order });
     expect(message).toEqual(messageOf({ headers: {}, body: wrapped('5') }));
     expect(dedupKeyOf(message)).toBe(`${subscription}/5`);
   });
 
-  test('is the same message in an app of the web kind, whose requests have Headers', () => {
+  test('is also read from a Fetch API Headers object', () => {
     const headers = new Headers({ ...metadata, 'ptk-key': 'order-17', 'content-length': '42' });
     expect(messageOf({ headers, rawBody: order })).toMatchObject({
       messageId: '5',
@@ -72,12 +72,12 @@ describe('a push without wrapper, whose metadata are headers,', () => {
   test.each<[string, Uint8Array | ArrayBuffer]>([
     ['bytes', new Uint8Array(order)],
     ['an ArrayBuffer', new Uint8Array(order).buffer],
-  ])('has its data as every message has it, also of %s', (_, rawBody) => {
+  ])('has its data as a Buffer when rawBody is %s', (_, rawBody) => {
     expect(messageOf({ headers: metadata, rawBody }).data).toEqual(order);
     expect(messageOf({ headers: metadata, rawBody }).data.toString()).toBe(order.toString());
   });
 
-  test('has its ordering key and its delivery attempt, where it has them', () => {
+  test('includes the ordering key and delivery attempt', () => {
     const headers = {
       ...metadata,
       'x-goog-pubsub-ordering-key': 'customer-1',
@@ -89,7 +89,7 @@ describe('a push without wrapper, whose metadata are headers,', () => {
     });
   });
 
-  test('has every attribute that a publisher gave it, and nothing of the request: no token, no address', () => {
+  test('keeps the publisher’s attributes, and drops transport and authorization headers', () => {
     const own = {
       'ptk-key': 'order-17',
       kind: 'paid',
@@ -122,8 +122,8 @@ describe('a push without wrapper, whose metadata are headers,', () => {
 
   test.each([
     ['as UTF-8', Buffer.from('Müller 😀').toString('latin1'), 'Müller 😀'],
-    ['as one byte a character', 'Müller', 'Müller'],
-  ])('has a text beyond ASCII as it was, sent %s', (_, sent, name) => {
+    ['as Latin-1', 'Müller', 'Müller'],
+  ])('decodes a non-ASCII attribute sent %s', (_, sent, name) => {
     expect(messageOf({ headers: { ...metadata, name: sent }, rawBody: order }).attributes).toEqual({
       name,
     });
@@ -139,31 +139,26 @@ describe('a push without wrapper, whose metadata are headers,', () => {
     expect(messageOf({ headers, rawBody: data })).toMatchObject({ messageId: '5', data });
   });
 
-  test('is read as the envelope that it is, where somebody adds these headers to a wrapped one', () => {
+  test('is treated as wrapped if its body is the matching envelope', () => {
     expect(messageOf({ headers: metadata, body: wrapped('5') }).data).toEqual(order);
   });
 
   test.each<[string, Partial<PushRequest>]>([
-    ['by a JSON parser', { body: JSON.parse(order.toString()) }],
-    ['by nobody', { headers: { ...metadata, 'content-length': '42' } }],
-    ['by nobody, in chunks', { headers: { ...metadata, 'transfer-encoding': 'chunked' } }],
-  ])(
-    'is given back, and the log says what is missing, where its bytes were read %s',
-    async (_, request) => {
-      const { push, handled, strays, lines } = setUp();
-      expect(await push({ headers: metadata, ...request })).toEqual({ status: 500 });
-      expect([handled, strays, lines]).toEqual([[], [], ['push request rejected']]);
-      expect(() => messageOf({ headers: metadata, ...request })).toThrow(
-        /give its bytes as rawBody/,
-      );
-    },
-  );
+    ['parsed as JSON', { body: JSON.parse(order.toString()) }],
+    ['not read', { headers: { ...metadata, 'content-length': '42' } }],
+    ['chunked and not read', { headers: { ...metadata, 'transfer-encoding': 'chunked' } }],
+  ])('gets 500 and an error that asks for rawBody if the body was %s', async (_, request) => {
+    const { push, handled, strays, lines } = setUp();
+    expect(await push({ headers: metadata, ...request })).toEqual({ status: 500 });
+    expect([handled, strays, lines]).toEqual([[], [], ['push request rejected']]);
+    expect(() => messageOf({ headers: metadata, ...request })).toThrow(/give its bytes as rawBody/);
+  });
 });
 
-describe('a push without wrapper and without metadata', () => {
+describe('an unwrapped push without metadata', () => {
   const equal = { headers: { host: 'shop.example', 'content-length': '42' }, rawBody: order };
 
-  test('is handled, byte for byte; an equal one is another message, as nothing says that it is the same', async () => {
+  test('is handled unchanged, and an identical push counts as a new message', async () => {
     const { push, handled, lines } = setUp();
     expect([await push(equal), await push(equal)]).toEqual([{ status: 204 }, { status: 204 }]);
     expect(handled).toMatchObject([
@@ -175,7 +170,7 @@ describe('a push without wrapper and without metadata', () => {
   });
 
   test.each<[string, string]>([
-    ['a message of its own', '{"message":{"text":"hello"},"to":"shop"}'],
+    ['JSON with a message field', '{"message":{"text":"hello"},"to":"shop"}'],
     ['no JSON', 'order 17'],
   ])('may hold %s', async (_, data) => {
     const { push, handled } = setUp();
@@ -183,7 +178,7 @@ describe('a push without wrapper and without metadata', () => {
     expect(handled.map((message) => message.data.toString())).toEqual([data]);
   });
 
-  test('runs once where its key is in its data', async () => {
+  test('is deduplicated with a payload key', async () => {
     const system = manualSystem();
     const store = memoryRecordStore<DedupRecord>(system.clock);
     const dedup = createDedup({
@@ -205,13 +200,13 @@ describe('a push without wrapper and without metadata', () => {
     ]);
   });
 
-  test('is none where there is no body at all', async () => {
+  test('is dead-lettered if its body is empty', async () => {
     const { push, handled, strays } = setUp();
     await push({ ...equal, rawBody: Buffer.of() });
     expect([handled.length, strays.length]).toEqual([0, 1]);
   });
 
-  test('is known by its sender, whatever type its body is said to have', async () => {
+  test('is recognised by its User-Agent, regardless of content type', async () => {
     const { push, handled } = setUp();
     const headers = {
       'user-agent': 'APIs-Google; (+https://developers.google.com/webmasters/APIs-Google.html)',
@@ -254,7 +249,7 @@ describe('the event of a background function', () => {
     expect(handled.map((each) => dedupKeyOf(each))).toEqual(Array(2).fill(`${subscription}/5`));
   });
 
-  test('of another service is no message', async () => {
+  test('of another service is dead-lettered', async () => {
     const { push, handled, strays } = setUp();
     const body = {
       context: { ...context, eventType: 'google.storage.object.finalize' },
@@ -268,10 +263,10 @@ describe('the event of a background function', () => {
   });
 });
 
-describe('a body that is no push is kept byte for byte as a stray dead letter:', () => {
+describe('a non-push body is dead-lettered unchanged:', () => {
   test.each<[string, string, Uint8Array]>([
-    ['JSON with its white space and its digits', 'application/json', order],
-    ['JSON that is cut', 'application/json', Buffer.from('{"message":')],
+    ['JSON with its original formatting', 'application/json', order],
+    ['truncated JSON', 'application/json', Buffer.from('{"message":')],
     ['a form', 'application/x-www-form-urlencoded', Buffer.from('b=1&a=2')],
     ['a text', 'text/plain', Buffer.from('ü')],
     ['a protobuf message of 4 MB', 'application/x-protobuf', Buffer.alloc(4_000_000, 255)],
@@ -283,7 +278,7 @@ describe('a body that is no push is kept byte for byte as a stray dead letter:',
     expect(Buffer.compare(strays[0]?.message.data ?? Buffer.of(), rawBody)).toBe(0);
   });
 
-  test('bytes that a parser left as they are', async () => {
+  test('a Buffer from a raw body parser', async () => {
     const { push, strays } = setUp();
     await push({
       headers: { 'content-type': 'application/x-protobuf' },
@@ -292,7 +287,7 @@ describe('a body that is no push is kept byte for byte as a stray dead letter:',
     expect(strays.map(({ message }) => message.data)).toEqual([Buffer.from([0, 255])]);
   });
 
-  test('two equal ones have keys of their own, so that both can be sent again', async () => {
+  test('identical bodies get distinct keys, so that both can be redriven', async () => {
     const { push, strays } = setUp();
     const request = { headers: { 'content-type': 'application/json' }, rawBody: order };
     await push(request);

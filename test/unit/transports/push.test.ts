@@ -87,7 +87,7 @@ describe('push', () => {
     expect(logged).toEqual([expect.stringContaining('push request rejected')]);
   });
 
-  test('answers a dead letter only once it is stored', async () => {
+  test('acks a dead letter only after storing it', async () => {
     const stored = gate();
     const order: string[] = [];
     const deadLetters = {
@@ -112,7 +112,7 @@ describe('push', () => {
     ]);
   });
 
-  test('tells of a dead letter as a warning, with its detail and without its payload', async () => {
+  test('logs a dead letter as a warning, with its detail but not its payload', async () => {
     const warned: object[] = [];
     const log = {
       ...silentLog,
@@ -146,14 +146,14 @@ describe('push', () => {
     expect(logged).toEqual([expect.stringContaining('no topic')]);
   });
 
-  test('answers 500 where a handler throws that should not, and shows the sender nothing of it', async () => {
+  test('returns 500 without error details if the handler throws', async () => {
     const { push, logged } = setUp(() => Promise.reject(new Error('boom')));
     expect(await push(request)).toEqual({ status: 500 });
     expect(logged).toEqual([expect.stringContaining('boom')]);
   });
 });
 
-test('a verdict that was written down by hand is one, and a bare handler that returns nothing is done', async () => {
+test('accepts a plain object as a verdict, and acks a handler that returns nothing', async () => {
   const push = (handle: unknown) =>
     createPush({
       handle: handle as VerdictHandler,
@@ -164,7 +164,7 @@ test('a verdict that was written down by hand is one, and a bare handler that re
   expect(await push(async () => undefined)).toEqual({ status: 204 });
 });
 
-test('log lines say of which trace the message is', async () => {
+test('log lines include the message’s trace id', async () => {
   const lines: object[] = [];
   const write = (fields: object) => void lines.push(fields);
   const log = { ...silentLog, debug: write, error: write };
@@ -198,7 +198,7 @@ describe('a handler that takes longer than the push deadline', () => {
     return setUp(dedup(handler)).push;
   };
 
-  test('is not run again by the second request, which is answered as the first', async () => {
+  test('runs once, and the redelivered request shares its result', async () => {
     const hold = gate();
     let runs = 0;
     const push = deduped(async () => {
@@ -212,7 +212,7 @@ describe('a handler that takes longer than the push deadline', () => {
     expect(runs).toBe(1);
   });
 
-  test('and fails, fails both requests, and runs for the third', async () => {
+  test('fails both requests on an error, and runs again for a third request', async () => {
     const hold = gate();
     let runs = 0;
     const push = deduped(async () => {
@@ -227,7 +227,7 @@ describe('a handler that takes longer than the push deadline', () => {
     expect(runs).toBe(2);
   });
 
-  test('goes on when the platform gives the request up, and is not told to stop', async () => {
+  test('is not aborted when the platform drops the request', async () => {
     const started = gate();
     const hold = gate();
     const signals: AbortSignal[] = [];

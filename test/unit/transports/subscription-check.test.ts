@@ -59,7 +59,7 @@ describe('a dead-letter policy', () => {
     [5, { minimumSeconds: 10, maximumSeconds: 25 }, 80_000],
     [6, { minimumSeconds: 2, maximumSeconds: 600 }, 62_000],
   ])(
-    'after %i attempts, with waits of %o, leaves a lease of %i ms the time to run out',
+    'with %i attempts and the back-off %o allows a lease of up to %i ms',
     (maxDeliveryAttempts, retryPolicy, leaseMs) => {
       const facts = { maxDeliveryAttempts, retryPolicy };
       expect(found(facts, { ttlSeconds, leaseMs })).toEqual([]);
@@ -69,7 +69,7 @@ describe('a dead-letter policy', () => {
     },
   );
 
-  test('without a retry policy may take it at once', () => {
+  test('without a retry policy causes a lease warning', () => {
     expect(
       found({ maxDeliveryAttempts: 100, retryPolicy: undefined }, { ttlSeconds }),
     ).toContainEqual(
@@ -80,7 +80,7 @@ describe('a dead-letter policy', () => {
   });
 });
 
-describe('the lifetime of a record', () => {
+describe('the TTL of a dedup record', () => {
   test('must be the retention at least', () => {
     expect(found({}, { ttlSeconds: 604_800 })).toEqual([]);
     expect(found({}, { ttlSeconds: 604_799 })).toEqual([
@@ -90,21 +90,21 @@ describe('the lifetime of a record', () => {
     expect(found({ retentionSeconds: 600 }, { ttlSeconds: 599 })).toHaveLength(1);
   });
 
-  test('is warned about where a seek may bring acked messages back after it', () => {
+  test('causes a warning if the subscription retains acked messages for longer', () => {
     expect(found({ retainAcked: true }, { ttlSeconds: 604_800 })).toEqual([]);
     expect(found({ retainAcked: true }, { ttlSeconds: 604_799 })[1]).toBe(
       'warn: ttlSeconds is 604799; the subscription retains acked messages for 604800 s, and a seek may deliver them again after that',
     );
   });
 
-  test('is warned about where the topic retains messages for longer', () => {
+  test('causes a warning if the topic retains messages for longer', () => {
     expect(found({ topicRetentionSeconds: 691_200 })).toEqual([]);
     expect(found({ topicRetentionSeconds: 691_201 })).toEqual([
       'warn: ttlSeconds is 691200; the topic retains messages for 691201 s, and a seek may deliver them again after that',
     ]);
   });
 
-  test('is warned about where a dead letter may be published again after it', () => {
+  test('causes a warning if a dead letter can be republished after it expires', () => {
     expect(found({ maxDeliveryAttempts: 5 }, { ttlSeconds: 3_283_200 })).toEqual([]);
     expect(found({ maxDeliveryAttempts: 5 }, { ttlSeconds: 3_283_199 })).toEqual([
       'warn: ttlSeconds is 3283199; a dead letter may be published again up to 3283200 s after its message',
@@ -136,13 +136,13 @@ describe('the check at start', () => {
     return { outcome, warned };
   };
 
-  test('takes what Pub/Sub does not say for its default', async () => {
+  test('uses Pub/Sub’s defaults for missing metadata', async () => {
     const { outcome, warned } = await check(async () => [{}]);
     expect(outcome).toEqual({ ...fitting, retryPolicy: undefined });
     expect(warned).toEqual([expect.stringContaining('retryPolicy is not set')]);
   });
 
-  test('throws every refusal in one message, and logs the warnings', async () => {
+  test('throws all errors in one message, and logs the warnings', async () => {
     const metadata = {
       ackDeadlineSeconds: 20,
       messageRetentionDuration: { seconds: '1209600', nanos: 0 },
@@ -157,7 +157,7 @@ describe('the check at start', () => {
     expect(warned).toHaveLength(1);
   });
 
-  test('lets a subscription pass that it may not read, and says so', async () => {
+  test('accepts a subscription that it may not read, with a warning', async () => {
     const { outcome, warned } = await check(
       () => Promise.reject(new Error('7 PERMISSION_DENIED')),
       { leaseMs: 100 },
