@@ -1,8 +1,12 @@
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
-import { postgresTierOf, runsOnFirestore, runsOnPostgres } from './test/support/both-databases.ts';
-import { requirementTags } from './test/support/requirements.ts';
+import {
+  postgresTierOf,
+  runsOnFirestore,
+  runsOnPostgres,
+} from './test/support/runner/both-databases.ts';
+import { requirementTags } from './test/support/runner/requirements.ts';
 import {
   isSeeded,
   type Tier,
@@ -11,30 +15,30 @@ import {
   tiers,
   usesBrowser,
   usesGoogleEmulators,
-} from './test/support/tiers.ts';
+} from './test/support/runner/tiers.ts';
 
 /** Node keeps what it has compiled: hundreds of processes of one run load the same clients. */
 process.env.NODE_COMPILE_CACHE ??= join(tmpdir(), `pubsub-toolkit-compiled-${process.getuid?.()}`);
 
-const build = 'test/support/build.ts';
-const chromium = 'test/support/chromium.ts';
-const google = 'test/support/google-emulators.ts';
-const ownEnvironment = 'test/support/own-environment.ts';
+const build = 'test/support/runner/build.ts';
+const chromium = 'test/support/servers/chromium.ts';
+const google = 'test/support/servers/google-emulators.ts';
+const ownEnvironment = 'test/support/runner/own-environment.ts';
 const pack = 'test/package/pack.ts';
-const postgres = 'test/support/postgres-server.ts';
-const redis = 'test/support/redis-server.ts';
+const postgres = 'test/support/servers/postgres-server.ts';
+const redis = 'test/support/servers/redis-server.ts';
 
 /** These files patch globals of their process for good, so each gets a process of its own. */
-const alone = ['test/unit/runtime/function-http.test.ts'];
+const alone = ['test/deployables/unit/function-http.test.ts'];
 
 /**
  * These files need every core, so they run last and in turn. The fleet and the shop have real
  * timeouts, and the simulator would starve the tests beside it.
  */
 const last = {
-  fleet: 'test/contract/postgres-pgbouncer-fleet.release.test.ts',
-  shop: 'test/e2e/shop.release.test.ts',
-  simulator: 'test/e2e/simulate.release.test.ts',
+  fleet: 'test/backends/postgres/integration/pgbouncer-fleet.release.test.ts',
+  shop: 'test/shop/e2e/shop.release.test.ts',
+  simulator: 'test/simulate/e2e/simulate.release.test.ts',
 };
 
 const project = (
@@ -78,7 +82,7 @@ const onBothDatabases = (tier: Tier | undefined, name: string, globalSetup: read
     ),
     {
       globalSetup: globalSetup.filter((setup) => setup !== google),
-      setupFiles: [ownEnvironment, 'test/support/postgres-cleanup.ts'],
+      setupFiles: [ownEnvironment, 'test/support/runner/postgres-cleanup.ts'],
       provide: { database: 'postgres' },
     },
   ),
@@ -113,17 +117,18 @@ function exampleProjects(files: readonly string[], tier: Tier | undefined) {
 }
 
 /**
- * With `EMULATORS=official`: the tests that can run on Google's emulators. The other files of
- * `test/e2e` are about our own command.
+ * With `EMULATORS=official`: the tests that can run on Google's emulators. The other end-to-end
+ * tests are about our own command.
  */
 function officialProjects() {
   const portable =
-    /^test\/e2e\/(bad-input|crash|delay|functions|sigterm)\.(long\.|release\.)?test\.ts$/;
-  const tooLarge = /^test\/contract\/(behaviour\/.*|console-size|under-faults)\.release\.test\.ts$/;
-  const filesOf = (folder: string) =>
-    testFiles(folder).filter((file) => !tooLarge.test(file) && runsOnFirestore(file));
+    /^test\/(deployables\/e2e\/(bad-input|functions|sigterm)|crash\/e2e\/functions|delay\/e2e\/delay)\.(long\.|release\.)?test\.ts$/;
+  const tooLarge =
+    /^test\/(behaviour\/.*|console\/integration\/size|testing\/integration\/under-faults)\.release\.test\.ts$/;
+  const filesOf = (name: string) =>
+    testFiles(name).filter((file) => !tooLarge.test(file) && runsOnFirestore(file));
   return [
-    project('contract', filesOf('contract'), { globalSetup: [redis, postgres, google] }),
+    project('integration', filesOf('integration'), { globalSetup: [redis, postgres, google] }),
     project('emulator', filesOf('emulator'), { globalSetup: [postgres, google] }),
     project(
       'e2e',
@@ -142,7 +147,7 @@ function isIn(tier: Tier | undefined, file: string, own = tierOf(file)): boolean
 }
 
 function projects(tier: Tier | undefined) {
-  const filesOf = (folder: string) => testFiles(folder).filter((file) => isIn(tier, file));
+  const filesOf = (name: string) => testFiles(name).filter((file) => isIn(tier, file));
   const unit = filesOf('unit');
   return [
     project(
@@ -157,7 +162,7 @@ function projects(tier: Tier | undefined) {
     // `npm run check` runs the rules.
     project('rules', tier === undefined ? filesOf('rules') : []),
     project('terraform', filesOf('terraform'), { globalSetup: [build] }),
-    ...onBothDatabases(tier, 'contract', [redis, postgres]),
+    ...onBothDatabases(tier, 'integration', [redis, postgres]),
     ...onBothDatabases(tier, 'emulator', [postgres, google]),
     ...Object.entries(last).map(([name, file], index) =>
       project(name, isIn(tier, file) ? [file] : [], {
@@ -194,8 +199,8 @@ export default defineConfig(({ mode }) => {
       },
       reporters: [
         'default',
-        './test/support/budget-reporter.ts',
-        './test/support/totals-reporter.ts',
+        './test/support/runner/budget-reporter.ts',
+        './test/support/runner/totals-reporter.ts',
       ],
       projects: process.env.EMULATORS === 'official' ? officialProjects() : projects(tier),
     },

@@ -1,7 +1,7 @@
 import { matchesGlob } from 'node:path';
 import { parseArgs } from 'node:util';
-import { startPostgresServer } from '../demo/postgres-server.ts';
-import { startRedisServer } from '../test/support/redis-server.ts';
+import { startPostgresServer } from '../scripts/servers/postgres-server.ts';
+import { startRedisServer } from '../test/support/servers/redis-server.ts';
 import { firestoreFloor, postgresFloor, redisFloor } from './connect/floors.ts';
 import { bullmq, graphileWorker, pgBoss } from './connect/peers.ts';
 import { loneMs, type Side, throughput } from './connect/round.ts';

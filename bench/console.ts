@@ -5,7 +5,7 @@ import { system } from '../src/shared/core/time.ts';
 import type { Sources } from '../src/shared/diagnosis/sources.ts';
 import { firestoreClient } from '../src/shared/firestore/client.ts';
 import { firestoreStore } from '../src/shared/firestore/store.ts';
-import { fill, pages } from '../test/support/full-console.ts';
+import { fill, pages } from '../test/support/data/full-console.ts';
 import { startOurs } from './emulator/servers.ts';
 import { type Benchmark, type Figures, measureParts, median } from './measure/figures.ts';
 

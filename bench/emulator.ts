@@ -2,7 +2,7 @@ import {
   findGoogleEmulators,
   type GoogleService,
   startGoogleEmulator,
-} from '../demo/google-emulators.ts';
+} from '../scripts/servers/google-emulators.ts';
 import { openContendedCounter, openFirestoreLoad } from './emulator/firestore-load.ts';
 import { millionRssRatio } from './emulator/memory.ts';
 import { startOurs } from './emulator/servers.ts';

@@ -1,6 +1,6 @@
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { startRedisServer } from '../test/support/redis-server.ts';
+import { startRedisServer } from '../test/support/servers/redis-server.ts';
 import { load } from './function/load.ts';
 import { printLoadProfile, printStartProfile } from './function/profile.ts';
 import { type Side, sidesOf } from './function/sides.ts';

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import pg from 'pg';
-import { startPostgresServer } from '../demo/postgres-server.ts';
+import { startPostgresServer } from '../scripts/servers/postgres-server.ts';
 import { connect } from '../src/entry/index.ts';
 import { postgres } from '../src/entry/postgres.ts';
 import { startOurs } from './emulator/servers.ts';

@@ -3,9 +3,9 @@ import { configOf } from '../src/runtime/config/config.ts';
 import { openRuntime } from '../src/runtime/open.ts';
 import { pause, system } from '../src/shared/core/time.ts';
 import { silentLog } from '../src/testing/doubles.ts';
-import { type Network, openNetwork } from '../test/support/network.ts';
-import { startLoneNode } from '../test/support/redis-cluster.ts';
-import { startRedisServer } from '../test/support/redis-server.ts';
+import { type Network, openNetwork } from '../test/support/servers/network.ts';
+import { startLoneNode } from '../test/support/servers/redis-cluster.ts';
+import { startRedisServer } from '../test/support/servers/redis-server.ts';
 import { type Benchmark, measureParts } from './measure/figures.ts';
 
 const giveUpMs = 60_000;

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { pushBody } from '../test/support/deployables.ts';
+import { pushBody } from '../test/support/processes/deployables.ts';
 import { queues } from './emulator/project.ts';
 import { type Benchmark, type Figures, measureParts } from './measure/figures.ts';
 import { asInstalledHere, install, installArchive } from './start/install.ts';

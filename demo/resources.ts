@@ -1,6 +1,6 @@
 import type { PubSub, Subscription } from '@google-cloud/pubsub';
+import { forward } from '../scripts/servers/push-forwarder.ts';
 import { cloudTasksClient } from '../src/shared/google/tasks-client.ts';
-import { forward } from './forwarder.ts';
 import { projectId, queue, type Stack, type StackOptions, topics } from './stack.ts';
 
 const retryPolicy = { minimumBackoff: { nanos: 100_000_000 }, maximumBackoff: { seconds: 1 } };

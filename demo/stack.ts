@@ -1,10 +1,16 @@
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { startPostgresServer } from '../scripts/servers/postgres-server.ts';
+import {
+  freePort,
+  type ProcessPlan,
+  type Running,
+  run,
+  untilAnswers,
+} from '../scripts/servers/processes.ts';
 import { type Emulators, startEmulators } from './emulators.ts';
 import { demoDatabase } from './open-database.ts';
-import { startPostgresServer } from './postgres-server.ts';
-import { freePort, type ProcessPlan, type Running, run, untilAnswers } from './processes.ts';
 
 export const projectId = 'ptk-demo';
 export const topics = {

@@ -1,11 +1,11 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { startVitest } from 'vitest/node';
-import { findGoogleEmulators } from '../demo/google-emulators.ts';
 import { readNumberedTests } from './conformance/numbered-tests.ts';
 import { embeddedResult, googleResult, type Outcome, outcomeOf } from './conformance/outcomes.ts';
 import { rewritten, statements } from './conformance/statements.ts';
 import { noteOf, type Row, readTable, renderTable } from './conformance/table.ts';
+import { findGoogleEmulators } from './servers/google-emulators.ts';
 
 const root = fileURLToPath(new URL('../', import.meta.url));
 const tablePath = `${root}src/emulator/CONFORMANCE.md`;
@@ -33,7 +33,7 @@ async function runTests(): Promise<readonly Outcome[]> {
   const vitest = await startVitest([...files], {
     root,
     watch: false,
-    project: ['emulator', 'contract', 'e2e'],
+    project: ['emulator', 'integration', 'e2e'],
     testNamePattern: /conformance \d+: /,
     reporters: ['default'],
   });

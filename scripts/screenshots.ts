@@ -4,7 +4,7 @@
 
 import { writeFileSync } from 'node:fs';
 import { chromium } from 'playwright-core';
-import { chromiumPath, quietChromium } from '../test/support/chromium.ts';
+import { chromiumPath, quietChromium } from '../test/support/servers/chromium.ts';
 import { stageIncident } from './console-incident.ts';
 import {
   type Pictured,

@@ -2,12 +2,18 @@ import { writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { plant, readMarkedSources } from './planting/plant.ts';
-import type { Protection } from './protection.ts';
-import { protections } from './protections.ts';
+import type { Protection } from './planting/protection.ts';
+import { protections } from './planting/protections.ts';
+import {
+  isInOwnRange,
+  runsOf,
+  type ScenarioName,
+  scenarioNameOf,
+  scenarioNames,
+} from './runner/scenario-seeds.ts';
+import { run } from './runner/thread.ts';
+import type { Done, Job, Removal, Tested } from './runner/worker.ts';
 import recorded from './seeds.json' with { type: 'json' };
-import { isInOwnRange, runsOf, type ScenarioName, scenarioNameOf, scenarioNames } from './seeds.ts';
-import { run } from './thread.ts';
-import type { Done, Job, Removal, Tested } from './worker.ts';
 
 const usage = `npm run simulate -- [--seeds N] [--from S] [--minutes M] [--seed S] [--mixed] [--without PROTECTION]
 
@@ -52,7 +58,7 @@ function searchFor(without: Protection, count: number): Job {
   const first = seeds.filter((seed) => seed === recordedSeeds[without.name]);
   return {
     without: removalOf(without),
-    seeds: seedsOf(without.scenario ?? 'shop', [...new Set([...first, ...seeds])]),
+    seeds: seedsOf(without.scenario ?? 'basic', [...new Set([...first, ...seeds])]),
   };
 }
 
@@ -189,7 +195,7 @@ async function proof({
     protections.map(({ name }) => [name, recordedSeeds[name]]),
   );
   const planted = protections.filter(
-    (one) => scenario === undefined || (one.scenario ?? 'shop') === scenario,
+    (one) => scenario === undefined || (one.scenario ?? 'basic') === scenario,
   );
   const untilMs = performance.now() + (minutes ?? 0) * 60_000;
   function* jobs(): Generator<Job> {

@@ -1,35 +1,38 @@
-import type { Checked, SimulatedPromise } from './checks.ts';
-import { EndlessRun, endsRow } from './endless.ts';
-import type { Machine } from './machine.ts';
-import { planOf as outagePlanOf } from './outage/plan.ts';
-import { promises as outagePromises } from './outage/promises.ts';
-import { situations as outageSituations } from './outage/situations.ts';
-import { simulate as simulateOutage } from './outage/world.ts';
-import { planOf, type Troubles } from './plan.ts';
-import { promises } from './promises.ts';
-import { withHazards } from './retries/hazards.ts';
-import { planOf as retriesPlanOf } from './retries/plan.ts';
-import { promises as retriesPromises } from './retries/promises.ts';
-import { situations as retriesSituations } from './retries/situations.ts';
-import { simulate as simulateRetries } from './retries/world.ts';
-import { pullPlanOf, pushPlanOf } from './rollout/plan.ts';
-import { rolloutPromise } from './rollout/promises.ts';
-import { pullSituations, pushSituations } from './rollout/situations.ts';
-import { type MixedRelease, type ScenarioName, scenarioNameOf } from './seeds.ts';
-import { planOf as serverlessPlanOf } from './serverless/plan.ts';
-import { promises as serverlessPromises } from './serverless/promises.ts';
-import { situations as serverlessSituations } from './serverless/situations.ts';
-import { simulate as simulateServerless } from './serverless/world.ts';
-import { planOf as servicesPlanOf } from './services/plan.ts';
-import { promises as servicesPromises } from './services/promises.ts';
-import { exemptionCounts, situations as servicesSituations } from './services/situations.ts';
-import { simulate as simulateServices } from './services/world.ts';
-import { type Cuts, shortened } from './shorten.ts';
-import { planOf as teamsPlanOf } from './teams/plan.ts';
-import { promises as teamsPromises } from './teams/promises.ts';
-import { situations } from './teams/situations.ts';
-import { simulate as simulateTeams } from './teams/world.ts';
-import { simulate as simulateShop } from './world.ts';
+import type { Checked, SimulatedPromise } from './checks/guarantee.ts';
+import type { Machine } from './engine/machine.ts';
+import { EndlessRun, endsRow } from './engine/step-limit.ts';
+import { type Cuts, shortened } from './runner/minimize.ts';
+import { type MixedRelease, type ScenarioName, scenarioNameOf } from './runner/scenario-seeds.ts';
+import { promises } from './scenarios/basic/guarantees.ts';
+import { planOf, type Troubles } from './scenarios/basic/plan.ts';
+import { simulate as simulateBasic } from './scenarios/basic/run.ts';
+import { promises as outagePromises } from './scenarios/outage/guarantees.ts';
+import { planOf as outagePlanOf } from './scenarios/outage/plan.ts';
+import { simulate as simulateOutage } from './scenarios/outage/run.ts';
+import { situations as outageSituations } from './scenarios/outage/situations.ts';
+import { promises as retriesPromises } from './scenarios/retries/guarantees.ts';
+import { withHazards } from './scenarios/retries/handler-faults.ts';
+import { planOf as retriesPlanOf } from './scenarios/retries/plan.ts';
+import { simulate as simulateRetries } from './scenarios/retries/run.ts';
+import { situations as retriesSituations } from './scenarios/retries/situations.ts';
+import { rolloutPromise } from './scenarios/rollout/guarantees.ts';
+import { pullPlanOf, pushPlanOf } from './scenarios/rollout/plan.ts';
+import { pullSituations, pushSituations } from './scenarios/rollout/situations.ts';
+import { promises as serverlessPromises } from './scenarios/serverless/guarantees.ts';
+import { planOf as serverlessPlanOf } from './scenarios/serverless/plan.ts';
+import { simulate as simulateServerless } from './scenarios/serverless/run.ts';
+import { situations as serverlessSituations } from './scenarios/serverless/situations.ts';
+import { promises as servicesPromises } from './scenarios/services/guarantees.ts';
+import { planOf as servicesPlanOf } from './scenarios/services/plan.ts';
+import { simulate as simulateServices } from './scenarios/services/run.ts';
+import {
+  exemptionCounts,
+  situations as servicesSituations,
+} from './scenarios/services/situations.ts';
+import { promises as teamsPromises } from './scenarios/teams/guarantees.ts';
+import { planOf as teamsPlanOf } from './scenarios/teams/plan.ts';
+import { simulate as simulateTeams } from './scenarios/teams/run.ts';
+import { situations } from './scenarios/teams/situations.ts';
 
 /** What one run showed. */
 export type Report = {
@@ -120,9 +123,9 @@ function scenario<
 }
 
 export const scenarios: Readonly<Record<ScenarioName, Scenario>> = {
-  shop: scenario({
+  basic: scenario({
     planOf,
-    simulate: simulateShop,
+    simulate: simulateBasic,
     promises,
     lists: ['messages', 'disasters', 'acts', 'commands', 'redrivesAtMs'],
     leastPlaces: 1,

@@ -3,7 +3,7 @@ import type { Counts, Way } from '../../src/cli/plan/ways.ts';
 import type { Time } from '../../src/emulator/core/time.ts';
 import { type Emulator, startEmulator } from '../../src/emulator/server.ts';
 import indexes from '../../terraform/firestore.indexes.json' with { type: 'json' };
-import { startRedisServer } from '../../test/support/redis-server.ts';
+import { startRedisServer } from '../../test/support/servers/redis-server.ts';
 import type { Servers } from './programs.ts';
 
 /** Servers that count what is asked of them. */

@@ -19,8 +19,8 @@ import { attribute, type Message } from '../../src/shared/core/message.ts';
 import { readOptions } from '../../src/shared/core/options.ts';
 import { outboxOptions } from '../../src/shared/outbox/options.ts';
 import { keptDeadLetters, silentLog as log } from '../../src/testing/doubles.ts';
-import { startAppEngine, startFunction } from '../../test/support/deployables.ts';
-import { connectedRedis } from '../../test/support/redis-client.ts';
+import { connectedRedis } from '../../test/support/databases/redis-client.ts';
+import { startAppEngine, startFunction } from '../../test/support/processes/deployables.ts';
 import { createQueues, queues } from '../emulator/project.ts';
 import { projectId, pubsubAt } from '../fifo/clients.ts';
 

@@ -2,7 +2,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { type Counts, nameOf, total, type Way, weighted } from '../../src/cli/plan/ways.ts';
 import type { ManualTime } from '../../src/emulator/core/time.ts';
-import { until } from '../../test/support/until.ts';
+import { until } from '../../test/support/time/until.ts';
 import { type Meters, startMeters } from './meters.ts';
 import type { Draft, Program, Servers } from './programs.ts';
 

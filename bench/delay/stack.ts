@@ -1,9 +1,13 @@
 import { PubSub } from '@google-cloud/pubsub';
 import type { CloudTasksClient } from '@google-cloud/tasks';
-import { freePort } from '../../demo/processes.ts';
+import { freePort } from '../../scripts/servers/processes.ts';
 import type { OutgoingMessage } from '../../src/shared/core/message.ts';
 import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
-import { type Deployed, startAppEngine, startFunction } from '../../test/support/deployables.ts';
+import {
+  type Deployed,
+  startAppEngine,
+  startFunction,
+} from '../../test/support/processes/deployables.ts';
 import { leanClient } from '../emulator/lean-client.ts';
 import { encoderOf } from '../emulator/raw-client.ts';
 import { type Ours, startOurs } from '../emulator/servers.ts';

@@ -1,7 +1,7 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePort } from '../../demo/processes.ts';
+import { freePort } from '../../scripts/servers/processes.ts';
 import { inspected } from '../measure/inspected.ts';
 import { startServer } from '../start/processes.ts';
 import { load } from './load.ts';

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { pushBody } from '../../test/support/deployables.ts';
+import { pushBody } from '../../test/support/processes/deployables.ts';
 import { queues } from '../emulator/project.ts';
 import {
   type Call,

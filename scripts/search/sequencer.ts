@@ -7,7 +7,7 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 export class SearchSequencer extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const isSimulator = ({ moduleId }: TestSpecification) =>
-      moduleId.endsWith('test/e2e/simulate.search.test.ts');
+      moduleId.endsWith('test/simulate/e2e/simulate.search.test.ts');
     return files
       .map((file) => ({ file, rank: isSimulator(file) ? -1 : Math.random() }))
       .sort((a, b) => a.rank - b.rank)

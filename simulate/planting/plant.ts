@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { textOf } from '../../src/shared/core/errors.ts';
-import { type Protection, type Site, sitesOf } from '../protection.ts';
 import type { Edit } from './mutations.ts';
+import { type Protection, type Site, sitesOf } from './protection.ts';
 import {
   childrenOf,
   outermost,

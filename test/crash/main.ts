@@ -1,4 +1,4 @@
-import { seed } from '../support/seed.ts';
+import { seed } from '../support/runner/seed.ts';
 import { crashTest as emulator } from './emulator.ts';
 import { suites } from './suites.ts';
 

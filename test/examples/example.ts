@@ -2,15 +2,15 @@ import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, inject, onTestFailed, onTestFinished, test, vi } from 'vitest';
-import { freePort } from '../../demo/processes.ts';
+import { freePort } from '../../scripts/servers/processes.ts';
 import type { ConnectOptions, Toolkit } from '../../src/connect/api.ts';
 import { connect } from '../../src/connect/connect.ts';
 import { startEmulator } from '../../src/entry/emulator.ts';
 import type { Database } from '../../src/shared/store/database.ts';
-import { type LeftoverKind, openLeftovers } from '../support/leftovers.ts';
-import { longProbe } from '../support/long-probe.ts';
-import { endNotRun } from '../support/not-run.ts';
-import { newProjectId } from '../support/unique-names.ts';
+import { longProbe } from '../support/data/long-probe.ts';
+import { newProjectId } from '../support/data/unique-names.ts';
+import { type LeftoverKind, openLeftovers } from '../support/databases/leftovers.ts';
+import { endNotRun } from '../support/runner/not-run.ts';
 
 /**
  * `default` and `production` are the modes of our emulator. `google` is Google's Pub/Sub and

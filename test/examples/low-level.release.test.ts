@@ -9,8 +9,8 @@ import { ack } from '../../src/shared/core/delivery.ts';
 import type { Message } from '../../src/shared/core/message.ts';
 import { safeSubscription } from '../../src/shared/google/safe-resources.ts';
 import { keptDeadLetters } from '../../src/testing/doubles.ts';
-import { startAppEngine } from '../support/deployables.ts';
-import { listenTo } from '../support/received.ts';
+import { listenTo } from '../support/clients/received.ts';
+import { startAppEngine } from '../support/processes/deployables.ts';
 import { burst, type Deployment, eventually, example, orders, serve } from './example.ts';
 import { createQueue, pushTo } from './pushes.ts';
 

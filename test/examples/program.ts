@@ -1,9 +1,9 @@
 import { expect, inject, onTestFailed, onTestFinished } from 'vitest';
 import { root } from '../rules/source.ts';
-import { startNode } from '../support/node-process.ts';
+import { startNode } from '../support/processes/node-process.ts';
 import { burst, type Deployment } from './example.ts';
 
-const oldestClients = new URL('../support/oldest-clients.ts', import.meta.url).href;
+const oldestClients = new URL('../support/processes/oldest-clients.ts', import.meta.url).href;
 
 /** On a busy machine, Google's client computes a negative wait before it extends deadlines. */
 const noTimerWarning = '--disable-warning=TimeoutNegativeWarning';

@@ -1,6 +1,6 @@
 import { expect, inject, test } from 'vitest';
 import { textOf } from '../rules/source.ts';
-import { listenTo } from '../support/received.ts';
+import { listenTo } from '../support/clients/received.ts';
 import { burst, type Deployment, documentsOf, eventually, example, orders } from './example.ts';
 import {
   evaluating,

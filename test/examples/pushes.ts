@@ -1,6 +1,6 @@
 import { buffer } from 'node:stream/consumers';
 import { onTestFinished } from 'vitest';
-import { forward } from '../../demo/forwarder.ts';
+import { forward } from '../../scripts/servers/push-forwarder.ts';
 import type { Toolkit } from '../../src/connect/api.ts';
 import { safeQueue, safeSubscription } from '../../src/shared/google/safe-resources.ts';
 import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';

@@ -1,9 +1,9 @@
 import { json } from 'node:stream/consumers';
 import { expect, onTestFinished } from 'vitest';
-import { freePort, runProgram, untilAnswers } from '../../demo/processes.ts';
+import { freePort, runProgram, untilAnswers } from '../../scripts/servers/processes.ts';
 import type { ConnectOptions } from '../../src/connect/api.ts';
-import { startFunction, startReleaseFunction } from '../support/deployables.ts';
-import { needPython, runPython } from '../support/python.ts';
+import { startFunction, startReleaseFunction } from '../support/processes/deployables.ts';
+import { needPython, runPython } from '../support/processes/python.ts';
 import {
   burst,
   burstSize,

@@ -1,12 +1,12 @@
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { expect } from 'vitest';
-import { freePort, untilAnswers } from '../../demo/processes.ts';
+import { freePort, untilAnswers } from '../../scripts/servers/processes.ts';
 import { documentsOf, eventually, example, orders, publishTwice } from './example.ts';
 import { evaluating, startProgram } from './program.ts';
 import { createQueue, pushTo, token, withHeaders } from './pushes.ts';
 
-// test/e2e/serverless-examples.release.test.ts runs these over TLS, without CPU between requests.
+// test/serverless/e2e/examples.release.test.ts runs these over TLS, without CPU between requests.
 
 example('cloud-run.mjs', 'orders are shipped once, some after two failures', async (deployment) => {
   const port = String(await freePort());

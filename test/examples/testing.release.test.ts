@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { textOf } from '../rules/source.ts';
-import { searchSize } from '../support/seed.ts';
+import { searchSize } from '../support/runner/seed.ts';
 import { evaluating, replaced, startProgram } from './program.ts';
 
 const expectPasses = async (args: readonly string[], count: number) => {

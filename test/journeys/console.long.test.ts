@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { useBrowser } from '../support/browser.ts';
+import { useBrowser } from '../support/clients/browser.ts';
 import { serviceAfterOutage } from './support/outage.ts';
 import { section } from './support/page.ts';
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { expectSurvivedFaults, summaryOf } from '../e2e/demo-summary.ts';
 import { root } from '../rules/source.ts';
+import { expectSurvivedFaults, summaryOf } from '../support/processes/demo-summary.ts';
 import { openTerminal } from './support/terminal.ts';
 
 test('npm run demo handles every webhook once, in order and on time, through faults and a kill -9', {

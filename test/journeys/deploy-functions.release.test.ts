@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { until } from '../support/until.ts';
+import { until } from '../support/time/until.ts';
 import { emptyProject } from './support/empty-project.ts';
 import { installedFolder } from './support/folders.ts';
 import { section } from './support/page.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { installMs } from '../package/fresh-project.ts';
 import { root, textOf } from '../rules/source.ts';
-import { searchSize } from '../support/seed.ts';
+import { searchSize } from '../support/runner/seed.ts';
 import { builtClone } from './support/folders.ts';
 import { section } from './support/page.ts';
 import { openTerminal } from './support/terminal.ts';

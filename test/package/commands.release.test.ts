@@ -2,9 +2,9 @@ import { spawn } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type Running, run } from '../../demo/processes.ts';
-import { refusingAddress } from '../emulator/refusing-port.ts';
-import { hangMs } from '../support/until.ts';
+import { type Running, run } from '../../scripts/servers/processes.ts';
+import { refusingAddress } from '../support/servers/refusing-port.ts';
+import { hangMs } from '../support/time/until.ts';
 import { installed } from './installed.ts';
 
 const nobody = await refusingAddress();

@@ -1,10 +1,10 @@
 import { copyFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, inject, onTestFinished, test } from 'vitest';
-import { freePort } from '../../demo/processes.ts';
+import { freePort } from '../../scripts/servers/processes.ts';
 import { startEmulator } from '../../src/entry/emulator.ts';
-import { startNode } from '../support/node-process.ts';
-import { isListening, openRequest } from '../support/open-request.ts';
+import { isListening, openRequest } from '../support/clients/open-request.ts';
+import { startNode } from '../support/processes/node-process.ts';
 import { freshProject, installMs } from './fresh-project.ts';
 import { root } from './installed.ts';
 import { startPushedService } from './pushed-service.ts';

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { copyFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
-import { searchSize } from '../support/seed.ts';
+import { searchSize } from '../support/runner/seed.ts';
 import { type End, installed, root } from './installed.ts';
 
 const programs = join(import.meta.dirname, 'programs');

@@ -1,11 +1,11 @@
 import { copyFileSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, inject, onTestFinished, test } from 'vitest';
-import { run as start } from '../../demo/processes.ts';
+import { run as start } from '../../scripts/servers/processes.ts';
 import { quickstart } from '../examples/quickstart.ts';
-import { dropSchemas } from '../support/postgres-schemas.ts';
-import { newSchema } from '../support/postgres-stores.ts';
-import { hangMs } from '../support/until.ts';
+import { dropSchemas } from '../support/databases/postgres-schemas.ts';
+import { newSchema } from '../support/databases/postgres-stores.ts';
+import { hangMs } from '../support/time/until.ts';
 import { freshProject, installMs } from './fresh-project.ts';
 import { root } from './installed.ts';
 

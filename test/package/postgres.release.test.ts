@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, expect, inject, test } from 'vitest';
 import { quickstart } from '../examples/quickstart.ts';
-import { dropSchemas } from '../support/postgres-schemas.ts';
-import { newSchema } from '../support/postgres-stores.ts';
+import { dropSchemas } from '../support/databases/postgres-schemas.ts';
+import { newSchema } from '../support/databases/postgres-stores.ts';
 import { installed, root } from './installed.ts';
 
 afterAll(dropSchemas);

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { testFiles } from '../support/runner/tiers.ts';
 import { checks, linesBreaking, type Rule } from './determinism.ts';
 import { nonEmpty, ourFiles, textOf } from './source.ts';
 
@@ -15,42 +16,45 @@ const exceptions: Partial<Record<Rule, Readonly<Record<string, string>>>> = {
   sleeps: {
     'test/crash/worker/time.ts':
       'it runs the product’s shortest timers, and polls for the idleness that lets manual time move',
-    'test/emulator/manual-time.long.test.ts':
+    'test/emulator/integration/manual-time.long.test.ts':
       'it stalls its process on purpose, to stand in for a busy machine',
     'test/serverless/run.ts': 'it stands in for Cloud Scheduler',
     'test/shop/run.ts': 'it prints the progress, on which no check depends',
-    'test/support/freezing-host/instance.ts':
+    'test/support/servers/freezing-host/instance.ts':
       'the idle time and the grace time are those of the platform that it stands in for',
-    'test/support/upgrade/worker.ts':
+    'test/backends/postgres/support/upgrade/worker.ts':
       'it stands in for an application with a steady load and slow handlers',
   },
   'sleeps by the machine’s clock': {
-    'test/contract/inbox-copies.long.test.ts':
+    'test/dedup/integration/inbox-copies.long.test.ts':
       'its clock passes the product’s timeouts on, and replaces the pauses',
-    'test/contract/pull-close.test.ts': 'its clock shortens the product’s own back-off',
-    'test/support/careless-sink.ts': 'an error thrown in a timer is the subject',
+    'test/backends/transports/integration/pull-close.test.ts':
+      'its clock shortens the product’s own back-off',
+    'test/deployables/support/careless-sink.ts': 'an error thrown in a timer is the subject',
   },
   'asserts on speed': {
-    'test/emulator/firestore-transactions.release.test.ts':
+    'test/emulator/firestore/integration/transactions.release.test.ts':
       'only `npm run conformance` asserts it, and expects Google’s emulator to be slower',
   },
   'changes the environment of its process': {
-    'test/contract/connect-later.release.test.ts': 'reading the variables is the subject',
+    'test/delay/integration/delayed-publish.release.test.ts':
+      'reading the variables is the subject',
     'test/crash/main.ts': ownProcess,
-    'test/e2e/console-http-access.release.test.ts':
+    'test/console/e2e/http-access.release.test.ts':
       'google-auth-library reads its variables from process.env alone',
     'test/examples/example.ts': 'the examples make their clients from the environment, as users do',
-    'test/emulator/pubsub-wiring.release.test.ts':
+    'test/emulator/pubsub/integration/wiring.release.test.ts':
       'how the client reads the variables is the subject',
     'test/package/programs/once.cjs': ownProcess,
     'test/package/programs/once.mjs': ownProcess,
     'test/shop/main.ts': ownProcess,
     'test/soak/main.ts': ownProcess,
-    'test/support/own-environment.ts': 'it restores the environment after each file',
-    'test/unit/delay/calendar.long.test.ts': 'Node reads the time zone from process.env alone',
+    'test/support/runner/own-environment.ts': 'it restores the environment after each file',
+    'test/delay/unit/calendar.long.test.ts': 'Node reads the time zone from process.env alone',
   },
   'counts the backlog of a whole emulator': {
-    'test/emulator/callers.long.test.ts': 'it checks that refused requests changed nothing at all',
+    'test/emulator/integration/cross-origin-callers.long.test.ts':
+      'it checks that refused requests changed nothing at all',
   },
 };
 
@@ -176,8 +180,8 @@ describe.each(Object.keys(checks) as Rule[])('no file under test/ %s', (rule) =>
   });
 });
 
-test('no contract or end-to-end test uses the real system clock', () => {
-  const tests = nonEmpty(files.filter((path) => /^test\/(contract|e2e)\/.*\.test\.ts$/.test(path)));
+test('no integration or end-to-end test uses the real system clock', () => {
+  const tests = nonEmpty([...testFiles('integration'), ...testFiles('e2e')]);
   const importsRealSystem = (text: string) =>
     /import \{[^}]*\bsystem\b[^}]*\} from '[^']*core\/time\.ts'/.test(text);
   expect(importsRealSystem(realSystem)).toBe(true);

@@ -24,7 +24,7 @@ const exempt: Readonly<Record<string, string>> = {
   'under-faults.test.mjs': ownEmulator,
 };
 
-// test/e2e/shop.release.test.ts runs the shop as a whole.
+// test/shop/e2e/shop.release.test.ts runs the shop as a whole.
 const examples = ourFiles('examples')
   .map((path) => path.slice('examples/'.length))
   .filter((path) => !path.startsWith('shop/'));

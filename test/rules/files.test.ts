@@ -41,7 +41,9 @@ describe('files', () => {
 describe('tests', () => {
   test('do not use only, skip or todo', () => {
     const tests = nonEmpty(
-      typescript.filter((path) => path.startsWith('test/') && path !== 'test/support/not-run.ts'),
+      typescript.filter(
+        (path) => path.startsWith('test/') && path !== 'test/support/runner/not-run.ts',
+      ),
     );
     expect(
       tests.flatMap((path) => forbiddenCalls(textOf(path)).map((call) => `${path} calls ${call}`)),

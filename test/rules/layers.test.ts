@@ -26,6 +26,7 @@ const layers = {
   deployable: /^(functions|appengine)\//,
   console: /^src\/console\//,
   command: /^src\/cli\//,
+  servers: /^scripts\/servers\//,
   demo: /^demo\//,
 } as const;
 type Layer = keyof typeof layers;
@@ -50,7 +51,8 @@ const allowed: Readonly<Record<Layer, readonly (Layer | `${'type' | 'late'} ${La
   deployable: [...library, 'runtime', 'deployable'],
   console: [...library, 'runtime', 'console', 'emulator'],
   command: [...library, 'emulator', 'runtime', 'console', 'command'],
-  demo: [...library, 'emulator', 'runtime', 'command', 'demo'],
+  servers: ['servers'],
+  demo: [...library, 'emulator', 'runtime', 'command', 'servers', 'demo'],
 };
 
 const layerOf = (path: string) =>

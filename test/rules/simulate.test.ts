@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { markersIn, plant, readMarkedSources } from '../../simulate/planting/plant.ts';
-import { sitesOf } from '../../simulate/protection.ts';
-import { protections } from '../../simulate/protections.ts';
+import { sitesOf } from '../../simulate/planting/protection.ts';
+import { protections } from '../../simulate/planting/protections.ts';
 import { scenarios } from '../../simulate/scenarios.ts';
 import recorded from '../../simulate/seeds.json' with { type: 'json' };
 import { postgresProtections } from '../crash/protections.ts';
@@ -60,7 +60,7 @@ test('the simulator assembles no layers, except for version 0.1.0, which has no 
   const assembling = ourFiles('simulate').filter(
     (file) => file.endsWith('.ts') && factoriesIn(textOf(file)).length > 0,
   );
-  expect(assembling).toEqual(['simulate/released-process.ts']);
+  expect(assembling).toEqual(['simulate/scenarios/basic/released-process.ts']);
   expect(factoriesIn("import { createFifo as fifo, redrive, firestoreStore } from 'x';")).toEqual([
     'createFifo',
     'redrive',

@@ -7,8 +7,8 @@ import {
   runsOnFirestore,
   runsOnPostgres,
   storeDependent,
-} from '../support/both-databases.ts';
-import { imports, isSeeded, type Tier, tierOf, usesBrowser } from '../support/tiers.ts';
+} from '../support/runner/both-databases.ts';
+import { imports, isSeeded, type Tier, tierOf, usesBrowser } from '../support/runner/tiers.ts';
 import { nonEmpty, ourFiles, root, textOf } from './source.ts';
 
 const { scripts } = JSON.parse(textOf('package.json')) as {
@@ -88,9 +88,12 @@ test('no test, demo or example installs system packages', () => {
 });
 
 test.each([
-  ['postgres', /'postgresUrl'|support\/postgres-(schemas|server)|^test\/contract\/postgres-/],
+  [
+    'postgres',
+    /'postgresUrl'|support\/\w+\/postgres-(schemas|server)|^test\/backends\/postgres\/integration\//,
+  ],
   ['redis', /'redisUrl'/],
-  ['redis-server', /support\/redis-(server|faults|cluster)/],
+  ['redis-server', /support\/servers\/redis-(server|faults|cluster)/],
   ['bash', /\('bash'/],
 ])('quick tests that need %s have that tag, so that they can be skipped', (tag, usage) => {
   const users = all
@@ -112,7 +115,7 @@ test('a release waits for CI and the release tier, but not for a search', () => 
 test('a file is listed as running on Firestore alone only if it would otherwise run on Postgres too', () => {
   expect(
     Object.keys(firestoreOnly).filter(
-      (path) => !imports(path, 'test/support/database-under-test.ts'),
+      (path) => !imports(path, 'test/support/databases/database-under-test.ts'),
     ),
   ).toEqual([]);
 });

@@ -4,7 +4,7 @@ import type { FaultPlan } from '../../src/emulator/core/faults.ts';
 import type { Grant } from '../../src/emulator/iam/grants.ts';
 import { cloudTasksClient } from '../../src/entry/tasks.ts';
 import { safeQueue } from '../../src/shared/google/safe-resources.ts';
-import { startCloudFront } from '../support/cloud-front/front.ts';
+import { startCloudFront } from '../support/servers/cloud-front/front.ts';
 
 const projectId = 'shop-project';
 const location = `projects/${projectId}/locations/europe-west1`;

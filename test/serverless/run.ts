@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { type FaultRule, seededRandom } from '../../src/emulator/core/faults.ts';
-import { startFreezingHost } from '../support/freezing-host/host.ts';
-import { until } from '../support/until.ts';
+import { startFreezingHost } from '../support/servers/freezing-host/host.ts';
+import { until } from '../support/time/until.ts';
 import { queue, startShopCloud, subscriptionOf, token } from './cloud.ts';
 import { type Effect, type Planned, type Run, verdictOf } from './verdict.ts';
 

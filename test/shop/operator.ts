@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Shop } from '../../examples/shop/local/shop.ts';
 import type { Finding } from '../../src/cli/doctor/facts.ts';
-import { until } from '../support/until.ts';
+import { until } from '../support/time/until.ts';
 import type { Project } from './packages.ts';
 
 export type ServiceName = keyof Shop['environments'];

@@ -12,7 +12,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
-import { commitOf } from '../../simulate/released.ts';
+import { commitOf } from '../../simulate/toolkit/released-versions.ts';
 import { textOf } from '../../src/shared/core/errors.ts';
 import { pack, projectWith, root } from '../package/archive.ts';
 

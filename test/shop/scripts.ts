@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { expect, onTestFinished } from 'vitest';
 import { root } from '../package/archive.ts';
-import { seed } from '../support/seed.ts';
+import { seed } from '../support/runner/seed.ts';
 
 /** Starts a script in a process group of its own, as a terminal does. */
 export function startScript(script: string, ...args: readonly string[]) {

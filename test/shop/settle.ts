@@ -1,5 +1,5 @@
 import { subscriptionOf } from '../../examples/shop/local/cloud.ts';
-import { until } from '../support/until.ts';
+import { until } from '../support/time/until.ts';
 import { check } from './check.ts';
 import type { Stage } from './stage.ts';
 import { readTables } from './tables.ts';

@@ -1,7 +1,7 @@
 import { seededRandom } from 'pubsub-toolkit/emulator';
 import type { Service } from '../../examples/shop/local/service.ts';
 import { type ShopPlan, startShop } from '../../examples/shop/local/shop.ts';
-import { until } from '../support/until.ts';
+import { until } from '../support/time/until.ts';
 import { createOperator } from './operator.ts';
 import type { Project } from './packages.ts';
 import { createPointsTable } from './tables.ts';

@@ -2,8 +2,8 @@ import { fileURLToPath } from 'node:url';
 import type { PubSub } from '@google-cloud/pubsub';
 import type { CloudTasksClient } from '@google-cloud/tasks';
 import { inspected } from '../../bench/measure/inspected.ts';
-import { freePort } from '../../demo/processes.ts';
-import { startAppEngine, startFunction } from '../support/deployables.ts';
+import { freePort } from '../../scripts/servers/processes.ts';
+import { startAppEngine, startFunction } from '../support/processes/deployables.ts';
 import type { Way } from './decide.ts';
 
 export const deployables = ['fifo', 'dedup', 'delay', 'release'] as const;

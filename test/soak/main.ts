@@ -18,9 +18,9 @@ import { createPublisher } from '../../src/shared/core/publishing.ts';
 import { system } from '../../src/shared/core/time.ts';
 import { pubsubPublisher } from '../../src/shared/google/pubsub.ts';
 import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
-import { startRedisServer } from '../support/redis-server.ts';
-import { seed as defaultSeed, seedOf } from '../support/seed.ts';
-import { until } from '../support/until.ts';
+import { seed as defaultSeed, seedOf } from '../support/runner/seed.ts';
+import { startRedisServer } from '../support/servers/redis-server.ts';
+import { until } from '../support/time/until.ts';
 import { type Faults, faultsOf, grown, type Line, linesOfOrder, wayOf } from './decide.ts';
 import { type Deployment, deploy, deployables } from './deployment.ts';
 

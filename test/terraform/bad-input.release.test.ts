@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { searchSize } from '../support/seed.ts';
+import { searchSize } from '../support/runner/seed.ts';
 import { projectId } from './cases.ts';
 import { errorsOf, sentence } from './deployment.ts';
 import { openSimulated, type Simulated } from './simulated.ts';

@@ -7,7 +7,7 @@ import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../src/shared/dedup/dedup.ts';
 import { redisRecordStore } from '../../src/shared/redis/records.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
-import { startRedisServer } from '../support/redis-server.ts';
+import { startRedisServer } from '../support/servers/redis-server.ts';
 import { treeOfRepository } from './workspace.ts';
 
 const textOf = (file: string) => readFileSync(join(treeOfRepository, file), 'utf8');

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { searchSize } from '../support/seed.ts';
+import { searchSize } from '../support/runner/seed.ts';
 import { faultsFoundBy } from './planted/all.ts';
 import { missedFaults } from './planted/detect.ts';
 import { deployments } from './planted/fault.ts';

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { runCommand } from '../support/command.ts';
+import { runCommand } from '../support/processes/command.ts';
 import { applied } from './applied.ts';
 import { projectId } from './cases.ts';
 import { grantsIn } from './hooks/accounts.ts';

@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { expect, onTestFinished, test } from 'vitest';
-import { needPrometheus, temporaryYaml } from '../support/prometheus.ts';
+import { needPrometheus, temporaryYaml } from '../support/servers/prometheus.ts';
 import { projectId } from './cases.ts';
 import { deploymentOf } from './deployment.ts';
 import { startProvider } from './provider/server.ts';

@@ -7,9 +7,9 @@ import { rolePermissions } from '../../src/emulator/iam/roles.ts';
 import { startEmulator } from '../../src/emulator/server.ts';
 import { deadLetter, type Message } from '../../src/entry/index.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
-import { runCommand } from '../support/command.ts';
-import { serve } from '../support/console-world.ts';
-import { fetchPage } from '../support/plain-page.ts';
+import { fetchPage } from '../support/clients/plain-page.ts';
+import { runCommand } from '../support/processes/command.ts';
+import { serve } from '../support/setups/running-console.ts';
 
 type Environment = Readonly<Record<string, string>>;
 type Letter = { readonly messageId: string };

@@ -1,4 +1,4 @@
-import { endNotRun } from '../support/not-run.ts';
+import { endNotRun } from '../support/runner/not-run.ts';
 import { findTerraform } from './terraform.ts';
 
 const terraform = findTerraform();

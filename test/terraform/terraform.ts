@@ -1,5 +1,5 @@
 import { spawn } from 'node:child_process';
-import { findProgram } from '../../demo/find-program.ts';
+import { findProgram } from '../../scripts/servers/find-program.ts';
 
 /** Terraform on this machine, or nothing. */
 export const findTerraform = (path?: string): string | undefined => findProgram('terraform', path);

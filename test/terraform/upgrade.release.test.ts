@@ -2,8 +2,8 @@ import { execFileSync } from 'node:child_process';
 import { cpSync, globSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { commitOf } from '../../simulate/released.ts';
-import { searchSize } from '../support/seed.ts';
+import { commitOf } from '../../simulate/toolkit/released-versions.ts';
+import { searchSize } from '../support/runner/seed.ts';
 import {
   type Case,
   everyFeatureCase,

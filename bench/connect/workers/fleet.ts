@@ -1,4 +1,7 @@
-import { type PostgresServer, startPostgresServer } from '../../../demo/postgres-server.ts';
+import {
+  type PostgresServer,
+  startPostgresServer,
+} from '../../../scripts/servers/postgres-server.ts';
 import { slowLink, slowUrl } from '../slow-link.ts';
 import { startChild } from './child.ts';
 import type { EmulatorApi } from './emulator-process.ts';

@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import pg from 'pg';
-import { startPostgresServer } from '../../../demo/postgres-server.ts';
+import { startPostgresServer } from '../../../scripts/servers/postgres-server.ts';
 
 /** Runs one statement on a connection of its own. */
 export async function query<Row extends object>(url: string, sql: string): Promise<Row[]> {

@@ -60,7 +60,7 @@ const relay = [
 ] as const;
 
 /**
- * The members that each call reads. `test/unit/core/ignored-members.test.ts` checks them against
+ * The members that each call reads. `test/core/unit/ignored-members.test.ts` checks them against
  * the types.
  */
 export const knownMembers = {

@@ -14,7 +14,7 @@ import type { Version } from '../core/ports.ts';
 import { type ClientConfig, firestoreServiceName, withoutStreamRetries } from './settings.ts';
 
 // Every use of a private member of Google's Firestore client.
-// `test/contract/firestore-internals.long.test.ts` fails when one is no longer needed.
+// `test/backends/firestore/integration/internals.long.test.ts` fails when one is no longer needed.
 
 /**
  * The client's connections. A failed connection gets no new calls, and is closed when its running

@@ -3,7 +3,7 @@ import type { Message, v1 } from '@google-cloud/pubsub';
 import type { Clock } from '../core/ports.ts';
 
 // Every use of a private member of Google's Pub/Sub client.
-// `test/contract/pubsub-internals.test.ts` fails when one is no longer needed.
+// `test/backends/google/integration/pubsub-internals.test.ts` fails when one is no longer needed.
 
 /**
  * The members that are used of a `PubSub` of `@google-cloud/pubsub`. A structural type, so that any

@@ -1,7 +1,7 @@
 import pg from 'pg';
-import { openNetwork } from '../../support/network.ts';
-import { startPostgresServer } from '../../support/postgres-server.ts';
-import { until } from '../../support/until.ts';
+import { openNetwork } from '../../support/servers/network.ts';
+import { startPostgresServer } from '../../support/servers/postgres-server.ts';
+import { until } from '../../support/time/until.ts';
 
 const settings = { max_connections: 600, autovacuum: false };
 

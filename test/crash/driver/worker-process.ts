@@ -2,7 +2,7 @@ import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import type { Sources } from '../../../simulate/planting/plant.ts';
 import { system, withTimeout } from '../../../src/shared/core/time.ts';
-import { hangMs } from '../../support/until.ts';
+import { hangMs } from '../../support/time/until.ts';
 import type { Commands } from '../worker/commands.ts';
 import type { Request, Response } from '../worker/main.ts';
 

@@ -7,7 +7,7 @@ import { manualTime } from '../../../src/emulator/core/time.ts';
 import { startEmulator } from '../../../src/emulator/server.ts';
 import { lazy } from '../../../src/shared/core/lazy.ts';
 import { pubsubSettings } from '../../../src/shared/google/broker.ts';
-import { startRedisServer } from '../../support/redis-server.ts';
+import { startRedisServer } from '../../support/servers/redis-server.ts';
 import { leaseMs } from '../case.ts';
 import { startCluster } from './postgres-cluster.ts';
 import { forkWorker, type Worker } from './worker-process.ts';

@@ -5,7 +5,7 @@ import {
   type RawClient,
   rawClient,
 } from '../../../bench/emulator/raw-client.ts';
-import { until } from '../../support/until.ts';
+import { until } from '../../support/time/until.ts';
 import { inLanes, type Part, textOf, untilKilled } from './part.ts';
 
 const topic = 'projects/crash/topics/messages';

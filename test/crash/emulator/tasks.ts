@@ -8,7 +8,7 @@ import {
   type RawClient,
   rawClient,
 } from '../../../bench/emulator/raw-client.ts';
-import { until } from '../../support/until.ts';
+import { until } from '../../support/time/until.ts';
 import { inLanes, type Part, textOf, untilKilled } from './part.ts';
 
 const location = 'projects/crash/locations/europe-west1';

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import pg from 'pg';
 import { onTestFinished } from 'vitest';
-import { startPostgresServer } from '../../support/postgres-server.ts';
+import { startPostgresServer } from '../../support/servers/postgres-server.ts';
 
 /**
  * A Postgres server for one test, with the empty database `shop`. As on Cloud SQL, the owner

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { machineVariables } from '../../package/fresh-project.ts';
-import { longProbe } from '../../support/long-probe.ts';
+import { longProbe } from '../../support/data/long-probe.ts';
 import { installStandIns, type StandIn, type Variables } from './stand-ins.ts';
 
 /** What a terminal takes from a project, a database or a folder. Later parts take precedence. */

@@ -1,9 +1,9 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { findPostgresDirectory } from '../../../demo/find-program.ts';
 import { subscriptionOf } from '../../../examples/shop/local/cloud.ts';
 import { query } from '../../../examples/shop/local/databases.ts';
+import { findPostgresDirectory } from '../../../scripts/servers/find-program.ts';
 import { confirm, type Stage } from '../stage.ts';
 import { idsIn } from '../tables.ts';
 

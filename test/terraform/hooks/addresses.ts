@@ -1,5 +1,5 @@
 import type { Identity } from '../../../src/emulator/core/oidc.ts';
-import { type Metadata, startIdTokenMetadata } from '../../support/id-token-metadata.ts';
+import { type Metadata, startIdTokenMetadata } from '../../support/servers/id-token-metadata.ts';
 import type { Cloud } from '../provider/cloud.ts';
 import type { Hooks } from '../provider/hooks.ts';
 import { grantsIn } from './accounts.ts';

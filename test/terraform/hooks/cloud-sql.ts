@@ -8,9 +8,9 @@ import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import tls from 'node:tls';
 import type { Emulator } from '../../../src/emulator/server.ts';
-import { makeCertificate } from '../../support/cloud-front/certificate.ts';
-import { metadataOf } from '../../support/cloud-front/metadata.ts';
-import { createTokens } from '../../support/cloud-front/tokens.ts';
+import { makeCertificate } from '../../support/servers/cloud-front/certificate.ts';
+import { metadataOf } from '../../support/servers/cloud-front/metadata.ts';
+import { createTokens } from '../../support/servers/cloud-front/tokens.ts';
 import { existingPostgres, projectId } from '../cases.ts';
 import type { Cloud } from '../provider/cloud.ts';
 import { objectsOf, text, type Values } from '../provider/values.ts';
@@ -115,7 +115,7 @@ export async function startCloudSql(emulator: Emulator, cloudOf: () => Cloud, ip
         GCE_METADATA_HOST: `127.0.0.1:${await listen(http.createServer(metadata))}`,
         METADATA_SERVER_DETECTION: 'assume-present',
         NODE_EXTRA_CA_CERTS: file,
-        NODE_OPTIONS: `--import=${new URL('../../support/cloud-front/loopback.ts', import.meta.url)}`,
+        NODE_OPTIONS: `--import=${new URL('../../support/servers/cloud-front/loopback.ts', import.meta.url)}`,
         HOME: folder,
       };
     },

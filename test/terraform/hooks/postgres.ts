@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import pg from 'pg';
 import { postgres } from '../../../src/entry/postgres.ts';
-import { runCommand } from '../../support/command.ts';
-import { startPostgresServer } from '../../support/postgres-server.ts';
+import { runCommand } from '../../support/processes/command.ts';
+import { startPostgresServer } from '../../support/servers/postgres-server.ts';
 
 /** A Postgres that is prepared as the manual says: migrated, with a role that only reads and writes. */
 export async function startMigratedPostgres() {

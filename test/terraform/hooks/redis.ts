@@ -2,7 +2,7 @@ import {
   addressAuthority,
   type RedisServer,
   startSecureRedisServer,
-} from '../../support/redis-server.ts';
+} from '../../support/servers/redis-server.ts';
 import type { Hooks } from '../provider/hooks.ts';
 import { text } from '../provider/values.ts';
 

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
-import { freePort, run, untilAnswers } from '../../../demo/processes.ts';
-import { runCommand } from '../../support/command.ts';
+import { freePort, run, untilAnswers } from '../../../scripts/servers/processes.ts';
+import { runCommand } from '../../support/processes/command.ts';
 import { type Applied, applied } from '../applied.ts';
 import { type Case, existingPostgres, projectId } from '../cases.ts';
 import type { Stage } from '../hooks/stage.ts';

@@ -1,8 +1,8 @@
 import { globSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import { runProgram } from '../../../demo/processes.ts';
-import { endNotRun } from '../../support/not-run.ts';
-import { until } from '../../support/until.ts';
+import { runProgram } from '../../../scripts/servers/processes.ts';
+import { endNotRun } from '../../support/runner/not-run.ts';
+import { until } from '../../support/time/until.ts';
 import { type Provider, startProvider } from '../provider/server.ts';
 import { goSettings } from '../terraform.ts';
 

@@ -3,7 +3,7 @@ import { readSettings } from '../../../src/runtime/config/settings.ts';
 import { lineLog } from '../../../src/runtime/context/log.ts';
 import { textOf as errorText } from '../../../src/shared/core/errors.ts';
 import { metrics as ownMetrics } from '../../../src/shared/core/metrics.ts';
-import { invocationOf } from '../../support/invocation.ts';
+import { invocationOf } from '../../support/data/invocation.ts';
 import { delayQueuesIn, deployedIn, isRelease } from './deployables.ts';
 import { alignersOf, type Comparison, comparisonsIn, metrics, monitored } from './metrics.ts';
 import { blockOf, type Fields, type Rule, textOf, type World } from './world.ts';

@@ -6,7 +6,7 @@ import { cloudTasksScheduler } from '../../../src/shared/google/tasks.ts';
 import { cloudTasksClient } from '../../../src/shared/google/tasks-client.ts';
 import { createSequencer } from '../../../src/shared/outbox/sequencer.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
-import { until } from '../../support/until.ts';
+import { until } from '../../support/time/until.ts';
 import { text } from '../provider/values.ts';
 import { openStreams, type TrafficEnv } from './messages.ts';
 

@@ -10,7 +10,7 @@ import { firestoreStreamStore } from '../../../src/shared/firestore/streams.ts';
 import { pubsubPublisher } from '../../../src/shared/google/pubsub.ts';
 import type { StreamStore } from '../../../src/shared/outbox/store.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
-import { until } from '../../support/until.ts';
+import { until } from '../../support/time/until.ts';
 import type { Stage } from '../hooks/stage.ts';
 import { text, type Value } from '../provider/values.ts';
 

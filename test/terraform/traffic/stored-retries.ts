@@ -1,6 +1,6 @@
 import { PubSub } from '@google-cloud/pubsub';
 import { attribute } from '../../../src/shared/core/message.ts';
-import { until } from '../../support/until.ts';
+import { until } from '../../support/time/until.ts';
 import { text } from '../provider/values.ts';
 import type { TrafficEnv } from './messages.ts';
 

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { searchSize, seed } from '../../support/seed.ts';
+import { searchSize, seed } from '../../support/runner/seed.ts';
 import { type Applied, applied } from '../applied.ts';
 import type { Case } from '../cases.ts';
 import { missingGrants, unusedGrants } from '../grants-used.ts';

@@ -1,0 +1,38 @@
+import type { Machine } from '../engine/machine.ts';
+import { startMs } from '../scenarios/basic/plan.ts';
+
+type Effect = { readonly beganAtMs: number; readonly atMs: number; readonly machine: Machine };
+type Disasters = readonly {
+  readonly kind: string;
+  readonly atMs: number;
+  readonly forMs: number;
+}[];
+type Plan = { readonly setup: { readonly leaseMs: number }; readonly disasters: Disasters };
+
+/** For so long, and a lease, a process that goes on tries to write down that a message is done. */
+const recordedMs = 15_000;
+
+/**
+ * Whether its process was stopped, or the store was away for longer than a lease, before it could
+ * write down what it did.
+ */
+export function mayRepeat(
+  { beganAtMs, atMs, machine }: Effect,
+  { setup: { leaseMs }, disasters }: Plan,
+): boolean {
+  const untilMs = atMs + leaseMs + recordedMs;
+  const isStopped = (fromMs: number) =>
+    machine.stops.some((stopMs) => stopMs - startMs >= fromMs && stopMs - startMs < untilMs);
+  const awayMs = outageMs(disasters, beganAtMs, untilMs);
+  // A lease is renewed when a third of it is over. A freeze before the effect may have used up the
+  // rest.
+  return isStopped(atMs) || awayMs >= (leaseMs * 2) / 3 || (awayMs > 0 && isStopped(beganAtMs));
+}
+
+/** How long the outages that touch a span of time last together. */
+const outageMs = (disasters: Disasters, fromMs: number, untilMs: number): number =>
+  disasters.reduce(
+    (sum, { kind, atMs, forMs }) =>
+      sum + (kind === 'outage' && atMs <= untilMs && atMs + forMs >= fromMs ? forMs : 0),
+    0,
+  );

@@ -1,0 +1,84 @@
+import { createDocuments } from '../fakes/firestore.ts';
+import type { BrokerTrouble } from '../fakes/pubsub.ts';
+import { createRedis } from '../fakes/redis.ts';
+import { startMs, type Troubles } from '../scenarios/basic/plan.ts';
+import { currentLibrary } from '../toolkit/library.ts';
+import { released } from '../toolkit/released-versions.ts';
+import { createMachine, type Machine } from './machine.ts';
+import { createDice, type Dice } from './random.ts';
+import { EndlessRun, mostSteps } from './step-limit.ts';
+import { virtualTime } from './virtual-time.ts';
+
+export const calmCalls = { refused: 0, lost: 0, late: 0, slow: 0, frozen: 0 };
+export const calmBroker = { duplicate: 0, detour: 0, lostAck: 0 };
+
+export type Stage = ReturnType<typeof createStage>;
+
+/**
+ * What a run of any scenario has: its time, chance and story, the databases, and machines whose
+ * calls go wrong as planned.
+ */
+export function createStage(plan: Troubles, isTold: boolean) {
+  const story: string[] = [];
+  let steps = 0;
+  const time = virtualTime(startMs, () => {
+    if (++steps > mostSteps) throw new EndlessRun(sinceMs(), story);
+  });
+  const sinceMs = (): number => time.nowMs() - startMs;
+  let troubledUntilMs = plan.troubledMs;
+  const isTroubled = () => sinceMs() < troubledUntilMs;
+  const misfortunes = { spared: new Set(plan.spared), struck: [] as string[] };
+  const diceOf = (name: string): Dice => createDice(plan.seed, name, misfortunes);
+  const tell = (text: () => string): void => {
+    if (isTold) story.push(`${(sinceMs() / 1_000).toFixed(3).padStart(9)} s  ${text()}`);
+  };
+  const rollout = { isFinished: !plan.release };
+  // Some runs of `services` have version 0.3.0 without being mixed runs.
+  const { release = '0.3.0' } = plan;
+  let downUntilMs = 0;
+  const isDown = () => time.nowMs() < downUntilMs;
+  const documents = createDocuments(time.nowMs);
+  const callTrouble = () => (isTroubled() ? plan.calls : calmCalls);
+
+  return {
+    time,
+    sinceMs,
+    isTroubled,
+    diceOf,
+    story,
+    tell,
+    isDown,
+    documents,
+    /** Once it is finished, every new machine runs the current version. */
+    rollout,
+    misfortunes: misfortunes.struck,
+    redis: createRedis(time.nowMs),
+    /** Looks into Firestore, without a call. */
+    all: <T>(collection: string): T[] =>
+      [...(documents.collections.get(collection)?.values() ?? [])].map(({ fields }) => fields as T),
+    deliveryTrouble: (): BrokerTrouble => (isTroubled() ? plan.broker : calmBroker),
+    startMachine(name: string, skewMs: number, mayBeOld = !rollout.isFinished): Machine {
+      const isOld = mayBeOld && diceOf(`library of ${name}`).strikes(release, 0.5);
+      if (isOld) tell(() => `${name} has version ${release}`);
+      const library = isOld ? released(release) : currentLibrary;
+      return createMachine({
+        name,
+        library,
+        time,
+        dice: diceOf(name),
+        skewMs,
+        trouble: callTrouble,
+        isDown,
+        tell,
+      });
+    },
+    /** Calls, deliveries and handlers go wrong again, as in the first minutes. */
+    resumeTrouble(forMs: number): void {
+      troubledUntilMs = sinceMs() + forMs;
+    },
+    beginOutage(forMs: number): void {
+      tell(() => `no service answers for ${forMs} ms`);
+      downUntilMs = Math.max(downUntilMs, time.nowMs() + forMs);
+    },
+  };
+}

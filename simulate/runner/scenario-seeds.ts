@@ -1,0 +1,77 @@
+/**
+ * `basic`: one consumer, in every way of deploying it. `teams`: two services on one database, which
+ * use all of `connect`. `retries`: handlers that fail and wait, with streams, ordering keys and
+ * batches. `serverless`: the same by push, on instances that have CPU only during requests.
+ * `pull-rollout`, `push-rollout`: workers are replaced one by one while their streams are busy.
+ * `services`: services with separate databases, which are restored, wiped or left idle.
+ * `outage`: an incident hits a whole subscription, and an operator recovers from it.
+ */
+export const scenarioNames = [
+  'basic',
+  'teams',
+  'retries',
+  'serverless',
+  'pull-rollout',
+  'push-rollout',
+  'services',
+  'outage',
+] as const;
+export type ScenarioName = (typeof scenarioNames)[number];
+
+const byRemainder: readonly ScenarioName[] = [
+  'basic',
+  'retries',
+  'teams',
+  'basic',
+  'serverless',
+  'retries',
+  'teams',
+  'basic',
+];
+
+/**
+ * These scenarios have their own ranges of seeds, so that all other seeds keep their scenarios. Each
+ * adds one run for `every` so many seeds.
+ */
+const ownRanges = [
+  { name: 'services', from: 7_000_000_000, every: 4 },
+  { name: 'outage', from: 8_000_000_000, every: 8 },
+] as const;
+const rangeSize = 1_000_000_000;
+
+const ownRangeOf = (seed: number) =>
+  ownRanges.find(({ from }) => seed >= from && seed < from + rangeSize);
+
+export const isInOwnRange = (seed: number): boolean => ownRangeOf(seed) !== undefined;
+
+/**
+ * Apart from the scenarios themselves, so that a thread can choose seeds before it loads the
+ * toolkit.
+ */
+export function scenarioNameOf(seed: number): ScenarioName {
+  const own = ownRangeOf(seed);
+  if (own) return own.name;
+  if (seed % 16 === 15) return 'pull-rollout';
+  if (seed % 32 === 0) return 'push-rollout';
+  return byRemainder[seed % byRemainder.length] ?? 'basic';
+}
+
+/** The runs for a range of seeds: each of them, and those that the own ranges add. */
+export const runsOf = (first: number, count: number): number[] =>
+  Array.from({ length: count }, (_, index) => first + index).flatMap((seed) => [
+    seed,
+    ...ownRanges
+      .filter(({ every }) => seed % every === 0 && !isInOwnRange(seed))
+      .map(({ from, every }) => from + ((seed / every) % rangeSize)),
+  ]);
+
+/** The releases that run beside the current code in mixed runs. */
+export const mixedReleases = ['0.3.0', '0.4.0'] as const;
+export type MixedRelease = (typeof mixedReleases)[number];
+
+/**
+ * The release of a seed's mixed run. The period of 11 shares no factor with the periods that select
+ * scenarios and setups. Version 0.3.0 ignores the commands of `outage`.
+ */
+export const mixedReleaseOf = (seed: number): MixedRelease =>
+  seed % 11 < 5 && scenarioNameOf(seed) !== 'outage' ? '0.3.0' : '0.4.0';

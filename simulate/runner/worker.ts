@@ -1,0 +1,75 @@
+import { enableCompileCache } from 'node:module';
+import { parentPort, workerData } from 'node:worker_threads';
+import { endsRow } from '../engine/step-limit.ts';
+import { loadInstead } from '../planting/load.ts';
+import type { Sources } from '../planting/plant.ts';
+import { mixedReleaseOf } from './scenario-seeds.ts';
+
+/**
+ * The name of a protection, and the files to load instead of the originals in order to remove it.
+ */
+export type Removal = { readonly name: string; readonly sources: Sources };
+/**
+ * The seeds for one thread; `tells` asks for a timeline. If a protection is removed, the thread
+ * stops at the first seed that fails.
+ */
+export type Job = {
+  readonly seeds: readonly number[];
+  readonly without?: Removal;
+  readonly tells?: boolean;
+  readonly isMixed?: boolean;
+};
+export type Broken = { readonly seed: number; readonly row: string; readonly what: string };
+export type Tested = { readonly runs: number; readonly times: number };
+/** The seed whose run begins; `undefined` after the last one. */
+export type Progress = { readonly running: number | undefined };
+export type Done = {
+  readonly seeds: number;
+  readonly messages: number;
+  readonly kills: number;
+  readonly faults: number;
+  /** In how many runs each promise was put to the test, and how often. */
+  readonly tests: Readonly<Record<string, Tested>>;
+  /** The same for each situation that a scenario is there to bring about. */
+  readonly situations: Readonly<Record<string, Tested>>;
+  readonly broken: readonly Broken[];
+  readonly story: readonly string[];
+};
+
+const { seeds, without, tells = false, isMixed = false } = workerData as Job;
+const releaseOf = (seed: number) => (isMixed ? mixedReleaseOf(seed) : undefined);
+// Each protection takes a thread of its own, which loads the whole toolkit.
+enableCompileCache();
+loadInstead(without?.sources ?? []);
+// Thousands of errors are made on purpose, and nobody reads where.
+Error.stackTraceLimit = 0;
+const { scenarioOf } = await import('../scenarios.ts');
+
+const done = { seeds: 0, messages: 0, kills: 0, faults: 0 };
+const tests: Record<string, Tested> = {};
+const situations: Record<string, Tested> = {};
+const broken: Broken[] = [];
+let story: readonly string[] = [];
+const count = (counts: Record<string, Tested>, name: string, more: number) => {
+  const { runs = 0, times = 0 } = counts[name] ?? {};
+  counts[name] = { runs: runs + Math.sign(more), times: times + more };
+};
+for (const seed of seeds) {
+  if (without && broken.length > 0) break;
+  parentPort?.postMessage({ running: seed } satisfies Progress);
+  const report = await scenarioOf(seed).run(seed, tells, releaseOf(seed));
+  done.seeds += 1;
+  for (const name of ['messages', 'kills', 'faults'] as const) done[name] += report[name];
+  for (const found of report.checks) {
+    count(tests, found.row, found.tests);
+    for (const what of found.broken) broken.push({ seed, row: found.row, what });
+  }
+  for (const [name, times] of Object.entries(report.situations)) count(situations, name, times);
+  ({ story } = report);
+}
+parentPort?.postMessage({ running: undefined } satisfies Progress);
+const [first] = broken;
+// To minimize an endless run would take hundreds of runs up to the limit.
+if (tells && first && first.row !== endsRow)
+  story = await scenarioOf(first.seed).shortestStory(first.seed, first.row, releaseOf(first.seed));
+parentPort?.postMessage({ ...done, tests, situations, broken, story } satisfies Done);

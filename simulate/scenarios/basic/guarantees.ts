@@ -1,0 +1,431 @@
+import { mayRepeat } from '../../checks/allowed-repeats.ts';
+import { each, type SimulatedPromise } from '../../checks/guarantee.ts';
+import { lateMs } from '../../engine/machine.ts';
+import { runsVersion030 } from '../../toolkit/library.ts';
+import { type Bill, bookOf, type Effect, type Outcome } from './outcome.ts';
+import { minute, startMs } from './plan.ts';
+
+/**
+ * Whether an operator may have taken the stream by force from the run of this effect, which hears
+ * of that when it renews its lease.
+ */
+const wasForced = ({ stream, atMs }: Effect, { commands, plan }: Outcome): boolean =>
+  commands.some(
+    (one) =>
+      one.force &&
+      one.stream === stream &&
+      one.atMs <= atMs &&
+      atMs <= one.untilMs + lateMs + plan.setup.leaseMs,
+  );
+
+const wasRevived = ({ key, stream }: Bill, { commands, givenUp }: Outcome): boolean =>
+  commands.some(
+    (one) =>
+      one.kind === 'reset' &&
+      one.stream === stream &&
+      givenUp.some((dead) => dead.key === key && dead.atMs <= one.untilMs),
+  );
+
+/**
+ * How many attempts a message may have used up by an instant: its runs, and each stop or long
+ * outage that may have come between a claim and its run.
+ */
+function attemptsBy(
+  { key, atMs }: Outcome['givenUp'][number],
+  { runs, machines, plan }: Outcome,
+): number {
+  const { atMs: fromMs = 0, stream } = plan.messages.find((sent) => sent.key === key) ?? {};
+  const stops = machines
+    .flatMap((machine) => machine.stops)
+    .filter((stopMs) => stopMs - startMs >= fromMs && stopMs - startMs <= atMs);
+  const outages = plan.disasters.filter(
+    (one) =>
+      one.kind === 'outage' &&
+      one.atMs + one.forMs >= fromMs &&
+      one.forMs >= (plan.setup.leaseMs * 2) / 3,
+  );
+  // An outage for one process: four of its calls to the stream's cursor fail within about a lease,
+  // so it can neither renew nor release its claim.
+  const cutOff = machines.filter(({ badCalls }) => {
+    const times = badCalls
+      .flatMap((call) =>
+        call.what.includes('ptk-cursors/') && call.what.endsWith(`~${stream}`)
+          ? [call.atMs - startMs]
+          : [],
+      )
+      .filter((callMs) => callMs >= fromMs && callMs <= atMs);
+    return times.some(
+      (callMs, index) =>
+        (times[index + 3] ?? Number.POSITIVE_INFINITY) - callMs <= plan.setup.leaseMs * 1.5,
+    );
+  });
+  return (
+    runs.filter((run) => run.key === key && run.beganAtMs <= atMs).length +
+    stops.length +
+    outages.length +
+    cutOff.length
+  );
+}
+
+/** These hold one document for each stream, consumer or queue. */
+const lasting = ['ptk-streams', 'ptk-cursors', 'ptk-consumers', 'ptk-releases'];
+
+const keysOf = (all: readonly { readonly key: string }[]): ReadonlySet<string> =>
+  new Set(all.map(({ key }) => key));
+const billsOf = ({ effects, bills }: Outcome): readonly Bill[] => [...effects, ...bills];
+const hasEnded = (outcome: Outcome) => keysOf([...billsOf(outcome), ...outcome.deadLetters]);
+/** A replay has a message run again: in each round it is one of its own. */
+const byMessage = <T extends Bill>(all: readonly T[]): T[][] => [
+  ...Map.groupBy(all, ({ key, round }) => `${key} ${round}`).values(),
+];
+const cancelledIn = ({ told }: Outcome): ReadonlySet<string> =>
+  new Set(
+    told.flatMap(({ kind, key, answer }) =>
+      kind === 'cancel' && answer === 'cancelled' ? [key] : [],
+    ),
+  );
+
+export const promises: readonly SimulatedPromise<Outcome>[] = [
+  {
+    row: 'No message is lost',
+    check(outcome) {
+      const ended = hasEnded(outcome);
+      const cancelled = cancelledIn(outcome);
+      const wanted = [...outcome.accepted.values()].filter(
+        ({ key, way }) => way !== 'regretted' && !cancelled.has(key),
+      );
+      return {
+        tests: wanted.length,
+        broken: wanted.flatMap(({ key }) => (ended.has(key) ? [] : [`${key} was never billed`])),
+      };
+    },
+  },
+  {
+    row: 'The handler of a finished message has run once',
+    check({ effects, failovers, plan, begunAgain }) {
+      const byKey = byMessage(effects);
+      const broken = byKey.flatMap((runs) => {
+        const unexcused = runs.slice(1).filter((_, index) => {
+          const before = runs[index];
+          return before && !mayRepeat(before, plan);
+        });
+        const forgotten = plan.setup.store === 'redis' ? failovers.length : 0;
+        return unexcused.length > forgotten
+          ? [`${unexcused[0]?.key} was billed ${runs.length} times`]
+          : [];
+      });
+      // In a transaction the handler's code may run more than once.
+      const again =
+        plan.setup.transaction || (plan.setup.store === 'redis' && failovers.length > 0)
+          ? []
+          : begunAgain;
+      return {
+        tests: byKey.length,
+        broken: [
+          ...broken,
+          ...again.map((key) => `${key} began again after its message was acked`),
+        ],
+      };
+    },
+  },
+  {
+    row: 'With `transaction: true`, the effect and its record commit together, once',
+    check: ({ bills }) =>
+      each(
+        byMessage(bills),
+        (same) => same.length > 1 && `${same[0]?.key} was billed ${same.length} times`,
+      ),
+  },
+  {
+    row: 'A copy of a message is not acked while the message is still being handled',
+    check: ({ acked, ackedUndone }) => ({
+      tests: acked.length,
+      broken: ackedUndone.map((key) => `${key} was acked before it was billed and recorded`),
+    }),
+  },
+  {
+    row: 'A delayed message is published once, at its due time or after it, never before',
+    check({ runs, accepted, told, delayedAnew }) {
+      const moves = told.filter(({ kind }) => kind === 'move');
+      // A move without an answer may have been done, though its second try came too late.
+      const moved = new Map(
+        moves.map(({ key, answer, toMs }) => [
+          key,
+          answer === 'rescheduled' && !delayedAnew.includes(key)
+            ? toMs
+            : Math.min(toMs, accepted.get(key)?.dueMs ?? 0),
+        ]),
+      );
+      const delayed = runs.flatMap((run) => {
+        const dueMs = moved.get(run.key) ?? accepted.get(run.key)?.dueMs;
+        return dueMs === undefined ? [] : [{ ...run, dueMs }];
+      });
+      const early = delayed.filter(({ beganAtMs, dueMs }) => beganAtMs < dueMs);
+      return {
+        tests: delayed.length,
+        broken: early.map(
+          ({ key, beganAtMs, dueMs }) => `${key} came ${dueMs - beganAtMs} ms early`,
+        ),
+      };
+    },
+  },
+  {
+    row: 'A delayed message with an id can be cancelled, moved and replaced until its release begins',
+    check(outcome) {
+      const ended = hasEnded(outcome);
+      const broken = outcome.told.flatMap(({ kind, key, answer }) => {
+        if (
+          kind === 'cancel' &&
+          answer === 'cancelled' &&
+          ended.has(key) &&
+          !outcome.delayedAnew.includes(key)
+        )
+          return [`${key} was billed, and its cancelling was confirmed`];
+        return answer === 'tooLate' && !ended.has(key)
+          ? [`${key} was called too late to ${kind}, and never came`]
+          : [];
+      });
+      return { tests: outcome.told.length, broken };
+    },
+  },
+  {
+    row: 'Messages of a stream are handled in sequence number order',
+    check(outcome) {
+      const { effects, books, bills, plan } = outcome;
+      const numbered = effects.filter(({ stream }) => stream !== undefined);
+      const streams = Map.groupBy(numbered, bookOf);
+      const broken: string[] = [];
+      for (const runs of streams.values()) {
+        let highest = 0;
+        for (const run of runs.filter((one) => !wasForced(one, outcome))) {
+          // What is repeated comes late: also a dead letter of a group that was not committed, if a
+          // redrive has given it new attempts.
+          const isRepeated =
+            runs.some((one) => one !== run && one.key === run.key) ||
+            (plan.setup.commitEvery > 1 && keysOf(outcome.givenUp).has(run.key));
+          if (run.seq < highest && !isRepeated)
+            broken.push(
+              `${run.key}, number ${run.seq} of ${run.stream}, was billed after number ${highest}`,
+            );
+          highest = Math.max(highest, run.seq);
+        }
+      }
+      for (const bill of plan.setup.reads ? bills : [])
+        if (bill.stream !== undefined && !books.get(bookOf(bill))?.includes(bill.seq))
+          broken.push(`${bill.key}, number ${bill.seq}, is missing in the book of ${bill.stream}`);
+      // An operator who moves a stream back to before a dead letter lets that message run late.
+      const revived = bills.filter((bill) => wasRevived(bill, outcome));
+      const inOrder = (book: string, seq: number) =>
+        !revived.some((bill) => bookOf(bill) === book && bill.seq === seq);
+      for (const [stream, numbers] of books)
+        if (
+          new Set(numbers).size < numbers.length ||
+          numbers
+            .filter((seq) => inOrder(stream, seq))
+            .some((seq, index, all) => seq <= (all[index - 1] ?? 0))
+        )
+          broken.push(`the book of ${stream} has ${numbers.join(', ')}`);
+      return { tests: numbered.length + [...books.values()].flat().length, broken };
+    },
+  },
+  {
+    row: 'A message that has failed `FIFO_MAX_ATTEMPTS` times stops its stream',
+    check(outcome) {
+      const { maxAttempts } = outcome.plan.setup;
+      // 0.1.0 counts a call of the store that fails as an attempt.
+      return each(outcome.released.length > 0 ? [] : outcome.givenUp, (one) => {
+        const attempts = attemptsBy(one, outcome);
+        return (
+          attempts < maxAttempts &&
+          `${one.key} was given up after ${attempts} runs of ${maxAttempts}`
+        );
+      });
+    },
+  },
+  {
+    row: 'A message that crashes its process is no longer retried',
+    check({ deadly, failovers, plan: { setup } }) {
+      // Version 0.3.0 does not isolate a last attempt, so the current version repeats it in
+      // isolation.
+      const unisolated = Number(deadly.some(({ machine }) => runsVersion030(machine)));
+      // Beside other handlers, only a fourth crash can use the last attempt.
+      const crashes = setup.maxAttempts === 1 ? 1 : Math.max(setup.maxAttempts, 4);
+      const most = (crashes + unisolated) * (1 + (setup.store === 'redis' ? failovers.length : 0));
+      // A death within a group of numbers counts for the first of them.
+      const uncounted = deadly[0]?.stream === undefined ? 0 : setup.commitEvery - 1;
+      return each(
+        byMessage(deadly),
+        ({ 0: run, length }) =>
+          length > most + uncounted && `${run?.key} took ${length} processes down`,
+      );
+    },
+  },
+  {
+    row: 'A handler that hangs does not keep its message',
+    check: (outcome) =>
+      each(
+        outcome.hung,
+        ({ key }) => !hasEnded(outcome).has(key) && `${key} stays with its handler`,
+      ),
+  },
+  {
+    row: 'A later run of a key has a higher `fence`',
+    check({ runs, released, failovers, plan: { setup } }) {
+      // After Redis has lost a record the fence is the worker's clock, which may be a minute
+      // behind; in 0.1.0 it is 1.
+      const isAnew = (fence: number) =>
+        setup.store === 'redis' &&
+        failovers.length > 0 &&
+        (released.length > 0 || fence >= (startMs - minute) * 1_000);
+      // The first run of a number of a compact stream may leave no record either.
+      const isOfReleased = (fence: number) =>
+        setup.isCompact && released.length > 0 && fence < startMs;
+      const fenced = byMessage(
+        setup.transaction ? [] : runs.filter(({ fence }) => fence !== undefined),
+      );
+      const pairs = fenced.flatMap((same) =>
+        same.slice(1).map((run, index) => ({ ...run, before: same[index]?.fence ?? 0 })),
+      );
+      return each(
+        pairs,
+        ({ key, fence = 0, before }) =>
+          fence <= before &&
+          !isAnew(fence) &&
+          !isOfReleased(fence) &&
+          `${key} ran with the fence ${fence} after ${before}`,
+      );
+    },
+  },
+  {
+    row: 'A message that can never be handled becomes a dead letter with its reason',
+    check({ deadLetters, plan }) {
+      const reasons = ['attempts', ...(plan.commands.length > 0 ? ['skipped', 'beforeStart'] : [])];
+      return each(
+        deadLetters,
+        ({ key, reason }) =>
+          !reasons.includes(reason) && `${key} could be handled, and is a dead letter (${reason})`,
+      );
+    },
+  },
+  {
+    row: 'Any dead letter can be listed and retried, and then runs once',
+    check(outcome) {
+      const billed = keysOf(billsOf(outcome));
+      const redriven = outcome.plan.redrivesAtMs.length > 0 ? [...keysOf(outcome.deadLetters)] : [];
+      return each(
+        redriven,
+        (key) => !billed.has(key) && `${key} was a dead letter, and no redrive had it billed`,
+      );
+    },
+  },
+  {
+    row: 'After `fifo replay` and a seek, each message runs again',
+    check(outcome) {
+      const bills = billsOf(outcome);
+      const buried = keysOf(outcome.deadLetters);
+      const owed = outcome.replays.flatMap(({ stream, from, round }) =>
+        bills.flatMap((bill) =>
+          bill.stream === stream && bill.seq >= from && bill.round < round
+            ? [{ key: bill.key, round }]
+            : [],
+        ),
+      );
+      return each(
+        owed,
+        ({ key, round }) =>
+          !buried.has(key) &&
+          !bills.some((bill) => bill.key === key && bill.round >= round) &&
+          `${key} was not replayed`,
+      );
+    },
+  },
+  {
+    row: 'A stalled stream with waiting messages is reported',
+    check: ({ standstills }) =>
+      each(
+        standstills,
+        ({ stream, report, isReported }) =>
+          !isReported && `${stream} stood still, and was not ${report}`,
+      ),
+  },
+  {
+    row: 'Everything stored about a finished message expires',
+    check({ stored, machines, released, timersAtRest }) {
+      // Version 0.1.0 does not know the timers of streams, so they stay after a complete rollback.
+      const isRolledBack = machines.every((one) => !one.isAlive() || released.includes(one));
+      const documents = each(
+        stored.filter(({ collection }) => !(isRolledBack && collection === 'ptk-retries')),
+        ({ collection, expires }) =>
+          !expires && !lasting.includes(collection) && `a document of ${collection} stays for ever`,
+      );
+      const timers = each(
+        machines.filter((machine) => machine.isAlive()),
+        (machine) =>
+          machine.timers() > (timersAtRest.get(machine) ?? 0) &&
+          `${machine.name} has ${machine.timers()} timers at rest`,
+      );
+      return {
+        tests: documents.tests + timers.tests,
+        broken: [...documents.broken, ...timers.broken],
+      };
+    },
+  },
+  {
+    row: 'A copy of a message is not acked while the message is still being handled. If a handler outlives its lease',
+    check({ stopped, plan, runs, failovers, released }) {
+      const { calls, disasters, commands } = plan;
+      const isCalm =
+        Object.values(calls).every((chance) => chance === 0) &&
+        !disasters.some(({ kind }) => kind === 'outage') &&
+        failovers.length === 0;
+      if (!isCalm || commands.some(({ force }) => force)) return { tests: 0, broken: [] };
+      // Released versions run a transaction without a lease, and so take over when they commit.
+      const unleased = runs.filter(
+        ({ stream, machine }) =>
+          stream === undefined && (released.includes(machine) || runsVersion030(machine)),
+      );
+      const isTakenOver = ({ key }: Pick<Effect, 'key'>) =>
+        plan.setup.transaction && unleased.some((run) => run.key === key);
+      const broken = stopped.filter((run) => run.machine.stops.length === 0 && !isTakenOver(run));
+      return {
+        tests: runs.length,
+        broken: broken.map(
+          ({ key }) => `the handler of ${key} was stopped, and nobody had taken over`,
+        ),
+      };
+    },
+  },
+  {
+    row: "A stream's messages get the sequence numbers 1, 2, 3, …",
+    check: ({ numbers }) => ({
+      tests: numbers.size,
+      broken: [...numbers].flatMap(([stream, given]) =>
+        given.toSorted((a, b) => a - b).every((seq, index) => seq === index + 1)
+          ? []
+          : [`${stream} has the numbers ${given.join(', ')}`],
+      ),
+    }),
+  },
+  {
+    row: 'A message that you publish in a Firestore transaction goes out if the transaction commits, and only then',
+    check(outcome) {
+      const ended = hasEnded(outcome);
+      const regretted = [...outcome.accepted.values()].filter(({ way }) => way === 'regretted');
+      return {
+        tests: regretted.length,
+        broken: regretted.flatMap(({ key }) =>
+          ended.has(key) ? [`${key} came, and was rolled back`] : [],
+        ),
+      };
+    },
+  },
+  {
+    row: 'A relay publishes messages that a publisher stored but did not publish',
+    check({ left }) {
+      const broken = Object.entries(left).flatMap(([what, count]) =>
+        count === 0 ? [] : [`${count} ${what} are left for ever`],
+      );
+      return { tests: 1, broken };
+    },
+  },
+];

@@ -1,0 +1,481 @@
+import type { CallTrouble } from '../../engine/machine.ts';
+import { createDice } from '../../engine/random.ts';
+import type { BrokerTrouble } from '../../fakes/pubsub.ts';
+import type { MixedRelease } from '../../runner/scenario-seeds.ts';
+
+/** A message that somebody publishes; instants are counted from the beginning of the run. */
+export type Sent = {
+  readonly key: string;
+  readonly atMs: number;
+  /**
+   * `direct`: by `publish`. `transaction`: with a document of its publisher's. `regretted`: the
+   * same, and the transaction is rolled back. `function`: to the topic of the delay function.
+   */
+  readonly way: 'direct' | 'transaction' | 'regretted' | 'function';
+  readonly stream?: string;
+  readonly dueMs?: number;
+  /** Its publisher tries again then, though it was told that the message is published. */
+  readonly againMs?: number;
+  /** What it does to its handler. */
+  readonly poison?: 'hangs' | 'kills';
+};
+
+/** What an operator does to a delayed message. */
+export type Act = {
+  readonly kind: 'cancel' | 'move';
+  readonly key: string;
+  readonly atMs: number;
+  readonly toMs: number;
+};
+
+/**
+ * What an operator does to a stream. `reset` moves the cursor by `numbers`, which may be negative,
+ * and `replay` moves it back by `numbers`.
+ */
+export type Command = {
+  readonly kind: 'skip' | 'resume' | 'reset' | 'replay';
+  readonly stream: string;
+  readonly atMs: number;
+  readonly numbers: number;
+  readonly force: boolean;
+};
+
+/**
+ * What happens to a process, or to all of them; after a kill another one takes its place in
+ * `forMs`.
+ */
+export type Disaster = {
+  readonly kind: 'kill' | 'freeze' | 'outage' | 'failover';
+  readonly atMs: number;
+  readonly place: number;
+  readonly forMs: number;
+};
+
+/** Which of the product's programs the service runs. Its app always publishes through `connect`. */
+export type Deployment = {
+  /** Billing pulls with `subscribe`, or its messages are pushed to the fifo function. */
+  readonly billedBy: 'connect' | 'functions';
+  /**
+   * Messages without a stream have a subscription of their own. With functions it pushes to the
+   * dedup function.
+   */
+  readonly splitsPlain: boolean;
+  readonly releasedBy: 'connect' | 'appengine';
+  /** Which processes of the app relay. With `none` only the schedule of the fifo function does. */
+  readonly relays: 'one' | 'all' | 'none';
+  /** The dedup and fifo functions have a queue, and store their retries. */
+  readonly wakesFunctions?: boolean;
+};
+
+/** How the service is set up. */
+export type Setup = Deployment & {
+  readonly store: 'firestore' | 'redis' | 'two-tier';
+  /** The handler's writes commit with the record that its message is done. */
+  readonly transaction: boolean;
+  /** A handler that writes in a transaction reads there before. */
+  readonly reads: boolean;
+  readonly ledgerAll: boolean;
+  readonly leaseMs: number;
+  readonly storeTimeoutMs: number;
+  /** Numbers of a stream that are committed together. */
+  readonly commitEvery: number;
+  /** What becomes of a number that has failed too often. */
+  readonly onPoison: 'block' | 'deadLetter';
+  /** After how many failures a message is given up; 0: never. */
+  readonly maxAttempts: number;
+  /** Publishers number in compact mode. */
+  readonly isCompact: boolean;
+  /** Some processes run version 0.1.0. */
+  readonly hasFirstRelease: boolean;
+};
+
+/** How likely a run of a handler is to end badly. */
+export type HandlerTrouble = {
+  readonly fails: number;
+  /** It takes up to `slowMs`. */
+  readonly slow: number;
+  readonly slowMs: number;
+  /** Its process is killed before or after the effect. */
+  readonly killed: number;
+  /** Its process is frozen there. */
+  readonly frozen: number;
+  /** Redis fails over there. */
+  readonly failover: number;
+};
+
+/** What goes wrong in a run of any scenario. */
+export type Troubles = {
+  readonly seed: number;
+  /** For so long things go wrong. */
+  readonly troubledMs: number;
+  readonly broker: BrokerTrouble;
+  readonly calls: CallTrouble;
+  /** One for each process that runs at a time: how far its clock is ahead. */
+  readonly skewsMs: readonly number[];
+  /** What would go wrong by chance, and does not. */
+  readonly spared: readonly string[];
+  /**
+   * Each new process runs either this release or the current code, so the run includes rollouts
+   * and rollbacks.
+   */
+  readonly release?: MixedRelease | undefined;
+};
+
+/**
+ * Everything that is to happen in a run of this scenario, so that a run can be repeated and
+ * shortened.
+ */
+export type Plan = Troubles & {
+  /** For so long from the start no task is dispatched. */
+  readonly queuePausedMs?: number;
+  readonly setup: Setup;
+  readonly messages: readonly Sent[];
+  readonly acts: readonly Act[];
+  /** In the order of time. */
+  readonly commands: readonly Command[];
+  /** From when on an operator sends dead letters again, for each one that does. */
+  readonly redrivesAtMs: readonly number[];
+  readonly disasters: readonly Disaster[];
+  readonly handler: HandlerTrouble;
+};
+
+/** When each run begins. */
+export const startMs = Date.UTC(2026, 0, 1);
+export const minute = 60_000;
+const places = 3;
+
+export function planOf(seed: number, release?: MixedRelease): Plan {
+  const plan = eventsOf(seed);
+  const dice = createDice(seed, 'deployment', { spared: new Set(), struck: [] });
+  const { store, isCompact, hasFirstRelease } = plan.setup;
+  const billedBy = dice.isBelow(0.5) ? 'connect' : 'functions';
+  // An app that is given Redis starts its relay only at its first `subscribe` or its first write to
+  // the outbox.
+  const mayRelease = billedBy === 'connect' || store === 'firestore';
+  const releasedBy =
+    mayRelease && dice.isBelow(billedBy === 'connect' ? 0.75 : 0.5) ? 'connect' : 'appengine';
+  const splitsPlain = isCompact || dice.isBelow(billedBy === 'connect' ? 0.1 : 0.4);
+  const relays =
+    billedBy === 'functions' && !hasFirstRelease && dice.isBelow(0.2)
+      ? 'none'
+      : dice.isBelow(0.15)
+        ? 'all'
+        : 'one';
+  // A function's revisions do not share traffic, and earlier versions take no wake-ups.
+  const wakesFunctions =
+    billedBy === 'functions' && !hasFirstRelease && release !== '0.3.0' && dice.isBelow(0.5);
+  const deployed: Plan = {
+    ...plan,
+    setup: { ...plan.setup, billedBy, releasedBy, splitsPlain, relays, wakesFunctions },
+  };
+  return relays === 'none' ? withoutOwnDelays(deployed) : deployed;
+}
+
+/**
+ * Only a relaying app creates the tasks that a publisher did not, so without one every delayed
+ * message goes through the delay function.
+ */
+const withoutOwnDelays = (plan: Plan): Plan => ({
+  ...plan,
+  acts: [],
+  messages: plan.messages.map((sent): Sent => {
+    const { stream: _, ...unordered } = sent;
+    return sent.dueMs === undefined ? sent : { ...unordered, way: 'function' };
+  }),
+});
+
+/** A plan before its deployment is chosen. */
+type Events = Omit<Plan, 'setup'> & { readonly setup: Omit<Setup, keyof Deployment> };
+
+function eventsOf(seed: number): Events {
+  const dice = createDice(seed, 'plan', { spared: new Set(), struck: [] });
+  const troubledMs = (2 + dice.below(8)) * minute;
+  const some = <T>(most: number, make: (index: number) => T): T[] =>
+    Array.from({ length: dice.below(most + 1) }, (_, index) => make(index));
+  const chance = (most: number) => (dice.isBelow(0.5) ? 0 : dice.next() * most);
+  const when = () => dice.below(troubledMs);
+  const pick = <T>(...all: readonly [T, ...T[]]): T => all[dice.below(all.length)] ?? all[0];
+  const streams = 1 + dice.below(2);
+  const stream = () => ({ stream: `s${dice.below(streams)}` });
+  const later = (atMs: number) => ({ dueMs: atMs + dice.below(8 * minute) });
+  /** Numbers that come in a burst overtake each other, and are committed in groups. */
+  const burstAtMs = dice.isBelow(0.4) ? when() / 2 : undefined;
+  const numberedAt = () =>
+    burstAtMs === undefined ? when() : Math.floor(burstAtMs) + dice.below(5_000);
+  const messages: Sent[] = [
+    ...some(4, (index): Sent => {
+      const atMs = when();
+      const way = pick('direct', 'transaction', 'regretted');
+      return {
+        key: `plain-${index}`,
+        atMs,
+        way,
+        ...(way === 'direct' && { againMs: atMs + dice.below(10 * minute) }),
+      };
+    }),
+    ...some(
+      8,
+      (index): Sent => ({
+        key: `number-${index}`,
+        atMs: numberedAt(),
+        way: pick('direct', 'direct', 'transaction', 'regretted'),
+        ...stream(),
+      }),
+    ),
+    ...some(4, (index): Sent => {
+      const atMs = when();
+      const way = pick('direct', 'transaction', 'function');
+      return {
+        key: `later-${index}`,
+        atMs,
+        way,
+        ...later(atMs),
+        ...(way !== 'function' && dice.isBelow(0.3) && stream()),
+      };
+    }),
+  ];
+  const leaseMs = pick(10_000, 10_000, 60_000);
+  const delayed = messages.filter(({ dueMs, way }) => dueMs !== undefined && way !== 'function');
+  const plan: Events = {
+    seed,
+    messages,
+    troubledMs,
+    spared: [],
+    commands: [],
+    redrivesAtMs: dice.isBelow(0.7) ? some(2, when) : [],
+    setup: {
+      store: pick('firestore', 'redis', 'two-tier'),
+      transaction: dice.isBelow(0.4),
+      reads: dice.isBelow(0.5),
+      ledgerAll: dice.isBelow(0.7),
+      leaseMs,
+      // As by default, a lease outlasts some calls that get no answer.
+      storeTimeoutMs: leaseMs === 60_000 ? pick(1_000, 10_000) : 1_000,
+      commitEvery: pick(1, 1, 5),
+      onPoison: pick('block', 'deadLetter'),
+      maxAttempts: pick(0, 2, 2, 5),
+      isCompact: seed % 3 === 0,
+      hasFirstRelease: false,
+    },
+    acts: delayed.flatMap(({ key, atMs, dueMs }): Act[] => {
+      if (dice.isBelow(0.5)) return [];
+      // Often just when the message is due.
+      const thenMs = dice.isBelow(0.5)
+        ? atMs + dice.below(8 * minute)
+        : (dueMs ?? 0) + dice.below(400) - 200;
+      return [
+        { kind: pick('cancel', 'move'), key, atMs: thenMs, toMs: thenMs + dice.below(8 * minute) },
+      ];
+    }),
+    disasters: some(6, () => ({
+      kind: pick('kill', 'kill', 'kill', 'freeze', 'freeze', 'outage', 'failover'),
+      atMs: when(),
+      place: dice.below(places),
+      forMs: dice.below(90_000),
+    })),
+    broker: { duplicate: chance(0.5), detour: chance(0.5), lostAck: chance(0.2) },
+    // More than a quarter of all calls for minutes, and a store may not take the end of a run for a
+    // whole lease.
+    calls: {
+      refused: chance(0.08),
+      lost: chance(0.08),
+      late: chance(0.08),
+      slow: chance(0.12),
+      frozen: chance(0.01),
+    },
+    handler: {
+      fails: chance(0.6),
+      slow: chance(0.7),
+      slowMs: pick(leaseMs, leaseMs, 200_000),
+      killed: chance(0.3),
+      frozen: chance(0.4),
+      failover: pick(0, 0, 0, 0.1),
+    },
+    skewsMs: Array.from({ length: places }, () =>
+      dice.isBelow(0.3) ? dice.below(2 * minute) - minute : 0,
+    ),
+  };
+
+  // What follows is rare in production too, and one kind at a time keeps a run's story short.
+  const commands = (choose: () => Pick<Command, 'kind' | 'force'>) =>
+    messages
+      .flatMap(({ stream, atMs }): Command[] =>
+        // Mostly while the message is on its way, or its handler runs.
+        stream === undefined || dice.isBelow(0.5)
+          ? []
+          : [
+              {
+                ...choose(),
+                stream,
+                atMs: atMs + dice.below(pick(200, 3_000, 2 * minute)),
+                numbers: 1 + dice.below(3),
+              },
+            ],
+      )
+      .toSorted((a, b) => a.atMs - b.atMs);
+  const poisoned = (poison: 'hangs' | 'kills') => {
+    const chosen = messages[dice.below(messages.length)];
+    return messages.map((sent) => (sent === chosen ? { ...sent, poison } : sent));
+  };
+  const percent = dice.below(100);
+  if (percent < 15)
+    return {
+      ...plan,
+      commands: commands(() => ({
+        kind: pick('skip', 'reset', 'resume'),
+        force: dice.isBelow(0.5),
+      })),
+    };
+  if (percent < 25)
+    return {
+      ...plan,
+      handler: { ...plan.handler, fails: pick(0, 0.6) },
+      commands: commands(() => ({ kind: pick('replay', 'replay', 'skip', 'reset'), force: false })),
+    };
+  if (percent < 30) return { ...plan, messages: poisoned('hangs') };
+  if (percent < 35 && plan.setup.maxAttempts > 0) return { ...plan, messages: poisoned('kills') };
+  if (percent < 38) return withDeadLetters(plan);
+  if (percent < 43) return withSlowRenewals(plan);
+  if (percent < 46) return withSkipsDuringRuns(plan);
+  if (percent < 47) return withPausedQueue(plan);
+  if (percent < 48) return withHungStream(plan);
+  if (percent < 50) return withSharedTransactions(plan);
+  if (percent < 53) return withUnansweredWrites(plan);
+  if (percent < 55) return withLostResponses(plan);
+  if (percent < 56) return withRewoundStream(plan);
+  return percent < 90 ? plan : withReleased(plan);
+}
+
+/** Most messages are given up, and some of their letters are refused. */
+const withDeadLetters = (plan: Events): Events => ({
+  ...plan,
+  setup: { ...plan.setup, onPoison: 'deadLetter', maxAttempts: 2 },
+  calls: { ...plan.calls, refused: 0.08 },
+  handler: { ...plan.handler, fails: 0.8 },
+});
+
+/**
+ * Most handlers run for long enough to renew their lease. Many renewals time out, and are applied
+ * afterwards.
+ */
+const withSlowRenewals = (plan: Events): Events => ({
+  ...plan,
+  setup: { ...plan.setup, transaction: false, leaseMs: 10_000, storeTimeoutMs: 1_000 },
+  calls: { refused: 0, lost: 0, late: 0, slow: 0.2, frozen: 0 },
+  handler: { ...plan.handler, fails: 0, slow: 0.9, slowMs: 10_000 },
+});
+
+const inOneStream = ({ messages }: Events) =>
+  messages.map((sent) =>
+    sent.stream === undefined || sent.dueMs !== undefined
+      ? sent
+      : { ...sent, stream: 's0', atMs: 0 },
+  );
+
+/**
+ * One stream's messages come at once, and an operator keeps trying to skip the one that is running.
+ */
+const withSkipsDuringRuns = (plan: Events): Events => ({
+  ...plan,
+  setup: { ...plan.setup, transaction: false, leaseMs: 60_000 },
+  messages: inOneStream(plan),
+  commands: [2, 6, 10, 14].map((second) => ({
+    kind: 'skip',
+    stream: 's0',
+    atMs: second * 1_000,
+    numbers: 1,
+    force: false,
+  })),
+  handler: { ...plan.handler, fails: 0, slow: 0.5, slowMs: 15_000 },
+});
+
+/** A stream begins with a delayed message, which a paused queue holds long past its due time. */
+const withPausedQueue = (plan: Events): Events => ({
+  ...plan,
+  queuePausedMs: 25 * minute,
+  messages: [
+    { key: 'later-first', atMs: 0, way: 'direct', dueMs: minute, stream: 's2' },
+    { key: 'number-behind', atMs: minute, way: 'direct', stream: 's2' },
+    ...plan.messages,
+  ],
+});
+
+/**
+ * A stream's handler hangs when the faults end, so the stream stands still for all of `maxRunMs`.
+ */
+const withHungStream = (plan: Events): Events => ({
+  ...plan,
+  messages: [
+    ...plan.messages,
+    { key: 'number-hung', atMs: plan.troubledMs, way: 'direct', stream: 's2', poison: 'hangs' },
+    { key: 'number-behind', atMs: plan.troubledMs + 1_000, way: 'direct', stream: 's2' },
+  ],
+});
+
+/**
+ * One stream's messages share transactions and read each other's writes. Many calls fail or are
+ * applied late.
+ */
+const withSharedTransactions = (plan: Events): Events => ({
+  ...plan,
+  setup: {
+    ...plan.setup,
+    transaction: true,
+    reads: true,
+    commitEvery: 5,
+    leaseMs: 10_000,
+    storeTimeoutMs: 1_000,
+  },
+  messages: inOneStream(plan),
+  calls: { ...plan.calls, lost: 0.08, late: 0.08, slow: 0.1 },
+  handler: { ...plan.handler, slow: 0.5, slowMs: 10_000 },
+});
+
+/**
+ * An operator moves the cursor back without a replay, and seeks the subscription. Only the dedup
+ * records then keep the stream's transactions from running finished messages again.
+ */
+const withRewoundStream = (plan: Events): Events => ({
+  ...plan,
+  setup: { ...plan.setup, transaction: true },
+  messages: inOneStream(plan),
+  commands: [{ kind: 'reset', stream: 's0', atMs: plan.troubledMs, numbers: -3, force: false }],
+});
+
+/** Many writes get no answer, and nothing else goes wrong that would excuse a lost attempt. */
+const withUnansweredWrites = (plan: Events): Events => ({
+  ...plan,
+  setup: {
+    ...plan.setup,
+    transaction: false,
+    maxAttempts: 2,
+    leaseMs: 60_000,
+    storeTimeoutMs: 1_000,
+  },
+  disasters: [],
+  calls: { refused: 0.08, lost: 0.08, late: 0.12, slow: 0.12, frozen: 0 },
+  handler: { ...plan.handler, fails: 0.5, killed: 0, frozen: 0, failover: 0 },
+});
+
+/** Messages use up their attempts, while too few responses are lost to excuse a missing run. */
+const withLostResponses = (plan: Events): Events => ({
+  ...plan,
+  setup: { ...plan.setup, maxAttempts: 3, leaseMs: 10_000, storeTimeoutMs: 1_000 },
+  disasters: [],
+  calls: { refused: 0, lost: 0.1, late: 0, slow: 0, frozen: 0 },
+  handler: { ...plan.handler, fails: 0.9, slow: 0, killed: 0, frozen: 0, failover: 0 },
+});
+
+/**
+ * 0.1.0 is known to break promises where writes land late and processes freeze, so a run with it
+ * has neither.
+ */
+const withReleased = (plan: Events): Events => ({
+  ...plan,
+  setup: { ...plan.setup, hasFirstRelease: true },
+  disasters: plan.disasters.map((disaster) =>
+    disaster.kind === 'failover' ? disaster : { ...disaster, kind: 'kill' },
+  ),
+  calls: { ...plan.calls, late: 0, slow: 0, frozen: 0 },
+  handler: { ...plan.handler, frozen: 0 },
+});

@@ -1,0 +1,254 @@
+import { mayRepeat } from '../../checks/allowed-repeats.ts';
+import { each, pairsOf, type SimulatedPromise, together } from '../../checks/guarantee.ts';
+import { hasNoCopies, isCalm } from '../../engine/fault-plan.ts';
+import { minute, startMs } from '../basic/plan.ts';
+import { wasTroubled } from '../retries/outcome.ts';
+import { commandOf, type Effect, effectsOf, type Outcome, type Run } from './outcome.ts';
+import type { Item } from './plan.ts';
+
+/** A pause or a replay is known to every worker after this time. */
+const effectiveMs = 10_000;
+
+function isErased(outcome: Outcome, { id, stream, atMs }: Item): boolean {
+  const { target } = outcome.plan.setup.acts.find((act) => act.kind === 'erase') ?? {};
+  if (!target || atMs > (commandOf(outcome, 'erase')?.doneAtMs ?? 0)) return false;
+  return 'key' in target ? target.key === id : target.stream === stream;
+}
+
+const isLost = (outcome: Outcome, item: Item) =>
+  item.isRejected || outcome.purged.has(item.id) || isErased(outcome, item);
+
+/** Without the effects that a fault may have caused to be repeated. */
+const distinct = ({ plan }: Outcome, effects: readonly Effect[]): Effect[] =>
+  effects.filter((effect, index) => {
+    const isRepeated = effects.slice(index + 1).some(({ id }) => id === effect.id);
+    return !isRepeated || plan.setup.transaction || isCalm(plan) || !mayRepeat(effect, plan);
+  });
+
+/** How often a message may have its effect. Each try of the command may replay it. */
+function allowedEffects(outcome: Outcome, item: Item): number {
+  const replay = commandOf(outcome, 'replay');
+  const fromMs = replayedFromMs(outcome);
+  if (!replay || item.atMs > replay.doneAtMs) return 1;
+  const isEarlier = outcome.published.every(({ id, atMs }) => id !== item.id || atMs < fromMs);
+  return isEarlier ? 1 : 1 + replay.tries;
+}
+
+const replayedFromMs = ({ plan }: Outcome): number =>
+  plan.setup.acts.find((act) => act.kind === 'replay')?.fromMs ?? Number.POSITIVE_INFINITY;
+
+/** Whether `skip --all` may have skipped a message: it has failed, so it was the head of its stream. */
+const isSkipped = ({ plan: { setup }, runs }: Outcome, { id }: Item): boolean =>
+  setup.acts.some((act) => act.kind === 'unblock' && act.by === 'skipAll') &&
+  runs.some((run) => run.id === id && run.beganAtMs < setup.downUntilMs);
+
+function onceEach(outcome: Outcome) {
+  return each(outcome.plan.items, (item) => {
+    const { length } = distinct(outcome, effectsOf(outcome, item));
+    if (length > allowedEffects(outcome, item)) return `${item.id} was handled ${length} times`;
+    if (isLost(outcome, item)) return false;
+    const letter = outcome.letters.find(({ id }) => id === item.id);
+    if (letter && isSkipped(outcome, item)) return length > 0 && `${item.id} was skipped, and ran`;
+    if (letter) return `${item.id} became a dead letter (${letter.reason})`;
+    return length === 0 && `${item.id} was never handled`;
+  });
+}
+
+/** A stream goes back only in a replay, and then runs all its later messages again. */
+function inOrder(outcome: Outcome) {
+  const { effects, published, plan } = outcome;
+  const replay = commandOf(outcome, 'replay');
+  const streams = Map.groupBy(
+    effects.filter(({ stream }) => stream !== undefined),
+    ({ stream }) => stream,
+  );
+  const keys = Map.groupBy(
+    plan.items.filter(({ orderingKey }) => orderingKey),
+    ({ orderingKey }) => orderingKey,
+  );
+  const firstIn = (all: readonly { id: string }[], { id }: Item) =>
+    all.findIndex((one) => one.id === id);
+  return together(
+    each([...streams], ([stream, all]) => {
+      const seqs = all.map(({ seq }) => seq);
+      const back = pairsOf(all).filter(([before, after]) => after.seq < before.seq);
+      const isWrong =
+        back.length > (replay?.tries ?? 0) ||
+        seqs.at(-1) !== Math.max(...seqs) ||
+        pairsOf(seqs).some(([before, after]) => seqs.some((seq) => seq > before && seq < after));
+      return isWrong && `stream ${stream} was handled in the order ${seqs}`;
+    }),
+    each(
+      [...keys.values()].flatMap((items) =>
+        pairsOf(items.toSorted((a, b) => firstIn(published, a) - firstIn(published, b))),
+      ),
+      ([before, after]) =>
+        firstIn(effects, after) >= 0 &&
+        firstIn(effects, after) < firstIn(effects, before) &&
+        `${after.id} was handled before ${before.id}`,
+    ),
+  );
+}
+
+const nothingLeft = ({ left }: Outcome) =>
+  each(Object.entries(left), ([what, count]) => count > 0 && `${what} left: ${count}`);
+
+/** What holds after every incident. */
+const recovered = (aim: Outcome['plan']['setup']['aim'], outcome: Outcome) =>
+  outcome.plan.setup.aim === aim
+    ? together(onceEach(outcome), inOrder(outcome), nothingLeft(outcome))
+    : together();
+
+/** Whether its worker may have been unable to read the database just before a run. */
+const wasCutOff = ({ machine, beganAtMs }: Run): boolean =>
+  wasTroubled(machine, beganAtMs - 2 * effectiveMs, beganAtMs) ||
+  machine.thaws.some((atMs) => Math.abs(atMs - startMs - beganAtMs) <= effectiveMs);
+
+function pauseHolds(outcome: Outcome) {
+  const [paused, resumed] = [commandOf(outcome, 'pause'), commandOf(outcome, 'resume')];
+  if (!paused || !resumed) return together();
+  const isPaused = (atMs: number) =>
+    atMs > paused.doneAtMs + effectiveMs && atMs < resumed.beganAtMs;
+  return together(
+    each(
+      outcome.runs,
+      (run) =>
+        isPaused(run.beganAtMs) &&
+        !wasCutOff(run) &&
+        `${run.machine.name} began ${run.id} ${run.beganAtMs - paused.doneAtMs} ms into the pause`,
+    ),
+    // A queue gives up a task that keeps being rejected.
+    each(
+      isCalm(outcome.plan) && outcome.plan.disasters.length === 0
+        ? outcome.rejectedWakeUpsAtMs
+        : [],
+      (atMs) => isPaused(atMs) && `a wake-up was rejected at ${atMs} ms, during the pause`,
+    ),
+  );
+}
+
+/** The messages from the replayed time on that were done before the command must run again. */
+function runsAgain(outcome: Outcome) {
+  const replay = commandOf(outcome, 'replay');
+  if (!replay) return together();
+  const settledMs = replay.beganAtMs - outcome.plan.setup.leaseMs;
+  const replayed = outcome.plan.items.filter(
+    (item) =>
+      item.atMs >= replayedFromMs(outcome) &&
+      (item.stream === undefined || replay.passed.includes(item.id)) &&
+      effectsOf(outcome, item).some(({ atMs }) => atMs < settledMs),
+  );
+  return each(
+    replayed,
+    (item) =>
+      effectsOf(outcome, item).every(({ atMs }) => atMs < replay.beganAtMs) &&
+      `${item.id} was not replayed`,
+  );
+}
+
+/** By then every stream is blocked, and its later messages are parked. */
+const blockedAfterMs = 7 * minute;
+
+function restsWhileBlocked({ plan, runs, streamWritesAtMs }: Outcome) {
+  const { onPoison, downUntilMs, aim } = plan.setup;
+  if (aim !== 'outage' || !hasNoCopies(plan)) return together();
+  const isBlocked = (atMs: number) => atMs > blockedAfterMs && atMs < downUntilMs - 2_000;
+  if (onPoison === 'block')
+    return each([streamWritesAtMs.filter(isBlocked)], ({ length }) => {
+      return length > 0 && `blocked streams caused ${length} writes`;
+    });
+  const retries = Map.groupBy(
+    runs.filter(({ beganAtMs }) => isBlocked(beganAtMs)),
+    ({ id }) => id,
+  );
+  return each([...retries.values()].flatMap(pairsOf), ([before, { id, beganAtMs }]) => {
+    const afterMs = beganAtMs - before.beganAtMs;
+    return afterMs < minute && `${id} of a blocked stream ran again after ${afterMs} ms`;
+  });
+}
+
+/** A copy that Pub/Sub still holds is out of the command's reach. */
+function staysErased(outcome: Outcome) {
+  const doneAtMs = commandOf(outcome, 'erase')?.doneAtMs ?? 0;
+  const parked = outcome.plan.items.filter(
+    (item) => isErased(outcome, item) && item.atMs < blockedAfterMs,
+  );
+  return each(
+    hasNoCopies(outcome.plan) ? parked : [],
+    ({ id }) =>
+      outcome.runs.some((run) => run.id === id && run.beganAtMs > doneAtMs) &&
+      `${id} ran after it was erased`,
+  );
+}
+
+const refusesInUse = ({ removal }: Outcome) =>
+  each(removal.inUse, ({ isRefused, deleted, lost }) => {
+    if (lost.length > 0) return `a consumer in use lost ${lost}`;
+    if (deleted > 0) return `a removal deleted ${deleted} records of a consumer in use`;
+    return !isRefused && 'the removal of a consumer in use was not refused';
+  });
+
+const removesOnlyItsOwn = ({ removal }: Outcome) =>
+  each(removal.done, ({ left, lostByOther, deletedAgain }) => {
+    if (left.length > 0) return `the removal left ${left}`;
+    if (lostByOther.length > 0) return `the other consumer lost ${lostByOther}`;
+    return deletedAgain > 0 && `a repeated removal deleted ${deletedAgain} more records`;
+  });
+
+/** A record, cursor or pause of the removed consumer would keep a message from the later one. */
+function startsAfresh({ plan, removal: { done, laterRuns } }: Outcome) {
+  const streams = Map.groupBy(laterRuns, ({ stream }) => stream);
+  return together(
+    each(done.length > 0 ? plan.items : [], ({ id }) => {
+      const { length } = laterRuns.filter((run) => run.id === id);
+      const isWrong = length === 0 || (length > 1 && isCalm(plan));
+      return isWrong && `the later consumer handled ${id} ${length} times`;
+    }),
+    each([...streams], ([stream, runs]) => {
+      const seqs = [...new Set(runs.map(({ seq }) => seq))];
+      const isWrong = stream !== undefined && seqs.some((seq, index) => seq !== index + 1);
+      return isWrong && `the later consumer handled stream ${stream} in the order ${seqs}`;
+    }),
+  );
+}
+
+export const promises: readonly SimulatedPromise<Outcome>[] = [
+  {
+    row: 'Streams that an outage has blocked recover once and in order',
+    check: (outcome) => recovered('outage', outcome),
+  },
+  {
+    row: 'A blocked stream causes no periodic writes, or retries at most once a minute',
+    check: restsWhileBlocked,
+  },
+  { row: 'After `subscriptions.pause` no worker starts a handler', check: pauseHolds },
+  {
+    row: 'A pause for all workers causes no dead letter, and keeps the order',
+    check: (outcome) => recovered('pause', outcome),
+  },
+  {
+    row: 'After `subscriptions.skipLost` no stream waits for a lost message, and no other is skipped',
+    check: (outcome) => recovered('purge', outcome),
+  },
+  {
+    row: 'After `subscriptions.replay` each message from that time on runs once more, in order',
+    check: (outcome) => together(recovered('replay', outcome), runsAgain(outcome)),
+  },
+  { row: 'After `erase` a parked message does not run', check: staysErased },
+  { row: '`consumer remove` changes nothing while the consumer is in use', check: refusesInUse },
+  {
+    row: 'After `consumer remove` nothing of the consumer is left, and no other consumer is affected',
+    check: (outcome) => together(removesOnlyItsOwn(outcome), recovered('removal', outcome)),
+  },
+  { row: 'A later consumer with the name of a removed one starts afresh', check: startsAfresh },
+  {
+    row: 'An outbox entry that its topic rejects becomes a dead letter',
+    check: (outcome) =>
+      each(
+        outcome.plan.items.filter((item) => item.isRejected && !isErased(outcome, item)),
+        ({ id }) =>
+          !outcome.letters.some((letter) => letter.id === id && letter.reason === 'refused') &&
+          `${id} was rejected, and has no dead letter`,
+      ),
+  },
+];

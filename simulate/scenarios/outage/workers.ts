@@ -1,0 +1,145 @@
+import type { Transaction } from '@google-cloud/firestore';
+import type { Toolkit } from '../../../src/connect/api.ts';
+import type { Delivered } from '../../../src/runtime/context/message.ts';
+import { attribute } from '../../../src/shared/core/message.ts';
+import type { Log, Publisher } from '../../../src/shared/core/ports.ts';
+import { pause } from '../../../src/shared/core/time.ts';
+import { envelopeOf } from '../../../src/shared/transports/push.ts';
+import { effectsCollection } from '../../checks/exactly-once.ts';
+import type { Machine } from '../../engine/machine.ts';
+import { handlerStops, type Placed } from '../../engine/process-faults.ts';
+import { untilStarted } from '../../fakes/platform.ts';
+import { openOn } from '../../toolkit/connect.ts';
+import { acks } from '../../toolkit/functions.ts';
+import { type Host, hostOf } from '../../toolkit/ports.ts';
+import { gapTimeoutMs, maxExtensionMs, queue as queueName } from '../../toolkit/settings.ts';
+import { post } from '../serverless/callers.ts';
+import { subscriptionPath } from '../teams/names.ts';
+import { subscriptionName } from './plan.ts';
+import type { World } from './run.ts';
+
+export type Worker = Placed & {
+  readonly toolkit: Toolkit;
+  /** Posts to its receiver. @returns the status */
+  request(body: string, headers?: object): Promise<number>;
+};
+
+/** Rejects the requests that contain a message which the topic does not accept. */
+const publisherOf = ({ broker, items }: World, { library }: Machine): Publisher => ({
+  async publish(topic, messages) {
+    if (messages.some(({ data }) => items.get(Buffer.from(data).toString())?.isRejected))
+      throw new library.ToolkitError('MALFORMED_MESSAGE', 'the topic rejects the message');
+    return broker.publisher.publish(topic, messages);
+  },
+});
+
+/** Connects a worker, or the process of a command. */
+export function connectTo(world: World, machine: Machine, relay: boolean) {
+  const { documents, redis, broker, queue, plan, tell } = world;
+  const noted = (fields: object, text: string) =>
+    tell(() => `${machine.name}: ${text}${'reason' in fields ? ` (${fields.reason})` : ''}`);
+  const log: Log = { debug() {}, info: noted, warn: noted, error: noted };
+  const publisher = publisherOf(world, machine);
+  const host = hostOf(machine, { documents, redis, broker, queue, publisher }, log);
+  const variables =
+    plan.setup.delivery === 'push' ? { K_SERVICE: 'shop', TASK_QUEUES: queueName } : {};
+  return { host, ...openOn(host, { relay }, variables) };
+}
+
+export type Connection = ReturnType<typeof connectTo>;
+/** What an operator's process does. */
+export type Give = (toolkit: Toolkit, runtime: Connection['runtime']) => Promise<unknown>;
+
+type Given = { readonly signal: AbortSignal; readonly transaction?: Transaction };
+
+/** It takes time, fails while its downstream service is down, and its process may be stopped. */
+function handlerOf(world: World, { machine, firestore }: Host, place: number) {
+  const { plan, seen, sinceMs, isTroubled, tell } = world;
+  const dice = world.diceOf(`handler in ${machine.name}`);
+  const mayStop = handlerStops(world, { machine, place }, dice);
+  return async (message: Delivered, { signal, transaction }: Given) => {
+    const run = {
+      id: message.text(),
+      subscriber: { name: subscriptionName, transaction: plan.setup.transaction },
+      stream: message.attributes[attribute.stream],
+      seq: Number(message.attributes[attribute.sequence] ?? 0),
+      machine,
+      beganAtMs: sinceMs(),
+    };
+    const index = seen.runs.push(run) - 1;
+    const say = (what: string) =>
+      tell(() => `${machine.name}: ${what} ${run.id} ${run.stream ?? ''}${run.seq || ''}`);
+    say('begins');
+    const isSlow = isTroubled() && dice.strikes('slow handler', plan.handler.slow);
+    await pause(machine.system.clock, dice.below(isSlow ? 10_000 : 1_500));
+    if (sinceMs() < plan.setup.downUntilMs) {
+      say('fails on');
+      throw new Error('the downstream service is down');
+    }
+    await mayStop('before its effect');
+    signal.throwIfAborted();
+    say('has handled');
+    if (transaction) transaction.set(firestore.doc(`${effectsCollection}/${index}`), { index });
+    else seen.effects.push({ ...run, atMs: sinceMs() });
+    await mayStop('after its effect');
+  };
+}
+
+/** A process that publishes, relays, and pulls or receives the subscription. */
+export function startWorker(world: World, place: number): Worker {
+  const { plan, seen, workers, broker, tell } = world;
+  const { delivery, transaction, concurrency, onPoison, maxAttempts } = plan.setup;
+  const { leaseMs, storeTimeoutMs } = plan.setup;
+  const name = `${'ABC'[place]}${workers.filter((one) => one.place === place).length + 1}`;
+  const skewMs = plan.skewsMs[place] ?? 0;
+  const machine = world.startMachine(name, skewMs);
+  seen.machines.push(machine);
+  tell(() => `${name} begins${skewMs ? `, its clock ${skewMs} ms ahead` : ''}`);
+  const { host, toolkit } = connectTo(world, machine, true);
+  const handle = handlerOf(world, host, place);
+  const path = subscriptionPath(subscriptionName);
+  const options = {
+    topic: 'orders',
+    transaction,
+    concurrency,
+    dedup: { leaseMs, storeTimeoutMs },
+    fifo: { leaseMs, storeTimeoutMs, gapTimeoutMs, onPoison, maxAttempts },
+  };
+  let isClosing = false;
+  const started = untilStarted(host, delivery, async () => {
+    if (isClosing) return undefined;
+    if (delivery === 'push')
+      return toolkit.receive(path, handle, { ...options, token: 'platform' });
+    await toolkit.subscribe(path, handle, { ...options, pull: { maxExtensionMs } });
+    return undefined;
+  });
+  const request: Worker['request'] = async (body, headers) =>
+    (await (await started)?.fetch(post(subscriptionName, body, headers)))?.status ?? 503;
+  const detach =
+    delivery === 'push' &&
+    broker.attach(path, {
+      machine,
+      receive: (message, answer) =>
+        void request(JSON.stringify(envelopeOf(message))).then((status) =>
+          answer(acks.has(status) ? 'ack' : 'nack', String(status)),
+        ),
+    });
+  return {
+    machine,
+    place,
+    toolkit,
+    request,
+    isOpen: () => machine.isAlive() && !isClosing,
+    async shutDown() {
+      isClosing = true;
+      if (detach) detach();
+      // A frozen process gets its signal when it thaws.
+      await pause(machine.system.clock, 0);
+      tell(() => `${name}: calls close`);
+      await toolkit.close();
+      // The answers to the last requests are still on their way.
+      await pause(machine.system.clock, 20);
+      machine.kill();
+    },
+  };
+}

@@ -1,0 +1,140 @@
+import { byDelivery, nameOf } from '../../checks/exactly-once.ts';
+import { each, type SimulatedPromise, together } from '../../checks/guarantee.ts';
+import { isCalm } from '../../engine/fault-plan.ts';
+import { runsVersion030 } from '../../toolkit/library.ts';
+import { startMs } from '../basic/plan.ts';
+import { mostCrashes } from './handler.ts';
+import {
+  type Delivery,
+  deliveriesIn,
+  finishedAtMs,
+  isOf,
+  letterOf,
+  type Outcome,
+  type Run,
+} from './outcome.ts';
+
+/** The crashes that make a message a suspect may count no attempt. */
+const uncountedCrashes = 2;
+
+/** Version 0.3.0 isolates no suspects, and does not count every crash. */
+const isWithoutVersion030 = ({ machines }: Outcome): boolean => !machines.some(runsVersion030);
+
+/** Nothing stops a process or fails a call, except the message that crashes. */
+const hasOnlyCrashes = (outcome: Outcome): boolean =>
+  isWithoutVersion030(outcome) && isCalm({ ...outcome.plan, hasCrashes: false });
+
+/** A handler starts within this time of the call that records its start. */
+const startsMs = 40;
+
+const wasCutOff = ({ end = 'crashed' }: Run): boolean => end === 'crashed';
+
+/**
+ * The runs that follow two crashes of their message. Streams are left out, because only the first
+ * message of a group becomes a suspect.
+ */
+function suspectsIn({ runs, crashes, closing }: Outcome): Run[] {
+  const hasCrashed = (run: Run) => {
+    const isThere = ({ machine }: Pick<Run, 'machine'>) => machine === run.machine;
+    return wasCutOff(run) && crashes.some(isThere) && !closing.some(isThere);
+  };
+  return byDelivery(runs.filter(({ stream }) => stream === undefined)).flatMap((all) =>
+    all.filter((_, index) => index >= 2 && all.slice(index - 2, index).every(hasCrashed)),
+  );
+}
+
+function faultOfSuspect(run: Run, suspects: readonly Run[]): string | false {
+  if (run.call.length > 1) return `the suspect ${nameOf(run)} ran in a batch`;
+  const other = suspects.find(
+    ({ machine, beganAtMs, endedAtMs = Number.POSITIVE_INFINITY }) =>
+      machine === run.machine && beganAtMs < run.beganAtMs && endedAtMs > run.beganAtMs,
+  );
+  return other !== undefined && `the suspects ${nameOf(other)} and ${nameOf(run)} ran together`;
+}
+
+/** Why a message must not have used up its attempts. */
+function faultOfGivingUp(outcome: Outcome, delivery: Delivery): string | false {
+  const { runs, crashes, closing } = outcome;
+  const letter = letterOf(outcome, delivery);
+  if (letter?.reason !== 'attempts') return false;
+  const last = runs.findLast((run) => isOf(delivery)(run) && run.beganAtMs <= letter.atMs);
+  if (last?.end === 'failed' || last?.end === 'interrupted') return false;
+  // Its own handler ignored the signal until its process had closed, and nothing crashed there.
+  const isThere = ({ machine }: Pick<Run, 'machine'>) => machine === last?.machine;
+  if (last && !last.end && last.signal.aborted && closing.some(isThere) && !crashes.some(isThere))
+    return false;
+  if (delivery.subscriber.retry?.attempts === 1) {
+    const wasStarting = crashes.some(
+      ({ machine, endedAtMs = 0 }) => startMs + endedAtMs - machine.calledAtMs() < startsMs,
+    );
+    return (
+      !last && !wasStarting && `${nameOf(delivery)} was given up, and its handler never started`
+    );
+  }
+  if (!last || !crashes.includes(last))
+    return `${nameOf(delivery)} was given up for the crash of another message`;
+  return (
+    runs.find(wasCutOff) === last && `${nameOf(delivery)} was given up without an isolated run`
+  );
+}
+
+/**
+ * What must hold of handlers that hang or crash. A timeout is a failure, so the checks of attempts
+ * and back-offs cover it too.
+ */
+export const hazardPromises: readonly SimulatedPromise<Outcome>[] = [
+  {
+    row: 'A handler that exceeds `timeoutMs` fails its attempt',
+    check: (outcome) =>
+      each(
+        outcome.runs.filter(({ timedOut }) => timedOut),
+        (run) => {
+          if (!run.timedOut?.isAborted)
+            return `the signal of ${nameOf(run)} did not abort at its timeout`;
+          if (run.subscriber.transaction && outcome.effects.some(({ call }) => call === run.call))
+            return `${nameOf(run)} committed after its timeout`;
+          return (
+            finishedAtMs(outcome, run) === Number.POSITIVE_INFINITY &&
+            `${nameOf(run)} was never finished after its timeout`
+          );
+        },
+      ),
+  },
+  {
+    row: 'A message that crashes its process is no longer retried',
+    check: (outcome) =>
+      each(isWithoutVersion030(outcome) ? byDelivery(outcome.crashes) : [], (crashes) => {
+        const { 0: run, length } = crashes;
+        // The cursor blames a crash in a batch on the first message of the stream.
+        const inStreamBatch = crashes.some(({ stream, call }) => stream && call.length > 1);
+        const most = hasOnlyCrashes(outcome)
+          ? (run?.subscriber.retry?.attempts ?? 1) + uncountedCrashes + Number(inStreamBatch)
+          : mostCrashes - 1;
+        return run !== undefined && length > most && `${nameOf(run)} crashed ${length} processes`;
+      }),
+  },
+  {
+    row: 'Only a message that crashed alone is given up',
+    check(outcome) {
+      if (!hasOnlyCrashes(outcome) || outcome.crashes.length === 0) return together();
+      const suspects = suspectsIn(outcome);
+      return together(
+        each(suspects, (run) => faultOfSuspect(run, suspects)),
+        each(deliveriesIn(outcome), (delivery) => faultOfGivingUp(outcome, delivery)),
+      );
+    },
+  },
+  {
+    row: 'With `attempts: 1`, a handler that crashed does not run again',
+    check: (outcome) =>
+      each(
+        outcome.runs.filter(
+          ({ subscriber, end = 'crashed' }) =>
+            subscriber.retry?.attempts === 1 && end === 'crashed' && isWithoutVersion030(outcome),
+        ),
+        (run) =>
+          outcome.runs.findLast(isOf(run)) !== run &&
+          `${nameOf(run)} ran again after ${run.machine.name} had crashed`,
+      ),
+  },
+];

@@ -1,0 +1,36 @@
+import { day } from '../retries/plan.ts';
+import { followedIn } from '../retries/waiting-guarantees.ts';
+import type { Outcome } from './outcome.ts';
+import type { Setup } from './plan.ts';
+
+type Count = (outcome: Outcome) => number;
+
+const retriesIf =
+  (fits: (setup: Setup) => boolean): Count =>
+  (outcome) =>
+    fits(outcome.plan.setup) ? followedIn(outcome, 'waits').length : 0;
+
+/** What the runs of this scenario are there to bring about, and how often a run did. */
+export const situations: Readonly<Record<string, Count>> = {
+  'a retry runs with wake-ups and no schedule': retriesIf(({ hasTicks }) => !hasTicks),
+  'a retry runs with a schedule and no wake-ups': retriesIf(({ hasWakeUps }) => !hasWakeUps),
+  'a retry runs in a service that gets events': retriesIf(({ form }) => form === 'event'),
+  'a wake-up ends a wait of more than a day': (outcome) =>
+    followedIn(outcome, 'waits').filter(({ run, next }) => next.beganAtMs - run.beganAtMs > day)
+      .length,
+  'a wake-up starts the service from zero': ({ requests }) =>
+    requests.filter(({ kind, isFromZero }) => kind === 'wake-up' && isFromZero).length,
+  'the platform gives up a request': ({ requests }) =>
+    requests.filter(({ isAbandoned }) => isAbandoned).length,
+  'a handler times out in a request': ({ runs }) => runs.filter(({ timedOut }) => timedOut).length,
+  'a handler crashes its instance': ({ crashes }) => crashes.length,
+  'SIGTERM comes during a request': ({ closes }) => closes.filter(({ wasBusy }) => wasBusy).length,
+  'close takes more than 5 s': ({ closes }) =>
+    closes.filter(({ tookMs = 0 }) => tookMs > 5_000).length,
+  'a wake-up runs a retried dead letter': ({ plan, repaired }) =>
+    plan.setup.hasTicks ? 0 : repaired.length,
+  'without a schedule, a last tick removes copies': ({ lastTickAtMs }) =>
+    Number(Number.isFinite(lastTickAtMs)),
+  'without a schedule, a warning asks for a tick': ({ plan, ticksAskedAtMs }) =>
+    plan.setup.hasTicks ? 0 : ticksAskedAtMs.length,
+};

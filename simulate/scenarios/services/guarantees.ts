@@ -1,0 +1,161 @@
+import { mayRepeat } from '../../checks/allowed-repeats.ts';
+import { byDelivery, nameOf } from '../../checks/exactly-once.ts';
+import { each, pairsOf, type SimulatedPromise, together } from '../../checks/guarantee.ts';
+import { isCalm } from '../../engine/fault-plan.ts';
+import { type Fate, fatesIn } from './message-results.ts';
+import type { Effect, Outcome } from './outcome.ts';
+import { day } from './plan.ts';
+
+const whyUnhandled = ({ name, effect, letter }: Fate): string | false =>
+  !effect && `${name} was not handled${letter ? `, and is a dead letter (${letter.reason})` : ''}`;
+
+/** Whether the message ran under this sequence number, and not under one from before a restore. */
+const ranHere = ({ effect, epoch, seq }: Fate): boolean =>
+  effect?.epoch === epoch && effect.seq === seq;
+
+/** Compares each handled message with the earlier ones of its stream and origin. */
+function checkOrder(outcome: Outcome) {
+  const fates = fatesIn(outcome);
+  // A message that was numbered again after a restore or a cancellation has its place under the
+  // new number.
+  const isReplaced = (fate: Fate) =>
+    (fate.isRolledBack || fate.publications.some(({ isTombstone }) => isTombstone)) &&
+    fates.some((one) => one !== fate && one.item === fate.item && !one.isRolledBack);
+  const ranAfterSkip = ({ isRolledBack, effect, epoch }: Fate) =>
+    isRolledBack &&
+    outcome.commands.some(
+      (one) => one.reason === 'erased' && one.epoch === epoch && one.atMs < (effect?.atMs ?? 0),
+    );
+  const ran = fates.filter(
+    (one, index) =>
+      ranHere(one) &&
+      fates.findIndex((other) => other.name === one.name && ranHere(other)) === index,
+  );
+  return each(ran, (later) => {
+    const overtaken = fates
+      .slice(0, fates.indexOf(later))
+      .find(
+        (one) =>
+          one.line === later.line &&
+          (one.stream === later.stream || !one.isRolledBack) &&
+          one.subscriber === later.subscriber &&
+          one.turn > later.turn &&
+          !isReplaced(one) &&
+          !ranAfterSkip(one),
+      );
+    return overtaken !== undefined && `${later.name} was handled before ${overtaken.item.id}`;
+  });
+}
+
+/** A relay may publish a message again after both its dedup record and its cursor have expired. */
+function isPublishedAgainAfterExpiry({ plan, numberings }: Outcome, first: Effect): boolean {
+  const { publications = [] } = numberings.find(({ item }) => item.id === first.id) ?? {};
+  return (
+    plan.setup.idle?.expiring.includes('billing') === true &&
+    publications.some(({ atMs }) => atMs - first.atMs > 9 * day)
+  );
+}
+
+/** A backup may hold a handler's work without the record that it is done. */
+function isRepeatAllowed({ plan }: Outcome, first: Effect): boolean {
+  if (first.subscriber.transaction) return false;
+  const { restore, leaseMs } = plan.setup;
+  const sinceEffectMs = (restore?.backupAtMs ?? -1) - first.atMs;
+  if (restore?.service === 'billing' && sinceEffectMs >= 0 && sinceEffectMs < leaseMs) return true;
+  return !isCalm(plan) && mayRepeat(first, plan);
+}
+
+/** A frozen publisher may repeat its call after the cancellation, which numbers a new message. */
+function ranDespiteCancel({ effects, numberings }: Outcome, id: string): boolean {
+  const [first] = numberings.filter(({ item }) => item.id === id);
+  const hasTombstone = first?.publications.some(({ isTombstone }) => isTombstone);
+  return effects.some((one) => one.id === id && (!hasTombstone || one.seq === first?.seq));
+}
+
+export const promises: readonly SimulatedPromise<Outcome>[] = [
+  {
+    row: 'Between separate databases, each message is handled once',
+    check: (outcome) =>
+      together(
+        each(
+          [...outcome.accepted],
+          (id) =>
+            !outcome.numberings.some(({ item }) => item.id === id) && `${id} was not numbered`,
+        ),
+        each(
+          fatesIn(outcome).filter((one) => one.isOwed && !one.isPassedOnAdvice),
+          whyUnhandled,
+        ),
+        each(
+          [...outcome.cancelled],
+          (id) => ranDespiteCancel(outcome, id) && `${id} was cancelled, and handled`,
+        ),
+        each(byDelivery(outcome.effects), (same) => {
+          const [repeated] =
+            pairsOf(same).find(
+              ([first]) =>
+                !isRepeatAllowed(outcome, first) && !isPublishedAgainAfterExpiry(outcome, first),
+            ) ?? [];
+          return repeated !== undefined && `${nameOf(repeated)} was handled ${same.length} times`;
+        }),
+      ),
+  },
+  {
+    row: 'The messages of each origin are handled in order, also across a restore or an expiry',
+    check: checkOrder,
+  },
+  {
+    row: 'A stream that waits does not hold up the same stream of another origin',
+    check(outcome) {
+      const { second, idle } = outcome.plan.setup;
+      const fates = second && idle ? fatesIn(outcome) : [];
+      const isPrompt = ({ item, publications }: Fate) =>
+        item.failsUntilMs === undefined && (publications[0]?.atMs ?? day) < day;
+      const unhindered = fates.filter((fate) =>
+        fates.every((one) => one.line !== fate.line || one.atMs > fate.atMs || isPrompt(one)),
+      );
+      return each(
+        unhindered,
+        ({ name, effect }) => (effect?.atMs ?? 0) > day && `${name} waited for days`,
+      );
+    },
+  },
+  {
+    row: 'A published message that a restore rolled back is handled, or becomes a dead letter',
+    check: (outcome) =>
+      each(
+        fatesIn(outcome).filter(({ isRolledBack, hasArrived }) => isRolledBack && hasArrived),
+        (fate) => !fate.letter && whyUnhandled(fate),
+      ),
+  },
+  {
+    row: 'No stream stays blocked, and no message stays parked',
+    check: ({ left }) =>
+      each(Object.entries(left), ([what, count]) => count > 0 && `${count} ${what} are left`),
+  },
+  {
+    row: 'With `streamRetentionDays`, idle streams expire and unfinished ones do not',
+    check: ({ expiries, unexpired }) =>
+      together(
+        each(
+          expiries,
+          ({ kind, name, unfinished }) =>
+            unfinished.length > 0 &&
+            `the ${kind} ${name} expired before ${unfinished} had finished`,
+        ),
+        each(
+          unexpired ? [unexpired] : [],
+          (names) => names.length > 0 && `${names} did not expire`,
+        ),
+      ),
+  },
+  {
+    row: 'Following the diagnosis loses no message that would have arrived',
+    check: (outcome) => ({
+      tests: outcome.counts.diagnoses,
+      broken: fatesIn(outcome)
+        .filter(({ isOwed, isPassedOnAdvice }) => isOwed && isPassedOnAdvice)
+        .map(({ name }) => `the diagnosis advised passing ${name}`),
+    }),
+  },
+];

@@ -1,0 +1,199 @@
+import { AggregateField, type Firestore, type Transaction } from '@google-cloud/firestore';
+import { afterAll, describe, expect, test } from 'vitest';
+import { seededRandom } from '../../../../src/emulator/core/faults.ts';
+import { createInbox } from '../../../../src/shared/dedup/inbox.ts';
+import { loadFirestore } from '../../../../src/shared/firestore/open.ts';
+import { firestoreSettings } from '../../../../src/shared/firestore/settings.ts';
+import { firestoreInbox } from '../../../../src/shared/firestore/transactions.ts';
+import { silentLog, testMessage } from '../../../../src/testing/doubles.ts';
+import { firestoreClient } from '../../../support/clients/targets.ts';
+import { firestoreDatabases } from '../../../support/databases/firestore-databases.ts';
+import { secondFirestore } from '../../../support/databases/second-firestore.ts';
+import { isOfficial } from '../../../support/runner/official.ts';
+import { searchSize, seed } from '../../../support/runner/seed.ts';
+import { patientSystem as system } from '../../../support/time/patient-system.ts';
+import { breakStreams } from '../support/broken-streams.ts';
+
+const databases = await firestoreDatabases();
+const another = secondFirestore(databases, databases.open().projectId);
+const lines = Array.from({ length: 20 }, (_, line) => `orders/o/lines/l${line + 10}`);
+const transactions = searchSize({ usual: 12, search: 200 });
+/** Outside of a transaction, and as often inside. */
+const readings = searchSize({ usual: 4, search: 20 });
+const right = { count: 20, total: 2_000 };
+/**
+ * Google's client waits about 1 s before it retries. Tests that end as not run must not be
+ * concurrent, or the wrong one is marked.
+ */
+const waitingTogether = { concurrent: !isOfficial };
+const clients: Firestore[] = [];
+afterAll(() => Promise.all(clients.map((client) => client.terminate())));
+
+/**
+ * For each of so many streams, after how many of the 20 lines it breaks. The first one breaks
+ * before it has sent any.
+ */
+function breakPoints(streams: number): number[] {
+  const random = seededRandom(seed);
+  return Array.from({ length: streams }, (_, stream) =>
+    stream === 0 ? 0 : 1 + Math.floor(random() * (lines.length - 1)),
+  );
+}
+
+/** An order of 20 lines of 100 cents each, and a client of the kind that is tried. */
+async function order(connect: (projectId: string) => Firestore | Promise<Firestore>) {
+  const { projectId, client } = databases.open();
+  const writer = client();
+  const batch = writer.batch();
+  for (const line of lines) batch.set(writer.doc(line), { cents: 100 });
+  await batch.commit();
+  const db = await connect(projectId);
+  clients.push(db);
+  return { db, projectId };
+}
+
+const withSettings = (projectId: string) =>
+  firestoreClient(databases.emulator.firestore.address, projectId, firestoreSettings());
+
+/** As the manual of 0.1.0 had users make it. */
+const withFlagAlone = (projectId: string) =>
+  firestoreClient(databases.emulator.firestore.address, projectId, {
+    gaxServerStreamingRetries: true,
+  });
+
+async function usedBefore(projectId: string): Promise<Firestore> {
+  const db = withFlagAlone(projectId);
+  await db.collection('orders').get();
+  return db;
+}
+
+async function ofDeployables(projectId: string): Promise<Firestore> {
+  return (await loadFirestore(false))({
+    projectId,
+    databaseId: '(default)',
+    emulatorHost: databases.emulator.firestore.address,
+  });
+}
+
+/** As `firebase-admin` has one, made by itself. */
+function ofAnotherCopy(projectId: string): Firestore {
+  const db = new another.copy.Firestore({
+    projectId,
+    host: databases.emulator.firestore.address,
+    ssl: false,
+  });
+  db.settings(firestoreSettings());
+  return db;
+}
+
+type Reader = Pick<Transaction, 'get' | 'getAll'>;
+const totalOf = (cents: readonly unknown[]) => ({
+  count: cents.length,
+  total: cents.reduce<number>((sum, one) => sum + Number(one), 0),
+});
+const reads: Record<string, (db: Firestore, reader?: Reader) => Promise<unknown>> = {
+  async 'a query'(db, reader) {
+    const query = db.collection('orders/o/lines');
+    const { docs } = await (reader ? reader.get(query) : query.get());
+    return totalOf(docs.map((line) => line.get('cents')));
+  },
+  async 'a query with a limit'(db, reader) {
+    const query = db.collection('orders/o/lines').orderBy('cents').limit(20);
+    const { docs } = await (reader ? reader.get(query) : query.get());
+    return totalOf(docs.map((line) => line.get('cents')));
+  },
+  async 'several documents'(db, reader) {
+    const found = await (reader ?? db).getAll(...lines.map((line) => db.doc(line)));
+    return totalOf(found.map((line) => line.get('cents')));
+  },
+  async 'an aggregation'(db, reader) {
+    const query = db
+      .collection('orders/o/lines')
+      .aggregate({ count: AggregateField.count(), total: AggregateField.sum('cents') });
+    return (await (reader ? reader.get(query) : query.get())).data();
+  },
+};
+
+test.each([
+  ['made with firestoreSettings', withSettings],
+  ['that has the flag alone', withFlagAlone],
+  ['that has the flag alone and was used before it was given to a store', usedBefore],
+])(
+  `with broken queries, ${transactions} transactions of a client %s commit the right total or nack`,
+  waitingTogether,
+  async (_, connect) => {
+    const { db, projectId } = await order(connect);
+    const store = firestoreInbox(db, system.clock, 'ptk-dedup');
+    const handle = createInbox<Transaction>({ consumer: 'c', store, system, log: silentLog })(
+      async ({ messageId }, { transaction }) => {
+        const { docs } = await transaction.get(db.collection('orders/o/lines'));
+        transaction.set(
+          db.doc(`invoices/${messageId}`),
+          totalOf(docs.map((line) => line.get('cents'))),
+        );
+      },
+    );
+    const ids = Array.from({ length: transactions }, (_, index) => `m${index}`);
+    const deliver = (messageId: string) =>
+      handle(testMessage({ messageId, attributes: { 'ptk-key': messageId } }), {
+        signal: new AbortController().signal,
+      });
+    const invoices = async () =>
+      (await db.collection('invoices').get()).docs.map((invoice) => invoice.data());
+
+    const points = breakPoints(transactions / 2);
+    const queries = { projectId, rpc: 'Firestore.RunQuery' };
+    const stop = breakStreams(
+      databases.emulator.faults,
+      queries,
+      ({ call, sent }) => sent === points[call],
+    );
+    const verdicts = await Promise.all(ids.map(deliver));
+    expect(stop()).toBe(points.length);
+    const acked = verdicts.filter(({ kind }) => kind === 'ack').length;
+    expect(acked).toBeGreaterThanOrEqual(transactions / 2);
+    expect(await invoices()).toEqual(Array(acked).fill(right));
+
+    const again = ids.filter((_, index) => verdicts[index]?.kind !== 'ack');
+    expect(await Promise.all(again.map(deliver))).toEqual(
+      Array(again.length).fill(expect.objectContaining({ kind: 'ack' })),
+    );
+    expect(await invoices()).toEqual(Array(ids.length).fill(right));
+  },
+);
+
+describe.each([
+  ['made with firestoreSettings', withSettings],
+  ['that deployables make', ofDeployables],
+  ['of another copy of the package that was given firestoreSettings later', ofAnotherCopy],
+])('while streams break half way, a client %s', waitingTogether, (_, connect) => {
+  test.each(Object.entries(reads))(
+    'reads %s correctly, inside and outside a transaction',
+    async (_, read) => {
+      const { db, projectId } = await order(connect);
+      const points = breakPoints(readings - 1);
+      /**
+       * The results of reads that all break but one. An aggregation has one response, so only the
+       * first of them breaks.
+       */
+      const broken = async (reading: () => Promise<unknown>) => {
+        const stop = breakStreams(
+          databases.emulator.faults,
+          { projectId },
+          ({ call, sent }) => sent === points[call],
+        );
+        const results = await Promise.allSettled(Array.from({ length: readings }, reading));
+        expect(stop()).toBeGreaterThan(0);
+        return results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
+      };
+      const outside = await broken(() => read(db));
+      const inside = await broken(() =>
+        db.runTransaction((transaction) => read(db, transaction), { maxAttempts: 1 }),
+      );
+      for (const answers of [outside, inside]) {
+        expect(answers.length).toBeGreaterThan(0);
+        expect(answers).toEqual(Array(answers.length).fill(right));
+      }
+    },
+  );
+});

@@ -1,0 +1,16 @@
+import { Firestore, setLogFunction } from '@google-cloud/firestore';
+import { system } from '../../../../src/shared/core/time.ts';
+import { firestoreClient } from '../../../../src/shared/firestore/client.ts';
+import { firestoreRecordStore } from '../../../../src/shared/firestore/records.ts';
+
+/** Closes its client while a read waits to be tried again, and has nothing more to do. */
+const [made, projectId = ''] = process.argv.slice(2);
+const settings = { projectId };
+const db = made === 'firestoreClient' ? firestoreClient(settings) : new Firestore(settings);
+setLogFunction((line) => {
+  if (line.includes('Received initial error'))
+    setImmediate(() => void db.terminate().then(() => console.log('closed')));
+});
+const read =
+  made === 'unpatched' ? db.doc('a/b').get() : firestoreRecordStore(db, system.clock, 'a').get('b');
+read.catch(() => undefined);

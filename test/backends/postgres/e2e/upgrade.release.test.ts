@@ -1,0 +1,326 @@
+/**
+ * An upgrade from release 0.3.0 under load. Real: Postgres, the worker processes and both versions
+ * of `migrate`. Emulated: Pub/Sub.
+ */
+
+import pg from 'pg';
+import { expect, onTestFinished, test } from 'vitest';
+import { startEmulator } from '../../../../src/entry/emulator.ts';
+import { pubsubClient } from '../../../support/clients/targets.ts';
+import { searchSize, seed } from '../../../support/runner/seed.ts';
+import { untilAcked } from '../../../support/servers/backend.ts';
+import { hangMs, until } from '../../../support/time/until.ts';
+import {
+  book,
+  ledgerFaults,
+  ledgerTables,
+  noFaults,
+  recordOrder,
+} from '../support/postgres-ledger.ts';
+import {
+  type LockWait,
+  shortestLoggedWaitMs,
+  tally,
+  type WatchedPostgres,
+  watchedPostgres,
+} from '../support/postgres-watched.ts';
+import { copyRows } from '../support/upgrade/copy-rows.ts';
+import { startMigrate, type Version, type Worker, workersOn } from '../support/upgrade/fleet.ts';
+import {
+  consumers,
+  liveStreams,
+  type Report,
+  type SlowRun,
+  topic,
+} from '../support/upgrade/plan.ts';
+
+const rowCount = searchSize({ usual: 20_000, search: 1_000_000 });
+const longestWaitMs = 1_000;
+const projectId = 'shop';
+
+const tooLong = (waits: readonly LockWait[]) => waits.filter(({ ms }) => ms > longestWaitMs);
+
+/** Runs `statement` in a transaction, which ends 1.2 seconds after a session begins to wait. */
+async function blockWith(owner: pg.Pool, statement: string, meanwhile: () => Promise<unknown>) {
+  const client = await owner.connect();
+  await client.query(`BEGIN; ${statement}`);
+  const blocked = meanwhile();
+  const waiting = "SELECT FROM pg_stat_activity WHERE wait_event_type = 'Lock'";
+  await until('a session waits', async () => (await owner.query(waiting)).rowCount !== 0);
+  await client.query('SELECT pg_sleep(1.2); COMMIT').finally(() => client.release());
+  await blocked;
+}
+
+test('the server’s log shows a wait for a table, a wait for a row, and a wait that times out', async () => {
+  const { owner, role, serviceUrl, lockWaits } = await watchedPostgres();
+  await owner.query(`CREATE TABLE one AS SELECT 1 AS n; GRANT ALL ON one TO ${role}`);
+  const service = new pg.Client(serviceUrl);
+  await service.connect();
+  const [select, update, remove] = [
+    'SELECT n\n  FROM one',
+    'UPDATE one SET n = 2',
+    'DELETE FROM one',
+  ];
+  await blockWith(owner, 'LOCK one', () => service.query(select));
+  await blockWith(owner, 'SELECT FROM one FOR UPDATE', () => service.query(update));
+  await service.query('SET lock_timeout = 1100');
+  const holder = await owner.connect();
+  await holder.query('BEGIN; LOCK one');
+  await expect(service.query(remove)).rejects.toMatchObject({ code: '55P03' });
+  await holder.query('ROLLBACK').finally(() => holder.release());
+  await service.end();
+  expect(
+    tooLong(await lockWaits())
+      .map(({ statement }) => statement)
+      .sort(),
+  ).toEqual([select, update, remove].map((text) => text.replace(/\s+/g, ' ')).sort());
+});
+
+test('the ledger shows a lost, a repeated, an unexpected and a reordered message', async () => {
+  const { owner } = await watchedPostgres();
+  await owner.query(ledgerTables);
+  const order = (key: string) => ({ key, stream: /^a\d/.test(key) ? 'a' : undefined });
+  for (const key of ['a1', 'a2', 'a3', 'once', 'never', 'twice'])
+    await recordOrder(owner, order(key));
+  for (const key of ['a1', 'a3', 'a2', 'once', 'twice', 'twice', 'rolled back'])
+    await book(owner, 'ledger', order(key), 'worker');
+  expect(await ledgerFaults(owner, ['ledger'])).toEqual({
+    lost: ['ledger never'],
+    repeated: ['ledger twice'],
+    unexpected: ['ledger rolled back'],
+    reordered: ['ledger a2', 'ledger a3'],
+  });
+});
+
+/**
+ * Runs `work` while a reader holds the locks of pg_dump. The service reads every table meanwhile,
+ * including those that a worker reads only at startup.
+ */
+async function behindDump(
+  { owner, serviceUrl }: WatchedPostgres,
+  work: (endDump: () => Promise<unknown>) => Promise<void>,
+) {
+  const { rows } = await owner.query(
+    "SELECT tablename FROM pg_tables WHERE schemaname = 'pubsub_toolkit'",
+  );
+  const tables = rows.map(({ tablename }) => `pubsub_toolkit.${tablename}`);
+  const service = new pg.Client({ connectionString: serviceUrl, application_name: 'reader' });
+  await service.connect();
+  const dump = await owner.connect();
+  await dump.query(
+    `BEGIN ISOLATION LEVEL REPEATABLE READ; LOCK ${tables.join(', ')} IN ACCESS SHARE MODE; SELECT`,
+  );
+  let hasEnded = false;
+  const read = async () => {
+    for (const table of tables) await service.query(`SELECT FROM ${table} LIMIT 1`);
+    return hasEnded;
+  };
+  await Promise.all([
+    until('the work has ended', read, 3 * hangMs, 100).finally(() => service.end()),
+    work(() => dump.query('COMMIT')).finally(() => {
+      hasEnded = true;
+      dump.release(true);
+    }),
+  ]);
+}
+
+type Slow = SlowRun & {
+  readonly worker: Worker;
+  isRunning: boolean;
+  readonly copiedTo: Set<Worker>;
+};
+
+/** Follows the slow handlers of all workers, and collects what the workers log. */
+function observations() {
+  const slow: Slow[] = [];
+  const logged: (Report & { said: 'logged'; readonly worker: Worker })[] = [];
+  const onReport = (report: Report, worker: Worker) => {
+    if (report.said === 'logged') logged.push({ ...report, worker });
+    if (report.said === 'slow')
+      slow.push({ ...report, worker, isRunning: true, copiedTo: new Set() });
+    if (report.said !== 'copy' && report.said !== 'slow ended') return;
+    for (const run of slow) {
+      if (!run.isRunning || run.key !== report.key || run.consumer !== report.consumer) continue;
+      if (report.said === 'copy') run.copiedTo.add(worker);
+      else if (run.worker === worker) run.isRunning = false;
+    }
+  };
+  return { slow, logged, onReport };
+}
+
+test('an upgrade from 0.3.0, a rollback and a second upgrade lose, repeat and reorder nothing, and block no statement for a second', {
+  timeout: 900_000,
+}, async () => {
+  const database = await watchedPostgres({ shared_buffers: '512MB', max_wal_size: '4GB' });
+  const { owner } = database;
+  const rows = async (text: string) => (await owner.query(text)).rows;
+  const emulator = await startEmulator({ faults: { seed, rules: [] } });
+  const pubsub = pubsubClient({ name: 'embedded', address: emulator.pubsub.address }, projectId);
+  onTestFinished(() => pubsub.close().finally(emulator.close));
+  const [orders] = await pubsub.createTopic(topic);
+  for (const consumer of consumers) await orders.createSubscription(consumer);
+  const env = {
+    ...emulator.env,
+    GOOGLE_CLOUD_PROJECT: projectId,
+    METADATA_SERVER_DETECTION: 'none',
+  };
+  const migrate = (version: Version) =>
+    startMigrate(version, { ...env, DATABASE_URL: database.ownerUrl });
+  const { slow, logged, onReport } = observations();
+  const start = workersOn(database.serviceUrl, env, onReport);
+  const figures: string[] = [];
+  onTestFinished(() => console.log(figures.join('\n')));
+
+  let [stepBeganMs, bookedBefore] = [performance.now(), 0];
+  const bookings = async () => Number((await rows('SELECT count(*) FROM ledger'))[0].count);
+  const endStep = async (title: string) => {
+    const [nowMs, booked] = [performance.now(), await bookings()];
+    figures.push(
+      `${title}: ${((nowMs - stepBeganMs) / 1_000).toFixed(1)} s, ${booked - bookedBefore} bookings`,
+    );
+    [stepBeganMs, bookedBefore] = [nowMs, booked];
+  };
+
+  // Version 0.3.0 creates the schema and writes the rows that are copied.
+  await migrate('0.3.0').done;
+  await owner.query(ledgerTables);
+  await database.grant();
+  let [older, newer] = await Promise.all([start('0.3.0'), start('0.3.0')]);
+  await older.tell('seed');
+  await expect.poll(bookings).toBe(2 * consumers.length);
+  await untilAcked(emulator, projectId, ...consumers);
+  const counts = await copyRows(owner, rowCount);
+  expect(Object.values(counts).reduce((sum, count) => sum + count)).toBeGreaterThanOrEqual(
+    rowCount,
+  );
+  await owner.query('TRUNCATE ledger');
+  await endStep(
+    `copying ${Object.entries(counts)
+      .map(([table, count]) => `${count} ${table}`)
+      .join(', ')}`,
+  );
+
+  emulator.faults.replace([
+    { kind: 'duplicate', probability: 0.1 },
+    { kind: 'reorder', probability: 0.05, delayMs: 500 },
+  ]);
+  const tellAll = (command: 'publish' | 'rest' | 'slow') =>
+    Promise.all([older, newer].map((worker) => worker.tell(command)));
+  await tellAll('publish');
+
+  /** One step of a rolling deployment: a new worker starts, and then the oldest shuts down. */
+  async function replaceOldest(version: Version) {
+    const leaving = older;
+    [older, newer] = [newer, await start(version)];
+    await newer.tell('publish');
+    await leaving.stop();
+  }
+
+  const publishCopy = ({ text, attributes }: Pick<SlowRun, 'text' | 'attributes'>) =>
+    orders.publishMessage({ data: Buffer.from(text), attributes: { ...attributes, copy: 'yes' } });
+
+  /**
+   * Both workers run slow handlers, and each receives duplicates of the other's running messages.
+   * They also receive duplicates of finished messages.
+   */
+  async function runSlowHandlers() {
+    const finished = [...slow];
+    const current = () => slow.slice(finished.length);
+    await tellAll('slow');
+    const old = liveStreams.map((name) => ({
+      text: 'order',
+      attributes: { 'ptk-key': `${name}-plain` },
+    }));
+    await Promise.all([...finished, ...old].map(publishCopy));
+    const runs = 2 * 2 * consumers.length;
+    await until(
+      'the slow handlers have ended',
+      async () => {
+        const running = current().filter(({ isRunning }) => isRunning);
+        // Duplicates keep coming, because one may meet a lease that has expired by then.
+        await Promise.all(running.map(publishCopy));
+        return running.length === 0 && current().length >= runs;
+      },
+      undefined,
+      400,
+    );
+  }
+
+  await behindDump(database, async (endDump) => {
+    const { lines, done } = migrate('current');
+    await until('the migration waits', () => lines.some((line) => line.includes('waiting for')));
+    await replaceOldest('0.3.0');
+    await endDump();
+    await done;
+  });
+  expect(await rows('SELECT name FROM pubsub_toolkit.schema_changes')).not.toEqual([]);
+  expect(tooLong(await database.lockWaits())).toEqual([]);
+  await endStep('migration behind a dump');
+
+  for (const [title, version] of [
+    ['upgrade', 'current'],
+    ['rollback', '0.3.0'],
+    ['second upgrade', 'current'],
+  ] as const) {
+    // A rollback repeats the old deployment, including its migration.
+    if (version === '0.3.0') await migrate(version).done;
+    await replaceOldest(version);
+    await runSlowHandlers();
+    await endStep(`${title}, both versions`);
+    await replaceOldest(version);
+    const before = await bookings();
+    await expect.poll(bookings, { interval: 200 }).toBeGreaterThan(before + 100);
+    await endStep(`${title}, ${version} alone`);
+  }
+
+  await tellAll('rest');
+  const isFinished = async () =>
+    consumers.every(
+      (name) => emulator.pubsub.backlog(`projects/${projectId}/subscriptions/${name}`) === 0,
+    ) && (await ledgerFaults(owner, consumers)).lost.length === 0;
+  // After a timeout, the assertions below tell what is missing.
+  const hasFinished = await until('all is booked', isFinished, 150_000, 500).then(
+    () => true,
+    () => false,
+  );
+  await endStep('draining');
+
+  const [waits, errors] = [await database.lockWaits(), await database.errors()];
+  const crossings = slow.flatMap(({ worker: { version }, stream, copiedTo }) =>
+    [...copiedTo].some((other) => other.version !== version)
+      ? `${version} ${stream ? 'with' : 'without'} a stream`
+      : [],
+  );
+  const handovers = await rows(`SELECT FROM ledger a JOIN ledger b USING (consumer, stream)
+    WHERE b.predecessors = a.predecessors + 1 AND split_part(a.worker, ' ', 1) <> split_part(b.worker, ' ', 1)`);
+  figures.push(
+    `${(await rows('SELECT FROM orders')).length} messages, ${await bookings()} bookings, ${handovers.length} handovers of a stream between the versions`,
+    `${slow.length} slow handlers; with a duplicate at the other version: ${tally(crossings)}`,
+    `${waits.length} lock waits over ${shortestLoggedWaitMs} ms; the longest:`,
+    ...waits
+      .slice(0, 3)
+      .map(
+        ({ ms, application, statement: text }) =>
+          `  ${ms} ms, ${application}: ${text.slice(0, 120)}`,
+      ),
+    `errors on the server: ${tally(errors)}`,
+    `logged: ${tally(logged.map(({ worker, text }) => `${text} (${worker.version})`))}`,
+  );
+  expect.soft(await ledgerFaults(owner, consumers)).toEqual(noFaults);
+  expect.soft(hasFinished).toBe(true);
+  expect.soft(tooLong(waits)).toEqual([]);
+  expect.soft(errors.filter((text) => text.includes('deadlock'))).toEqual([]);
+  expect.soft(logged.filter(({ level }) => level === 'error')).toEqual([]);
+  expect.soft(await rows('SELECT key, reason FROM pubsub_toolkit.dead_letters_view')).toEqual([]);
+  expect.soft(new Set(crossings).size).toBe(4);
+  expect.soft(handovers.length).toBeGreaterThan(0);
+
+  // The same measurement reports a migration that does block the workers.
+  await blockWith(owner, 'ALTER TABLE pubsub_toolkit.streams ADD blocking integer', () =>
+    tellAll('publish'),
+  );
+  await Promise.all([older.stop(), newer.stop()]);
+  const blocked = tooLong(await database.lockWaits());
+  figures.push(`control, a blocking ALTER TABLE: ${blocked.length} waits over ${longestWaitMs} ms`);
+  expect(blocked.length).toBeGreaterThan(tooLong(waits).length);
+});

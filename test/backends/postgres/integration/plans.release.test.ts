@@ -1,0 +1,124 @@
+import pg from 'pg';
+import { expect, test } from 'vitest';
+import { fill } from '../../../../bench/postgres/fill.ts';
+import { startTraffic } from '../../../../bench/postgres/traffic.ts';
+import { statementIn } from '../../../support/databases/pg-calls.ts';
+import { begun, postgresConnections } from '../../../support/databases/postgres-connections.ts';
+import { testPool } from '../../../support/databases/postgres-schemas.ts';
+
+const { begin } = postgresConnections();
+
+type Plan = Record<string, unknown> & { readonly Plans?: readonly Plan[] };
+
+const rows = 20_000;
+/** A batch of the expiry is the most that a statement should touch in one table. */
+const mostRows = 1_000;
+
+/** The latest parameters of each statement that the toolkit sends for some traffic. */
+async function recordedTraffic() {
+  const statements = new Map<string, { values: unknown[]; tuning: string | undefined }>();
+  class Recording extends pg.Client {
+    tuning: string | undefined;
+    override query(...call: never[]): never {
+      const { text, values } = statementIn(call);
+      if (String(text).includes('enable_seqscan')) this.tuning = String(text);
+      else if (typeof text === 'string' && Array.isArray(values))
+        statements.set(text, { values, tuning: this.tuning });
+      return Reflect.apply(super.query, this, call) as never;
+    }
+  }
+  const { ptk, schema } = await begin({
+    pool: { Client: Recording },
+    connect: { log: { debug() {}, info() {}, warn() {}, error() {} } },
+  });
+  const send = await startTraffic(ptk);
+  await send(100);
+  // The sequencer, a parked message and its sweep.
+  await ptk.publish('orders', [
+    { key: 'first', stream: 'stream-0', text: '', delayMs: 3_600_000, id: 'first' },
+    { key: 'second', stream: 'stream-0', text: '' },
+  ]);
+  await ptk.settled();
+  await ptk.tick();
+  await ptk.delays.reschedule('first', { delayMs: 0 });
+  await ptk.settled();
+  await ptk.close();
+  return {
+    schema,
+    statements: [...statements].filter(
+      ([text]) => text.includes(schema) && !/schema_(versions|changes)/.test(text),
+    ),
+  };
+}
+
+/** The nodes of a plan that scan a filled table, or read many rows. */
+function scansIn(plan: Plan, filled: ReadonlySet<unknown>): string[] {
+  const count = (name: string) => Number(plan[name] ?? 0);
+  const read = (count('Actual Rows') + count('Rows Removed by Filter')) * count('Actual Loops');
+  const type = String(plan['Node Type']);
+  const isScan =
+    type.includes('Scan') &&
+    (read > mostRows || (type === 'Seq Scan' && filled.has(plan['Relation Name'])));
+  // An index scan does not report the entries that it skips, but it reads their pages.
+  const isLong =
+    type.includes('Index') &&
+    count('Shared Hit Blocks') + count('Shared Read Blocks') >
+      20 + 8 * Math.max(read, count('Actual Loops'));
+  const own =
+    isScan || isLong
+      ? [`${type} of ${plan['Index Name'] ?? plan['Relation Name']}: ${read} rows`]
+      : [];
+  return [...own, ...(plan.Plans ?? []).flatMap((child) => scansIn(child, filled))];
+}
+
+test.each(['are current', 'are from before the backlog', 'were never gathered'])(
+  'no statement of the hot path scans a table when statistics %s',
+  async (statistics) => {
+    const { schema, statements } = await recordedTraffic();
+    const tables = [
+      'dedup',
+      'outbox',
+      'delays',
+      'streams',
+      'cursors',
+      'relays',
+      'parked',
+      'retries',
+      'task_marks',
+    ];
+    const analyze = () =>
+      testPool().query(`analyze ${tables.map((table) => `${schema}.${table}`).join()}`);
+    for (const table of tables)
+      await testPool().query(`alter table ${schema}.${table} set (autovacuum_enabled = off)`);
+    // The snapshots of other tests would keep the index entries of the traffic's finished rows.
+    await testPool().query(`truncate ${schema}.outbox, ${schema}.task_marks, ${schema}.retries`);
+    await fill(testPool(), schema, { backlog: 0, finished: rows, isDue: true });
+    if (statistics === 'are from before the backlog') await analyze();
+    await fill(testPool(), schema, { backlog: rows, finished: 0, isDue: true });
+    if (statistics === 'are current') await analyze();
+
+    const scans: string[] = [];
+    for (const [text, { values, tuning }] of statements) {
+      const { client, rollback } = await begun();
+      // Behind a pooler the toolkit's connections have no settings of their own. The rollback
+      // undoes them.
+      if (tuning && statistics !== 'are current')
+        await client.query(tuning, [Object(client).processID]);
+      // An insert that must not conflict does so when it runs again; it reads no table.
+      const explained = await client
+        .query(`explain (analyze, buffers, format json) ${text}`, values)
+        .catch((error) => (error.code === '23505' ? undefined : Promise.reject(error)))
+        .finally(rollback);
+      const found = explained
+        ? scansIn(explained.rows[0]['QUERY PLAN'][0].Plan, new Set(tables))
+        : [];
+      if (found.length > 0)
+        scans.push(
+          `${found.join('; ')} in ${text.replaceAll(`"${schema}".`, '').replace(/\s+/g, ' ')}`,
+        );
+    }
+    expect(scans).toEqual([]);
+    for (const table of tables)
+      expect(statements.some(([text]) => text.includes(`"${schema}".${table} `))).toBe(true);
+  },
+);

@@ -1,0 +1,250 @@
+/** Libraries that rename the columns of a result, or parse its values. */
+
+import { PGlite } from '@electric-sql/pglite';
+import { sql } from 'drizzle-orm';
+import { drizzle } from 'drizzle-orm/node-postgres';
+import { drizzle as drizzleOnPostgresJs } from 'drizzle-orm/postgres-js';
+import knex from 'knex';
+import {
+  CamelCasePlugin,
+  CompiledQuery,
+  Kysely,
+  ParseJSONResultsPlugin,
+  PostgresDialect,
+} from 'kysely';
+import pg from 'pg';
+import postgresJs from 'postgres';
+import oldestPostgresJs from 'postgres-oldest';
+import { Sequelize } from 'sequelize';
+import { DataSource } from 'typeorm';
+import { afterAll, describe, expect, inject, onTestFinished, test } from 'vitest';
+import type { Toolkit } from '../../../../src/connect/api.ts';
+import {
+  fromDrizzle,
+  fromKnex,
+  fromKysely,
+  fromPostgresJs,
+  fromPrisma,
+  fromSequelize,
+  fromTypeOrm,
+  postgres,
+  type Queryable,
+} from '../../../../src/entry/postgres.ts';
+import { dropSchemas, newPool, testPool } from '../../../support/databases/postgres-schemas.ts';
+import { searchSize } from '../../../support/runner/seed.ts';
+import { hangMs } from '../../../support/time/until.ts';
+import { clientConnections } from '../../support/postgres-clients.ts';
+import { reusedSchemas } from '../../support/postgres-reused-schemas.ts';
+import { generatePrismaClient } from '../support/prisma-client.ts';
+
+const url = inject('postgresUrl');
+const connected = clientConnections();
+afterAll(dropSchemas);
+
+type InTransaction = (work: (transaction: Queryable) => Promise<void>) => Promise<unknown>;
+
+/** Parses text that looks like a number or JSON. `007` cannot be restored from its result. */
+function parse(value: unknown): unknown {
+  if (typeof value !== 'string') return value;
+  if (/^\d+$/.test(value)) return BigInt(value);
+  try {
+    return JSON.parse(value);
+  } catch {
+    return value;
+  }
+}
+const toUpper = (name: string) => name.toUpperCase();
+const renamed = (rows: object[], rename: (name: string) => string) =>
+  rows.map((row) =>
+    Object.fromEntries(Object.entries(row).map(([name, value]) => [rename(name), value])),
+  );
+
+const nextSchema = reusedSchemas();
+const onServer = async (pool = testPool()) =>
+  connected(postgres(pool, { schema: await nextSchema() }));
+
+/** The second transaction reads the counter, the entries and the delayed messages of the first. */
+async function expectDelivery<Transaction>(
+  ptk: Toolkit<Transaction>,
+  inTransaction: InTransaction,
+) {
+  const handled: string[] = [];
+  await ptk.subscribe(
+    'orders',
+    ({ key, attributes }) => void handled.push(`${key} ${attributes.order_id}`),
+    { transaction: true },
+  );
+  const sequences: unknown[] = [];
+  for (const round of [1, 2])
+    await inTransaction(async (transaction) => {
+      const publish = (key: string, more = {}) =>
+        ptk.publish(
+          'orders',
+          { key, text: 'x', attributes: { order_id: '𝒳' }, ...more },
+          { transaction: transaction as never },
+        );
+      await publish(`plain ${round}`);
+      await publish(`ordered ${round}`, { orderingKey: 'k' });
+      await publish('delayed', { id: '007', delayMs: round === 1 ? 3_600_000 : 1 });
+      await publish(`large ${round}`, { text: 'x'.repeat(1_100_000), delayMs: 1 });
+      sequences.push((await publish('repeated', { stream: '007' })).sequence);
+      sequences.push((await publish(`later ${round}`, { stream: '007', delayMs: 1 })).sequence);
+    });
+  expect(sequences).toEqual([1, 2, 1, 3]);
+  const keys = ['plain', 'ordered', 'large', 'later'].flatMap((key) => [`${key} 1`, `${key} 2`]);
+  await expect
+    .poll(() => handled.toSorted())
+    .toEqual([...keys, 'delayed', 'repeated'].map((key) => `${key} 𝒳`).sort());
+}
+
+describe.each([
+  ['postgres.js', postgresJs],
+  ['postgres.js 3', oldestPostgresJs as unknown as typeof postgresJs],
+])('%s', (_, library) => {
+  const transforms = [
+    ['camel case', library.camel],
+    ['Pascal case', library.pascal],
+    ['kebab case', library.kebab],
+    ['upper case and parsed values', { column: { from: toUpper }, value: { from: parse } }],
+    [
+      'prefixed names and changed text',
+      {
+        column: { from: (name: string) => `db_${name}` },
+        value: { from: (value: unknown) => `<${value}>`.toUpperCase() },
+      },
+    ],
+  ] as const;
+
+  describe.each(transforms)('with %s', (name, transform) => {
+    // Each transform meets one adapter in each version, and in a search both adapters.
+    const turn = transforms.findIndex(([other]) => other === name) + Number(library === postgresJs);
+    const adapters = ['fromPostgresJs', 'fromDrizzle'];
+    const usual = adapters.filter((_, index) => index === turn % 2);
+
+    test.each(searchSize({ usual, search: adapters }))('publishes through %s', async (adapter) => {
+      const client = library(url, { transform, fetch_types: false });
+      onTestFinished(() => client.end());
+      await expectDelivery(await onServer(), (work) =>
+        adapter === 'fromDrizzle'
+          ? drizzleOnPostgresJs({ client }).transaction((tx) => work(fromDrizzle(tx, sql)))
+          : client.begin((inner) => work(fromPostgresJs(inner))),
+      );
+    });
+  });
+});
+
+const onClientOf =
+  (pool: pg.Pool): InTransaction =>
+  async (work) => {
+    const client = await pool.connect();
+    await client.query('BEGIN');
+    await work(client).finally(() => client.query('COMMIT').finally(() => client.release()));
+  };
+const inKysely =
+  (adapt: (trx: Kysely<object>) => Queryable): InTransaction =>
+  (work) =>
+    new Kysely<object>({
+      dialect: new PostgresDialect({ pool: testPool() }),
+      plugins: [new ParseJSONResultsPlugin(), new CamelCasePlugin()],
+    })
+      .transaction()
+      .execute((trx) => work(adapt(trx)));
+
+test.each<[string, () => InTransaction | Promise<InTransaction>]>([
+  ['a pg client', () => onClientOf(testPool())],
+  [
+    'Drizzle',
+    () => (work) => drizzle({ client: testPool() }).transaction((tx) => work(fromDrizzle(tx, sql))),
+  ],
+  ['Kysely with plugins', () => inKysely(fromKysely)],
+  [
+    'a wrapper of Kysely with plugins',
+    () =>
+      inKysely((trx) => ({
+        query: (text, values) => trx.executeQuery(CompiledQuery.raw(text, values)),
+      })),
+  ],
+  [
+    'Knex with postProcessResponse',
+    () => {
+      const db = knex({
+        client: 'pg',
+        connection: url,
+        postProcessResponse: (result) => ({ rows: renamed(result.rows, toUpper) }),
+      });
+      onTestFinished(() => db.destroy());
+      return (work) => db.transaction((trx) => work(fromKnex(trx)));
+    },
+  ],
+  [
+    'TypeORM',
+    async () => {
+      const db = await new DataSource({ type: 'postgres', url }).initialize();
+      onTestFinished(() => db.destroy());
+      return (work) => db.transaction((manager) => work(fromTypeOrm(manager)));
+    },
+  ],
+  [
+    'Sequelize',
+    () => {
+      const db = new Sequelize(url, { logging: false });
+      onTestFinished(() => db.close());
+      return (work) => db.transaction((transaction) => work(fromSequelize(transaction)));
+    },
+  ],
+  [
+    'Prisma',
+    async () => {
+      const prisma = await generatePrismaClient();
+      onTestFinished(prisma.remove);
+      const db = prisma.on(testPool(), 'public');
+      return (work) =>
+        db.$transaction((tx) => work(fromPrisma(tx)), { maxWait: hangMs, timeout: hangMs });
+    },
+  ],
+])('%s publishes although pg has a global parser for text', async (_, open) => {
+  const [ptk, inTransaction] = [await onServer(), await open()];
+  const { TEXT } = pg.types.builtins;
+  const before = pg.types.getTypeParser(TEXT);
+  pg.types.setTypeParser(TEXT, parse);
+  onTestFinished(() => pg.types.setTypeParser(TEXT, before));
+  await expectDelivery(ptk, inTransaction);
+});
+
+/** Renames columns as they arrive, like the package pg-camelcase. */
+const renamingPool = (rename: (name: string) => string) =>
+  newPool().on('connect', (client) =>
+    Object(client).connection.prependListener('rowDescription', ({ fields }: pg.QueryResult) => {
+      for (const field of fields) field.name = rename(field.name);
+    }),
+  );
+const parsingPool = (getTypeParser: (oid: number) => unknown) =>
+  newPool({ types: { getTypeParser } as never });
+
+test.each([
+  ['camel case', () => renamingPool(postgresJs.toCamel), { orderId: '007' }],
+  ['Pascal case', () => renamingPool(postgresJs.toPascal), { OrderId: '007' }],
+  ['kebab case', () => renamingPool(postgresJs.toKebab), { 'order-id': '007' }],
+  ['upper case', () => renamingPool(toUpper), { ORDER_ID: '007' }],
+  ['a parser for every type', () => parsingPool(() => parse), { order_id: 7n }],
+  [
+    'a parser for every type but text',
+    () => parsingPool((oid) => (oid === 25 ? pg.types.getTypeParser(oid) : () => ({}))),
+    { order_id: '007' },
+  ],
+])(
+  "a pool with %s serves as the database, and still transforms the user's rows",
+  async (_, open, row) => {
+    const ptk = await onServer(open());
+    await expectDelivery(ptk, ptk.transaction);
+    const { rows } = await ptk.transaction((client) => client.query("SELECT '007' AS order_id"));
+    expect(rows).toEqual([row]);
+  },
+);
+
+test('PGlite with a parser for text serves as the database', async () => {
+  const db = await PGlite.create({ parsers: { 25: parse } });
+  onTestFinished(() => db.close());
+  const ptk = await connected(postgres(db));
+  await expectDelivery(ptk, ptk.transaction);
+});

@@ -1,0 +1,81 @@
+import type pg from 'pg';
+import { inject, onTestFinished } from 'vitest';
+import { system } from '../../../../src/shared/core/time.ts';
+import { migrationScript } from '../../../../src/shared/postgres/migration-sql.ts';
+import { begun } from '../../../support/databases/postgres-connections.ts';
+import { newPool, testPool } from '../../../support/databases/postgres-schemas.ts';
+import { newSchema, unmigratedStore } from '../../../support/databases/postgres-stores.ts';
+
+export const views = ['streams', 'cursors', 'retries', 'delays', 'dead_letters'].map(
+  (table) => `${table}_view`,
+);
+
+export const rows = async (text: string) => (await testPool().query(text)).rows;
+
+/** Runs a statement in a transaction that stays open until the result is called. */
+export async function holding(statement: string) {
+  const { client, rollback } = await begun();
+  let ended: Promise<unknown> | undefined;
+  const end = async () => {
+    ended ??= rollback();
+    await ended;
+  };
+  onTestFinished(end);
+  await client.query(statement);
+  return end;
+}
+
+/** Creates a role with the documented privileges on a schema, and returns its URL. */
+export async function serviceRoleUrl(schema: string): Promise<string> {
+  await rows(`create role ${schema} login password 'secret'; grant usage on schema ${schema} to ${schema};
+    grant select, insert, update, delete on all tables in schema ${schema} to ${schema}`);
+  const url = new URL(inject('postgresUrl'));
+  return Object.assign(url, { username: schema, password: 'secret' }).href;
+}
+
+/** Creates version 1, with rows that version 2 must fill. */
+export const versionOneScript = (schema: string, count: number): string =>
+  `${migrationScript(schema, 1)}
+  insert into ${schema}.delays (id, version, created_at, written_at, state, record)
+    select 'é''' || n, gen_random_uuid(), now(), now(), 'pending', '{"target":"orders"}' from generate_series(1, ${count}) n;
+  insert into ${schema}.dedup (id, version, created_at, written_at, failure)
+    select n, gen_random_uuid(), now(), now(), 'Error ' from generate_series(1, ${count}) n`;
+
+export async function versionOne(count = 3): Promise<string> {
+  const schema = newSchema();
+  await rows(versionOneScript(schema, count));
+  return schema;
+}
+
+/** Begins a complete migration. `lines` collects its progress. */
+export function migrating(schema: string, pool: pg.Pool = newPool()) {
+  const lines: string[] = [];
+  // The patient system would stretch the longer pauses between retries.
+  const store = unmigratedStore({ schema }, pool, system);
+  const onProgress = (line: string) => void lines.push(line);
+  const done = Promise.resolve(store.migrate?.({ isComplete: true, onProgress }));
+  done.catch(() => {});
+  return { store, lines, done };
+}
+
+/** The columns, indexes, migrations and unfilled rows of a schema, without its name. */
+async function contentsOf(schema: string): Promise<string[]> {
+  const found = await rows(`
+    select concat_ws(' ', table_name, ordinal_position, column_name, data_type, collation_name) as line
+      from information_schema.columns where table_schema = '${schema}'
+    union all select pg_get_indexdef(indexrelid) || indisvalid from pg_index
+      where indrelid in (select oid from pg_class where relnamespace = '${schema}'::regnamespace)
+    union all select version || ' ' || compatible_from from ${schema}.schema_versions
+    union all select name from ${schema}.schema_changes
+    union all select id from ${schema}.delays where target is distinct from 'orders'
+    union all select id from ${schema}.dedup where retrying_kind is null`);
+  return found.map(({ line }) => line.replaceAll(schema, '')).sort();
+}
+
+/** What only one of this schema and a new one has. */
+export async function differencesFromNew(schema: string): Promise<string[]> {
+  const fresh = newSchema();
+  await rows(migrationScript(fresh));
+  const [found, expected] = [new Set(await contentsOf(schema)), new Set(await contentsOf(fresh))];
+  return [...found, ...expected].filter((line) => found.has(line) !== expected.has(line));
+}

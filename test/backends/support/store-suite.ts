@@ -1,0 +1,206 @@
+import assert from 'node:assert/strict';
+import { neverScheduled } from '../../../src/shared/delay/decide.ts';
+import { ledgerKeyOf } from '../../../src/shared/delay/ledger.ts';
+import type { ConsumerRecord } from '../../../src/shared/fifo/consumers.ts';
+import { planNumbers, type RelayLease } from '../../../src/shared/outbox/decide.ts';
+import type { Store } from '../../../src/shared/store/store.ts';
+import { batchTransactionsContract } from '../../../src/testing/contracts/batch-transactions.ts';
+import {
+  type ContractHooks,
+  downTests,
+  type OpenStore,
+} from '../../../src/testing/contracts/contract.ts';
+import { deadLetterStoreContract } from '../../../src/testing/contracts/dead-letter-store.ts';
+import { delayLedgerContract } from '../../../src/testing/contracts/delay-ledger.ts';
+import { delayTransactionsContract } from '../../../src/testing/contracts/delay-transactions.ts';
+import { fifoStoreContract } from '../../../src/testing/contracts/fifo-store.ts';
+import { fifoTransactionsContract } from '../../../src/testing/contracts/fifo-transactions.ts';
+import { inboxStoreContract } from '../../../src/testing/contracts/inbox-store.ts';
+import { latenessStoreContract } from '../../../src/testing/contracts/lateness-store.ts';
+import { payloadStoreContract } from '../../../src/testing/contracts/payload-store.ts';
+import {
+  dedupRecordOf,
+  recordStoreContract,
+  recordTests,
+} from '../../../src/testing/contracts/record-store.ts';
+import { streamStoreContract } from '../../../src/testing/contracts/stream-store.ts';
+
+/** An empty store, and a write of the user's own for its transactions. */
+export type StoreUnderTest<Transaction> = {
+  readonly store: Store<Transaction>;
+  readonly write: (transaction: Transaction, id: string) => unknown;
+  /** Whether the write of this id was committed. */
+  readonly isWritten: (id: string) => Promise<boolean>;
+};
+
+/**
+ * Registers the contract of every port of a `Store`, and `storeMembersContract`. Compact streams
+ * are optional, and have their own contract.
+ */
+export function storeContract<Transaction>(
+  hooks: ContractHooks,
+  open: OpenStore<StoreUnderTest<Transaction>>,
+): void {
+  const port = <Port>(
+    name: string,
+    contract: (hooks: ContractHooks, open: OpenStore<Port>) => void,
+    portOf: (store: Store<Transaction>, under: StoreUnderTest<Transaction>) => Port,
+  ) =>
+    contract({ test: (title, run) => hooks.test(`${name}: ${title}`, run) }, async () => {
+      const under = await open();
+      return portOf(under.store, under);
+    });
+  const leaseOf = (runId: string, rev: number): RelayLease => ({
+    v: 1,
+    runId,
+    rev,
+    leaseMs: 500,
+    restMs: 100,
+  });
+  const leasesContract = (
+    own: ContractHooks,
+    openLeases: OpenStore<Store<Transaction>['relayLeases']>,
+  ) => recordTests(own, openLeases, undefined, leaseOf);
+
+  port('records', recordStoreContract, (store) => store.records);
+  port('inbox', inboxStoreContract<Transaction>, ({ inbox }, under) => ({ ...under, inbox }));
+  port('cursors', fifoStoreContract, (store) => store.cursors);
+  port('cursorTransactions', fifoTransactionsContract<Transaction>, (store, under) => ({
+    ...under,
+    store: store.cursors,
+    transactions: store.cursorTransactions,
+  }));
+  port('batchTransactions', batchTransactionsContract<Transaction>, (_, under) => under);
+  port('streams', streamStoreContract<Transaction>, (store) => ({
+    streams: store.streams,
+    transact: (work) => store.transaction(work),
+  }));
+  const consumerOf = (runId: string, rev: number): ConsumerRecord => ({
+    v: 1,
+    runId,
+    rev,
+    subscriptions: [
+      { name: 's', topic: 't', filter: '', absentMs: 0, existedMs: 1_000.125, beganMs: 1_000.125 },
+    ],
+  });
+  port<Store<Transaction>['consumers']>(
+    'consumers',
+    (own, openOwn) => recordTests(own, openOwn, undefined, consumerOf),
+    (store) => store.consumers,
+  );
+  port('relayLeases', leasesContract, (store) => store.relayLeases);
+  port('delays', delayLedgerContract, (store) => store.delays);
+  port('delayTransactions', delayTransactionsContract<Transaction>, (store) => ({
+    delays: store.delays,
+    delayTransactions: store.delayTransactions,
+    transaction: (work) => store.transaction(work),
+  }));
+  port('deadLetters', deadLetterStoreContract, (store) => store.deadLetters);
+  port('payloads', payloadStoreContract, (store) => store.payloads);
+  port('lateness', latenessStoreContract, (store) => store.lateness);
+  storeMembersContract(hooks, open);
+}
+
+/** What a `Store` promises beyond its ports. */
+export function storeMembersContract<Transaction>(
+  { test }: ContractHooks,
+  open: OpenStore<StoreUnderTest<Transaction>>,
+): void {
+  test('transaction commits the writes of its work, and returns its result', async () => {
+    const { store, write, isWritten } = await open();
+    const result = await store.transaction(async (transaction) => {
+      await write(transaction, 'a');
+      return 17;
+    });
+    assert.deepEqual([result, await isWritten('a')], [17, true]);
+  });
+
+  test('transaction rolls back if its work throws, and rethrows that error', async () => {
+    const { store, write, isWritten } = await open();
+    const error = new Error('the work fails');
+    const failing = store.transaction(async (transaction) => {
+      await write(transaction, 'a');
+      throw error;
+    });
+    await assert.rejects(failing, (thrown) => thrown === error);
+    assert.equal(await isWritten('a'), false);
+  });
+
+  test('a transaction reads streams after a write, and sees the counter and entries that it has written', async () => {
+    const { store, write } = await open();
+    const message = { data: Buffer.from('x'), attributes: {} };
+    await store.transaction(async (transaction) => {
+      await write(transaction, 'a');
+      for (const key of ['a', 'b']) {
+        const { state } = await store.streams.lookWithin(transaction, 's', [{ key }]);
+        const numbering = planNumbers(state, [{ stream: 's', key, topic: 't', message }], {
+          nowMs: 0,
+          handoffMs: 0,
+        });
+        await store.streams.appendWithin(transaction, 's', numbering);
+      }
+      const { entries } = await store.streams.lookWithin(transaction, 's', [
+        { key: 'b' },
+        { key: 'c' },
+        { key: 'a' },
+      ]);
+      assert.deepEqual(
+        entries.map((entry) => entry?.seq),
+        [2, undefined, 1],
+      );
+    });
+    const { state } = await store.streams.look('s', []);
+    assert.equal('counter' in state && state.counter.next, 3);
+  });
+
+  test('a transaction sees the ledger entry that it has written, as uncommitted', async () => {
+    const { delayTransactions: ledger, transaction: transact } = (await open()).store;
+    const record = neverScheduled('call', Date.UTC(2100, 0, 1), 'op', 'incarnation');
+    const look = async (transaction: Transaction) => {
+      const [found] = await ledger.lookWithin(transaction, [ledgerKeyOf('call')]);
+      return [found?.stored?.record.id, found?.isUncommitted ?? false];
+    };
+    await transact(async (transaction) => {
+      await ledger.setWithin(transaction, record, 'mark', 0);
+      assert.deepEqual(await look(transaction), ['call', true]);
+    });
+    assert.deepEqual(await transact(look), ['call', false]);
+  });
+
+  test('the inbox writes the dedup records that `records` reads', async () => {
+    const { store } = await open();
+    await store.inbox.transact('key', async () => dedupRecordOf('a', 1), 60_000);
+    assert.equal((await store.records.get('key'))?.record.runId, 'a');
+  });
+
+  test('watchRelayLease reports a missing record, and then an alert', async () => {
+    const { store } = await open();
+    const reports = [Promise.withResolvers(), Promise.withResolvers()] as const;
+    const stop = store.watchRelayLease?.(
+      'key',
+      (record) => reports[record ? 1 : 0].resolve(record?.alert),
+      reports[0].reject,
+    );
+    assert.ok(stop);
+    await reports[0].promise;
+    const alert = { v: 1, rev: 1, runId: '', leaseMs: 0, alert: 'failed' } as const;
+    await store.relayLeases.put('key', alert, 'absent', 60_000);
+    assert.equal(await reports[1].promise.finally(stop), 'failed');
+  });
+
+  test('ready resolves on an empty database', async () => {
+    await (await open()).store.ready();
+  });
+}
+
+/** What a `Store` throws while its database refuses every request. */
+export function storeOutageContract<Transaction>(
+  hooks: ContractHooks,
+  openDown: OpenStore<StoreUnderTest<Transaction>>,
+): void {
+  hooks.test('ready rejects', async () => assert.rejects((await openDown()).store.ready()));
+  downTests(hooks, openDown, {
+    transaction: ({ store, write }) =>
+      store.transaction(async (transaction) => write(transaction, 'a')),
+  });
+}

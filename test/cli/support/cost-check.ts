@@ -1,0 +1,68 @@
+import { isDeepStrictEqual } from 'node:util';
+import { expect } from 'vitest';
+import { warmedUp } from '../../../bench/cost/arrivals.ts';
+import { startProgram } from '../../../bench/cost/programs.ts';
+import { openRig } from '../../../bench/cost/rig.ts';
+import { ways } from '../../../bench/cost/ways.ts';
+import { recorded } from '../../../src/cli/plan/recorded.ts';
+import { type Counts, countedIn, nameOf, type Way } from '../../../src/cli/plan/ways.ts';
+import { manualTime } from '../../../src/emulator/core/time.ts';
+
+export const stale = 'the table of `plan` is stale: npm run bench -- cost --only counts --record';
+
+const sample: readonly Way[] = [
+  { via: 'connect', store: 'two-tier', order: 'outbox' },
+  { via: 'connect', store: 'firestore', order: 'compact' },
+  { via: 'connect', store: 'inbox', delay: 'ledger' },
+];
+
+/** The functions, the library and batched commits, which `sample` lacks. */
+const releaseSample: readonly Way[] = [
+  { via: 'connect', store: 'inbox', order: 'outbox', commitEvery: 50 },
+  { via: 'library', store: 'firestore', order: 'outbox' },
+  { via: 'functions', store: 'redis' },
+  { via: 'functions', store: 'firestore', order: 'outbox', delay: 'ledger' },
+];
+
+const named = (way: Way) => [nameOf(way), way] as const;
+export const sampledWays = sample.map(named);
+export const releaseWays = releaseSample.map(named);
+export const otherWays = ways
+  .filter(
+    (way) => ![...sample, ...releaseSample].some((sampled) => isDeepStrictEqual(sampled, way)),
+  )
+  .map(named);
+
+/** Work that a timer starts must not fall into a round, however long the round takes. */
+const longTimers = {
+  OUTBOX_RELAY_POLL_MS: '600000',
+  OUTBOX_HANDOFF_MS: '600000',
+  STORE_TIMEOUT_MS: '60000',
+};
+
+/**
+ * Bytes follow the length of ids, and the version of Redis. Directives are read by the clock, from
+ * `ptk-relays`.
+ */
+const operations = (counts: Counts = {}) =>
+  Object.fromEntries(
+    Object.entries(counts).filter(([name]) => !/Bytes|^reads ptk-relays/.test(name)),
+  );
+
+/** Sends single messages in this way, and compares the operations with the table of `plan`. */
+export async function expectRecordedCost(way: Way): Promise<void> {
+  const rig = await openRig(
+    way,
+    (_, servers) => startProgram(way, { ...servers, ...longTimers }),
+    manualTime(Date.now()),
+  );
+  try {
+    const count = await warmedUp(rig, 3);
+    for (const arrival of way.delay ? (['single'] as const) : (['single', 'redelivered'] as const))
+      expect(operations(await count(arrival)), stale).toEqual(
+        operations(countedIn(recorded, way)?.arrivals[arrival]),
+      );
+  } finally {
+    await rig.count(rig.program.flush).finally(rig.close);
+  }
+}

@@ -1,4 +1,0 @@
-/** @module-tag redis-server */
-import { lateClaimSuite } from './redis-late.ts';
-
-lateClaimSuite(['one connection', 'ioredis']);

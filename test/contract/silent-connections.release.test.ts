@@ -1,9 +1,0 @@
-import { behindNetworks, silentConnectionSuite } from './silent-connections.ts';
-
-await behindNetworks(['redis', 'cluster']);
-
-silentConnectionSuite([
-  'made with redisClientOptions, a pool',
-  'made with redisClientOptions, a cluster',
-  'made with ioredisOptions',
-]);

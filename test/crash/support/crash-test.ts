@@ -1,0 +1,38 @@
+import { execFile } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import type { CrashFigures } from '../figures.ts';
+
+const root = fileURLToPath(new URL('../../../', import.meta.url));
+
+export const timeout = 900_000;
+export const sound = { lost: 0, undocumentedRepeats: 0 };
+
+/** How much of a failed run's output the error quotes. */
+const mostLines = 20;
+
+/**
+ * Runs `npm run test:crash -- NAME` in processes of its own. The driver takes its seed from the
+ * inherited `TEST_SEED`.
+ *
+ * @throws Error where it finds something lost, repeated or not caught
+ */
+export async function crashFigures(
+  name: string,
+  ...args: readonly string[]
+): Promise<CrashFigures> {
+  const { stdout } = await promisify(execFile)(
+    process.execPath,
+    ['test/crash/main.ts', name, ...args],
+    { cwd: root },
+  ).catch((error: Error & { readonly stdout: string }) => {
+    const lines = error.stdout.split('\n');
+    const findings = lines
+      .filter((line) => /^seed |^\s*broken|NOT CAUGHT/.test(line))
+      .slice(0, mostLines);
+    throw new Error([...findings, error.message, ...lines.slice(-mostLines)].join('\n'));
+  });
+  const { crash, figures } = JSON.parse(stdout.trim().split('\n').at(-1) ?? '');
+  if (crash !== name) throw new Error(`the figures are of ${crash}`);
+  return figures;
+}

@@ -1,0 +1,43 @@
+import { expect, test } from 'vitest';
+import { createDelaysWithin } from '../../../src/shared/delay/transactional.ts';
+import { sqlDatabase, sqlDelayTransactions } from '../../support/fakes/sql-like-stores.ts';
+import { setUpDelay } from '../../support/setups/memory-delay-layer.ts';
+
+const request = {
+  id: 'order-7',
+  dueAtMs: 60_000,
+  target: 'final',
+  key: 'k',
+  message: { data: Buffer.from('x'), attributes: {} },
+};
+
+function setUp() {
+  const db = sqlDatabase();
+  const { parts } = setUpDelay();
+  const delays = createDelaysWithin({
+    ...parts,
+    storeTimeoutMs: 1_000,
+    transactions: sqlDelayTransactions,
+    release: { service: 'release' },
+  });
+  const write = () =>
+    db.transaction(async (transaction) => {
+      const [found = expect.unreachable()] = await delays.look(transaction, [request.id]);
+      return delays.write(transaction, [{ found, request }], false);
+    });
+  return { db, write };
+}
+
+test('write resolves once the entry and its mark are in the transaction', async () => {
+  const { db, write } = setUp();
+  const [{ record, markId } = expect.unreachable()] = await write();
+  expect([db.rows('delay/'), db.rows('mark/')]).toEqual([[record], [markId]]);
+});
+
+test('an asynchronous write that fails rolls the transaction back', async () => {
+  const { db, write } = setUp();
+  db.hooks.before = (statement) =>
+    statement.startsWith('mark/') && Promise.reject(new Error('refused'));
+  await expect(write()).rejects.toThrow('refused');
+  expect(db.rows('')).toEqual([]);
+});

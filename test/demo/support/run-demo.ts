@@ -1,0 +1,31 @@
+import { fileURLToPath } from 'node:url';
+import { onTestFinished } from 'vitest';
+import { summaryOf } from '../../support/processes/demo-summary.ts';
+import { startNode } from '../../support/processes/node-process.ts';
+import { searchSize, seed } from '../../support/runner/seed.ts';
+
+const cli = fileURLToPath(new URL('../../../dist/src/cli/main.js', import.meta.url));
+const sample = new URL('./demo-sample.ts', import.meta.url).href;
+
+/**
+ * The number of webhooks, and Node's arguments. The long tier runs the whole demo, so the tests of
+ * its flags use a sample, with twice the rate of faults.
+ */
+export const { webhooks, demoArgs } = searchSize({
+  usual: {
+    webhooks: 52,
+    demoArgs: ['--import', sample, cli, 'demo', '--seed', `${seed}`, '--chaos', '1'],
+  },
+  search: { webhooks: 329, demoArgs: [cli, 'demo', '--seed', `${seed}`] },
+});
+
+/** Runs the built demo, and returns its exit code and its summary. */
+export async function runDemo(...flags: string[]) {
+  const lines: string[] = [];
+  const { child, ended } = startNode({ args: [...demoArgs, ...flags], env: {} }, (line) =>
+    lines.push(line),
+  );
+  onTestFinished(() => void child.kill('SIGTERM'));
+  const { code } = await ended;
+  return { code, demo: summaryOf(lines.join('\n')) };
+}

@@ -1,0 +1,73 @@
+import { describe, expect, test } from 'vitest';
+import { post, pushBody } from '../../support/processes/deployables.ts';
+import { type Answer, sinkFunctions } from '../support/sink-functions.ts';
+
+const { deployed, waitingKeys } = sinkFunctions();
+
+describe.each(['dedup', 'fifo'] as const)('the %s function', (name) => {
+  test('gives its sink the deliveryAttempt of a stored retry', async () => {
+    const plan = { maxDeliveryAttempts: 100 };
+    const answer: Answer = (_, earlier) => (earlier < 2 ? 503 : 200);
+    const { ptk, deliveryAttempts, logged } = await deployed(
+      name,
+      answer,
+      { LOG_LEVEL: 'debug' },
+      plan,
+    );
+    await ptk.publish('orders', { key: 'a', stream: 's', text: '' });
+    await expect.poll(() => deliveryAttempts).toHaveLength(3);
+    expect(deliveryAttempts).toEqual([1, 2, 3]);
+    expect([...logged('not acked'), ...logged('permission not checked')]).toEqual([]);
+  });
+
+  test('stores a failed or timed-out message and a dead letter, and runs them again', async () => {
+    const answer: Answer = (key, earlier) => {
+      if (earlier > 0) return 200;
+      return key === 'hangs' ? new Promise(() => {}) : key === 'fails' ? 503 : 422;
+    };
+    const { ptk, calls, keys, logged, sweep } = await deployed(name, answer, {
+      SINK_TIMEOUT_MS: '3000',
+    });
+    await ptk.publish(
+      'orders',
+      ['fails', 'hangs', 'refused'].map((key) => ({ key, stream: key, text: key })),
+    );
+    await expect.poll(() => keys().sort()).toEqual(['fails', 'fails', 'hangs', 'hangs', 'refused']);
+    expect([logged('not acked'), waitingKeys('dead')]).toEqual([[], ['refused']]);
+
+    expect(await ptk.deadLetters.retry({})).toBe(1);
+    await expect.poll(async () => (await sweep()) && calls.length, { interval: 200 }).toBe(6);
+    // The next consumer of a forwarded message has passed its sequence number.
+    expect(calls.at(-1)).toHaveProperty('ptk-key', 'refused');
+    expect(calls.at(-1)).not.toHaveProperty('ptk-seq');
+  });
+});
+
+test('without a queue a function nacks, warns once, and a retried dead letter is published again', async () => {
+  const answer: Answer = (key, earlier) => (earlier > 1 ? 200 : key === 'fails' ? 503 : 422);
+  const { ptk, keys, logged } = await deployed('dedup', answer, { TASK_QUEUES: '' });
+  await ptk.publish('orders', { key: 'fails', text: '' });
+  await expect.poll(keys).toEqual(['fails', 'fails', 'fails']);
+  expect(logged('a push was nacked')).toMatchObject([
+    { message: expect.stringContaining('set TASK_QUEUES') },
+  ]);
+  await ptk.publish('orders', { key: 'refused', text: '' });
+  await expect.poll(() => waitingKeys('dead')).toEqual(['refused']);
+  expect(await ptk.deadLetters.retry({})).toBe(1);
+  await expect.poll(() => keys().slice(3)).toEqual(['refused', 'refused']);
+});
+
+test('a message that fails near the end of its retention becomes a stored dead letter', async () => {
+  const { ptk, running } = await deployed('dedup', () => 503, { SUBSCRIPTION: '' });
+  const pushed = (key: string, subscription: string) => {
+    const { message } = pushBody({ 'ptk-key': key }, '', key);
+    const publishTime = new Date(Date.now() - 23 * 3_600_000).toISOString();
+    return post(running.url, {
+      message: { ...message, publishTime },
+      subscription: `projects/${ptk.projectId}/subscriptions/${subscription}`,
+    });
+  };
+  expect([await pushed('a', 'billing'), await pushed('b', 'eventarc-1')]).toEqual([500, 204]);
+  expect(waitingKeys('dead')).toEqual(['b']);
+  expect(await ptk.deadLetters.discard({ subscription: 'eventarc-1' })).toBe(1);
+});

@@ -1,0 +1,55 @@
+import domain from 'node:domain';
+import { EventEmitter } from 'node:events';
+import { stat } from 'node:fs';
+import { Socket } from 'node:net';
+import { MessageChannel } from 'node:worker_threads';
+import type { Message } from '../../../src/shared/core/message.ts';
+import { system } from '../../../src/shared/core/time.ts';
+
+const fail = () => {
+  throw new Error('not caught');
+};
+
+/** Is worked off outside of every call, as the answers on a connection of a pool are. */
+const queue: (() => unknown)[] = [];
+const { port1: worker, port2: waker } = new MessageChannel();
+worker.on('message', () => queue.shift()?.());
+function runOutside(work: () => unknown): void {
+  queue.push(work);
+  waker.postMessage(null);
+}
+const emittedOutside = (emitter: EventEmitter, name: string) =>
+  runOutside(() => emitter.emit(name, new Error('not heard')));
+
+let waiting = () => {};
+
+const ways: Readonly<Record<string, (done: () => void) => unknown>> = {
+  timer: () => system.clock.after(1, fail),
+  immediate: () => setImmediate(fail),
+  tick: () => process.nextTick(fail),
+  file: () => stat('.', fail),
+  rejection: () => Promise.resolve().then(fail),
+  socket: () => new Socket().destroy(new Error('not heard')),
+  listener: () => emittedOutside(new EventEmitter().on('row', fail), 'row'),
+  emitter: () => emittedOutside(new EventEmitter(), 'error'),
+  ownDomain: () =>
+    new Promise((caught) =>
+      domain
+        .create()
+        .on('error', caught)
+        .run(() => setImmediate(fail)),
+    ).then(fail),
+  outside: () => runOutside(fail),
+  wait(done) {
+    waiting = done;
+    console.log('{"message":"waiting"}');
+  },
+  release(done) {
+    waiting();
+    done();
+  },
+};
+
+/** A module sink that does what the attribute `does` names. */
+export default ({ attributes }: Message) =>
+  new Promise<void>((done) => ways[attributes.does ?? '']?.(done));

@@ -1,4 +1,0 @@
-import { test } from 'vitest';
-import { expectRecordedCost, releaseWays } from './cost-check.ts';
-
-test.each(releaseWays)('%s costs what the table says', (_, way) => expectRecordedCost(way));

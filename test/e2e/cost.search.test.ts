@@ -1,4 +1,0 @@
-import { test } from 'vitest';
-import { expectRecordedCost, otherWays } from './cost-check.ts';
-
-test.each(otherWays)('%s costs what the table says', (_, way) => expectRecordedCost(way));

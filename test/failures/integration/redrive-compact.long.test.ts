@@ -1,0 +1,65 @@
+import { expect, test } from 'vitest';
+import { configOf } from '../../../src/runtime/config/config.ts';
+import { openRuntime } from '../../../src/runtime/open.ts';
+import { deadLetterSubscription } from '../../../src/shared/google/dead-letter-subscription.ts';
+import { silentLog } from '../../../src/testing/doubles.ts';
+import { connections, recorder } from '../../support/setups/connected.ts';
+
+const { connectedAnew, waitingKeys, emulator } = connections();
+
+test.each([false, true])(
+  'a redrive in a compact stream runs only where it was given up; transaction: %s',
+  async (transaction) => {
+    const ptk = await connectedAnew({ numbering: 'compact' });
+    const [billing, shipping] = [recorder(), recorder()];
+    let failures = 2;
+    const bill: typeof billing.handle = async (message) => {
+      if (message.text() === 'b' && failures-- > 0) throw new Error('down');
+      await billing.handle(message);
+    };
+    await ptk.subscribe('billing', bill, {
+      topic: 'orders',
+      fifo: { maxAttempts: 1, onPoison: 'deadLetter' },
+    });
+    await ptk.subscribe('shipping', shipping.handle, {
+      topic: 'orders',
+      transaction: transaction as true,
+    });
+    const publish = (text: string) =>
+      ptk.publish('orders', { key: text, text, stream: 'order-17' });
+    for (const text of ['a', 'b', 'c']) await publish(text);
+
+    const operator = openRuntime(
+      configOf('redrive', { ...emulator().env, GOOGLE_CLOUD_PROJECT: ptk.projectId }),
+      { log: silentLog },
+    );
+    const deadLetters = deadLetterSubscription(ptk.pubsub, 'dead-letters');
+    const request = {
+      deadLetters,
+      messageIds: new Set<string>(),
+      limit: 1,
+      dryRun: false,
+      consumer: '',
+      keyOf: undefined,
+      report() {},
+    };
+    // The first redrive fails again, so the second one names a number that shipping has only passed
+    // over.
+    for (const last of [3, 4]) {
+      await expect.poll(() => ptk.streams.status('billing', 'order-17')).toMatchObject({ last });
+      expect(waitingKeys('dead-letters')).toEqual(['b']);
+      let pulls = 0;
+      const once = {
+        ...deadLetters,
+        pull: async (most: number) => (pulls++ === 0 ? deadLetters.pull(most) : []),
+      };
+      expect(
+        await operator.redrive({ ...request, deadLetters: once, as: 'accept-new' }),
+      ).toMatchObject({ accepted: 1 });
+    }
+    await operator.close();
+    await publish('d');
+    await expect.poll(() => [billing.got.at(-1), shipping.got.at(-1)]).toEqual(['d', 'd']);
+    expect([billing.got.join(''), shipping.got.join('')]).toEqual(['acbd', 'abcd']);
+  },
+);

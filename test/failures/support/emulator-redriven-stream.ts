@@ -1,0 +1,78 @@
+/**
+ * Real: sequencer, consumer, operator and Google's Firestore client. Emulated: Firestore, which
+ * holds the stream. In memory: cursors, keys and dead letters.
+ */
+
+import type { Time } from '../../../src/emulator/core/time.ts';
+import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
+import { createDedup } from '../../../src/shared/dedup/dedup.ts';
+import { createFifoCommands } from '../../../src/shared/fifo/commands.ts';
+import { createFifo } from '../../../src/shared/fifo/fifo.ts';
+import type { RedriveParts } from '../../../src/shared/redrive/redrive.ts';
+import { createSendNext } from '../../../src/shared/redrive/send-next.ts';
+import { deadLetterTopic } from '../../../src/shared/transports/dead-letters.ts';
+import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
+import { memoryFifoStore, memoryRecordStore } from '../../../src/testing/memory.ts';
+import type { Databases } from '../../support/databases/firestore-databases.ts';
+import { draft, sequencing } from '../../support/setups/emulator-sequencing.ts';
+import { patientSystem as system } from '../../support/time/patient-system.ts';
+import { redriving } from './memory-redriving.ts';
+
+/** The topic that `memoryLetters` knows of the subscription of `testMessage`. */
+export const sourceTopic = 'projects/test/topics/source';
+
+/**
+ * A stream in Firestore, a consumer that runs it in order and once, with messages that it cannot
+ * run, and an operator.
+ */
+export function redrivenStream(databases: Databases<Time>, broken: Set<string>) {
+  const { publisher, streams, sequencer, relay, counter, entries } = sequencing(databases, system);
+  const { letters, ask, told } = redriving();
+  const ran: string[] = [];
+  const store = memoryRecordStore<DedupRecord>(system.clock);
+  const parts = { consumer: 'c', system, log: silentLog };
+  const deadLetters = deadLetterTopic(letters.topic, 'dead');
+  const fifoParts = { ...parts, store: memoryFifoStore(system.clock), deadLetters };
+  const handle = createFifo({ ...fifoParts, options: { maxAttempts: 1 } })(
+    createDedup({ ...parts, store })(async ({ data }) => {
+      const text = Buffer.from(data).toString();
+      if (broken.has(text)) throw new Error('not yet');
+      ran.push(text);
+    }),
+  );
+  /** What is in the topic comes to the consumer. */
+  const deliver = async () => {
+    const reasons: string[] = [];
+    for (const { messageId, message } of publisher.published.splice(0)) {
+      const { data, attributes } = message;
+      const verdict = await handle(testMessage({ messageId, data, attributes }), {
+        signal: new AbortController().signal,
+      });
+      reasons.push(verdict.reason);
+    }
+    return reasons;
+  };
+  const { publish } = sequencer();
+  return {
+    publisher,
+    letters,
+    told,
+    ran,
+    deliver,
+    relay,
+    counter,
+    entries,
+    publish: (...keys: string[]) =>
+      Promise.all(keys.map((key) => publish(draft(key, { topic: sourceTopic })))),
+    skip: (number: number) => createFifoCommands(fifoParts).skip('s', number),
+    redrive: (more: Partial<RedriveParts> = {}) => {
+      const sendNext = createSendNext({
+        streams: streams(),
+        publisher: more.publisher ?? publisher,
+        system,
+        log: silentLog,
+      });
+      return ask('accept-new', { store, system, publisher, sendNext, ...more });
+    },
+  };
+}

@@ -1,0 +1,172 @@
+import { describe, expect, test } from 'vitest';
+import { ack, deadLetter, nack } from '../../../src/shared/core/delivery.ts';
+import { keptFailureOf } from '../../../src/shared/core/errors.ts';
+import { copyMarkOf, recordIdOfCopy } from '../../../src/shared/dead-letters/copies.ts';
+import {
+  afterRetry,
+  closed,
+  deadLetterIdOf,
+  decideRecord,
+  decideStart,
+  isAvailable,
+  isNearExpiry,
+  isRunByService,
+  maxStarts,
+} from '../../../src/shared/dead-letters/decide.ts';
+import type { DeadLetterRecord } from '../../../src/shared/dead-letters/store.ts';
+import { deadLetterRecordOf as recordOf } from '../../../src/testing/contracts/dead-letter-store.ts';
+import { testMessage } from '../../../src/testing/doubles.ts';
+
+const stored = (more: Partial<DeadLetterRecord>, ageMs = 0) => ({
+  record: recordOf(more),
+  version: '1',
+  writtenAtMs: 0,
+  nowMs: ageMs,
+});
+const running = { state: 'retrying', runId: 'run', leaseMs: 1_000, starts: 1 } as const;
+
+describe('the id of a dead letter', () => {
+  const owner = { consumer: 'billing', subscription: 'orders' };
+  const message = { ...testMessage(), attributes: { 'ptk-key': 'k' } };
+  const id = deadLetterIdOf(owner, message);
+
+  test('is the same for a publisher’s retry', () => {
+    expect(deadLetterIdOf(owner, { ...message, messageId: 'another' })).toBe(id);
+  });
+
+  test('differs by consumer, subscription, content and sequence number', () => {
+    const others = [
+      deadLetterIdOf({ ...owner, consumer: 'other' }, message),
+      deadLetterIdOf({ ...owner, subscription: 'other' }, message),
+      deadLetterIdOf(owner, { ...message, data: Buffer.from('other') }),
+      deadLetterIdOf(owner, { ...message, attributes: { 'ptk-key': 'k', 'ptk-seq': '2' } }),
+    ];
+    expect(new Set([id, ...others]).size).toBe(5);
+  });
+});
+
+test('a topic dead letter is a copy only if its mark matches and Pub/Sub did not forward it', () => {
+  const id = 'a'.repeat(32);
+  const copy = { 'ptk-dead-record': copyMarkOf(id, 'billing'), 'ptk-dead-source': 'billing' };
+  const others = [
+    { ...copy, 'ptk-dead-source': 'alerts' },
+    { ...copy, CloudPubSubDeadLetterSourceDeliveryCount: '5' },
+    {},
+  ];
+  expect([copy, ...others].map(recordIdOfCopy)).toEqual([id, undefined, undefined, undefined]);
+});
+
+test('a closed record is kept over 31 days if a topic has a copy, otherwise one hour', () => {
+  expect([
+    closed(recordOf({ topic: 't' })).keepMs > 31 * 86_400_000,
+    closed(recordOf({})).keepMs,
+  ]).toEqual([true, 3_600_000]);
+});
+
+test.each([
+  [{}, 'other', true],
+  [{ reason: 'skipped' }, 'stopped', true],
+  [{ reason: 'skipped' }, 'other', false],
+  [{ consumer: 'ptk-delay' }, 'other', false],
+  [{ imported: true, stream: 's' }, 'stores', true],
+  [{ imported: true }, 'stopped', false],
+  [{ imported: true, reason: 'deliveries', stream: 's' }, 'stores', false],
+  [{ imported: true, detail: 'cut, as no topic takes it' }, 'stores', false],
+] as const)(
+  'the service runs the retry of %j when its state is "%s": %s',
+  (more, service, expected) => {
+    expect(isRunByService(recordOf(more), service)).toBe(expected);
+  },
+);
+
+describe('a message that becomes a dead letter again', () => {
+  const again = recordOf({ deadAtMs: 9_000, attempts: 0 });
+
+  test('replaces a record that a command has leased, and clears the lease', () => {
+    expect(
+      decideRecord(stored({ runId: 'command', leaseMs: 1_000, batch: 'b' }), again),
+    ).toMatchObject({
+      state: 'dead',
+      runId: '',
+      batch: '',
+    });
+  });
+
+  test('keeps firstDeadAtMs and the attempt count', () => {
+    expect(decideRecord(stored({ attempts: 3 }), again)).toMatchObject({
+      rev: 2,
+      firstDeadAtMs: 1_000,
+      deadAtMs: 9_000,
+      attempts: 3,
+    });
+  });
+
+  test('does not cancel a retry, and reopens a closed record', () => {
+    expect(decideRecord(stored({ state: 'retrying' }), again)).toBeUndefined();
+    expect(decideRecord(stored({ state: 'closed' }), again)).toMatchObject({
+      state: 'dead',
+      firstDeadAtMs: 9_000,
+    });
+  });
+});
+
+describe('a retry', () => {
+  test('can be taken over or discarded only after its lease expires', () => {
+    expect(decideStart(stored(running, 999), 'next', 1_000, 0)).toBeUndefined();
+    expect(decideStart(stored(running, 1_000), 'next', 1_000, 50)).toMatchObject({
+      runId: 'next',
+      starts: 2,
+      dueAtMs: 1_050,
+    });
+    expect(
+      [999, 1_000].map((ageMs) => isAvailable(stored(running, ageMs), recordOf(running))),
+    ).toEqual([false, true]);
+  });
+
+  test('that never finishes is a dead letter again', () => {
+    expect(
+      decideStart(stored({ ...running, starts: maxStarts }, 1_000), 'next', 1_000, 0),
+    ).toMatchObject({ state: 'dead', runId: '' });
+  });
+
+  test.each([
+    [ack('duplicate'), { state: 'closed', message: null }],
+    [nack('failed'), { state: 'dead', reason: 'attempts', attempts: 2 }],
+    [deadLetter('refused', 'no'), { state: 'dead', reason: 'refused', attempts: 2 }],
+    [nack('inProgress', 30_000), { state: 'retrying', attempts: 1, dueAtMs: 30_100 }],
+    [nack('storeUnavailable'), { state: 'retrying', attempts: 1, dueAtMs: 1_100 }],
+  ])('that ends with %o leaves %o', (verdict, expected) => {
+    expect(afterRetry(recordOf(running), verdict, undefined, 100)).toMatchObject({
+      ...expected,
+      runId: '',
+    });
+  });
+});
+
+const [minute, day] = [60_000, 86_400_000];
+
+test.each([
+  [7 * day, 1_000, 5.9 * day, true, false],
+  [7 * day, 1_000, 6 * day, true, true],
+  [7 * day, 1_000, 6 * day, false, false],
+  [7 * day, 1_000, 6.95 * day, false, true],
+  [10 * minute, 1_000, minute, true, false],
+  [10 * minute, 1_000, 5 * minute, true, true],
+  [10 * minute, 10 * minute, 0, true, true],
+])(
+  'retention %i ms, back-off from %i ms, age %i ms, failed %s: near expiry is %s',
+  (retentionMs, minBackOffMs, ageMs, hasFailed, is) => {
+    expect(
+      isNearExpiry({ retentionMs, minBackOffMs, maxBackOffMs: 10 * minute }, ageMs, hasFailed),
+    ).toBe(is);
+  },
+);
+
+test('the causes of an error are stored as codes, even if circular', () => {
+  const cause: { code: string; cause?: object } = { code: 'ELOOP' };
+  cause.cause = cause;
+  expect(keptFailureOf(new Error('x', { cause })).causes).toEqual(['ELOOP']);
+  expect(keptFailureOf(new Error('x', { cause: { code: 'card 4111 1111' } }))).not.toHaveProperty(
+    'causes',
+  );
+});

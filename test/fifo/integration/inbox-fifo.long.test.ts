@@ -1,0 +1,340 @@
+import type { Firestore } from '@google-cloud/firestore';
+import { describe, expect, test } from 'vitest';
+import { ack, deadLetter, nack } from '../../../src/shared/core/delivery.ts';
+import { ToolkitError } from '../../../src/shared/core/errors.ts';
+import type { Message } from '../../../src/shared/core/message.ts';
+import { firestoreFifoTransactions } from '../../../src/shared/firestore/transactions.ts';
+import { testMessage } from '../../../src/testing/doubles.ts';
+import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
+import { losing } from '../../support/fakes/contended-client.ts';
+import { upTo } from '../../support/setups/emulator-sequencing.ts';
+import { context, numbered } from '../../support/setups/memory-fifo-processes.ts';
+import { patientSystem as system } from '../../support/time/patient-system.ts';
+import {
+  deliverAll,
+  type InboxHandler,
+  inboxFifo,
+  summing,
+  writing,
+} from '../support/emulator-inbox-fifo.ts';
+
+const databases = await firestoreDatabases();
+const processed = (count: number) => Array(count).fill(ack('processed'));
+/** The number of commits that wrote the dedup records and the latest cursor. */
+async function commitsIn(db: Firestore) {
+  const found = await Promise.all(
+    ['ptk-dedup', 'ptk-cursors'].map((name) => db.collection(name).get()),
+  );
+  return new Set(found.flatMap(({ docs }) => docs.map(({ updateTime }) => updateTime.valueOf())))
+    .size;
+}
+
+describe('inboxFifo', () => {
+  test('writes the effects, dedup records and cursor of consecutive messages in one commit', async () => {
+    const { db, process, cursor, effects, count } = inboxFifo(databases);
+    expect(await deliverAll(process(writing(db)), [3, 2, 5, 4, 1])).toEqual(processed(5));
+    expect((await effects()).map(({ seq }) => seq).sort()).toEqual(upTo(5));
+    expect(await count('ptk-dedup')).toBe(5);
+    expect(await cursor()).toMatchObject({ last: 5, runId: '', by: 0 });
+    expect(await commitsIn(db)).toBe(1);
+  });
+
+  test('messages that arrive together share one cursor read and batch their dedup reads', async () => {
+    const { client, process } = inboxFifo(databases);
+    const db = client();
+    let reads = 0;
+    const send = Reflect.get(db, 'requestStream').bind(db);
+    Reflect.set(db, 'requestStream', (...call: unknown[]) => {
+      reads += 1;
+      return send(...call);
+    });
+    expect(await deliverAll(process(writing(db), {}, db), upTo(10))).toEqual(processed(10));
+    // The position, the records of 1, of 2 to 6 and of 7 to 10, and the look behind the run.
+    expect(reads).toBe(5);
+  });
+
+  test('a message is acked even if another process claims the stream right after the commit', async () => {
+    const { db, process } = inboxFifo(databases);
+    const real = firestoreFifoTransactions(db, system.clock);
+    const transact: typeof real.transact = async (...args) => {
+      const answer = await real.transact(...args);
+      await deliverAll(process(writing(db)), [2]);
+      return answer;
+    };
+    expect(await deliverAll(process(writing(db), { transactions: { transact } }), [1])).toEqual(
+      processed(1),
+    );
+  });
+
+  test('starts a new transaction when a message reads what an earlier message wrote', async () => {
+    const { db, process, cursor } = inboxFifo(databases);
+    expect(await deliverAll(process(summing(db)), [3, 2, 4, 1])).toEqual(processed(4));
+    expect((await db.doc('sums/s').get()).get('had')).toBe('1 2 3 4 ');
+    expect(await cursor()).toMatchObject({ last: 4 });
+    expect(await commitsIn(db)).toBe(4);
+  });
+
+  test('starts a new transaction for a query after a write', async () => {
+    const { db, process, effects } = inboxFifo(databases);
+    const counting: InboxHandler = async ({ attributes }, { transaction }) => {
+      const { size } = await transaction.get(db.collection('effects'));
+      transaction.create(db.doc(`effects/${attributes['ptk-seq']}`), { before: size });
+    };
+    await deliverAll(process(counting), [3, 2, 1]);
+    expect((await effects()).map(({ before }) => before)).toEqual([0, 1, 2]);
+  });
+
+  test('a failed message writes nothing and uses an attempt, and earlier messages commit', async () => {
+    const { db, process, cursor, effects } = inboxFifo(databases);
+    let failures = 1;
+    const handle = process(async (message, own) => {
+      await writing(db)(message, own);
+      if (message.attributes['ptk-seq'] === '3' && failures-- > 0) throw new Error('not yet');
+    });
+    const verdicts = await deliverAll(handle, [2, 3, 1]);
+    expect(verdicts).toEqual([ack('processed'), nack('failed'), ack('processed')]);
+    expect([await cursor(), (await effects()).length]).toMatchObject([
+      { last: 2, attempts: 1, runId: '' },
+      2,
+    ]);
+    const failed = await db.collection('ptk-dedup').where('state', '==', 'failed').get();
+    const failure = {
+      name: 'Error',
+      code: '',
+      place: expect.stringContaining('inbox-fifo.long.test.ts:'),
+    };
+    expect(failed.docs.map((document) => document.data())).toMatchObject([
+      { attempts: 1, seqRef: { sequence: 3 }, failure },
+    ]);
+    expect(await deliverAll(handle, [3])).toEqual(processed(1));
+    expect([await cursor(), (await effects()).length]).toMatchObject([{ last: 3, attempts: 0 }, 3]);
+  });
+
+  test.each([10, 14])('a read that is interrupted with status %i uses no attempt', async (code) => {
+    const { db, client, process, cursor, deadLetters } = inboxFifo(databases);
+    const over = client();
+    const transactions = firestoreFifoTransactions(losing(over, 2, code), system.clock);
+    const handle = process(summing(over), {
+      transactions,
+      onPoison: 'deadLetter',
+      options: { maxAttempts: 1 },
+    });
+    expect(await deliverAll(handle, [1])).toEqual(processed(1));
+    expect([
+      deadLetters.kept,
+      (await db.doc('sums/s').get()).get('had'),
+      await cursor(),
+    ]).toMatchObject([[], '1 ', { last: 1 }]);
+  });
+
+  test('a message that needs its predecessor’s uncommitted write reruns without using an attempt', async () => {
+    const { db, process, cursor, deadLetters } = inboxFifo(databases);
+    const opened = db.doc('accounts/a');
+    const handle = process(
+      async ({ attributes }, { transaction }) => {
+        const account = await transaction.get(opened);
+        if (attributes['ptk-seq'] === '1') transaction.set(opened, { balance: 1 });
+        else if (account.exists) transaction.update(opened, { balance: 2 });
+        else throw new Error('no such account');
+      },
+      { onPoison: 'deadLetter', options: { maxAttempts: 1 } },
+    );
+    expect(await deliverAll(handle, [2, 1])).toEqual(processed(2));
+    expect([deadLetters.kept, (await opened.get()).data(), await cursor()]).toMatchObject([
+      [],
+      { balance: 2 },
+      { last: 2 },
+    ]);
+  });
+
+  test.each<[string, InboxHandler]>([
+    ['failed for the last time', () => Promise.reject(new Error('poison'))],
+    ['dead-lettered its message', async () => deadLetter('refused', 'no account')],
+  ])('the writes of a handler that %s are discarded, and the stream continues', async (_, ends) => {
+    const { db, process, cursor, effects, deadLetters } = inboxFifo(databases);
+    const handle: InboxHandler = async (message, own) => {
+      await writing(db)(message, own);
+      if (message.attributes['ptk-seq'] === '2') return ends(message, own);
+    };
+    await deliverAll(
+      process(handle, { options: { maxAttempts: 1 }, onPoison: 'deadLetter' }),
+      [2, 3, 1],
+    );
+    expect([
+      (await cursor())?.last,
+      (await effects()).map(({ seq }) => seq),
+      deadLetters.kept.length,
+    ]).toEqual([3, [1, 3], 1]);
+  });
+
+  test('a write that is rejected at commit fails only its own message', async () => {
+    const { db, process, cursor, effects } = inboxFifo(databases);
+    await db.doc('effects/2').create({ seq: 0 });
+    const verdicts = await deliverAll(
+      process(writing(db), { options: { maxAttempts: 2 } }),
+      [2, 3, 1],
+    );
+    expect(verdicts.slice(0, 1).concat(verdicts.slice(2))).toEqual([
+      nack('failed'),
+      ack('processed'),
+    ]);
+    expect([await cursor(), (await effects()).length]).toMatchObject([
+      { last: 1, attempts: 1, runId: '' },
+      2,
+    ]);
+  });
+
+  test('an oversized write counts as a failed attempt, not as an outage', async () => {
+    const { db, process, cursor } = inboxFifo(databases);
+    const handle: InboxHandler = async ({ attributes }, { transaction }) => {
+      transaction.set(db.doc(`effects/${attributes['ptk-seq']}`), {
+        text: attributes['ptk-seq'] === '2' ? 'x'.repeat(1_100_000) : '',
+      });
+    };
+    const verdicts = await deliverAll(process(handle, { options: { maxAttempts: 2 } }), [2, 1]);
+    expect(verdicts).toEqual([nack('failed'), ack('processed')]);
+    expect(await cursor()).toMatchObject({ last: 1, attempts: 1, runId: '' });
+  });
+
+  test('a message with no attempts left is parked and blocks its stream', async () => {
+    const { db, process, cursor, count } = inboxFifo(databases);
+    const poisoned: InboxHandler = async (message, own) => {
+      if (message.attributes['ptk-seq'] === '2') throw new Error('poison');
+      await writing(db)(message, own);
+    };
+    const handle = process(poisoned, { options: { maxAttempts: 1 } });
+    expect((await deliverAll(handle, [2, 1])).map(({ kind }) => kind)).toEqual(['ack', 'ack']);
+    expect([await cursor(), await count('ptk-parked')]).toMatchObject([
+      { last: 1, blocked: { seq: 2, reason: 'attempts' } },
+      1,
+    ]);
+  });
+
+  test('a failed message that is too large to park blocks its stream and is nacked', async () => {
+    const { process, cursor, count } = inboxFifo(databases);
+    const poisoned = process(() => Promise.reject(new Error('poison')), {
+      options: { maxAttempts: 1 },
+    });
+    const large = { ...numbered(1), data: Buffer.alloc(1_040_001) };
+    expect(await poisoned(large, context())).toEqual(nack('blocked'));
+    expect([await cursor(), await count('ptk-parked')]).toMatchObject([
+      { last: 0, runId: '', blocked: { seq: 1 } },
+      0,
+    ]);
+  });
+
+  test('a key with two sequence numbers runs once, and the cursor passes both', async () => {
+    const { db, process, cursor, effects } = inboxFifo(databases);
+    const handle = process(writing(db));
+    const copy = (number: number): Message => numbered(number, { 'ptk-key': 'one' });
+    const verdicts = await Promise.all([2, 1].map((number) => handle(copy(number), context())));
+    expect(verdicts.map(({ reason }) => reason).sort()).toEqual(['duplicate', 'processed']);
+    expect([await cursor(), await effects()]).toMatchObject([{ last: 2 }, [{ seq: 1 }]]);
+  });
+
+  test.each(['answer-lost', 'fail-before'] as const)(
+    'a commit with the fault %s has its effects once',
+    async (kind) => {
+      const { db, process, cursor, effects, fail } = inboxFifo(databases);
+      const handle = process(writing(db));
+      await deliverAll(handle, [1]);
+      fail(kind);
+      const verdicts = await deliverAll(handle, [3, 2]);
+      const again = await deliverAll(
+        handle,
+        verdicts.flatMap(({ kind: verdict }, index) =>
+          verdict === 'nack' ? [[3, 2][index] ?? 0] : [],
+        ),
+      );
+      expect([...verdicts, ...again].filter((verdict) => verdict.kind === 'ack')).toHaveLength(2);
+      expect([(await cursor())?.last, (await effects()).length]).toEqual([3, 3]);
+    },
+  );
+
+  test('a commit whose response is lost is looked up, and its messages do not run again', async () => {
+    const { db, client, process, cursor } = inboxFifo(databases);
+    const over = client();
+    const real = firestoreFifoTransactions(over, system.clock);
+    let losses = 1;
+    const transactions: typeof real = {
+      async transact(...args) {
+        const committed = await real.transact(...args);
+        if (losses-- > 0) throw new ToolkitError('STORE_UNAVAILABLE', 'no answer');
+        return committed;
+      },
+    };
+    let runs = 0;
+    const handle = process(
+      async (message, own) => {
+        runs += 1;
+        await writing(db)(message, own);
+      },
+      { transactions },
+      over,
+    );
+    expect(await deliverAll(handle, [2, 1])).toEqual(processed(2));
+    expect([runs, (await cursor())?.last]).toEqual([2, 2]);
+  });
+
+  test('parked messages run in order and are then deleted', async () => {
+    const { db, process, cursor, count } = inboxFifo(databases);
+    const handle = process(summing(db), { options: { holdMs: 0 } });
+    expect((await deliverAll(handle, [3, 4, 2])).map(({ reason }) => reason)).toEqual(
+      Array(3).fill('parked'),
+    );
+    expect(await deliverAll(handle, [1])).toEqual(processed(1));
+    expect([
+      (await db.doc('sums/s').get()).get('had'),
+      await count('ptk-parked'),
+      (await cursor())?.last,
+    ]).toEqual(['1 2 3 4 ', 0, 4]);
+  });
+
+  test('a handler’s sends are published once, in order', async () => {
+    const { process, relay, publisher } = inboxFifo(databases);
+    const sending: InboxHandler = async ({ attributes }, { send }) => {
+      await send({
+        topic: 't',
+        data: Buffer.from(`after ${attributes['ptk-seq']}`),
+        stream: 'out',
+      });
+    };
+    await deliverAll(process(sending), [2, 3, 1]);
+    await relay()();
+    expect(publisher.published.map(({ message: { data } }) => `${data}`)).toEqual([
+      'after 1',
+      'after 2',
+      'after 3',
+    ]);
+  });
+
+  test('a message without a stream goes through the inbox', async () => {
+    const { db, process, effects } = inboxFifo(databases);
+    const handle = process(async (_, { transaction }) => {
+      transaction.create(db.doc('effects/free'), { seq: 0 });
+    });
+    const free = testMessage({ attributes: { 'ptk-key': 'free' } });
+    expect([await handle(free, context()), await handle(free, context())]).toEqual([
+      ack('processed'),
+      ack('duplicate'),
+    ]);
+    expect(await effects()).toEqual([{ seq: 0 }]);
+  });
+
+  test('three processes that each get all messages shuffled apply each once and in order', async () => {
+    const { db, process, cursor } = inboxFifo(databases);
+    let waiting = [5, 3, 1, 4, 2, 8, 7, 6];
+    const processes = [1, 2, 3].map(() =>
+      process(summing(db), { options: { commitEvery: 3, holdMs: 300 } }),
+    );
+    for (let rounds = 0; waiting.length > 0 && rounds < 40; rounds++) {
+      const verdicts = await Promise.all(processes.map((handle) => deliverAll(handle, waiting)));
+      waiting = waiting.filter((_, index) => verdicts.every((of) => of[index]?.kind === 'nack'));
+    }
+    await Promise.all(processes.map((handle) => handle.sweep('s')));
+    expect([(await db.doc('sums/s').get()).get('had'), (await cursor())?.last]).toEqual([
+      '1 2 3 4 5 6 7 8 ',
+      8,
+    ]);
+  });
+});

@@ -1,0 +1,191 @@
+/**
+ * Months of a shop that uses one stream per order, in manual time; a search runs a whole year. The
+ * publisher and the subscriber have databases of different kinds. Both run for a few minutes a
+ * week, which saves the polls in between.
+ */
+
+import { readFileSync } from 'node:fs';
+import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
+import { manualTime, startEmulator } from '../../../src/entry/emulator.ts';
+import { connect, type Toolkit } from '../../../src/entry/index.ts';
+import { postgres } from '../../../src/entry/postgres.ts';
+import { silentLog } from '../../../src/testing/doubles.ts';
+import { newProjectId } from '../../support/data/unique-names.ts';
+import { dropSchemas, schemaOf, testPool } from '../../support/databases/postgres-schemas.ts';
+import { searchSize } from '../../support/runner/seed.ts';
+import { stretchSystemTimeouts } from '../../support/time/patient-system.ts';
+
+afterAll(dropSchemas);
+
+type Kind = 'firestore' | 'postgres';
+type Retention = { readonly publisherDays?: number; readonly subscriberDays?: number };
+
+const daySeconds = 86_400;
+const weekMs = 7 * daySeconds * 1_000;
+/** Store timeouts follow the real clock, and are all longer than this. */
+const shortestTimeoutMs = 6_000;
+const ordersPerWeek = 4;
+const gapTimeoutMs = 30_000;
+/** A cursor outlives the messages of its subscription, so `shipping` keeps its cursors longer. */
+const messageRetentionDays = { billing: 7, shipping: 31 };
+const consumers = Object.keys(messageRetentionDays);
+const retention = { publisherDays: 18, subscriberDays: 9 };
+/**
+ * Three orders of each week continue later. With `retention`, they find different records: the next
+ * sequence number is 1 if the counter has expired.
+ */
+const returns = [
+  { afterWeeks: 2, sequence: 4, cursors: ['shipping'] },
+  { afterWeeks: 4, sequence: 1, cursors: ['shipping'] },
+  { afterWeeks: 6, sequence: 1, cursors: [] },
+];
+/** By then the first returned orders, and the records with a time to live, have expired. */
+const settledWeek = 14;
+const weeksWithRetention = searchSize({ usual: settledWeek + 3, search: 53 });
+
+const { fieldOverrides } = JSON.parse(
+  readFileSync(new URL('../../../terraform/firestore.indexes.json', import.meta.url), 'utf8'),
+) as { fieldOverrides: { collectionGroup: string; fieldPath: string; ttl?: boolean }[] };
+const ttlPolicies = fieldOverrides
+  .filter(({ ttl }) => ttl)
+  .map(({ collectionGroup, fieldPath }) => ({ collectionGroup, field: fieldPath }));
+
+async function rowsInEveryTable(schema: string): Promise<number> {
+  const tables = await testPool().query(
+    "select tablename from pg_tables where schemaname = $1 and tablename <> 'schema_changes'",
+    [schema],
+  );
+  const counts = tables.rows.map(
+    ({ tablename }) => `(select count(*) from ${schema}.${tablename})`,
+  );
+  return Number((await testPool().query(`select ${counts.join(' + ')} as total`)).rows[0].total);
+}
+
+async function runShop(
+  kinds: Record<'publisher' | 'subscriber', Kind>,
+  weeks: number,
+  { publisherDays, subscriberDays }: Retention,
+) {
+  stretchSystemTimeouts(shortestTimeoutMs);
+  const projectId = newProjectId();
+  const emulator = await startEmulator({ time: manualTime() });
+  const open: Toolkit[] = [];
+  const closeAll = () => Promise.all(open.splice(0).map((ptk) => ptk.close()));
+  onTestFinished(() => closeAll().then(() => emulator.close()));
+  const start = async (kind: Kind, streamRetentionDays: number | undefined) => {
+    const ptk = await connect({
+      projectId,
+      emulator,
+      log: silentLog,
+      streamRetentionDays,
+      ...(kind === 'postgres' && {
+        database: postgres(testPool(), { schema: schemaOf(projectId) }) as never,
+      }),
+    });
+    open.push(ptk);
+    return ptk;
+  };
+  const countRows = async (kind: Kind) =>
+    kind === 'firestore'
+      ? emulator.firestore.documentCount()
+      : rowsInEveryTable(schemaOf(projectId));
+
+  /** The events of each order, as published and as each consumer has handled them. */
+  const published: Record<string, string[]> = {};
+  const handled: Record<string, typeof published> = {};
+  const returned: (typeof returns)[number][] = [];
+  const rows = { publisher: [] as number[], subscriber: [] as number[] };
+
+  for (let week = 0; week < weeks; week++) {
+    const shop = await start(kinds.publisher, publisherDays);
+    const service = await start(kinds.subscriber, subscriberDays);
+    if (week === 0) {
+      const [topic] = await shop.pubsub.createTopic('orders');
+      for (const [name, days] of Object.entries(messageRetentionDays))
+        await topic.createSubscription(name, {
+          messageRetentionDuration: { seconds: days * daySeconds },
+        });
+    }
+    for (const consumer of consumers)
+      await service.subscribe(
+        consumer,
+        (message) => {
+          const [stream, orders] = [String(message.stream), handled[consumer] ?? {}];
+          handled[consumer] = orders;
+          orders[stream] = [...(orders[stream] ?? []), message.text()];
+        },
+        { fifo: { gapTimeoutMs } },
+      );
+    await Promise.all([shop.tick(), service.tick()]);
+    await emulator.firestore.sweep(ttlPolicies);
+
+    const publish = (stream: string, events: string[]) => {
+      published[stream] = [...(published[stream] ?? []), ...events];
+      return shop.publish(
+        'orders',
+        events.map((text) => ({ stream, key: `${stream}/${text}`, text })),
+      );
+    };
+    for (let order = 0; order < ordersPerWeek; order++)
+      await publish(`order-${week}-${order}`, ['placed', 'paid', 'shipped']);
+    for (const [order, { afterWeeks }] of returns.entries()) {
+      if (week < afterWeeks) continue;
+      const stream = `order-${week - afterWeeks}-${order}`;
+      const cursors: string[] = [];
+      for (const consumer of consumers)
+        if ((await service.streams.status(consumer, stream)).state !== 'unknown')
+          cursors.push(consumer);
+      const [first] = await publish(stream, ['returned', 'refunded']);
+      returned.push({ afterWeeks, sequence: Number(first?.sequence), cursors });
+    }
+    await shop.settled();
+    await service.settled();
+    expect(handled.billing, `week ${week}`).toEqual(published);
+    // `shipping` retains messages for longer than the counter is kept. So before a cursor follows
+    // a new counter, it waits for late messages of the old one.
+    await emulator.time.advance(4 * gapTimeoutMs);
+    await service.settled();
+    expect(handled, `week ${week}`).toEqual({ billing: published, shipping: published });
+
+    rows.publisher.push(await countRows(kinds.publisher));
+    rows.subscriber.push(await countRows(kinds.subscriber));
+    await closeAll();
+    await emulator.time.advance(weekMs);
+  }
+  return { rows, returned };
+}
+
+/** How the number of rows has changed from each week to the next. */
+const growthOf = (rows: readonly number[]) =>
+  rows.slice(settledWeek).map((count, index) => count - Number(rows[settledWeek + index - 1]));
+
+const directions = [
+  { publisher: 'postgres', subscriber: 'firestore' },
+  { publisher: 'firestore', subscriber: 'postgres' },
+] as const;
+
+describe.each(searchSize({ usual: directions.slice(0, 1), search: [...directions] }))(
+  'one stream per order, from $publisher to $subscriber',
+  { timeout: 600_000 },
+  (kinds) => {
+    test('with a retention, stored rows stay flat, and expired streams continue in order', async () => {
+      const { rows, returned } = await runShop(kinds, weeksWithRetention, retention);
+      const flat = Array(weeksWithRetention - settledWeek).fill(0);
+      expect([growthOf(rows.publisher), growthOf(rows.subscriber)]).toEqual([flat, flat]);
+      for (const expected of returns)
+        expect(returned.filter(({ afterWeeks }) => afterWeeks === expected.afterWeeks)).toEqual(
+          Array(weeksWithRetention - expected.afterWeeks).fill(expected),
+        );
+    });
+
+    // This control shows that the counts can grow.
+    if (searchSize({ usual: false, search: true }))
+      test('without a retention, each order leaves a counter, and a cursor for each consumer', async () => {
+        const { rows } = await runShop(kinds, settledWeek + 3, {});
+        expect([growthOf(rows.publisher), growthOf(rows.subscriber)]).toEqual([
+          Array(3).fill(ordersPerWeek),
+          Array(3).fill(ordersPerWeek * consumers.length),
+        ]);
+      });
+  },
+);

@@ -1,0 +1,95 @@
+import type { Transaction } from '@google-cloud/firestore';
+import { describe, test } from 'vitest';
+import type { FifoTransactions, Step } from '../../../src/shared/fifo/store.ts';
+import { firestoreFifoStore } from '../../../src/shared/firestore/fifo.ts';
+import { firestoreFifoTransactions } from '../../../src/shared/firestore/transactions.ts';
+import {
+  type FifoTransactionsUnderTest,
+  fifoTransactionsContract,
+} from '../../../src/testing/contracts/fifo-transactions.ts';
+import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
+import { type Broken, findsBrokenStores } from '../../support/fakes/broken-stores.ts';
+import { patientSystem as system } from '../../support/time/patient-system.ts';
+
+type UnderTest = FifoTransactionsUnderTest<Transaction>;
+type Transact = FifoTransactions<Transaction>['transact'];
+
+const databases = await firestoreDatabases();
+
+function open(): UnderTest {
+  const db = databases.open().client();
+  const effect = (id: string) => db.collection('effects').doc(id);
+  return {
+    store: firestoreFifoStore(db, system.clock),
+    transactions: firestoreFifoTransactions(db, system.clock),
+    write: (transaction, id) => transaction.set(effect(id), {}),
+    isWritten: async (id) => (await effect(id).get()).exists,
+  };
+}
+
+const breaking =
+  (breakIt: (transact: Transact, under: UnderTest) => Transact) =>
+  (under: UnderTest): Partial<UnderTest> => ({
+    transactions: { transact: breakIt(under.transactions.transact, under) },
+  });
+
+/** Each step goes through a change. */
+const stepping = (change: (step: Step<Transaction>) => Partial<Step<Transaction>>) =>
+  breaking((transact) => (key, work) => {
+    const changed = (step: Step<Transaction>) => ({ ...step, ...change(step) });
+    return transact(key, (steps) => work({ begin: () => changed(steps.begin()) }));
+  });
+
+const together =
+  'what the kept steps wrote, the cursor and the park change in one commit; a step that is not kept writes nothing';
+
+const broken: Broken<UnderTest>[] = [
+  [
+    'a step writes though it is not kept',
+    together,
+    stepping((step) => ({
+      mark(...args) {
+        step.mark(...args);
+        step.keep();
+      },
+    })),
+  ],
+  [
+    'the park stays as it was',
+    together,
+    breaking(
+      (transact) => (key, work) =>
+        transact(key, async (steps) => ({ ...(await work(steps)), unpark: [] })),
+    ),
+  ],
+  [
+    'the cursor is written whatever its version',
+    'where the cursor has another version, nothing is written',
+    breaking(
+      (transact, { store }) =>
+        (key, work) =>
+          transact(key, async (steps) => ({
+            ...(await work(steps)),
+            expected: (await store.get(key))?.version ?? '',
+          })),
+    ),
+  ],
+  [
+    'an error of the work is told as another one',
+    'an error of the work is thrown as it is, and nothing is written',
+    breaking(
+      (transact) =>
+        (...args) =>
+          transact(...args).catch((error) => Promise.reject(new Error('failed', { cause: error }))),
+    ),
+  ],
+  [
+    'no step is ever stale',
+    'a step that reads what one before it is to write sees that, or is stale',
+    stepping(() => ({ isStale: () => false })),
+  ],
+];
+
+describe('FifoTransactions in Firestore', () => fifoTransactionsContract({ test }, open));
+
+findsBrokenStores(fifoTransactionsContract<Transaction>, open, broken);

@@ -1,0 +1,89 @@
+/**
+ * Real: fifo with its inbox, and Google's Firestore client, all in this process. Emulated:
+ * Firestore.
+ */
+
+import type { Firestore, Transaction } from '@google-cloud/firestore';
+import type { FaultKind } from '../../../src/emulator/core/faults.ts';
+import type { Time } from '../../../src/emulator/core/time.ts';
+import type { Handler } from '../../../src/shared/core/delivery.ts';
+import type { System } from '../../../src/shared/core/ports.ts';
+import type { InboxContext } from '../../../src/shared/dedup/inbox.ts';
+import { createInboxFifo, type InboxFifoParts } from '../../../src/shared/fifo/inbox-fifo.ts';
+import { firestoreFifoStore } from '../../../src/shared/firestore/fifo.ts';
+import {
+  firestoreFifoTransactions,
+  firestoreInbox,
+} from '../../../src/shared/firestore/transactions.ts';
+import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
+import type { Databases } from '../../support/databases/firestore-databases.ts';
+import { sequencing } from '../../support/setups/emulator-sequencing.ts';
+import { numbered } from '../../support/setups/memory-fifo-processes.ts';
+import { patientSystem } from '../../support/time/patient-system.ts';
+
+export type InboxHandler = Handler<InboxContext<Transaction>>;
+
+/** An empty database and any number of processes of one consumer over it. */
+export function inboxFifo(databases: Databases<Time>, system: System = patientSystem) {
+  const parts = sequencing(databases, system);
+  const { db, client, failCommits } = parts;
+  const deadLetters = keptDeadLetters();
+  const process = (
+    handle: InboxHandler,
+    { options, ...more }: Partial<InboxFifoParts<Transaction>> = {},
+    over: Firestore = client(),
+  ) =>
+    createInboxFifo<Transaction>({
+      consumer: 'c',
+      store: firestoreFifoStore(over, system.clock),
+      transactions: firestoreFifoTransactions(over, system.clock),
+      inbox: firestoreInbox(over, system.clock, 'ptk-dedup'),
+      outbox: parts.outbox(),
+      system,
+      log: silentLog,
+      deadLetters,
+      options: { leaseMs: 60_000, holdMs: 30_000, commitEvery: 10, ...options },
+      ...more,
+    })(handle);
+  return {
+    ...parts,
+    deadLetters,
+    process,
+    cursor: async (stream = 's') => (await db.doc(`ptk-cursors/c~${stream}`).get()).data(),
+    effects: async () =>
+      (await db.collection('effects').get()).docs.map((document) => document.data()),
+    count: async (collection: string) =>
+      (await db.collection(collection).count().get()).data().count,
+    fail: (kind: FaultKind, times = 1) => failCommits(kind, times),
+  };
+}
+
+/**
+ * Adds the number to what its stream has had so far, in a document that every number of it reads
+ * and writes.
+ */
+export const summing =
+  (db: Firestore): InboxHandler =>
+  async ({ attributes }, { transaction }) => {
+    const sum = db.doc('sums/s');
+    const had: string = (await transaction.get(sum)).get('had') ?? '';
+    transaction.set(sum, { had: `${had}${attributes['ptk-seq']} ` });
+  };
+
+/** Writes a document of its own for each run that commits. */
+export const writing =
+  (db: Firestore): InboxHandler =>
+  async ({ attributes }, { transaction }) => {
+    transaction.create(db.doc(`effects/${attributes['ptk-seq']}`), {
+      seq: Number(attributes['ptk-seq']),
+    });
+  };
+
+/** Deliveries of these numbers, all at once, in this order; resolves to their verdicts. */
+export const deliverAll = (
+  handle: ReturnType<ReturnType<typeof inboxFifo>['process']>,
+  numbers: readonly number[],
+) =>
+  Promise.all(
+    numbers.map((number) => handle(numbered(number), { signal: new AbortController().signal })),
+  );

@@ -1,0 +1,52 @@
+import type { RecordStore } from '../../../src/shared/core/ports.ts';
+import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
+import type { InboxStore } from '../../../src/shared/dedup/inbox.ts';
+import type { Cursor } from '../../../src/shared/fifo/cursor.ts';
+import type { FifoTransactions } from '../../../src/shared/fifo/store.ts';
+
+/** What a handler writes in its transaction. */
+export type Effects = string[];
+
+/**
+ * Transactions of `inboxFifo` over cursors in memory: effects, records and cursor are there
+ * together, or none of them.
+ */
+export function memoryTransactions(cursors: RecordStore<Cursor>) {
+  const effects: Effects = [];
+  const markers = new Map<string, DedupRecord>();
+  const transactions: FifoTransactions<Effects> = {
+    async transact(cursorKey, work) {
+      const kept: (() => void)[] = [];
+      const begin = () => {
+        const written: Effects = [];
+        const marked = new Map<string, DedupRecord>();
+        return {
+          transaction: written,
+          marker: async (id: string) => {
+            const record = markers.get(id);
+            return record && { record, version: '1', writtenAtMs: 0, nowMs: 0 };
+          },
+          mark: (id: string, record: DedupRecord) => void marked.set(id, record),
+          isStale: () => false,
+          keep: () =>
+            void kept.push(() => {
+              effects.push(...written);
+              for (const [id, record] of marked) markers.set(id, record);
+            }),
+        };
+      };
+      const { cursor, expected } = await work({ begin });
+      const put = await cursors.put(cursorKey, cursor, expected, 'forever');
+      if (!('version' in put))
+        throw Object.assign(new Error('the cursor has changed'), { code: 9 });
+      for (const apply of kept) apply();
+      return 'committed';
+    },
+  };
+  /** For messages without a stream, of which there are none. */
+  const inbox: InboxStore<Effects> = {
+    get: async () => undefined,
+    transact: () => Promise.reject(new Error('no message without a stream')),
+  };
+  return { effects, transactions, inbox };
+}

@@ -1,0 +1,82 @@
+import { spawnSync } from 'node:child_process';
+import { expect, test } from 'vitest';
+import { needPrometheus, rulesFile, temporaryYaml } from '../../support/servers/prometheus.ts';
+
+type Case = {
+  readonly title: string;
+  /** One value for each minute, in promtool's notation. */
+  readonly series: Readonly<Record<string, string>>;
+  /** The alerts that are firing, by minute. */
+  readonly firing: Readonly<Record<number, readonly string[]>>;
+};
+
+const reporting = { 'ptk_outbox_pending{database="db"}': '0x60' };
+const ofCrm = (gauge: string, instance = 'a') =>
+  `ptk_subscription_${gauge}{database="db",subscription="crm",instance="${instance}"}`;
+
+const cases: readonly Case[] = [
+  {
+    title: 'an alert keeps firing while no worker reports, and ends with the next worker’s value',
+    series: {
+      ...reporting,
+      [ofCrm('blocked')]: `0 5 5 ${'NaN '.repeat(20)}`,
+      [ofCrm('blocked', 'b')]: '_x8 5 5 0x10',
+    },
+    firing: { 0: [], 1: ['PtkBlockedStreams'], 7: ['PtkBlockedStreams'], 10: [] },
+  },
+  {
+    title: 'a dead letter fires at once',
+    series: { ...reporting, [ofCrm('dead_letters')]: '0 1 0' },
+    firing: { 0: [], 1: ['PtkDeadLetters'], 2: [] },
+  },
+  {
+    title: 'a wait of more than an hour fires after five minutes',
+    series: { ...reporting, [ofCrm('oldest_wait_seconds')]: '3600+60x10' },
+    firing: { 5: [], 6: ['PtkOldWait'] },
+  },
+  {
+    title: 'an outbox entry of more than ten minutes fires after five minutes',
+    series: { ...reporting, 'ptk_outbox_oldest_age_seconds{database="db"}': '600+60x10' },
+    firing: { 5: [], 6: ['PtkOldOutbox'] },
+  },
+  {
+    title: 'a pause of more than twelve hours fires at once',
+    series: { ...reporting, [ofCrm('paused_seconds')]: '43200 43260 0' },
+    firing: { 0: [], 1: ['PtkLongPause'], 2: [] },
+  },
+  {
+    title: 'gauges that were never reported fire',
+    series: { up: '1x60' },
+    firing: { 4: [], 5: ['PtkGaugesAbsent'] },
+  },
+  {
+    title: 'withdrawn gauges of one database fire, although another database reports',
+    series: { ...reporting, 'ptk_outbox_pending{database="other"}': `0 ${'NaN '.repeat(30)}` },
+    firing: { 14: [], 16: ['PtkGaugesAbsent'] },
+  },
+];
+
+test.each(cases)('$title', ({ series, firing }) => {
+  needPrometheus();
+  const file = temporaryYaml({
+    rule_files: [rulesFile],
+    tests: [
+      {
+        interval: '1m',
+        input_series: Object.entries(series).map(([series, values]) => ({
+          series,
+          values: values.trim(),
+        })),
+        promql_expr_test: Object.entries(firing).map(([minute, names]) => ({
+          expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+          eval_time: `${minute}m`,
+          exp_samples: names.map((name) => ({ labels: `{alertname="${name}"}`, value: 1 })),
+        })),
+      },
+    ],
+  });
+  const { status, stdout, stderr } = spawnSync('promtool', ['test', 'rules', file], {
+    encoding: 'utf8',
+  });
+  expect(status, stdout + stderr).toBe(0);
+});

@@ -1,0 +1,45 @@
+import { expect, test } from 'vitest';
+import { createOwnWrites } from '../../../src/runtime/context/own-writes.ts';
+import { createOutboxFlush } from '../../../src/shared/outbox/flush.ts';
+import { createOutbox } from '../../../src/shared/outbox/outbox.ts';
+import { silentLog } from '../../../src/testing/doubles.ts';
+import { consoleWorlds } from '../../support/setups/emulator-console.ts';
+import { draft } from '../../support/setups/emulator-sequencing.ts';
+import { patientSystem } from '../../support/time/patient-system.ts';
+
+const { open, time } = await consoleWorlds();
+const system = { ...patientSystem, clock: { ...patientSystem.clock, nowMs: () => time.nowMs() } };
+
+test.each([-1, 1])(
+  'flush publishes and ends in a busy stream, after a transaction with an epoch off by %i was rolled back',
+  async (offset) => {
+    const { store, publisher } = open();
+    const parts = {
+      system,
+      log: silentLog,
+      streams: store.streams,
+      leases: store.relayLeases,
+      publisher,
+    };
+    const commit = (key: string) =>
+      store.transaction((transaction) => createOutbox(parts).add(transaction, draft(key)));
+    await commit('own');
+    const own = createOwnWrites();
+    for (const { entry } of await store.streams.pending('s', 1))
+      for (const epoch of [entry.epoch, entry.epoch + offset])
+        own.addNumbered('s', [{ ...entry, epoch }]);
+
+    // Another process commits a message whenever the flush checks what is left.
+    let others = 0;
+    const pending: typeof store.streams.pending = async (stream, limit) => {
+      if (limit === 1 && others < 20) await commit(`other${others++}`);
+      return store.streams.pending(stream, limit);
+    };
+    await createOutboxFlush({ ...parts, streams: { ...store.streams, pending } }, own.entries).all(
+      new AbortController().signal,
+      () => {},
+    );
+    expect(publisher.published[0]?.message.attributes['ptk-key']).toBe('own');
+    expect(others).toBeLessThan(20);
+  },
+);

@@ -1,0 +1,273 @@
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { configOf, type Overrides } from '../../../src/runtime/config/config.ts';
+import type { Program } from '../../../src/runtime/config/settings.ts';
+import type { Outgoing } from '../../../src/runtime/context/message.ts';
+import { createOwnWrites } from '../../../src/runtime/context/own-writes.ts';
+import { createRuntime } from '../../../src/runtime/runtime.ts';
+import { delayService } from '../../../src/runtime/services.ts';
+import { ToolkitError } from '../../../src/shared/core/errors.ts';
+import type { ReleaseTarget } from '../../../src/shared/delay/tasks.ts';
+import { firestoreStore } from '../../../src/shared/firestore/store.ts';
+import type { Entry } from '../../../src/shared/outbox/decide.ts';
+import { silentLog } from '../../../src/testing/doubles.ts';
+import {
+  databaseOptions,
+  numberings,
+  onFirestore,
+} from '../../support/databases/database-under-test.ts';
+import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
+import { storedIn } from '../../support/databases/stored-rows.ts';
+import { userData } from '../../support/databases/user-data.ts';
+import { recordingPublisher } from '../../support/fakes/recording-publisher.ts';
+import { gate } from '../../support/time/manual-system.ts';
+import { patientSystem } from '../../support/time/patient-system.ts';
+
+const databases = await firestoreDatabases();
+
+const denied = () =>
+  new ToolkitError(
+    'SERVICE_UNAVAILABLE',
+    'denied',
+    Object.assign(new Error('7 PERMISSION_DENIED'), { code: 7 }),
+  );
+const down = () => new ToolkitError('SERVICE_UNAVAILABLE', 'down');
+const later = { delayMs: 3_600_000, text: 'later' };
+
+/** A database, and processes on it. None runs timers. */
+function setUp() {
+  const { projectId, client } = databases.open();
+  const project = { projectId, firestore: client() };
+  const db = userData(project);
+  const queue = `projects/${projectId}/locations/here/queues/shop`;
+  const start = (program: Program, overrides: Overrides = {}, variables = {}) => {
+    const publisher = recordingPublisher();
+    const cloudTasks = { created: [] as ReleaseTarget[], refusal: undefined as Error | undefined };
+    const schedulerFor = (release: ReleaseTarget) => ({
+      remove: vi.fn(),
+      exists: vi.fn(),
+      stateOf: vi.fn(),
+      async schedule() {
+        if (cloudTasks.refusal) throw cloudTasks.refusal;
+        cloudTasks.created.push(release);
+      },
+    });
+    const log = { ...silentLog, warn: vi.fn(), error: vi.fn() };
+    const { database } = databaseOptions(projectId);
+    const opened = database?.openStore({ system: patientSystem, log });
+    onTestFinished(() => opened?.close());
+    const config = configOf(
+      program,
+      { GOOGLE_CLOUD_PROJECT: projectId, ...variables },
+      { relay: false, database, ...overrides },
+    );
+    const runtime = createRuntime(config, {
+      store: async () =>
+        opened?.migrate?.().then(() => opened) ??
+        firestoreStore(project.firestore, patientSystem.clock),
+      broker: { publisher, getTopic: async () => ({}) } as never,
+      tasks: { schedulerFor, getQueue: async () => ({}), load: async () => {} } as never,
+      system: patientSystem,
+      log,
+    });
+    onTestFinished(runtime.close);
+    return {
+      runtime,
+      publisher,
+      cloudTasks,
+      log,
+      keys: () => publisher.published.map(({ message }) => message.attributes['ptk-key']).sort(),
+      commit: (topic: string, ...messages: Outgoing[]) =>
+        db.transaction((transaction) => runtime.publish(topic, messages, transaction)),
+    };
+  };
+  const fieldsIn = (name: 'outbox' | 'relays' | 'untasked') => storedIn(project, name).records();
+  const shop = (overrides?: Overrides) =>
+    start('connect', { queues: [queue], release: { service: 'shop' }, ...overrides });
+  return { db, queue, start, shop, fieldsIn };
+}
+
+/**
+ * Makes a runtime relay from now on, without the timers that would do the work before `close` does.
+ */
+const relaying = <R extends { readonly config: object }>(runtime: R): R =>
+  Object.assign(runtime.config, { relays: true }) && runtime;
+
+describe('flush', () => {
+  test('is not called by close with relay: false', async () => {
+    const { runtime, commit, keys } = setUp().shop();
+    await commit('orders', { key: 'a', text: 'a' });
+    await runtime.close();
+    expect(keys()).toEqual([]);
+  });
+
+  test.each(['flush', 'close'] as const)(
+    '%s finishes what this process committed, and nothing of another process',
+    async (call) => {
+      const { shop, fieldsIn } = setUp();
+      const [own, other] = [shop(), shop()];
+      await other.commit(
+        'orders',
+        { key: 'x', text: 'x' },
+        { key: 'y', text: 'y', stream: 't' },
+        { key: 'z', ...later },
+      );
+      await own.commit(
+        'orders',
+        { key: 'a', text: 'a' },
+        { key: 'b', text: 'b', stream: 's' },
+        { key: 'c', ...later },
+      );
+      await (call === 'close' ? relaying(own.runtime).close() : own.runtime.flush());
+      expect([own.keys(), own.cloudTasks.created]).toEqual([['a', 'b'], [{ service: 'shop' }]]);
+      expect(await fieldsIn('untasked')).toHaveLength(1);
+    },
+  );
+
+  test('finishes a transaction that was still open during an earlier flush', async () => {
+    const { db, shop } = setUp();
+    const { runtime, keys } = shop();
+    const [written, commit] = [gate(), gate()];
+    const committed = db.transaction(async (transaction) => {
+      await runtime.publish('orders', [{ key: 'a', text: 'a' }], transaction);
+      written.open();
+      await commit.opened;
+    });
+    await written.opened;
+    await runtime.flush();
+    commit.open();
+    await committed;
+    await runtime.flush();
+    expect(keys()).toEqual(['a']);
+  });
+
+  test.each(numberings)(
+    'publishes what a failed publish left to the relay, with numbering %s',
+    async (numbering) => {
+      const { runtime, publisher, keys } = setUp().shop({ numbering });
+      publisher.refusal = down;
+      await runtime.publish('orders', [{ key: 'a', text: 'a', stream: 's' }], undefined);
+      await expect(runtime.flush()).rejects.toMatchObject({
+        code: 'SERVICE_UNAVAILABLE',
+        message: expect.stringContaining('down'),
+      });
+      publisher.refusal = () => undefined;
+      await runtime.flush();
+      expect(keys()).toEqual(['a']);
+    },
+  );
+
+  test('rejects if a task cannot be created; close warns instead', async () => {
+    const { runtime, commit, cloudTasks, log } = setUp().shop();
+    await commit('orders', { key: 'a', ...later });
+    cloudTasks.refusal = down();
+    await expect(runtime.flush()).rejects.toThrow('down');
+    await relaying(runtime).close();
+    expect(log.warn).toHaveBeenCalledWith(
+      { reason: expect.stringContaining('down') },
+      expect.stringContaining('unfinished messages'),
+    );
+    await expect(runtime.flush()).rejects.toThrow('this connection is closed');
+  });
+
+  test('tracks writes by topic once the process has written to more than 10,000 streams', () => {
+    const own = createOwnWrites();
+    const { streams } = own.recording({ streams: { appendWithin() {} } } as never);
+    const entry = { topic: 'orders', epoch: 1, seq: 1 } as Entry;
+    const write = (stream: number) =>
+      streams.appendWithin(undefined, `s${stream}`, { entries: [entry] } as never);
+    write(0);
+    expect([own.entries.lastOf('s0'), own.entries.mayBeForgotten(entry)]).toEqual([
+      { epoch: 1, seq: 1 },
+      false,
+    ]);
+    for (let stream = 1; stream <= 10_000; stream++) write(stream);
+    expect([own.entries.lastOf('s0'), own.entries.mayBeForgotten(entry)]).toEqual([
+      undefined,
+      true,
+    ]);
+    expect(own.entries.mayBeForgotten({ ...entry, topic: 'mails' })).toBe(false);
+  });
+});
+
+describe('a task that its publisher did not create', () => {
+  test('is created by a pass of the relay, which needs no queue, and calls the publisher’s release', async () => {
+    const { shop, start, fieldsIn } = setUp();
+    await shop().commit('orders', { key: 'a', ...later });
+    const { runtime, cloudTasks } = start('relay');
+    expect(await (await runtime.relayOnce())()).toMatchObject({ tasks: { created: 1, failed: 0 } });
+    expect([cloudTasks.created, await fieldsIn('untasked')]).toEqual([[{ service: 'shop' }], []]);
+  });
+
+  test('is created by a running relay', async () => {
+    const { shop, start } = setUp();
+    await shop().commit('orders', { key: 'a', ...later });
+    const { runtime, cloudTasks } = start('relay');
+    const running = await runtime.runBackground();
+    onTestFinished(async () => void (await running.stop()));
+    await expect.poll(() => cloudTasks.created).toEqual([{ service: 'shop' }]);
+  });
+
+  test('is created by the schedule of the delay function', async () => {
+    const { shop, start, queue } = setUp();
+    await shop().commit('orders', { key: 'a', ...later });
+    const { commands } = await delayService(
+      start('delay', {}, { TASK_QUEUES: queue, FINAL_TOPIC: 'final' }).runtime,
+    );
+    expect(await commands?.['/relay']?.()).toEqual({ tasks: { created: 1, failed: 0 } });
+  });
+
+  // Nothing tells a Postgres for tests from a real one.
+  if (onFirestore)
+    test('is not created on Google Cloud from an emulator’s data', async () => {
+      const { shop, start } = setUp();
+      await shop().commit('orders', { key: 'a', ...later });
+      const { runtime, cloudTasks } = start(
+        'relay',
+        {},
+        { FIRESTORE_EMULATOR_HOST: '127.0.0.1:9' },
+      );
+      expect([await runtime.createMissingTasks(), cloudTasks.created]).toEqual([
+        { created: 0, failed: 1 },
+        [],
+      ]);
+    });
+});
+
+describe('a process of another service', () => {
+  test('without access to a queue leaves the missing-task markers unchanged, and warns once', async () => {
+    const { shop, start, fieldsIn } = setUp();
+    await shop().commit('orders', { key: 'a', ...later }, { key: 'b', ...later });
+    const before = await fieldsIn('untasked');
+    const { runtime, cloudTasks, log } = start('relay');
+    cloudTasks.refusal = denied();
+    await runtime.createMissingTasks();
+    await runtime.createMissingTasks();
+    expect(await fieldsIn('untasked')).toEqual(before);
+    expect(log.warn).toHaveBeenCalledOnce();
+  });
+
+  test('without access to a topic skips that topic’s entries, warns once, and relays the rest', async () => {
+    const { shop, start, fieldsIn } = setUp();
+    const owner = shop();
+    await owner.commit('orders', { key: 'a', text: 'a' }, { key: 'b', text: 'b', stream: 's' });
+    const before = await fieldsIn('outbox');
+    const { runtime, publisher, log, keys } = start('relay');
+    let tries = 0;
+    publisher.refusal = (topic) => (topic.endsWith('/orders') && ++tries ? denied() : undefined);
+    const relay = await runtime.relayOnce();
+    await relay();
+    const [leases, firstTries] = [await fieldsIn('relays'), tries];
+    expect(await fieldsIn('outbox')).toEqual(before);
+    expect(leases.filter(({ runId, restMs }) => runId || restMs)).toEqual([]);
+
+    // More than one page of denied entries is due before this one.
+    await owner.commit(
+      'orders',
+      ...Array.from({ length: 100 }, (_, index) => ({ key: `k${index}`, text: 'k' })),
+    );
+    await owner.commit('mails', { key: 'm', text: 'm' });
+    await relay();
+    expect([keys(), tries, await fieldsIn('relays')]).toEqual([['m'], firstTries, leases]);
+    expect([log.warn.mock.calls.length, log.error.mock.calls]).toEqual([1, []]);
+  });
+});

@@ -1,0 +1,240 @@
+import type { Transaction } from '@google-cloud/firestore';
+import { describe, test } from 'vitest';
+import { firestoreStreamStore } from '../../../src/shared/firestore/streams.ts';
+import type { StreamStore } from '../../../src/shared/outbox/store.ts';
+import {
+  compactStoreContract,
+  type StreamsUnderTest,
+  streamStoreContract,
+} from '../../../src/testing/contracts/stream-store.ts';
+import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
+import { type Broken, findsBrokenStores } from '../../support/fakes/broken-stores.ts';
+import { patientSystem as system } from '../../support/time/patient-system.ts';
+
+type UnderTest = StreamsUnderTest<Transaction>;
+type Streams = StreamStore<Transaction>;
+
+const databases = await firestoreDatabases();
+
+/** No store in memory has streams, so it is Firestore's that works, and that is broken. */
+function open(): UnderTest {
+  const db = databases.open().client();
+  return {
+    streams: firestoreStreamStore(db, system.clock),
+    transact: (work) => db.runTransaction(work),
+  };
+}
+
+const breaking =
+  (breakIt: (streams: Streams, transact: UnderTest['transact']) => Partial<Streams>) =>
+  ({ streams, transact }: UnderTest): Partial<UnderTest> => ({
+    streams: { ...streams, ...breakIt(streams, transact) },
+  });
+
+const broken: Broken<UnderTest>[] = [
+  [
+    'an absent counter is absent since 1970',
+    'a stream without a number has no counter, and the read tells its instant',
+    breaking(({ look }) => ({
+      look: async (...args) => ({ ...(await look(...args)), state: { absentAtMs: 0 } }),
+    })),
+  ],
+  [
+    'entries come in the order of their numbers',
+    'counter and entries come back as they were, the entries in the order of the keys',
+    breaking(({ look }) => ({
+      async look(...args) {
+        const { state, entries } = await look(...args);
+        return { state, entries: entries.toSorted((a, b) => (a?.seq ?? 0) - (b?.seq ?? 0)) };
+      },
+    })),
+  ],
+  [
+    'a commit is applied whatever the version of its counter',
+    'of commits at once with one version, one is applied, and nothing of the others',
+    breaking(({ look, append }) => ({
+      async append(stream, numbering) {
+        const { state } = await look(stream, []);
+        return append(stream, {
+          ...numbering,
+          expected: 'version' in state ? state.version : 'absent',
+        });
+      },
+    })),
+  ],
+  [
+    'a commit leaves out the keys that have a number',
+    'a key that has a number gets no other, and nothing of that commit is applied',
+    breaking(({ look, append }) => ({
+      async append(stream, numbering) {
+        const { entries } = await look(stream, numbering.entries);
+        return append(stream, {
+          ...numbering,
+          entries: numbering.entries.filter((_, index) => !entries[index]),
+        });
+      },
+    })),
+  ],
+  [
+    'lists no stream that has no counter',
+    'a store with readClock finds the entries of a stream without a counter, in order',
+    breaking(({ dueStreams, look }) => ({
+      async *dueStreams(...args) {
+        for await (const stream of dueStreams(...args))
+          if ('version' in (await look(stream, [])).state) yield stream;
+      },
+    })),
+  ],
+  [
+    'ignores the limit of a history',
+    'a history, if the store has one, lists a range in order, with attributes and with times by the store’s clock',
+    breaking(({ history }) => ({ history: async (range) => (await history?.(range, 100)) ?? [] })),
+  ],
+  [
+    'no message is kept once it is published',
+    'a published entry keeps its number, and its message where that is to be kept',
+    breaking(({ markPublished }) => ({
+      markPublished: (marks, keepMs) =>
+        markPublished(
+          marks.map((mark) => ({ ...mark, entry: { ...mark.entry, keepBody: false } })),
+          keepMs,
+        ),
+    })),
+  ],
+  [
+    'a mark holds whatever its version',
+    'a mark with a version holds unless its entry has changed since, and those beside it hold',
+    breaking(({ markPublished }) => ({
+      markPublished: (marks, keepMs) =>
+        markPublished(
+          marks.map(({ version: _, ...mark }) => mark),
+          keepMs,
+        ),
+    })),
+  ],
+  [
+    'pending entries come in the order of their keys',
+    'pending entries of a stream come from the lowest number, as many as are asked for',
+    breaking(({ pending }) => ({
+      pending: async (...args) =>
+        (await pending(...args)).toSorted((a, b) => (a.entry.key < b.entry.key ? -1 : 1)),
+    })),
+  ],
+  [
+    'a note sets a published entry back',
+    'a note changes an entry unless that has changed since: a published one is not set back',
+    breaking(({ setWithin }, transact) => ({
+      async note({ id, entry }, change) {
+        await transact(async (transaction) => setWithin(transaction, id, { ...entry, ...change }));
+      },
+    })),
+  ],
+  [
+    'a stream hides those behind it',
+    'tells each stream once that has entries due, however many another one has',
+    breaking(({ dueStreams }) => ({
+      async *dueStreams(...args) {
+        for await (const stream of dueStreams(...args)) return yield stream;
+      },
+    })),
+  ],
+  [
+    'entries without a stream come the latest first',
+    'entries without a stream come once they are due, the longest due first',
+    breaking(({ dueUnordered }) => ({
+      dueUnordered: async (...args) => (await dueUnordered(...args)).toReversed(),
+    })),
+  ],
+  [
+    'a claim takes the entries that have not changed',
+    'a claim takes all its entries, or none where one of them has changed',
+    breaking(({ claimUnordered }) => ({
+      claimUnordered: async (entries, atMs) =>
+        (await Promise.all(entries.map((entry) => claimUnordered([entry], atMs)))).flatMap(
+          (claimed) => claimed ?? [],
+        ),
+    })),
+  ],
+  [
+    'numbers are written beside the transaction',
+    'numbers of a transaction are there once it is committed, and not where it fails',
+    breaking(({ append, lookWithin }) => {
+      let appended: Promise<unknown> = Promise.resolve();
+      return {
+        async lookWithin(...args) {
+          await appended;
+          return lookWithin(...args);
+        },
+        appendWithin(_, ...numbering) {
+          appended = append(...numbering);
+        },
+      };
+    }),
+  ],
+  [
+    'an entry without a stream stands beside one of the same id',
+    'an entry without a stream takes the place of one of the same id',
+    breaking(({ setWithin }) => {
+      let entries = 0;
+      return {
+        setWithin: (transaction, id, entry) => setWithin(transaction, `${id}~${++entries}`, entry),
+      };
+    }),
+  ],
+  [
+    'a filter is applied after the limit',
+    'a filter for entries without a stream, where the store takes one, does not count what it refuses',
+    breaking(({ dueUnordered }) => ({
+      dueUnordered: async (nowMs, limit, isWanted) =>
+        (await dueUnordered(nowMs, limit)).filter((one) => isWanted?.(one) ?? true),
+    })),
+  ],
+  [
+    'a watch tells what was due before',
+    'a watch tells when the next entry is due, now and at each change',
+    breaking(({ watch }) => ({ watch: (_, ...listeners) => watch(0, ...listeners) })),
+  ],
+];
+
+describe('StreamStore in Firestore', () => streamStoreContract({ test }, open));
+
+findsBrokenStores(streamStoreContract<Transaction>, open, broken);
+
+describe('compact streams in Firestore', () => compactStoreContract({ test }, open));
+
+findsBrokenStores<UnderTest>(compactStoreContract, open, [
+  [
+    'no counter is ever due',
+    'a carried entry is pending to whoever asks for it, and relays find its counter once it is due',
+    breaking(() => ({ async *dueCounters() {} })),
+  ],
+  [
+    'a watch of counters reports nothing due',
+    'a watch of counters, where the store has one, tells when the next carried group is due',
+    breaking(({ watchCounters }) => ({
+      watchCounters: (_, ...listeners) => watchCounters?.(2_000, ...listeners) ?? (() => {}),
+    })),
+  ],
+  [
+    'a counter is written whole',
+    'a write of the counter that does not name its group leaves it there',
+    breaking(({ append }) => ({
+      append: (stream, given) =>
+        append(stream, { ...given, counter: { carried: null, ...given.counter } }),
+    })),
+  ],
+  [
+    'a carried group gets no entries',
+    'a group that its counter drops is published, and its keys keep their numbers',
+    breaking(({ append }) => ({
+      append: (stream, given) => append(stream, { ...given, entries: [] }),
+    })),
+  ],
+  [
+    'a group is unloaded before it is due',
+    'unload makes pending entries of a group that is due, and gives its counter a new version',
+    breaking(({ unload }) => ({
+      unload: async (stream) => unload?.(stream, Number.POSITIVE_INFINITY),
+    })),
+  ],
+]);

@@ -1,0 +1,148 @@
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { configOf, type Overrides } from '../../../src/runtime/config/config.ts';
+import type { Program } from '../../../src/runtime/config/settings.ts';
+import { createRuntime } from '../../../src/runtime/runtime.ts';
+import { dedupService, fifoService } from '../../../src/runtime/sink-services.ts';
+import { parkedFor } from '../../../src/shared/fifo/store.ts';
+import { firestoreStore } from '../../../src/shared/firestore/store.ts';
+import type { Store } from '../../../src/shared/store/store.ts';
+import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
+import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
+import { recordingPublisher } from '../../support/fakes/recording-publisher.ts';
+import { patientSystem } from '../../support/time/patient-system.ts';
+import { until } from '../../support/time/until.ts';
+
+const databases = await firestoreDatabases();
+
+/** A runtime on a store with more members than Firestore's, as a SQL store has them. */
+function runtimeOn(
+  program: Program,
+  more: Partial<Store<unknown>>,
+  overrides: Overrides = {},
+  failures = 0,
+) {
+  const { projectId, client } = databases.open();
+  const publisher = recordingPublisher();
+  const events: string[] = [];
+  const runtime = createRuntime(configOf(program, { GOOGLE_CLOUD_PROJECT: projectId }, overrides), {
+    async store() {
+      if (events.push('opened') <= failures) throw new Error('the database is down');
+      return { ...firestoreStore(client(), patientSystem.clock), ...more } as Store<unknown>;
+    },
+    broker: { publisher, getTopic: async () => ({}) } as never,
+    tasks: {
+      schedulerFor: () => ({}),
+      load: () => Promise.reject(new Error('no such package')),
+    } as never,
+    system: patientSystem,
+    log: silentLog,
+    close: async () => void events.push('closed'),
+  });
+  onTestFinished(runtime.close);
+  return { runtime, publisher, events };
+}
+
+describe('a runtime', () => {
+  test('opens its store at the first call that needs it, once, and again after a failure', async () => {
+    const { runtime, publisher, events } = runtimeOn('connect', {}, { relay: false }, 1);
+    await runtime.publish('orders', [{ text: 'plain' }], undefined);
+    expect(events).toEqual([]);
+    const inStream = (text: string) =>
+      runtime.publish('orders', [{ text, stream: 's' }], undefined);
+    await expect(inStream('lost')).rejects.toThrow('the database is down');
+    const published = await Promise.all(['a', 'b', 'c'].map(inStream));
+    expect(published.flat().map(({ sequence }) => sequence)).toEqual([1, 2, 3]);
+    await runtime.close();
+    expect([events, publisher.numbers('s')]).toEqual([
+      ['opened', 'opened', 'closed'],
+      [1, 2, 3],
+    ]);
+  });
+
+  test('accepts no delayed message if the client of Cloud Tasks cannot be loaded', async () => {
+    const { runtime } = runtimeOn(
+      'connect',
+      {},
+      { relay: false, queues: ['projects/p/locations/l/queues/q'] },
+    );
+    await expect(
+      runtime.publish('orders', [{ text: 'a', delayMs: 1_000 }], undefined),
+    ).rejects.toThrow('no such package');
+  });
+
+  test.each([
+    ['fifo', 'lease', fifoService],
+    ['dedup', 'inbox', dedupService],
+  ] as const)(
+    'of %s in mode %s fails on its store before it waits for Pub/Sub',
+    async (program, DEDUP_MODE, service) => {
+      const variables = {
+        GOOGLE_CLOUD_PROJECT: 'p',
+        CONSUMER: 'c',
+        SINK: 'module:./sink.js',
+        SUBSCRIPTION: 'orders',
+        DEDUP_MODE,
+      };
+      const getMetadata = vi.fn(() => Promise.reject(new Error('Pub/Sub is down')));
+      const runtime = createRuntime(configOf(program, variables), {
+        store: () => Promise.reject(new Error('the database is down')),
+        broker: { subscription: (name: string) => ({ name, getMetadata }) } as never,
+        tasks: {} as never,
+        system: patientSystem,
+        log: silentLog,
+      });
+      await expect(service(runtime, { handle: async () => {} })).rejects.toThrow(
+        'the database is down',
+      );
+      expect(getMetadata).not.toHaveBeenCalled();
+    },
+  );
+
+  test('stores a message that a command skips, though it knows no dead-letter topic', async () => {
+    const { runtime, publisher } = runtimeOn('connect', {}, { relay: false });
+    const message = testMessage({ subscription: 'projects/p/subscriptions/billing' });
+    const commands = await runtime.streamCommands('c');
+    await (await runtime.store()).cursors.park(
+      parkedFor({ consumer: 'c', stream: 's', epoch: 1, seq: 1 }, message, 'blocked', 0, 0),
+    );
+    await commands.reset('s', { to: 0 });
+    expect(await commands.skip('s', 1)).toMatchObject({ kind: 'done' });
+    expect([
+      await (await runtime.store()).deadLetters.count({ state: 'dead' }),
+      publisher.published,
+    ]).toEqual([1, []]);
+  });
+
+  test.each([
+    [true, 1],
+    [false, 0],
+  ])('with create: %s migrates its store %i times', async (create, expected) => {
+    let migrations = 0;
+    const { runtime } = runtimeOn(
+      'connect',
+      { migrate: async () => void ++migrations },
+      { create },
+    );
+    await Promise.all([runtime.store(), runtime.records()]);
+    expect(migrations).toBe(expected);
+  });
+
+  test('with timers deletes expired rows, batch after batch', async () => {
+    let batchesLeft = 3;
+    const { runtime } = runtimeOn('connect', { expire: async () => --batchesLeft > 0 });
+    await runtime.startBackground();
+    await until('the last batch', () => batchesLeft === 0);
+    await runtime.close();
+    expect(batchesLeft).toBe(0);
+  });
+
+  test('without timers deletes up to 100 batches with each pass of the relay', async () => {
+    let batches = 0;
+    const { runtime } = runtimeOn('relay', { expire: async () => ++batches !== 3 });
+    await runtime.startBackground();
+    await (await runtime.relayOnce())();
+    expect(batches).toBe(3);
+    await (await runtime.relayOnce())();
+    expect(batches).toBe(103);
+  });
+});

@@ -1,0 +1,33 @@
+import { expect, test } from 'vitest';
+import { searchSize, seed } from '../../support/runner/seed.ts';
+import { runServerless } from '../run.ts';
+
+const endEvery = searchSize({ usual: 40, search: 100 });
+
+test.each([
+  ['tasks', searchSize({ usual: 120, search: 2_000 })],
+  ['tick', searchSize({ usual: 120, search: 500 })],
+] as const)(
+  'woken by %s, %i messages survive instances that are frozen and ended',
+  // The run itself ends after four minutes without progress.
+  { timeout: 3_600_000 },
+  async (wake, messages) => {
+    const result = await runServerless({ messages, seed, wake, endEvery });
+    expect(result).toMatchObject({
+      effects: messages,
+      lost: 0,
+      duplicated: 0,
+      outOfOrder: 0,
+      early: 0,
+      denied: [],
+    });
+    expect(
+      Math.min(
+        result.killed,
+        result.retried,
+        result.faults.duplicate ?? 0,
+        result.faults.reorder ?? 0,
+      ),
+    ).toBeGreaterThan(0);
+  },
+);

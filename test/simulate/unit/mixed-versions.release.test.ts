@@ -1,0 +1,149 @@
+/** @module-tag git-history */
+import { expect, onTestFinished, test, vi } from 'vitest';
+import type { Machine } from '../../../simulate/engine/machine.ts';
+import {
+  type MixedRelease,
+  mixedReleases,
+  runsOf,
+  type ScenarioName,
+  scenarioNameOf,
+  scenarioNames,
+} from '../../../simulate/runner/scenario-seeds.ts';
+import { planOf as retriesPlanOf } from '../../../simulate/scenarios/retries/plan.ts';
+import { simulate as simulateRetries } from '../../../simulate/scenarios/retries/run.ts';
+import { followedIn } from '../../../simulate/scenarios/retries/waiting-guarantees.ts';
+import { pullPlanOf, pushPlanOf } from '../../../simulate/scenarios/rollout/plan.ts';
+import { isAtOnce, isOnClose } from '../../../simulate/scenarios/rollout/situations.ts';
+import { simulate as simulateServerless } from '../../../simulate/scenarios/serverless/run.ts';
+import { planOf as teamsPlanOf } from '../../../simulate/scenarios/teams/plan.ts';
+import { simulate as simulateTeams } from '../../../simulate/scenarios/teams/run.ts';
+import { scenarios } from '../../../simulate/scenarios.ts';
+import { currentLibrary, runsVersion030 } from '../../../simulate/toolkit/library.ts';
+import { commitOf, released } from '../../../simulate/toolkit/released-versions.ts';
+
+const seedsOf = (name: ScenarioName) =>
+  runsOf(1, 3_200)
+    .filter((seed) => scenarioNameOf(seed) === name)
+    .slice(0, 50);
+
+test.for(mixedReleases)(
+  'version %s loads from its own commit, with every function that a machine needs',
+  (release) => {
+    const old = released(release);
+    expect(Object.keys(old)).toEqual(expect.arrayContaining(Object.keys(currentLibrary)));
+    expect(() => old.configOf('dedup', { DEDUP_LEASE_MS: 'soon' })).toThrow(
+      expect.objectContaining({ stack: expect.stringContaining(commitOf(release)) }),
+    );
+  },
+);
+
+const scenariosByRelease = mixedReleases
+  .flatMap((release) => scenarioNames.map((name) => [name, release] as const))
+  // Version 0.3.0 has none of the commands of `outage`.
+  .filter(([name, release]) => name !== 'outage' || release !== '0.3.0');
+
+test.for(scenariosByRelease)(
+  'mixed runs of %s start the current code and version %s, and keep every guarantee',
+  async ([name, release]) => {
+    const [oldStarts, currentStarts] = [
+      vi.spyOn(released(release), 'createRuntime'),
+      vi.spyOn(currentLibrary, 'createRuntime'),
+    ];
+    onTestFinished(() => void vi.restoreAllMocks());
+    for (const seed of seedsOf(name).slice(0, 3)) {
+      const { checks } = await scenarios[name].run(seed, false, release);
+      expect(
+        checks.flatMap(({ broken }) => broken),
+        `seed ${seed}`,
+      ).toEqual([]);
+    }
+    expect(oldStarts).toHaveReturned();
+    expect(currentStarts).toHaveReturned();
+  },
+);
+
+type Handled = { readonly machine: Machine };
+type Handover = { readonly run: Handled | undefined; readonly next: Handled };
+
+const waits = (inStream: boolean) => async (seed: number, release: MixedRelease) =>
+  followedIn(await simulateRetries({ ...retriesPlanOf(seed), release }), 'waits').filter(
+    ({ run }) => (run.stream !== undefined) === inStream,
+  );
+
+async function streamSteps(seed: number, release: MixedRelease): Promise<Handover[]> {
+  const { effects } = await simulateTeams({ ...teamsPlanOf(seed), release });
+  return effects.map((next) => ({
+    run: effects.find(
+      ({ subscriber, stream, seq }) =>
+        subscriber === next.subscriber && stream === next.stream && seq === next.seq - 1,
+    ),
+    next,
+  }));
+}
+
+async function retriedDeadLetters(seed: number, release: MixedRelease): Promise<Handover[]> {
+  const { runs, effects } = await simulateTeams({ ...teamsPlanOf(seed), release });
+  return effects
+    .filter(({ retry }) => retry > 0)
+    .map((next) => ({
+      run: runs.findLast(
+        ({ subscriber, id, retry }) =>
+          subscriber === next.subscriber && id === next.id && retry < next.retry,
+      ),
+      next,
+    }));
+}
+
+test.for([
+  ['a stored retry', 'retries', waits(false)],
+  ['a retry in a stream', 'retries', waits(true)],
+  ['a stream', 'teams', streamSteps],
+  ['a dead letter', 'teams', retriedDeadLetters],
+] as const)(
+  'each version takes over %s from the other',
+  { timeout: 90_000 },
+  async ([, name, handoversIn]) => {
+    for (const release of mixedReleases) {
+      const versionOf = ({ machine }: Handled) =>
+        machine.library === currentLibrary ? 'current' : release;
+      const missing = new Set([`${release} to current`, `current to ${release}`]);
+      for (const seed of seedsOf(name)) {
+        for (const { run, next } of await handoversIn(seed, release))
+          if (run) missing.delete(`${versionOf(run)} to ${versionOf(next)}`);
+        if (missing.size === 0) break;
+      }
+      expect([...missing]).toEqual([]);
+    }
+  },
+);
+
+test('a retry republishes a dead letter while 0.3.0 with keys in Redis is registered', async () => {
+  const seed = 100_887_550;
+  const { publications, effects } = await simulateTeams({ ...teamsPlanOf(seed), release: '0.3.0' });
+  expect(publications.filter(({ id }) => id === 'b1').map(({ seq }) => seq)).toEqual([1, 2]);
+  expect(effects.filter(({ id }) => id === 'b1')).toHaveLength(1);
+  const { checks } = await scenarios.teams.run(seed, false, '0.3.0');
+  expect(checks.flatMap(({ broken }) => broken)).toEqual([]);
+});
+
+const rollouts = {
+  'pull-rollout': (seed: number) => simulateRetries({ ...pullPlanOf(seed), release: '0.3.0' }),
+  'push-rollout': (seed: number) => simulateServerless({ ...pushPlanOf(seed), release: '0.3.0' }),
+};
+
+test.for([
+  ['a worker parked at once', 'pull-rollout', isAtOnce],
+  ['a closing pull parked', 'pull-rollout', isOnClose],
+  ['a closing receiver parked', 'push-rollout', isOnClose],
+] as const)('version 0.3.0 runs a message that %s', { timeout: 90_000 }, async ([, name, fits]) => {
+  let isFound = false;
+  for (const seed of seedsOf(name)) {
+    const outcome = await rollouts[name](seed);
+    const ids = outcome.parkings.filter((one) => fits(one, outcome)).map(({ id }) => id);
+    isFound = outcome.effects.some(
+      ({ id, machine }) => runsVersion030(machine) && ids.includes(id),
+    );
+    if (isFound) break;
+  }
+  expect(isFound).toBe(true);
+});

@@ -1,0 +1,144 @@
+/** @module-tag git-history */
+import { expect, test } from 'vitest';
+import { promises } from '../../../simulate/scenarios/basic/guarantees.ts';
+import { planOf } from '../../../simulate/scenarios/basic/plan.ts';
+import { simulate } from '../../../simulate/scenarios/basic/run.ts';
+import { scenarioOf } from '../../../simulate/scenarios.ts';
+import recorded from '../../../simulate/seeds.json' with { type: 'json' };
+
+const seeds = (from: number, count: number) =>
+  Array.from({ length: count }, (_, index) => from + index);
+
+/**
+ * Runs that showed a fault. 664: a stalled publish restores a cancelled message. 9171: a message
+ * that follows its own tombstone. 15553, 24489: a transaction that has lost its claim runs again
+ * beyond the attempt limit.
+ * 17820: a delayed message whose task was not created gets no wake-up.
+ * 1974674881: a redelivery asks for a shorter wait than its stored message has.
+ * 1974676413: a copy holds the key when the wait of a batch is to be recorded.
+ * 1974677481: a copy waits for the rate in its transaction, which the check must allow.
+ * 3259022506: a delayed message that was due after the subscription existed is delivered late.
+ * 3259026362: a new subscription receives a late duplicate, but not the message after it.
+ * 1798392218866: the outbox marks are late too. 679830524: the dead letter of a stream message
+ * cannot be published after its last attempt.
+ * 679834301: a pull pauses and resumes while a batch of one ordering key is in transit.
+ * 679834109, 679834169, 1798392212406: a late lease renewal fails the commit of a failure or a
+ * retry.
+ * 1798392226782: an outdated resume shortens a back-off, which the check must allow.
+ * 1798393200426: so does a failure in a process that lost its lease while frozen.
+ * 1798393190134: two transactions start the same stream, and the loser's epoch hides the winner's
+ * messages from flush. 1639635754: a delayed message is diagnosed between its publish and the
+ * update of the ledger.
+ * 2100005433: a process loses its stream while it claims the dedup key.
+ * 2100016183: a takeover joins the failing handler call of its own process, which counts twice.
+ * 2104319180: a transaction outlasts both its claim and the retry of its dead letter, which the
+ * check must see.
+ * 2322904864: a message crashes one process after another, and no single attempt looks overdue.
+ * 5226: an operator resumes a stream while a new subscription joins it.
+ * 7000125491, 7000125994: a publisher has cached another topic's counter, which a restore deletes.
+ * 7000125981: a message that has been parked for days moves to the name of its origin.
+ * 7000126801: a process whose clock is ahead watches for due work from a time in the future.
+ * 7000127189: a rolled-back message is parked behind a rolled-back tombstone.
+ * 7000128588: a worker has cached the expired cursor of another origin.
+ * 7000132337: a new process whose clock is behind numbers its first message in a transaction.
+ * 7000250961: a group for two topics loses the race for a new stream.
+ * 7000252254: a relay repeats a publish after the cursor has expired, which the check must allow.
+ * 7000255625: a restore replaces a head whose key is done, although its cursor has not moved.
+ * 7000501651: a commit is retried across a restore, and begins an epoch after its own timestamp.
+ * 7000502175: a frozen relay marks an entry after a wipe, when its key has been numbered again.
+ * 2005446: `close` gives up on a handler, which the check of the diagnosis must count as a failure.
+ * 2009416: an operator moves a stream back to before a dead letter, which the check must allow.
+ * 2015523, 2017351: a suspect's start is recorded, but its handler does not run.
+ * 7000506718: a wipe frees a stream's name while a message moves to the name of its topic.
+ * 1005768: a message crashes its process directly after a suspect's last attempt.
+ * 1013036: the transaction of a batch that `close` has started conflicts.
+ * 1015416: every sweep of a stream crashes its process.
+ * 1017364: a message crashes a stream's batch and then a run of its own, which the check must allow.
+ * 8000004371: a worker that was frozen during a replay runs the first message of a stream.
+ * 8000000842: a forced removal cannot look up a subscription that was paused and deleted.
+ * 8000001744: an idle receiver's last read of the pause has failed.
+ * 3998420613: the rest of an expired batch arrives between the redelivered messages of its key.
+ * 7999605818: two origins are blocked at one position, which the operator must tell apart.
+ * 8000003020: a command's wake-up removes the parked copy of a message that it has republished.
+ * 8074318743: a frozen worker acts on a replay that was killed and repeated.
+ * 594550369: a lease renewal finds the stream taken while the dedup key is being claimed.
+ * 594553564, 594554165: a process that cannot look up its subscription leaves a retry to Pub/Sub,
+ * which the check must allow.
+ * 7171847596: a delayed message is due before a subscription is created, and released afterwards.
+ * 8307014370: a consumer is removed while its only worker is frozen before its first write.
+ * 2456108372: `close` abandons a handler and nacks its push, which uses an attempt.
+ * 4705: a worker that cannot look up its subscription stores a duplicate for 30 days.
+ */
+const rare = [
+  664, 4_705, 5_226, 9_171, 15_553, 17_820, 24_489, 504_065, 1_005_768, 1_013_036, 1_015_416,
+  1_017_364, 679_830_524, 679_834_109, 679_834_169, 679_834_301, 1_639_635_754, 1_974_674_881,
+  1_974_676_413, 1_974_677_481, 2_100_005_433, 2_100_016_183, 2_104_319_180, 2_322_904_864,
+  3_259_022_506, 3_259_026_362, 1_798_392_212_406, 1_798_392_218_866, 1_798_392_226_782,
+  1_798_393_190_134, 1_798_393_200_426, 7_000_125_491, 7_000_125_981, 7_000_125_994, 7_000_126_801,
+  7_000_127_189, 7_000_128_588, 7_000_132_337, 7_000_250_961, 7_000_252_254, 7_000_255_625,
+  7_000_501_651, 7_000_502_175, 2_005_446, 2_009_416, 7_000_506_718, 2_015_523, 2_017_351,
+  8_000_004_371, 8_000_000_842, 8_000_001_744, 8_000_003_020, 3_998_420_613, 7_999_605_818,
+  8_074_318_743, 594_550_369, 594_553_564, 594_554_165, 7_171_847_596, 8_307_014_370, 2_456_108_372,
+];
+
+test('the seeds that detect planted bugs violate no guarantee in the unmodified code', {
+  timeout: 240_000,
+}, async () => {
+  const broken: string[] = [];
+  for (const seed of new Set([...Object.values(recorded), ...rare])) {
+    const { checks } = await scenarioOf(seed).run(seed);
+    for (const { row, broken: found } of checks)
+      for (const what of found) broken.push(`seed ${seed}: ${row}: ${what}`);
+  }
+  expect(broken).toEqual([]);
+});
+
+test('0.1.0 and current processes share a run without violating a guarantee', async () => {
+  const ranOld = new Set<boolean>();
+  for (const plan of seeds(1, 80)
+    .map((seed) => planOf(seed))
+    .filter(({ setup }) => setup.hasFirstRelease)) {
+    const outcome = await simulate(plan);
+    expect(promises.flatMap(({ check }) => check(outcome).broken)).toEqual([]);
+    for (const { machine } of outcome.runs) ranOld.add(outcome.released.includes(machine));
+  }
+  expect(ranOld.size).toBe(2);
+});
+
+test('each program runs, under the preset of connect or of functions, and some runs mix the two', async () => {
+  const deployments = new Set<string>();
+  for (const plan of seeds(1, 40).map((seed) => planOf(seed))) {
+    if (plan.setup.hasFirstRelease) continue;
+    const { story } = await simulate(plan, true);
+    const lines = story.join('\n');
+    for (const [, subscription, route] of lines.matchAll(
+      / from ([\w-]+) by (push|pull) ends with ack \((?:processed|scheduled)\)/g,
+    ))
+      deployments.add(`${subscription} by ${route}`);
+    const { billedBy, releasedBy } = plan.setup;
+    if (/ bills later-/.test(lines))
+      deployments.add(`released by ${releasedBy}, billed by ${billedBy}`);
+  }
+  expect([...deployments].toSorted()).toEqual([
+    'billing by pull',
+    'billing by push',
+    'billing-plain by pull',
+    'billing-plain by push',
+    'delay by push',
+    'released by appengine, billed by connect',
+    'released by appengine, billed by functions',
+    'released by connect, billed by connect',
+    'released by connect, billed by functions',
+  ]);
+});
+
+test('the same seed reproduces a run event by event', async () => {
+  for (const seed of [...seeds(1, 8), 15, 32, 7_000_000_002, 8_000_000_001]) {
+    const [first, again] = [
+      await scenarioOf(seed).run(seed, true),
+      await scenarioOf(seed).run(seed, true),
+    ];
+    expect(first.story.length).toBeGreaterThan(10);
+    expect(again.story).toEqual(first.story);
+  }
+});

@@ -1,0 +1,16 @@
+import { readFileSync } from 'node:fs';
+
+const page = readFileSync(new URL('../../../docs/other-languages.md', import.meta.url), 'utf8');
+const codeIn = (cell: string): string[] =>
+  [...cell.matchAll(/`([^`]+)`/g)].map(([, code = '']) => code);
+
+/** The rows of the table of test vectors in `docs/other-languages.md`, without its header. */
+export const idVectors = [
+  ...page.slice(page.indexOf('## Test vectors')).matchAll(/^\| (.+) \| (.+) \| (.+) \|$/gm),
+]
+  .slice(1)
+  .map(([, name = '', inputs = '', result = '']) => ({
+    name,
+    inputs: codeIn(inputs),
+    result: codeIn(result)[0],
+  }));

@@ -1,0 +1,44 @@
+/**
+ * A test file that imports this module, directly or through another file of `test/`, runs twice: on
+ * Firestore, and on Postgres in the project `*-postgres`. `both-databases.ts` lists the exceptions.
+ * Register a test that is about one database alone under `if (onFirestore)` or `if (onPostgres)`,
+ * with the reason.
+ */
+import { inject } from 'vitest';
+import type { ConnectOptions, Toolkit } from '../../../src/connect/api.ts';
+import { postgres } from '../../../src/entry/postgres.ts';
+import { newPool, schemaOf } from './postgres-schemas.ts';
+
+declare module 'vitest' {
+  interface ProvidedContext {
+    database: 'postgres' | undefined;
+  }
+}
+
+/** What says where the data of a test is. On Postgres `firestore` is not read. */
+export type Project = Pick<Toolkit, 'projectId' | 'firestore'>;
+
+export const onPostgres = inject('database') === 'postgres';
+export const onFirestore = !onPostgres;
+
+/** The values of the option `numbering` that the database supports. */
+export const numberings: readonly ('outbox' | 'compact')[] = onPostgres
+  ? ['outbox']
+  : ['outbox', 'compact'];
+
+/**
+ * The options that make `connect` use a project's database. On Postgres each call has a new pool,
+ * as another process would.
+ */
+export const databaseOptions = (
+  projectId: string,
+  isPostgres = onPostgres,
+): Pick<ConnectOptions, 'database'> =>
+  isPostgres ? { database: postgres(newPool(), { schema: schemaOf(projectId) }) as never } : {};
+
+/**
+ * The variables that make a command or a console use a project's database, beside those of the
+ * emulator.
+ */
+export const databaseEnvironment = (projectId: string): Record<string, string> =>
+  onPostgres ? { DATABASE_URL: inject('postgresUrl'), DATABASE_SCHEMA: schemaOf(projectId) } : {};

@@ -1,0 +1,158 @@
+import type { Firestore } from '@google-cloud/firestore';
+import { onTestFinished } from 'vitest';
+import type { Toolkit } from '../../../src/connect/api.ts';
+import type { System } from '../../../src/shared/core/ports.ts';
+import { fromWire } from '../../../src/shared/firestore/records.ts';
+import { firestoreStore } from '../../../src/shared/firestore/store.ts';
+import type { Driver, Statement } from '../../../src/shared/postgres/driver.ts';
+import { migrationScript } from '../../../src/shared/postgres/migration-sql.ts';
+import { settingsOf } from '../../../src/shared/postgres/options.ts';
+import { poolDriver } from '../../../src/shared/postgres/pool.ts';
+import { serverOf } from '../../../src/shared/postgres/server.ts';
+import { raw } from '../../../src/shared/postgres/sql.ts';
+import { postgresStore } from '../../../src/shared/postgres/store.ts';
+import { newVersion, type Table } from '../../../src/shared/postgres/table.ts';
+import { createTables } from '../../../src/shared/postgres/tables.ts';
+import type { Store } from '../../../src/shared/store/store.ts';
+import { silentLog } from '../../../src/testing/doubles.ts';
+import { type Planted, writeDocuments } from '../data/full-console.ts';
+import { patientSystem } from '../time/patient-system.ts';
+import { onPostgres } from './database-under-test.ts';
+import { schemaOf, testPool } from './postgres-schemas.ts';
+
+type Fields = Record<string, unknown>;
+
+export type StoreUnderTest = {
+  readonly store: Store<unknown>;
+  /**
+   * Stores records behind the toolkit's back. They are given as Firestore has them, under paths
+   * such as `ptk-cursors/billing~s`.
+   */
+  plant(documents: Iterable<Planted>): Promise<void>;
+  /** The records of a collection or table. An instant is a field such as `dueAtMs`. */
+  records(collection: string): Promise<Fields[]>;
+  /** Sets fields of the records that `where` accepts. */
+  change(collection: string, fields: Fields, where?: (record: Fields) => boolean): Promise<void>;
+  /** What the store has sent to Postgres outside transactions. */
+  readonly statements: Statement[];
+  /** Waits for the schema. */
+  ready(): Promise<void>;
+  close(): Promise<void>;
+};
+
+type Parts = {
+  readonly projectId: string;
+  readonly system: System;
+  /** Called only on Firestore; the caller closes the client. */
+  readonly firestore: () => Firestore;
+  readonly prefix?: string;
+  /** The time of an emulator, for Postgres to use. */
+  readonly time?: { nowMs(): number };
+};
+
+/** A project's store on the database under test, with its schema. */
+export const storeUnderTest = (parts: Parts): StoreUnderTest =>
+  onPostgres ? inPostgres(parts) : inFirestore(parts);
+
+/**
+ * The store of a connection, until the end of the test.
+ * @param time of its emulator, if that is manual
+ */
+export function storeOf(ptk: Toolkit, time?: Parts['time']): StoreUnderTest {
+  const opened = storeUnderTest({
+    projectId: ptk.projectId,
+    system: patientSystem,
+    firestore: () => ptk.firestore,
+    ...(time && { time }),
+  });
+  onTestFinished(opened.close);
+  return opened;
+}
+
+const recordOf = (fields: object): Fields =>
+  fromWire({ ...fields }, (value) =>
+    value instanceof Date ? value.getTime() : Object(value).toMillis?.(),
+  );
+
+function inFirestore({ firestore, system, prefix = '' }: Parts): StoreUnderTest {
+  const db = firestore();
+  const documents = async (collection: string) =>
+    (await db.collection(`${prefix}${collection}`).get()).docs;
+  return {
+    store: firestoreStore(db, system.clock, prefix) as Store<unknown>,
+    plant: (planted) => writeDocuments(db, planted, prefix),
+    records: async (collection) =>
+      (await documents(collection)).map((document) => recordOf(document.data())),
+    async change(collection, fields, where = () => true) {
+      for (const document of await documents(collection))
+        if (where(recordOf(document.data()))) await document.ref.update(fields);
+    },
+    statements: [],
+    ready: async () => {},
+    close: async () => {},
+  };
+}
+
+function inPostgres({ projectId, system, time }: Parts): StoreUnderTest {
+  const settings = settingsOf({ schema: schemaOf(projectId) });
+  const parts = { system, log: silentLog, simulatedNowMs: time && (() => time.nowMs()) };
+  const plain = poolDriver(testPool(), settings, parts);
+  const migrated = plain.transaction('toolkit', ({ script }) =>
+    script(migrationScript(settings.schema)),
+  );
+  const statements: Statement[] = [];
+  const driver: Driver = {
+    ...plain,
+    query(statement) {
+      statements.push(statement);
+      return migrated.then(() => plain.query(statement));
+    },
+    transaction: (...args) => migrated.then(() => plain.transaction(...args)),
+  };
+  const store = postgresStore(driver, settings, parts);
+  const server = serverOf(driver, settings, parts);
+  const tables = Object.values(createTables(server)) as unknown as Table<Fields>[];
+  const tableOf = (collection: string) => {
+    const table = tables.find(
+      ({ tableName }) => `ptk-${tableName.replace('_', '-')}` === collection,
+    );
+    if (!table) throw new Error(`no table is named after ${collection}`);
+    return table;
+  };
+  const write = async (
+    table: Table<Fields>,
+    rows: readonly { readonly id: string; readonly record: Fields }[],
+  ) => {
+    const writes = rows.map(({ id, record }) => ({ id, record, keepMs: 'forever' as const }));
+    await server.run(table.insert(writes, newVersion(), 'replace', raw('true')));
+  };
+  const all = (collection: string) => tableOf(collection).select(raw('true ORDER BY t.id'));
+  return {
+    store: store as Store<unknown>,
+    async plant(planted) {
+      const rows = [...planted].map(([path, fields]) => ({
+        collection: path.split('/')[0] ?? '',
+        id: path.split('/')[1] ?? '',
+        fields,
+      }));
+      for (const [collection, own = []] of Object.entries(
+        Object.groupBy(rows, (row) => row.collection),
+      ))
+        await write(
+          tableOf(collection),
+          own.map(({ id, fields }) => ({ id, record: recordOf(fields) })),
+        );
+    },
+    records: async (collection) => (await all(collection)).map(({ record }) => record),
+    async change(collection, fields, where = () => true) {
+      const chosen = (await all(collection)).filter(({ record }) => where(record));
+      await write(
+        tableOf(collection),
+        chosen.map(({ id, record }) => ({ id, record: { ...record, ...recordOf(fields) } })),
+      );
+    },
+    statements,
+    ready: () => migrated,
+    close: () => migrated.then(store.close),
+  };
+}

@@ -1,0 +1,71 @@
+import { describe, expect, test } from 'vitest';
+import { ToolkitError } from '../../../src/shared/core/errors.ts';
+import type { ContractHooks, OpenStore } from '../../../src/testing/contracts/contract.ts';
+
+type Contract<S> = (hooks: ContractHooks, open: OpenStore<S>, openDown?: OpenStore<S>) => void;
+/** What is wrong with a store, the test that finds it, and the members that make it so. */
+export type Broken<S> = readonly [fault: string, title: string, breakIt: (store: S) => Partial<S>];
+
+/**
+ * Each test of a contract fails for a store that breaks its promise; the integration tests have
+ * those that pass.
+ */
+export function findsBrokenStores<S extends object>(
+  contract: Contract<S>,
+  open: () => S,
+  broken: readonly Broken<S>[],
+): void {
+  describe(contract.name, () => {
+    const unavailable = () => throwing(open(), new ToolkitError('STORE_UNAVAILABLE', 'down'));
+    const titles = [...testsOf(contract, open).keys()];
+    const titlesOfDown = [...testsOf(contract, open, unavailable).keys()].filter(
+      (title) => !titles.includes(title),
+    );
+
+    test.each(titlesOfDown)('lets an error of ours through: %s', async (title) => {
+      await testsOf(contract, open, unavailable).get(title)?.();
+    });
+
+    test.each(broken)('finds that %s', async (_, title, breakIt) => {
+      const tests = testsOf(contract, () => {
+        const store = open();
+        return { ...store, ...breakIt(store) };
+      });
+      await expect(tests.get(title)?.()).rejects.toThrow();
+    });
+
+    test.each(titlesOfDown)('finds an error of the client as it is: %s', async (title) => {
+      const tests = testsOf(contract, open, () =>
+        throwing(open(), Object.assign(new Error('down'), { code: 'ECONNREFUSED' })),
+      );
+      await expect(tests.get(title)?.()).rejects.toThrow();
+    });
+
+    test('has no test that cannot fail', () => {
+      expect(new Set(broken.map(([, title]) => title))).toEqual(new Set(titles));
+    });
+  });
+}
+
+function testsOf<S>(
+  ...[contract, ...stores]: [Contract<S>, OpenStore<S>, OpenStore<S>?]
+): ReadonlyMap<string, () => Promise<void>> {
+  const tests = new Map<string, () => Promise<void>>();
+  contract({ test: (title, run) => tests.set(title, run) }, ...stores);
+  return tests;
+}
+
+/** The store, but that each of its calls fails. */
+function throwing<S extends object>(store: S, error: Error): S {
+  const fail = async () => {
+    throw error;
+  };
+  const failing = Object.fromEntries(
+    Object.entries(store).map(([name, member]) => [
+      name,
+      typeof member === 'function' ? fail : throwing(member, error),
+    ]),
+  );
+  const due = () => ({ [Symbol.asyncIterator]: () => ({ next: fail }) });
+  return { ...failing, beside: () => failing, due } as unknown as S;
+}

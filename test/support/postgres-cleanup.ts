@@ -1,8 +1,0 @@
-import { afterAll } from 'vitest';
-import { dropSchemas } from './postgres-schemas.ts';
-
-/**
- * Runs before each test file of the `*-postgres` projects, so this hook runs after those of the
- * file.
- */
-afterAll(dropSchemas);

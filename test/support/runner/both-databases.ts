@@ -1,0 +1,75 @@
+import { imports, type Tier, tierOf } from './tiers.ts';
+
+/**
+ * Files that import `database-under-test.ts` and still run on Firestore alone, each with its
+ * reason.
+ */
+export const firestoreOnly: Readonly<Record<string, string>> = {
+  'test/execution/integration/contention.test.ts': 'Only Firestore gives a transaction a priority',
+  'test/connect/integration/production.long.test.ts': 'Production mode changes nothing in Postgres',
+  'test/console/integration/indexes.test.ts': 'On Postgres a migration creates every index',
+  'test/console/integration/size.release.test.ts':
+    'It counts billed reads; size.long.test.ts has the plans of Postgres',
+  'test/console/e2e/size.release.test.ts': "It counts billed reads, in the emulator's own console",
+  'test/terraform/roles.release.test.ts':
+    'It is about the roles that Terraform grants on Firestore',
+  'test/operations/e2e/pauses.release.test.ts': 'On Postgres, commands do not follow manual time',
+  'test/outbox/integration/compact-streams.long.test.ts': 'Postgres has no compact streams',
+  'test/failures/integration/redrive-compact.long.test.ts': 'Postgres has no compact streams',
+};
+
+/** Whether a test file runs a second time, with Postgres as its database. */
+export const runsOnPostgres = (path: string): boolean =>
+  !(path in firestoreOnly) && imports(path, 'test/support/databases/database-under-test.ts');
+
+/** A file in `test/backends/postgres/` is about Postgres alone, so it runs only there. */
+export const runsOnFirestore = (path: string): boolean =>
+  !(path.startsWith('test/backends/postgres/') && runsOnPostgres(path));
+
+/**
+ * The files whose second run, on Postgres, a release needs. Each calls store methods that the store
+ * contract leaves out, or has cases for Postgres alone.
+ */
+export const storeDependent: readonly string[] = [
+  // The queries of the console, the statistics and the registry.
+  'test/console/integration/lists.release.test.ts',
+  'test/console/integration/message.release.test.ts',
+  'test/console/integration/failures-and-duplicates.release.test.ts',
+  'test/console/integration/size.long.test.ts',
+  'test/console/integration/stream.release.test.ts',
+  'test/failures/integration/dead-letter-groups.long.test.ts',
+  'test/operations/integration/overview.release.test.ts',
+  'test/operations/integration/registry.release.test.ts',
+  'test/operations/integration/stats-size.release.test.ts',
+  'test/emulator/integration/console-delayed.release.test.ts',
+  // Retries, release targets, forwarded streams, replays, retention and erasure.
+  'test/failures/integration/retries.release.test.ts',
+  'test/failures/integration/stored-retries.test.ts',
+  'test/connect/integration/release.long.test.ts',
+  'test/fifo/integration/forwarded-order.test.ts',
+  'test/fifo/integration/subscription-recovery.release.test.ts',
+  'test/fifo/integration/retention.release.test.ts',
+  'test/operations/integration/erase.long.test.ts',
+  // Transactions and their commits.
+  'test/connect/integration/lost-commits.test.ts',
+  'test/connect/integration/receive.release.test.ts',
+  'test/connect/integration/transactions.long.test.ts',
+  'test/connect/integration/wrapped-transactions.test.ts',
+  'test/outbox/integration/flush-epochs.test.ts',
+  'test/fifo/integration/inbox-fifo-repeated-commits.test.ts',
+  // Commands.
+  'test/cli/e2e/console.release.test.ts',
+  'test/operations/e2e/consumer-remove.release.test.ts',
+  'test/operations/e2e/erase.release.test.ts',
+  'test/failures/e2e/dead-letter-counts.release.test.ts',
+  'test/operations/e2e/other-databases.release.test.ts',
+];
+
+/**
+ * The tier of a file's run on Postgres. No second run is quick or long, because the behaviour table
+ * and the files that run only on Postgres cover that database in those tiers.
+ */
+export function postgresTierOf(path: string): Tier {
+  if (!runsOnFirestore(path)) return tierOf(path);
+  return storeDependent.includes(path) ? 'release' : 'search';
+}

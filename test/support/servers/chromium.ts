@@ -1,0 +1,33 @@
+import type { TestProject } from 'vitest/node';
+import { findProgram } from '../../../scripts/servers/find-program.ts';
+
+declare module 'vitest' {
+  export interface ProvidedContext {
+    /** Where Chromium is; empty where there is none. */
+    chromium: string;
+  }
+}
+
+/** It asks nobody but the pages of a test. */
+export const quietChromium: string[] = [
+  '--disable-background-networking',
+  '--disable-component-update',
+  '--disable-sync',
+  '--disable-quic',
+  '--no-first-run',
+  '--disable-gpu',
+];
+
+/**
+ * Finds Chromium by `CHROMIUM`, or on PATH. The headless shell is preferred, because it draws no
+ * browser window around each page.
+ */
+export function chromiumPath(): string | undefined {
+  if (process.env.CHROMIUM) return process.env.CHROMIUM;
+  return findProgram('chromium-headless-shell') ?? findProgram('chromium');
+}
+
+/** Looks for it once, for the tests of all files. */
+export default function setup(project: TestProject): void {
+  project.provide('chromium', chromiumPath() ?? '');
+}

@@ -1,0 +1,26 @@
+import type { Grant } from '../../../../src/emulator/iam/grants.ts';
+import type { Job } from '../../../../src/shared/google/admin.ts';
+
+const regions = ['us-central1', 'europe-west1'];
+
+/** The two list calls of Cloud Scheduler, with one item in each page. */
+export function schedulerAnswerOf(
+  url: string,
+  grants: readonly Grant[] | undefined,
+  jobs: readonly Job[],
+): [status: number, body: unknown] {
+  if (!grants?.some(({ role }) => role === 'roles/cloudscheduler.viewer'))
+    return [403, { error: { status: 'PERMISSION_DENIED', message: 'the caller may not list' } }];
+  const { pathname, searchParams } = new URL(url, 'https://cloudscheduler.googleapis.com');
+  const [member, items] = pathname.endsWith('/locations')
+    ? ['locations', regions.map((locationId) => ({ locationId }))]
+    : ['jobs', jobs.filter(({ name }) => `/v1/${name}`.startsWith(`${pathname}/`))];
+  const next = Number(searchParams.get('pageToken')) + 1;
+  return [
+    200,
+    {
+      [member]: items.slice(next - 1, next),
+      ...(next < items.length && { nextPageToken: `${next}` }),
+    },
+  ];
+}

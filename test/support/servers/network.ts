@@ -1,0 +1,82 @@
+import { createServer, connect as openSocket, type Server, type Socket } from 'node:net';
+import { freePort } from '../../../scripts/servers/processes.ts';
+
+export type Network = {
+  /** Where clients connect. */
+  readonly port: number;
+  leadTo(port: number): void;
+  /** Every connection ends, and none is taken until `mend`. */
+  cut(): Promise<void>;
+  mend(): Promise<void>;
+  /**
+   * Nothing goes either way on the connections of now, and nobody is told: neither FIN nor RST. New
+   * ones work.
+   */
+  silence(): void;
+  /** Nothing goes either way until the returned function lets all of it through. */
+  hold(): () => void;
+  close(): Promise<void>;
+};
+
+/** A way to a server on this machine that fails as networks do. */
+export async function openNetwork(): Promise<Network> {
+  let target = 0;
+  const pairs = new Set<readonly [Socket, Socket]>();
+  const carry = ([client, server]: readonly [Socket, Socket]) => {
+    client.pipe(server);
+    server.pipe(client);
+  };
+  const stop = ([client, server]: readonly [Socket, Socket]) => {
+    client.unpipe(server);
+    server.unpipe(client);
+  };
+  const take = (client: Socket) => {
+    const pair = [client, openSocket(target, '127.0.0.1')] as const;
+    pairs.add(pair);
+    for (const [one, other] of [pair, [pair[1], client] as const]) {
+      one.on('error', () => undefined);
+      one.on('close', () => {
+        pairs.delete(pair);
+        other.destroy();
+      });
+    }
+    carry(pair);
+  };
+  const listen = (port: number) =>
+    new Promise<Server>((resolve) => {
+      const server = createServer(take).listen(port, '127.0.0.1', () => resolve(server));
+    });
+  // Not an ephemeral port: any outgoing connection could take that while the network is cut.
+  const port = await freePort();
+  let front = await listen(port);
+  const cut = () =>
+    new Promise<void>((resolve) => {
+      front.close(() => resolve());
+      for (const [client] of pairs) client.destroy();
+    });
+  return {
+    port,
+    leadTo(next) {
+      target = next;
+    },
+    cut,
+    async mend() {
+      front = await listen(port);
+    },
+    silence() {
+      for (const pair of pairs) {
+        stop(pair);
+        // What still comes is taken, as a kernel takes it.
+        for (const socket of pair) socket.resume();
+      }
+    },
+    hold() {
+      const held = [...pairs];
+      for (const pair of held) stop(pair);
+      return () => {
+        for (const pair of held) carry(pair);
+      };
+    },
+    close: cut,
+  };
+}

@@ -1,0 +1,212 @@
+/**
+ * A service in trouble, and an operator's tools beside it. Real: the service, the commands, the
+ * console and Postgres. Emulated: Google's services.
+ */
+
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+import { Firestore } from '@google-cloud/firestore';
+import { expect, inject, onTestFinished } from 'vitest';
+import { runCli } from '../../../src/cli/program.ts';
+import type { ConnectOptions, SubscribeOptions, Toolkit } from '../../../src/connect/api.ts';
+import { connect } from '../../../src/connect/connect.ts';
+import { consoleHandler } from '../../../src/console/console.ts';
+import { manualTime } from '../../../src/emulator/core/time.ts';
+import { startEmulator } from '../../../src/emulator/server.ts';
+import { postgres } from '../../../src/entry/postgres.ts';
+import { system } from '../../../src/shared/core/time.ts';
+import { silentLog } from '../../../src/testing/doubles.ts';
+import { fetchPage } from '../clients/plain-page.ts';
+import { newProjectId } from '../data/unique-names.ts';
+import {
+  databaseEnvironment,
+  databaseOptions,
+  onPostgres,
+} from '../databases/database-under-test.ts';
+import { newPool, schemaOf } from '../databases/postgres-schemas.ts';
+import { overrideSystemClock } from '../time/patient-system.ts';
+import { hangMs } from '../time/until.ts';
+import { serve } from './running-console.ts';
+
+export const minute = 60_000;
+export type Stage = Awaited<ReturnType<typeof openStage>>;
+export type Tools = ReturnType<typeof toolsOf>;
+/** With `separate`, the publisher has its own database, of the other kind. */
+export type Databases = 'shared' | 'separate';
+
+const bash = async (script: string, env: Readonly<Record<string, string>>) =>
+  (
+    await promisify(execFile)('bash', ['--norc', '-c', script], {
+      env: { PATH: process.env.PATH, ...env },
+    })
+  ).stdout;
+
+const realAfter = system.clock.after;
+/** The store timeouts of `connect` are longer than this, and its pauses are shorter. */
+const shortestTimeoutMs = 5_000;
+
+/**
+ * Manual time starts `agoMs` in the past and is advanced to the present, because a command reads
+ * the clock of the Postgres server.
+ */
+export async function openStage(agoMs: number, databases: Databases = 'shared') {
+  const time = manualTime(Date.now() - agoMs);
+  const emulator = await startEmulator({ time });
+  let isPatient = true;
+  // Lease renewals and signs of life follow manual time; timeouts expire only in a hang.
+  const restoreTimers = overrideSystemClock({
+    after: (ms, run) =>
+      ms > minute
+        ? time.after(ms, run)
+        : realAfter(ms < shortestTimeoutMs || !isPatient ? ms : hangMs, run),
+  });
+  const projectId = newProjectId();
+  const open: Toolkit[] = [];
+  const clients: Firestore[] = [];
+  onTestFinished(async () => {
+    restoreTimers();
+    await Promise.all(open.map((ptk) => ptk.close()));
+    await Promise.all(clients.map((client) => client.terminate()));
+    await emulator.close();
+  });
+  /** All that the operator knows. */
+  const environment = {
+    ...emulator.env,
+    GOOGLE_CLOUD_PROJECT: projectId,
+    ...databaseEnvironment(projectId),
+  };
+  const effects: string[] = [];
+  const provider = { isDown: false };
+
+  const start = async (options: ConnectOptions = {}) => {
+    const ptk = await connect({
+      projectId,
+      emulator,
+      log: silentLog,
+      ...databaseOptions(projectId),
+      ...options,
+    });
+    open.push(ptk);
+    return ptk;
+  };
+  const tools = toolsOf(environment);
+  const isSeparate = databases === 'separate';
+  const publishesOnPostgres = onPostgres !== isSeparate;
+  const startPublisher = (options: ConnectOptions = {}) =>
+    start({
+      database: publishesOnPostgres
+        ? (postgres(newPool(), { schema: schemaOf(projectId) }) as never)
+        : undefined,
+      ...options,
+    });
+  const charge = (message: { text(): string }) => {
+    if (provider.isDown)
+      throw new TypeError('fetch failed', {
+        cause: Object.assign(new Error(), { code: 'ECONNREFUSED' }),
+      });
+    effects.push(message.text());
+  };
+  /** `time.advance` waits only a minute for handlers, and thousands of retries can take longer. */
+  const advance = async (ms: number): Promise<void> => {
+    const untilMs = time.nowMs() + ms;
+    try {
+      await time.advance(ms);
+    } catch (error) {
+      if (!String(error).includes('still waits for')) throw error;
+      await advance(untilMs - time.nowMs());
+    }
+  };
+  const catchUp = () => advance(Math.max(Date.now() - time.nowMs(), 0));
+
+  return {
+    projectId,
+    emulator,
+    environment,
+    time,
+    effects,
+    provider,
+    start,
+    /** A service whose database the operator's tools do not read. */
+    startElsewhere(): Promise<Toolkit> {
+      if (onPostgres) return start(databaseOptions(newProjectId()));
+      const [databaseId, host] = [`other-${clients.length}`, emulator.firestore.address];
+      const firestore = new Firestore({ projectId, databaseId, host, ssl: false });
+      clients.push(firestore);
+      return start({ firestore });
+    },
+    charge,
+    // biome-ignore lint/nursery/noMisusedPromises: `toolsOf` returns a plain object
+    ...tools,
+    isSeparate,
+    publishesOnPostgres,
+    startPublisher,
+    /** The connection that publishes to this service. With a shared database, it is the service. */
+    publisherFor: async (service: Toolkit, options?: ConnectOptions) =>
+      isSeparate ? startPublisher(options) : service,
+    /** The tools on the publisher's database. */
+    atPublisher: isSeparate
+      ? toolsOf(
+          {
+            ...emulator.env,
+            GOOGLE_CLOUD_PROJECT: projectId,
+            ...(publishesOnPostgres && {
+              DATABASE_URL: inject('postgresUrl'),
+              DATABASE_SCHEMA: schemaOf(projectId),
+            }),
+          },
+          false,
+        )
+      : tools,
+    async service(options: SubscribeOptions = {}, connecting?: ConnectOptions) {
+      const ptk = await start(connecting);
+      await ptk.subscribe('billing', charge, { topic: 'orders', ...options });
+      return ptk;
+    },
+    advance,
+    catchUp,
+    /**
+     * On Postgres a fix makes work due by the real clock, and a service waits out its lead over
+     * manual time with a timer that must not be stretched.
+     */
+    async beforeFix() {
+      await catchUp();
+      isPatient = false;
+    },
+  };
+}
+
+/** The commands and the console of an operator with these variables. */
+function toolsOf(environment: Readonly<Record<string, string>>, hasSubscriber = true) {
+  let consoleUrl: string | undefined;
+  const cli = async (...args: string[]) => {
+    const lines: string[] = [];
+    const code = await runCli(args, environment, (line) => void lines.push(line));
+    return { code, text: lines.join('\n') };
+  };
+  return {
+    hasSubscriber,
+    cli,
+    json: async (...args: string[]) => JSON.parse((await cli(...args, '--json')).text),
+    async page(path: string) {
+      consoleUrl ??= await serve(consoleHandler({ environment, log: silentLog }));
+      return fetchPage(consoleUrl + path);
+    },
+    /** A console reuses an answer for five seconds. */
+    newConsole() {
+      consoleUrl = undefined;
+    },
+    /**
+     * Runs a printed command as it stands. Bash splits the words; a command of the toolkit then
+     * runs in this process, which is quicker.
+     */
+    async run(command: string): Promise<void> {
+      if (!command.startsWith('npx pubsub-toolkit '))
+        return void (await bash(command, environment));
+      const [, ...args] = (await bash(`npx() { printf '%s\\0' "$@"; }; ${command}`, {}))
+        .split('\0')
+        .slice(0, -1);
+      // A repeated command may be refused.
+      expect([0, 1]).toContain((await cli(...args)).code);
+    },
+  };
+}

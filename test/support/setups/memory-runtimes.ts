@@ -1,0 +1,261 @@
+import { EventEmitter } from 'node:events';
+import { virtualTime } from '../../../simulate/engine/virtual-time.ts';
+import { createDocuments, documentsClient } from '../../../simulate/fakes/firestore.ts';
+import type { ConnectOptions } from '../../../src/connect/api.ts';
+import { configOfOptions, toolkitOf } from '../../../src/connect/toolkit.ts';
+import { type Config, configOf } from '../../../src/runtime/config/config.ts';
+import type { Sink } from '../../../src/runtime/consume/layers.ts';
+import { createRuntime } from '../../../src/runtime/runtime.ts';
+import { fifoService } from '../../../src/runtime/sink-services.ts';
+import type { OutgoingMessage } from '../../../src/shared/core/message.ts';
+import type { Clock, Meter, Publisher } from '../../../src/shared/core/ports.ts';
+import { firestoreStore } from '../../../src/shared/firestore/store.ts';
+import { silentLog } from '../../../src/testing/doubles.ts';
+import { recordingPublisher } from '../fakes/recording-publisher.ts';
+
+/**
+ * What Firestore bills for an answer: each document, whether it exists or not, and at least one for
+ * a query.
+ */
+function readsOf(what: string, answer: unknown): number {
+  if (!/^a (read|query|count)/.test(what)) return 0;
+  const { docs = answer } = answer as { readonly docs?: unknown };
+  return Array.isArray(docs) ? Math.max(docs.length, 1) : 1;
+}
+
+/**
+ * Processes of one service in virtual time: the real runtime and store, on documents in memory. A
+ * subscription gets the topic of its own name. Each call to a service takes `callMs`. A nacked
+ * message comes again after `redeliverMs`; by default never. The newest pull gets every message,
+ * unless `route` chooses among the open pulls.
+ */
+export function virtualService({
+  callMs = 20,
+  redeliverMs = Number.POSITIVE_INFINITY,
+  ordering = false,
+  hasDeadLetterPolicy = false,
+  /** If set, subscriptions are missing until one is created, and this runs during the creation. */
+  duringCreation = undefined as (() => Promise<unknown>) | undefined,
+  route = (pulls: number) => pulls - 1,
+  random = (): number => 0.5,
+  /** Replaces settings of every subscription. */
+  metadata = {} as object,
+  /** The filter of every subscription. */
+  accepts = (_attributes: OutgoingMessage['attributes']): boolean => true,
+} = {}) {
+  const time = virtualTime(Date.UTC(2026, 0, 1));
+  const documents = createDocuments(time.nowMs);
+  const topics = recordingPublisher();
+  const pulls = new Map<string, EventEmitter[]>();
+  const closed = new Set<EventEmitter>();
+  const pullOf = (topic: string) => {
+    const all = pulls.get(topic.replace(/.*\//, '')) ?? [];
+    const open = all.filter((pull) => !closed.has(pull));
+    return open[route(open.length)] ?? all.at(-1);
+  };
+  const warnings: string[] = [];
+  const nacked: (string | undefined)[] = [];
+  /** While `failure` is set, look-ups fail with that gRPC status, or never answer. */
+  const lookUps = { names: [] as string[], failure: undefined as number | 'hang' | undefined };
+  const lookUp = async <T>(name: string, answer: () => T): Promise<T> => {
+    const { failure: code } = lookUps;
+    lookUps.names.push(name.replace(/.*\//, ''));
+    if (code === 'hang') return new Promise(() => {});
+    if (code !== undefined) throw Object.assign(new Error(`${code} refused`), { code });
+    return answer();
+  };
+  let ids = 0;
+  let isCreated = duringCreation === undefined;
+  const createSubscription = async () => {
+    await duringCreation?.();
+    isCreated = true;
+  };
+
+  /** What delivers each message that is not acked yet. */
+  const unacked = new Set<() => void>();
+  const send = (
+    topic: string,
+    id: string | undefined,
+    { data, attributes, orderingKey }: OutgoingMessage,
+  ) => {
+    if (!accepts(attributes)) return;
+    let deliveries = 0;
+    const emit = () =>
+      void pullOf(topic)?.emit('message', {
+        id,
+        ...(hasDeadLetterPolicy && { deliveryAttempt: ++deliveries }),
+        data: Buffer.from(data),
+        attributes,
+        publishTime: new Date(time.nowMs()),
+        received: time.nowMs(),
+        orderingKey,
+        ackWithResponse: async () => {
+          unacked.delete(emit);
+          return 'SUCCESS';
+        },
+        nack() {
+          nacked.push(attributes['ptk-key']);
+          if (Number.isFinite(redeliverMs)) time.at(time.nowMs() + redeliverMs, emit);
+        },
+      });
+    unacked.add(emit);
+    emit();
+  };
+
+  const deliver: Publisher['publish'] = async (topic, messages) => {
+    const messageIds = await topics.publish(topic, messages);
+    for (const [index, message] of messages.entries()) send(topic, messageIds[index], message);
+    return messageIds;
+  };
+
+  const newProcess = (config: Config, meter?: Meter) => {
+    const state = {
+      reads: 0,
+      listeners: 0,
+      /** The pending timers that would keep a real process alive. */
+      timers: new Set<unknown>(),
+      /** While set, listeners report nothing. */
+      isDeaf: false,
+      isDead: false,
+      isPubsubDown: false,
+      isStoreDown: false,
+      isDenied: false,
+      afterCall: (_what: string): unknown => undefined,
+    };
+    const clock: Clock = {
+      nowMs: time.nowMs,
+      monotonicMs: time.nowMs,
+      after(delayMs, run, options) {
+        const cancel = time.at(time.nowMs() + delayMs, () => {
+          state.timers.delete(cancel);
+          if (!state.isDead) run();
+        });
+        if (options?.ref !== false) state.timers.add(cancel);
+        return () => {
+          state.timers.delete(cancel);
+          cancel();
+        };
+      },
+    };
+    const system = { clock, randomId: () => `id-${++ids}`, random };
+    const pause = (ms: number) => new Promise<void>((resolve) => void clock.after(ms, resolve));
+    const onCommit: typeof documents.onCommit = (collection, listener) => {
+      const stop = documents.onCommit(collection, () => state.isDeaf || listener());
+      state.listeners += 1;
+      return () => {
+        state.listeners -= 1;
+        stop();
+      };
+    };
+    const firestore = documentsClient(
+      { ...documents, onCommit },
+      {
+        pause,
+        async call(what, apply) {
+          await pause(callMs);
+          if (state.isStoreDown) throw Object.assign(new Error('14 UNAVAILABLE'), { code: 14 });
+          const answer = apply();
+          state.reads += readsOf(what, answer);
+          await state.afterCall(what);
+          return answer;
+        },
+        // The runtime listens only to queries for one document, so each snapshot is one read.
+        here(run) {
+          state.reads += 1;
+          clock.after(callMs, run);
+        },
+      },
+    );
+    const publish: Publisher['publish'] = async (...call) => {
+      await pause(callMs);
+      if (state.isPubsubDown) throw new Error('Pub/Sub is down');
+      if (state.isDenied) throw Object.assign(new Error('permission denied'), { code: 7 });
+      return deliver(...call);
+    };
+    const pull = async (name: string) => {
+      const events = new EventEmitter();
+      const id = name.replace(/.*\//, '');
+      pulls.set(id, [...(pulls.get(id) ?? []), events]);
+      const close = async () => void closed.add(events);
+      return {
+        subscription: Object.assign(events, { name, open() {}, setOptions() {}, close }),
+        system,
+      };
+    };
+    const subscription = (name: string) => ({
+      name,
+      getMetadata: () =>
+        lookUp(name, () => {
+          if (!isCreated) throw Object.assign(new Error('5 NOT_FOUND'), { code: 5 });
+          const topic = `projects/shop/topics/${name.replace(/.*\//, '')}`;
+          const retryPolicy = hasDeadLetterPolicy ? { minimumBackoff: { seconds: 1 } } : {};
+          return [{ topic, retryPolicy, enableMessageOrdering: ordering, ...metadata }];
+        }),
+    });
+    const schedule = () => pause(callMs);
+    const runtime = createRuntime(config, {
+      store: async () => firestoreStore(firestore, clock),
+      broker: {
+        publisher: { publish },
+        getTopic: (name: string) => lookUp(name, () => ({})),
+        createSubscription,
+        subscription,
+        pull,
+      } as never,
+      tasks: {
+        schedulerFor: () => ({ schedule }),
+        getQueue: (name: string) => lookUp(name, () => ({})),
+        load: async () => {},
+      } as never,
+      system,
+      meter,
+      log: { ...silentLog, warn: (_, text) => void warnings.push(text) },
+    });
+    return { state, clock, firestore, runtime };
+  };
+
+  const start = (options: ConnectOptions = {}) => {
+    const config = configOfOptions(
+      { projectId: 'shop', queues: ['projects/shop/locations/here/queues/delays'], ...options },
+      {},
+    );
+    const { state, clock, firestore, runtime } = newProcess(config, options.meter);
+    return Object.assign(state, {
+      clock,
+      firestore,
+      ptk: toolkitOf(runtime, { pubsub: {} as never, firestore: () => firestore }).toolkit,
+    });
+  };
+
+  const startFifoFunction = (variables: Record<string, string>, handle: Sink) => {
+    const required = { GOOGLE_CLOUD_PROJECT: 'shop', CONSUMER: 'orders', SINK: 'module:./sink.js' };
+    const { runtime } = newProcess(configOf('fifo', { ...required, ...variables }));
+    return fifoService(runtime, { handle });
+  };
+
+  const advance = (ms: number) => time.runUntil(time.nowMs() + ms);
+  return {
+    start,
+    /** An instance of the deployed `fifo` function, without its HTTP server. */
+    startFifoFunction,
+    advance,
+    warnings,
+    lookUps,
+    /** The key of each message that was nacked. */
+    nacked,
+    /** Publishes past the toolkit. */
+    deliver,
+    unacked: () => unacked.size,
+    /** As after the death of the process that had them. */
+    redeliver: () => [...unacked].forEach((emit) => void emit()),
+    pause: time.pause,
+    keys: () => topics.published.map(({ message }) => message.attributes['ptk-key']),
+    /** Lets time pass until the work has ended. */
+    async settled<T>(work: Promise<T>): Promise<T> {
+      const state = { isDone: false };
+      void Promise.allSettled([work]).then(() => Object.assign(state, { isDone: true }));
+      while (!state.isDone) await advance(100);
+      return work;
+    },
+  };
+}

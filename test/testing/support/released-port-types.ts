@@ -1,0 +1,21 @@
+import type { Step, StreamStore } from '../../../src/entry/index.ts';
+
+/**
+ * Code that was written against the ports of 0.2.0; the type check is the test. A return type of
+ * `void | Promise<void>` would refuse the implementations, and `unknown` the callers. Only `void`
+ * accepts both, and asynchronous implementations too.
+ */
+export const implementations: Pick<StreamStore<unknown[]>, 'appendWithin' | 'setWithin'> &
+  Pick<Step<unknown>, 'mark' | 'keep'> = {
+  appendWithin: (writes, stream) => writes.push(stream),
+  setWithin: async (writes, id) => writes.push(id),
+  mark: (id) => new Set().add(id),
+  keep: () => true,
+};
+export const callers = (streams: StreamStore, step: Step<unknown>) => ({
+  appendWithin: (...args: Parameters<StreamStore['appendWithin']>): void =>
+    streams.appendWithin(...args),
+  setWithin: async (...args: Parameters<StreamStore['setWithin']>): Promise<void> =>
+    streams.setWithin(...args),
+  keep: (): void => step.keep(),
+});

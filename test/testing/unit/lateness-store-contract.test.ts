@@ -1,0 +1,32 @@
+import type { LatenessStore } from '../../../src/shared/delay/status.ts';
+import { latenessStoreContract } from '../../../src/testing/contracts/lateness-store.ts';
+import { memoryLatenessStore } from '../../../src/testing/memory-delays.ts';
+import { type Broken, findsBrokenStores } from '../../support/fakes/broken-stores.ts';
+
+const broken: Broken<LatenessStore>[] = [
+  [
+    'an hour without messages is returned',
+    'holds nothing at first',
+    ({ since }) => ({ since: async (fromMs) => [...(await since(fromMs)), {}] }),
+  ],
+  [
+    'two counters of one hour overwrite each other',
+    'gives back the counts of each counter and hour',
+    ({ put }) => ({ put: (hour) => put({ ...hour, counter: 'any' }) }),
+  ],
+  [
+    'new counts do not replace earlier counts of the hour',
+    'counts of the same hour take the place of those before',
+    ({ put }) => {
+      let puts = 0;
+      return { put: (hour) => put({ ...hour, counter: `${hour.counter} ${++puts}` }) };
+    },
+  ],
+  [
+    'the hour at the lower bound is omitted',
+    'tells the hours that begin at an instant or later',
+    ({ since }) => ({ since: (fromMs) => since(fromMs + 1) }),
+  ],
+];
+
+findsBrokenStores(latenessStoreContract, memoryLatenessStore, broken);

@@ -1,0 +1,158 @@
+import type { PayloadRef, PayloadStore } from '../../../src/shared/core/ports.ts';
+import { payloadStoreContract } from '../../../src/testing/contracts/payload-store.ts';
+import { memoryPayloadStore } from '../../../src/testing/memory-delays.ts';
+import { type Broken, findsBrokenStores } from '../../support/fakes/broken-stores.ts';
+
+/** Without a check of what is read. */
+const unchecked = (
+  fits: (ref: PayloadRef, bytes: Uint8Array, put: PayloadRef) => boolean,
+): Partial<PayloadStore> => {
+  const payloads = new Map<string, readonly [PayloadRef, Uint8Array]>();
+  return {
+    put: async (ref, bytes) => void payloads.set(ref.id, [ref, Uint8Array.from(bytes)]),
+    async get(ref) {
+      const [put, bytes] = payloads.get(ref.id) ?? [];
+      return put && bytes && fits(ref, bytes, put) ? Uint8Array.from(bytes) : undefined;
+    },
+    remove: async ({ id }) => void payloads.delete(id),
+  };
+};
+
+/** What is read goes through a change. */
+const reading =
+  (change: (bytes: Uint8Array) => Uint8Array) =>
+  ({ get }: PayloadStore): Partial<PayloadStore> => ({
+    async get(ref) {
+      const bytes = await get(ref);
+      return bytes && change(bytes);
+    },
+  });
+
+const onlyDigest = () => unchecked((ref, _, put) => ref.sha256.toLowerCase() === put.sha256);
+const onlyLength = () => unchecked((ref, bytes) => ref.bytes === bytes.length);
+const onlyId = () => unchecked(() => true);
+const fits = 'length and digest must both fit: a reference with';
+
+const broken: Broken<PayloadStore>[] = [
+  [
+    'a missing payload is returned as empty',
+    'what was never put is not there',
+    ({ get }) => ({ get: async (ref) => (await get(ref)) ?? Buffer.alloc(0) }),
+  ],
+  ...[1, 999_999, 1_000_000, 1_000_001, 2_000_000, 4_000_001, 10_000_000].map(
+    (length): Broken<PayloadStore> => [
+      `of ${length} bytes the last is lost`,
+      `${length} bytes come back as they were`,
+      reading((bytes) => (bytes.length === length ? bytes.subarray(0, -1) : bytes)),
+    ],
+  ),
+  [
+    'an empty payload is returned as missing',
+    '0 bytes come back as they were',
+    ({ get }) => ({
+      async get(ref) {
+        const bytes = await get(ref);
+        return bytes?.length ? bytes : undefined;
+      },
+    }),
+  ],
+  [
+    'the whole underlying buffer of a view is stored',
+    'a part of a larger buffer is stored, and nothing around it',
+    ({ put, ...store }) => {
+      const whole = new Map<string, Uint8Array>();
+      return {
+        put: async (ref, bytes, keepMs) => {
+          whole.set(ref.id, new Uint8Array(bytes.buffer));
+          return put(ref, bytes, keepMs);
+        },
+        get: async (ref) => ((await store.get(ref)) ? whole.get(ref.id) : undefined),
+      };
+    },
+  ],
+  [
+    'the caller’s own buffer is kept',
+    'what is changed after a put, or after a get, is not changed in the store',
+    () => {
+      const payloads = new Map<string, Uint8Array>();
+      return {
+        put: async ({ id }, bytes) => void payloads.set(id, bytes),
+        get: async ({ id }) => payloads.get(id),
+      };
+    },
+  ],
+  [
+    'a second put of an id is refused',
+    'the same bytes are put again without harm, also at once',
+    ({ put }) => {
+      const ids = new Set<string>();
+      return {
+        async put(ref, ...rest) {
+          if (ids.has(ref.id)) throw new Error('the id is taken');
+          ids.add(ref.id);
+          return put(ref, ...rest);
+        },
+      };
+    },
+  ],
+  [
+    'a later put shortens the retention',
+    'a put that is to keep the bytes for less time than one before takes none of that',
+    ({ put, get }) => {
+      const until = new Map<string, number>();
+      return {
+        async put(ref, bytes, keepMs) {
+          until.set(ref.id, Date.now() + keepMs);
+          return put(ref, bytes, keepMs);
+        },
+        get: async (ref) => (Date.now() < (until.get(ref.id) ?? 0) ? get(ref) : undefined),
+      };
+    },
+  ],
+  [
+    'the length alone is compared',
+    'a reference that tells as many other bytes under the id gets none',
+    onlyLength,
+  ],
+  ...['fewer bytes', 'one byte more', 'a megabyte more', 'no bytes'].map(
+    (others): Broken<PayloadStore> => [
+      `the id alone is compared, where there are ${others}`,
+      `a reference that tells ${others} under the id gets none`,
+      onlyId,
+    ],
+  ),
+  ['a wrong digest is accepted', `${fits} another digest gets none`, onlyLength],
+  ...['a digest in upper case', 'one byte less', 'one byte more'].map(
+    (wrong): Broken<PayloadStore> => [`${wrong} fits`, `${fits} ${wrong} gets none`, onlyDigest],
+  ),
+  [
+    'a second put does not replace the payload',
+    'other bytes under an id take the place of those that were there',
+    ({ put }) => {
+      const ids = new Set<string>();
+      return {
+        async put(ref, ...rest) {
+          if (!ids.has(ref.id)) await put(ref, ...rest);
+          ids.add(ref.id);
+        },
+      };
+    },
+  ],
+  [
+    'nothing is removed',
+    'what is removed is there no more, and that of other ids is',
+    () => ({ remove: async () => {} }),
+  ],
+  [
+    'removing a missing payload throws',
+    'what is not there is removed without harm, and may be put again',
+    ({ get, remove }) => ({
+      async remove(ref) {
+        if (!(await get(ref))) throw new Error('not found');
+        return remove(ref);
+      },
+    }),
+  ],
+];
+
+findsBrokenStores(payloadStoreContract, memoryPayloadStore, broken);
