@@ -72,7 +72,11 @@ export function sqliteJournal(folder: string): Journal {
     } catch (error) {
       // The changes stay pending for the next attempt: no call succeeds until its changes are on
       // disk.
-      if (database.isTransaction) database.exec('ROLLBACK');
+      try {
+        database.exec('ROLLBACK');
+      } catch {
+        // SQLite has rolled back by itself. Node.js 22.13 has no `isTransaction` to tell that.
+      }
       throw error;
     }
   };
