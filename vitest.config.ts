@@ -32,14 +32,10 @@ const redis = 'test/support/servers/redis-server.ts';
 const alone = ['test/deployables/unit/function-http.test.ts'];
 
 /**
- * These files need every core, so they run last and in turn. The fleet and the shop have real
- * timeouts, and the simulator would starve the tests beside it.
+ * These files run at a low priority, and use the processor while other tests wait. Projects start in
+ * alphabetical order, so `background` starts first.
  */
-const last = {
-  fleet: 'test/backends/postgres/integration/pgbouncer-fleet.release.test.ts',
-  shop: 'test/shop/e2e/shop.release.test.ts',
-  simulator: 'test/simulate/e2e/simulate.release.test.ts',
-};
+const background = ['test/simulate/e2e/simulate.release.test.ts'];
 
 const project = (
   name: string,
@@ -71,7 +67,7 @@ const onBothDatabases = (tier: Tier | undefined, name: string, globalSetup: read
   project(
     name,
     testFiles(name).filter(
-      (file) => runsOnFirestore(file) && isIn(tier, file) && !Object.values(last).includes(file),
+      (file) => runsOnFirestore(file) && isIn(tier, file) && !background.includes(file),
     ),
     { globalSetup },
   ),
@@ -124,7 +120,7 @@ function officialProjects() {
   const portable =
     /^test\/(deployables\/e2e\/(bad-input|functions|sigterm)|crash\/e2e\/functions|delay\/e2e\/delay)\.(long\.|release\.)?test\.ts$/;
   const tooLarge =
-    /^test\/(behaviour\/.*|console\/integration\/size|testing\/integration\/under-faults)\.release\.test\.ts$/;
+    /^test\/(behaviour\/.*|console\/integration\/size|testing\/integration\/under-faults)\.(release|search)\.test\.ts$/;
   const filesOf = (name: string) =>
     testFiles(name).filter((file) => !tooLarge.test(file) && runsOnFirestore(file));
   return [
@@ -164,11 +160,9 @@ function projects(tier: Tier | undefined) {
     project('terraform', filesOf('terraform'), { globalSetup: [build] }),
     ...onBothDatabases(tier, 'integration', [redis, postgres]),
     ...onBothDatabases(tier, 'emulator', [postgres, google]),
-    ...Object.entries(last).map(([name, file], index) =>
-      project(name, isIn(tier, file) ? [file] : [], {
-        globalSetup: [build],
-        sequence: { groupOrder: index + 1 },
-      }),
+    project(
+      'background',
+      background.filter((file) => isIn(tier, file)),
     ),
     ...exampleProjects(filesOf('examples'), tier),
     project('journeys', filesOf('journeys'), {
@@ -183,15 +177,19 @@ function projects(tier: Tier | undefined) {
   ];
 }
 
+/**
+ * The workers beyond the number of cores. Tests after the quick tier wait for processes and servers
+ * about half of their time, and the release tier also has the `background` project.
+ */
+const extraWorkers: Readonly<Record<Tier, number>> = { quick: 1, long: 2, release: 3, search: 2 };
+
 export default defineConfig(({ mode }) => {
   const tier = tiers.find((name) => name === mode);
   // Workers, and the programs that tests start, inherit the variable.
   if (tier) process.env.TEST_TIER ??= tier;
   return {
     test: {
-      // More than the cores, because tests wait for processes and servers. After the quick tier,
-      // they wait about half of their time.
-      maxWorkers: availableParallelism() + (tier === 'quick' ? 1 : 2),
+      maxWorkers: availableParallelism() + extraWorkers[tier ?? 'long'],
       coverage: {
         include: ['src/**/*.ts'],
         reporter: ['text-summary', 'html', 'json'],

@@ -1,9 +1,9 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
+import { deploymentOf } from '../../terraform/deployment.ts';
 import { type StageOptions, startStage } from '../../terraform/hooks/stage.ts';
 import { needTerraform } from '../../terraform/terraform-needed.ts';
-import { deploymentOf } from '../../terraform/deployment.ts';
 import { gcloudOn } from './gcloud/gcloud.ts';
 
 /**

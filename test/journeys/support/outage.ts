@@ -19,7 +19,7 @@ export async function serviceAfterOutage() {
   await ptk.subscribe(
     'payments',
     ({ key }) => {
-      if (isDown && key === 'refund-9') return deadLetter('provider-down');
+      if (isDown && key === 'refund-9') return deadLetter('provider-down', 'rejected on purpose');
       if (isDown) throw new Error('The payment provider is down.');
       return void handled.push(key);
     },

@@ -1,12 +1,14 @@
 /** @module-tag git-history */
 import { expect, test } from 'vitest';
 import { protections } from '../../../simulate/planting/protections.ts';
-import { summaryOfRuns } from '../support/simulator-command.ts';
+import { simulateInBackground } from '../support/simulator-command.ts';
 
 test('the first 300 seeds keep every guarantee, and every planted bug is found', {
-  timeout: 1_800_000,
+  timeout: 5_400_000,
 }, async () => {
-  const summary = await summaryOfRuns('--seeds', '300');
+  const { code, lines } = await simulateInBackground('--seeds', '300');
+  expect(code, lines.join('\n')).toBe(0);
+  const summary = JSON.parse(lines.findLast((line) => line.startsWith('{')) ?? '').simulate;
   console.log(JSON.stringify({ simulate: summary }));
   expect(summary).toMatchObject({ seeds: 300, broken: 0, found: protections.length });
   expect(summary.mixed).toBeGreaterThanOrEqual(60);
