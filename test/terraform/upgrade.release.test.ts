@@ -1,3 +1,4 @@
+/** @module-tag git-history */
 import { execFileSync } from 'node:child_process';
 import { cpSync, globSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';

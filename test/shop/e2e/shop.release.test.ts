@@ -1,3 +1,4 @@
+/** @module-tag git-history */
 import { expect, test } from 'vitest';
 import { searchSize } from '../../support/runner/seed.ts';
 import { testShop } from '../scripts.ts';

@@ -1,3 +1,4 @@
+/** @module-tag git-history */
 /**
  * An upgrade from release 0.3.0 under load. Real: Postgres, the worker processes and both versions
  * of `migrate`. Emulated: Pub/Sub.
