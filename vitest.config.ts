@@ -186,7 +186,7 @@ const extraWorkers: Readonly<Record<Tier, number>> = { quick: 1, long: 2, releas
 export default defineConfig(({ mode }) => {
   const tier = tiers.find((name) => name === mode);
   // Workers, and the programs that tests start, inherit the variable.
-  if (tier) process.env.TEST_TIER ??= tier;
+  if (tier) process.env.TEST_TIER = tier;
   return {
     test: {
       maxWorkers: availableParallelism() + extraWorkers[tier ?? 'long'],

@@ -36,17 +36,20 @@ async function main(): Promise<number> {
       'a search draws its own seeds; unset TEST_SEED, or repeat a run with npx vitest run --mode search FILE',
     );
   const reporter = new SearchReporter(deadline);
-  do {
-    process.env.TEST_SEED = String(randomInt(2 ** 32));
-    const passedBefore = reporter.totals.passed;
-    await startVitest(
-      filters,
-      { mode: 'search', watch: false, reporters: [reporter] },
-      { test: { sequence: { sequencer: SearchSequencer } } },
-    );
-    if (reporter.totals.passed === passedBefore) break;
-  } while (!deadline.aborted);
-  reporter.printSummary();
+  try {
+    do {
+      process.env.TEST_SEED = String(randomInt(2 ** 32));
+      const passedBefore = reporter.totals.passed;
+      await startVitest(
+        filters,
+        { mode: 'search', watch: false, reporters: [reporter] },
+        { test: { sequence: { sequencer: SearchSequencer } } },
+      );
+      if (reporter.totals.passed === passedBefore) break;
+    } while (!deadline.aborted);
+  } finally {
+    reporter.printSummary();
+  }
   return reporter.totals.failed > 0 || reporter.totals.passed === 0 ? 1 : 0;
 }
 

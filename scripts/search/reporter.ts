@@ -26,19 +26,27 @@ function repeatCommandOf(entity: Entity): string {
 
 /**
  * Cancels the run at the deadline, and reports the results up to then. A test that the deadline
- * interrupts has no result, so it is not counted.
+ * interrupts is not counted, but it is named, because it may hang.
  */
 export class SearchReporter implements Reporter {
   readonly totals = { passed: 0, failed: 0, skipped: 0 };
   readonly #commands = new Set<string>();
   readonly #skipReasons = new Set<string>();
+  /** When each running test began. */
+  readonly #running = new Map<TestCase, number>();
   readonly #deadline: AbortSignal;
   #vitest: Vitest | undefined;
   #unhandledAtDeadline: number | undefined;
 
   constructor(deadline: AbortSignal) {
     this.#deadline = deadline;
-    deadline.addEventListener('abort', () => this.#cancel());
+    deadline.addEventListener('abort', () => {
+      for (const [test, startMs] of this.#running) {
+        const seconds = Math.round((performance.now() - startMs) / 1_000);
+        console.log(`interrupted after ${seconds} s: ${test.fullName}\n  ${repeatCommandOf(test)}`);
+      }
+      this.#cancel();
+    });
   }
 
   onInit(vitest: Vitest): void {
@@ -51,7 +59,12 @@ export class SearchReporter implements Reporter {
     if (this.#deadline.aborted) this.#cancel();
   }
 
+  onTestCaseReady(test: TestCase): void {
+    this.#running.set(test, performance.now());
+  }
+
   onTestCaseResult(test: TestCase): void {
+    this.#running.delete(test);
     if (this.#deadline.aborted) return;
     const result = test.result();
     if (result.state === 'passed') this.totals.passed += 1;

@@ -82,7 +82,8 @@ function spanOf({ id }: Operation, journal: History['journal']) {
     ended,
     from: began ? journal.indexOf(began) : -1,
     until: ended ? journal.indexOf(ended) : Number.POSITIVE_INFINITY,
-    dueAtMsOf: ({ delayMs }: Body) => (began && delayMs ? began.atMs + delayMs : 0),
+    dueAtMsOf: ({ everyMs, delayMs = everyMs }: Body) =>
+      began && delayMs ? began.atMs + delayMs : 0,
   };
 }
 
@@ -142,9 +143,9 @@ function sentBy(history: History): Map<string, Promised> {
 }
 
 /**
- * Without a transaction, a call may be repeated if it has lost its lease, or if its worker was
- * interrupted before recording the call. In a stream, only the last `commitEvery` calls can be
- * unrecorded. A broken connection excuses nothing.
+ * Without a transaction, a call may be repeated if its signal has aborted after a fault, or if its
+ * worker was interrupted before recording the call. In a stream, only the last `commitEvery` calls
+ * can be unrecorded. A broken connection alone excuses nothing.
  */
 function repeatableCalls(
   { journal, scenario, store }: History,
@@ -152,7 +153,9 @@ function repeatableCalls(
 ): Set<string> {
   const { name, transaction, commitEvery = 1 } = subscription;
   if (transaction) return new Set();
-  const calls = entriesOf(journal, 'aborted').map(({ call }) => call);
+  const firstFault = journal.findIndex(({ is }) => is === 'fault');
+  const afterFault = firstFault < 0 ? [] : journal.slice(firstFault);
+  const calls = entriesOf(afterFault, 'aborted').map(({ call }) => call);
   for (const fault of entriesOf(journal, 'fault')) {
     const { kind, step = '', worker, atMs } = fault;
     const interrupts =
@@ -195,6 +198,12 @@ function* orderFindings(firsts: readonly Effect[], promised: ReadonlyMap<string,
   }
 }
 
+/** Each further key of a recurring message is due one interval later. */
+function isAnyEarly(effects: readonly Effect[], { body, dueAtMs }: Promised): boolean {
+  const keys = [...new Set(effects.map(({ key }) => key))];
+  return effects.some(({ key, atMs }) => atMs < dueAtMs + keys.indexOf(key) * (body.everyMs ?? 0));
+}
+
 const endsAsDeadLetter = ({ fate }: Body) => fate === 'poison' || fate === 'skipped';
 
 function* subscriptionFindings(subscription: Subscription, history: History) {
@@ -220,8 +229,7 @@ function* subscriptionFindings(subscription: Subscription, history: History) {
     if (!promise) yield finding('uncommitted', `${id} ran, but was rolled back or cancelled`);
     else if (endsAsDeadLetter(promise.body))
       yield finding('uncommitted', `${id} has an effect of a call that failed`);
-    else if (made.some(({ atMs }) => atMs < promise.dueAtMs))
-      yield finding('early', `${id} ran before it was due`);
+    else if (isAnyEarly(made, promise)) yield finding('early', `${id} ran before it was due`);
     for (const same of Map.groupBy(made, ({ key }) => (promise?.body.everyMs ? key : id)).values())
       if (same.filter(({ call }) => !repeatable.has(call)).length > 1)
         yield finding('repeated', `${id} has effects of the calls ${same.map(({ call }) => call)}`);
@@ -256,6 +264,15 @@ function* outcomeFindings({ scenario, journal, rows }: History) {
     if (outcome !== truth)
       yield finding('wrong outcome', `${operation} was reported as ${outcome}, but is ${truth}`);
   }
+}
+
+/** A command may come too late only after a fault, or if its scenario makes it wait. */
+function* refusalFindings({ scenario, journal }: History) {
+  if (entriesOf(journal, 'fault').length > 0) return;
+  const prompt = scenario.publishers.flat().filter(({ waitMs }) => !waitMs);
+  for (const { operation, outcome } of entriesOf(journal, 'ended'))
+    if (outcome === 'refused' && prompt.some(({ id }) => id === operation))
+      yield finding('wrong outcome', `${operation} was refused without a fault`);
 }
 
 /**
@@ -299,6 +316,7 @@ function* errorFindings({ journal }: History) {
 /** Returns every violated guarantee of a finished case. */
 export const check = (history: History): Finding[] => [
   ...outcomeFindings(history),
+  ...refusalFindings(history),
   ...releaseFindings(history),
   ...errorFindings(history),
   ...history.scenario.subscriptions.flatMap((subscription) =>

@@ -13,7 +13,7 @@ export const installMs = 900_000;
  */
 export function machineVariables() {
   const excluded =
-    /^(npm_|VITEST|NODE_(ENV|OPTIONS|PATH)$|FORCE_COLOR$|GOOGLE_|CLOUDSDK_|TF_|PG|\w+_EMULATOR_HOST$)/;
+    /^(npm_|VITEST|NODE_(ENV|OPTIONS|PATH)$|FORCE_COLOR$|GOOGLE_|CLOUDSDK_|TF_|PG|REDIS_URL$|\w+_EMULATOR_HOST$)/;
   const inherited = Object.entries(process.env).filter(([name]) => !excluded.test(name));
   const PATH = [dirname(process.execPath), process.env.PATH].join(delimiter);
   return { ...Object.fromEntries(inherited), PATH };

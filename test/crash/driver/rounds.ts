@@ -40,6 +40,7 @@ export function createRunner(world: World, planted?: Sources) {
     const trials = await Promise.all(cases.map((given) => openTrial(world, given)));
     const victim = await start(trials, true);
     const workers = [victim];
+    const notTakenOver = new Set<string>();
     const startSuccessor = async () => workers.push(await start(trials, false));
     const hasStopped = ({ journal }: Trial) => journal.read('fault').length > 0;
 
@@ -55,7 +56,9 @@ export function createRunner(world: World, planted?: Sources) {
       // The request at which the victim has stopped arrives after the successor has done the work.
       await world.without(victim, interruption, async () => {
         await startSuccessor();
-        await advanceUntil(world, trials, (trial) => trial.isComplete());
+        // Postgres ends the victim's open transaction only after a timeout in real time.
+        for (const trial of await advanceUntil(world, trials, (trial) => trial.isComplete()))
+          if (trial.case.store !== 'postgres') notTakenOver.add(trial.id);
       });
     } else if (interruption === 'server kill') {
       await (await world.postgres()).crash();
@@ -64,7 +67,10 @@ export function createRunner(world: World, planted?: Sources) {
     if (victim.state() === 'running') for (const { id } of trials) await victim.call('resume', id);
     const reports = await finish(world, trials);
     idle.push(...workers.filter((worker) => worker.state() === 'running'));
-    return reports;
+    const stuck = { kind: 'stuck', text: 'the work waited for the interrupted worker' } as const;
+    return reports.map((report) =>
+      notTakenOver.has(report.id) ? { ...report, findings: [...report.findings, stuck] } : report,
+    );
   }
 
   return {

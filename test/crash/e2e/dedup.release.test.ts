@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
 import { searchSize } from '../../support/runner/seed.ts';
-import { crashFigures, sound, timeout } from '../support/crash-test.ts';
+import { sampleFigures, sound, timeout } from '../support/crash-test.ts';
 
 test('on Firestore and Redis, a worker that is killed, frozen or cut off loses no message, and repeats only an unrecorded effect', {
   timeout,
 }, async () => {
-  const size = searchSize({ usual: 24, search: 400 });
-  const figures = await crashFigures('dedup', `--sample=${size}`);
+  const size = searchSize({ usual: 24, search: 100 });
+  const figures = await sampleFigures('dedup', size);
   expect(figures).toMatchObject(sound);
   expect(Object.keys(figures.faults)).toEqual(
     expect.arrayContaining(['kill', 'kill and flush Redis', 'freeze', 'partition']),

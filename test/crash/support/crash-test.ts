@@ -36,3 +36,11 @@ export async function crashFigures(
   if (crash !== name) throw new Error(`the figures are of ${crash}`);
   return figures;
 }
+
+/** Runs a sample of a suite's cases. A step is sometimes not reached, but most faults must happen. */
+export async function sampleFigures(name: string, size: number): Promise<CrashFigures> {
+  const figures = await crashFigures(name, `--sample=${size}`);
+  const faults = Object.values(figures.faults).reduce((sum, count) => sum + count, 0);
+  if (faults < size * 0.7) throw new Error(`only ${faults} of ${size} cases reached their fault`);
+  return figures;
+}

@@ -119,12 +119,15 @@ const findingsWith = (entry: Entry, subscription = plain, ids = 'abbc', changes?
   return findingsOf(subscription, '', { ...changes, effects: effects.toSpliced(2, 0, entry) });
 };
 
-test('only an interruption of its own worker at that time, or an aborted call, excuses a repeat', () => {
-  for (const entry of [
-    kill,
-    { ...kill, kind: 'freeze' },
-    { is: 'aborted', call: 'call 1' },
-  ] as const) {
+test('an aborted call excuses a repeat only after a fault', () => {
+  const aborted: Entry = { is: 'aborted', call: 'call 1' };
+  const after = (...journal: Entry[]) => findingsOf(plain, 'abbc', { journal });
+  expect(after(aborted)).toEqual(['repeated']);
+  expect(after({ ...kill, kind: 'cut after' }, aborted)).toEqual([]);
+});
+
+test('an interruption excuses a repeat only for its own worker at that time', () => {
+  for (const entry of [kill, { ...kill, kind: 'freeze' }] as const) {
     expect(findingsWith(entry)).toEqual([]);
     expect(findingsWith(entry, inTransaction)).toEqual(['repeated']);
   }
@@ -154,9 +157,9 @@ test.each([
 test.each([
   ['cancel', 'committed', 'a', ['uncommitted']],
   ['cancel', 'committed', '', []],
-  ['cancel', 'refused', '', ['lost']],
+  ['cancel', 'refused', '', ['wrong outcome', 'lost']],
   ['reschedule', 'committed', 'a', ['early']],
-  ['reschedule', 'refused', 'a', []],
+  ['reschedule', 'refused', 'a', ['wrong outcome']],
 ] as const)('a %s is %s, and the effects are "%s"', (kind, outcome, ids, kinds) => {
   const operations = [
     operation('one', [{ id: 'a', delayMs: 1 }]),
@@ -183,8 +186,9 @@ test.each([
   ['123', []],
   ['12', ['lost']],
   ['1223', ['repeated']],
+  ['1234', ['early']],
 ])('a recurring message runs as the occurrences %s', (keys, kinds) => {
-  const operations = [operation('one', [{ id: 'a', everyMs: 1 }])];
+  const operations = [operation('one', [{ id: 'a', everyMs: 30_000 }])];
   const effects = effectsOf(plain, keys).map((effect) => ({ ...effect, id: 'a' }));
   expect(findingsOf(plain, '', { operations, effects })).toEqual(kinds);
 });

@@ -29,7 +29,6 @@ export async function emptyProject({
       GOOGLE_CLOUD_PROJECT: projectId,
       TF_CLI_CONFIG_FILE: '/dev/null',
       TF_CLI_ARGS_apply: '-auto-approve',
-      CHECKPOINT_DISABLE: '1',
     },
     standIns: { gcloud: gcloudOn(stage, projectId) },
 

@@ -27,6 +27,7 @@ const defaults: TerminalPart = {
   env: {
     ...longProbe,
     METADATA_SERVER_DETECTION: 'none',
+    CHECKPOINT_DISABLE: '1',
     PGPORT: 'none',
     // Otherwise npx would download a command that is not installed.
     npm_config_yes: 'false',

@@ -58,6 +58,7 @@ export const storeDependent: readonly string[] = [
   'test/outbox/integration/flush-epochs.test.ts',
   'test/fifo/integration/inbox-fifo-repeated-commits.test.ts',
   // Commands.
+  'test/cli/e2e/doctor-live-steps.release.test.ts',
   'test/cli/e2e/console.release.test.ts',
   'test/operations/e2e/consumer-remove.release.test.ts',
   'test/operations/e2e/erase.release.test.ts',
