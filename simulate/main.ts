@@ -249,12 +249,13 @@ async function proof({
     }
     report(done, job);
   });
-  // A seed finds a planted bug only if it passes without that bug. A test checks the recorded seeds.
-  const unrecorded = [...missedBy].flatMap(([name, seed]) =>
-    seed === undefined || seed === recordedSeeds[name] ? [] : [seed],
-  );
-  if (unrecorded.length > 0) {
-    const job = { seeds: [...new Set(unrecorded)] };
+  // A seed finds a planted bug only if it passes without that bug.
+  const checked = new Set(runsOf(firstSeed, seeds));
+  const unchecked = planted
+    .flatMap(({ name }) => missedBy.get(name) ?? [])
+    .filter((seed) => !checked.has(seed));
+  if (sum.planted > 0) {
+    const job = { seeds: [...new Set(unchecked)] };
     report(await run(job), job);
   }
   for (const label of failingRuns) console.log(`npm run simulate -- --seed ${label} tells why`);

@@ -4,7 +4,6 @@ import { promises } from '../../../simulate/scenarios/basic/guarantees.ts';
 import { planOf } from '../../../simulate/scenarios/basic/plan.ts';
 import { simulate } from '../../../simulate/scenarios/basic/run.ts';
 import { scenarioOf } from '../../../simulate/scenarios.ts';
-import recorded from '../../../simulate/seeds.json' with { type: 'json' };
 
 const seeds = (from: number, count: number) =>
   Array.from({ length: count }, (_, index) => from + index);
@@ -81,11 +80,11 @@ const rare = [
   8_074_318_743, 594_550_369, 594_553_564, 594_554_165, 7_171_847_596, 8_307_014_370, 2_456_108_372,
 ];
 
-test('the seeds that detect planted bugs violate no guarantee in the unmodified code', {
+test('the seeds that once revealed a fault keep every guarantee', {
   timeout: 240_000,
 }, async () => {
   const broken: string[] = [];
-  for (const seed of new Set([...Object.values(recorded), ...rare])) {
+  for (const seed of rare) {
     const { checks } = await scenarioOf(seed).run(seed);
     for (const { row, broken: found } of checks)
       for (const what of found) broken.push(`seed ${seed}: ${row}: ${what}`);
