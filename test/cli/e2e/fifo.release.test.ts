@@ -104,7 +104,7 @@ test('after skip removes a stream’s poison message, the next sweep runs the pa
     'orders/17: blocked, consumer c. Sequence number 1 failed once and blocks the stream.',
     '  Position: before the first message of epoch 100, 3 parked from 1',
     expect.stringMatching(/^ {2}since 20/),
-    expect.stringMatching(/^ {2}Last error: Error at e2e.fifo-command/),
+    expect.stringMatching(/^ {2}Last error: Error at e2e.fifo\.release/),
     expect.stringContaining('Fix the cause'),
     '    npx pubsub-toolkit fifo resume --consumer c orders/17',
     '  To skip instead: npx pubsub-toolkit fifo skip --number 1 --consumer c orders/17',

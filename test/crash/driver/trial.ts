@@ -87,6 +87,7 @@ export async function openTrial(world: World, given: Case) {
     isComplete: async () =>
       (await unfinished()).length === 0 &&
       !check(await history()).some(({ kind }) => kind === 'lost' || kind === 'dead letter'),
+    lacksEffects: async () => check(await history()).some(({ kind }) => kind === 'lost'),
     /** Delivers every acked message once more. */
     async redeliver(): Promise<void> {
       journal.write({ is: 'redelivery' });

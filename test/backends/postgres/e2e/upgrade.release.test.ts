@@ -270,7 +270,7 @@ test('an upgrade from 0.3.0, a rollback and a second upgrade lose, repeat and re
     await endStep(`${title}, both versions`);
     await replaceOldest(version);
     const before = await bookings();
-    await expect.poll(bookings, { interval: 200 }).toBeGreaterThan(before + 100);
+    await expect.poll(bookings, { interval: 200 }).toBeGreaterThan(before + 40);
     await endStep(`${title}, ${version} alone`);
   }
 

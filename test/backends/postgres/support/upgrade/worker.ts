@@ -96,7 +96,7 @@ async function publishUntilStopped() {
       { key: `${name}/${n}/ordered`, stream: liveStreams[n % liveStreams.length], text },
       unordered,
     ]);
-    await sleep(150);
+    await sleep(400);
   }
 }
 
