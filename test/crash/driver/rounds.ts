@@ -56,9 +56,9 @@ export function createRunner(world: World, planted?: Sources) {
       // The request at which the victim has stopped arrives after the successor has done the work.
       await world.without(victim, interruption, async () => {
         await startSuccessor();
-        // Postgres ends the victim's open transaction only after a timeout in real time.
+        // Only effects must be complete, because Pub/Sub keeps sending copies to the victim.
         for (const trial of await advanceUntil(world, trials, (trial) => trial.isComplete()))
-          if (trial.case.store !== 'postgres') notTakenOver.add(trial.id);
+          if (await trial.lacksEffects()) notTakenOver.add(trial.id);
       });
     } else if (interruption === 'server kill') {
       await (await world.postgres()).crash();
