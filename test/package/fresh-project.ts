@@ -8,13 +8,16 @@ import { promisify } from 'node:util';
 export const installMs = 900_000;
 
 /**
- * A package manager needs the proxy and certificates of this machine, but no setting of this run
- * or of the developer's own cloud project and database.
+ * A package manager needs this machine's registry, proxy and certificates, but no setting of this
+ * run or of the developer's own cloud project and database.
  */
 export function machineVariables() {
   const excluded =
     /^(npm_|VITEST|NODE_(ENV|OPTIONS|PATH)$|FORCE_COLOR$|GOOGLE_|CLOUDSDK_|TF_|PG|REDIS_URL$|\w+_EMULATOR_HOST$)/;
-  const inherited = Object.entries(process.env).filter(([name]) => !excluded.test(name));
+  const network = /^npm_config_(registry|userconfig|globalconfig|cafile|strict_ssl|\w*proxy)$/;
+  const inherited = Object.entries(process.env).filter(
+    ([name]) => network.test(name) || !excluded.test(name),
+  );
   const PATH = [dirname(process.execPath), process.env.PATH].join(delimiter);
   return { ...Object.fromEntries(inherited), PATH };
 }
