@@ -240,14 +240,9 @@ function* subscriptionFindings(subscription: Subscription, history: History) {
     promised,
   );
 
-  // A worker that was away may store its dead letter after another worker's copy was retried.
-  const hasLateWorker = entriesOf(history.journal, 'fault').some(
-    ({ kind }) => kind === 'freeze' || kind === 'partition',
-  );
   for (const { id, reason } of letters) {
     const fate = promised.get(id)?.body.fate;
-    if (reason !== (fate === 'retried' && hasLateWorker ? 'poison' : fate))
-      yield finding('dead letter', `${id} is a dead letter: ${reason}`);
+    if (reason !== fate) yield finding('dead letter', `${id} is a dead letter: ${reason}`);
   }
 
   const total = history.rows.totals[name] ?? 0;

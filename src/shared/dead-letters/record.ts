@@ -6,7 +6,14 @@ import { lastFailureOf } from '../dedup/retrying.ts';
 import { dedupIdOf } from '../dedup/run.ts';
 import { cursorKeyOf } from '../fifo/cursor.ts';
 import { cursorOfMessage } from '../fifo/origins.ts';
-import { deadLetterIdOf, decideRecord, type NewDeadLetter, storedDetail } from './decide.ts';
+import {
+  deadLetterIdOf,
+  decideRecord,
+  isHandled,
+  mayPrecedeRetry,
+  type NewDeadLetter,
+  storedDetail,
+} from './decide.ts';
 import { storeMessage } from './messages.ts';
 import type { DeadLetterParts } from './parts.ts';
 import type { DeadLetterRecord, RetryOwner } from './store.ts';
@@ -43,6 +50,8 @@ export async function recordDeadLetter(
   };
   for (let current = await settledGet(parts, id); ; ) {
     if (current) refuseUnreadable(current.record, `the dead letter ${id}`);
+    if (mayPrecedeRetry(current, letter.reason) && isHandled(await readRun(parts, letter), message))
+      return false;
     const write = decideRecord(current, letter);
     if (!write) return false;
     const put = await settledPut(parts, id, write, current?.version ?? 'absent', keepMs);
@@ -87,6 +96,9 @@ async function cursorOf(parts: DeadLetterParts, { consumer, stream }: Identity, 
 
 type Keyed = Pick<DeadLetterRecord, 'consumer' | 'key'> & { readonly round?: number };
 
+const readRun = (parts: DeadLetterParts, keyed: Keyed) =>
+  settledGet({ ...parts, store: parts.records }, dedupIdOf(keyed));
+
 /**
  * The runs under a key that is not done; the record of a finished key describes another message.
  * @throws STORE_UNAVAILABLE
@@ -95,7 +107,7 @@ export async function runsOf(
   parts: DeadLetterParts,
   keyed: Keyed,
 ): Promise<{ attempts: number; failure?: Failure } | undefined> {
-  const { record } = (await settledGet({ ...parts, store: parts.records }, dedupIdOf(keyed))) ?? {};
+  const { record } = (await readRun(parts, keyed)) ?? {};
   if (!record || record.state === 'done') return undefined;
   const [{ attempts }, last] = [record, lastFailureOf(record)];
   if (!last) return { attempts };

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { ack, deadLetter, nack } from '../../../src/shared/core/delivery.ts';
 import { keptFailureOf } from '../../../src/shared/core/errors.ts';
+import { dataFingerprintOf } from '../../../src/shared/core/message.ts';
 import { copyMarkOf, recordIdOfCopy } from '../../../src/shared/dead-letters/copies.ts';
 import {
   afterRetry,
@@ -9,12 +10,15 @@ import {
   decideRecord,
   decideStart,
   isAvailable,
+  isHandled,
   isNearExpiry,
   isRunByService,
   maxStarts,
+  mayPrecedeRetry,
 } from '../../../src/shared/dead-letters/decide.ts';
 import type { DeadLetterRecord } from '../../../src/shared/dead-letters/store.ts';
 import { deadLetterRecordOf as recordOf } from '../../../src/testing/contracts/dead-letter-store.ts';
+import { dedupRecordOf } from '../../../src/testing/contracts/record-store.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 
 const stored = (more: Partial<DeadLetterRecord>, ageMs = 0) => ({
@@ -107,6 +111,34 @@ describe('a message that becomes a dead letter again', () => {
       state: 'dead',
       firstDeadAtMs: 9_000,
     });
+  });
+});
+
+describe('a failure that is stored late', () => {
+  test.each([
+    [{ state: 'closed', retries: 1 }, 'attempts', true],
+    [{ state: 'closed', retries: 1 }, 'unknown customer', true],
+    [{ state: 'closed', retries: 1 }, 'conflict', false],
+    [{ state: 'closed', retries: 0 }, 'attempts', false],
+    [{ state: 'dead', retries: 1 }, 'attempts', false],
+  ] as const)(
+    'may be older than a retry of %j if its reason is "%s": %s',
+    (more, reason, expected) => {
+      expect(mayPrecedeRetry(stored(more), reason)).toBe(expected);
+    },
+  );
+
+  const message = { ...testMessage(), messageId: '7' };
+  test.each([
+    ['this message finished its key', true, {}],
+    ['a copy finished its key', true, { messageId: '8', fingerprint: dataFingerprintOf(message) }],
+    ['another message finished its key', false, { messageId: '8' }],
+    ['its dedup record has expired', false, { ttlMs: 1_000 }],
+    ['its key has failed again', false, { state: 'failed' }],
+  ] as const)('is outdated if %s: %s', (_, expected, more) => {
+    const done = { state: 'done', ttlMs: 1_001, messageId: '7', fingerprint: 'other' } as const;
+    const record = { ...dedupRecordOf('run', 1), ...done, ...more };
+    expect(isHandled({ ...stored({}, 1_000), record }, message)).toBe(expected);
   });
 });
 
