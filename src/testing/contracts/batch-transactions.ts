@@ -62,13 +62,13 @@ export function batchTransactionsContract<Transaction>(
     return { store, ids, cursors, writes, transact, applied };
   };
 
-  test("the work's writes, all records, all cursors and the park change in one commit", async () => {
+  test('application writes, records, cursors and parked messages change in one commit', async () => {
     const { writes, transact, applied } = await begin();
     assert.equal(await transact(() => writes), 'committed');
     assert.deepEqual(await applied(), [true]);
   });
 
-  test('the work gets a marker for each id, in their order', async () => {
+  test('the callback receives the stored record of each id, in the order of the ids', async () => {
     const { store, ids, writes, transact } = await begin();
     await transact(() => writes);
     const [a = '', b = ''] = ids;
@@ -80,7 +80,7 @@ export function batchTransactionsContract<Transaction>(
     });
   });
 
-  test('nothing is written if the work returns nothing, or throws', async () => {
+  test('nothing is written if the callback returns undefined or throws', async () => {
     const { transact, applied } = await begin();
     const error = new Error('of the work');
     assert.equal(await transact(() => undefined), 'nothing');
@@ -91,7 +91,7 @@ export function batchTransactionsContract<Transaction>(
     assert.deepEqual(await applied(), [false]);
   });
 
-  test('a store that allows renewals writes a record that it has not read only at its expected version', async () => {
+  test('with allowsRenewals, a transaction that writes a record without reading it commits only at the expected version', async () => {
     const { store, write, isWritten } = await open();
     const documentId = `contract-${system.randomId()}`;
     const claimed = written(

@@ -101,7 +101,7 @@ export function deadLetterStoreContract(
     }
   });
 
-  test('page returns at most its limit, in the order of the ids, behind a given id, with versions that put accepts', async () => {
+  test('page returns at most its limit, in the order of the ids, after a given id, with versions that put accepts', async () => {
     const store = await filled({ c: {}, a: {}, d: {}, b: {} });
     const page = await store.page({ state: 'dead' }, 2, 'a');
     assertStored(

@@ -50,25 +50,25 @@ const entries: Readonly<Record<string, DelayRecord>> = {
     seqRef: null,
   }),
   'with a payload': entryOf('large', { message: null, payload, recurrence: { everyMs: 60_000 } }),
-  'with a pattern': entryOf('cron', {
+  'with a cron schedule': entryOf('cron', {
     recurrence: { cron: '0 9 * * 1-5', timeZone: 'Europe/Berlin' },
     messageId: '9',
   }),
-  'that owes numbers and has seen others': entryOf('owing', {
+  'with queued tombstones and earlier instructions': entryOf('owing', {
     state: 'cancelled',
     owed,
     seen: ['first', 'second'],
     message: null,
   }),
-  'that runs': claimed(entryOf('running'), 'run', 60_000),
+  'with a lease': claimed(entryOf('running'), 'run', 60_000),
 };
 
 const attributes: Readonly<Record<string, string>> = {
   'dots, slashes and blanks in its name': 'a.b/c d',
   'a backtick in its name': '`a`',
-  'a name that only begins as a reserved one': '__a',
-  'the name of an instant of ours': 'publishTime',
-  'the name of our time to live': 'expireAt',
+  'a name that starts with two underscores': '__a',
+  'the name publishTime': 'publishTime',
+  'the name expireAt': 'expireAt',
   'a name of 256 bytes': 'n'.repeat(256),
 };
 
@@ -93,7 +93,7 @@ export function delayLedgerContract(
   );
 
   for (const [what, record] of Object.entries(entries)) {
-    test(`an entry ${what} comes back as it was`, async () => {
+    test(`an entry ${what} is read back unchanged`, async () => {
       const ledger = await open();
       await put(ledger, record);
       assertStored((await ledger.get(ledgerKeyOf(record.id)))?.record, record);
@@ -101,7 +101,7 @@ export function delayLedgerContract(
   }
 
   for (const [what, name] of Object.entries(attributes)) {
-    test(`an attribute with ${what} comes back, whatever it holds`, async () => {
+    test(`an attribute with ${what} is read back unchanged for empty, numeric and long values`, async () => {
       const ledger = await open();
       for (const value of ['', '1767225600000', 'ü'.repeat(512)]) {
         const record = entryOf(`of ${value.length}`, {
@@ -116,7 +116,7 @@ export function delayLedgerContract(
     });
   }
 
-  test('a look tells the store’s clock, whether something is there or not', async () => {
+  test('look returns the store’s time for existing and missing entries', async () => {
     const ledger = await open();
     await put(ledger, entryOf('before'));
     const before = await ledger.look(ledgerKeyOf('before'));
@@ -142,7 +142,7 @@ export function delayLedgerContract(
     });
   });
 
-  test('entries come by state, the earliest due first and then by key, page after page', async () => {
+  test('inState pages through the entries of a state, ordered by due time and then by key', async () => {
     const ledger = await open();
     const records = Array.from({ length: 40 }, (_, index) =>
       entryOf(`id-${index}`, { dueAtMs: dueAtMs + (index % 4), shard: index % shards }),
@@ -163,7 +163,7 @@ export function delayLedgerContract(
     assert.deepEqual(await ledger.inState('fired', 7), []);
   });
 
-  test('a listed entry is stored as it is read by its key', async () => {
+  test('inState returns the same record, version and write time as get', async () => {
     const ledger = await open();
     const version = await put(ledger, entryOf('one'));
     const [listed] = await ledger.inState('pending', 10);
@@ -177,7 +177,7 @@ export function delayLedgerContract(
     );
   });
 
-  test('counts entries by state, and those that are due before an instant', async () => {
+  test('count filters entries by state, and optionally by an exclusive upper bound on the due time', async () => {
     const ledger = await open();
     for (const [index, id] of ['a', 'b', 'c'].entries())
       await put(ledger, entryOf(id, { dueAtMs: dueAtMs + index }));

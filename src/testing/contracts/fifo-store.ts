@@ -64,7 +64,7 @@ export function fifoStoreContract(
     return { store: await open(), consumer, key: cursorKeyOf(consumer, 's'), at };
   };
 
-  test('a parked message comes back as it was, beside the cursor', async () => {
+  test('look returns a parked message unchanged, together with the cursor', async () => {
     const { store, key, at } = await begin();
     const nothing = await store.look(key, at(8));
     assert.deepEqual(
@@ -79,7 +79,7 @@ export function fifoStoreContract(
     assertStored(await store.ahead(at(8), 1), [message]);
   });
 
-  test('a watch, where the store has one, tells when a consumer gets a parked message', async () => {
+  test('watchParked, if implemented, reports the first parked message of a consumer', async () => {
     const { store, consumer, at } = await begin();
     if (!store.watchParked) return;
     const { promise, resolve, reject } = Promise.withResolvers<void>();
@@ -95,7 +95,7 @@ export function fifoStoreContract(
     assert.deepEqual(seen, [false, true]);
   });
 
-  test('a parked message has attributes of whatever name', async () => {
+  test('a parked message keeps attributes with special names, such as __proto__', async () => {
     const { store, key, at } = await begin();
     const names = ['__x__', '~__x__', '__x', '____', '__proto__', 'a.b', '`'];
     const attributes = Object.fromEntries(names.map((name) => [name, `of ${name}`]));
@@ -105,7 +105,7 @@ export function fifoStoreContract(
       assert.deepEqual(sortedEntries(found), Object.entries(attributes).sort());
   });
 
-  test('a message is parked once: a second copy changes nothing, and is told what was there', async () => {
+  test('parking a duplicate keeps and returns the message that was parked first', async () => {
     const { store, consumer, at } = await begin();
     await store.park(parkedAt(at(8), 1_000));
     assertStored(
@@ -117,7 +117,7 @@ export function fifoStoreContract(
     assertStored(await store.ahead(at(8), 1), [message]);
   });
 
-  test('the progress of a stream, if the store reads it separately, is that of its cursor', async () => {
+  test('getProgress, if implemented, returns the same progress fields and write time as get', async () => {
     const { store, key } = await begin();
     const read = () => (store.getProgress ? store.getProgress(key) : store.get(key));
     assert.equal(await read(), undefined);
@@ -130,7 +130,7 @@ export function fifoStoreContract(
     assert.equal(progress?.writtenAtMs, whole?.writtenAtMs);
   });
 
-  test('the cursor moves and the park changes in one commit, or neither', async () => {
+  test('a cursor write and its changes to parked messages commit together or not at all', async () => {
     const { store, key, at } = await begin();
     const first = written(await store.put(key, cursorOf(1), 'absent', 'forever'));
     await store.park(parkedAt(at(8)));
@@ -151,7 +151,7 @@ export function fifoStoreContract(
     assertStored((await store.look(key, at(9))).parked, message);
   });
 
-  test('a look is one snapshot: a message is parked or its number is done', async () => {
+  test('look reads the cursor and the parked message from one snapshot during a concurrent commit', async () => {
     const { store, key, at } = await begin();
     let version = written(await store.put(key, cursorOf(1), 'absent', 'forever'));
     for (let seq = 8; seq < 28; seq++) {
@@ -169,7 +169,7 @@ export function fifoStoreContract(
     }
   });
 
-  test('reads ahead without a gap, of one epoch, and no more than asked', async () => {
+  test('ahead returns consecutive parked messages of one epoch, up to the limit', async () => {
     const { store, consumer, at } = await begin();
     const ids = async (from: number, limit = 9) =>
       (await store.ahead(at(from), limit)).map(({ messageId }) => messageId);
@@ -188,7 +188,7 @@ export function fifoStoreContract(
     assert.deepEqual(await Promise.all(waiting), [5, 1, 0]);
   });
 
-  test('many messages are taken out beside one write', async () => {
+  test('one cursor write can unpark several messages', async () => {
     const { store, consumer, key, at } = await begin();
     for (const seq of [8, 9, 10]) await store.park(parkedAt(at(seq)));
     written(
@@ -199,7 +199,7 @@ export function fifoStoreContract(
     assertPlace(await store.lowest(consumer, 's'), at(10));
   });
 
-  test('tells the streams of a consumer that stand still', async () => {
+  test('blockedStreams lists only the blocked streams of the given consumer', async () => {
     const { store, consumer, at } = await begin();
     const other = `${consumer}-d`;
     const put = (owner: string, stream: string, changes: Partial<Cursor>) =>
@@ -220,14 +220,14 @@ export function fifoStoreContract(
     );
   });
 
-  test('what is not there is taken out and postponed without harm', async () => {
+  test('unpark and postpone have no effect on a missing message', async () => {
     const { store, consumer, at } = await begin();
     await store.unpark(at(8));
     await store.postpone(at(8), 5_000);
     assert.equal(await store.lowest(consumer, 's'), undefined);
   });
 
-  test('takes out what was seen, and not what was parked, or parked again, since', async () => {
+  test('unpark with a version keeps a message that was parked again after that version was read', async () => {
     const { store, consumer, key, at } = await begin();
     const seen = async () => (await store.look(key, at(8))).parkedVersion;
     await store.park(parkedAt(at(8)));
@@ -243,7 +243,7 @@ export function fifoStoreContract(
     assertPlace(await store.lowest(consumer, 's'), at(8));
   });
 
-  test('tells the streams whose lowest message is due, of one consumer, and not those that were looked at', async () => {
+  test('due lists a consumer’s streams whose lowest parked message is due, and can resume after a given stream', async () => {
     const { store, consumer, at } = await begin();
     await store.park(parkedAt(at(9), 2_000));
     await store.park(parkedAt(at(8, { stream: 't' }), 1_000));
@@ -260,7 +260,7 @@ export function fifoStoreContract(
     assert.deepEqual(await due(69_999), ['s 9 62000']);
   });
 
-  test('tells a stream once, however many of its messages are due, and so all the others', async () => {
+  test('due lists each stream once, even if many of its messages are due', async () => {
     const { store, consumer, at } = await begin();
     const due = async () =>
       (await dueOf(store, consumer, 61_000)).map(({ stream, seq }) => `${stream} ${seq}`);
@@ -271,7 +271,7 @@ export function fifoStoreContract(
     assert.deepEqual(await due(), ['a 2', 'c 2']);
   });
 
-  test('the lowest number counts, the older epoch first', async () => {
+  test('lowest orders parked messages by epoch and then by sequence number', async () => {
     const { store, consumer, at } = await begin();
     const older = at(11, { epoch: 99 });
     for (const place of [at(10), at(9), older]) await store.park(parkedAt(place));
@@ -292,7 +292,7 @@ export function fifoStoreContract(
     unpark: (store) => store.unpark(place),
     look: (store) => store.look(key, place),
     ahead: (store) => store.ahead(place, 1),
-    'a put beside': (store) =>
+    'beside().put': (store) =>
       store.beside({ unpark: [place] }).put(key, cursorOf(1), 'absent', 'forever'),
     due: (store) => dueOf(store, 'c', 61_000),
     lowest: (store) => store.lowest('c', 's'),

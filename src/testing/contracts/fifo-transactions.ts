@@ -67,7 +67,7 @@ export function fifoTransactionsContract<Transaction>(
     return { ...under, consumer, key, done, step, parked, assertUntouched };
   };
 
-  test('what the kept steps wrote, the cursor and the park change in one commit; a step that is not kept writes nothing', async () => {
+  test('the writes of kept steps commit with the cursor and the parked messages, and a discarded step writes nothing', async () => {
     const { transactions, store, isWritten, consumer, key, done, step, parked } = await begin();
     const ids = ['first', 'second', 'left'].map((name) => `${consumer}~${name}`);
     const transacted = await transactions.transact(key, async (steps) => {
@@ -94,7 +94,7 @@ export function fifoTransactionsContract<Transaction>(
     assert.deepEqual(marks, [ids[0], ids[1], undefined]);
   });
 
-  test('where the cursor has another version, nothing is written', async () => {
+  test('nothing is written if the cursor does not have the expected version', async () => {
     const { transactions, store, consumer, key, done, step, assertUntouched } = await begin();
     const id = `${consumer}~late`;
     const transacting = transactions.transact(key, async (steps) => {
@@ -108,7 +108,7 @@ export function fifoTransactionsContract<Transaction>(
     await assertUntouched(id);
   });
 
-  test('an error of the work is thrown as it is, and nothing is written', async () => {
+  test('if the callback throws, transact rethrows the same error and writes nothing', async () => {
     const { transactions, consumer, key, step, assertUntouched } = await begin();
     const [id, error] = [`${consumer}~failing`, new Error('the work fails')];
     const transacting = transactions.transact(key, async (steps) => {
@@ -119,7 +119,7 @@ export function fifoTransactionsContract<Transaction>(
     await assertUntouched(id);
   });
 
-  test('a step that reads what one before it is to write sees that, or is stale', async () => {
+  test('a step either sees the uncommitted write of an earlier step or reports isStale', async () => {
     const { transactions, consumer, key, done, step } = await begin();
     const id = `${consumer}~twice`;
     await transactions.transact(key, async (steps) => {

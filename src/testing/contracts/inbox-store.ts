@@ -34,7 +34,7 @@ export function inboxStoreContract<Transaction>(
   const { test } = hooks;
   const newKey = () => `contract~${system.randomId()}`;
 
-  test('a record and the writes of its work are there together, and the next work is told of the record', async () => {
+  test('a record commits with the callback’s writes, and the next callback receives that record', async () => {
     const [{ inbox, write, isWritten }, key] = [await open(), newKey()];
     const told: (DedupRecord | undefined)[] = [];
     for (const rev of [1, 2]) {
@@ -57,7 +57,7 @@ export function inboxStoreContract<Transaction>(
     assertStored(told, [null, dedupRecordOf('a', 1)]);
   });
 
-  test('where the work returns nothing, nothing is written', async () => {
+  test('nothing is written if the callback returns undefined', async () => {
     const [{ inbox, write, isWritten }, key] = [await open(), newKey()];
     const work = async (_: unknown, transaction: Transaction) =>
       void (await write(transaction, key));
@@ -65,7 +65,7 @@ export function inboxStoreContract<Transaction>(
     assert.deepEqual([await inbox.get(key), await isWritten(key)], [undefined, false]);
   });
 
-  test('an error of the work is thrown as it is, and nothing is written', async () => {
+  test('if the callback throws, transact rethrows the same error and writes nothing', async () => {
     const [{ inbox, write, isWritten }, key] = [await open(), newKey()];
     const error = new Error('the work fails');
     const work = async (_: unknown, transaction: Transaction) => {
@@ -76,7 +76,7 @@ export function inboxStoreContract<Transaction>(
     assert.deepEqual([await inbox.get(key), await isWritten(key)], [undefined, false]);
   });
 
-  test('of transactions at once each sees the one before, and one that is contended has written nothing', async () => {
+  test('concurrent transactions on one key lose no update, and a contended transaction writes nothing', async () => {
     const [{ inbox, write, isWritten }, key] = [await open(), newKey()];
     let tries = 0;
     const committed: string[] = [];

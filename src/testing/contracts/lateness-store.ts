@@ -18,7 +18,7 @@ export function latenessStoreContract(
   openDown?: OpenStore<LatenessStore>,
 ): void {
   const { test } = hooks;
-  test('holds nothing at first', async () => {
+  test('an empty store returns no counts', async () => {
     const store = await open();
     assert.deepEqual(await store.since(0), []);
   });
@@ -35,14 +35,14 @@ export function latenessStoreContract(
     assert.deepEqual(found.sort(), hours.map(({ counts }) => JSON.stringify(counts)).sort());
   });
 
-  test('counts of the same hour take the place of those before', async () => {
+  test('put replaces the earlier counts of the same counter and hour', async () => {
     const store = await open();
     await store.put({ counter: 'a', hourAtMs: five, counts: { 1: 3, 500: 1 } });
     await store.put({ counter: 'a', hourAtMs: five, counts: { 1: 4 } });
     assertStored(await store.since(0), [{ 1: 4 }]);
   });
 
-  test('tells the hours that begin at an instant or later', async () => {
+  test('since returns the hours that start at or after the given time', async () => {
     const store = await open();
     for (const hourAtMs of [five, six])
       await store.put({ counter: 'a', hourAtMs, counts: { 1: 1 } });

@@ -27,7 +27,7 @@ export function payloadStoreContract(
     return { store, ref };
   };
 
-  test('what was never put is not there', async () => {
+  test('get returns undefined for a missing payload', async () => {
     const store = await open();
     assertNone(await store.get(payloadRef(newId(), payloadOf(10))));
   });
@@ -41,13 +41,13 @@ export function payloadStoreContract(
     });
   }
 
-  test('a part of a larger buffer is stored, and nothing around it', async () => {
+  test('put stores only the bytes of a view, not its whole underlying buffer', async () => {
     const part = new Uint8Array(payloadOf(100).buffer, 3, 20);
     const { store, ref } = await holding(part);
     assertBytes(await store.get(ref), part);
   });
 
-  test('what is changed after a put, or after a get, is not changed in the store', async () => {
+  test('modifying a buffer after put or get does not change the stored payload', async () => {
     const bytes = payloadOf(10);
     const { store, ref } = await holding(bytes);
     bytes.fill(0);
@@ -55,14 +55,14 @@ export function payloadStoreContract(
     assertBytes(await store.get(ref), payloadOf(10));
   });
 
-  test('the same bytes are put again without harm, also at once', async () => {
+  test('repeated and concurrent puts of the same payload leave the payload intact', async () => {
     const bytes = payloadOf(2_000_001);
     const { store, ref } = await holding(bytes);
     await Promise.all([1, 2, 3].map(() => store.put(ref, bytes, keepMs)));
     assertBytes(await store.get(ref), bytes);
   });
 
-  test('a put that is to keep the bytes for less time than one before takes none of that', async () => {
+  test('a second put with a shorter retention does not shorten the payload’s retention', async () => {
     const bytes = payloadOf(10);
     const { store, ref } = await holding(bytes);
     await store.put(ref, bytes, 1);
@@ -72,13 +72,13 @@ export function payloadStoreContract(
   });
 
   for (const [others, length, seed] of [
-    ['as many other bytes', 1_000_001, 2],
+    ['different bytes of the same length', 1_000_001, 2],
     ['fewer bytes', 1_000_000, 1],
     ['one byte more', 1_000_002, 1],
     ['a megabyte more', 2_000_001, 1],
     ['no bytes', 0, 1],
   ] as const) {
-    test(`a reference that tells ${others} under the id gets none`, async () => {
+    test(`get returns undefined for a reference with the same id and ${others}`, async () => {
       const { store, ref } = await holding(payloadOf(1_000_001));
       assertNone(await store.get(payloadRef(ref.id, payloadOf(length, seed))));
       assertBytes(await store.get(ref), payloadOf(1_000_001));
@@ -91,13 +91,13 @@ export function payloadStoreContract(
     ['one byte less', { bytes: 9 }],
     ['one byte more', { bytes: 11 }],
   ] as const) {
-    test(`length and digest must both fit: a reference with ${wrong} gets none`, async () => {
+    test(`get checks both length and digest, and returns undefined for a reference with ${wrong}`, async () => {
       const { store, ref } = await holding(payloadOf(10));
       assertNone(await store.get({ ...ref, ...told }));
     });
   }
 
-  test('other bytes under an id take the place of those that were there', async () => {
+  test('a put of different bytes under the same id replaces the payload', async () => {
     const { store, ref } = await holding(payloadOf(2_000_001));
     const others = payloadOf(1_000_001, 2);
     await store.put(payloadRef(ref.id, others), others, keepMs);
@@ -105,7 +105,7 @@ export function payloadStoreContract(
     assertBytes(await store.get(payloadRef(ref.id, others)), others);
   });
 
-  test('what is removed is there no more, and that of other ids is', async () => {
+  test('remove deletes only the payload with the given id', async () => {
     const bytes = payloadOf(1_000_001);
     const { store, ref } = await holding(bytes);
     const other = payloadRef(`${ref.id}c`, bytes);
@@ -115,7 +115,7 @@ export function payloadStoreContract(
     assertBytes(await store.get(other), bytes);
   });
 
-  test('what is not there is removed without harm, and may be put again', async () => {
+  test('removing a payload twice succeeds, and the payload can be stored again', async () => {
     const bytes = payloadOf(10);
     const { store, ref } = await holding(bytes);
     await store.remove(ref);

@@ -62,7 +62,7 @@ export function recordTests<R extends Revised>(
     assert.equal(await store.get(newKey()), undefined);
   });
 
-  test('what is written reads back as it was, instants to the millisecond', async () => {
+  test('a record is read back unchanged, with timestamps to the millisecond', async () => {
     const [store, key] = [await open(), newKey()];
     const version = written(await store.put(key, recordOf('a', 1), 'absent', keepMs));
     const stored = await store.get(key);
@@ -70,7 +70,7 @@ export function recordTests<R extends Revised>(
     assert.equal(stored?.version, version);
   });
 
-  test('a put where something is stored is refused and told what', async () => {
+  test('a put that expects no record returns a conflict with the existing record', async () => {
     const [store, key] = [await open(), newKey()];
     const version = written(await store.put(key, recordOf('a', 1), 'absent', keepMs));
     const conflict = refused(await store.put(key, recordOf('b', 1), 'absent', keepMs));
@@ -79,7 +79,7 @@ export function recordTests<R extends Revised>(
     assertStored((await store.get(key))?.record, recordOf('a', 1));
   });
 
-  test('a put with the version read replaces the record, and the version read before is over', async () => {
+  test('a put with the current version replaces the record, and a put with a stale version conflicts', async () => {
     const [store, key] = [await open(), newKey()];
     const first = written(await store.put(key, recordOf('a', 1), 'absent', keepMs));
     const second = written(await store.put(key, recordOf('a', 2), first, keepMs));
@@ -92,14 +92,14 @@ export function recordTests<R extends Revised>(
     assert.equal(stored?.version, second);
   });
 
-  test('a put with a version where nothing is stored is refused and told nothing', async () => {
+  test('a put that expects a version of a missing record conflicts and stores nothing', async () => {
     const [store, key] = [await open(), newKey()];
     const version = written(await store.put(newKey(), recordOf('a', 1), 'absent', keepMs));
     assert.equal(refused(await store.put(key, recordOf('a', 2), version, keepMs)), undefined);
     assert.equal(await store.get(key), undefined);
   });
 
-  test('a put whose answer was lost lands late and changes nothing, though others have written what was there before', async () => {
+  test('a delayed put with a stale version conflicts, even if the record has its earlier content again', async () => {
     const [store, key] = [await open(), newKey()];
     const first = written(await store.put(key, recordOf('a', 1), 'absent', keepMs));
     const second = written(await store.put(key, recordOf('b', 2), first, keepMs));
@@ -112,7 +112,7 @@ export function recordTests<R extends Revised>(
     assert.equal((await store.get(key))?.version, third);
   });
 
-  test('a version never comes again: not with another record either, such as one that is made anew under its key', async () => {
+  test('a new record does not reuse the version of another record', async () => {
     const [store, key] = [await open(), newKey()];
     const before = written(await store.put(newKey(), recordOf('before', 1), 'absent', keepMs));
     written(await store.put(key, recordOf('anew', 1), 'absent', keepMs));
@@ -122,7 +122,7 @@ export function recordTests<R extends Revised>(
     );
   });
 
-  test('of 50 puts at once where nothing is stored, one wins', async () => {
+  test('exactly one of 50 concurrent puts creates a missing record', async () => {
     const [store, key] = [await open(), newKey()];
     const runs = Array.from({ length: 50 }, (_, index) => `run-${index}`);
     const results = await Promise.all(
@@ -133,7 +133,7 @@ export function recordTests<R extends Revised>(
     assert.equal((await store.get(key))?.record.runId, winners[0]);
   });
 
-  test('loses no update when 10 writers raise one record at once', async () => {
+  test('no update is lost when 10 writers increment one record concurrently', async () => {
     const [store, key] = [await open(), newKey()];
     await store.put(key, recordOf('start', 0), 'absent', 'forever');
     const raise = async (runId: string) => {
@@ -149,7 +149,7 @@ export function recordTests<R extends Revised>(
     assert.equal((await there(store, key)).record.rev, 10);
   });
 
-  test('a record is read whole while it is written', async () => {
+  test('a read during a write never returns a partly written record', async () => {
     const [store, key] = [await open(), newKey()];
     let version = written(await store.put(key, recordOf('run-0', 0), 'absent', keepMs));
     for (let rev = 1; rev <= 20; rev++) {
@@ -167,7 +167,7 @@ export function recordTests<R extends Revised>(
     ['for a minute', keepMs],
     ['for ever', 'forever'],
   ] as const) {
-    test(`what is kept ${howLong} stays, and tells its age by the store's own clock`, async () => {
+    test(`a record that is kept ${howLong} stays readable, with a constant write time from the store's clock`, async () => {
       const [store, key] = [await open(), newKey()];
       await store.put(key, recordOf('a', 1), 'absent', kept);
       const first = await dated(store, key);
@@ -184,7 +184,7 @@ export function recordTests<R extends Revised>(
     });
   }
 
-  test('a write that changes only rev begins the age anew', async () => {
+  test('a write that changes only rev updates the write time', async () => {
     const [store, key] = [await open(), newKey()];
     const version = written(await store.put(key, recordOf('a', 1), 'absent', keepMs));
     const before = await readLater(store, key);
@@ -196,7 +196,7 @@ export function recordTests<R extends Revised>(
     );
   });
 
-  test('what is over is in the way of a put for as long as it is read', async () => {
+  test('get and put agree on whether an expired record still exists', async () => {
     const [store, key, other] = [await open(), newKey(), newKey()];
     await store.put(key, recordOf('a', 1), 'absent', 1);
     await store.put(other, recordOf('a', 1), 'absent', keepMs);

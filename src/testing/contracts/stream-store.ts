@@ -100,7 +100,7 @@ export function streamStoreContract<Transaction>(
     return { streams, transact };
   };
 
-  test('a stream without a number has no counter, and the read tells its instant', async () => {
+  test('look returns the time of the read and no counter for an unused stream', async () => {
     const { streams } = await open();
     const { state, entries } = await streams.look('s', [{ key: 'a' }]);
     assert.ok('absentAtMs' in state && state.absentAtMs > 0, 'its epoch would begin at no instant');
@@ -116,7 +116,7 @@ export function streamStoreContract<Transaction>(
     assertEntry(entries[2], entryOf('a', 1));
   });
 
-  test('of commits at once with one version, one is applied, and nothing of the others', async () => {
+  test('exactly one of several concurrent appends with the same version is applied', async () => {
     const { streams, version } = await numbered(['a']);
     const keys = ['b', 'c', 'd', 'e'];
     const results = await Promise.all(
@@ -128,7 +128,7 @@ export function streamStoreContract<Transaction>(
     assert.deepEqual(keysOf(await streams.pending('s', 10)), ['a', winner]);
   });
 
-  test('a key that has a number gets no other, and nothing of that commit is applied', async () => {
+  test('an append is rejected entirely if one of its keys already has a sequence number', async () => {
     const { streams, version } = await numbered(['a']);
     assert.equal(await streams.append('s', numberingOf(['b', 'a'], 2, version)), undefined);
     const { state, entries } = await streams.look('s', [{ key: 'a' }, { key: 'b' }]);
@@ -136,7 +136,7 @@ export function streamStoreContract<Transaction>(
     assert.deepEqual([entries[0]?.seq, entries[1]], [1, undefined]);
   });
 
-  test('a published entry keeps its number, and its message where that is to be kept', async () => {
+  test('a published entry keeps its sequence number, and keeps its message only with keepBody', async () => {
     for (const keepBody of [false, true]) {
       const { streams } = await numbered(['a'], { keepBody });
       const entry = entryOf('a', 1, { keepBody });
@@ -185,7 +185,7 @@ export function streamStoreContract<Transaction>(
     );
   });
 
-  test('a mark with a version holds unless its entry has changed since, and those beside it hold', async () => {
+  test('markPublished skips an entry whose version is stale, and marks the other entries', async () => {
     const { streams } = await numbered(['a', 'b']);
     const pending = await streams.pending('s', 10);
     await streams.note(first(pending), { attempts: 1, nextAttemptAtMs: 2_000 });
@@ -196,7 +196,7 @@ export function streamStoreContract<Transaction>(
     assert.deepEqual(keysOf(await streams.pending('s', 10)), ['a']);
   });
 
-  test('pending entries of a stream come from the lowest number, as many as are asked for', async () => {
+  test('pending returns the entries of a stream in sequence order, up to the limit', async () => {
     const { streams } = await numbered(['c', 'a', 'b']);
     const pending = await streams.pending('s', 2);
     assert.deepEqual(keysOf(pending), ['c', 'a']);
@@ -204,7 +204,7 @@ export function streamStoreContract<Transaction>(
     assert.deepEqual(await streams.pending('t', 2), []);
   });
 
-  test('a note changes an entry unless that has changed since: a published one is not set back', async () => {
+  test('note updates an entry only at its current version, so a published entry stays published', async () => {
     const { streams } = await numbered(['a', 'b']);
     const [a, b] = await streams.pending('s', 10);
     assert.ok(a && b, 'entries are missing');
@@ -221,7 +221,7 @@ export function streamStoreContract<Transaction>(
     assert.deepEqual(await dueOf(streams, endOfTimeMs), []);
   });
 
-  test('tells each stream once that has entries due, however many another one has', async () => {
+  test('dueStreams lists each stream with due entries once, even if one stream has a large backlog', async () => {
     const { streams } = await numbered(Array.from({ length: 120 }, (_, index) => `k${index}`));
     for (const [stream, nextAttemptAtMs] of [
       ['r', 2_000],
@@ -234,7 +234,7 @@ export function streamStoreContract<Transaction>(
     assert.deepEqual(await dueOf(streams, 2_000, 's'), ['t']);
   });
 
-  test('entries without a stream come once they are due, the longest due first', async () => {
+  test('dueUnordered returns the due entries without a stream, earliest first', async () => {
     const { streams } = await unordered(['c', 'a', 'b']);
     assert.deepEqual(await dueOf(streams, 1_000), ['']);
     assert.deepEqual(keysOf(await streams.dueUnordered(999, 10)), []);
@@ -242,7 +242,7 @@ export function streamStoreContract<Transaction>(
     assert.deepEqual(keysOf(await streams.dueUnordered(3_000, 1)), ['c']);
   });
 
-  test('a claim takes all its entries, or none where one of them has changed', async () => {
+  test('claimUnordered claims all given entries, or none if any entry has changed', async () => {
     const { streams } = await unordered(['a', 'b']);
     const due = await streams.dueUnordered(2_000, 10);
     const claimed = await streams.claimUnordered(due.slice(0, 1), 5_000);
@@ -258,7 +258,7 @@ export function streamStoreContract<Transaction>(
     assert.deepEqual(keysOf(await streams.dueUnordered(5_000, 10)), ['b']);
   });
 
-  test('numbers of a transaction are there once it is committed, and not where it fails', async () => {
+  test('sequence numbers from appendWithin commit or roll back with the transaction', async () => {
     const { streams, transact } = await open();
     const add = (isFailing: boolean) =>
       transact(async (transaction) => {
@@ -275,7 +275,7 @@ export function streamStoreContract<Transaction>(
     assert.deepEqual(await dueOf(streams, endOfTimeMs), ['s']);
   });
 
-  test('an entry without a stream takes the place of one of the same id', async () => {
+  test('an entry without a stream replaces an entry with the same id', async () => {
     const { streams, transact } = await unordered(['a']);
     const message = { data: Buffer.from('changed'), attributes: {} };
     const id = first(await streams.dueUnordered(endOfTimeMs, 10)).id;
@@ -311,7 +311,7 @@ export function streamStoreContract<Transaction>(
     assert.deepEqual(due, ['s']);
   });
 
-  test('a filter for entries without a stream, where the store takes one, does not count what it refuses', async () => {
+  test('if dueUnordered supports a filter, rejected entries do not count towards the limit', async () => {
     const { streams } = await unordered(['a', 'b', 'c']);
     let isAsked = false;
     const due = await streams.dueUnordered(endOfTimeMs, 1, ({ entry }) => {
@@ -321,7 +321,7 @@ export function streamStoreContract<Transaction>(
     assert.deepEqual(keysOf(due), [isAsked ? 'c' : 'a']);
   });
 
-  test('a watch tells when the next entry is due, now and at each change', async () => {
+  test('watch reports when the next entry is due, at once and after a change', async () => {
     const { streams } = await numbered(['a']);
     const pending = first(await streams.pending('s', 1));
     // A watch may repeat a report.
@@ -379,7 +379,7 @@ export function compactStoreContract(
     return { streams, version: appended.version, due };
   };
 
-  test('a carried entry is pending to whoever asks for it, and relays find its counter once it is due', async () => {
+  test('look and find return an entry stored in its counter as pending, and dueCounters lists the stream when due', async () => {
     const { streams, due } = await carrying();
     const { state, entries } = await streams.look('s', [{ key: 'a' }]);
     for (const found of [carriedBy(state)?.entries[0], entries[0], await streams.find('s', 100, 1)])
@@ -388,7 +388,7 @@ export function compactStoreContract(
     assert.deepEqual([await due(0), await due(2_000)], [[], ['s']]);
   });
 
-  test('a watch of counters, where the store has one, tells when the next carried group is due', async () => {
+  test('watchCounters, if implemented, reports when the next entries stored in a counter are due', async () => {
     const { streams } = await carrying();
     if (!streams.watchCounters) return;
     const { promise, resolve, reject } = Promise.withResolvers<number | undefined>();
@@ -396,7 +396,7 @@ export function compactStoreContract(
     assert.equal(await promise.finally(stop), 1_000);
   });
 
-  test('a write of the counter that does not name its group leaves it there', async () => {
+  test('a counter write that omits the carried field keeps the entries stored in the counter', async () => {
     const { streams, version, due } = await carrying();
     assert.ok(
       await streams.append('s', numberingOf(['b'], 2, version)),
@@ -405,7 +405,7 @@ export function compactStoreContract(
     assert.deepEqual(await due(endOfTimeMs), ['s']);
   });
 
-  test('a group that its counter drops is published, and its keys keep their numbers', async () => {
+  test('entries removed from their counter count as published, and keep their sequence numbers', async () => {
     const { streams, version, due } = await carrying();
     await streams.append('s', {
       counter: { ...numbering.counter, rev: 2, carried: null },
@@ -416,7 +416,7 @@ export function compactStoreContract(
     assert.deepEqual([found?.state, found?.seq, await due(endOfTimeMs)], ['published', 1, []]);
   });
 
-  test('unload makes pending entries of a group that is due, and gives its counter a new version', async () => {
+  test('unload turns the due entries of a counter into separate pending entries, and changes the counter’s version', async () => {
     const { streams, version, due } = await carrying();
     await streams.unload?.('s', 999);
     assert.deepEqual(await streams.pending('s', 10), []);

@@ -29,12 +29,12 @@ export function versionedDocumentsContract(
     return { documents, id, ...loaded };
   };
 
-  test('what was never saved is not there', async () => {
+  test('load returns undefined for a missing document', async () => {
     const documents = await open();
     assert.equal(await documents.load(newId()), undefined);
   });
 
-  test('what is saved is loaded as it was', async () => {
+  test('a saved document is loaded unchanged', async () => {
     const saved = {
       total: 10,
       lines: [{ sku: 'a.b', count: 2 }],
@@ -44,7 +44,7 @@ export function versionedDocumentsContract(
     assertStored((await holding(saved)).data, saved);
   });
 
-  test('a save where something is stored is a conflict, and changes nothing', async () => {
+  test('a save that expects no document conflicts with an existing document and changes nothing', async () => {
     const { documents, id, version } = await holding({ total: 1 });
     assert.equal(await documents.save(id, { total: 2 }, 'absent'), 'conflict');
     assertStored(await documents.load(id), { data: { total: 1 }, version });
@@ -64,7 +64,7 @@ export function versionedDocumentsContract(
     assert.notEqual(loaded?.version, version);
   });
 
-  test('a save whose answer was lost lands late and changes nothing, though others have saved what was there before', async () => {
+  test('a delayed save with a stale version conflicts, even if the document has its earlier content again', async () => {
     const { documents, id, version } = await holding({ total: 1 });
     for (const total of [2, 1])
       await documents.save(id, { total }, (await documents.load(id))?.version ?? 'absent');
@@ -72,14 +72,14 @@ export function versionedDocumentsContract(
     assertStored((await documents.load(id))?.data, { total: 1 });
   });
 
-  test('a save with a version where nothing is stored is a conflict, and stores nothing', async () => {
+  test('a save that expects a version of a missing document conflicts and stores nothing', async () => {
     const { documents, version } = await holding({ total: 1 });
     const id = newId();
     assert.equal(await documents.save(id, { total: 2 }, version), 'conflict');
     assert.equal(await documents.load(id), undefined);
   });
 
-  test('a version never comes again: not with another document either, such as one that is made anew under its id', async () => {
+  test('a new document does not reuse the version of another document', async () => {
     const { documents, version } = await holding({ total: 1 });
     const anew = newId();
     await documents.save(anew, { total: 1 }, 'absent');
@@ -87,7 +87,7 @@ export function versionedDocumentsContract(
     assertStored((await documents.load(anew))?.data, { total: 1 });
   });
 
-  test('of 20 saves at once with one version, one is saved', async () => {
+  test('exactly one of 20 concurrent saves with the same version succeeds', async () => {
     const { documents, id, version } = await holding({ total: 0 });
     const results = await Promise.all(
       Array.from({ length: 20 }, (_, index) => documents.save(id, { total: index + 1 }, version)),

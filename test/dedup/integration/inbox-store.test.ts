@@ -33,7 +33,7 @@ const breaking =
 const broken: Broken<UnderTest>[] = [
   [
     'the work is not told what is stored',
-    'a record and the writes of its work are there together, and the next work is told of the record',
+    'a record commits with the callback’s writes, and the next callback receives that record',
     breaking(
       ({ transact }) =>
         (key, work, keepMs) =>
@@ -42,7 +42,7 @@ const broken: Broken<UnderTest>[] = [
   ],
   [
     'the writes of a work that returns nothing are committed',
-    'where the work returns nothing, nothing is written',
+    'nothing is written if the callback returns undefined',
     breaking(({ transact }) => async (key, work, keepMs) => {
       let isNothing = false;
       const transacted = await transact(
@@ -59,7 +59,7 @@ const broken: Broken<UnderTest>[] = [
   ],
   [
     'an error of the work is told as another one',
-    'an error of the work is thrown as it is, and nothing is written',
+    'if the callback throws, transact rethrows the same error and writes nothing',
     breaking(
       ({ transact }) =>
         (...args) =>
@@ -68,7 +68,7 @@ const broken: Broken<UnderTest>[] = [
   ],
   [
     'the work goes by what was read before its transaction',
-    'of transactions at once each sees the one before, and one that is contended has written nothing',
+    'concurrent transactions on one key lose no update, and a contended transaction writes nothing',
     breaking(({ transact, get }) => {
       const read = new Map<string, ReturnType<typeof get>>();
       return async (key, work, keepMs) => {

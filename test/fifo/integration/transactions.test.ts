@@ -41,7 +41,7 @@ const stepping = (change: (step: Step<Transaction>) => Partial<Step<Transaction>
   });
 
 const together =
-  'what the kept steps wrote, the cursor and the park change in one commit; a step that is not kept writes nothing';
+  'the writes of kept steps commit with the cursor and the parked messages, and a discarded step writes nothing';
 
 const broken: Broken<UnderTest>[] = [
   [
@@ -64,7 +64,7 @@ const broken: Broken<UnderTest>[] = [
   ],
   [
     'the cursor is written whatever its version',
-    'where the cursor has another version, nothing is written',
+    'nothing is written if the cursor does not have the expected version',
     breaking(
       (transact, { store }) =>
         (key, work) =>
@@ -76,7 +76,7 @@ const broken: Broken<UnderTest>[] = [
   ],
   [
     'an error of the work is told as another one',
-    'an error of the work is thrown as it is, and nothing is written',
+    'if the callback throws, transact rethrows the same error and writes nothing',
     breaking(
       (transact) =>
         (...args) =>
@@ -85,7 +85,7 @@ const broken: Broken<UnderTest>[] = [
   ],
   [
     'no step is ever stale',
-    'a step that reads what one before it is to write sees that, or is stale',
+    'a step either sees the uncommitted write of an earlier step or reports isStale',
     stepping(() => ({ isStale: () => false })),
   ],
 ];

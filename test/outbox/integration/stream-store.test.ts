@@ -34,7 +34,7 @@ const breaking =
 const broken: Broken<UnderTest>[] = [
   [
     'an absent counter is absent since 1970',
-    'a stream without a number has no counter, and the read tells its instant',
+    'look returns the time of the read and no counter for an unused stream',
     breaking(({ look }) => ({
       look: async (...args) => ({ ...(await look(...args)), state: { absentAtMs: 0 } }),
     })),
@@ -51,7 +51,7 @@ const broken: Broken<UnderTest>[] = [
   ],
   [
     'a commit is applied whatever the version of its counter',
-    'of commits at once with one version, one is applied, and nothing of the others',
+    'exactly one of several concurrent appends with the same version is applied',
     breaking(({ look, append }) => ({
       async append(stream, numbering) {
         const { state } = await look(stream, []);
@@ -64,7 +64,7 @@ const broken: Broken<UnderTest>[] = [
   ],
   [
     'a commit leaves out the keys that have a number',
-    'a key that has a number gets no other, and nothing of that commit is applied',
+    'an append is rejected entirely if one of its keys already has a sequence number',
     breaking(({ look, append }) => ({
       async append(stream, numbering) {
         const { entries } = await look(stream, numbering.entries);
@@ -92,7 +92,7 @@ const broken: Broken<UnderTest>[] = [
   ],
   [
     'no message is kept once it is published',
-    'a published entry keeps its number, and its message where that is to be kept',
+    'a published entry keeps its sequence number, and keeps its message only with keepBody',
     breaking(({ markPublished }) => ({
       markPublished: (marks, keepMs) =>
         markPublished(
@@ -103,7 +103,7 @@ const broken: Broken<UnderTest>[] = [
   ],
   [
     'a mark holds whatever its version',
-    'a mark with a version holds unless its entry has changed since, and those beside it hold',
+    'markPublished skips an entry whose version is stale, and marks the other entries',
     breaking(({ markPublished }) => ({
       markPublished: (marks, keepMs) =>
         markPublished(
@@ -114,7 +114,7 @@ const broken: Broken<UnderTest>[] = [
   ],
   [
     'pending entries come in the order of their keys',
-    'pending entries of a stream come from the lowest number, as many as are asked for',
+    'pending returns the entries of a stream in sequence order, up to the limit',
     breaking(({ pending }) => ({
       pending: async (...args) =>
         (await pending(...args)).toSorted((a, b) => (a.entry.key < b.entry.key ? -1 : 1)),
@@ -122,7 +122,7 @@ const broken: Broken<UnderTest>[] = [
   ],
   [
     'a note sets a published entry back',
-    'a note changes an entry unless that has changed since: a published one is not set back',
+    'note updates an entry only at its current version, so a published entry stays published',
     breaking(({ setWithin }, transact) => ({
       async note({ id, entry }, change) {
         await transact(async (transaction) => setWithin(transaction, id, { ...entry, ...change }));
@@ -131,7 +131,7 @@ const broken: Broken<UnderTest>[] = [
   ],
   [
     'a stream hides those behind it',
-    'tells each stream once that has entries due, however many another one has',
+    'dueStreams lists each stream with due entries once, even if one stream has a large backlog',
     breaking(({ dueStreams }) => ({
       async *dueStreams(...args) {
         for await (const stream of dueStreams(...args)) return yield stream;
@@ -140,14 +140,14 @@ const broken: Broken<UnderTest>[] = [
   ],
   [
     'entries without a stream come the latest first',
-    'entries without a stream come once they are due, the longest due first',
+    'dueUnordered returns the due entries without a stream, earliest first',
     breaking(({ dueUnordered }) => ({
       dueUnordered: async (...args) => (await dueUnordered(...args)).toReversed(),
     })),
   ],
   [
     'a claim takes the entries that have not changed',
-    'a claim takes all its entries, or none where one of them has changed',
+    'claimUnordered claims all given entries, or none if any entry has changed',
     breaking(({ claimUnordered }) => ({
       claimUnordered: async (entries, atMs) =>
         (await Promise.all(entries.map((entry) => claimUnordered([entry], atMs)))).flatMap(
@@ -157,7 +157,7 @@ const broken: Broken<UnderTest>[] = [
   ],
   [
     'numbers are written beside the transaction',
-    'numbers of a transaction are there once it is committed, and not where it fails',
+    'sequence numbers from appendWithin commit or roll back with the transaction',
     breaking(({ append, lookWithin }) => {
       let appended: Promise<unknown> = Promise.resolve();
       return {
@@ -173,7 +173,7 @@ const broken: Broken<UnderTest>[] = [
   ],
   [
     'an entry without a stream stands beside one of the same id',
-    'an entry without a stream takes the place of one of the same id',
+    'an entry without a stream replaces an entry with the same id',
     breaking(({ setWithin }) => {
       let entries = 0;
       return {
@@ -183,7 +183,7 @@ const broken: Broken<UnderTest>[] = [
   ],
   [
     'a filter is applied after the limit',
-    'a filter for entries without a stream, where the store takes one, does not count what it refuses',
+    'if dueUnordered supports a filter, rejected entries do not count towards the limit',
     breaking(({ dueUnordered }) => ({
       dueUnordered: async (nowMs, limit, isWanted) =>
         (await dueUnordered(nowMs, limit)).filter((one) => isWanted?.(one) ?? true),
@@ -191,7 +191,7 @@ const broken: Broken<UnderTest>[] = [
   ],
   [
     'a watch tells what was due before',
-    'a watch tells when the next entry is due, now and at each change',
+    'watch reports when the next entry is due, at once and after a change',
     breaking(({ watch }) => ({ watch: (_, ...listeners) => watch(0, ...listeners) })),
   ],
 ];
@@ -205,19 +205,19 @@ describe('compact streams in Firestore', () => compactStoreContract({ test }, op
 findsBrokenStores<UnderTest>(compactStoreContract, open, [
   [
     'no counter is ever due',
-    'a carried entry is pending to whoever asks for it, and relays find its counter once it is due',
+    'look and find return an entry stored in its counter as pending, and dueCounters lists the stream when due',
     breaking(() => ({ async *dueCounters() {} })),
   ],
   [
     'a watch of counters reports nothing due',
-    'a watch of counters, where the store has one, tells when the next carried group is due',
+    'watchCounters, if implemented, reports when the next entries stored in a counter are due',
     breaking(({ watchCounters }) => ({
       watchCounters: (_, ...listeners) => watchCounters?.(2_000, ...listeners) ?? (() => {}),
     })),
   ],
   [
     'a counter is written whole',
-    'a write of the counter that does not name its group leaves it there',
+    'a counter write that omits the carried field keeps the entries stored in the counter',
     breaking(({ append }) => ({
       append: (stream, given) =>
         append(stream, { ...given, counter: { carried: null, ...given.counter } }),
@@ -225,14 +225,14 @@ findsBrokenStores<UnderTest>(compactStoreContract, open, [
   ],
   [
     'a carried group gets no entries',
-    'a group that its counter drops is published, and its keys keep their numbers',
+    'entries removed from their counter count as published, and keep their sequence numbers',
     breaking(({ append }) => ({
       append: (stream, given) => append(stream, { ...given, entries: [] }),
     })),
   ],
   [
     'a group is unloaded before it is due',
-    'unload makes pending entries of a group that is due, and gives its counter a new version',
+    'unload turns the due entries of a counter into separate pending entries, and changes the counter’s version',
     breaking(({ unload }) => ({
       unload: async (stream) => unload?.(stream, Number.POSITIVE_INFINITY),
     })),

@@ -75,7 +75,7 @@ const inSeconds = (name: string, value: unknown) =>
   name.endsWith('Ms') ? Math.floor(Number(value) / 1_000) * 1_000 : value;
 
 const kept = (howLong: string) =>
-  `what is kept ${howLong} stays, and tells its age by the store's own clock`;
+  `a record that is kept ${howLong} stays readable, with a constant write time from the store's clock`;
 
 const broken: readonly Broken<Store>[] = [
   [
@@ -85,7 +85,7 @@ const broken: readonly Broken<Store>[] = [
   ],
   [
     'instants are kept in seconds',
-    'what is written reads back as it was, instants to the millisecond',
+    'a record is read back unchanged, with timestamps to the millisecond',
     (store) =>
       reading(store, (stored) => ({
         ...stored,
@@ -93,8 +93,8 @@ const broken: readonly Broken<Store>[] = [
       })),
   ],
   [
-    'the loser of a put is not told what is stored',
-    'a put where something is stored is refused and told what',
+    'a conflict omits the stored record',
+    'a put that expects no record returns a conflict with the existing record',
     ({ put }) => ({
       async put(...args) {
         const result = await put(...args);
@@ -104,7 +104,7 @@ const broken: readonly Broken<Store>[] = [
   ],
   [
     'a put with an old version is applied',
-    'a put with the version read replaces the record, and the version read before is over',
+    'a put with the current version replaces the record, and a put with a stale version conflicts',
     ({ get, put }) => ({
       put: async (key, record, expected, keepMs) =>
         put(
@@ -117,7 +117,7 @@ const broken: readonly Broken<Store>[] = [
   ],
   [
     'a put with a version inserts what is not there',
-    'a put with a version where nothing is stored is refused and told nothing',
+    'a put that expects a version of a missing record conflicts and stores nothing',
     ({ get, put }) => ({
       put: async (key, record, expected, keepMs) =>
         put(key, record, (await get(key)) ? expected : 'absent', keepMs),
@@ -125,23 +125,27 @@ const broken: readonly Broken<Store>[] = [
   ],
   [
     'a version is a digest of what the record says, whatever its revision',
-    'a put whose answer was lost lands late and changes nothing, though others have written what was there before',
+    'a delayed put with a stale version conflicts, even if the record has its earlier content again',
     (store) => versioned(store, ({ runId }) => runId),
   ],
   [
     'versions are counted from 1 for each record',
-    'a version never comes again: not with another record either, such as one that is made anew under its key',
+    'a new record does not reuse the version of another record',
     (store) => versioned(store, ({ rev }) => String(rev)),
   ],
-  ['two claims at once both win', 'of 50 puts at once where nothing is stored, one wins', racing],
+  [
+    'two claims at once both win',
+    'exactly one of 50 concurrent puts creates a missing record',
+    racing,
+  ],
   [
     'of two updates at once one is lost',
-    'loses no update when 10 writers raise one record at once',
+    'no update is lost when 10 writers increment one record concurrently',
     racing,
   ],
   [
     'a record is written field by field',
-    'a record is read whole while it is written',
+    'a read during a write never returns a partly written record',
     (store) => {
       const runs = new Map<string, string>();
       const { get } = reading(store, (stored, key) => ({
@@ -173,7 +177,7 @@ const broken: readonly Broken<Store>[] = [
     (store) => keeping(store, (keepMs) => (keepMs === 'forever' ? 0 : keepMs)),
   ],
   [
-    'a record is as old as its read',
+    'the write time is the time of the read',
     kept('for a minute'),
     (store) => reading(store, (stored) => ({ ...stored, writtenAtMs: stored.nowMs })),
   ],
@@ -189,7 +193,7 @@ const broken: readonly Broken<Store>[] = [
   ],
   [
     'a record is dated by its first write',
-    'a write that changes only rev begins the age anew',
+    'a write that changes only rev updates the write time',
     (store) => {
       const first = new Map<string, number>();
       return reading(store, (stored, key) => {
@@ -199,8 +203,8 @@ const broken: readonly Broken<Store>[] = [
     },
   ],
   [
-    'a put takes what is over for absent, though it is read',
-    'what is over is in the way of a put for as long as it is read',
+    'put treats an expired record as missing, although get returns the record',
+    'get and put agree on whether an expired record still exists',
     ({ get, put }) => {
       const over = new Set<string>();
       return {
@@ -213,8 +217,8 @@ const broken: readonly Broken<Store>[] = [
     },
   ],
   [
-    'a get hides what is over, and a put finds it in its way',
-    'what is over is in the way of a put for as long as it is read',
+    'get hides an expired record, although put conflicts with the record',
+    'get and put agree on whether an expired record still exists',
     ({ get, put }) => {
       const over = new Set<string>();
       return {

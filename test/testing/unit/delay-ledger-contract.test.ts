@@ -19,55 +19,55 @@ const withoutAttributes = (isLost: (name: string) => boolean) =>
     return { message: message && { ...message, attributes: Object.fromEntries(kept) } };
   });
 
-const clock = 'a look tells the store’s clock, whether something is there or not';
-const pages = 'entries come by state, the earliest due first and then by key, page after page';
+const clock = 'look returns the store’s time for existing and missing entries';
+const pages = 'inState pages through the entries of a state, ordered by due time and then by key';
 
 const broken: Broken<DelayLedger>[] = [
   [
     'the bytes of a message are kept as text',
-    'an entry with a message comes back as it was',
+    'an entry with a message is read back unchanged',
     writing(({ message }) => ({
       message: message && { ...message, data: Buffer.from(`${message.data}`) },
     })),
   ],
   [
     'a message without data is dropped',
-    'an entry whose message has no data, attributes or key comes back as it was',
+    'an entry whose message has no data, attributes or key is read back unchanged',
     writing(({ message }) => ({ message: message?.data.length ? message : null })),
   ],
   [
     'a payload is not kept',
-    'an entry with a payload comes back as it was',
+    'an entry with a payload is read back unchanged',
     writing(() => ({ payload: null })),
   ],
   [
     'a recurrence is not kept',
-    'an entry with a pattern comes back as it was',
+    'an entry with a cron schedule is read back unchanged',
     writing(() => ({ recurrence: null })),
   ],
   [
     'queued tombstones are not stored',
-    'an entry that owes numbers and has seen others comes back as it was',
+    'an entry with queued tombstones and earlier instructions is read back unchanged',
     writing(() => ({ owed: [] })),
   ],
   [
     'the lease of a run is not kept',
-    'an entry that runs comes back as it was',
+    'an entry with a lease is read back unchanged',
     writing(() => ({ leaseMs: 0 })),
   ],
   ...(
     [
       ['dots, slashes and blanks in its name', (name) => name.includes('/')],
       ['a backtick in its name', (name) => name.includes('`')],
-      ['a name that only begins as a reserved one', (name) => name.startsWith('__')],
-      ['the name of an instant of ours', (name) => name === 'publishTime'],
-      ['the name of our time to live', (name) => name === 'expireAt'],
+      ['a name that starts with two underscores', (name) => name.startsWith('__')],
+      ['the name publishTime', (name) => name === 'publishTime'],
+      ['the name expireAt', (name) => name === 'expireAt'],
       ['a name of 256 bytes', (name) => name.length > 255],
     ] satisfies [string, (name: string) => boolean][]
   ).map(
     ([what, isLost]): Broken<DelayLedger> => [
       `an attribute with ${what} is lost`,
-      `an attribute with ${what} comes back, whatever it holds`,
+      `an attribute with ${what} is read back unchanged for empty, numeric and long values`,
       withoutAttributes(isLost),
     ],
   ),
@@ -108,7 +108,7 @@ const broken: Broken<DelayLedger>[] = [
   ],
   [
     'listed entries have wrong versions',
-    'a listed entry is stored as it is read by its key',
+    'inState returns the same record, version and write time as get',
     ({ inState }) => ({
       inState: async (...args) =>
         (await inState(...args)).map(({ key, stored }) => ({
@@ -119,7 +119,7 @@ const broken: Broken<DelayLedger>[] = [
   ],
   [
     'the due-before count includes its upper bound',
-    'counts entries by state, and those that are due before an instant',
+    'count filters entries by state, and optionally by an exclusive upper bound on the due time',
     ({ count }) => ({
       count: (state, beforeMs) =>
         beforeMs === undefined ? count(state) : count(state, beforeMs + 1),

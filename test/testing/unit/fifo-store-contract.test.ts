@@ -8,7 +8,7 @@ import { brokenRecordStores } from '../support/broken-record-stores.ts';
 const broken: Broken<FifoStore>[] = [
   [
     'the bytes of a parked message are kept as text',
-    'a parked message comes back as it was, beside the cursor',
+    'look returns a parked message unchanged, together with the cursor',
     ({ park }) => ({
       park: (parked) =>
         park({
@@ -19,7 +19,7 @@ const broken: Broken<FifoStore>[] = [
   ],
   [
     'an attribute named __proto__ is lost',
-    'a parked message has attributes of whatever name',
+    'a parked message keeps attributes with special names, such as __proto__',
     ({ park }) => ({
       park(parked) {
         const attributes: Record<string, string> = {};
@@ -31,7 +31,7 @@ const broken: Broken<FifoStore>[] = [
   ],
   [
     'a duplicate overwrites the parked message',
-    'a message is parked once: a second copy changes nothing, and is told what was there',
+    'parking a duplicate keeps and returns the message that was parked first',
     ({ park, unpark }) => ({
       async park(parked) {
         await unpark(parked);
@@ -41,7 +41,7 @@ const broken: Broken<FifoStore>[] = [
   ],
   [
     'messages are unparked although the cursor write fails',
-    'the cursor moves and the park changes in one commit, or neither',
+    'a cursor write and its changes to parked messages commit together or not at all',
     ({ beside, unpark }) => ({
       beside: (change) => ({
         ...beside(change),
@@ -54,12 +54,12 @@ const broken: Broken<FifoStore>[] = [
   ],
   [
     'the cursor commit does not park its message',
-    'the cursor moves and the park changes in one commit, or neither',
+    'a cursor write and its changes to parked messages commit together or not at all',
     ({ beside }) => ({ beside: ({ unpark }) => beside({ unpark }) }),
   ],
   [
     'the progress of a stream has no lease',
-    'the progress of a stream, if the store reads it separately, is that of its cursor',
+    'getProgress, if implemented, returns the same progress fields and write time as get',
     ({ get }) => ({
       async getProgress(key) {
         const cursor = await get(key);
@@ -69,7 +69,7 @@ const broken: Broken<FifoStore>[] = [
   ],
   [
     'the cursor is read before the message',
-    'a look is one snapshot: a message is parked or its number is done',
+    'look reads the cursor and the parked message from one snapshot during a concurrent commit',
     ({ get, look }) => ({
       async look(key, place) {
         const cursor = await get(key);
@@ -79,7 +79,7 @@ const broken: Broken<FifoStore>[] = [
   ],
   [
     'prefetching reads past a gap',
-    'reads ahead without a gap, of one epoch, and no more than asked',
+    'ahead returns consecutive parked messages of one epoch, up to the limit',
     ({ ahead }) => ({
       async ahead(place, limit) {
         const found = await ahead(place, limit);
@@ -92,19 +92,19 @@ const broken: Broken<FifoStore>[] = [
   ],
   [
     'a commit unparks only its first message',
-    'many messages are taken out beside one write',
+    'one cursor write can unpark several messages',
     ({ beside }) => ({
       beside: (change) => beside({ ...change, unpark: change.unpark.slice(0, 1) }),
     }),
   ],
   [
     'blocked streams are not listed',
-    'tells the streams of a consumer that stand still',
+    'blockedStreams lists only the blocked streams of the given consumer',
     () => ({ blockedStreams: async () => [] }),
   ],
   [
     'blocked streams of other consumers are listed',
-    'tells the streams of a consumer that stand still',
+    'blockedStreams lists only the blocked streams of the given consumer',
     ({ blockedStreams }) => ({
       blockedStreams: async (consumer) => [
         ...(await blockedStreams(consumer)),
@@ -114,7 +114,7 @@ const broken: Broken<FifoStore>[] = [
   ],
   [
     'unparking a missing message throws',
-    'what is not there is taken out and postponed without harm',
+    'unpark and postpone have no effect on a missing message',
     ({ lowest, unpark }) => ({
       async unpark(place, seen) {
         if (!(await lowest(place.consumer, place.stream))) throw new Error('not found');
@@ -124,22 +124,22 @@ const broken: Broken<FifoStore>[] = [
   ],
   [
     'unpark ignores its precondition',
-    'takes out what was seen, and not what was parked, or parked again, since',
+    'unpark with a version keeps a message that was parked again after that version was read',
     ({ unpark }) => ({ unpark: (place) => unpark(place) }),
   ],
   [
     'postpone has no effect',
-    'tells the streams whose lowest message is due, of one consumer, and not those that were looked at',
+    'due lists a consumer’s streams whose lowest parked message is due, and can resume after a given stream',
     () => ({ postpone: async () => {} }),
   ],
   [
     'a sweep begins at the first stream again',
-    'tells the streams whose lowest message is due, of one consumer, and not those that were looked at',
+    'due lists a consumer’s streams whose lowest parked message is due, and can resume after a given stream',
     ({ due }) => ({ due: (consumer, nowMs) => due(consumer, nowMs) }),
   ],
   [
     'a sweep ends after the messages of one stream',
-    'tells a stream once, however many of its messages are due, and so all the others',
+    'due lists each stream once, even if many of its messages are due',
     ({ due }) => ({
       async *due(...args) {
         for await (const first of due(...args)) return yield first;
@@ -148,7 +148,7 @@ const broken: Broken<FifoStore>[] = [
   ],
   [
     'a watch reports a parked message before there is one',
-    'a watch, where the store has one, tells when a consumer gets a parked message',
+    'watchParked, if implemented, reports the first parked message of a consumer',
     () => ({
       watchParked(_, onChange) {
         onChange(true);
@@ -158,7 +158,7 @@ const broken: Broken<FifoStore>[] = [
   ],
   [
     'the message that was parked first is the lowest',
-    'the lowest number counts, the older epoch first',
+    'lowest orders parked messages by epoch and then by sequence number',
     ({ park }) => {
       const parked: (StreamPosition & { readonly parkedAtMs: number })[] = [];
       return {

@@ -6,7 +6,7 @@ import { type Broken, findsBrokenStores } from '../../support/fakes/broken-store
 const broken: Broken<LatenessStore>[] = [
   [
     'an hour without messages is returned',
-    'holds nothing at first',
+    'an empty store returns no counts',
     ({ since }) => ({ since: async (fromMs) => [...(await since(fromMs)), {}] }),
   ],
   [
@@ -16,7 +16,7 @@ const broken: Broken<LatenessStore>[] = [
   ],
   [
     'new counts do not replace earlier counts of the hour',
-    'counts of the same hour take the place of those before',
+    'put replaces the earlier counts of the same counter and hour',
     ({ put }) => {
       let puts = 0;
       return { put: (hour) => put({ ...hour, counter: `${hour.counter} ${++puts}` }) };
@@ -24,7 +24,7 @@ const broken: Broken<LatenessStore>[] = [
   ],
   [
     'the hour at the lower bound is omitted',
-    'tells the hours that begin at an instant or later',
+    'since returns the hours that start at or after the given time',
     ({ since }) => ({ since: (fromMs) => since(fromMs + 1) }),
   ],
 ];

@@ -31,17 +31,17 @@ const reading =
 const onlyDigest = () => unchecked((ref, _, put) => ref.sha256.toLowerCase() === put.sha256);
 const onlyLength = () => unchecked((ref, bytes) => ref.bytes === bytes.length);
 const onlyId = () => unchecked(() => true);
-const fits = 'length and digest must both fit: a reference with';
+const mismatch = 'get checks both length and digest, and returns undefined for a reference with';
 
 const broken: Broken<PayloadStore>[] = [
   [
     'a missing payload is returned as empty',
-    'what was never put is not there',
+    'get returns undefined for a missing payload',
     ({ get }) => ({ get: async (ref) => (await get(ref)) ?? Buffer.alloc(0) }),
   ],
   ...[1, 999_999, 1_000_000, 1_000_001, 2_000_000, 4_000_001, 10_000_000].map(
     (length): Broken<PayloadStore> => [
-      `of ${length} bytes the last is lost`,
+      `the last of ${length} bytes is lost`,
       `${length} bytes come back as they were`,
       reading((bytes) => (bytes.length === length ? bytes.subarray(0, -1) : bytes)),
     ],
@@ -58,7 +58,7 @@ const broken: Broken<PayloadStore>[] = [
   ],
   [
     'the whole underlying buffer of a view is stored',
-    'a part of a larger buffer is stored, and nothing around it',
+    'put stores only the bytes of a view, not its whole underlying buffer',
     ({ put, ...store }) => {
       const whole = new Map<string, Uint8Array>();
       return {
@@ -72,7 +72,7 @@ const broken: Broken<PayloadStore>[] = [
   ],
   [
     'the caller’s own buffer is kept',
-    'what is changed after a put, or after a get, is not changed in the store',
+    'modifying a buffer after put or get does not change the stored payload',
     () => {
       const payloads = new Map<string, Uint8Array>();
       return {
@@ -83,7 +83,7 @@ const broken: Broken<PayloadStore>[] = [
   ],
   [
     'a second put of an id is refused',
-    'the same bytes are put again without harm, also at once',
+    'repeated and concurrent puts of the same payload leave the payload intact',
     ({ put }) => {
       const ids = new Set<string>();
       return {
@@ -97,7 +97,7 @@ const broken: Broken<PayloadStore>[] = [
   ],
   [
     'a later put shortens the retention',
-    'a put that is to keep the bytes for less time than one before takes none of that',
+    'a second put with a shorter retention does not shorten the payload’s retention',
     ({ put, get }) => {
       const until = new Map<string, number>();
       return {
@@ -111,23 +111,27 @@ const broken: Broken<PayloadStore>[] = [
   ],
   [
     'the length alone is compared',
-    'a reference that tells as many other bytes under the id gets none',
+    'get returns undefined for a reference with the same id and different bytes of the same length',
     onlyLength,
   ],
   ...['fewer bytes', 'one byte more', 'a megabyte more', 'no bytes'].map(
     (others): Broken<PayloadStore> => [
-      `the id alone is compared, where there are ${others}`,
-      `a reference that tells ${others} under the id gets none`,
+      `only the id is compared, so a reference with ${others} is accepted`,
+      `get returns undefined for a reference with the same id and ${others}`,
       onlyId,
     ],
   ),
-  ['a wrong digest is accepted', `${fits} another digest gets none`, onlyLength],
+  ['a wrong digest is accepted', `${mismatch} another digest`, onlyLength],
   ...['a digest in upper case', 'one byte less', 'one byte more'].map(
-    (wrong): Broken<PayloadStore> => [`${wrong} fits`, `${fits} ${wrong} gets none`, onlyDigest],
+    (wrong): Broken<PayloadStore> => [
+      `a reference with ${wrong} is accepted`,
+      `${mismatch} ${wrong}`,
+      onlyDigest,
+    ],
   ),
   [
     'a second put does not replace the payload',
-    'other bytes under an id take the place of those that were there',
+    'a put of different bytes under the same id replaces the payload',
     ({ put }) => {
       const ids = new Set<string>();
       return {
@@ -140,12 +144,12 @@ const broken: Broken<PayloadStore>[] = [
   ],
   [
     'nothing is removed',
-    'what is removed is there no more, and that of other ids is',
+    'remove deletes only the payload with the given id',
     () => ({ remove: async () => {} }),
   ],
   [
     'removing a missing payload throws',
-    'what is not there is removed without harm, and may be put again',
+    'removing a payload twice succeeds, and the payload can be stored again',
     ({ get, remove }) => ({
       async remove(ref) {
         if (!(await get(ref))) throw new Error('not found');

@@ -35,12 +35,12 @@ const versioned =
 const broken: Broken<Documents>[] = [
   [
     'a missing document is returned as empty',
-    'what was never saved is not there',
+    'load returns undefined for a missing document',
     ({ load }) => ({ load: async (id) => (await load(id)) ?? { data: {}, version: '0' } }),
   ],
   [
     'a field that is null is lost',
-    'what is saved is loaded as it was',
+    'a saved document is loaded unchanged',
     ({ save }) => ({
       save: (id, data, expected) =>
         save(
@@ -52,7 +52,7 @@ const broken: Broken<Documents>[] = [
   ],
   [
     'a save ignores the expected version',
-    'a save where something is stored is a conflict, and changes nothing',
+    'a save that expects no document conflicts with an existing document and changes nothing',
     ({ load, save }) => ({
       save: async (id, data) => save(id, data, (await load(id))?.version ?? 'absent'),
     }),
@@ -67,24 +67,24 @@ const broken: Broken<Documents>[] = [
   ],
   [
     'a version is a digest of the document',
-    'a save whose answer was lost lands late and changes nothing, though others have saved what was there before',
+    'a delayed save with a stale version conflicts, even if the document has its earlier content again',
     versioned((data) => JSON.stringify(data)),
   ],
   [
     'a save with a version creates a missing document',
-    'a save with a version where nothing is stored is a conflict, and stores nothing',
+    'a save that expects a version of a missing document conflicts and stores nothing',
     ({ load, save }) => ({
       save: async (id, data, expected) => save(id, data, (await load(id)) ? expected : 'absent'),
     }),
   ],
   [
     'versions are counted from 1 for each document',
-    'a version never comes again: not with another document either, such as one that is made anew under its id',
+    'a new document does not reuse the version of another document',
     versioned((_, saves) => String(saves)),
   ],
   [
-    'of two saves at once one is lost',
-    'of 20 saves at once with one version, one is saved',
+    'one of two concurrent saves is lost',
+    'exactly one of 20 concurrent saves with the same version succeeds',
     ({ load, save }) => ({
       async save(id, data, expected) {
         if (((await load(id))?.version ?? 'absent') !== expected) return 'conflict';
