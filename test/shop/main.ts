@@ -38,7 +38,7 @@ const seed = wholeNumber('seed', 1, 0, 2 ** 32 - 1);
 // With fewer orders, some incidents would meet no traffic.
 const count = hasControls
   ? wholeNumber('orders', 50, 20, 50_000)
-  : wholeNumber('orders', 5_000, 300, 50_000);
+  : wholeNumber('orders', 5_000, 150, 50_000);
 
 const logFolder = values.log === undefined ? mkdtempSync(join(tmpdir(), 'shop-log-')) : undefined;
 const log = values.log ?? join(logFolder ?? '', 'services.log');

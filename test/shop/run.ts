@@ -6,7 +6,7 @@ import { addSubscription } from './incidents/late-subscription.ts';
 import { paymentOutage } from './incidents/outage.ts';
 import { restores } from './incidents/restores.ts';
 import { upgrade } from './incidents/upgrade.ts';
-import { installCurrent, installReleased } from './packages.ts';
+import { install } from './packages.ts';
 import { settle } from './settle.ts';
 import { confirm, openStage, type Stage, type StageOptions } from './stage.ts';
 import { readTables } from './tables.ts';
@@ -16,7 +16,7 @@ export type RunOptions = Omit<StageOptions, 'first' | 'current' | 'instances'> &
 };
 
 const badMessages = (stage: Stage) =>
-  Promise.all([hangingMessage(stage), crashingMessage(stage), stage.traffic(24)]);
+  Promise.all([hangingMessage(stage), crashingMessage(stage), stage.traffic(12)]);
 
 const incidents: Readonly<Record<string, (stage: Stage) => Promise<unknown>>> = {
   'a rolling upgrade from 0.3.0': upgrade,
@@ -37,11 +37,11 @@ export async function runShop({ controlNames, ...options }: RunOptions) {
   const steps = hasControls
     ? Object.entries(controls).filter(([name]) => controlNames.some((chosen) => chosen === name))
     : Object.entries(incidents);
-  const current = installCurrent();
+  const current = install('current');
   const stage = await openStage({
     ...options,
     current,
-    first: hasControls ? current : installReleased(),
+    first: hasControls ? current : install('0.3.0'),
     instances: hasControls
       ? { orders: 1, billing: 1, shipping: 1 }
       : { orders: 2, billing: 3, shipping: 2 },

@@ -46,6 +46,8 @@ export async function openStage(options: StageOptions) {
   return {
     ...shop,
     orderCount: orders,
+    /** A small run starts fewer processes. */
+    isSmall: orders < 1_000,
     current,
     say,
     operator: createOperator(shop.environments, current, say),

@@ -1,4 +1,3 @@
-import { query } from '../../examples/shop/local/databases.ts';
 import type { Shop } from '../../examples/shop/local/shop.ts';
 import type { Tables } from './check.ts';
 
@@ -11,18 +10,18 @@ const statements = {
 /** The order ids in one Postgres table. */
 export async function idsIn({ databases }: Shop, table: keyof typeof statements) {
   const [database, sql] = statements[table];
-  return (await query<{ id: string }>(databases.urlOf(database), sql)).map(({ id }) => id);
+  return (await databases.query<{ id: string }>(database, sql)).map(({ id }) => id);
 }
 
 /** The blocked customers of billing. Unlike `doctor`, this query is cheap enough to repeat. */
 export async function blockedCustomers({ databases }: Shop): Promise<string[]> {
   const sql = 'SELECT id FROM ptk_billing.cursors WHERE blocked_at IS NOT NULL';
-  const rows = await query<{ id: string }>(databases.urlOf('billing'), sql);
+  const rows = await databases.query<{ id: string }>('billing', sql);
   return rows.map(({ id }) => id.replace('billing~', ''));
 }
 
 export const createPointsTable = ({ databases }: Shop) =>
-  query(databases.urlOf('billing'), 'CREATE TABLE points (line bigserial, order_id text NOT NULL)');
+  databases.query('billing', 'CREATE TABLE points (line bigserial, order_id text NOT NULL)');
 
 /** Reads the business tables, the last service first, so that no effect is seen without its cause. */
 export async function readTables(shop: Shop): Promise<Tables> {

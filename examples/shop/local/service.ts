@@ -77,7 +77,7 @@ export function createService({ name, count, env, balancer, onLine }: ServicePla
         if (balancer) isUp = await isListening(port);
         return isUp || !instances.has(instance);
       },
-      { interval: 100 },
+      { interval: 250 },
     );
     instance.isReady = instances.has(instance);
     if (instance.isReady) balancer?.backends.add(instance);

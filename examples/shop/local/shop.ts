@@ -62,8 +62,11 @@ export async function startShop(plan: ShopPlan) {
     billing: { ...billing.forOperator, DATABASE_URL: databases.urlOf('billing') },
     shipping: shipping.forOperator,
   };
+  const { NODE_COMPILE_CACHE } = process.env;
   for (const env of [environments.orders, environments.billing])
-    await promisify(execFile)(process.execPath, [cli, 'migrate'], { env });
+    await promisify(execFile)(process.execPath, [cli, 'migrate'], {
+      env: { NODE_COMPILE_CACHE, ...env },
+    });
 
   const serviceOf = (name: keyof typeof instances, rest: Pick<ServicePlan, 'env' | 'balancer'>) =>
     createService({ name, count: instances[name], onLine, ...rest });

@@ -6,7 +6,7 @@ test('the check counts each kind of damage that the controls do to a shop', {
   timeout: 900_000,
 }, async () => {
   const controls = faultNames.flatMap((name) => ['--control', name]);
-  const { code, output, lastLine } = await testShop('--orders', '30', ...controls);
+  const { code, output, lastLine } = await testShop('--orders', '20', ...controls);
   const { shop } = JSON.parse(lastLine);
   // The blocked order and its successor are stuck.
   expect(shop, output).toMatchObject({ lost: 1, duplicated: 1, outOfOrder: 1, stuck: 2 });

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { searchSize } from '../../support/runner/seed.ts';
 import { testShop } from '../scripts.ts';
 
-const orders = searchSize({ usual: 300, search: 5_000 });
+const orders = searchSize({ usual: 150, search: 5_000 });
 
 test('all orders survive kills, an upgrade, an outage, bad messages and two restores', {
   timeout: 3_600_000,

@@ -7,7 +7,7 @@ import { confirm, type Stage } from '../stage.ts';
  */
 export async function kills(stage: Stage): Promise<void> {
   const services = [...Object.values(stage.services), ...stage.added];
-  const targets = stage.orderCount < 1_000 ? services : [...services, ...services];
+  const targets = stage.isSmall ? services : [...services, ...services];
   for (const service of stage.shuffled(targets)) {
     const ready = () => service.instances().filter(({ isReady }) => isReady);
     await stage.until(`${service.name} is complete`, () => ready().length === service.count);

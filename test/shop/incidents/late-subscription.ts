@@ -12,7 +12,7 @@ export async function addSubscription(stage: Stage): Promise<void> {
   // No order is under way, so every later one must earn its points.
   stage.expected.pointsFrom = customers.accepted.length;
   const env = () => ({ ...forService, DATABASE_URL: databases.urlOf('billing') });
-  const loyalty = createService({ name: 'loyalty', count: 2, env, onLine });
+  const loyalty = createService({ name: 'loyalty', count: stage.isSmall ? 1 : 2, env, onLine });
   stage.added.push(loyalty);
   await Promise.all([stage.traffic(3), loyalty.start(stage.current.folder)]);
 

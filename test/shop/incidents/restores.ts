@@ -2,7 +2,6 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { subscriptionOf } from '../../../examples/shop/local/cloud.ts';
-import { query } from '../../../examples/shop/local/databases.ts';
 import { findPostgresDirectory } from '../../../scripts/servers/find-program.ts';
 import { confirm, type Stage } from '../stage.ts';
 import { idsIn } from '../tables.ts';
@@ -60,7 +59,7 @@ async function restore(
   await Promise.all(services.map((service) => service.stop()));
 
   const before = await idsIn(stage, table);
-  await query(databases.urlOf('postgres'), `DROP DATABASE ${database} WITH (FORCE)`);
+  await databases.query('postgres', `DROP DATABASE ${database} WITH (FORCE)`);
   await postgresProgram('pg_restore', '--create', `--dbname=${databases.urlOf('postgres')}`, file);
   const after = new Set(await idsIn(stage, table));
   const rolledBack = before.filter((id) => !after.has(id));

@@ -8,6 +8,7 @@ import pg from 'pg';
 import { expect, onTestFinished, test } from 'vitest';
 import { startEmulator } from '../../../../src/entry/emulator.ts';
 import { pubsubClient } from '../../../support/clients/targets.ts';
+import type { Version } from '../../../support/processes/built-versions.ts';
 import { searchSize, seed } from '../../../support/runner/seed.ts';
 import { untilAcked } from '../../../support/servers/backend.ts';
 import { hangMs, until } from '../../../support/time/until.ts';
@@ -26,7 +27,7 @@ import {
   watchedPostgres,
 } from '../support/postgres-watched.ts';
 import { copyRows } from '../support/upgrade/copy-rows.ts';
-import { startMigrate, type Version, type Worker, workersOn } from '../support/upgrade/fleet.ts';
+import { startMigrate, type Worker, workersOn } from '../support/upgrade/fleet.ts';
 import {
   consumers,
   liveStreams,

@@ -1,20 +1,18 @@
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
-import { unpack } from '../../../../../simulate/toolkit/released-versions.ts';
+import { builtPackage, type Version } from '../../../../support/processes/built-versions.ts';
 import { startNode } from '../../../../support/processes/node-process.ts';
 import { until } from '../../../../support/time/until.ts';
 import type { Command, Plan, Report } from './plan.ts';
 
-export type Version = '0.3.0' | 'current';
 type Variables = Readonly<Record<string, string>>;
 
-const sourceOf = (version: Version) =>
-  version === 'current' ? join(import.meta.dirname, '../../../../../src') : unpack(version);
+const buildOf = (version: Version) => join(builtPackage(version), 'dist/src');
 
 /** Starts a version's `migrate` command. `lines` collects its output. */
 export function startMigrate(version: Version, env: Variables) {
   const lines: string[] = [];
-  const args = [join(sourceOf(version), 'cli/main.ts'), 'migrate'];
+  const args = [join(buildOf(version), 'cli/main.js'), 'migrate'];
   const { child, ended } = startNode({ args, env }, (line) => void lines.push(line));
   onTestFinished(() => void child.kill('SIGKILL'));
   const done = ended.then(({ code }) => {
@@ -42,7 +40,7 @@ export function workersOn(
   let count = 0;
   return async (version: Version): Promise<Worker> => {
     const name = `${version} #${++count}`;
-    const plan: Plan = { name, source: sourceOf(version), url };
+    const plan: Plan = { name, build: buildOf(version), url };
     const args = [join(import.meta.dirname, 'worker.ts'), JSON.stringify(plan)];
     const output: string[] = [];
     let unanswered = 1;

@@ -13,8 +13,8 @@ export const slowMs = 6_000;
 
 export type Plan = {
   readonly name: string;
-  /** The `src` folder of a version of the toolkit. */
-  readonly source: string;
+  /** The `dist/src` folder of a version of the toolkit. */
+  readonly build: string;
   readonly url: string;
 };
 

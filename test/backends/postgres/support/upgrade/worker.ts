@@ -21,8 +21,8 @@ import {
   topic,
 } from './plan.ts';
 
-const { name, source, url }: Plan = JSON.parse(process.argv[2] ?? '');
-const entry = (file: string) => import(pathToFileURL(`${source}/entry/${file}.ts`).href);
+const { name, build, url }: Plan = JSON.parse(process.argv[2] ?? '');
+const entry = (file: string) => import(pathToFileURL(`${build}/entry/${file}.js`).href);
 const { connect }: typeof import('../../../../../src/entry/index.ts') = await entry('index');
 const { postgres }: typeof import('../../../../../src/entry/postgres.ts') = await entry('postgres');
 
