@@ -24,6 +24,7 @@ const rules: readonly FaultRule[] = [
 ];
 const groupSize = 10;
 const publishers = 4;
+const tickMs = 3_000;
 /** A killed instance leaves Firestore's locks behind for a minute. */
 const stuckMs = 240_000;
 
@@ -69,7 +70,7 @@ export async function runServerless(options: ServerlessOptions) {
     const soon = (share: number) =>
       random() < share ? Date.now() + 1_000 + Math.floor(random() * 4_000) : undefined;
     const deliverAt = !stream ? soon(0.2) : undefined;
-    const json = { failsOnce: random() < 0.06, waitsUntilMs: soon(0.06), sends: random() < 0.1 };
+    const json = { failsOnce: random() < 0.12, waitsUntilMs: soon(0.06), sends: random() < 0.1 };
     const position = stream ? planned.filter((earlier) => earlier.stream === stream).length : 0;
     planned.push({
       key,
@@ -95,7 +96,7 @@ export async function runServerless(options: ServerlessOptions) {
 
   const schedule =
     wake === 'tick'
-      ? setInterval(() => void cloud.call(`${host.url}/work`).catch(() => {}), 1_000)
+      ? setInterval(() => void cloud.call(`${host.url}/work`).catch(() => {}), tickMs)
       : undefined;
   let ends = 0;
   let progress = { count: 0, atMs: Date.now() };

@@ -4,7 +4,8 @@ import { runCommand } from '../../support/processes/command.ts';
 import { searchSize } from '../../support/runner/seed.ts';
 import { minute, openStage, type Stage } from '../../support/setups/incident-setup.ts';
 
-const manyStreams = searchSize({ usual: 200, search: 5_000 });
+/** More than a page of the store. */
+const manyStreams = searchSize({ usual: 110, search: 5_000 });
 /** More than a bulk command or a sweep takes at once. */
 const someStreams = searchSize({ usual: 40, search: 5_000 });
 const sequence = [1, 2, 3];
@@ -87,7 +88,7 @@ test.each(recoveries)(
     await recover(stage);
     // Manual time stands still, so no periodic sweep helps.
     await expect
-      .poll(() => stage.effects.length, { timeout: limitMs })
+      .poll(() => stage.effects.length, { timeout: limitMs, interval: 250 })
       .toBeGreaterThanOrEqual(streams * sequence.length);
     await stage.advance(15 * minute);
     await ptk.settled({ timeoutMs: limitMs });

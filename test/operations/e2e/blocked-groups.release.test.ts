@@ -34,7 +34,9 @@ async function block(ptk: Toolkit, way: 'subscribe' | 'receive' = 'subscribe', d
       streams.map((stream) => ({ stream, key: `${stream}/${seq}`, text: `${stream} ${seq}` })),
     );
   await expect
-    .poll(async () => (await ptk.streams.blocked()).filter(({ parked }) => parked === 2))
+    .poll(async () => (await ptk.streams.blocked()).filter(({ parked }) => parked === 2), {
+      interval: 500,
+    })
     .toHaveLength(streams.length);
   return service;
 }
@@ -126,15 +128,18 @@ test('a command that gets SIGINT ends with a summary, and can be repeated', asyn
 });
 
 describe('the console', () => {
-  const open = async (access: Access, down?: number) => {
-    const ptk = await connectedAnew({ errorDetails: true });
-    const service = await block(ptk, 'subscribe', down);
+  const consoleOf = async (ptk: Toolkit, access: Access) => {
     const { url, lines } = await startConsole({
       emulator: emulator(),
       project: ptk.projectId,
       access: () => ({ access, name: 'ada' }),
     });
-    return { ptk, service, url, lines, list: await fetchPage(`${url}streams`) };
+    return { url, lines, list: await fetchPage(`${url}streams`) };
+  };
+  const open = async (access: Access) => {
+    const ptk = await connectedAnew({ errorDetails: true });
+    const service = await block(ptk);
+    return { ptk, service, ...(await consoleOf(ptk, access)) };
   };
 
   test('resumes a group after a confirmation, once, and logs who did it', async () => {
@@ -165,10 +170,12 @@ describe('the console', () => {
     expect(await ptk.streams.status('crm', 'down-9')).toMatchObject({ state: 'blocked', last: 0 });
   });
 
-  test.each<[Access]>([['read'], [['fifo.resume', 'fifo.skip']]])(
-    'with access %j counts every stream, and refuses to change them',
-    async (access) => {
-      const { ptk, lines, list } = await open(access, 30);
+  test('with access to read or to single streams, counts every stream and refuses to change them', async () => {
+    const ptk = await connectedAnew({ errorDetails: true });
+    await block(ptk, 'subscribe', 30);
+    const limitedAccess: Access[] = ['read', ['fifo.resume', 'fifo.skip']];
+    for (const access of limitedAccess) {
+      const { lines, list } = await consoleOf(ptk, access);
       expect(list.forms).toEqual([]);
       expect(list.texts('b')).toContain('32 blocked streams');
       expect(list.texts('span', 'size')).toEqual(['30', '2']);
@@ -177,8 +184,8 @@ describe('the console', () => {
       expect((await list.submit({ action: 'fifo.resumeAll', form: 'a' })).status).toBe(403);
       expect(lines.at(-1)).toMatchObject({ action: 'fifo.resumeAll', outcome: 'refused' });
       expect(await ptk.streams.blocked()).toHaveLength(32);
-    },
-  );
+    }
+  });
 
   test('refuses a request from another site, and a skip without a group', async () => {
     const { ptk, url, list } = await open('act');

@@ -2,11 +2,11 @@ import { expect, test } from 'vitest';
 import { searchSize, seed } from '../../support/runner/seed.ts';
 import { runServerless } from '../run.ts';
 
-const endEvery = searchSize({ usual: 40, search: 100 });
+const endEvery = searchSize({ usual: 20, search: 100 });
 
 test.each([
-  ['tasks', searchSize({ usual: 120, search: 2_000 })],
-  ['tick', searchSize({ usual: 120, search: 500 })],
+  ['tasks', searchSize({ usual: 60, search: 2_000 })],
+  ['tick', searchSize({ usual: 60, search: 500 })],
 ] as const)(
   'woken by %s, %i messages survive instances that are frozen and ended',
   // The run itself ends after four minutes without progress.
