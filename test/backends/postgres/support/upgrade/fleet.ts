@@ -2,10 +2,13 @@ import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { builtPackage, type Version } from '../../../../support/processes/built-versions.ts';
 import { startNode } from '../../../../support/processes/node-process.ts';
+import { searchSize } from '../../../../support/runner/seed.ts';
 import { until } from '../../../../support/time/until.ts';
 import type { Command, Plan, Report } from './plan.ts';
 
 type Variables = Readonly<Record<string, string>>;
+
+const pauseMs = searchSize({ usual: 1_000, search: 150 });
 
 const buildOf = (version: Version) => join(builtPackage(version), 'dist/src');
 
@@ -40,7 +43,7 @@ export function workersOn(
   let count = 0;
   return async (version: Version): Promise<Worker> => {
     const name = `${version} #${++count}`;
-    const plan: Plan = { name, build: buildOf(version), url };
+    const plan: Plan = { name, build: buildOf(version), url, pauseMs };
     const args = [join(import.meta.dirname, 'worker.ts'), JSON.stringify(plan)];
     const output: string[] = [];
     let unanswered = 1;

@@ -16,6 +16,8 @@ export type Plan = {
   /** The `dist/src` folder of a version of the toolkit. */
   readonly build: string;
   readonly url: string;
+  /** The pause between two transactions that publish. */
+  readonly pauseMs: number;
 };
 
 /**

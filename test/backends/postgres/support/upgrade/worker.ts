@@ -21,7 +21,7 @@ import {
   topic,
 } from './plan.ts';
 
-const { name, build, url }: Plan = JSON.parse(process.argv[2] ?? '');
+const { name, build, url, pauseMs }: Plan = JSON.parse(process.argv[2] ?? '');
 const entry = (file: string) => import(pathToFileURL(`${build}/entry/${file}.js`).href);
 const { connect }: typeof import('../../../../../src/entry/index.ts') = await entry('index');
 const { postgres }: typeof import('../../../../../src/entry/postgres.ts') = await entry('postgres');
@@ -90,13 +90,13 @@ let publishing = Promise.resolve();
 async function publishUntilStopped() {
   while (isPublishing) {
     const n = ++count;
-    const text = n % 23 === 0 ? 'fails once' : 'order';
+    const text = n % 9 === 0 ? 'fails once' : 'order';
     const unordered = { key: `${name}/${n}/plain`, text, ...(n % 5 === 0 && { delayMs: 2_000 }) };
-    await publishIn(n % 11 === 0 ? 'ROLLBACK' : 'COMMIT', [
+    await publishIn(n % 7 === 0 ? 'ROLLBACK' : 'COMMIT', [
       { key: `${name}/${n}/ordered`, stream: liveStreams[n % liveStreams.length], text },
       unordered,
     ]);
-    await sleep(400);
+    await sleep(pauseMs);
   }
 }
 
