@@ -1,4 +1,5 @@
 import { spawn } from 'node:child_process';
+import { join } from 'node:path';
 import { findProgram } from '../../scripts/servers/find-program.ts';
 
 /** Terraform on this machine, or nothing. */
@@ -20,6 +21,12 @@ const timeoutMs = 900_000;
 /** Fewer threads and garbage collections save CPU time, and other tests use the other cores. */
 export const goSettings = { GOMAXPROCS: '1', GOGC: '1000', GOMEMLIMIT: '1GiB' };
 
+/** Terraform then ignores the user's configuration, asks no registry, and checks for no update. */
+export const offlineSettings = {
+  TF_CLI_CONFIG_FILE: join(import.meta.dirname, 'offline.tfrc'),
+  CHECKPOINT_DISABLE: '1',
+};
+
 /**
  * Terraform in a folder, with providers that run already and without registry, settings of the user
  * or a call home.
@@ -37,8 +44,7 @@ export function terraformIn(
           env: {
             PATH: process.env.PATH,
             HOME: process.env.HOME,
-            TF_CLI_CONFIG_FILE: '/dev/null',
-            CHECKPOINT_DISABLE: '1',
+            ...offlineSettings,
             TF_IN_AUTOMATION: '1',
             ...goSettings,
             ...env,

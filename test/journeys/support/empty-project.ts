@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { deploymentOf } from '../../terraform/deployment.ts';
 import { type StageOptions, startStage } from '../../terraform/hooks/stage.ts';
+import { goSettings, offlineSettings } from '../../terraform/terraform.ts';
 import { needTerraform } from '../../terraform/terraform-needed.ts';
 import { gcloudOn } from './gcloud/gcloud.ts';
 
@@ -27,7 +28,8 @@ export async function emptyProject({
       ...stage.env,
       ...stage.provider.env,
       GOOGLE_CLOUD_PROJECT: projectId,
-      TF_CLI_CONFIG_FILE: '/dev/null',
+      ...offlineSettings,
+      ...goSettings,
       TF_CLI_ARGS_apply: '-auto-approve',
     },
     standIns: { gcloud: gcloudOn(stage, projectId) },
