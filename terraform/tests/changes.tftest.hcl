@@ -18,10 +18,16 @@ mock_provider "google" {
   }
 }
 
+# These runs check no index, and indexes are slow to plan.
+override_module {
+  target  = module.firestore
+  outputs = { database = "pubsub-toolkit" }
+}
+
 variables {
   project_id      = "my-project-1"
   source_archives = { functions = "./tests/fixtures/empty.zip", appengine = "./tests/fixtures/empty.zip" }
-  features        = { delay = true }
+  features        = { delay = true, observability = false }
   delay           = { target_topics = ["reminders"] }
   queues          = { count = 2 }
 }
@@ -30,33 +36,11 @@ run "applied" {
   command = apply
 }
 
-run "a_function_with_all_that_waits" {
-  command = plan
-
-  override_data {
-    target = data.google_service_accounts.now
-    values = { accounts = [{ account_id = "ptk-fifo" }] }
-  }
-
-  expect_failures = [terraform_data.turned_off]
-}
-
-run "a_subscription_that_keeps_messages_for_longer" {
-  command = plan
-
-  override_data {
-    target = data.google_pubsub_subscription.now
-    values = { message_retention_duration = "604801s" }
-  }
-
-  expect_failures = [terraform_data.retained]
-}
-
-run "retries_that_dedup_has_stored" {
+run "a_function_a_longer_retention_and_stored_retries" {
   command = plan
 
   variables {
-    features = { delay = true, stored_retries = false }
+    features = { delay = true, observability = false, stored_retries = false }
   }
 
   override_data {
@@ -64,7 +48,17 @@ run "retries_that_dedup_has_stored" {
     values = { service_config = [{ environment_variables = { TASK_QUEUES = "a queue" } }] }
   }
 
-  expect_failures = [terraform_data.stored_retries]
+  override_data {
+    target = data.google_service_accounts.now
+    values = { accounts = [{ account_id = "ptk-fifo" }] }
+  }
+
+  override_data {
+    target = data.google_pubsub_subscription.now
+    values = { message_retention_duration = "604801s" }
+  }
+
+  expect_failures = [terraform_data.stored_retries, terraform_data.turned_off, terraform_data.retained]
 }
 
 run "another_source" {

@@ -2,41 +2,43 @@ mock_provider "google" {
   source = "./tests/mocks"
 }
 
+# These runs check no index, and indexes are slow to plan.
+override_module {
+  target  = module.firestore
+  outputs = { database = "pubsub-toolkit" }
+}
+
 variables {
   project_id      = "my-project-1"
   source_archives = { functions = "./tests/fixtures/empty.zip", appengine = "./tests/fixtures/empty.zip" }
-  features        = { dedup = true, fifo = true, delay = true }
+  features        = { dedup = true, fifo = true, delay = true, observability = false }
 }
 
-run "keys_outlive_dead_letters_by_a_day" {
-  command = plan
-
-  # 7 days, 31 days and one.
-  assert {
-    condition     = output.environment.dedup.DEDUP_TTL_SECONDS == "3369600" && output.environment.fifo.DEDUP_TTL_SECONDS == "3369600"
-    error_message = "DEDUP_TTL_SECONDS: ${output.environment.dedup.DEDUP_TTL_SECONDS}"
-  }
-}
-
-run "keys_follow_the_retention" {
+run "keys_follow_the_retention_and_leases_follow_the_ack_deadline" {
   command = plan
 
   variables {
-    features     = { dedup = true, fifo = true }
-    subscription = { retention_seconds = 600, dead_letter_retention_seconds = 86400 }
+    features     = { dedup = true, fifo = true, observability = false }
+    subscription = { retention_seconds = 600, dead_letter_retention_seconds = 86400, ack_deadline_seconds = 61 }
   }
 
   assert {
     condition     = output.environment.dedup.DEDUP_TTL_SECONDS == "173400"
     error_message = "DEDUP_TTL_SECONDS: ${output.environment.dedup.DEDUP_TTL_SECONDS}"
   }
+
+  assert {
+    condition     = output.environment.dedup.DEDUP_LEASE_MS == "61000"
+    error_message = "DEDUP_LEASE_MS: ${output.environment.dedup.DEDUP_LEASE_MS}"
+  }
 }
 
-run "keys_outlive_the_tasks_that_may_publish_a_copy" {
+run "keys_outlive_tasks_and_the_release_counts_at_most_1000_attempts" {
   command = plan
 
   variables {
     subscription = { retention_seconds = 600, dead_letter_retention_seconds = 600 }
+    queues       = { max_attempts = 1001 }
   }
 
   # 10 minutes, 31 days and one.
@@ -44,9 +46,14 @@ run "keys_outlive_the_tasks_that_may_publish_a_copy" {
     condition     = output.environment.dedup.DEDUP_TTL_SECONDS == "2765400" && output.environment.fifo.DEDUP_TTL_SECONDS == "2765400"
     error_message = "DEDUP_TTL_SECONDS: ${output.environment.dedup.DEDUP_TTL_SECONDS}"
   }
+
+  assert {
+    condition     = local.release_environment.DELAY_MAX_ATTEMPTS == "1000"
+    error_message = "release: ${jsonencode(local.release_environment)}"
+  }
 }
 
-run "attempts_of_queues_are_counted_by_the_release" {
+run "the_release_counts_attempts_and_keys_outlive_dead_letters_by_a_day" {
   command = plan
 
   variables {
@@ -57,31 +64,11 @@ run "attempts_of_queues_are_counted_by_the_release" {
     condition     = local.release_environment.DELAY_MAX_ATTEMPTS == "20"
     error_message = "release: ${jsonencode(local.release_environment)}"
   }
-}
 
-run "the_release_counts_no_more_attempts_than_it_can" {
-  command = plan
-
-  variables {
-    queues = { max_attempts = 1001 }
-  }
-
+  # 7 days, 31 days and one.
   assert {
-    condition     = local.release_environment.DELAY_MAX_ATTEMPTS == "1000"
-    error_message = "release: ${jsonencode(local.release_environment)}"
-  }
-}
-
-run "leases_follow_the_ack_deadline" {
-  command = plan
-
-  variables {
-    subscription = { ack_deadline_seconds = 61 }
-  }
-
-  assert {
-    condition     = output.environment.dedup.DEDUP_LEASE_MS == "61000"
-    error_message = "DEDUP_LEASE_MS: ${output.environment.dedup.DEDUP_LEASE_MS}"
+    condition     = output.environment.dedup.DEDUP_TTL_SECONDS == "3369600" && output.environment.fifo.DEDUP_TTL_SECONDS == "3369600"
+    error_message = "DEDUP_TTL_SECONDS: ${output.environment.dedup.DEDUP_TTL_SECONDS}"
   }
 }
 
@@ -172,19 +159,6 @@ run "the_release_takes_calls_of_a_queue_that_empties_itself_and_makes_no_tasks_t
   assert {
     condition     = google_app_engine_standard_app_version.release[0].env_variables.DRAINING_QUEUES == output.queues[2]
     error_message = "DRAINING_QUEUES: ${jsonencode(google_app_engine_standard_app_version.release[0].env_variables)}"
-  }
-}
-
-run "dedup_alone_makes_nothing_for_other_collections" {
-  command = plan
-
-  variables {
-    features = {}
-  }
-
-  assert {
-    condition     = join(",", local.collections) == "ptk-dedup,ptk-duplicates,ptk-services,ptk-retries,ptk-dead-letters,ptk-payloads"
-    error_message = "collections: ${join(", ", local.collections)}"
   }
 }
 

@@ -27,6 +27,11 @@ run "the_default_is_dedup_on_firestore" {
     condition     = output.topics == { final = "projects/my-project-1/topics/ptk-final", dedup_out = "projects/my-project-1/topics/ptk-dedup-out" }
     error_message = "topics: ${jsonencode(output.topics)}"
   }
+
+  assert {
+    condition     = join(",", local.collections) == "ptk-dedup,ptk-duplicates,ptk-services,ptk-retries,ptk-dead-letters,ptk-payloads"
+    error_message = "collections: ${join(", ", local.collections)}"
+  }
 }
 
 run "every_feature" {
@@ -49,6 +54,11 @@ run "every_feature" {
   assert {
     condition     = output.app_engine_service == "default" && output.environment.delay.RELEASE_SERVICE == "default"
     error_message = "service: ${jsonencode(output.app_engine_service)}"
+  }
+
+  assert {
+    condition     = join(",", keys(google_cloud_tasks_queue.retries)) == "dedup,fifo" && join(",", local.scheduled.dedup) == "sweep"
+    error_message = "queues: ${join(", ", keys(google_cloud_tasks_queue.retries))}"
   }
 }
 
@@ -181,19 +191,6 @@ run "regions_that_app_engine_calls_otherwise" {
   assert {
     condition     = local.app_engine_location == "us-central" && local.queue_region == "us-central1"
     error_message = "App Engine in ${local.app_engine_location}, queues in ${local.queue_region}"
-  }
-}
-
-run "retries_are_stored_by_default" {
-  command = plan
-
-  variables {
-    features = { fifo = true }
-  }
-
-  assert {
-    condition     = join(",", keys(google_cloud_tasks_queue.retries)) == "dedup,fifo" && join(",", local.scheduled.dedup) == "sweep"
-    error_message = "queues: ${join(", ", keys(google_cloud_tasks_queue.retries))}"
   }
 }
 

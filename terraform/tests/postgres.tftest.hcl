@@ -9,95 +9,12 @@ variables {
   source_archives = { functions = "./tests/fixtures/empty.zip", appengine = "./tests/fixtures/empty.zip" }
 }
 
-run "an_instance_name" {
-  command = plan
-
-  variables {
-    postgres = { connection_name = "main", secret = "database-url" }
-  }
-
-  expect_failures = [var.postgres]
-}
-
-run "a_url_for_the_secret" {
-  command = plan
-
-  variables {
-    postgres = { connection_name = "my-project-1:europe-west1:main", secret = "postgres://shop@/shop" }
-  }
-
-  expect_failures = [var.postgres]
-}
-
-run "a_full_version" {
-  command = plan
-
-  variables {
-    postgres = { connection_name = "my-project-1:europe-west1:main", secret = "database-url", secret_version = "projects/p/secrets/s/versions/1" }
-  }
-
-  expect_failures = [var.postgres]
-}
-
-run "the_public_schema" {
-  command = plan
-
-  variables {
-    postgres = { connection_name = "my-project-1:europe-west1:main", secret = "database-url", schema = "public" }
-  }
-
-  expect_failures = [var.postgres]
-}
-
-run "a_short_connector_name" {
-  command = plan
-
-  variables {
-    postgres = { connection_name = "my-project-1:europe-west1:main", secret = "database-url", vpc_connector = "to-sql" }
-  }
-
-  expect_failures = [var.postgres]
-}
-
-run "two_databases" {
-  command = plan
-
-  variables {
-    postgres  = { connection_name = "my-project-1:europe-west1:main", secret = "database-url" }
-    firestore = { collection_prefix = "shop-" }
-  }
-
-  expect_failures = [terraform_data.rules]
-}
-
-run "two_tier" {
-  command = plan
-
-  variables {
-    postgres      = { connection_name = "my-project-1:europe-west1:main", secret = "database-url" }
-    dedup_backend = "redis"
-    cache         = { two_tier = true }
-  }
-
-  expect_failures = [terraform_data.rules]
-}
-
 run "nothing_uses_it" {
   command = plan
 
   variables {
     postgres      = { connection_name = "my-project-1:europe-west1:main", secret = "database-url" }
     dedup_backend = "redis"
-  }
-
-  expect_failures = [terraform_data.rules]
-}
-
-run "a_connector_in_another_region" {
-  command = plan
-
-  variables {
-    postgres = { connection_name = "my-project-1:europe-west1:main", secret = "database-url", vpc_connector = "projects/my-project-1/locations/us-east1/connectors/to-sql" }
   }
 
   expect_failures = [terraform_data.rules]

@@ -4,6 +4,12 @@ mock_provider "google" {
   source = "./tests/mocks"
 }
 
+# These runs check no index, and indexes are slow to plan.
+override_module {
+  target  = module.firestore
+  outputs = { database = "pubsub-toolkit" }
+}
+
 variables {
   project_id      = "my-project-1"
   source_archives = { functions = "./tests/fixtures/empty.zip", appengine = "./tests/fixtures/empty.zip" }
@@ -460,4 +466,81 @@ run "stored_retries_without_a_database" {
   }
 
   expect_failures = [check.stored_retries]
+}
+
+run "postgres_with_two_databases" {
+  command = plan
+
+  variables {
+    postgres  = { connection_name = "my-project-1:europe-west1:main", secret = "database-url" }
+    firestore = { collection_prefix = "shop-" }
+  }
+
+  expect_failures = [terraform_data.rules]
+}
+
+run "postgres_with_two_tier" {
+  command = plan
+
+  variables {
+    postgres      = { connection_name = "my-project-1:europe-west1:main", secret = "database-url" }
+    dedup_backend = "redis"
+    cache         = { two_tier = true }
+  }
+
+  expect_failures = [terraform_data.rules]
+}
+
+run "postgres_with_a_connector_in_another_region" {
+  command = plan
+
+  variables {
+    postgres = { connection_name = "my-project-1:europe-west1:main", secret = "database-url", vpc_connector = "projects/my-project-1/locations/us-east1/connectors/to-sql" }
+  }
+
+  expect_failures = [terraform_data.rules]
+}
+
+run "sinks_with_a_service_without_an_https_sink" {
+  command = plan
+
+  variables {
+    sinks         = { dedup = "topic:out" }
+    sink_services = { dedup = "orders" }
+  }
+
+  expect_failures = [terraform_data.rules]
+}
+
+run "sinks_with_a_service_of_a_disabled_feature" {
+  command = plan
+
+  variables {
+    features      = { fifo = false }
+    sinks         = { fifo = "https://orders.example.com/handle" }
+    sink_services = { fifo = "orders" }
+  }
+
+  expect_failures = [terraform_data.rules]
+}
+
+run "sinks_with_a_service_of_a_function_without_a_sink" {
+  command = plan
+
+  variables {
+    sink_services = { delay = "orders" }
+  }
+
+  expect_failures = [terraform_data.rules]
+}
+
+run "sinks_with_an_audience_without_an_https_sink" {
+  command = plan
+
+  variables {
+    sinks    = {}
+    settings = { dedup = { SINK_AUDIENCE = "orders" } }
+  }
+
+  expect_failures = [terraform_data.rules]
 }

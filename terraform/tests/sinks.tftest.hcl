@@ -2,6 +2,12 @@ mock_provider "google" {
   source = "./tests/mocks"
 }
 
+# These runs check no index, and indexes are slow to plan.
+override_module {
+  target  = module.firestore
+  outputs = { database = "pubsub-toolkit" }
+}
+
 variables {
   project_id      = "my-project-1"
   source_archives = { functions = "./tests/fixtures/empty.zip" }
@@ -67,57 +73,4 @@ run "the_audience_has_no_traffic_tag_and_settings_override_it" {
     condition     = output.environment.dedup.SINK_AUDIENCE == "https://orders-abc-ew.a.run.app" && output.environment.fifo.SINK_AUDIENCE == "orders.example.com"
     error_message = "dedup: ${output.environment.dedup.SINK_AUDIENCE}; fifo: ${output.environment.fifo.SINK_AUDIENCE}"
   }
-}
-
-run "a_service_without_an_https_sink" {
-  command = plan
-
-  variables {
-    sinks         = { dedup = "topic:out" }
-    sink_services = { dedup = "orders" }
-  }
-
-  expect_failures = [terraform_data.rules]
-}
-
-run "a_service_of_a_disabled_feature" {
-  command = plan
-
-  variables {
-    features      = { fifo = false }
-    sink_services = { fifo = "orders" }
-  }
-
-  expect_failures = [terraform_data.rules]
-}
-
-run "a_service_of_a_function_without_a_sink" {
-  command = plan
-
-  variables {
-    sink_services = { delay = "orders" }
-  }
-
-  expect_failures = [terraform_data.rules]
-}
-
-run "an_audience_without_an_https_sink" {
-  command = plan
-
-  variables {
-    sinks    = {}
-    settings = { dedup = { SINK_AUDIENCE = "orders" } }
-  }
-
-  expect_failures = [terraform_data.rules]
-}
-
-run "a_url_in_place_of_a_name" {
-  command = plan
-
-  variables {
-    sink_services = { dedup = "https://orders-abc-ew.a.run.app" }
-  }
-
-  expect_failures = [var.sink_services]
 }

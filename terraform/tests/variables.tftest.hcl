@@ -451,3 +451,63 @@ run "a_release_for_tasks_that_call_none" {
 
   expect_failures = [var.delay]
 }
+
+run "postgres_with_an_instance_name" {
+  command = plan
+
+  variables {
+    postgres = { connection_name = "main", secret = "database-url" }
+  }
+
+  expect_failures = [var.postgres]
+}
+
+run "postgres_with_a_url_for_the_secret" {
+  command = plan
+
+  variables {
+    postgres = { connection_name = "my-project-1:europe-west1:main", secret = "postgres://shop@/shop" }
+  }
+
+  expect_failures = [var.postgres]
+}
+
+run "postgres_with_a_full_version" {
+  command = plan
+
+  variables {
+    postgres = { connection_name = "my-project-1:europe-west1:main", secret = "database-url", secret_version = "projects/p/secrets/s/versions/1" }
+  }
+
+  expect_failures = [var.postgres]
+}
+
+run "postgres_with_the_public_schema" {
+  command = plan
+
+  variables {
+    postgres = { connection_name = "my-project-1:europe-west1:main", secret = "database-url", schema = "public" }
+  }
+
+  expect_failures = [var.postgres]
+}
+
+run "postgres_with_a_short_connector_name" {
+  command = plan
+
+  variables {
+    postgres = { connection_name = "my-project-1:europe-west1:main", secret = "database-url", vpc_connector = "to-sql" }
+  }
+
+  expect_failures = [var.postgres]
+}
+
+run "sinks_with_a_url_in_place_of_a_name" {
+  command = plan
+
+  variables {
+    sink_services = { dedup = "https://orders-abc-ew.a.run.app" }
+  }
+
+  expect_failures = [var.sink_services]
+}

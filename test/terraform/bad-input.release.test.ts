@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { searchSize } from '../support/runner/seed.ts';
-import { projectId } from './cases.ts';
+import { existingPostgres, projectId } from './cases.ts';
 import { errorsOf, sentence } from './deployment.ts';
 import { openSimulated, type Simulated } from './simulated.ts';
 
@@ -84,6 +84,38 @@ const mistakes = [
     ],
   },
   {
+    what: 'invalid settings of Postgres and sinks',
+    variables: {
+      postgres: {
+        ...existingPostgres,
+        vpc_connector: `projects/${projectId}/locations/us-east1/connectors/to-sql`,
+      },
+      firestore: { collection_prefix: 'shop-' },
+      dedup_backend: 'redis',
+      cache: { two_tier: true },
+      sinks: { dedup: 'topic:out', fifo: 'https://orders.example.com/handle' },
+      sink_services: { dedup: 'orders', delay: 'orders', fifo: 'orders' },
+      settings: {
+        dedup: { SINK_AUDIENCE: 'orders', FIFO_EARLY: 'park', DEDUP_MODE: 'once' },
+        fifo: { FIFO_HOLD_MS: '1s', FIFO_START_AT: '0', DEDUP_LEASE_MS: '59999' },
+      },
+    },
+    messages: [
+      'Both postgres and firestore are set',
+      'cache.two_tier puts the cache in front of Firestore, and postgres is set',
+      'A VPC connector serves only its own region',
+      'sink_services.dedup and sink_services.delay and sink_services.fifo and settings.dedup.SINK_AUDIENCE can be set only',
+      'DEDUP_LEASE_MS in settings.fifo must be at least 60000',
+      // One error lists all invalid settings.
+      [
+        'settings.dedup.FIFO_EARLY is not a configurable setting of dedup',
+        'settings.dedup.DEDUP_MODE is "once"; it must be one of',
+        'settings.fifo.FIFO_HOLD_MS is "1s"; it must be a whole number',
+        'settings.fifo.FIFO_START_AT is "0"; it must match',
+      ],
+    ],
+  },
+  {
     what: 'a long prefix with a release function',
     variables: {
       name_prefix: 'fifteen-letters',
@@ -119,9 +151,9 @@ const doubtful = [
     variables: {
       features: { stored_retries: true },
       dedup_backend: 'redis',
-      cache: { node_type: 'HIGHMEM_MEDIUM' },
+      cache: { node_type: 'HIGHMEM_MEDIUM', replica_count: 1, version: 'REDIS_6_X' },
     },
-    checks: ['cache_node_type', 'stored_retries'],
+    checks: ['cache_node_type', 'cache_replicas', 'stored_retries'],
   },
 ];
 
@@ -139,7 +171,7 @@ test.each(mistakes)(
   'a plan rejects $what, with one error for each mistake',
   async ({ variables, messages }) => {
     const errors = await simulated.withVariables(variables).plan();
-    for (const message of messages) expect.soft(sentence(errors)).toContain(message);
+    for (const message of messages.flat()) expect.soft(sentence(errors)).toContain(message);
     expect(errors, sentence(errors)).toHaveLength(messages.length);
   },
 );

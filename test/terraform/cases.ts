@@ -96,7 +96,7 @@ const switchingCase = (release: 'function' | 'app_engine'): Case => ({
   },
 });
 
-/** Tasks that publish by themselves, to a topic of a message's own choice too. */
+/** Tasks that publish by themselves, to a topic of a message's own choice too, and an existing database. */
 export const handlerLessCase: Case = {
   name: 'handler-less',
   folder: '.',
@@ -104,8 +104,16 @@ export const handlerLessCase: Case = {
     project_id: projectId,
     features: { dedup: false, delay: true },
     delay: { mode: 'handler-less', target_topics: ['reminders'] },
+    firestore: { create: false },
   },
-  existing: [existing('google_pubsub_topic', { name: 'reminders' })],
+  existing: [
+    existing('google_pubsub_topic', { name: 'reminders' }),
+    existing('google_firestore_database', {
+      name: 'pubsub-toolkit',
+      location_id: 'europe-west1',
+      type: 'FIRESTORE_NATIVE',
+    }),
+  ],
 };
 
 const channel = `projects/${projectId}/notificationChannels/17`;

@@ -16,6 +16,8 @@ export type Deployment = {
   state(): Promise<Shown & { readonly outputs: Readonly<Record<string, unknown>> }>;
   /** What another plan would change; nothing where the configuration says what there is. */
   changes(): Promise<readonly string[]>;
+  /** Applies the plan of the last call of `changes`. */
+  applyChanges(): Promise<readonly string[]>;
   destroy(): Promise<readonly string[]>;
   /** What is still in the state or in the project. */
   leftovers(): Promise<readonly string[]>;
@@ -23,6 +25,8 @@ export type Deployment = {
 
 /** Of every argument, so that no terminal decides what is printed. */
 const plain = ['-no-color', '-input=false'] as const;
+
+const exitCodeOfChanges = 2;
 
 export function deploymentOf(
   binary: string,
@@ -39,21 +43,18 @@ export function deploymentOf(
   );
   const terraform = terraformIn(binary, join(root, folder), { ...provider.env, ...given });
   const step = async (...args: readonly string[]) => errorsOf(await terraform.run(...args));
-  const planned = async (): Promise<{
-    readonly refused: readonly string[];
-    readonly shown: PlanJson;
-  }> => {
-    const refused = await step('plan', '-out=next.tfplan', ...plain);
-    if (refused.length > 0) return { refused, shown: {} };
-    const { stdout } = await terraform.run('show', '-json', 'next.tfplan');
-    return { refused, shown: JSON.parse(stdout) };
-  };
+  const savePlan = (flag: string) => terraform.run('plan', '-out=next.tfplan', flag, ...plain);
+  const savedPlan = async (): Promise<PlanJson> =>
+    JSON.parse((await terraform.run('show', '-json', 'next.tfplan')).stdout);
   return {
     terraform,
     // Loading the modules of tests/ would take most of the time.
     init: () => step('init', '-test-directory=none', ...plain),
     plan: () => step('plan', ...plain),
-    foreseen: planned,
+    async foreseen() {
+      const refused = errorsOf(await savePlan('-refresh=false'));
+      return { refused, shown: refused.length > 0 ? {} : await savedPlan() };
+    },
     apply: () => step('apply', '-auto-approve', ...plain),
     async state() {
       const { stdout } = await terraform.run('show', '-json');
@@ -64,7 +65,9 @@ export function deploymentOf(
       return { ...shown, outputs: Object.fromEntries(outputs) };
     },
     async changes() {
-      const { refused, shown } = await planned();
+      const outcome = await savePlan('-detailed-exitcode');
+      if (outcome.code !== exitCodeOfChanges) return errorsOf(outcome);
+      const shown = await savedPlan();
       const resources = (shown.resource_changes ?? []).filter(
         ({ change }) => !change.actions.every((action) => action === 'no-op' || action === 'read'),
       );
@@ -72,12 +75,12 @@ export function deploymentOf(
         actions.some((action) => action !== 'no-op'),
       );
       return [
-        ...refused,
         ...resources.map(({ address, change }) => `${address}: ${change.actions.join(' and ')}`),
         ...outputs.map(([name]) => `output ${name} changes`),
       ];
     },
-    destroy: () => step('destroy', '-auto-approve', ...plain),
+    applyChanges: () => step('apply', ...plain, 'next.tfplan'),
+    destroy: () => step('destroy', '-auto-approve', '-refresh=false', ...plain),
     async leftovers() {
       const { stdout } = await terraform.run('state', 'list');
       const inState = stdout.split('\n').filter((line) => line !== '' && !line.includes('data.'));

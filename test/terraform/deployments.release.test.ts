@@ -1,11 +1,13 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { searchSize } from '../support/runner/seed.ts';
+import { sentence } from './deployment.ts';
 import { faultsFoundBy } from './planted/all.ts';
 import { missedFaults } from './planted/detect.ts';
 import { deployments } from './planted/fault.ts';
 import { openSimulated, type Simulated } from './simulated.ts';
 
 const timeout = 600_000;
+const appEngine = 'module.delay[0].google_app_engine_standard_app_version.release[0]';
 let simulated: Simulated;
 
 /** Applies a deployment once for the tests of the enclosing suite. */
@@ -48,9 +50,19 @@ describe('a deployment with every feature', () => {
     expect(changes).toContain(
       'module.release_function[0].google_cloudfunctions2_function.this: create',
     );
+    expect(changes).toContain(`${appEngine}: update`);
     expect(
       changes.filter((change) => /google_(app_engine|cloud_tasks_queue\.).*delete/.test(change)),
     ).toEqual([]);
+  });
+
+  test('deletes App Engine only once delay.release is drained', async () => {
+    const delay = { release: 'function' };
+    expect(sentence(await simulated.withVariables({ delay }).plan())).toContain(
+      'The release app_engine would be deleted',
+    );
+    const drained = simulated.withVariables({ delay, drained: ['delay.release'] });
+    expect(await drained.changes()).toContain(`${appEngine}: delete`);
   });
 
   testPlantedFaults('everyFeature');

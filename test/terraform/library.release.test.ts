@@ -1,10 +1,11 @@
 import { PubSub } from '@google-cloud/pubsub';
 import { expect, onTestFinished, test } from 'vitest';
 import { openToolkit } from '../../src/connect/open.ts';
-import { projectId } from './cases.ts';
+import { existingSecret, projectId } from './cases.ts';
 import { missingGrants, unusedGrants } from './grants-used.ts';
 import {
   appliedExample,
+  appliedModule,
   environmentOf,
   expectHandled,
   liveDoctor,
@@ -24,7 +25,7 @@ test('a push service and an exactly-once pull service work with their environmen
     {
       file: 'examples/library/main.tf',
       from: 'billing = {',
-      to: 'billing = { exactly_once = true,',
+      to: 'billing = { exactly_once = true, retain_acked_messages = true,',
     },
   ]);
   const { stage } = deployed;
@@ -37,7 +38,7 @@ test('a push service and an exactly-once pull service work with their environmen
   await expectHandled(stage, 'billing', 'billing', () => worker.lines);
   expect(
     stage.emulator.pubsub.subscriptions().find(({ name }) => name.endsWith('/billing')),
-  ).toMatchObject({ enableExactlyOnceDelivery: true });
+  ).toMatchObject({ enableExactlyOnceDelivery: true, retainAckedMessages: true });
   expect(await stage.fire('shop-work')).toMatchObject({ status: 200 });
   // Each relay tries the entries of a shared outbox, and leaves those that it may not publish to
   // their owner.
@@ -53,25 +54,13 @@ test('a push service and an exactly-once pull service work with their environmen
 test('with the grant of schemas, an invalid message is rejected before its transaction commits', {
   timeout,
 }, async () => {
-  const file = 'examples/library/main.tf';
-  const invoices = { project: projectId, name: 'invoices' };
-  const from = '  queues        = { count = 0 }';
-  const deployed = await appliedExample(
-    'library',
-    [
-      {
-        file,
-        from,
-        to: `${from}\ntopics = { invoices = { create = false } }\nschemas = ["invoices"]`,
-      },
-    ],
-    {
-      existing: ['google_pubsub_topic', 'google_pubsub_schema'].map((type) => ({
-        type,
-        values: invoices,
-      })),
-    },
-  );
+  const deployed = await appliedModule({
+    variables: { topics: { invoices: { create: false } }, schemas: ['invoices'] },
+    existing: ['google_pubsub_topic', 'google_pubsub_schema'].map((type) => ({
+      type,
+      values: { project: projectId, name: 'invoices' },
+    })),
+  });
   const apiEndpoint = deployed.stage.emulator.pubsub.address;
   const pubsub = new PubSub({ projectId, apiEndpoint, emulatorMode: true });
   onTestFinished(() => pubsub.close());
@@ -84,7 +73,7 @@ test('with the grant of schemas, an invalid message is rejected before its trans
     name: 'invoices',
     schemaSettings: { schema: await schema.getName(), encoding: 'JSON' },
   });
-  const ptk = await openToolkit({ relay: false }, await environmentOf(deployed, 'billing'));
+  const ptk = await openToolkit({ relay: false }, deployed.env);
   onTestFinished(ptk.close);
   const publish = (total: unknown) =>
     ptk.transaction((transaction) =>
@@ -123,7 +112,7 @@ test('doctor --live names an index and a TTL policy that were not applied', {
   timeout,
 }, async () => {
   const file = 'modules/firestore/main.tf';
-  const deployed = await appliedExample('library', [
+  const deployed = await appliedModule({}, [
     {
       file,
       from: 'in var.definitions.indexes :',
@@ -135,9 +124,25 @@ test('doctor --live names an index and a TTL policy that were not applied', {
       to: 'each.value.ttl && each.value.collectionGroup != "ptk-dedup" ?',
     },
   ]);
-  const { code, findings } = await liveDoctor(await environmentOf(deployed, 'shop'));
+  const { code, findings } = await liveDoctor(deployed.env);
   expect([code, findings.map(({ what }) => what)]).toEqual([
     1,
     [expect.stringMatching(/^index of ptk-/), expect.stringMatching(/^TTL policy of ptk-dedup /)],
   ]);
+});
+
+test('a push service and the release function share an existing Postgres, and nothing uses Firestore', {
+  timeout,
+}, async () => {
+  const deployed = await appliedExample('postgres', [], {
+    existing: [existingSecret],
+    cloudSql: 'PRIMARY',
+  });
+  const { stage, outputs, deployment } = deployed;
+  await trafficOfShop(deployed, await stage.environment(outputs.environment));
+  expect(await stage.fire('shop-work')).toMatchObject({ status: 200 });
+  expect(missingGrants(stage)).toEqual([]);
+  expect(unusedGrants(stage).filter((unused) => unused.includes('cloudsql'))).toEqual([]);
+  expect(JSON.stringify(stage.cloud.all())).not.toMatch(/firestore|datastore/i);
+  expect(JSON.stringify(await deployment.state())).not.toContain(stage.cloudSql?.postgres.password);
 });

@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest';
-import { existingSecret } from './cases.ts';
 import { missingGrants, unusedGrants } from './grants-used.ts';
 import {
   appliedExample,
@@ -7,7 +6,6 @@ import {
   place,
   skippedByDoctor,
   startWorker,
-  trafficOfShop,
 } from './library/services.ts';
 
 const timeout = 600_000;
@@ -25,20 +23,4 @@ test('a worker that takes no requests delays its messages through the release fu
   stage.emulator.faults.replace([]);
   expect(await skippedByDoctor(env, '--topic=jobs', '--subscription=jobs')).toEqual([]);
   expect(unusedGrants(stage).filter((unused) => /worker|jobs/.test(unused))).toEqual([]);
-});
-
-test('a push service and the release function share an existing Postgres, and nothing uses Firestore', {
-  timeout,
-}, async () => {
-  const deployed = await appliedExample('postgres', [], {
-    existing: [existingSecret],
-    cloudSql: 'PRIMARY',
-  });
-  const { stage, outputs, deployment } = deployed;
-  await trafficOfShop(deployed, await stage.environment(outputs.environment));
-  expect(await stage.fire('shop-work')).toMatchObject({ status: 200 });
-  expect(missingGrants(stage)).toEqual([]);
-  expect(unusedGrants(stage).filter((unused) => unused.includes('cloudsql'))).toEqual([]);
-  expect(JSON.stringify(stage.cloud.all())).not.toMatch(/firestore|datastore/i);
-  expect(JSON.stringify(await deployment.state())).not.toContain(stage.cloudSql?.postgres.password);
 });

@@ -8,8 +8,8 @@ import { startEmulator } from '../../src/emulator/server.ts';
 import { deadLetter, type Message } from '../../src/entry/index.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { fetchPage } from '../support/clients/plain-page.ts';
-import { runCommand } from '../support/processes/command.ts';
 import { serve } from '../support/setups/running-console.ts';
+import { runInProcess } from './command.ts';
 
 type Environment = Readonly<Record<string, string>>;
 type Letter = { readonly messageId: string };
@@ -74,8 +74,8 @@ const commands =
   (...lines: readonly string[]) =>
   async (env: Environment) => {
     for (const line of lines) {
-      const [code, stdout, stderr] = await runCommand(line.split(' '), env);
-      expect(code, `${line}: ${stdout}${stderr}`).toBe(0);
+      const [code, stdout] = await runInProcess(line.split(' '), env);
+      expect(code, `${line}: ${stdout}`).toBe(0);
     }
   };
 
@@ -112,8 +112,8 @@ async function actInConsole(environment: Environment, { messageId }: Letter): Pr
 const rows: Readonly<Record<string, (env: Environment, letter: Letter) => Promise<unknown>>> = {
   '`doctor`, `status`': (env) =>
     Promise.all([
-      runCommand(['doctor', '--subscription=billing'], env),
-      runCommand(['status'], env),
+      runInProcess(['doctor', '--subscription=billing'], env),
+      runInProcess(['status'], env),
     ]),
   '`dead-letters groups`, `list`, `show`': commands('dead-letters groups', 'dead-letters list'),
   '`dead-letters import`, `retry`, `discard`': commands(
@@ -167,7 +167,7 @@ test.each(Object.entries(rows).filter(([who]) => who.startsWith('`fifo')))(
       'operator@shop.iam.gserviceaccount.com',
       roles.map((role) => ({ role })),
     );
-    const [, status] = await runCommand(['fifo', 'status', 'order-17'], { ...variables, ...env });
+    const [, status] = await runInProcess(['fifo', 'status', 'order-17'], { ...variables, ...env });
     expect(status).toMatch(/Not checked: queue .*cloudtasks/);
     await use({ ...variables, ...env }, letter);
     expect(new Set(emulator.permissionsDenied().map(({ permission }) => permission))).toEqual(

@@ -72,7 +72,7 @@ test.each(upgrades)(
     const changes = await deployment.changes();
     expect(changes).not.toEqual([]);
     expect(changes.filter((change) => !/: (create|update)$|^output /.test(change))).toEqual([]);
-    expect(await deployment.apply()).toEqual([]);
+    expect(await deployment.applyChanges()).toEqual([]);
     expect(await deployment.changes()).toEqual([]);
   },
 );

@@ -1,9 +1,9 @@
 import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
 import { freePort, run, untilAnswers } from '../../../scripts/servers/processes.ts';
-import { runCommand } from '../../support/processes/command.ts';
 import { type Applied, applied } from '../applied.ts';
 import { type Case, existingPostgres, projectId } from '../cases.ts';
+import { runInProcess } from '../command.ts';
 import type { Stage } from '../hooks/stage.ts';
 import { needTerraform } from '../terraform-needed.ts';
 import type { Edit } from '../workspace.ts';
@@ -27,6 +27,20 @@ export async function appliedExample(
   });
   onTestFinished(deployed.close);
   return deployed;
+}
+
+/** Applies only the library module until the test ends. `env` belongs to the service's account. */
+export async function appliedModule(more: Partial<Case>, edits: readonly Edit[] = []) {
+  const variables = {
+    project_id: projectId,
+    name: 'shop',
+    queues: { count: 0 },
+    ...more.variables,
+  };
+  const library = { name: 'library', folder: 'modules/library', ...more, variables };
+  const { stage, outputs, close } = await applied(needTerraform(), library, { edits });
+  onTestFinished(close);
+  return { stage, env: await stage.environment(outputs.environment, outputs.service_account) };
 }
 
 /** Runs `service.ts` as a process that pulls, until the test ends. */
@@ -92,9 +106,9 @@ export async function expectHandled(
 const probes = ['once', 'in order', 'transaction', 'delay', 'cancel', 'dead letter'];
 
 export async function liveDoctor(env: Environment, ...flags: readonly string[]) {
-  const [code, stdout, stderr] = await runCommand(['doctor', '--live', '--json', ...flags], env);
+  const [code, stdout] = await runInProcess(['doctor', '--live', '--json', ...flags], env);
   const { findings, notChecked }: Record<'findings' | 'notChecked', readonly Line[]> =
-    stdout === '' ? { findings: [{ what: stderr }], notChecked: [] } : JSON.parse(stdout).doctor;
+    JSON.parse(stdout).doctor;
   return { code, findings, notChecked };
 }
 

@@ -45,13 +45,18 @@ export async function outputOf(terraform: Terraform, ...args: readonly string[])
   return stdout;
 }
 
-/** Defines a test for each named file of `terraform/tests/`. */
-export function testMockedFiles(names: readonly string[]): void {
+/**
+ * Defines a test for each named file of `terraform/tests/`.
+ *
+ * @param prepare edits the copy of the modules
+ */
+export function testMockedFiles(names: readonly string[], prepare?: (root: string) => void): void {
   test.each(names)(
     `%s${extension} passes with ${providerName}`,
     { timeout: 900_000 },
     async (name) => {
       const { root, terraform } = await openWorkspace(name);
+      prepare?.(root);
       const runs = readFileSync(join(root, 'tests', name + extension), 'utf8').match(/^run "/gm);
       await outputOf(terraform, 'init');
       expect(await outputOf(terraform, 'test')).toContain(` ${runs?.length} passed, 0 failed`);

@@ -6,7 +6,7 @@ import { cloudTasksScheduler } from '../../../src/shared/google/tasks.ts';
 import { cloudTasksClient } from '../../../src/shared/google/tasks-client.ts';
 import { createSequencer } from '../../../src/shared/outbox/sequencer.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
-import { until } from '../../support/time/until.ts';
+import { hangMs, until } from '../../support/time/until.ts';
 import { text } from '../provider/values.ts';
 import { openStreams, type TrafficEnv } from './messages.ts';
 
@@ -82,10 +82,15 @@ export async function delayEdgeCases({ projectId, outputs, stage }: TrafficEnv):
       const relay = stage.cloud
         .all('google_cloud_scheduler_job')
         .find(({ values }) => text(values.name).endsWith('-fifo-relay'));
-      await until('the relay has published both entries', async () => {
-        await stage.fire(text(relay?.values.name));
-        return broker.backlog(watch.name) >= 4;
-      });
+      await until(
+        'the relay has published both entries',
+        async () => {
+          await stage.fire(text(relay?.values.name));
+          return broker.backlog(watch.name) >= 4;
+        },
+        hangMs,
+        500,
+      );
     }
     await watch.delete();
 

@@ -131,6 +131,7 @@ export async function traffic(
       'all messages have arrived and every copy is acked',
       isOver,
       timeoutMs,
+      200,
     ).catch((error: unknown) => error);
     for (const { name, inStreams, sent: expected } of behind) {
       const { lost, doubled, outOfOrder, early } = checkEffects(

@@ -8,6 +8,7 @@ import { PubSub } from '@google-cloud/pubsub';
 import { expect, onTestFinished, test } from 'vitest';
 import { freePort, runProgram, untilAnswers } from '../../scripts/servers/processes.ts';
 import { endNotRun } from '../support/runner/not-run.ts';
+import { searchSize } from '../support/runner/seed.ts';
 import { until } from '../support/time/until.ts';
 import { applied } from './applied.ts';
 import { projectId } from './cases.ts';
@@ -61,7 +62,12 @@ const traffic = {
 /** The apply that adds the grant may take longer than ten attempts. */
 const noLimit = { dedup: {}, fifo: { FIFO_MAX_ATTEMPTS: '0' } };
 
-test.each(['dedup', 'fifo'] as const)(
+const functions = searchSize<(keyof typeof traffic)[]>({
+  usual: ['dedup'],
+  search: ['dedup', 'fifo'],
+});
+
+test.each(functions)(
   'the %s function delivers to a private Python service once sink_services names it',
   { timeout },
   async (name) => {
@@ -113,7 +119,7 @@ test.each(['dedup', 'fifo'] as const)(
           return sink.bodies().length >= count && backlog === 0;
         },
         300_000,
-        250,
+        1_000,
       );
 
     await publish(1);

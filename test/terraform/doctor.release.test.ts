@@ -2,9 +2,10 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { runCommand } from '../support/processes/command.ts';
+import { searchSize } from '../support/runner/seed.ts';
 import { applied } from './applied.ts';
 import { projectId } from './cases.ts';
+import { runInProcess } from './command.ts';
 import { grantsIn } from './hooks/accounts.ts';
 import type { Stage } from './hooks/stage.ts';
 import { needTerraform } from './terraform-needed.ts';
@@ -26,10 +27,8 @@ const onDatabase = ['indexes', 'TTL and exemptions'];
  * as not applicable.
  */
 async function doctor(env: Readonly<Record<string, string>>, ...flags: readonly string[]) {
-  const [code, stdout, stderr] = await runCommand(['doctor', '--json', ...flags], env);
-  const { findings, steps = [] }: Report = JSON.parse(stdout || '{}').doctor ?? {
-    findings: [stdout + stderr],
-  };
+  const [code, stdout] = await runInProcess(['doctor', '--json', ...flags], env);
+  const { findings, steps = [] }: Report = JSON.parse(stdout).doctor;
   const applicable = steps.filter(
     ({ name, notChecked }) =>
       [...onDatabase, ...probes].includes(name) && !notChecked[0]?.why.startsWith('not applicable'),
@@ -58,8 +57,13 @@ async function serveAgentGrants({ cloud, env }: Stage): Promise<void> {
   }
 }
 
-test.each([
-  { name: 'dedup', own: 'dedup', inputs: {}, passed: [...onDatabase, 'once', 'dead letter'] },
+const deployments = [
+  {
+    name: 'dedup',
+    own: 'dedup',
+    inputs: { features: { observability: false } },
+    passed: [...onDatabase, 'once', 'dead letter'],
+  },
   { name: 'dedup on Redis', own: 'dedup', inputs: { dedup_backend: 'redis' }, passed: [] },
   {
     name: 'fifo',
@@ -76,7 +80,9 @@ test.each([
     },
     passed: [...onDatabase, 'once', 'in order', 'transaction', 'dead letter'],
   },
-])(
+];
+
+test.each(searchSize({ usual: deployments.slice(0, 1), search: deployments }))(
   'doctor passes on the root module with only $name',
   { timeout: 600_000 },
   async ({ name, own, inputs, passed }) => {

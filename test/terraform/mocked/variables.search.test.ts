@@ -1,3 +1,0 @@
-import { mockedFiles, testMockedFiles } from './suite.ts';
-
-testMockedFiles(mockedFiles.variables);
