@@ -43,14 +43,14 @@ const needIndexes = (world: World): boolean =>
   deployedIn(world).some(({ kind }) => kind === 'fifo');
 
 /**
- * Rules about the indexes of a database that this deployment makes; `definitions` says which the
+ * Rules about the indexes of a database that this deployment uses; `definitions` says which the
  * queries need.
  */
 export const indexRules = (definitions: Definitions): readonly Rule[] => [
   {
     name: 'the composite indexes are those that the queries need',
     findings: (world) => {
-      if (world.all('google_firestore_database').length === 0 || !needIndexes(world)) return [];
+      if (world.there('google_firestore_database').length === 0 || !needIndexes(world)) return [];
       const prefix = deployedIn(world)[0]?.environment.COLLECTION_PREFIX ?? '';
       const needed = definitions.indexes.map(({ collectionGroup, fields }) =>
         signature(
@@ -80,7 +80,7 @@ export const indexRules = (definitions: Definitions): readonly Rule[] => [
   {
     name: 'every collection whose records end has a TTL policy',
     findings: (world) => {
-      if (world.all('google_firestore_database').length === 0) return [];
+      if (world.there('google_firestore_database').length === 0) return [];
       const ending = world
         .all('google_firestore_field')
         .filter(({ values }) => Array.isArray(values.ttl_config) && values.ttl_config.length > 0);
