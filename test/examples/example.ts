@@ -11,6 +11,7 @@ import { longProbe } from '../support/data/long-probe.ts';
 import { newProjectId } from '../support/data/unique-names.ts';
 import { type LeftoverKind, openLeftovers } from '../support/databases/leftovers.ts';
 import { endNotRun } from '../support/runner/not-run.ts';
+import { searchSize } from '../support/runner/seed.ts';
 
 /**
  * `default` and `production` are the modes of our emulator. `google` is Google's Pub/Sub and
@@ -27,7 +28,7 @@ declare module 'vitest' {
 
 export type Deployment = Awaited<ReturnType<typeof deploy>>;
 
-export const burstSize = 50;
+export const burstSize = searchSize({ usual: 20, search: 50 });
 export const burst = Array.from({ length: burstSize }, (_, n) => n);
 
 /** Google's Firestore emulator resolves each lock conflict by a timeout. */
@@ -41,6 +42,8 @@ type ExampleOptions = {
   readonly usesAppEngine?: boolean;
   /** The backlog and the problems that the test leaves on purpose. */
   readonly leaves?: readonly LeftoverKind[];
+  /** For an expensive example that another release test runs without a burst. */
+  readonly isSearchOnly?: boolean;
 };
 
 /**
@@ -51,8 +54,9 @@ export function example(
   file: string,
   title: string,
   run: (deployment: Deployment) => Promise<void>,
-  { usesAppEngine = false, leaves = [] }: ExampleOptions = {},
+  { usesAppEngine = false, leaves = [], isSearchOnly = false }: ExampleOptions = {},
 ): void {
+  if (searchSize({ usual: isSearchOnly, search: false })) return;
   for (const target of inject('exampleTargets'))
     test(`${file} on ${target}: ${title}`, { timeout }, async () => {
       const deployment = await deploy(target, usesAppEngine);

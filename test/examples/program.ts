@@ -1,6 +1,7 @@
 import { expect, inject, onTestFailed, onTestFinished } from 'vitest';
 import { root } from '../rules/source.ts';
 import { startNode } from '../support/processes/node-process.ts';
+import { unoptimizedWasm } from '../support/processes/wasm-flag.ts';
 import { burst, type Deployment } from './example.ts';
 
 const oldestClients = new URL('../support/processes/oldest-clients.ts', import.meta.url).href;
@@ -22,7 +23,11 @@ export function startProgram(
 ) {
   const printed: string[] = [];
   const { child, ended } = startNode(
-    { args: [noTimerWarning, ...clientFlags(), ...args], env: { ...env, ...variables }, cwd: root },
+    {
+      args: [noTimerWarning, unoptimizedWasm, ...clientFlags(), ...args],
+      env: { ...env, ...variables },
+      cwd: root,
+    },
     (line) => void (line.startsWith('{"') ? logged : printed).push(line),
   );
   onTestFailed(() => console.log(printed.slice(-40).join('\n')));
@@ -61,7 +66,7 @@ const names = /\b(17|18|placed|paid|packed|sent|reminded)\b/g;
 const publishers = 10;
 
 /**
- * Makes a program publish a burst with its own code. Before it closes, it runs 50 copies of each
+ * Makes a program publish a burst with its own code. Before it closes, it runs many copies of each
  * part concurrently, and then waits until its input is closed. That replaces `ptk.settled()`, which
  * Google's emulators do not support.
  */

@@ -160,26 +160,31 @@ example('worker.mjs', 'bills a burst, ten orders at a time at most', async (depl
   }
 });
 
-example('postgres.mjs', 'the ledger has the steps of each order in order', async (deployment) => {
-  // Only the program can read its database, so its handler reports the progress.
-  const first = 'const { id, step } = message.json();';
-  const text = replaced(
-    textOf('examples/postgres.mjs'),
-    first,
-    `${first} console.log('ran', id, step);`,
-  );
-  const program = startBurst(deployment, text, /const id =.*(?=while )/s);
-  const isProgress = (line: string) => line.startsWith('ran ');
-  await eventually(() => new Set(program.printed.filter(isProgress)).size).toBe(
-    3 * suffixes.length,
-  );
-  expectInterleaved(
-    (await program.finish()).filter((line) => !isProgress(line)),
-    suffixes.flatMap((suffix) =>
-      orderedSteps.map((list) => list.map((step) => `order-17${suffix} ${step}${suffix}`)),
-    ),
-  );
-});
+example(
+  'postgres.mjs',
+  'the ledger has the steps of each order in order',
+  async (deployment) => {
+    // Only the program can read its database, so its handler reports the progress.
+    const first = 'const { id, step } = message.json();';
+    const text = replaced(
+      textOf('examples/postgres.mjs'),
+      first,
+      `${first} console.log('ran', id, step);`,
+    );
+    const program = startBurst(deployment, text, /const id =.*(?=while )/s);
+    const isProgress = (line: string) => line.startsWith('ran ');
+    await eventually(() => new Set(program.printed.filter(isProgress)).size).toBe(
+      3 * suffixes.length,
+    );
+    expectInterleaved(
+      (await program.finish()).filter((line) => !isProgress(line)),
+      suffixes.flatMap((suffix) =>
+        orderedSteps.map((list) => list.map((step) => `order-17${suffix} ${step}${suffix}`)),
+      ),
+    );
+  },
+  { isSearchOnly: true },
+);
 
 example('job.mjs', 'two concurrent runs send each due invoice', async (deployment) => {
   const { ptk, keys, close } = await watch(deployment, 'orders');

@@ -16,7 +16,7 @@ import {
 } from './example.ts';
 import { createQueue, pushTo, token } from './pushes.ts';
 
-/** Runs 50 concurrent copies of a program. In copy `n`, the order 17 is `17-n`. */
+/** Runs a burst of concurrent copies of a program. In copy `n`, the order 17 is `17-n`. */
 const runBurst = ({ env }: Deployment, file: string) =>
   runPython(
     env,

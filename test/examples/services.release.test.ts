@@ -70,20 +70,25 @@ example('firebase.mjs', 'events that arrive twice are shipped once', async (depl
 });
 
 // test/package/next.release.test.ts builds this route with Next.js.
-example('next/app/pubsub/route.js', 'each order is shipped once', async (deployment) => {
-  const port = await freePort();
-  const endpoint = `http://127.0.0.1:${port}`;
-  const ptk = await deployment.observer();
-  await pushTo(deployment, ptk, { topic: 'orders', name: 'shipping', endpoint });
-  const server = `import { serve } from '@hono/node-server';
+example(
+  'next/app/pubsub/route.js',
+  'each order is shipped once',
+  async (deployment) => {
+    const port = await freePort();
+    const endpoint = `http://127.0.0.1:${port}`;
+    const ptk = await deployment.observer();
+    await pushTo(deployment, ptk, { topic: 'orders', name: 'shipping', endpoint });
+    const server = `import { serve } from '@hono/node-server';
     import { POST } from './examples/next/app/pubsub/route.js';
     serve({ fetch: POST, port: ${port}, hostname: '127.0.0.1' });`;
-  const caller = { PUSH_AUDIENCE: token.audience, PUSH_ACCOUNT: token.account };
-  startProgram(deployment, evaluating(server), caller);
-  await untilAnswers(endpoint);
-  await publishTwice(ptk, 'orders', orders);
-  await eventually(() => documentsOf(ptk, 'shipments')).toEqual(
-    Object.fromEntries(orders.map(({ key, json }) => [key, json])),
-  );
-  expect(deployment.logged.filter((line) => line.includes('ALREADY_EXISTS'))).toEqual([]);
-});
+    const caller = { PUSH_AUDIENCE: token.audience, PUSH_ACCOUNT: token.account };
+    startProgram(deployment, evaluating(server), caller);
+    await untilAnswers(endpoint);
+    await publishTwice(ptk, 'orders', orders);
+    await eventually(() => documentsOf(ptk, 'shipments')).toEqual(
+      Object.fromEntries(orders.map(({ key, json }) => [key, json])),
+    );
+    expect(deployment.logged.filter((line) => line.includes('ALREADY_EXISTS'))).toEqual([]);
+  },
+  { isSearchOnly: true },
+);
