@@ -25,6 +25,7 @@ const packInClone = searchSize({
 
 test('the installation steps provide the library, the command and the Terraform modules', {
   timeout: installMs,
+  tags: searchSize({ usual: [], search: ['git-history'] }),
 }, async () => {
   const { run } = await packInClone();
   await run(steps.block('sh', 'npm install'));

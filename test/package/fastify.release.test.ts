@@ -1,22 +1,25 @@
-import { copyFileSync, readFileSync } from 'node:fs';
+import { copyFileSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, inject, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { freePort } from '../../scripts/servers/processes.ts';
 import { startEmulator } from '../../src/entry/emulator.ts';
 import { isListening, openRequest } from '../support/clients/open-request.ts';
 import { startNode } from '../support/processes/node-process.ts';
+import { searchSize } from '../support/runner/seed.ts';
 import { freshProject, installMs } from './fresh-project.ts';
-import { root } from './installed.ts';
+import { installed, root } from './installed.ts';
 import { startPushedService } from './pushed-service.ts';
 
-const { folder, install, remove } = freshProject();
+const framework = freshProject();
+const folder = installed('newest', ['fastify', 'pg', 'redis']);
 const script = 'server.mjs';
 
 beforeAll(async () => {
-  await install(inject('archive'), 'fastify@5.12.10');
+  await framework.install('fastify@5.12.10');
+  symlinkSync(join(framework.folder, 'node_modules/fastify'), join(folder, 'node_modules/fastify'));
   copyFileSync(join(root, 'examples/fastify.mjs'), join(folder, script));
 }, installMs);
-afterAll(remove, installMs);
+afterAll(framework.remove, installMs);
 
 const typed = (type: string) => ({ attributes: { 'content-type': type } });
 /** In an unwrapped push the attributes are headers, so they choose Fastify's body parser. */
@@ -51,7 +54,8 @@ test('the server of the manual acks a push, and answers a tick', async () => {
 
 test('in production mode, the server of the manual ships each order of a burst once', async () => {
   const { ptk, emulator, lines } = await startPushedService({ folder, script, production: true });
-  const orders = Array.from({ length: 50 }, (_, n) => ({ key: `order-${n}`, text: 'a' }));
+  const length = searchSize({ usual: 20, search: 50 });
+  const orders = Array.from({ length }, (_, n) => ({ key: `order-${n}`, text: 'a' }));
   for (const _ of [1, 2]) await ptk.publish('orders', orders);
   await expect.poll(() => emulator.pubsub.backlog('projects/shop/subscriptions/shipping')).toBe(0);
   await expect

@@ -6,6 +6,7 @@ import { afterAll, expect, inject, test } from 'vitest';
 import { quickstart } from '../examples/quickstart.ts';
 import { dropSchemas } from '../support/databases/postgres-schemas.ts';
 import { newSchema } from '../support/databases/postgres-stores.ts';
+import { unoptimizedWasm } from '../support/processes/wasm-flag.ts';
 import { installed, root } from './installed.ts';
 
 afterAll(dropSchemas);
@@ -37,7 +38,7 @@ test('without pg, the first program of the README and the example on PGlite run'
     copyFileSync(join(root, 'examples', name), join(folder, name));
   const [first, onPGlite] = await Promise.all([
     run(folder, 'quickstart.mjs'),
-    run(folder, 'postgres.mjs'),
+    run(folder, unoptimizedWasm, 'postgres.mjs'),
   ]);
   expect(first.split('\n')).toEqual(quickstart.output.flat());
   expect(onPGlite).toBe('order-17 placed\norder-17 paid\norder-17 reminded');

@@ -11,6 +11,8 @@ type Service = {
   readonly isUnwrapped?: boolean;
   /** The emulator's production mode, in which pushes need a token. */
   readonly production?: boolean;
+  /** Registers a step of the clean-up. By default, the steps run after the current test. */
+  readonly defer?: (close: () => Promise<void>) => void;
 };
 
 const caller = {
@@ -19,7 +21,7 @@ const caller = {
 };
 
 /**
- * Starts a server for one test, and an emulator whose subscription `shipping` pushes the topic
+ * Starts a server, and an emulator whose subscription `shipping` pushes the topic
  * `orders` to the server's path `/pubsub`.
  */
 export async function startPushedService({
@@ -27,12 +29,13 @@ export async function startPushedService({
   env,
   isUnwrapped,
   production = false,
+  defer = onTestFinished,
   ...program
 }: Service) {
   const emulator = await startEmulator({ production });
-  onTestFinished(emulator.close);
+  defer(emulator.close);
   const ptk = await connect({ projectId: 'shop', emulator, relay: false });
-  onTestFinished(ptk.close);
+  defer(ptk.close);
   const PORT = String(await freePort());
   const url = `http://127.0.0.1:${PORT}`;
   const [topic] = await ptk.pubsub.createTopic('orders');
@@ -62,6 +65,6 @@ export async function startPushedService({
     untilReady: () => untilAnswers(`${url}/pubsub`),
     onLine: (line) => void lines.push(line),
   });
-  onTestFinished(server.kill);
+  defer(server.kill);
   return { ptk, emulator, url, lines };
 }

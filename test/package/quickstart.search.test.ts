@@ -9,7 +9,10 @@ import { root } from './installed.ts';
 const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 
 // npm clones the last commit, installs its development dependencies and builds it.
-test('the quickstart runs after npm install of a git URL', { timeout: installMs }, async () => {
+test('the quickstart runs after npm install of a git URL', {
+  timeout: installMs,
+  tags: 'git-history',
+}, async () => {
   const { folder, run, remove } = freshProject();
   onTestFinished(remove);
   await run(['npm', 'install', '--no-audit', '--no-fund', `git+${pathToFileURL(root)}`]);
