@@ -1,4 +1,4 @@
-import { PGlite, type Transaction } from '@electric-sql/pglite';
+import { PGlite, type Transaction, types } from '@electric-sql/pglite';
 import {
   afterAll,
   afterEach,
@@ -14,6 +14,7 @@ import type { Toolkit } from '../../../../src/connect/api.ts';
 import { manualTime } from '../../../../src/entry/emulator.ts';
 import { type Database, postgres } from '../../../../src/entry/postgres.ts';
 import { silentLog, underFaults, useEmulator } from '../../../../src/testing/index.ts';
+import { patientSystem } from '../../../support/time/patient-system.ts';
 import { clientConnections, handledOrders } from '../../support/postgres-clients.ts';
 import { reusedSchemas } from '../../support/postgres-reused-schemas.ts';
 import {
@@ -22,7 +23,11 @@ import {
   reserveAll,
   withSavepoints,
 } from '../../support/postgres-savepoints.ts';
+import { expectDelivery, parse } from '../../support/postgres-transforms.ts';
+import { versionOneScript } from '../../support/postgres-version-one.ts';
+import { storeContract } from '../../support/store-suite.ts';
 
+/** Starting PGlite costs more than most tests, so all tests share this instance. */
 const db = await PGlite.create();
 afterAll(() => db.close());
 const connected = clientConnections();
@@ -292,3 +297,47 @@ test('a rollback takes the messages of its savepoint, and no earlier ones', asyn
     }),
   );
 });
+
+test('PGlite is upgraded from version 1', async () => {
+  const store = postgres(db, { schema: 'shop' }).openStore({
+    system: patientSystem,
+    log: silentLog,
+  });
+  onTestFinished(() => store.close());
+  await db.exec(versionOneScript('shop', 2));
+  await Promise.all([store.migrate?.(), store.migrate?.()]);
+  await store.checkSchema?.();
+  expect((await db.query('select topic from shop.delays_view')).rows).toEqual([
+    { topic: 'orders' },
+    { topic: 'orders' },
+  ]);
+});
+
+test('PGlite with a parser for text serves as the database', async () => {
+  const { parsers } = db;
+  db.parsers = { ...parsers, [types.TEXT]: parse };
+  onTestFinished(() => {
+    db.parsers = parsers;
+  });
+  expect(await column("select '007'")).toEqual([7n]);
+  const ptk = await connected(postgres(db));
+  await expectDelivery(ptk, ptk.transaction);
+});
+
+describe('Store on PGlite', () =>
+  storeContract({ test }, async () => {
+    const schema = await nextSchema();
+    const store = postgres(db, { schema, pollMs: 20 }).openStore({
+      system: patientSystem,
+      log: silentLog,
+    });
+    onTestFinished(() => store.close());
+    await db.exec(`create table ${schema}.effects (id text primary key)`);
+    return {
+      store,
+      write: (transaction, id) =>
+        transaction.query(`insert into ${schema}.effects values ($1)`, [id]),
+      isWritten: async (id) =>
+        (await db.query(`select from ${schema}.effects where id = $1`, [id])).rows.length === 1,
+    };
+  }));

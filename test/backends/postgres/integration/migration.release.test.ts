@@ -1,14 +1,11 @@
-import { PGlite } from '@electric-sql/pglite';
 import { afterAll, describe, expect, inject, onTestFinished, test } from 'vitest';
-import { postgres } from '../../../../src/entry/postgres.ts';
+import { largestBatch } from '../../../../src/shared/postgres/decide-migration.ts';
 import { migrationScript, migrationSql } from '../../../../src/shared/postgres/migration-sql.ts';
 import { migrationsOf } from '../../../../src/shared/postgres/migrations.ts';
-import { silentLog } from '../../../../src/testing/doubles.ts';
 import { begun } from '../../../support/databases/postgres-connections.ts';
 import { dropSchemas, newPool } from '../../../support/databases/postgres-schemas.ts';
 import { newSchema, unmigratedStore } from '../../../support/databases/postgres-stores.ts';
 import { startPgBouncer } from '../../../support/servers/pgbouncer.ts';
-import { patientSystem } from '../../../support/time/patient-system.ts';
 import {
   differencesFromNew,
   holding,
@@ -16,7 +13,6 @@ import {
   rows,
   serviceRoleUrl,
   versionOne,
-  versionOneScript,
 } from '../support/postgres-migrations.ts';
 
 const bouncer = await startPgBouncer(inject('postgresUrl'), { serverConnections: 3 });
@@ -31,7 +27,7 @@ test.each([
   ['through PgBouncer', { connectionString: bouncer.url }],
   ['through PgBouncer with one server connection', { connectionString: narrow.url }],
 ])('five processes upgrade a schema at once, %s', async (_, config) => {
-  const schema = await versionOne(5_000);
+  const schema = await versionOne(2 * largestBatch);
   await Promise.all(Array.from({ length: 5 }, () => migrating(schema, newPool(config)).done));
   expect(await differencesFromNew(schema)).toEqual([]);
 });
@@ -170,20 +166,4 @@ test('a batch that is too slow is split', async () => {
   const transactions = await rows(`select distinct xmin::text from ${schema}.dedup`);
   expect(transactions.length).toBeGreaterThan(1);
   expect(await differencesFromNew(schema)).toEqual([]);
-});
-
-test('PGlite is upgraded from version 1', async () => {
-  const db = await PGlite.create();
-  const store = postgres(db, { schema: 'shop' }).openStore({
-    system: patientSystem,
-    log: silentLog,
-  });
-  onTestFinished(() => store.close().then(() => db.close()));
-  await db.exec(versionOneScript('shop', 2));
-  await Promise.all([store.migrate?.(), store.migrate?.()]);
-  await store.checkSchema?.();
-  expect((await db.query('select topic from shop.delays_view')).rows).toEqual([
-    { topic: 'orders' },
-    { topic: 'orders' },
-  ]);
 });

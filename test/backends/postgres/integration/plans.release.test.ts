@@ -5,6 +5,7 @@ import { startTraffic } from '../../../../bench/postgres/traffic.ts';
 import { statementIn } from '../../../support/databases/pg-calls.ts';
 import { begun, postgresConnections } from '../../../support/databases/postgres-connections.ts';
 import { testPool } from '../../../support/databases/postgres-schemas.ts';
+import { searchSize } from '../../../support/runner/seed.ts';
 
 const { begin } = postgresConnections();
 
@@ -71,7 +72,9 @@ function scansIn(plan: Plan, filled: ReadonlySet<unknown>): string[] {
   return [...own, ...(plan.Plans ?? []).flatMap((child) => scansIn(child, filled))];
 }
 
-test.each(['are current', 'are from before the backlog', 'were never gathered'])(
+const usual = ['are current', 'are from before the backlog'];
+
+test.each(searchSize({ usual, search: [...usual, 'were never gathered'] }))(
   'no statement of the hot path scans a table when statistics %s',
   async (statistics) => {
     const { schema, statements } = await recordedTraffic();

@@ -1,6 +1,5 @@
 /** Libraries that rename the columns of a result, or parse its values. */
 
-import { PGlite } from '@electric-sql/pglite';
 import { sql } from 'drizzle-orm';
 import { drizzle } from 'drizzle-orm/node-postgres';
 import { drizzle as drizzleOnPostgresJs } from 'drizzle-orm/postgres-js';
@@ -18,7 +17,6 @@ import oldestPostgresJs from 'postgres-oldest';
 import { Sequelize } from 'sequelize';
 import { DataSource } from 'typeorm';
 import { afterAll, describe, expect, inject, onTestFinished, test } from 'vitest';
-import type { Toolkit } from '../../../../src/connect/api.ts';
 import {
   fromDrizzle,
   fromKnex,
@@ -35,24 +33,13 @@ import { searchSize } from '../../../support/runner/seed.ts';
 import { hangMs } from '../../../support/time/until.ts';
 import { clientConnections } from '../../support/postgres-clients.ts';
 import { reusedSchemas } from '../../support/postgres-reused-schemas.ts';
+import { expectDelivery, type InTransaction, parse } from '../../support/postgres-transforms.ts';
 import { generatePrismaClient } from '../support/prisma-client.ts';
 
 const url = inject('postgresUrl');
 const connected = clientConnections();
 afterAll(dropSchemas);
 
-type InTransaction = (work: (transaction: Queryable) => Promise<void>) => Promise<unknown>;
-
-/** Parses text that looks like a number or JSON. `007` cannot be restored from its result. */
-function parse(value: unknown): unknown {
-  if (typeof value !== 'string') return value;
-  if (/^\d+$/.test(value)) return BigInt(value);
-  try {
-    return JSON.parse(value);
-  } catch {
-    return value;
-  }
-}
 const toUpper = (name: string) => name.toUpperCase();
 const renamed = (rows: object[], rename: (name: string) => string) =>
   rows.map((row) =>
@@ -62,40 +49,6 @@ const renamed = (rows: object[], rename: (name: string) => string) =>
 const nextSchema = reusedSchemas();
 const onServer = async (pool = testPool()) =>
   connected(postgres(pool, { schema: await nextSchema() }));
-
-/** The second transaction reads the counter, the entries and the delayed messages of the first. */
-async function expectDelivery<Transaction>(
-  ptk: Toolkit<Transaction>,
-  inTransaction: InTransaction,
-) {
-  const handled: string[] = [];
-  await ptk.subscribe(
-    'orders',
-    ({ key, attributes }) => void handled.push(`${key} ${attributes.order_id}`),
-    { transaction: true },
-  );
-  const sequences: unknown[] = [];
-  for (const round of [1, 2])
-    await inTransaction(async (transaction) => {
-      const publish = (key: string, more = {}) =>
-        ptk.publish(
-          'orders',
-          { key, text: 'x', attributes: { order_id: '𝒳' }, ...more },
-          { transaction: transaction as never },
-        );
-      await publish(`plain ${round}`);
-      await publish(`ordered ${round}`, { orderingKey: 'k' });
-      await publish('delayed', { id: '007', delayMs: round === 1 ? 3_600_000 : 1 });
-      await publish(`large ${round}`, { text: 'x'.repeat(1_100_000), delayMs: 1 });
-      sequences.push((await publish('repeated', { stream: '007' })).sequence);
-      sequences.push((await publish(`later ${round}`, { stream: '007', delayMs: 1 })).sequence);
-    });
-  expect(sequences).toEqual([1, 2, 1, 3]);
-  const keys = ['plain', 'ordered', 'large', 'later'].flatMap((key) => [`${key} 1`, `${key} 2`]);
-  await expect
-    .poll(() => handled.toSorted())
-    .toEqual([...keys, 'delayed', 'repeated'].map((key) => `${key} 𝒳`).sort());
-}
 
 describe.each([
   ['postgres.js', postgresJs],
@@ -115,7 +68,12 @@ describe.each([
     ],
   ] as const;
 
-  describe.each(transforms)('with %s', (name, transform) => {
+  // Outside a search, the oldest version gets only the transforms of both names and values.
+  const selected = transforms.slice(
+    library === postgresJs ? 0 : searchSize({ usual: -2, search: 0 }),
+  );
+
+  describe.each(selected)('with %s', (name, transform) => {
     // Each transform meets one adapter in each version, and in a search both adapters.
     const turn = transforms.findIndex(([other]) => other === name) + Number(library === postgresJs);
     const adapters = ['fromPostgresJs', 'fromDrizzle'];
@@ -241,10 +199,3 @@ test.each([
     expect(rows).toEqual([row]);
   },
 );
-
-test('PGlite with a parser for text serves as the database', async () => {
-  const db = await PGlite.create({ parsers: { 25: parse } });
-  onTestFinished(() => db.close());
-  const ptk = await connected(postgres(db));
-  await expectDelivery(ptk, ptk.transaction);
-});

@@ -5,6 +5,7 @@ import { migrationScript } from '../../../../src/shared/postgres/migration-sql.t
 import { begun } from '../../../support/databases/postgres-connections.ts';
 import { newPool, testPool } from '../../../support/databases/postgres-schemas.ts';
 import { newSchema, unmigratedStore } from '../../../support/databases/postgres-stores.ts';
+import { versionOneScript } from '../../support/postgres-version-one.ts';
 
 export const views = ['streams', 'cursors', 'retries', 'delays', 'dead_letters'].map(
   (table) => `${table}_view`,
@@ -32,14 +33,6 @@ export async function serviceRoleUrl(schema: string): Promise<string> {
   const url = new URL(inject('postgresUrl'));
   return Object.assign(url, { username: schema, password: 'secret' }).href;
 }
-
-/** Creates version 1, with rows that version 2 must fill. */
-export const versionOneScript = (schema: string, count: number): string =>
-  `${migrationScript(schema, 1)}
-  insert into ${schema}.delays (id, version, created_at, written_at, state, record)
-    select 'é''' || n, gen_random_uuid(), now(), now(), 'pending', '{"target":"orders"}' from generate_series(1, ${count}) n;
-  insert into ${schema}.dedup (id, version, created_at, written_at, failure)
-    select n, gen_random_uuid(), now(), now(), 'Error ' from generate_series(1, ${count}) n`;
 
 export async function versionOne(count = 3): Promise<string> {
   const schema = newSchema();
@@ -72,10 +65,15 @@ async function contentsOf(schema: string): Promise<string[]> {
   return found.map(({ line }) => line.replaceAll(schema, '')).sort();
 }
 
+let newContents: readonly string[] | undefined;
+
 /** What only one of this schema and a new one has. */
 export async function differencesFromNew(schema: string): Promise<string[]> {
-  const fresh = newSchema();
-  await rows(migrationScript(fresh));
-  const [found, expected] = [new Set(await contentsOf(schema)), new Set(await contentsOf(fresh))];
+  if (!newContents) {
+    const fresh = newSchema();
+    await rows(migrationScript(fresh));
+    newContents = await contentsOf(fresh);
+  }
+  const [found, expected] = [new Set(await contentsOf(schema)), new Set(newContents)];
   return [...found, ...expected].filter((line) => found.has(line) !== expected.has(line));
 }
