@@ -94,25 +94,25 @@ describe.each([false, true])(
       expect(got).toEqual(['a', 'b', 'x', 'y', 'z']);
     });
 
-    test('a gap before a new message is reported behind a rolled-back one', async () => {
-      const { shop, billing, pass } = await restored(async (before) => {
-        await publish(before, 'b');
-        await before.publish('orders', { stream: 's', text: 'c', delayMs: day });
-        await publish(before, 'd');
-      });
-      await publish(shop, 'x');
-      for (const text of ['y', 'z'])
-        await shop.publish('orders', { stream: 's', text, delayMs: hour });
-      await publish(shop, 'last');
-      await pass(0);
-      expect((await billing.streams.status('billing', 's')).diagnosis).toMatchObject({
-        cause: 'announced-delay',
-        dueAtMs: expect.toSatisfy((ms: number) => ms < emulator().time.nowMs() + 2 * hour),
-      });
-    });
-
     // A diagnosis reads the same records with and without transactions.
-    if (searchSize({ usual: !transaction, search: true }))
+    if (searchSize({ usual: !transaction, search: true })) {
+      test('a gap before a new message is reported behind a rolled-back one', async () => {
+        const { shop, billing, pass } = await restored(async (before) => {
+          await publish(before, 'b');
+          await before.publish('orders', { stream: 's', text: 'c', delayMs: day });
+          await publish(before, 'd');
+        });
+        await publish(shop, 'x');
+        for (const text of ['y', 'z'])
+          await shop.publish('orders', { stream: 's', text, delayMs: hour });
+        await publish(shop, 'last');
+        await pass(0);
+        expect((await billing.streams.status('billing', 's')).diagnosis).toMatchObject({
+          cause: 'announced-delay',
+          dueAtMs: expect.toSatisfy((ms: number) => ms < emulator().time.nowMs() + 2 * hour),
+        });
+      });
+
       test('a diagnosis that reads only rolled-back messages reports what it has not checked', async () => {
         const { shop, billing, projectId, pass } = await restored(async (before) => {
           await publish(before, 'b');
@@ -148,6 +148,7 @@ describe.each([false, true])(
         await pass(20 * minute, 4);
         expect(await notChecked()).toEqual([undefined, undefined, undefined]);
       });
+    }
 
     test('an operator can skip a missing first message, which then is a dead letter', async () => {
       const { shop, billing, got, pass } = await restored(['b', 'c']);

@@ -24,7 +24,7 @@ const daySeconds = 86_400;
 const weekMs = 7 * daySeconds * 1_000;
 /** Store timeouts follow the real clock, and are all longer than this. */
 const shortestTimeoutMs = 6_000;
-const ordersPerWeek = 4;
+const ordersPerWeek = searchSize({ usual: 3, search: 4 });
 const gapTimeoutMs = 30_000;
 /** A cursor outlives the messages of its subscription, so `shipping` keeps its cursors longer. */
 const messageRetentionDays = { billing: 7, shipping: 31 };
@@ -41,7 +41,7 @@ const returns = [
 ];
 /** By then the first returned orders, and the records with a time to live, have expired. */
 const settledWeek = 14;
-const weeksWithRetention = searchSize({ usual: settledWeek + 3, search: 53 });
+const weeksWithRetention = searchSize({ usual: settledWeek + 2, search: 53 });
 
 const { fieldOverrides } = JSON.parse(
   readFileSync(new URL('../../../terraform/firestore.indexes.json', import.meta.url), 'utf8'),

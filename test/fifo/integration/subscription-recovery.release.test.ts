@@ -190,7 +190,7 @@ describe('replay', () => {
       await pass(ptk, 1_000);
       await ptk.publish('orders', inStream('s', 's1'));
       await ptk.settled();
-      for (let read = 0; read < 1_000; read++) await ptk.streams.status('crm', 's');
+      for (let read = 0; read < 1_000; read++) await ptk.delays.get('missing');
       await expect(ptk.subscriptions.replay('crm', { from })).rejects.toThrow('time.advance(1)');
       await emulator().time.advance(1);
       await ptk.subscriptions.replay('crm', { from });
