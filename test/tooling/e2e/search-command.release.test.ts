@@ -4,7 +4,8 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 
-const search = `node '${resolve('scripts/search/main.ts')}'`;
+const script = resolve('scripts/search/main.ts');
+const search = `node '${script}'`;
 
 /** Creates a project with one test file, and returns a function that runs shell commands in it. */
 function projectWith(tests: string) {
@@ -13,7 +14,7 @@ function projectWith(tests: string) {
   symlinkSync(resolve('node_modules'), join(cwd, 'node_modules'));
   writeFileSync(
     join(cwd, 'vitest.config.mjs'),
-    "export default { cacheDir: 'cache', test: { name: 'own', globals: true, fsModuleCache: false } };",
+    "export default { cacheDir: 'cache', test: { name: 'own', pool: 'forks', globals: true, fsModuleCache: false } };",
   );
   writeFileSync(join(cwd, 'a.test.mjs'), tests);
   const env = { PATH: process.env.PATH, HOME: cwd, NO_COLOR: '1', npm_config_offline: 'true' };
@@ -33,8 +34,15 @@ test('a search prints a command that repeats a failure with the same seed', () =
 });
 
 test('a search interrupts a running test at its deadline, and does not count that test', () => {
-  const run = projectWith("test('never ends', { timeout: 0 }, () => new Promise(() => {}));");
-  const { status, lines } = run(`${search} --minutes 0.1`);
+  // After the annotation, the reporter knows that the test has started.
+  const run = projectWith(`test('never ends', { timeout: 0 }, async ({ annotate }) => {
+    await annotate('started');
+    process.kill(process.ppid, 'SIGUSR2');
+    await new Promise(() => {});
+  });`);
+  const preload = resolve('test/tooling/support/deadline-on-signal.ts');
+  const { status, lines } = run(`node --import '${preload}' '${script}' --minutes 7`);
+  expect(lines.join('\n')).toMatch(/^interrupted after \d+ s: never ends$/m);
   expect([status, lines.at(-1)]).toEqual([1, '0 passed, 0 failed, 0 skipped']);
 });
 
