@@ -1,19 +1,22 @@
-import { writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
-import { plant, readMarkedSources } from './planting/plant.ts';
-import type { Protection } from './planting/protection.ts';
 import { protections } from './planting/protections.ts';
+import {
+  findPlantedBugs,
+  mostSeeds,
+  recordSeeds,
+  removalOf,
+  searchFor,
+} from './runner/planted-bugs.ts';
 import {
   isInOwnRange,
   runsOf,
   type ScenarioName,
-  scenarioNameOf,
   scenarioNames,
+  seedsOf,
 } from './runner/scenario-seeds.ts';
-import { run } from './runner/thread.ts';
-import type { Done, Job, Removal, Tested } from './runner/worker.ts';
-import recorded from './seeds.json' with { type: 'json' };
+import { run, runAll } from './runner/thread.ts';
+import type { Broken, Job, Tested } from './runner/worker.ts';
 
 const usage = `npm run simulate -- [--seeds N] [--from S] [--minutes M] [--seed S] [--mixed] [--without PROTECTION]
 
@@ -31,48 +34,10 @@ Runs the toolkit's own code in virtual time with injected faults, and checks its
   --threads N           how many runs at a time; as many as there are cores by default
   --without PROTECTION  remove one protection and search for a failing run; an unknown name lists them all`;
 
-/** Of a protection that is missed, the first run that shows it comes within so many. */
-const mostSeeds = 10_000;
 /** A thread is slow until V8 has compiled what it runs. */
 const seedsAtOnce = 2_500;
 /** Shares no factor with the periods by which a seed selects its scenario and setup. */
 const mixedEvery = 5;
-
-const recordedSeeds: Readonly<Record<string, number>> = recorded;
-
-const seedsOf = (scenario: ScenarioName | undefined, seeds: number[]): number[] =>
-  seeds.filter((seed) => scenario === undefined || scenarioNameOf(seed) === scenario);
-
-const sources = readMarkedSources();
-const removalOf = (protection: Protection): Removal => ({
-  name: protection.name,
-  sources: plant(protection, sources),
-});
-
-/**
- * A change of the toolkit or the simulator may make another run of a recorded seed; then the search
- * begins at 1.
- */
-function searchFor(without: Protection, count: number): Job {
-  const seeds = runsOf(1, count);
-  const first = seeds.filter((seed) => seed === recordedSeeds[without.name]);
-  return {
-    without: removalOf(without),
-    seeds: seedsOf(without.scenario ?? 'basic', [...new Set([...first, ...seeds])]),
-  };
-}
-
-async function all(
-  jobs: Iterator<Job>,
-  threads: number,
-  onDone: (done: Done, job: Job) => void,
-): Promise<void> {
-  const one = async () => {
-    for (let next = jobs.next(); !next.done; next = jobs.next())
-      onDone(await run(next.value), next.value);
-  };
-  await Promise.all(Array.from({ length: threads }, one));
-}
 
 function whole(name: string, text: string): number {
   const number = Number(text);
@@ -191,12 +156,6 @@ async function proof({
   };
   const tests = new Map<string, Tested>();
   const situations = new Map<string, Tested>();
-  const missedBy = new Map<string, number | undefined>(
-    protections.map(({ name }) => [name, recordedSeeds[name]]),
-  );
-  const planted = protections.filter(
-    (one) => scenario === undefined || (one.scenario ?? 'basic') === scenario,
-  );
   const untilMs = performance.now() + (minutes ?? 0) * 60_000;
   function* jobs(): Generator<Job> {
     // By the clock, so that no two such runs are the same.
@@ -214,27 +173,17 @@ async function proof({
       if (!isMixed) yield { seeds: chunk };
       yield { seeds: chunk.filter((seed) => isMixed || seed % mixedEvery === 0), isMixed: true };
     }
-    if (minutes === undefined && !isMixed)
-      for (const without of planted) yield searchFor(without, mostSeeds);
   }
   const failingRuns = new Set<string>();
-  const report = (done: Done, job: Job): void => {
-    for (const { seed, row, what } of done.broken) {
+  const report = (broken: readonly Broken[], wasMixed = false): void => {
+    for (const { seed, row, what } of broken) {
       sum.broken += 1;
-      const label = `${seed}${job.isMixed ? ' --mixed' : ''}`;
+      const label = `${seed}${wasMixed ? ' --mixed' : ''}`;
       failingRuns.add(label);
       console.log(`seed ${label} breaks “${row}”: ${what}`);
     }
   };
-  await all(jobs(), threads, (done, job) => {
-    const { without } = job;
-    if (without) {
-      sum.planted += 1;
-      missedBy.set(without.name, done.broken[0]?.seed);
-      if (done.broken.length > 0) sum.found += 1;
-      else console.log(`not missed in ${mostSeeds} runs: ${without.name}`);
-      return;
-    }
+  await runAll(jobs(), threads, (done, job) => {
     if (job.isMixed) sum.mixed += done.seeds;
     // The statistics count each seed once.
     if (isMixed || !job.isMixed) {
@@ -247,23 +196,21 @@ async function proof({
       add(tests, done.tests);
       add(situations, done.situations);
     }
-    report(done, job);
+    report(done.broken, job.isMixed);
   });
-  // A seed finds a planted bug only if it passes without that bug.
-  const checked = new Set(runsOf(firstSeed, seeds));
-  const unchecked = planted
-    .flatMap(({ name }) => missedBy.get(name) ?? [])
-    .filter((seed) => !checked.has(seed));
-  if (sum.planted > 0) {
-    const job = { seeds: [...new Set(unchecked)] };
-    report(await run(job), job);
+  if (minutes === undefined && !isMixed) {
+    const planted = protections.filter(
+      (one) => scenario === undefined || (one.scenario ?? 'basic') === scenario,
+    );
+    const { failingSeeds, brokenWithoutBug } = await findPlantedBugs(planted, threads);
+    report(brokenWithoutBug);
+    sum.planted = planted.length;
+    sum.found = failingSeeds.size;
+    for (const { name } of planted)
+      if (!failingSeeds.has(name)) console.log(`not missed in ${mostSeeds} runs: ${name}`);
+    if (records && sum.broken === 0) recordSeeds(failingSeeds);
   }
   for (const label of failingRuns) console.log(`npm run simulate -- --seed ${label} tells why`);
-  if (records && sum.planted > 0 && sum.broken === 0)
-    writeFileSync(
-      new URL('./seeds.json', import.meta.url),
-      `${JSON.stringify(Object.fromEntries(missedBy), null, 2)}\n`,
-    );
   print('    runs            times  situation', situations);
   print('    runs  put to the test  promise', tests);
   sum.promises = [...tests.values()].reduce((all, { times }) => all + times, 0);

@@ -73,20 +73,29 @@ function checkVariables(template: string, statements: readonly SyntaxNode[], off
       throw new Error(`the surrounding code has no \`${name}\``);
 }
 
-function applyEdit(source: string, { node, template, captures }: Edit): string {
-  const code = template.replaceAll(/\$\w+/g, (name) => {
+/** The code that replaces a range of a file. */
+type Replacement = {
+  readonly path: string;
+  readonly start: number;
+  readonly end: number;
+  readonly code: string;
+  readonly isStatement: boolean;
+};
+
+const codeOf = (source: string, { node, template, captures }: Edit): string =>
+  template.replaceAll(/\$\w+/g, (name) => {
     const captured = name === '$0' ? node : captures?.[name];
     if (!captured) throw new Error(`the pattern does not capture ${name}`);
     return `(${source.slice(captured.start, captured.end)})`;
   });
-  return (
-    source.slice(0, node.start) +
-    (node.type.endsWith('Statement') ? code : `(${code})`) +
-    source.slice(node.end)
-  );
+
+function applied({ path, start, end, code }: Replacement, sources: Sources): string {
+  const source = sources.get(path) ?? '';
+  return source.slice(0, start) + code + source.slice(end);
 }
 
-function mutate({ name, bug }: Site, sources: Sources): readonly [path: string, source: string] {
+/** @throws Error if the marker is missing, or the bug does not fit the code after it */
+export function replacementOf({ name, bug }: Site, sources: Sources): Replacement {
   const markers = markersIn(sources).filter((marker) => marker.name === name);
   if (!markers[0] || markers.length > 1)
     throw new Error(`expected one comment "${prefix} ${name}.", found ${markers.length}`);
@@ -95,9 +104,12 @@ function mutate({ name, bug }: Site, sources: Sources): readonly [path: string, 
     const statements = parse(source);
     const edit = bug(nodeAfter(statements, offset));
     checkVariables(edit.template, statements, edit.node.start);
-    const mutated = applyEdit(source, edit);
-    parse(mutated);
-    return [path, mutated];
+    const { start, end, type } = edit.node;
+    const isStatement = type.endsWith('Statement');
+    const code = isStatement ? codeOf(source, edit) : `(${codeOf(source, edit)})`;
+    const replacement = { path, start, end, code, isStatement };
+    parse(applied(replacement, sources));
+    return replacement;
   } catch (cause) {
     throw new Error(
       `cannot remove "${name}" from ${path}: ${textOf(cause)}. Move the marker, or update its bug in simulate/`,
@@ -109,7 +121,10 @@ function mutate({ name, bug }: Site, sources: Sources): readonly [path: string, 
 /** Removes a protection in memory. @returns the files that change */
 export function plant(protection: Protection, sources: Sources): Sources {
   const changed = new Map<string, string>();
-  for (const site of sitesOf(protection))
-    changed.set(...mutate(site, new Map([...sources, ...changed])));
+  for (const site of sitesOf(protection)) {
+    const current = new Map([...sources, ...changed]);
+    const replacement = replacementOf(site, current);
+    changed.set(replacement.path, applied(replacement, current));
+  }
   return changed;
 }

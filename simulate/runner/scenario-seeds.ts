@@ -75,3 +75,7 @@ export type MixedRelease = (typeof mixedReleases)[number];
  */
 export const mixedReleaseOf = (seed: number): MixedRelease =>
   seed % 11 < 5 && scenarioNameOf(seed) !== 'outage' ? '0.3.0' : '0.4.0';
+
+/** The seeds that select a scenario, or all seeds if no scenario is given. */
+export const seedsOf = (scenario: ScenarioName | undefined, seeds: number[]): number[] =>
+  seeds.filter((seed) => scenario === undefined || scenarioNameOf(seed) === scenario);

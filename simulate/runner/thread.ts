@@ -24,9 +24,9 @@ export const run = (job: Job, longestRunMs = 300_000): Promise<Done> =>
       // What a run leaves is garbage at once.
       resourceLimits: { maxYoungGenerationSizeMb: 64 },
     });
-    const stop = (seed: number) => {
+    const stop = (seed: number, removed: string | undefined) => {
       const what = `it is still running after ${longestRunMs / 1_000} s of real time`;
-      resolve({ ...nothing, broken: [{ seed, row: endsRow, what }] });
+      resolve({ ...nothing, broken: [{ seed, row: endsRow, what, removed }] });
       void worker.terminate();
     };
     let watchdog: NodeJS.Timeout | undefined;
@@ -34,7 +34,20 @@ export const run = (job: Job, longestRunMs = 300_000): Promise<Done> =>
       clearTimeout(watchdog);
       if (!('running' in message)) resolve(message);
       else if (message.running !== undefined)
-        watchdog = setTimeout(stop, longestRunMs, message.running).unref();
+        watchdog = setTimeout(stop, longestRunMs, message.running, message.removed).unref();
     });
     worker.once('error', reject);
   });
+
+/** Runs the jobs, at most `threads` at a time. */
+export async function runAll(
+  jobs: Iterator<Job>,
+  threads: number,
+  onDone: (done: Done, job: Job) => void,
+): Promise<void> {
+  const work = async () => {
+    for (let next = jobs.next(); !next.done; next = jobs.next())
+      onDone(await run(next.value), next.value);
+  };
+  await Promise.all(Array.from({ length: threads }, work));
+}

@@ -16,13 +16,21 @@ export type Removal = { readonly name: string; readonly sources: Sources };
 export type Job = {
   readonly seeds: readonly number[];
   readonly without?: Removal;
+  /** The result of `plantSwitchable`, and the protection to remove for each of the first seeds. */
+  readonly switched?: { readonly sources: Sources; readonly names: readonly string[] };
   readonly tells?: boolean;
   readonly isMixed?: boolean;
 };
-export type Broken = { readonly seed: number; readonly row: string; readonly what: string };
+export type Broken = {
+  readonly seed: number;
+  readonly row: string;
+  readonly what: string;
+  /** The protection that `switched` removed for this run. */
+  readonly removed?: string | undefined;
+};
 export type Tested = { readonly runs: number; readonly times: number };
 /** The seed whose run begins; `undefined` after the last one. */
-export type Progress = { readonly running: number | undefined };
+export type Progress = Pick<Broken, 'removed'> & { readonly running: number | undefined };
 export type Done = {
   readonly seeds: number;
   readonly messages: number;
@@ -36,11 +44,11 @@ export type Done = {
   readonly story: readonly string[];
 };
 
-const { seeds, without, tells = false, isMixed = false } = workerData as Job;
+const { seeds, without, switched, tells = false, isMixed = false } = workerData as Job;
 const releaseOf = (seed: number) => (isMixed ? mixedReleaseOf(seed) : undefined);
-// Each protection takes a thread of its own, which loads the whole toolkit.
+// Each thread loads the whole toolkit.
 enableCompileCache();
-loadInstead(without?.sources ?? []);
+loadInstead(without?.sources ?? switched?.sources ?? []);
 // Thousands of errors are made on purpose, and nobody reads where.
 Error.stackTraceLimit = 0;
 const { scenarioOf } = await import('../scenarios.ts');
@@ -54,15 +62,17 @@ const count = (counts: Record<string, Tested>, name: string, more: number) => {
   const { runs = 0, times = 0 } = counts[name] ?? {};
   counts[name] = { runs: runs + Math.sign(more), times: times + more };
 };
-for (const seed of seeds) {
+for (const [index, seed] of seeds.entries()) {
   if (without && broken.length > 0) break;
-  parentPort?.postMessage({ running: seed } satisfies Progress);
+  const removed = switched?.names[index];
+  parentPort?.postMessage({ running: seed, removed } satisfies Progress);
+  Object.assign(globalThis, { removedProtection: removed });
   const report = await scenarioOf(seed).run(seed, tells, releaseOf(seed));
   done.seeds += 1;
   for (const name of ['messages', 'kills', 'faults'] as const) done[name] += report[name];
   for (const found of report.checks) {
     count(tests, found.row, found.tests);
-    for (const what of found.broken) broken.push({ seed, row: found.row, what });
+    for (const what of found.broken) broken.push({ seed, row: found.row, what, removed });
   }
   for (const [name, times] of Object.entries(report.situations)) count(situations, name, times);
   ({ story } = report);

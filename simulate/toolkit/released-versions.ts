@@ -62,7 +62,7 @@ const root = join(import.meta.dirname, '../..');
  * Extracts a release from the Git history, once.
  * @returns its folder, which is inside the checkout so that it finds the installed packages
  */
-export function unpack(version: keyof Libraries): string {
+function unpack(version: keyof Libraries): string {
   const [commit, { tree }] = [commitOf(version), releases[version]];
   const folder = join(root, '.released', commit);
   if (existsSync(folder)) return folder;

@@ -83,7 +83,6 @@ export const basicProtections: readonly Protection[] = [
     name: 'a counter assigns each sequence number once',
     bug: rewrite('$batch.update($ref, $fields, $_)', '$batch.update($ref, $fields)'),
   },
-  { name: 'a key keeps its sequence number', bug: remove },
   { name: 'a task of an older generation publishes nothing', bug: remove },
   { name: 'a cancelled message is not released', bug: rewrite("$_ === 'cancelled'", 'false') },
   {

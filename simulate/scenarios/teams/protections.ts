@@ -8,6 +8,7 @@ export const teamsProtections: readonly Protection[] = [
     bug: rewrite('$_.then($call)', '$call()'),
     also: { name: 'a call sees the sequence numbers that other calls assigned', bug: force(true) },
   },
+  { name: 'a key keeps its sequence number', bug: remove },
   { name: 'close flushes what its process wrote', bug: force(false) },
   { name: 'flush publishes what its process committed', bug: setValue('false') },
   { name: 'flush creates the tasks of its process', bug: setValue('false') },

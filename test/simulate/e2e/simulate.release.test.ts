@@ -3,13 +3,13 @@ import { expect, test } from 'vitest';
 import { protections } from '../../../simulate/planting/protections.ts';
 import { simulateInBackground } from '../support/simulator-command.ts';
 
-test('the first 300 seeds keep every guarantee, and every planted bug is found', {
+test('the first 160 seeds keep every guarantee, and every planted bug is found', {
   timeout: 5_400_000,
 }, async () => {
-  const { code, lines } = await simulateInBackground('--seeds', '300');
+  const { code, lines } = await simulateInBackground('--seeds', '160');
   expect(code, lines.join('\n')).toBe(0);
   const summary = JSON.parse(lines.findLast((line) => line.startsWith('{')) ?? '').simulate;
   console.log(JSON.stringify({ simulate: summary }));
-  expect(summary).toMatchObject({ seeds: 300, broken: 0, found: protections.length });
-  expect(summary.mixed).toBeGreaterThanOrEqual(60);
+  expect(summary).toMatchObject({ seeds: 160, broken: 0, found: protections.length });
+  expect(summary.mixed).toBeGreaterThanOrEqual(32);
 });

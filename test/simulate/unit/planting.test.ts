@@ -1,3 +1,4 @@
+import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
 import {
   emptyBody,
@@ -9,6 +10,7 @@ import {
   skipAwait,
 } from '../../../simulate/planting/mutations.ts';
 import { plant } from '../../../simulate/planting/plant.ts';
+import { plantSwitchable } from '../../../simulate/planting/switchable.ts';
 
 const marker = '// Protection: it is safe.\n';
 const before = `const text = '“é😀”'; async function f() {\n${marker}`;
@@ -44,3 +46,35 @@ test('two sites in one file are both changed', () => {
   const sources = new Map([['a.ts', '// Protection: a.\na();\n// Protection: b.\nb();']]);
   expect(plant(protection, sources).get('a.ts')).toBe('// Protection: a.\n;\n// Protection: b.\n;');
 });
+
+test.for([
+  [undefined, [1, 2]],
+  ['body', []],
+  ['statement', [2]],
+  ['value', [10, 2]],
+  ['two sites', [-1]],
+] as const)(
+  'of nested switchable bugs, only the bug named %s acts',
+  ([removedProtection, expected]) => {
+    const source = `// Protection: body.
+    function f() {
+      // Protection: statement.
+      // Protection: value.
+      // Protection: two sites.
+      calls.push(1);
+      // Protection: second site.
+      calls.push(2);
+    }
+    f();`;
+    const protections = [
+      { name: 'statement', bug: remove },
+      { name: 'body', bug: emptyBody },
+      { name: 'value', bug: rewrite('1', '10') },
+      { name: 'two sites', bug: rewrite('1', '-1'), also: { name: 'second site', bug: remove } },
+    ];
+    const calls: number[] = [];
+    const code = plantSwitchable(protections, new Map([['a.ts', source]])).get('a.ts');
+    runInNewContext(code ?? '', { calls, removedProtection });
+    expect(calls).toEqual(expected);
+  },
+);
