@@ -54,6 +54,9 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/setup
+        with:
+          # The modules are then checked with Google's Terraform provider.
+          tier: release
       - run: npm ci
       - run: npm run test:long -- --shard=${{ matrix.shard }}/${{ strategy.job-total }}
       - name: Check that no file changed

@@ -19,6 +19,10 @@ function run(code: string, ...args: string[]) {
   return spawnSync(process.execPath, [...args, 'program.mjs'], { cwd: folder, encoding: 'utf8' });
 }
 
+test('the package includes the manual', () => {
+  expect(existsSync(join(own, 'docs/backups.md'))).toBe(true);
+});
+
 test('the archives that terraform/ deploys are where it looks for them', () => {
   const places = [
     ...readFileSync(join(own, 'terraform/main.tf'), 'utf8').matchAll(

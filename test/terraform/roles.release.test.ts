@@ -8,8 +8,8 @@ import { startEmulator } from '../../src/emulator/server.ts';
 import { deadLetter, type Message } from '../../src/entry/index.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { fetchPage } from '../support/clients/plain-page.ts';
+import { runInProcess } from '../support/processes/command.ts';
 import { serve } from '../support/setups/running-console.ts';
-import { runInProcess } from './command.ts';
 
 type Environment = Readonly<Record<string, string>>;
 type Letter = { readonly messageId: string };

@@ -126,7 +126,7 @@ test('an aborted call excuses a repeat only after a fault', () => {
   expect(after({ ...kill, kind: 'cut after' }, aborted)).toEqual([]);
 });
 
-test('an interruption excuses a repeat only for its own worker at that time', () => {
+test('a repeated effect is allowed only if the worker of the first call was interrupted during that call', () => {
   for (const entry of [kill, { ...kill, kind: 'freeze' }] as const) {
     expect(findingsWith(entry)).toEqual([]);
     expect(findingsWith(entry, inTransaction)).toEqual(['repeated']);

@@ -22,7 +22,7 @@ export function findsBrokenStores<S extends object>(
       (title) => !titles.includes(title),
     );
 
-    test.each(titlesOfDown)('lets an error of ours through: %s', async (title) => {
+    test.each(titlesOfDown)('accepts a store that throws STORE_UNAVAILABLE: %s', async (title) => {
       await testsOf(contract, open, unavailable).get(title)?.();
     });
 
@@ -34,12 +34,15 @@ export function findsBrokenStores<S extends object>(
       await expect(tests.get(title)?.()).rejects.toThrow();
     });
 
-    test.each(titlesOfDown)('finds an error of the client as it is: %s', async (title) => {
-      const tests = testsOf(contract, open, () =>
-        throwing(open(), Object.assign(new Error('down'), { code: 'ECONNREFUSED' })),
-      );
-      await expect(tests.get(title)?.()).rejects.toThrow();
-    });
+    test.each(titlesOfDown)(
+      "rejects a store that throws the client's raw error: %s",
+      async (title) => {
+        const tests = testsOf(contract, open, () =>
+          throwing(open(), Object.assign(new Error('down'), { code: 'ECONNREFUSED' })),
+        );
+        await expect(tests.get(title)?.()).rejects.toThrow();
+      },
+    );
 
     test('has no test that cannot fail', () => {
       expect(new Set(broken.map(([, title]) => title))).toEqual(new Set(titles));

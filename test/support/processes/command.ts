@@ -3,6 +3,8 @@ import { fileURLToPath } from 'node:url';
 import { runCli } from '../../../src/cli/program.ts';
 import { longProbe } from '../data/long-probe.ts';
 
+type Variables = Readonly<Record<string, string>>;
+
 const main = fileURLToPath(new URL('../../../dist/src/cli/main.js', import.meta.url));
 
 /**
@@ -11,7 +13,7 @@ const main = fileURLToPath(new URL('../../../dist/src/cli/main.js', import.meta.
  */
 export function runCommand(
   args: readonly string[],
-  variables: Readonly<Record<string, string>>,
+  variables: Variables,
 ): Promise<readonly [code: number, stdout: string, stderr: string]> {
   const { PATH, NODE_COMPILE_CACHE } = process.env;
   const env = {
@@ -29,14 +31,21 @@ export function runCommand(
 }
 
 /**
- * The lines that a command prints, with these variables alone. It runs in this process, which has
- * already loaded Google's clients.
+ * Runs a command with these variables alone, in this process, which has already loaded Google's
+ * clients.
  */
-export async function commandOutput(
-  args: readonly string[],
-  variables: Readonly<Record<string, string>>,
-): Promise<string[]> {
+async function linesOf(args: readonly string[], variables: Variables) {
   const lines: string[] = [];
-  await runCli(args, { ...longProbe, ...variables }, (line) => void lines.push(line));
-  return lines;
+  const code = await runCli(args, { ...longProbe, ...variables }, (line) => void lines.push(line));
+  return { code, lines };
 }
+
+/** Like `runCommand`, without the cost of a new process. */
+export async function runInProcess(args: readonly string[], variables: Variables) {
+  const { code, lines } = await linesOf(args, variables);
+  return [code, lines.join('\n')] as const;
+}
+
+/** The lines that a command prints in this process. */
+export const commandOutput = async (args: readonly string[], variables: Variables) =>
+  (await linesOf(args, variables)).lines;

@@ -1,9 +1,9 @@
 import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
 import { freePort, run, untilAnswers } from '../../../scripts/servers/processes.ts';
+import { runInProcess } from '../../support/processes/command.ts';
 import { type Applied, applied } from '../applied.ts';
 import { type Case, existingPostgres, projectId } from '../cases.ts';
-import { runInProcess } from '../command.ts';
 import type { Stage } from '../hooks/stage.ts';
 import { needTerraform } from '../terraform-needed.ts';
 import type { Edit } from '../workspace.ts';

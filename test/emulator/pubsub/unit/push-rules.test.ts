@@ -53,7 +53,7 @@ describe('push back-off', () => {
     expect(Math.max(...pausesOf(() => true, 10_000))).toBe(0);
   });
 
-  test('acks end the longest back-off within 45 messages', () => {
+  test('after only nacks, 45 acks in a row reduce the push back-off to zero', () => {
     expect(pausesOf(() => false, 0, { nackShare: 1, sinceMs: 0 }).indexOf(0)).toBe(44);
   });
 });

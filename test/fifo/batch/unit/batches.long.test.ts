@@ -487,7 +487,7 @@ describe('the option batch', () => {
     await expect(serviceWith(false).subscribe(options as never)).rejects.toThrow(text);
   });
 
-  test('types the handler', () => {
+  test('the type of a batch handler has an array of messages and a context without send', () => {
     const use = (ptk: Toolkit) => [
       ptk.subscribe(
         'a',
