@@ -31,12 +31,6 @@ const redis = 'test/support/servers/redis-server.ts';
 /** These files patch globals of their process for good, so each gets a process of its own. */
 const alone = ['test/deployables/unit/function-http.test.ts'];
 
-/**
- * These files run at a low priority, and use the processor while other tests wait. Projects start in
- * alphabetical order, so `background` starts first.
- */
-const background = ['test/simulate/e2e/simulate.release.test.ts'];
-
 const project = (
   name: string,
   include: readonly string[],
@@ -66,9 +60,7 @@ const project = (
 const onBothDatabases = (tier: Tier | undefined, name: string, globalSetup: readonly string[]) => [
   project(
     name,
-    testFiles(name).filter(
-      (file) => runsOnFirestore(file) && isIn(tier, file) && !background.includes(file),
-    ),
+    testFiles(name).filter((file) => runsOnFirestore(file) && isIn(tier, file)),
     { globalSetup },
   ),
   project(
@@ -160,10 +152,6 @@ function projects(tier: Tier | undefined) {
     project('terraform', filesOf('terraform'), { globalSetup: [build] }),
     ...onBothDatabases(tier, 'integration', [redis, postgres]),
     ...onBothDatabases(tier, 'emulator', [postgres, google]),
-    project(
-      'background',
-      background.filter((file) => isIn(tier, file)),
-    ),
     ...exampleProjects(filesOf('examples'), tier),
     project('journeys', filesOf('journeys'), {
       globalSetup: tier === 'quick' ? [] : [build, pack, chromium],
@@ -179,7 +167,7 @@ function projects(tier: Tier | undefined) {
 
 /**
  * The workers beyond the number of cores. Tests after the quick tier wait for processes and servers
- * about half of their time, and the release tier also has the `background` project.
+ * at least half of their time.
  */
 const extraWorkers: Readonly<Record<Tier, number>> = { quick: 1, long: 2, release: 3, search: 2 };
 

@@ -1,12 +1,12 @@
 /** @module-tag git-history */
 import { expect, test } from 'vitest';
 import { protections } from '../../../simulate/planting/protections.ts';
-import { simulateInBackground } from '../support/simulator-command.ts';
+import { simulate } from '../support/simulator-command.ts';
 
 test('the first 160 seeds keep every guarantee, and every planted bug is found', {
-  timeout: 5_400_000,
+  timeout: 1_800_000,
 }, async () => {
-  const { code, lines } = await simulateInBackground('--seeds', '160');
+  const { code, lines } = await simulate('--seeds', '160', '--threads', '1');
   expect(code, lines.join('\n')).toBe(0);
   const summary = JSON.parse(lines.findLast((line) => line.startsWith('{')) ?? '').simulate;
   console.log(JSON.stringify({ simulate: summary }));
