@@ -1,19 +1,12 @@
 import { exponentialBackOff } from '../core/back-off.ts';
 import type { DeadLetter, Verdict } from '../core/delivery.ts';
 import type { Failure } from '../core/errors.ts';
-import {
-  attribute,
-  dataFingerprintOf,
-  fingerprintOf,
-  hash,
-  keyOrIdOf,
-  type Message,
-} from '../core/message.ts';
+import { attribute, fingerprintOf, hash, keyOrIdOf, type Message } from '../core/message.ts';
 import { delayConsumer } from '../core/names.ts';
 import type { Stored } from '../core/ports.ts';
 import { firstRev } from '../core/records.ts';
 import { endOfWait } from '../core/wait.ts';
-import { type DedupRecord, isSameContent } from '../dedup/decide.ts';
+import type { DedupRecord } from '../dedup/decide.ts';
 import { decideNext, outcomeOf, type Policy } from '../execution/decide.ts';
 import { consumesSequence, isKnownReason, type Reason } from '../redrive/reasons.ts';
 import type { DeadLetterQuery, DeadLetterRecord, RetryOwner } from './store.ts';
@@ -94,21 +87,28 @@ export function decideRecord(
   };
 }
 
+/** The known reasons that a handler can cause. The others can also apply to a handled message. */
+const reasonsOfHandlers: readonly Reason[] = ['attempts', 'refused', 'malformed'];
+
 /**
  * Whether a handler's failure may be older than the retry that closed its dead letter, for example
- * because its worker was frozen. The toolkit's other reasons can also apply to a finished key.
+ * because its worker was frozen.
  */
 export const mayPrecedeRetry = (current: Current | undefined, reason: Reason): boolean =>
   current?.record.state === 'closed' &&
+  current.record.consumer !== '' &&
   current.record.retries > 0 &&
-  (reason === 'attempts' || !isKnownReason(reason));
+  (reasonsOfHandlers.includes(reason) || !isKnownReason(reason));
 
-/** Whether the dedup record of a message's key shows that this message has been handled. */
-export const isHandled = (run: Stored<DedupRecord> | undefined, message: Message): boolean =>
+/**
+ * Whether the dedup record of a message's key shows that this very message has been handled. Equal
+ * content is not enough, because in shadow mode each message under a finished key runs.
+ */
+export const isHandled = (run: Stored<DedupRecord> | undefined, { messageId }: Message): boolean =>
   run?.record.state === 'done' &&
   run.nowMs < run.writtenAtMs + run.record.ttlMs &&
-  ((message.messageId !== '' && run.record.messageId === message.messageId) ||
-    isSameContent(run.record, { fingerprint: dataFingerprintOf(message) }));
+  messageId !== '' &&
+  run.record.messageId === messageId;
 
 export function matches(record: DeadLetterRecord, query: DeadLetterQuery): boolean {
   const fields = { ...record, errorName: record.failure?.name, errorCode: record.failure?.code };

@@ -118,6 +118,8 @@ describe('a failure that is stored late', () => {
   test.each([
     [{ state: 'closed', retries: 1 }, 'attempts', true],
     [{ state: 'closed', retries: 1 }, 'unknown customer', true],
+    [{ state: 'closed', retries: 1 }, 'refused', true],
+    [{ state: 'closed', retries: 1, consumer: '' }, 'attempts', false],
     [{ state: 'closed', retries: 1 }, 'conflict', false],
     [{ state: 'closed', retries: 0 }, 'attempts', false],
     [{ state: 'dead', retries: 1 }, 'attempts', false],
@@ -131,7 +133,11 @@ describe('a failure that is stored late', () => {
   const message = { ...testMessage(), messageId: '7' };
   test.each([
     ['this message finished its key', true, {}],
-    ['a copy finished its key', true, { messageId: '8', fingerprint: dataFingerprintOf(message) }],
+    [
+      'equal data finished its key',
+      false,
+      { messageId: '8', fingerprint: dataFingerprintOf(message) },
+    ],
     ['another message finished its key', false, { messageId: '8' }],
     ['its dedup record has expired', false, { ttlMs: 1_000 }],
     ['its key has failed again', false, { state: 'failed' }],
