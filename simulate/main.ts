@@ -202,7 +202,7 @@ async function proof({
     const planted = protections.filter(
       (one) => scenario === undefined || (one.scenario ?? 'basic') === scenario,
     );
-    const { failingSeeds, brokenWithoutBug } = await findPlantedBugs(planted, threads);
+    const { failingSeeds, brokenWithoutBug } = await findPlantedBugs(planted, threads, records);
     report(brokenWithoutBug);
     sum.planted = planted.length;
     sum.found = failingSeeds.size;

@@ -49,16 +49,22 @@ export type Findings = {
   readonly brokenWithoutBug: readonly Broken[];
 };
 
-/** Tries the recorded seeds in one thread. Each bug that remains gets a search of its own. */
+/**
+ * Tries the recorded seeds in one thread. Each bug that remains gets a search of its own.
+ * @param isolated whether every bug gets its own thread, where no earlier run can affect the result
+ */
 export async function findPlantedBugs(
   planted: readonly Protection[],
   threads: number,
+  isolated: boolean,
 ): Promise<Findings> {
   const failingSeeds = new Map<string, number>();
   const brokenWithoutBug: Broken[] = [];
-  const first = recordedRuns(planted);
+  const first = recordedRuns(isolated ? [] : planted);
   const done = await run(first);
-  for (const failure of done.broken) {
+  // A thread that was stopped in an endless run proves nothing.
+  const isComplete = done.seeds === first.seeds.length;
+  for (const failure of isComplete ? done.broken : []) {
     if (failure.removed) failingSeeds.set(failure.removed, failure.seed);
     else brokenWithoutBug.push(failure);
   }
@@ -70,8 +76,7 @@ export async function findPlantedBugs(
     if (failure && without) failingSeeds.set(without.name, failure.seed);
   });
 
-  // A thread that was stopped in an endless run has checked no seed.
-  const checked = first.seeds.slice(0, done.seeds);
+  const checked = isComplete ? first.seeds : [];
   const seeds = [...new Set(failingSeeds.values())].filter((seed) => !checked.includes(seed));
   if (seeds.length > 0) brokenWithoutBug.push(...(await run({ seeds })).broken);
   return { failingSeeds, brokenWithoutBug };

@@ -24,9 +24,9 @@ export const run = (job: Job, longestRunMs = 300_000): Promise<Done> =>
       // What a run leaves is garbage at once.
       resourceLimits: { maxYoungGenerationSizeMb: 64 },
     });
-    const stop = (seed: number, removed: string | undefined) => {
+    const stop = (seed: number) => {
       const what = `it is still running after ${longestRunMs / 1_000} s of real time`;
-      resolve({ ...nothing, broken: [{ seed, row: endsRow, what, removed }] });
+      resolve({ ...nothing, broken: [{ seed, row: endsRow, what }] });
       void worker.terminate();
     };
     let watchdog: NodeJS.Timeout | undefined;
@@ -34,7 +34,7 @@ export const run = (job: Job, longestRunMs = 300_000): Promise<Done> =>
       clearTimeout(watchdog);
       if (!('running' in message)) resolve(message);
       else if (message.running !== undefined)
-        watchdog = setTimeout(stop, longestRunMs, message.running, message.removed).unref();
+        watchdog = setTimeout(stop, longestRunMs, message.running).unref();
     });
     worker.once('error', reject);
   });

@@ -30,7 +30,7 @@ export type Broken = {
 };
 export type Tested = { readonly runs: number; readonly times: number };
 /** The seed whose run begins; `undefined` after the last one. */
-export type Progress = Pick<Broken, 'removed'> & { readonly running: number | undefined };
+export type Progress = { readonly running: number | undefined };
 export type Done = {
   readonly seeds: number;
   readonly messages: number;
@@ -65,7 +65,7 @@ const count = (counts: Record<string, Tested>, name: string, more: number) => {
 for (const [index, seed] of seeds.entries()) {
   if (without && broken.length > 0) break;
   const removed = switched?.names[index];
-  parentPort?.postMessage({ running: seed, removed } satisfies Progress);
+  parentPort?.postMessage({ running: seed } satisfies Progress);
   Object.assign(globalThis, { removedProtection: removed });
   const report = await scenarioOf(seed).run(seed, tells, releaseOf(seed));
   done.seeds += 1;
