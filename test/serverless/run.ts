@@ -106,7 +106,7 @@ export async function runServerless(options: ServerlessOptions) {
       progress = { count, atMs: Date.now() };
       onProgress?.(count);
     }
-    if (count >= (ends + 1) * endEvery && count < messages)
+    if (count >= (ends + 1) * endEvery && (ends === 0 || count < messages))
       void host.endRandom(ends++ % 2 === 0 ? 'SIGKILL' : 'SIGTERM');
     if (Date.now() - progress.atMs > stuckMs) return true;
     const isDelivered =

@@ -16,8 +16,13 @@ export async function startPaymentApi(random: () => number) {
   const faults = new Set<FaultOf>();
   const seen = new Set<string>();
   // A retry never fails by chance, so only an injected fault can use up a message's attempts.
-  const flakiness = (order: string): Fault | undefined =>
-    seen.has(order) || random() >= 0.02 ? undefined : random() < 0.5 ? 'unavailable' : 'dropAnswer';
+  function flakiness(order: string): Fault | undefined {
+    if (seen.has(order)) return undefined;
+    // Even a short run loses the response to a charge.
+    if (seen.size === 25) return 'dropAnswer';
+    if (random() >= 0.02) return undefined;
+    return random() < 0.5 ? 'unavailable' : 'dropAnswer';
+  }
 
   function charge(request: PaymentRequest): PaymentReply | 'hang' {
     const { order, cents, caller, idempotencyKey: key } = request;

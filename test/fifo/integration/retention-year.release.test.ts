@@ -24,7 +24,7 @@ const daySeconds = 86_400;
 const weekMs = 7 * daySeconds * 1_000;
 /** Store timeouts follow the real clock, and are all longer than this. */
 const shortestTimeoutMs = 6_000;
-const ordersPerWeek = searchSize({ usual: 3, search: 4 });
+const ordersPerWeek = 4;
 const gapTimeoutMs = 30_000;
 /** A cursor outlives the messages of its subscription, so `shipping` keeps its cursors longer. */
 const messageRetentionDays = { billing: 7, shipping: 31 };

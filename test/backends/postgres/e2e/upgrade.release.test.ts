@@ -244,7 +244,7 @@ test('an upgrade from 0.3.0, a rollback and a second upgrade lose, repeat and re
         return running.length === 0 && current().length >= runs;
       },
       undefined,
-      800,
+      400,
     );
   }
 
