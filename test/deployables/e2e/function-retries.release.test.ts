@@ -20,23 +20,27 @@ describe.each(['dedup', 'fifo'] as const)('the %s function', (name) => {
     expect([...logged('not acked'), ...logged('permission not checked')]).toEqual([]);
   });
 
-  test('stores a failed or timed-out message and a dead letter, and runs them again', async () => {
-    const answer: Answer = (key, earlier) => {
-      if (earlier > 0) return 200;
-      return key === 'hangs' ? new Promise(() => {}) : key === 'fails' ? 503 : 422;
-    };
-    const { ptk, calls, keys, logged, sweep } = await deployed(name, answer, {
-      SINK_TIMEOUT_MS: '3000',
-    });
+  test('stores a message whose sink call times out, and runs it again', async () => {
+    const hang: Answer = () => new Promise(() => {});
+    const { ptk, calls, logged } = await deployed(name, hang, { SINK_TIMEOUT_MS: '1000' });
+    await ptk.publish('orders', { key: 'a', stream: 's', text: '' });
+    await expect.poll(() => calls.length).toBeGreaterThanOrEqual(2);
+    expect(logged('not acked')).toEqual([]);
+  });
+
+  test('stores a failed message and a dead letter, and runs them again', async () => {
+    const answer: Answer = (key, earlier) => (earlier > 0 ? 200 : key === 'fails' ? 503 : 422);
+    const { ptk, calls, keys, logged, sweep } = await deployed(name, answer);
     await ptk.publish(
       'orders',
-      ['fails', 'hangs', 'refused'].map((key) => ({ key, stream: key, text: key })),
+      ['fails', 'refused'].map((key) => ({ key, stream: key, text: key })),
     );
-    await expect.poll(() => keys().sort()).toEqual(['fails', 'fails', 'hangs', 'hangs', 'refused']);
+    await expect.poll(() => keys().sort()).toEqual(['fails', 'fails', 'refused']);
+    await expect.poll(() => waitingKeys('dead')).not.toEqual([]);
     expect([logged('not acked'), waitingKeys('dead')]).toEqual([[], ['refused']]);
 
     expect(await ptk.deadLetters.retry({})).toBe(1);
-    await expect.poll(async () => (await sweep()) && calls.length, { interval: 200 }).toBe(6);
+    await expect.poll(async () => (await sweep()) && calls.length, { interval: 200 }).toBe(4);
     // The next consumer of a forwarded message has passed its sequence number.
     expect(calls.at(-1)).toHaveProperty('ptk-key', 'refused');
     expect(calls.at(-1)).not.toHaveProperty('ptk-seq');
