@@ -167,9 +167,9 @@ function projects(tier: Tier | undefined) {
 
 /**
  * The workers beyond the number of cores. Tests after the quick tier wait for processes and servers
- * at least half of their time.
+ * about half of their time.
  */
-const extraWorkers: Readonly<Record<Tier, number>> = { quick: 1, long: 2, release: 3, search: 2 };
+const extraWorkers = (tier: Tier | undefined) => (tier === 'quick' ? 1 : 2);
 
 export default defineConfig(({ mode }) => {
   const tier = tiers.find((name) => name === mode);
@@ -177,7 +177,7 @@ export default defineConfig(({ mode }) => {
   if (tier) process.env.TEST_TIER = tier;
   return {
     test: {
-      maxWorkers: availableParallelism() + extraWorkers[tier ?? 'long'],
+      maxWorkers: availableParallelism() + extraWorkers(tier),
       coverage: {
         include: ['src/**/*.ts'],
         reporter: ['text-summary', 'html', 'json'],

@@ -15,8 +15,9 @@ export function testPairwiseCellsOf(store: Cell['store']): void {
 }
 
 /**
- * The tier in which a slow row runs in a cell, if any. The row runs in one pairwise cell of each
- * store. The first of those runs is in the row's own tier, and the others are in the release tier.
+ * The tier in which a slow row runs in a cell, if any. The row runs in one pairwise cell in its own
+ * tier. The release tier repeats the row in a cell of the other database. Cells with keys in Redis
+ * count as Firestore, which holds their other records.
  */
 function tierOfRun(row: Row, cell: Cell): Row['tier'] {
   const index = rows.indexOf(row);
@@ -26,7 +27,10 @@ function tierOfRun(row: Row, cell: Cell): Row['tier'] {
   });
   if (!row.tier || !sampled.includes(cell)) return undefined;
   const first = sampled[Math.floor(index / axes.store.length) % sampled.length];
-  return cell === first ? row.tier : 'release';
+  if (cell === first) return row.tier;
+  return cell.store === (first?.store === 'postgres' ? 'firestore' : 'postgres')
+    ? 'release'
+    : undefined;
 }
 
 export function testSlowRowsOf(store: Cell['store'], tier: NonNullable<Row['tier']>): void {

@@ -7,6 +7,7 @@ import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { startEmulator } from '../../../src/entry/emulator.ts';
 import { longProbe } from '../../support/data/long-probe.ts';
+import { searchSize } from '../../support/runner/seed.ts';
 
 const urlOf = (path: string) => new URL(path, import.meta.url);
 const app = `
@@ -22,7 +23,7 @@ const app = `
   console.log(place.kind, (await pubsub.topic('orders').exists())[0]);
   await runtime.close();`;
 
-test.concurrent.for(['newest', 'oldest'])(
+test.concurrent.for(searchSize({ usual: ['newest'], search: ['newest', 'oldest'] }))(
   'an emulator at a host name needs no credentials with the %s clients',
   { timeout: 300_000 },
   async (CLIENTS, { onTestFinished }) => {

@@ -12,7 +12,6 @@ import { postgres } from '../../../src/entry/postgres.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { newProjectId } from '../../support/data/unique-names.ts';
 import { dropSchemas, schemaOf, testPool } from '../../support/databases/postgres-schemas.ts';
-import { searchSize } from '../../support/runner/seed.ts';
 import { stretchSystemTimeouts } from '../../support/time/patient-system.ts';
 
 afterAll(dropSchemas);
@@ -41,7 +40,7 @@ const returns = [
 ];
 /** By then the first returned orders, and the records with a time to live, have expired. */
 const settledWeek = 14;
-const weeksWithRetention = searchSize({ usual: settledWeek + 2, search: 53 });
+const weeksWithRetention = 53;
 
 const { fieldOverrides } = JSON.parse(
   readFileSync(new URL('../../../terraform/firestore.indexes.json', import.meta.url), 'utf8'),
@@ -164,7 +163,7 @@ const directions = [
   { publisher: 'firestore', subscriber: 'postgres' },
 ] as const;
 
-describe.each(searchSize({ usual: directions.slice(0, 1), search: [...directions] }))(
+describe.each(directions)(
   'one stream per order, from $publisher to $subscriber',
   { timeout: 600_000 },
   (kinds) => {
@@ -179,13 +178,12 @@ describe.each(searchSize({ usual: directions.slice(0, 1), search: [...directions
     });
 
     // This control shows that the counts can grow.
-    if (searchSize({ usual: false, search: true }))
-      test('without a retention, each order leaves a counter, and a cursor for each consumer', async () => {
-        const { rows } = await runShop(kinds, settledWeek + 3, {});
-        expect([growthOf(rows.publisher), growthOf(rows.subscriber)]).toEqual([
-          Array(3).fill(ordersPerWeek),
-          Array(3).fill(ordersPerWeek * consumers.length),
-        ]);
-      });
+    test('without a retention, each order leaves a counter, and a cursor for each consumer', async () => {
+      const { rows } = await runShop(kinds, settledWeek + 3, {});
+      expect([growthOf(rows.publisher), growthOf(rows.subscriber)]).toEqual([
+        Array(3).fill(ordersPerWeek),
+        Array(3).fill(ordersPerWeek * consumers.length),
+      ]);
+    });
   },
 );
