@@ -14,7 +14,7 @@ import type { Toolkit } from '../../../../src/connect/api.ts';
 import { manualTime } from '../../../../src/entry/emulator.ts';
 import { type Database, postgres } from '../../../../src/entry/postgres.ts';
 import { silentLog, underFaults, useEmulator } from '../../../../src/testing/index.ts';
-import { patientSystem } from '../../../support/time/patient-system.ts';
+import { patientSystem, stretchSystemTimeouts } from '../../../support/time/patient-system.ts';
 import { clientConnections, handledOrders } from '../../support/postgres-clients.ts';
 import { reusedSchemas } from '../../support/postgres-reused-schemas.ts';
 import {
@@ -280,6 +280,8 @@ test('underFaults: each seed has an empty store, and a stream has its effects on
 
 test('a rollback takes the messages of its savepoint, and no earlier ones', async () => {
   const ptk = await connected(await newDatabase());
+  // PGlite blocks the thread, which would make the relay take the topic for unresponsive.
+  stretchSystemTimeouts();
   await expectOnlyKept(ptk, (publish) =>
     ptk.transaction(async (tx) => {
       const tagged = withSavepoints(tx, (text) => tx.sql(Object.assign([text], { raw: [text] })));
