@@ -1,3 +1,5 @@
+import type { Outcome } from './dispatch.ts';
+
 export type AppEngine = ReturnType<typeof createAppEngine>;
 
 /** Which App Engine tasks a process takes. */
@@ -13,26 +15,45 @@ export type AppEngineScope = {
   readonly standby?: boolean;
 };
 
+/** `lastTimeout` orders the processes by their last unanswered dispatch. It is 0 after an answer. */
+type Registration = AppEngineScope & { lastTimeout: number };
+
 /**
  * Where App Engine tasks go: to the app that the emulator was started with, or else to the process
- * that registered last for their queue, preferably one of their service. A process that has died is
- * forgotten once its port refuses a call.
+ * that registered last for their queue, preferably one of their service.
  */
 export function createAppEngine(given: string | undefined) {
-  const served = new Map<string, AppEngineScope>();
+  const served = new Map<string, Registration>();
+  let timeouts = 0;
   return {
     url(queue: string, service: string): string | undefined {
       const ofQueue = [...served].filter(([, scope]) => scope.queues?.includes(queue) ?? true);
-      const ofService = ofQueue.filter(([, scope]) => (scope.service ?? service) === service);
+      const ofService = mostResponsive(
+        ofQueue.filter(([, scope]) => (scope.service ?? service) === service),
+      );
       const lastActive = (processes: typeof ofQueue) =>
-        processes.findLast(([, { standby }]) => !standby);
+        mostResponsive(processes.filter(([, { standby }]) => !standby)).at(-1);
       return given ?? (lastActive(ofService) ?? ofService.at(-1) ?? lastActive(ofQueue))?.[0];
     },
     serve(url: string, scope: AppEngineScope = {}): void {
       served.delete(url);
-      served.set(url, scope);
+      served.set(url, { ...scope, lastTimeout: 0 });
+    },
+    /** Forgets a process that has died, and avoids a frozen process while there is another. */
+    noteOutcome(url: string, outcome: Outcome): void {
+      const registration = served.get(url);
+      if (!registration) return;
+      if (outcome.kind === 'answered') registration.lastTimeout = 0;
+      else if (outcome.kind === 'silent') registration.lastTimeout = ++timeouts;
+      else if (outcome.reason.includes('ECONNREFUSED')) served.delete(url);
     },
     has: (url: string): boolean => served.has(url),
     leave: (url: string): void => void served.delete(url),
   };
+}
+
+/** The processes that answer, or else the process whose timeout is the oldest. */
+function mostResponsive(processes: readonly [url: string, Registration][]) {
+  const oldest = Math.min(...processes.map(([, { lastTimeout }]) => lastTimeout));
+  return processes.filter(([, { lastTimeout }]) => lastTimeout === oldest);
 }

@@ -155,7 +155,7 @@ const codes: Readonly<Record<number, Code>> = {
 };
 
 /** Only 200 to 299 is a success. */
-export function callUserFunction(outcome: Outcome): { code: Code; message: string } {
+export function statusOf(outcome: Outcome): { code: Code; message: string } {
   if (outcome.kind === 'silent') return { code: status.DEADLINE_EXCEEDED, message: outcome.reason };
   if (outcome.kind === 'unreached') return { code: status.UNAVAILABLE, message: outcome.reason };
   if (outcome.status >= 200 && outcome.status <= 299) return { code: status.OK, message: '' };

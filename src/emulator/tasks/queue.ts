@@ -3,7 +3,7 @@ import { alreadyExists, failedPrecondition, notFound, status } from '../core/grp
 import type { Journal } from '../core/journal.ts';
 import type { Time } from '../core/time.ts';
 import type { AppEngine } from './app-engine.ts';
-import { callUserFunction, type Outcome, overloadOf, requestOf } from './dispatch.ts';
+import { type Outcome, overloadOf, requestOf, statusOf } from './dispatch.ts';
 import { toSeconds } from './instant.ts';
 import type { QueueName } from './names.ts';
 import { type QueueSettings, rateOf, retryPolicyOf } from './queue-settings.ts';
@@ -103,8 +103,8 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
     const settled = sending().then((outcome) => {
       dispatching -= 1;
       if (stopped) return;
-      if (appEngineUrl !== undefined && 'appEngineHttpRequest' in task.target && isGone(outcome))
-        appEngine.leave(appEngineUrl);
+      if (appEngineUrl !== undefined && 'appEngineHttpRequest' in task.target)
+        appEngine.noteOutcome(appEngineUrl, outcome);
       if (tasks.get(task.id) === task) record(task, attempt, outcome, calledAtMs);
       pump();
     });
@@ -118,7 +118,7 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
   ) => {
     const nowMs = time.nowMs();
     const answered = outcome.kind === 'answered';
-    const answer = callUserFunction(outcome);
+    const answer = statusOf(outcome);
     task.lastAttempt = { ...attempt, answer, ...(answered && { respondedAtMs: nowMs }) };
     task.previousResponse = answered ? outcome.status : undefined;
     if (answered) task.responseCount += 1;
@@ -237,7 +237,3 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
     }),
   };
 }
-
-/** Nobody listens there any more. */
-const isGone = (outcome: Outcome): boolean =>
-  outcome.kind === 'unreached' && outcome.reason.includes('ECONNREFUSED');

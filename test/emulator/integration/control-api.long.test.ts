@@ -1,9 +1,10 @@
+import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:http';
 import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { freePort } from '../../../scripts/servers/processes.ts';
 import { manualTime } from '../../../src/emulator/core/time.ts';
 import type { IndexDefinitions } from '../../../src/emulator/firestore/index-definitions.ts';
@@ -208,6 +209,26 @@ describe('App Engine tasks', () => {
     await expect.poll(() => running.tasks.pending().length).toBe(0);
     expect(taken).toContain('/second');
     await client.close();
+  });
+
+  test('go to an app on standby once the active app has missed a dispatch deadline', async () => {
+    const frozen = createServer().listen(0, '127.0.0.1');
+    onTestFinished(() => frozen.close().closeAllConnections());
+    await once(frozen, 'listening');
+    // Time must pass while the dispatch is unanswered.
+    const time = { ...manualTime(), track: <T>(work: Promise<T>) => work };
+    const { tasks } = (await withTask({ time })).emulator;
+    const dispatched = once(frozen, 'request');
+    await time.advance(1);
+    tasks.serveAppEngine(urlOf(frozen));
+    tasks.serveAppEngine(urlOf(server), { standby: true });
+    await time.advance(1);
+    await dispatched;
+
+    const retried = Promise.race([once(frozen, 'request'), once(server, 'request')]);
+    while ((tasks.pending()[0]?.dispatchCount ?? 3) < 3) await time.advance(60_000);
+    await retried;
+    expect(taken).toEqual(['/tasks/release']);
   });
 
   test.each([
