@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Report, Trial } from './trial.ts';
 import type { World } from './world.ts';
 
@@ -5,6 +6,9 @@ import type { World } from './world.ts';
 const giveUpAfterMs = 30 * 60_000;
 /** Ends a wait in which something keeps happening, such as an effect that repeats for ever. */
 const mostTicks = 2_000;
+/** How often to look for the ack of a large message. A stopped worker never sends that ack. */
+const mostAckPolls = 150;
+const ackPollMs = 20;
 
 const progressOf = (trials: Iterable<Trial>): number =>
   [...trials].flatMap(({ journal }) =>
@@ -21,6 +25,17 @@ function tickMsOf(quietMs: number, hasBlockedRequests: boolean): number {
 }
 
 /**
+ * Gives each delivery of a large message real time to be acked, once. Otherwise every ack deadline
+ * could expire while the message is still in transit.
+ */
+async function waitForLargeDeliveries(trials: readonly Trial[], overdue: Set<string>) {
+  const unacked = () =>
+    trials.flatMap((trial) => trial.largeDeliveries()).filter((ackId) => !overdue.has(ackId));
+  for (let poll = 0; poll < mostAckPolls && unacked().length > 0; poll++) await sleep(ackPollMs);
+  for (const ackId of unacked()) overdue.add(ackId);
+}
+
+/**
  * Moves time until each trial has met the condition, or until nothing happens any more.
  * @returns the trials that have not met the condition
  */
@@ -30,6 +45,7 @@ export async function advanceUntil(
   isMet: (trial: Trial, elapsedMs: number) => boolean | Promise<boolean>,
 ): Promise<Set<Trial>> {
   const waiting = new Set(trials);
+  const overdueAckIds = new Set<string>();
   let [elapsedMs, quietMs, progress] = [0, 0, 0];
   for (let tick = 0; tick < mostTicks; tick++) {
     const { hasBlockedRequests } = await world.untilIdle();
@@ -40,6 +56,7 @@ export async function advanceUntil(
     progress = progressOf(trials);
     if (progress > before) quietMs = 0;
     if (waiting.size === 0 || quietMs > giveUpAfterMs) break;
+    await waitForLargeDeliveries(trials, overdueAckIds);
     const tickMs = tickMsOf(quietMs, hasBlockedRequests);
     await Promise.all(trials.map(({ store }) => store.advance?.(tickMs)));
     await world.advance(tickMs);

@@ -19,6 +19,8 @@ const subscriptionOptions = {
   retainAckedMessages: true,
   retryPolicy: { minimumBackoff: { seconds: 1 }, maximumBackoff: { seconds: 10 } },
 };
+/** A larger message needs several round trips, during which its worker seems idle. */
+const http2WindowBytes = 65_535;
 let trials = 0;
 
 /** One run of one case, in a project of its own. */
@@ -88,6 +90,12 @@ export async function openTrial(world: World, given: Case) {
       (await unfinished()).length === 0 &&
       !check(await history()).some(({ kind }) => kind === 'lost' || kind === 'dead letter'),
     lacksEffects: async () => check(await history()).some(({ kind }) => kind === 'lost'),
+    /** The ack ids of the large messages that are delivered and not yet acked. */
+    largeDeliveries: (): string[] =>
+      subscriptions
+        .flatMap((name) => emulator.pubsub.messages(name))
+        .filter(({ message }) => message.data.length > http2WindowBytes)
+        .flatMap(({ lease }) => lease?.ackId ?? []),
     /** Delivers every acked message once more. */
     async redeliver(): Promise<void> {
       journal.write({ is: 'redelivery' });
