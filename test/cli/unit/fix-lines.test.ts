@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { commandsOf } from '../../../src/cli/doctor/action-commands.ts';
+import { commandsOf, inspectionOf } from '../../../src/cli/doctor/action-commands.ts';
 import { fixLines } from '../../../src/cli/doctor/diagnosis-lines.ts';
 import type { Diagnosis } from '../../../src/shared/core/diagnosis.ts';
 
@@ -21,4 +21,13 @@ test('a dead letter without a recommended action has the command that shows it',
   expect(linesOf({ cause: 'dead-letter', deadLetter: { id: 'abc', reason: 'conflict' } })).toEqual([
     '    npx pubsub-toolkit dead-letters show abc',
   ]);
+});
+
+test.each([
+  [{ key: 'k' }, 'message k'],
+  [{ key: 'k', stream: 's' }, 'message --stream s k'],
+  [{}, 'status'],
+])('a problem with %j and no consumer is inspected with "%s"', (subject, command) => {
+  const diagnosis = { cause: 'dead-letter' } as Diagnosis;
+  expect(inspectionOf({ ...subject, diagnosis })).toBe(`npx pubsub-toolkit ${command}`);
 });
