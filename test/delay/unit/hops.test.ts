@@ -138,3 +138,15 @@ test('a repair finds a task that is 30 days overdue', async () => {
   await system.time.advance(30 * day);
   expect(await repair()).toMatchObject({ checked: 1, rearmed: 0, overdue: 1 });
 });
+
+test('of two concurrent dispatches of a hop, one creates the next task and the other ends', async () => {
+  const { task, tasks, system, release, delays, topics } = await setUp(0);
+  const first = task(0) ?? expect.fail();
+  await system.time.advance(first.scheduledForMs - system.clock.nowMs());
+  expect(await Promise.all([release(first), release(first, 2)])).toEqual([
+    { kind: 'hop', hop: 1 },
+    { kind: 'ended' },
+  ]);
+  expect([tasks.size, topics]).toEqual([1, []]);
+  expect(await delays.get('order 7')).toMatchObject({ state: 'pending' });
+});
