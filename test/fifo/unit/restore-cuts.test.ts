@@ -1,7 +1,11 @@
 import { expect, test } from 'vitest';
 import { type Cursor, freshCursor, withPassedSource } from '../../../src/shared/fifo/cursor.ts';
 import { decideSequence } from '../../../src/shared/fifo/decide.ts';
-import { decideSkipAfterRestore, rewoundTo } from '../../../src/shared/fifo/decide-restore.ts';
+import {
+  decideSkipAfterRestore,
+  relationToRestore,
+  rewoundTo,
+} from '../../../src/shared/fifo/decide-restore.ts';
 
 /** A message that was numbered at second `at`, after a message from second `previous`. */
 const message = (sequence: number, at: number, previous: number, restoredAtMs?: number) => ({
@@ -48,4 +52,12 @@ test('messages skipped after a restore are not treated as duplicates', () => {
   if (typeof skip === 'string') throw new Error(skip);
   const cursor = passed(skip(before, 'write'), new4);
   expect(decisionsOn(cursor, new2, new3, inBackup)).toEqual(['lost', 'lost', 'old']);
+});
+
+test.each([
+  ['is rolled back if it is next and names another predecessor', message(3, 95, 20), 'rolledBack'],
+  ['is rolled back if it is over 10 s older', message(4, 89, 30), 'rolledBack'],
+  ['shows no restore if a clock error explains its stamp', message(4, 90, 30), undefined],
+])('a message ahead of the cursor with an older stamp %s', (_, arrival, relation) => {
+  expect(relationToRestore(passed(freshCursor(5, 1), inBackup, new2), arrival)).toBe(relation);
 });

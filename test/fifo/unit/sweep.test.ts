@@ -53,6 +53,18 @@ describe('a sweep', () => {
     expect(handle.runs).toEqual([2]);
   });
 
+  test('of one leased stream fails if its timer cannot be stored', async () => {
+    const { system, process, parked } = await forgotten();
+    void process({ dies: true })(() => new Promise(() => {}))(numbered(2), context());
+    await system.time.advance(0);
+    const worker = process({ wake: async () => false })(recording());
+    await expect(worker.sweep('s')).rejects.toMatchObject({
+      code: 'STORE_UNAVAILABLE',
+      message: expect.stringContaining('stream timer not stored'),
+    });
+    expect(parked()).toEqual([2]);
+  });
+
   test('counts the messages of concurrently swept streams', async () => {
     const { system, process, records } = fifoProcesses('park');
     const worker = process()(
