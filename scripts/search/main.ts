@@ -1,6 +1,7 @@
 import { randomInt } from 'node:crypto';
 import { parseArgs } from 'node:util';
 import { startVitest } from 'vitest/node';
+import { findGoogleEmulators } from '../servers/google-emulators.ts';
 import { SearchReporter } from './reporter.ts';
 import { SearchSequencer } from './sequencer.ts';
 
@@ -18,6 +19,18 @@ function minutesOf(text: string): number {
   if (minutes > 0 && minutes <= maxMinutes) return minutes;
   throw new Error(
     `--minutes is ${JSON.stringify(text)}; it must be a number above 0 and at most ${maxMinutes}`,
+  );
+}
+
+/** The tests of an absent emulator are not registered, so they do not count as skipped. */
+function printMissingEmulators(): void {
+  const reasons = Object.values(findGoogleEmulators()).flatMap((found) =>
+    'missing' in found ? [found.missing] : [],
+  );
+  if (reasons.length === 0) return;
+  console.log(
+    `Google's emulators are missing (${[...new Set(reasons)].join(', ')}), so tests on them did not run. ` +
+      'To get them, install Java and the Google Cloud CLI, and run: gcloud components install pubsub-emulator cloud-firestore-emulator',
   );
 }
 
@@ -48,6 +61,7 @@ async function main(): Promise<number> {
       if (reporter.totals.passed === passedBefore) break;
     } while (!deadline.aborted);
   } finally {
+    printMissingEmulators();
     reporter.printSummary();
   }
   return reporter.totals.failed > 0 || reporter.totals.passed === 0 ? 1 : 0;

@@ -46,6 +46,13 @@ test('a search interrupts a running test at its deadline, and does not count tha
   expect([status, lines.at(-1)]).toEqual([1, '0 passed, 0 failed, 0 skipped']);
 });
 
+test('a search without Google’s emulators says so once, and how to get them', () => {
+  const { lines } = projectWith('')(`PATH= '${process.execPath}' '${script}'`);
+  expect(lines.filter((line) => line.includes('emulators'))).toEqual([
+    expect.stringMatching(/missing \(Java is not installed\).*gcloud components install/),
+  ]);
+});
+
 test('an invalid number of minutes is an error that names the value and the limit', () => {
   expect(projectWith('')(`${search} --minutes 10m`)).toMatchObject({
     status: 2,
