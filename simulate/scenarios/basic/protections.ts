@@ -105,7 +105,7 @@ export const basicProtections: readonly Protection[] = [
   { name: 'a dead letter is saved before the cursor passes it', bug: skipAwait },
   {
     name: 'a record is valid until its TTL expires',
-    bug: rewrite('$record.ttlMs', '$record.leaseMs'),
+    bug: rewrite('!$_($stored)', '$stored.nowMs >= $stored.writtenAtMs + $stored.record.leaseMs'),
   },
   { name: 'a record has a TTL', bug: force(true) },
   { name: 'a lease that has ended is not renewed', bug: force(true) },

@@ -6,7 +6,7 @@ import { delayConsumer } from '../core/names.ts';
 import type { Stored } from '../core/ports.ts';
 import { firstRev } from '../core/records.ts';
 import { endOfWait } from '../core/wait.ts';
-import type { DedupRecord } from '../dedup/decide.ts';
+import { type DedupRecord, isWithinTtl } from '../dedup/decide.ts';
 import { decideNext, outcomeOf, type Policy } from '../execution/decide.ts';
 import { consumesSequence, isKnownReason, type Reason } from '../redrive/reasons.ts';
 import type { DeadLetterQuery, DeadLetterRecord, RetryOwner } from './store.ts';
@@ -106,7 +106,7 @@ export const mayPrecedeRetry = (current: Current | undefined, reason: Reason): b
  */
 export const isHandled = (run: Stored<DedupRecord> | undefined, { messageId }: Message): boolean =>
   run?.record.state === 'done' &&
-  run.nowMs < run.writtenAtMs + run.record.ttlMs &&
+  isWithinTtl(run) &&
   messageId !== '' &&
   run.record.messageId === messageId;
 

@@ -149,6 +149,10 @@ export type ClaimDecision =
   /** The record has an unsupported format, which `found` describes. */
   | { readonly kind: 'unreadable'; readonly found: string };
 
+/** A store may still return a record whose TTL has expired. */
+export const isWithinTtl = ({ record, writtenAtMs, nowMs }: Stored<DedupRecord>): boolean =>
+  nowMs < writtenAtMs + record.ttlMs;
+
 /**
  * Decides whether this delivery runs (protocol 1.2):
  * `decideClaim(await store.get(id), claim).kind === 'run'`.
@@ -161,7 +165,7 @@ export function decideClaim(current: Stored<DedupRecord> | undefined, claim: Cla
   const found = formatFault(record);
   if (found !== undefined) return { kind: 'unreadable', found };
   // Protection: a record is valid until its TTL expires.
-  const isOver = record.state !== 'running' && nowMs >= writtenAtMs + record.ttlMs;
+  const isOver = record.state !== 'running' && !isWithinTtl(current);
   if (isOver) return { kind: 'run', write: running(claim, leftBy(record), 1) };
   if (isReplaced(record, claim)) return { kind: 'duplicate', record };
   // The failures of a dead letter say nothing about a corrected message under its key.
