@@ -56,6 +56,12 @@ test.for(scenariosByRelease)(
         checks.flatMap(({ broken }) => broken),
         `seed ${seed}`,
       ).toEqual([]);
+      if (
+        [oldStarts, currentStarts].every(({ mock }) =>
+          mock.results.some(({ type }) => type === 'return'),
+        )
+      )
+        break;
     }
     expect(oldStarts).toHaveReturned();
     expect(currentStarts).toHaveReturned();

@@ -1,11 +1,10 @@
 import { expect, test } from 'vitest';
-import { searchSize } from '../../support/runner/seed.ts';
 import { crashFigures, sound, timeout } from '../support/crash-test.ts';
 
 test('on Postgres, competing workers keep every guarantee under kills, freezes, cut connections, server kills and a failover', {
   timeout,
 }, async () => {
-  const laps = searchSize({ usual: 1, search: 3 });
+  const laps = 3;
   const figures = await crashFigures('postgres-faults', `--laps=${laps}`);
   expect(figures).toMatchObject({
     ...sound,
