@@ -10,6 +10,7 @@ import type { Job } from '../../../src/shared/google/admin.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { startFunction, startReleaseFunction } from '../../support/processes/deployables.ts';
 import { startNode } from '../../support/processes/node-process.ts';
+import { searchSize } from '../../support/runner/seed.ts';
 import { startCloudFront } from '../../support/servers/cloud-front/front.ts';
 import { hangMs } from '../../support/time/until.ts';
 import { startFront } from '../../terraform/hooks/front.ts';
@@ -137,19 +138,22 @@ describe('a probe of a push URL calls no handler, and leaves nothing:', () => {
       serviceVariables: { PUSH_ACCOUNT: account('other') },
       finds: [/^push URLs: .*rejects its token.*--update-env-vars=PUSH_ACCOUNT=push@/],
     },
-    'a missing route': {
-      path: '/missing',
-      finds: [/^push URLs: .*returns 404.*--push-endpoint=URL/],
-    },
     'the receiver of another subscription': {
       path: '/other',
       finds: [/^push URLs: .*another handler/],
+    },
+  };
+  const variants: typeof cases = {
+    'a missing route': {
+      path: '/missing',
+      finds: [/^push URLs: .*returns 404.*--push-endpoint=URL/],
     },
     // Only a receiver that has registered a version after 0.3.0 is known not to respond like this.
     'a route that acks everything': { path: '/acks', finds: [/^push URLs: .*acked without being/] },
     'the work route': { path: '/work', finds: [/^push URLs: .*another handler/] },
   };
-  for (const [title, { finds, ...given }] of Object.entries(cases))
+  const selected = searchSize({ usual: cases, search: { ...cases, ...variants } });
+  for (const [title, { finds, ...given }] of Object.entries(selected))
     test.concurrent(title, async ({ expect, onTestFinished }) => {
       const { doctor, handler, leftovers } = await deployService(onTestFinished, given);
       const report = await doctor();
@@ -274,10 +278,15 @@ test('each function answers its own probe, and publishes nothing', async () => {
   expect((await leftovers()).filter((name) => name.startsWith('projects/'))).toEqual([]);
 });
 
-test.each([
-  ['', 'failed'],
-  ['platform', 'ok'],
-])(
+test.each(
+  searchSize<[string, string][]>({
+    usual: [['platform', 'ok']],
+    search: [
+      ['', 'failed'],
+      ['platform', 'ok'],
+    ],
+  }),
+)(
   'behind a platform that removes signatures, the release function with RELEASE_TOKEN=%s has the delay step %s',
   async (RELEASE_TOKEN, status) => {
     const { emulator, variables, doctor } = await deploy(onTestFinished);

@@ -5,6 +5,7 @@ import { configOf } from '../../../src/runtime/config/config.ts';
 import { openRuntime } from '../../../src/runtime/open.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { startNode } from '../../support/processes/node-process.ts';
+import { searchSize } from '../../support/runner/seed.ts';
 import { startCloudFront } from '../../support/servers/cloud-front/front.ts';
 import { hangMs } from '../../support/time/until.ts';
 import {
@@ -46,45 +47,21 @@ const planted: Readonly<Record<string, Planted>> = {
     serviceLacks: ['pubsub.publisher', 'orders'],
     fails: ['topics', /^topic orders.*policy-binding orders .*pubsub\.publisher/],
   },
-  'no grant to publish dead letters': {
-    serviceLacks: ['pubsub.publisher', 'letters'],
-    fails: ['topics', /^topic letters.*pubsub\.publisher/],
-  },
   'no grant to pull': {
     serviceLacks: ['pubsub.subscriber', 'billing'],
     fails: ['subscriptions', /^subscription billing.*pubsub\.subscriber/],
-  },
-  'no grant to read a subscription': {
-    serviceLacks: ['pubsub.viewer', 'shipping'],
-    fails: ['subscriptions', /shipping.*pubsub\.viewer/],
-  },
-  'no grant to pull probes': {
-    serviceLacks: ['pubsub.subscriber', 'shop-probe'],
-    fails: ['probe setup', /shop-probe.*pubsub\.subscriber/],
   },
   'no grant to create tasks': {
     serviceLacks: ['cloudtasks.enqueuer', ''],
     fails: ['queues', /tasks queues add-iam.*cloudtasks\.enqueuer/],
   },
-  'no grant to delete tasks': {
-    serviceLacks: ['cloudtasks.taskDeleter', ''],
-    fails: ['queues', /cloudtasks\.taskDeleter/],
-  },
   'no grant to act as the account of tasks': {
     serviceLacks: ['iam.serviceAccountUser', account('tasks')],
     fails: ['delay', /service-accounts add-iam-policy-binding tasks@.*iam\.serviceAccountUser/],
   },
-  'no grant to act as the account of pushes': {
-    serviceLacks: ['iam.serviceAccountUser', account('push')],
-    fails: ['push', /service-accounts add-iam-policy-binding push@.*iam\.serviceAccountUser/],
-  },
   'no grant to see App Engine': {
     isOnAppEngine: true,
     fails: ['delay', /--role=roles\/appengine\.appViewer$/],
-  },
-  'a release that may not publish': {
-    releaseLacks: ['pubsub.publisher', 'shop-probe'],
-    fails: ['delay', /could not publish.*pubsub\.publisher/],
   },
   'a release that has lost its grant on the database': {
     plant: ({ emulator }) => emulator.account(account('release'), []),
@@ -111,10 +88,6 @@ const planted: Readonly<Record<string, Planted>> = {
       /^TTL policy of ptk-dedup.*ttls update expireAt --collection-group=ptk-dedup .*--enable-ttl/,
     ],
   },
-  'a missing exemption': {
-    indexes: withoutOverride('ptk-dedup', '*'),
-    fails: ['TTL and exemptions', /^index exemption of ptk-dedup.*--disable-indexes/],
-  },
   'another database than that of a release at a URL': {
     variables: { FIRESTORE_DATABASE: '(default)' },
     fails: ['delay', /reads a database or prefix other than.*export FIRESTORE_DATABASE/],
@@ -129,27 +102,10 @@ const planted: Readonly<Record<string, Planted>> = {
       void server.removeAllListeners('connection').on('connection', (socket) => socket.destroy()),
     fails: ['delay', /cannot reach it.*RELEASE_URL is wrong/],
   },
-  'a release URL of another service': {
-    plant: async ({ server }) =>
-      void server
-        .removeAllListeners('request')
-        .on('request', (_, response) => response.writeHead(404).end()),
-    fails: ['delay', /returns 404: RELEASE_URL is wrong/],
-  },
   'a release URL that completes every task': {
     plant: async ({ server }) =>
       void server.removeAllListeners('request').on('request', (_, response) => response.end()),
     fails: ['delay', /completed the task without publishing/],
-  },
-  'a platform that rejects the tasks': {
-    plant: async ({ server }) =>
-      void server
-        .removeAllListeners('request')
-        .on('request', (_, response) => response.writeHead(403).end()),
-    fails: [
-      'delay',
-      /platform rejects the token \(403\).*--member=serviceAccount:tasks@\S+ --role=roles\/run\.invoker/,
-    ],
   },
   'a release on App Engine with other queues': {
     isOnAppEngine: true,
@@ -160,14 +116,6 @@ const planted: Readonly<Record<string, Planted>> = {
   'a release that expects another account': {
     releaseVariables: { RELEASE_ACCOUNT: account('other') },
     fails: ['delay', /rejects its token.*RELEASE_ACCOUNT=tasks@/],
-  },
-  'a wrong release account': {
-    variables: { RELEASE_ACCOUNT: account('other') },
-    fails: ['delay', /other@.*RELEASE_ACCOUNT is wrong/],
-  },
-  'a release that expects another audience': {
-    releaseVariables: { RELEASE_URL: 'https://release.example.com' },
-    fails: ['delay', /rejects its token.*audience RELEASE_URL=http:/],
   },
   'a release that gives up on the probe topic, and makes a later task': {
     releaseLacks: ['pubsub.publisher', 'shop-probe'],
@@ -182,29 +130,10 @@ const planted: Readonly<Record<string, Planted>> = {
     plant: ({ tasks }) => tasks.deleteQueue({ name: queue }),
     fails: ['queues', /it is missing/],
   },
-  'a paused queue': {
-    plant: ({ tasks }) => tasks.pauseQueue({ name: queue }),
-    fails: ['queues', /it is paused.*resumeQueue/],
-  },
   'a queue with an attempt limit': {
     plant: ({ tasks }) =>
       tasks.updateQueue({ queue: { name: queue, retryConfig: { maxAttempts: 100 } } }),
     fails: ['queues', /after 100 attempts.*--max-attempts=-1/],
-  },
-  'an expiring subscription': {
-    plant: ({ pubsub }) =>
-      pubsub
-        .subscription('billing')
-        .setMetadata({ expirationPolicy: { ttl: { seconds: 31 * 86_400 } } }),
-    fails: ['subscriptions', /^subscription billing.*it expires/],
-  },
-  'a missing subscription': {
-    plant: ({ pubsub }) => pubsub.subscription('billing').delete(),
-    fails: ['subscriptions', /it does not exist/],
-  },
-  'a dead-letter topic without a subscription': {
-    plant: ({ pubsub }) => pubsub.subscription('letters').delete(),
-    fails: ['topics', /^topic letters: it has no subscription.*createSubscription/],
   },
   'a dead-letter policy that Pub/Sub may not follow': {
     serviceHas: readsPolicies,
@@ -215,10 +144,6 @@ const planted: Readonly<Record<string, Planted>> = {
         .iam.setPolicy({ bindings: [{ role: 'roles/pubsub.publisher', members: [agent] }] });
     },
     fails: ['dead-letter grants', /service agent lacks roles\/pubsub\.subscriber on \S+billing/],
-  },
-  'pushes for another audience': {
-    variables: { PUSH_AUDIENCE: 'https://other.example.com' },
-    fails: ['push', /PUSH_AUDIENCE is https:\/\/other/],
   },
   'pushes without a token': {
     plant: ({ pubsub }) =>
@@ -239,8 +164,90 @@ const planted: Readonly<Record<string, Planted>> = {
   },
 };
 
+/** Further mistakes for the checks that a row above or another file already tests. */
+const variants: typeof planted = {
+  'no grant to publish dead letters': {
+    serviceLacks: ['pubsub.publisher', 'letters'],
+    fails: ['topics', /^topic letters.*pubsub\.publisher/],
+  },
+  'no grant to read a subscription': {
+    serviceLacks: ['pubsub.viewer', 'shipping'],
+    fails: ['subscriptions', /shipping.*pubsub\.viewer/],
+  },
+  'no grant to pull probes': {
+    serviceLacks: ['pubsub.subscriber', 'shop-probe'],
+    fails: ['probe setup', /shop-probe.*pubsub\.subscriber/],
+  },
+  'no grant to delete tasks': {
+    serviceLacks: ['cloudtasks.taskDeleter', ''],
+    fails: ['queues', /cloudtasks\.taskDeleter/],
+  },
+  'no grant to act as the account of pushes': {
+    serviceLacks: ['iam.serviceAccountUser', account('push')],
+    fails: ['push', /service-accounts add-iam-policy-binding push@.*iam\.serviceAccountUser/],
+  },
+  'a release that may not publish': {
+    releaseLacks: ['pubsub.publisher', 'shop-probe'],
+    fails: ['delay', /could not publish.*pubsub\.publisher/],
+  },
+  'a missing exemption': {
+    indexes: withoutOverride('ptk-dedup', '*'),
+    fails: ['TTL and exemptions', /^index exemption of ptk-dedup.*--disable-indexes/],
+  },
+  'a release URL of another service': {
+    plant: async ({ server }) =>
+      void server
+        .removeAllListeners('request')
+        .on('request', (_, response) => response.writeHead(404).end()),
+    fails: ['delay', /returns 404: RELEASE_URL is wrong/],
+  },
+  'a platform that rejects the tasks': {
+    plant: async ({ server }) =>
+      void server
+        .removeAllListeners('request')
+        .on('request', (_, response) => response.writeHead(403).end()),
+    fails: [
+      'delay',
+      /platform rejects the token \(403\).*--member=serviceAccount:tasks@\S+ --role=roles\/run\.invoker/,
+    ],
+  },
+  'a wrong release account': {
+    variables: { RELEASE_ACCOUNT: account('other') },
+    fails: ['delay', /other@.*RELEASE_ACCOUNT is wrong/],
+  },
+  'a release that expects another audience': {
+    releaseVariables: { RELEASE_URL: 'https://release.example.com' },
+    fails: ['delay', /rejects its token.*audience RELEASE_URL=http:/],
+  },
+  'a paused queue': {
+    plant: ({ tasks }) => tasks.pauseQueue({ name: queue }),
+    fails: ['queues', /it is paused.*resumeQueue/],
+  },
+  'an expiring subscription': {
+    plant: ({ pubsub }) =>
+      pubsub
+        .subscription('billing')
+        .setMetadata({ expirationPolicy: { ttl: { seconds: 31 * 86_400 } } }),
+    fails: ['subscriptions', /^subscription billing.*it expires/],
+  },
+  'a missing subscription': {
+    plant: ({ pubsub }) => pubsub.subscription('billing').delete(),
+    fails: ['subscriptions', /it does not exist/],
+  },
+  'a dead-letter topic without a subscription': {
+    plant: ({ pubsub }) => pubsub.subscription('letters').delete(),
+    fails: ['topics', /^topic letters: it has no subscription.*createSubscription/],
+  },
+  'pushes for another audience': {
+    variables: { PUSH_AUDIENCE: 'https://other.example.com' },
+    fails: ['push', /PUSH_AUDIENCE is https:\/\/other/],
+  },
+};
+
+const cases = searchSize({ usual: planted, search: { ...planted, ...variants } });
+
 describe('--live reports the cause, and leaves nothing behind:', () => {
-  for (const [title, { plant, fails, ...mistakes }] of Object.entries(planted))
+  for (const [title, { plant, fails, ...mistakes }] of Object.entries(cases))
     test.concurrent(title, async ({ expect, onTestFinished }) => {
       const deployment = await deploy(onTestFinished, mistakes);
       await plant?.(deployment);
@@ -377,12 +384,13 @@ const oldestClients = `import { registerHooks } from 'node:module';
 registerHooks({ resolve: (name, context, next) =>
   next(name.replace(/^@google-cloud\\/(pubsub|firestore|tasks)$/, '$1-oldest'), context) });`;
 
-test.each([
-  ['newest', []],
-  ['oldest', [`--import=data:text/javascript,${encodeURIComponent(oldestClients)}`]],
-])(
+test.each(searchSize({ usual: ['newest'], search: ['newest', 'oldest'] }))(
   'over TLS it takes the output of Terraform from standard input, and impersonates the account of the service, with the %s clients',
-  async (_, nodeFlags) => {
+  async (clients) => {
+    const nodeFlags =
+      clients === 'oldest'
+        ? [`--import=data:text/javascript,${encodeURIComponent(oldestClients)}`]
+        : [];
     const { emulator, variables, leftovers } = await deploy(onTestFinished);
     const front = await startCloudFront(emulator, { projectId });
     onTestFinished(front.close);

@@ -9,6 +9,7 @@ import {
   startFunction,
   startReleaseFunction,
 } from '../../support/processes/deployables.ts';
+import { searchSize } from '../../support/runner/seed.ts';
 
 const projectId = 'ptk-delay-letters';
 const project = `projects/${projectId}`;
@@ -74,42 +75,47 @@ async function setUp() {
   };
 }
 
-test.each([
-  ['handler', {}],
+const modes: [string, object][] = [
   ['handler-less', handlerLess],
-])('in %s mode, a retried dead letter is checked and delayed again', async (_, mode) => {
-  const { emulator, startDelay, publish, untilAcked, held, list, run } = await setUp();
-  const first = await startDelay(mode);
-  await publish({ 'ptk-key': 'a', 'ptk-delay-ms': '3600000', 'ptk-target': 'other' });
-  await untilAcked();
-  const [letter] = await list();
-  expect(letter).toMatchObject({
-    key: 'a',
-    consumer: 'ptk-delay',
-    subscription: 'delay',
-    reason: 'malformed',
-  });
-  const [copy] = held('dead');
-  expect(copy?.attributes).toMatchObject({ 'ptk-key': 'a', 'ptk-dead-reason': 'malformed' });
+  ['handler', {}],
+];
 
-  // The target is still not allowed.
-  expect(await run(['retry', letter.id])).toMatchObject({ published: 1 });
-  await untilAcked();
-  expect(await list()).toMatchObject([{ id: letter.id, state: 'dead' }]);
-  expect([held('other'), emulator.tasks.pending()]).toEqual([[], []]);
+test.each(searchSize({ usual: modes.slice(0, 1), search: modes }))(
+  'in %s mode, a retried dead letter is checked and delayed again',
+  async (_, mode) => {
+    const { emulator, startDelay, publish, untilAcked, held, list, run } = await setUp();
+    const first = await startDelay(mode);
+    await publish({ 'ptk-key': 'a', 'ptk-delay-ms': '3600000', 'ptk-target': 'other' });
+    await untilAcked();
+    const [letter] = await list();
+    expect(letter).toMatchObject({
+      key: 'a',
+      consumer: 'ptk-delay',
+      subscription: 'delay',
+      reason: 'malformed',
+    });
+    const [copy] = held('dead');
+    expect(copy?.attributes).toMatchObject({ 'ptk-key': 'a', 'ptk-dead-reason': 'malformed' });
 
-  await first.kill();
-  await startDelay({ ...mode, TARGET_TOPICS: 'other' });
-  expect(await run(['retry', letter.id])).toMatchObject({ published: 1 });
-  await untilAcked();
-  expect([await list(), held('other')]).toEqual([[], []]);
-  const dueAtMs = Date.parse(copy?.attributes['ptk-origin-time'] ?? '') + 3_600_000;
-  expect(emulator.tasks.pending()).toMatchObject([{ dueAtMs }]);
+    // The target is still not allowed.
+    expect(await run(['retry', letter.id])).toMatchObject({ published: 1 });
+    await untilAcked();
+    expect(await list()).toMatchObject([{ id: letter.id, state: 'dead' }]);
+    expect([held('other'), emulator.tasks.pending()]).toEqual([[], []]);
 
-  // The copies on the topic do not bring it back.
-  await run(['import', '--subscription', 'dead']);
-  expect([await list(), held('dead')]).toEqual([[], []]);
-});
+    await first.kill();
+    await startDelay({ ...mode, TARGET_TOPICS: 'other' });
+    expect(await run(['retry', letter.id])).toMatchObject({ published: 1 });
+    await untilAcked();
+    expect([await list(), held('other')]).toEqual([[], []]);
+    const dueAtMs = Date.parse(copy?.attributes['ptk-origin-time'] ?? '') + 3_600_000;
+    expect(emulator.tasks.pending()).toMatchObject([{ dueAtMs }]);
+
+    // The copies on the topic do not bring it back.
+    await run(['import', '--subscription', 'dead']);
+    expect([await list(), held('dead')]).toEqual([[], []]);
+  },
+);
 
 test('without a dead-letter topic, the delay function keeps a dead letter until it is discarded', async () => {
   const { startDelay, publish, untilAcked, held, list, run } = await setUp();
@@ -140,11 +146,13 @@ test('a handler-less function that may only read the database uses the topic, an
   );
 });
 
-test.each([
-  ['App Engine', 'all'],
+const releases: [where: string, ledger: string][] = [
   ['App Engine', 'ids'],
   ['a function', 'all'],
-])(
+  ['App Engine', 'all'],
+];
+
+test.each(searchSize({ usual: releases.slice(0, 2), search: releases }))(
   'the release on %s stores a message that its topic rejects, and a retry publishes it (DELAY_LEDGER=%s)',
   async (where, ledger) => {
     const { pubsub, deployed, releasePort, startDelay, publish, held, list, run } = await setUp();

@@ -2,26 +2,30 @@ import { describe, expect, test } from 'vitest';
 import { served } from '../../support/clients/pushes.ts';
 import { storedIn } from '../../support/databases/stored-rows.ts';
 import { post, pushBody } from '../../support/processes/deployables.ts';
+import { searchSize } from '../../support/runner/seed.ts';
 import { sinkFunctions } from '../support/sink-functions.ts';
 
 const { deployed } = sinkFunctions();
 
-describe.each(['dedup', 'fifo'] as const)('the %s function', (name) => {
-  test('creates a span for each sink call, under the span that sent the message', async () => {
-    const { ptk, running } = await deployed(name, (_, earlier) => (earlier > 0 ? 200 : 503), {
-      NODE_OPTIONS: `--import=${new URL('../support/span-printer.ts', import.meta.url)}`,
+describe.each(searchSize<('dedup' | 'fifo')[]>({ usual: ['fifo'], search: ['dedup', 'fifo'] }))(
+  'the %s function',
+  (name) => {
+    test('creates a span for each sink call, under the span that sent the message', async () => {
+      const { ptk, running } = await deployed(name, (_, earlier) => (earlier > 0 ? 200 : 503), {
+        NODE_OPTIONS: `--import=${new URL('../support/span-printer.ts', import.meta.url)}`,
+      });
+      const parentId = 'b7ad6b7169203331';
+      const traceparent = `00-${'a'.repeat(32)}-${parentId}-01`;
+      await ptk.publish('orders', { key: 'a', stream: 's', text: '', attributes: { traceparent } });
+      await expect
+        .poll(() => running.log.filter(({ span }) => span === 'process billing'))
+        .toMatchObject([
+          { parentId, attributes: { 'ptk.attempt': 1, 'error.type': 'SERVICE_UNAVAILABLE' } },
+          { parentId, attributes: { 'ptk.attempt': 2, 'ptk.verdict': 'ack' } },
+        ]);
     });
-    const parentId = 'b7ad6b7169203331';
-    const traceparent = `00-${'a'.repeat(32)}-${parentId}-01`;
-    await ptk.publish('orders', { key: 'a', stream: 's', text: '', attributes: { traceparent } });
-    await expect
-      .poll(() => running.log.filter(({ span }) => span === 'process billing'))
-      .toMatchObject([
-        { parentId, attributes: { 'ptk.attempt': 1, 'error.type': 'SERVICE_UNAVAILABLE' } },
-        { parentId, attributes: { 'ptk.attempt': 2, 'ptk.verdict': 'ack' } },
-      ]);
-  });
-});
+  },
+);
 
 test('a function rejects a push that SINK_RATE_PER_SECOND does not admit in time', async () => {
   const { running, calls } = await deployed('dedup', () => 200, { SINK_RATE_PER_SECOND: '0.01' });

@@ -10,6 +10,7 @@ import { fetchPage, type PlainPage, pageSaying } from '../../support/clients/pla
 import type { Planted } from '../../support/data/full-console.ts';
 import { storeOf } from '../../support/databases/store-under-test.ts';
 import { commandOutput } from '../../support/processes/command.ts';
+import { searchSize } from '../../support/runner/seed.ts';
 import { connections } from '../../support/setups/connected.ts';
 import { startConsole } from '../../support/setups/running-console.ts';
 
@@ -48,20 +49,19 @@ const blocked = (n: number, name: string): Planted => [
   },
 ];
 
-test.each(['streams', 'streams?list=blocked'])(
-  '%s counts each cause of 990 blocked streams, also after some have changed',
-  async (path) => {
-    const { plant, refreshed } = await opened(path);
-    const sizes = async () =>
-      (await refreshed(({ markup }) => !markup.includes('Comparing'))).texts('span', 'size');
-    await plant(times(990, (n) => blocked(n, n % 10 === 0 ? 'RangeError' : 'TypeError')));
-    expect((await refreshed(() => true)).texts('span', 'size')).toEqual(['…', '…']);
-    expect(await sizes()).toEqual(['891', '99']);
-    // The total stays the same.
-    await plant([['ptk-cursors/crm~s0', freshCursor(1, 1)], blocked(990, 'SyntaxError')]);
-    expect(await sizes()).toEqual(['891', '98', '1']);
-  },
-);
+test.each(
+  searchSize({ usual: ['streams?list=blocked'], search: ['streams', 'streams?list=blocked'] }),
+)('%s counts each cause of 990 blocked streams, also after some have changed', async (path) => {
+  const { plant, refreshed } = await opened(path);
+  const sizes = async () =>
+    (await refreshed(({ markup }) => !markup.includes('Comparing'))).texts('span', 'size');
+  await plant(times(990, (n) => blocked(n, n % 10 === 0 ? 'RangeError' : 'TypeError')));
+  expect((await refreshed(() => true)).texts('span', 'size')).toEqual(['…', '…']);
+  expect(await sizes()).toEqual(['891', '99']);
+  // The total stays the same.
+  await plant([['ptk-cursors/crm~s0', freshCursor(1, 1)], blocked(990, 'SyntaxError')]);
+  expect(await sizes()).toEqual(['891', '98', '1']);
+});
 
 test('the CLI and the console select blocked streams beyond the first page of 1,000', async () => {
   const { plant, url } = await opened('streams');

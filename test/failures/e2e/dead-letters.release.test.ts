@@ -11,6 +11,7 @@ import { copyMarkOf } from '../../../src/shared/dead-letters/copies.ts';
 import { fetchPage, type PlainPage, pageSaying } from '../../support/clients/plain-page.ts';
 import { secret } from '../../support/data/secret.ts';
 import { storeOf } from '../../support/databases/store-under-test.ts';
+import { searchSize } from '../../support/runner/seed.ts';
 import { connections, createSubscription, recorder } from '../../support/setups/connected.ts';
 import { startConsole } from '../../support/setups/running-console.ts';
 import { listedLetters } from '../support/listed-dead-letters.ts';
@@ -91,7 +92,7 @@ async function giveUp(
     .publishMessage({ data: Buffer.from(text), attributes: { ...attributes, ...policy } });
 }
 
-test.each(['no-customer', 'constructor'])(
+test.each(searchSize({ usual: ['constructor'], search: ['no-customer', 'constructor'] }))(
   "the application's reason %s works in filters, the CLI and the console",
   async (reason) => {
     const ptk = await connectedAnew();

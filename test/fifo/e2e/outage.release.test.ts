@@ -61,7 +61,7 @@ const recoveries: readonly Recovery[] = [
   },
 ];
 
-test.each(recoveries)(
+test.each(searchSize({ usual: recoveries.slice(0, 1), search: recoveries }))(
   'an outage of an hour blocks every stream, and all recover once and in order by $by',
   async ({ streams, options, recover }) => {
     const stage = await openStage(60 * minute);

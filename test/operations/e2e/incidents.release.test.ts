@@ -1,7 +1,8 @@
 /**
  * For each incident, `doctor` without flags, the other commands and the console name the same
- * cause, and the fix that they offer has one effect. Each incident happens with a shared database
- * and with separate ones, where only the tools on the publisher's database see what it has not sent.
+ * cause, and the fix that they offer has one effect. In a search, each incident happens with a
+ * shared database and with separate databases, where only the tools on the publisher's database see
+ * what the publisher has not sent.
  */
 
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
@@ -14,6 +15,7 @@ import type { PlainPage } from '../../support/clients/plain-page.ts';
 import { onPostgres } from '../../support/databases/database-under-test.ts';
 import { dropSchemas } from '../../support/databases/postgres-schemas.ts';
 import { userData } from '../../support/databases/user-data.ts';
+import { searchSize } from '../../support/runner/seed.ts';
 import { queueOf } from '../../support/setups/connected.ts';
 import {
   type Databases,
@@ -139,8 +141,10 @@ const numbered = (...numbers: readonly number[]) =>
   numbers.map((number) => ({ stream, key: `k${number}`, text: `${number}` }));
 const hourly = { minMs: 60 * minute, maxMs: 60 * minute };
 
-describe.each(ways.map((way) => [way, databasesOf(way === 'command')] as const))(
-  'fixed by the %s, with %s databases',
+const variants = ways.map((way) => [way, databasesOf(way === 'command')] as const);
+
+describe.each(searchSize({ usual: variants.slice(0, 1), search: variants }))(
+  'at the subscriber, fixed by the %s, with %s databases',
   (way, databases) => {
     test.each([
       { attempts: 5, cause: 'handler-failed', label: 'Retry now' },
@@ -178,6 +182,58 @@ describe.each(ways.map((way) => [way, databasesOf(way === 'command')] as const))
       await endsWith(stage, ['invoice']);
     });
 
+    test('a conflict', async () => {
+      const stage = await openStage(minute, databases);
+      const ptk = await stage.service();
+      const publisher = await stage.publisherFor(ptk);
+      for (const text of ['pay 1000', 'pay 100']) {
+        await publisher.publish('orders', { key: 'pay', text });
+        await ptk.settled();
+      }
+      await stage.catchUp();
+      const finding = await agreedOnLetters(stage, 'conflict', 1, 'pay');
+      // The recommended command only lists: whether the second message should run too is the
+      // operator's decision.
+      await stage.run(finding.command);
+      await ptk.settled();
+      expect(stage.effects).toEqual(['pay 1000']);
+      const command =
+        finding.otherCommands?.find(({ action }) => action === 'retry')?.command ?? '';
+      const fixes = { command: () => stage.run(command), button: await retryAllOf(stage) };
+      await fixed(stage, way, fixes, () => stage.effects.length > 1);
+      await endsWith(stage, ['pay 1000', 'pay 100']);
+    });
+
+    // More than a page of the store.
+    const count = 120;
+
+    test(`${count} dead letters`, { timeout: 5 * minute }, async () => {
+      const stage = await openStage(minute, databases);
+      const ptk = await stage.service({ retry: { attempts: 1 } });
+      const publisher = await stage.publisherFor(ptk);
+      const texts = Array.from({ length: count }, (_, index) => String(100 + index));
+      stage.provider.isDown = true;
+      await publisher.publish(
+        'orders',
+        texts.map((text) => ({ key: text, text })),
+      );
+      await ptk.settled({ timeoutMs: 4 * minute });
+      await stage.catchUp();
+      const finding = await agreedOnLetters(stage, 'attempts', count, '100');
+      expect(finding.details?.join()).toContain(error);
+      stage.provider.isDown = false;
+      const fixes = { command: () => stage.run(finding.command), button: await retryAllOf(stage) };
+      await fixed(stage, way, fixes, () => stage.effects.length >= count);
+      await ptk.settled();
+      stage.effects.sort();
+      await endsWith(stage, texts);
+    });
+  },
+);
+
+describe.each(variants)(
+  'at the publisher, fixed by the %s, with %s databases',
+  (way, databases) => {
     test('a publisher is killed after its commit', async () => {
       const stage = await openStage(3 * minute, databases);
       await stage.service({}, { relay: false });
@@ -235,53 +291,6 @@ describe.each(ways.map((way) => [way, databasesOf(way === 'command')] as const))
         () => stage.effects.length > 0,
       );
       await endsWith(stage, ['call']);
-    });
-
-    test('a conflict', async () => {
-      const stage = await openStage(minute, databases);
-      const ptk = await stage.service();
-      const publisher = await stage.publisherFor(ptk);
-      for (const text of ['pay 1000', 'pay 100']) {
-        await publisher.publish('orders', { key: 'pay', text });
-        await ptk.settled();
-      }
-      await stage.catchUp();
-      const finding = await agreedOnLetters(stage, 'conflict', 1, 'pay');
-      // The recommended command only lists: whether the second message should run too is the
-      // operator's decision.
-      await stage.run(finding.command);
-      await ptk.settled();
-      expect(stage.effects).toEqual(['pay 1000']);
-      const command =
-        finding.otherCommands?.find(({ action }) => action === 'retry')?.command ?? '';
-      const fixes = { command: () => stage.run(command), button: await retryAllOf(stage) };
-      await fixed(stage, way, fixes, () => stage.effects.length > 1);
-      await endsWith(stage, ['pay 1000', 'pay 100']);
-    });
-
-    // More than a page of the store.
-    const count = 120;
-
-    test(`${count} dead letters`, { timeout: 5 * minute }, async () => {
-      const stage = await openStage(minute, databases);
-      const ptk = await stage.service({ retry: { attempts: 1 } });
-      const publisher = await stage.publisherFor(ptk);
-      const texts = Array.from({ length: count }, (_, index) => String(100 + index));
-      stage.provider.isDown = true;
-      await publisher.publish(
-        'orders',
-        texts.map((text) => ({ key: text, text })),
-      );
-      await ptk.settled({ timeoutMs: 4 * minute });
-      await stage.catchUp();
-      const finding = await agreedOnLetters(stage, 'attempts', count, '100');
-      expect(finding.details?.join()).toContain(error);
-      stage.provider.isDown = false;
-      const fixes = { command: () => stage.run(finding.command), button: await retryAllOf(stage) };
-      await fixed(stage, way, fixes, () => stage.effects.length >= count);
-      await ptk.settled();
-      stage.effects.sort();
-      await endsWith(stage, texts);
     });
   },
 );

@@ -4,10 +4,15 @@ import { runServerless } from '../run.ts';
 
 const endEvery = searchSize({ usual: 20, search: 100 });
 
-test.each([
-  ['tasks', searchSize({ usual: 60, search: 2_000 })],
-  ['tick', searchSize({ usual: 60, search: 500 })],
-] as const)(
+test.each(
+  searchSize<['tasks' | 'tick', number][]>({
+    usual: [['tasks', 60]],
+    search: [
+      ['tasks', 2_000],
+      ['tick', 500],
+    ],
+  }),
+)(
   'woken by %s, %i messages survive instances that are frozen and ended',
   // The run itself ends after four minutes without progress.
   { timeout: 3_600_000 },

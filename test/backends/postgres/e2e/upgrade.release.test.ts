@@ -37,6 +37,11 @@ import {
 } from '../support/upgrade/plan.ts';
 
 const rowCount = searchSize({ usual: 20_000, search: 1_000_000 });
+const deployments: readonly (readonly [title: string, version: Version])[] = [
+  ['upgrade', 'current'],
+  ['rollback', '0.3.0'],
+  ...searchSize({ usual: [], search: [['second upgrade', 'current'] as const] }),
+];
 const longestWaitMs = 1_000;
 const projectId = 'shop';
 
@@ -150,7 +155,7 @@ function observations() {
   return { slow, logged, onReport };
 }
 
-test('an upgrade from 0.3.0, a rollback and a second upgrade lose, repeat and reorder nothing, and block no statement for a second', {
+test('an upgrade from 0.3.0 and a rollback lose, repeat and reorder nothing, and block no statement for a second', {
   timeout: 900_000,
 }, async () => {
   const database = await watchedPostgres({ shared_buffers: '512MB', max_wal_size: '4GB' });
@@ -259,11 +264,7 @@ test('an upgrade from 0.3.0, a rollback and a second upgrade lose, repeat and re
   expect(tooLong(await database.lockWaits())).toEqual([]);
   await endStep('migration behind a dump');
 
-  for (const [title, version] of [
-    ['upgrade', 'current'],
-    ['rollback', '0.3.0'],
-    ['second upgrade', 'current'],
-  ] as const) {
+  for (const [title, version] of deployments) {
     // A rollback repeats the old deployment, including its migration.
     if (version === '0.3.0') await migrate(version).done;
     await replaceOldest(version);
