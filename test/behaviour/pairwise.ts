@@ -16,8 +16,8 @@ export function testPairwiseCellsOf(store: Cell['store']): void {
 
 /**
  * The tier in which a slow row runs in a cell, if any. The row runs in one pairwise cell in its own
- * tier. The release tier repeats the row in a cell of the other database. Cells with keys in Redis
- * count as Firestore, which holds their other records.
+ * tier. The release tier repeats the row in a cell of the other database, unless the row has a
+ * `usualStore`. Cells with keys in Redis count as Firestore, which holds their other records.
  */
 function tierOfRun(row: Row, cell: Cell): Row['tier'] {
   const index = rows.indexOf(row);
@@ -26,6 +26,7 @@ function tierOfRun(row: Row, cell: Cell): Row['tier'] {
     return cells[index % cells.length] ?? [];
   });
   if (!row.tier || !sampled.includes(cell)) return undefined;
+  if (row.usualStore) return cell.store === row.usualStore ? row.tier : undefined;
   const first = sampled[Math.floor(index / axes.store.length) % sampled.length];
   if (cell === first) return row.tier;
   return cell.store === (first?.store === 'postgres' ? 'firestore' : 'postgres')

@@ -8,6 +8,8 @@ export type Row = {
   readonly where?: (cell: Cell) => boolean;
   /** Moves the row out of `npm test`, to keep that short. */
   readonly tier?: 'long' | 'release';
+  /** Outside a search, an expensive row runs only in a cell of this store. */
+  readonly usualStore?: Cell['store'];
   /**
    * Describes what the row leaves in its subscriptions on purpose. Without it, the row must leave no
    * backlog and no problem, except for the dead letters that its last `expectResult` names.

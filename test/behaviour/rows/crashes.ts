@@ -19,15 +19,31 @@ const givenUp = (names: readonly string[]) =>
 
 /** Limits under which only one handler starts. */
 const waits = [
-  { what: 'a connection', where: usesPool, options: { poolSize: oneHandlerPool } },
-  { what: 'its batch', where: ({ batch }: Cell) => batch, options: { concurrency: 1 } },
-  { what: 'the rate limit', where: () => true, options: { rate: { perSecond: 0.05 } } },
-];
+  {
+    what: 'a connection',
+    usualStore: 'postgres',
+    where: usesPool,
+    options: { poolSize: oneHandlerPool },
+  },
+  {
+    what: 'its batch',
+    usualStore: 'redis',
+    where: ({ batch }: Cell) => batch,
+    options: { concurrency: 1 },
+  },
+  {
+    what: 'the rate limit',
+    usualStore: 'redis',
+    where: () => true,
+    options: { rate: { perSecond: 0.05 } },
+  },
+] as const;
 
 export const crashRows: readonly Row[] = [
   {
     title: 'after one crash, the messages that were running run together again',
     tier: 'release',
+    usualStore: 'postgres',
     async run({ start, advance, expectResult, calls, cell, crash, hang, release }) {
       const options = { ...deadAfter(3), ...batchesOf(3, cell) };
       await crash(3, options, unrelated(...abc));
@@ -56,6 +72,7 @@ export const crashRows: readonly Row[] = [
     title:
       'a message that crashes alone on every attempt is given up, also without the retry option',
     tier: 'release',
+    usualStore: 'firestore',
     async run({ start, publish, advance, expectResult, crash, cell }) {
       const options = { dedup: { maxAttempts: 2 } };
       await crash(1, options, ['a']);
@@ -82,6 +99,7 @@ export const crashRows: readonly Row[] = [
     title: 'with one attempt, the retry of a dead letter does not run again after a crash',
     where: ({ transport }) => transport === 'pull',
     tier: 'release',
+    usualStore: 'postgres',
     async run({ start, publish, advance, expectResult, calls, crash, ptk, subscription }) {
       const first = await start(fail, deadAfter(1));
       await publish('a');
@@ -96,10 +114,11 @@ export const crashRows: readonly Row[] = [
     },
   },
   ...waits.map(
-    ({ what, where, options }): Row => ({
+    ({ what, where, usualStore, options }): Row => ({
       title: `a message that waits for ${what} during a crash keeps its only attempt`,
       where,
       tier: 'release',
+      usualStore,
       async run({ start, advance, expectResult, cell, crash }) {
         const started = await crash(
           1,

@@ -3,6 +3,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test,
 import { manualTime } from '../../../src/emulator/core/time.ts';
 import { onPostgres } from '../../support/databases/database-under-test.ts';
 import { schemaOf, testPool } from '../../support/databases/postgres-schemas.ts';
+import { splitBetweenDatabases } from '../../support/databases/split-variants.ts';
 import { connections, recorder } from '../../support/setups/connected.ts';
 import { tasksClient } from '../../support/setups/emulator-tasks.ts';
 import { consolePages } from '../support/console-page.ts';
@@ -155,7 +156,7 @@ describe('a delayed message, from its page', () => {
     expect(await ptk.delays.get(id)).toMatchObject({ state: 'pending' });
   });
 
-  test.each(['delayed', 'delayed?id=next-step', 'message?key=reminder'])(
+  test.each(splitBetweenDatabases(['delayed', 'delayed?id=next-step', 'message?key=reminder']))(
     '"Due now" on %s publishes no other message that has taken its id',
     async (path) => {
       const ptk = await connectedAnew();

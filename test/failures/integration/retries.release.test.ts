@@ -6,6 +6,7 @@ import { manualTime } from '../../../src/emulator/core/time.ts';
 import { checkIndexes } from '../../../src/emulator/firestore/index-definitions.ts';
 import { nack, retry, ToolkitError } from '../../../src/entry/index.ts';
 import { onPostgres } from '../../support/databases/database-under-test.ts';
+import { splitBetweenDatabases } from '../../support/databases/split-variants.ts';
 import { storedIn } from '../../support/databases/stored-rows.ts';
 import { failStatements } from '../../support/fakes/store-faults.ts';
 import { searchSize } from '../../support/runner/seed.ts';
@@ -75,7 +76,7 @@ const delays: [string, () => unknown][] = [
   ['an error with retryAfterMs', () => new ToolkitError('IN_PROGRESS', 'busy', undefined, month)],
 ];
 
-describe.each(ways)('stream: $stream, transaction: $transaction', (way) => {
+describe.each(splitBetweenDatabases(ways))('stream: $stream, transaction: $transaction', (way) => {
   const { stream, transaction } = way;
   const messageOf = (text: string) => ({ key: text, text, stream });
   const ownDelay = delays.filter((_, index) => index === ways.indexOf(way));
@@ -193,75 +194,78 @@ describe('a stream', () => {
   });
 });
 
-describe.each([false, true])('an ordering key, transaction: %s', (transaction) => {
-  test('waits behind its stored message, in any process, while other keys go on; a copy of a finished message is not stored', async () => {
-    const ptk = await connectedAnew();
-    await ptk.pubsub.createTopic('orders');
-    await ptk.pubsub.createSubscription('orders', 'crm', { enableMessageOrdering: true });
-    const { handle, ran } = scripted({ b: [retry({ delayMs: month })], c: [down()] });
-    const options = { transaction, retry: { minMs: 60 * minute } } as never;
-    const first = await ptk.subscribe('crm', handle, options);
-    const publish = async (orderingKey: string, ...texts: string[]) => {
-      for (const text of texts) {
-        await ptk.publish('orders', { key: text, text, orderingKey });
-        await expect.poll(() => backlog('crm')).toBe(0);
-      }
-    };
-    await publish('k', 'a', 'b', 'c');
-    await first.close();
-    await (await connected()).subscribe('crm', handle, options);
-    await publish('k', 'a', 'd');
-    await publish('other', 'x');
-    await ran('a1', 'b1', 'x1');
-    await quiet(ptk, 3);
-    await time.advance(month + 1);
-    await ran('a1', 'b1', 'x1', 'b1', 'c1');
-    await quiet(ptk, 2);
-    await time.advance(60 * minute + 1);
-    await ran('a1', 'b1', 'x1', 'b1', 'c1', 'c2', 'd1');
-    await quiet(ptk, 0);
-  });
-
-  async function ordered(answers: Record<string, unknown[]>, ...texts: string[]) {
-    const ptk = await connectedAnew();
-    await ptk.pubsub.createTopic('orders');
-    await ptk.pubsub.createSubscription('orders', 'crm', {
-      enableMessageOrdering: true,
-      retryPolicy: { minimumBackoff: { seconds: 1 } },
+describe.each(splitBetweenDatabases([false, true]))(
+  'an ordering key, transaction: %s',
+  (transaction) => {
+    test('waits behind its stored message, in any process, while other keys go on; a copy of a finished message is not stored', async () => {
+      const ptk = await connectedAnew();
+      await ptk.pubsub.createTopic('orders');
+      await ptk.pubsub.createSubscription('orders', 'crm', { enableMessageOrdering: true });
+      const { handle, ran } = scripted({ b: [retry({ delayMs: month })], c: [down()] });
+      const options = { transaction, retry: { minMs: 60 * minute } } as never;
+      const first = await ptk.subscribe('crm', handle, options);
+      const publish = async (orderingKey: string, ...texts: string[]) => {
+        for (const text of texts) {
+          await ptk.publish('orders', { key: text, text, orderingKey });
+          await expect.poll(() => backlog('crm')).toBe(0);
+        }
+      };
+      await publish('k', 'a', 'b', 'c');
+      await first.close();
+      await (await connected()).subscribe('crm', handle, options);
+      await publish('k', 'a', 'd');
+      await publish('other', 'x');
+      await ran('a1', 'b1', 'x1');
+      await quiet(ptk, 3);
+      await time.advance(month + 1);
+      await ran('a1', 'b1', 'x1', 'b1', 'c1');
+      await quiet(ptk, 2);
+      await time.advance(60 * minute + 1);
+      await ran('a1', 'b1', 'x1', 'b1', 'c1', 'c2', 'd1');
+      await quiet(ptk, 0);
     });
-    const script = scripted(answers);
-    await ptk.subscribe('crm', script.handle, { transaction } as never);
-    for (const text of texts) await ptk.publish('orders', { key: text, text, orderingKey: 'k' });
-    await quiet(ptk, texts.length);
-    return { ptk, ...script };
-  }
 
-  test('does not run a stored copy whose original finished longer ago than dedup remembers', async () => {
-    const { ptk, ran } = await ordered(
-      { a: [retry({ delayMs: minute })], b: [retry({ delayMs: month })] },
-      'a',
-      'b',
-      'a',
-    );
-    await time.advance(minute);
-    await ran('a1', 'a1', 'b1');
-    await quiet(ptk, 2);
-    await time.advance(month / 6);
-    await quiet(ptk, 1);
-    await time.advance(month);
-    await quiet(ptk, 0);
-    await ran('a1', 'a1', 'b1', 'b1');
-  });
+    async function ordered(answers: Record<string, unknown[]>, ...texts: string[]) {
+      const ptk = await connectedAnew();
+      await ptk.pubsub.createTopic('orders');
+      await ptk.pubsub.createSubscription('orders', 'crm', {
+        enableMessageOrdering: true,
+        retryPolicy: { minimumBackoff: { seconds: 1 } },
+      });
+      const script = scripted(answers);
+      await ptk.subscribe('crm', script.handle, { transaction } as never);
+      for (const text of texts) await ptk.publish('orders', { key: text, text, orderingKey: 'k' });
+      await quiet(ptk, texts.length);
+      return { ptk, ...script };
+    }
 
-  test('does not count the time behind another message as time of failing', async () => {
-    const { ptk, ran } = await ordered({ a: [retry({ delayMs: month })], b: [down()] }, 'a', 'b');
-    await time.advance(month);
-    await ran('a1', 'a1', 'b1');
-    await quiet(ptk, 1);
-    await time.advance(minute);
-    await ran('a1', 'a1', 'b1', 'b2');
-  });
-});
+    test('does not run a stored copy whose original finished longer ago than dedup remembers', async () => {
+      const { ptk, ran } = await ordered(
+        { a: [retry({ delayMs: minute })], b: [retry({ delayMs: month })] },
+        'a',
+        'b',
+        'a',
+      );
+      await time.advance(minute);
+      await ran('a1', 'a1', 'b1');
+      await quiet(ptk, 2);
+      await time.advance(month / 6);
+      await quiet(ptk, 1);
+      await time.advance(month);
+      await quiet(ptk, 0);
+      await ran('a1', 'a1', 'b1', 'b1');
+    });
+
+    test('does not count the time behind another message as time of failing', async () => {
+      const { ptk, ran } = await ordered({ a: [retry({ delayMs: month })], b: [down()] }, 'a', 'b');
+      await time.advance(month);
+      await ran('a1', 'a1', 'b1');
+      await quiet(ptk, 1);
+      await time.advance(minute);
+      await ran('a1', 'a1', 'b1', 'b2');
+    });
+  },
+);
 
 test("the subscription's retry policy and dead-letter policy do not apply", async () => {
   const ptk = await connectedAnew();

@@ -54,48 +54,95 @@ describe.each([false, true])(
       expect([got, await deadLetters(billing)]).toEqual([['a', 'b', 'c', 'x', 'y', 'z'], []]);
     });
 
-    test('later messages do not overtake a delayed first message', async () => {
-      const { shop, billing, got, pass } = await restored(['b', 'c']);
-      await shop.publish('orders', { stream: 's', text: 'x', delayMs: hour });
-      await publish(shop, 'y', 'z');
-      await pass(30 * minute, 2);
-      expect([got, await billing.streams.blocked()]).toEqual([['a', 'b', 'c'], []]);
-      await pass(hour, 4);
-      expect([got.slice(3), await deadLetters(billing)]).toEqual([['x', 'y', 'z'], []]);
-    });
-
-    test('a rolled-back message that is still parked does not show a gap', async () => {
-      const { shop, billing, got, pass } = await restored(async (before) => {
-        await publish(before, 'b');
-        await before.publish('orders', { stream: 's', text: 'c', delayMs: day });
-        await publish(before, 'd', 'e');
-      });
-      const status = () => billing.streams.status('billing', 's');
-      await publish(shop, 'x');
-      await pass(0);
-      expect(await status()).toMatchObject({ parked: 2, diagnosis: { cause: 'done' } });
-      await pass(20 * minute, 4);
-      expect([got, await deadLetters(billing)]).toEqual([
-        ['a', 'b', 'x'],
-        ['d sequenceReused', 'e sequenceReused'],
-      ]);
-    });
-
-    test('a new message at the position of a rolled-back one does not wait for a periodic sweep', async () => {
-      const { shop, got, pass } = await restored(async (before) => {
-        await publish(before, 'b');
-        await before.publish('orders', { stream: 's', text: 'c', delayMs: day });
-        await publish(before, 'd');
-      });
-      await publish(shop, 'x');
-      await shop.publish('orders', { stream: 's', text: 'y', delayMs: 5_000 });
-      await publish(shop, 'z');
-      await pass(20_000, 4);
-      expect(got).toEqual(['a', 'b', 'x', 'y', 'z']);
-    });
-
-    // A diagnosis reads the same records with and without transactions.
+    // Parking, blocking and diagnosis use the same code with and without transactions.
     if (searchSize({ usual: !transaction, search: true })) {
+      test('later messages do not overtake a delayed first message', async () => {
+        const { shop, billing, got, pass } = await restored(['b', 'c']);
+        await shop.publish('orders', { stream: 's', text: 'x', delayMs: hour });
+        await publish(shop, 'y', 'z');
+        await pass(30 * minute, 2);
+        expect([got, await billing.streams.blocked()]).toEqual([['a', 'b', 'c'], []]);
+        await pass(hour, 4);
+        expect([got.slice(3), await deadLetters(billing)]).toEqual([['x', 'y', 'z'], []]);
+      });
+
+      test('a rolled-back message that is still parked does not show a gap', async () => {
+        const { shop, billing, got, pass } = await restored(async (before) => {
+          await publish(before, 'b');
+          await before.publish('orders', { stream: 's', text: 'c', delayMs: day });
+          await publish(before, 'd', 'e');
+        });
+        const status = () => billing.streams.status('billing', 's');
+        await publish(shop, 'x');
+        await pass(0);
+        expect(await status()).toMatchObject({ parked: 2, diagnosis: { cause: 'done' } });
+        await pass(20 * minute, 4);
+        expect([got, await deadLetters(billing)]).toEqual([
+          ['a', 'b', 'x'],
+          ['d sequenceReused', 'e sequenceReused'],
+        ]);
+      });
+
+      test('a new message at the position of a rolled-back one does not wait for a periodic sweep', async () => {
+        const { shop, got, pass } = await restored(async (before) => {
+          await publish(before, 'b');
+          await before.publish('orders', { stream: 's', text: 'c', delayMs: day });
+          await publish(before, 'd');
+        });
+        await publish(shop, 'x');
+        await shop.publish('orders', { stream: 's', text: 'y', delayMs: 5_000 });
+        await publish(shop, 'z');
+        await pass(20_000, 4);
+        expect(got).toEqual(['a', 'b', 'x', 'y', 'z']);
+      });
+
+      test('an operator can skip a missing first message, which then is a dead letter', async () => {
+        const { shop, billing, got, pass } = await restored(['b', 'c']);
+        await shop.publish('orders', { stream: 's', key: 'x', text: 'x', delayMs: minute });
+        await publish(shop, 'y', 'z');
+        await shop.delays.reschedule('orders/x', { delayMs: hour });
+        await pass(10 * minute);
+        const { diagnosis } = await billing.streams.status('billing', 's');
+        expect(diagnosis?.advice).toContain('skip sequence number 2 of stream s#restored');
+        expect(await billing.streams.skip('billing', 's#restored', 3)).toMatchObject({
+          kind: 'refused',
+          reason: expect.stringContaining('wait for sequence number 2'),
+        });
+        expect(await billing.streams.skip('billing', 's#restored', 2)).toMatchObject({
+          kind: 'done',
+        });
+        await pass(0);
+        expect(got.slice(3)).toEqual(['y', 'z']);
+        await pass(hour);
+        expect([got.slice(3), await deadLetters(billing)]).toEqual([['y', 'z'], ['x skipped']]);
+      });
+
+      test('new messages survive behind a blocked stream whose positions they share', async () => {
+        const { shop, billing, got, failing, pass } = await restored(['b', 'c'], 'b');
+        await publish(shop, 'x', 'y', 'z');
+        await pass(10 * minute, 2);
+        failing.clear();
+        await billing.streams.resume('billing', 's');
+        await pass(10 * minute, 5);
+        expect([got, await deadLetters(billing)]).toEqual([['a', 'b', 'c', 'x', 'y', 'z'], []]);
+      });
+
+      test('a rolled-back key that recurs in another stream blocks that stream', async () => {
+        const { shop, billing, got, pass } = await restored(['b']);
+        await publish(shop, 'x');
+        await pass(minute);
+        await shop.publish('orders', { stream: 'other', key: 'b', text: 'other data' });
+        await shop.publish('orders', { stream: 'other', key: 'y', text: 'y' });
+        await pass(10 * minute, 2);
+        expect(await billing.streams.blocked()).toMatchObject([
+          { stream: 'other', blocked: { seq: 1, isRestore: true } },
+        ]);
+        expect(got).toEqual(['a', 'b', 'x']);
+        await billing.streams.resume('billing', 'other');
+        await pass(0);
+        expect([got, await deadLetters(billing)]).toEqual([['a', 'b', 'x', 'y'], ['b conflict']]);
+      });
+
       test('a gap before a new message is reported behind a rolled-back one', async () => {
         const { shop, billing, pass } = await restored(async (before) => {
           await publish(before, 'b');
@@ -150,42 +197,11 @@ describe.each([false, true])(
       });
     }
 
-    test('an operator can skip a missing first message, which then is a dead letter', async () => {
-      const { shop, billing, got, pass } = await restored(['b', 'c']);
-      await shop.publish('orders', { stream: 's', key: 'x', text: 'x', delayMs: minute });
-      await publish(shop, 'y', 'z');
-      await shop.delays.reschedule('orders/x', { delayMs: hour });
-      await pass(10 * minute);
-      const { diagnosis } = await billing.streams.status('billing', 's');
-      expect(diagnosis?.advice).toContain('skip sequence number 2 of stream s#restored');
-      expect(await billing.streams.skip('billing', 's#restored', 3)).toMatchObject({
-        kind: 'refused',
-        reason: expect.stringContaining('wait for sequence number 2'),
-      });
-      expect(await billing.streams.skip('billing', 's#restored', 2)).toMatchObject({
-        kind: 'done',
-      });
-      await pass(0);
-      expect(got.slice(3)).toEqual(['y', 'z']);
-      await pass(hour);
-      expect([got.slice(3), await deadLetters(billing)]).toEqual([['y', 'z'], ['x skipped']]);
-    });
-
     test('a message that is published again is a duplicate', async () => {
       const { shop, got, pass } = await restored(['b', 'c']);
       await publish(shop, 'c', 'x');
       await pass(minute);
       expect(got).toEqual(['a', 'b', 'c', 'x']);
-    });
-
-    test('new messages survive behind a blocked stream whose positions they share', async () => {
-      const { shop, billing, got, failing, pass } = await restored(['b', 'c'], 'b');
-      await publish(shop, 'x', 'y', 'z');
-      await pass(10 * minute, 2);
-      failing.clear();
-      await billing.streams.resume('billing', 's');
-      await pass(10 * minute, 5);
-      expect([got, await deadLetters(billing)]).toEqual([['a', 'b', 'c', 'x', 'y', 'z'], []]);
     });
 
     test('a key that recurs with other data blocks the stream until it is resumed', async () => {
@@ -200,22 +216,6 @@ describe.each([false, true])(
       await billing.streams.resume('billing', 's');
       await pass(0);
       expect([got, await deadLetters(billing)]).toEqual([['a', 'b', 'x'], ['b conflict']]);
-    });
-
-    test('a rolled-back key that recurs in another stream blocks that stream', async () => {
-      const { shop, billing, got, pass } = await restored(['b']);
-      await publish(shop, 'x');
-      await pass(minute);
-      await shop.publish('orders', { stream: 'other', key: 'b', text: 'other data' });
-      await shop.publish('orders', { stream: 'other', key: 'y', text: 'y' });
-      await pass(10 * minute, 2);
-      expect(await billing.streams.blocked()).toMatchObject([
-        { stream: 'other', blocked: { seq: 1, isRestore: true } },
-      ]);
-      expect(got).toEqual(['a', 'b', 'x']);
-      await billing.streams.resume('billing', 'other');
-      await pass(0);
-      expect([got, await deadLetters(billing)]).toEqual([['a', 'b', 'x', 'y'], ['b conflict']]);
     });
   },
 );

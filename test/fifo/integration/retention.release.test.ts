@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { Toolkit } from '../../../src/connect/api.ts';
 import { connect } from '../../../src/connect/connect.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
+import { splitBetweenDatabases } from '../../support/databases/split-variants.ts';
 import { storedIn } from '../../support/databases/stored-rows.ts';
 import {
   day,
@@ -34,12 +35,14 @@ describe('with streamRetentionDays', () => {
     return { shop: shop.ptk, billing: billing.ptk, got, failing, pass, counts };
   }
 
-  test.each([
-    [['shop', 'billing'], { counters: 0, cursors: 0 }],
-    [['shop'], { counters: 0, cursors: 1 }],
-    [['billing'], { counters: 1, cursors: 0 }],
-    [[], { counters: 1, cursors: 1 }],
-  ])('in %j, an idle stream leaves %j and continues at once', async (sides, left) => {
+  test.each(
+    splitBetweenDatabases<[string[], object]>([
+      [['shop', 'billing'], { counters: 0, cursors: 0 }],
+      [['shop'], { counters: 0, cursors: 1 }],
+      [['billing'], { counters: 1, cursors: 0 }],
+      [[], { counters: 1, cursors: 1 }],
+    ]),
+  )('in %j, an idle stream leaves %j and continues at once', async (sides, left) => {
     const { shop, billing, got, pass, counts } = await idle(async () => {}, sides);
     expect(await counts()).toEqual(left);
     await publish(shop, 'b', 'c');
@@ -72,10 +75,12 @@ describe('with streamRetentionDays', () => {
     expect(got).toEqual(['a', 'late', 'b']);
   });
 
-  test.each([
-    ['released', ['a', 'b', 'c']],
-    ['cancelled', ['a', 'b']],
-  ])('a delayed message that is %s waits for a rescheduled predecessor', async (end, expected) => {
+  test.each(
+    splitBetweenDatabases<[string, string[]]>([
+      ['released', ['a', 'b', 'c']],
+      ['cancelled', ['a', 'b']],
+    ]),
+  )('a delayed message that is %s waits for a rescheduled predecessor', async (end, expected) => {
     const { shop, billing, got, pass, counts } = await idle(async (ptk) => {
       await ptk.publish('orders', { stream: 's', id: 'b', text: 'b', delayMs: 2 * day });
       await ptk.publish('orders', { stream: 's', id: 'c', text: 'c', delayMs: 16 * day });
@@ -87,10 +92,12 @@ describe('with streamRetentionDays', () => {
     expect([got, await deadLetters(billing)]).toEqual([expected, []]);
   });
 
-  test.each([
-    ['before', 2],
-    ['after', 16],
-  ])('a rescheduled message stays ahead of 21 that are due %s the expiry', async (_, days) => {
+  test.each(
+    splitBetweenDatabases<[string, number]>([
+      ['before', 2],
+      ['after', 16],
+    ]),
+  )('a rescheduled message stays ahead of 21 that are due %s the expiry', async (_, days) => {
     const later = Array.from({ length: 21 }, (_, index) => `c${index}`);
     const { billing, got, pass, counts } = await idle(async (ptk) => {
       await ptk.publish('orders', { stream: 's', id: 'b', text: 'b', delayMs: day });
@@ -103,10 +110,12 @@ describe('with streamRetentionDays', () => {
     expect([got, await deadLetters(billing)]).toEqual([['a', 'b', ...later], []]);
   });
 
-  test.each([
-    ['orders', 'invoices'],
-    ['invoices', 'orders'],
-  ])('a blocked stream is not overtaken when %s and %s exchange its name', async (one, other) => {
+  test.each(
+    splitBetweenDatabases<[string, string]>([
+      ['orders', 'invoices'],
+      ['invoices', 'orders'],
+    ]),
+  )('a blocked stream is not overtaken when %s and %s exchange its name', async (one, other) => {
     const { service, pass } = world();
     const shop = (await service('shop', retention)).ptk;
     const billing = (await service('billing', retention)).ptk;
@@ -160,10 +169,12 @@ describe('with streamRetentionDays', () => {
     expect(got).toEqual(['s', 'other', 'b']);
   });
 
-  test.each([
-    [10, 0],
-    [11, 1],
-  ])('a subscription that retains messages for %i days warns %i times', async (days, count) => {
+  test.each(
+    splitBetweenDatabases<[number, number]>([
+      [10, 0],
+      [11, 1],
+    ]),
+  )('a subscription that retains messages for %i days warns %i times', async (days, count) => {
     const warnings: string[] = [];
     const log = { ...silentLog, warn: (_: object, text: string) => void warnings.push(text) };
     const { service, pass } = world();

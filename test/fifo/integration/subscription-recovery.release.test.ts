@@ -4,6 +4,7 @@ import type { Toolkit } from '../../../src/connect/api.ts';
 import { manualTime } from '../../../src/entry/emulator.ts';
 import { served } from '../../support/clients/pushes.ts';
 import { onPostgres } from '../../support/databases/database-under-test.ts';
+import { splitBetweenDatabases } from '../../support/databases/split-variants.ts';
 import { userData } from '../../support/databases/user-data.ts';
 import { connections, recorder } from '../../support/setups/connected.ts';
 
@@ -105,7 +106,7 @@ describe('replay', () => {
     expect(pulled).toHaveProperty('receivedMessages.length', overtaken);
   }
 
-  test.each([false, true])(
+  test.each(splitBetweenDatabases([true, false]))(
     'handles the messages from a time on again, once and in order (transaction: %s)',
     async (transaction) => {
       const ptk = await retaining();

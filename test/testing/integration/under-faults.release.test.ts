@@ -4,7 +4,7 @@ import { searchSize, seed } from '../../support/runner/seed.ts';
 import { correctScenarios } from '../support/fault-scenarios.ts';
 
 const faultKinds = ['duplicate', 'reorder', 'drop-ack', 'redeliver-after-ack', 'answer-lost'];
-const fewestSeeds = searchSize({ usual: 4, search: 40 });
+const fewestSeeds = searchSize({ usual: 2, search: 40 });
 const mostSeeds = 40;
 
 test.each(Object.entries<Scenario<never>>(correctScenarios))(

@@ -3,6 +3,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { firestoreDatabases } from '../../../support/databases/firestore-databases.ts';
+import { searchSize } from '../../../support/runner/seed.ts';
 
 const databases = await firestoreDatabases();
 
@@ -23,7 +24,7 @@ test.each([
   expect([stdout, stderr]).toEqual(['closed\n', '']);
 });
 
-test.for(['hang', 'return', 'throw'])(
+test.for(searchSize({ usual: ['hang', 'throw'], search: ['hang', 'return', 'throw'] }))(
   'a process exits after close, although its handlers %s afterwards',
   async (end, { signal }) => {
     const script = fileURLToPath(new URL('../support/abandoning-process.ts', import.meta.url));

@@ -13,7 +13,9 @@ import {
 import type { Toolkit } from '../../../../src/connect/api.ts';
 import { manualTime } from '../../../../src/entry/emulator.ts';
 import { type Database, postgres } from '../../../../src/entry/postgres.ts';
+import type { ContractHooks } from '../../../../src/testing/contracts/contract.ts';
 import { silentLog, underFaults, useEmulator } from '../../../../src/testing/index.ts';
+import { searchSize } from '../../../support/runner/seed.ts';
 import { patientSystem, stretchSystemTimeouts } from '../../../support/time/patient-system.ts';
 import { clientConnections, handledOrders } from '../../support/postgres-clients.ts';
 import { reusedSchemas } from '../../support/postgres-reused-schemas.ts';
@@ -49,10 +51,12 @@ type Begin = (
   work: (transaction: Transaction) => Promise<void>,
 ) => Promise<unknown>;
 
-describe.each<[string, Begin]>([
-  ['db.transaction', (_, work) => db.transaction(work)],
-  ['ptk.transaction', (ptk, work) => ptk.transaction(work)],
-])('while %s is open', (_, begin) => {
+const ends = ['commits', 'rolls back', 'rolls back to a savepoint', 'is aborted'];
+
+describe.each<[string, Begin, string[]]>([
+  ['db.transaction', (_, work) => db.transaction(work), ends.slice(0, -1)],
+  ['ptk.transaction', (ptk, work) => ptk.transaction(work), ends.slice(-1)],
+])('while %s is open', (_, begin, usualEnds) => {
   test('publish reads the clock for an ordering key, and stores a large delayed body', async () => {
     const ptk = await connected(await newDatabase());
     const handled = await handledOrders(ptk);
@@ -88,7 +92,7 @@ describe.each<[string, Begin]>([
     expect(await handled.keys()).toEqual([]);
   });
 
-  test.each(['commits', 'rolls back', 'rolls back to a savepoint', 'is aborted'])(
+  test.each(searchSize({ usual: usualEnds, search: ends }))(
     'calls made outside the transaction persist when the transaction %s',
     async (end) => {
       const ptk = await connected(await newDatabase());
@@ -273,7 +277,7 @@ test('underFaults: each seed has an empty store, and a stream has its effects on
       await ptk.settled();
       expect(await column('select step from steps order by line')).toEqual(['a', 'b', 'c']);
     },
-    { database: postgres(db, { schema: 'users' }), seeds: 3 },
+    { database: postgres(db, { schema: 'users' }), seeds: searchSize({ usual: 2, search: 3 }) },
   );
   expect(await schemasOfTests()).toEqual([]);
 });
@@ -326,8 +330,22 @@ test('PGlite with a parser for text serves as the database', async () => {
   await expectDelivery(ptk, ptk.transaction);
 });
 
+/**
+ * These ports send the same SQL as on a Postgres server, where their contracts also run. The other
+ * ports cover the statements, transactions and notifications of the PGlite driver.
+ */
+const omittedPorts = searchSize<string[]>({
+  usual: ['cursors', 'consumers', 'relayLeases', 'delays', 'deadLetters', 'payloads', 'lateness'],
+  search: [],
+});
+const selectedTests: ContractHooks = {
+  test(title, run) {
+    if (!omittedPorts.some((port) => title.startsWith(`${port}: `))) test(title, run);
+  },
+};
+
 describe('Store on PGlite', () =>
-  storeContract({ test }, async () => {
+  storeContract(selectedTests, async () => {
     const schema = await nextSchema();
     const store = postgres(db, { schema, pollMs: 20 }).openStore({
       system: patientSystem,

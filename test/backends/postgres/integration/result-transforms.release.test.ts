@@ -68,10 +68,8 @@ describe.each([
     ],
   ] as const;
 
-  // Outside a search, the oldest version gets only the transforms of both names and values.
-  const selected = transforms.slice(
-    library === postgresJs ? 0 : searchSize({ usual: -2, search: 0 }),
-  );
+  // Outside a search, only the transforms of both names and values run.
+  const selected = transforms.slice(searchSize({ usual: -2, search: 0 }));
 
   describe.each(selected)('with %s', (name, transform) => {
     // Each transform meets one adapter in each version, and in a search both adapters.
@@ -108,7 +106,9 @@ const inKysely =
       .transaction()
       .execute((trx) => work(adapt(trx)));
 
-test.each<[string, () => InTransaction | Promise<InTransaction>]>([
+type Library = [name: string, open: () => InTransaction | Promise<InTransaction>];
+
+test.each<Library>([
   ['a pg client', () => onClientOf(testPool())],
   [
     'Drizzle',
@@ -134,32 +134,38 @@ test.each<[string, () => InTransaction | Promise<InTransaction>]>([
       return (work) => db.transaction((trx) => work(fromKnex(trx)));
     },
   ],
-  [
-    'TypeORM',
-    async () => {
-      const db = await new DataSource({ type: 'postgres', url }).initialize();
-      onTestFinished(() => db.destroy());
-      return (work) => db.transaction((manager) => work(fromTypeOrm(manager)));
-    },
-  ],
-  [
-    'Sequelize',
-    () => {
-      const db = new Sequelize(url, { logging: false });
-      onTestFinished(() => db.close());
-      return (work) => db.transaction((transaction) => work(fromSequelize(transaction)));
-    },
-  ],
-  [
-    'Prisma',
-    async () => {
-      const prisma = await generatePrismaClient();
-      onTestFinished(prisma.remove);
-      const db = prisma.on(testPool(), 'public');
-      return (work) =>
-        db.$transaction((tx) => work(fromPrisma(tx)), { maxWait: hangMs, timeout: hangMs });
-    },
-  ],
+  // The long tier covers these adapters without a parser.
+  ...searchSize<Library[]>({
+    usual: [],
+    search: [
+      [
+        'TypeORM',
+        async () => {
+          const db = await new DataSource({ type: 'postgres', url }).initialize();
+          onTestFinished(() => db.destroy());
+          return (work) => db.transaction((manager) => work(fromTypeOrm(manager)));
+        },
+      ],
+      [
+        'Sequelize',
+        () => {
+          const db = new Sequelize(url, { logging: false });
+          onTestFinished(() => db.close());
+          return (work) => db.transaction((transaction) => work(fromSequelize(transaction)));
+        },
+      ],
+      [
+        'Prisma',
+        async () => {
+          const prisma = await generatePrismaClient();
+          onTestFinished(prisma.remove);
+          const db = prisma.on(testPool(), 'public');
+          return (work) =>
+            db.$transaction((tx) => work(fromPrisma(tx)), { maxWait: hangMs, timeout: hangMs });
+        },
+      ],
+    ],
+  }),
 ])('%s publishes although pg has a global parser for text', async (_, open) => {
   const [ptk, inTransaction] = [await onServer(), await open()];
   const { TEXT } = pg.types.builtins;
@@ -179,10 +185,17 @@ const renamingPool = (rename: (name: string) => string) =>
 const parsingPool = (getTypeParser: (oid: number) => unknown) =>
   newPool({ types: { getTypeParser } as never });
 
-test.each([
+type PoolCase = [name: string, open: () => pg.Pool, row: object];
+
+test.each<PoolCase>([
   ['camel case', () => renamingPool(postgresJs.toCamel), { orderId: '007' }],
-  ['Pascal case', () => renamingPool(postgresJs.toPascal), { OrderId: '007' }],
-  ['kebab case', () => renamingPool(postgresJs.toKebab), { 'order-id': '007' }],
+  ...searchSize<PoolCase[]>({
+    usual: [],
+    search: [
+      ['Pascal case', () => renamingPool(postgresJs.toPascal), { OrderId: '007' }],
+      ['kebab case', () => renamingPool(postgresJs.toKebab), { 'order-id': '007' }],
+    ],
+  }),
   ['upper case', () => renamingPool(toUpper), { ORDER_ID: '007' }],
   ['a parser for every type', () => parsingPool(() => parse), { order_id: 7n }],
   [
