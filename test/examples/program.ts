@@ -99,3 +99,6 @@ export function expectInterleaved(
   for (const list of lists.filter(({ length }) => length > 1))
     expect(lines.filter((line) => list.includes(line))).toEqual(list);
 }
+
+/** For a program that starts its own emulator. */
+export const noDeployment = () => ({ env: { METADATA_SERVER_DETECTION: 'none' }, logged: [] });

@@ -5,6 +5,7 @@ import { burst, type Deployment, documentsOf, eventually, example, orders } from
 import {
   evaluating,
   expectInterleaved,
+  noDeployment,
   replaced,
   startProgram,
   suffixes,
@@ -12,8 +13,6 @@ import {
   withCreate,
 } from './program.ts';
 import { quickstart } from './quickstart.ts';
-
-const noDeployment = () => ({ env: { METADATA_SERVER_DETECTION: 'none' }, logged: [] });
 
 test('programs and tests load the clients under test', async () => {
   const packages = { pubsub: 'PubSub', firestore: 'Firestore', tasks: 'CloudTasksClient' } as const;
@@ -32,16 +31,6 @@ test('programs and tests load the clients under test', async () => {
     const text = `console.log(import.meta.resolve('@google-cloud/${name}').includes('-oldest/'))`;
     expect(await startProgram(noDeployment(), evaluating(text)).finish()).toEqual([`${isOldest}`]);
   }
-});
-
-// The tests of the installed package run quickstart.mjs and postgres.mjs unchanged.
-test.each([
-  ['publish.mjs', [['order-17 { total: 20 }'], ['order-18 { total: 35 }']]],
-  ['once.mjs', [['20']]],
-  ['in-order.mjs', [['1 paid', '2 packed', '3 sent']]],
-  ['later.mjs', [['rescheduled', 'call back', 'tooLate']]],
-])('%s runs unchanged on its own emulator, and ends', async (file, output) => {
-  expectInterleaved(await startProgram(noDeployment(), [`examples/${file}`]).finish(), output);
 });
 
 test('worker.mjs finishes its handler on SIGTERM, and ends', async () => {

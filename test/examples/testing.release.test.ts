@@ -1,11 +1,10 @@
 import { expect, test } from 'vitest';
 import { textOf } from '../rules/source.ts';
 import { searchSize } from '../support/runner/seed.ts';
-import { evaluating, replaced, startProgram } from './program.ts';
+import { evaluating, noDeployment, replaced, startProgram } from './program.ts';
 
 const expectPasses = async (args: readonly string[], count: number) => {
-  const deployment = { env: { METADATA_SERVER_DETECTION: 'none' }, logged: [] };
-  const lines = await startProgram(deployment, ['--test-reporter=tap', ...args]).finish();
+  const lines = await startProgram(noDeployment(), ['--test-reporter=tap', ...args]).finish();
   expect(lines.join('\n')).toContain(`# pass ${count}\n# fail 0`);
 };
 

@@ -3,6 +3,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Running, run } from '../../scripts/servers/processes.ts';
+import { searchSize } from '../support/runner/seed.ts';
 import { refusingAddress } from '../support/servers/refusing-port.ts';
 import { hangMs } from '../support/time/until.ts';
 import { installed } from './installed.ts';
@@ -80,9 +81,15 @@ const uses: readonly (readonly [string, string])[] = [
   ['help', '0: Usage: pubsub-toolkit'],
 ];
 
-test.each(uses)('from the archive `pubsub-toolkit %s` runs', async (line, wanted) => {
-  expect(await told(line)).toContain(wanted);
-});
+/** `test/cli/` tests every command. These commands depend most on the contents of the archive. */
+const usual = uses.filter(([line]) => /^(demo|doctor|migrate|plan)\b/.test(line));
+
+test.each(searchSize({ usual, search: uses }))(
+  'from the archive `pubsub-toolkit %s` runs',
+  async (line, wanted) => {
+    expect(await told(line)).toContain(wanted);
+  },
+);
 
 test('each command that the help lists is tried here', async () => {
   const [, commands = ''] = (await told('--help')).split('\nCommands:\n');

@@ -32,16 +32,17 @@ const messages = [
   { key: 'large', data: Buffer.alloc(9_000_000, 255) },
 ];
 
-test.each([
-  ['wrapped', false],
-  ['unwrapped', true],
-])('the server of the manual receives %s pushes of any type and size', async (_, isUnwrapped) => {
-  const { ptk, lines } = await startPushedService({ folder, script, isUnwrapped });
-  for (const message of messages) await ptk.publish('orders', message);
-  await expect
-    .poll(() => lines.toSorted())
-    .toEqual(messages.map(({ key, data }) => `shipped ${key} ${data.length}`).toSorted());
-});
+test.each(searchSize({ usual: ['unwrapped'], search: ['wrapped', 'unwrapped'] }))(
+  'the server of the manual receives %s pushes of any type and size',
+  async (format) => {
+    const isUnwrapped = format === 'unwrapped';
+    const { ptk, lines } = await startPushedService({ folder, script, isUnwrapped });
+    for (const message of messages) await ptk.publish('orders', message);
+    await expect
+      .poll(() => lines.toSorted())
+      .toEqual(messages.map(({ key, data }) => `shipped ${key} ${data.length}`).toSorted());
+  },
+);
 
 test('the server of the manual acks a push, and answers a tick', async () => {
   const { url } = await startPushedService({ folder, script });

@@ -7,6 +7,7 @@ import { quickstart } from '../examples/quickstart.ts';
 import { dropSchemas } from '../support/databases/postgres-schemas.ts';
 import { newSchema } from '../support/databases/postgres-stores.ts';
 import { unoptimizedWasm } from '../support/processes/wasm-flag.ts';
+import { searchSize } from '../support/runner/seed.ts';
 import { installed, root } from './installed.ts';
 
 afterAll(dropSchemas);
@@ -19,10 +20,12 @@ const run = (cwd: string, ...args: string[]): Promise<string> =>
     ({ stdout, stderr }) => `failed: ${stdout}${stderr}`,
   );
 
-test.each([
-  ['ES modules', []],
+const formats: [name: string, flags: string[]][] = [
   ['CommonJS files', ['--no-experimental-require-module']],
-])(
+  ['ES modules', []],
+];
+
+test.each(searchSize({ usual: formats.slice(0, 1), search: formats }))(
   'with the %s of the package, connect on a pool loads neither Firestore nor Cloud Tasks',
   async (_, flags) => {
     const folder = installed('newest');

@@ -9,6 +9,7 @@ import { deadLetter, type Message } from '../../src/entry/index.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { fetchPage } from '../support/clients/plain-page.ts';
 import { runInProcess } from '../support/processes/command.ts';
+import { searchSize } from '../support/runner/seed.ts';
 import { serve } from '../support/setups/running-console.ts';
 
 type Environment = Readonly<Record<string, string>>;
@@ -138,7 +139,11 @@ const rows: Readonly<Record<string, (env: Environment, letter: Letter) => Promis
   'the console, with actions': actInConsole,
 };
 
-test.each(Object.entries(rows))(
+/** Outside a search, only the rows that use the most APIs run. */
+const selected = searchSize({ usual: /doctor|fifo resume|with actions/, search: /./ });
+const tested = Object.entries(rows).filter(([who]) => selected.test(who));
+
+test.each(tested)(
   '%s needs the roles of its row in terraform/README.md, and no other',
   async (who, use) => {
     const { emulator, letter } = await populated();
@@ -158,7 +163,7 @@ test.each(Object.entries(rows))(
   },
 );
 
-test.each(Object.entries(rows).filter(([who]) => who.startsWith('`fifo')))(
+test.each(tested.filter(([who]) => who.startsWith('`fifo')))(
   '%s works without the optional role',
   async (who, use) => {
     const { emulator, letter } = await populated();

@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { type Case, exampleCases } from '../cases.ts';
+import { type Case, exampleCases, projectId } from '../cases.ts';
 import { errorsOf } from '../deployment.ts';
 import { guideCase, writeGuide } from '../guide.ts';
 import { faultsFoundBy } from '../planted/all.ts';
@@ -12,6 +12,12 @@ import { needGoogleProvider, providerName } from './google-provider.ts';
 import { openWorkspace, outputOf } from './suite.ts';
 
 const timeout = 900_000;
+
+const valkeyCase: Case = {
+  name: 'valkey',
+  folder: 'examples/dedup-redis',
+  variables: { project_id: projectId, engine: 'valkey' },
+};
 
 const runBlockOf = ({ name, folder, variables }: Case) => `
 run "${name.replace('examples/', '')}" {
@@ -26,7 +32,7 @@ run "${name.replace('examples/', '')}" {
 `;
 
 test(`every example is valid and can be planned with ${providerName}`, { timeout }, async () => {
-  const cases = [...exampleCases, guideCase];
+  const cases = [...exampleCases, guideCase, valkeyCase];
   expect(cases.map(({ name }) => name)).toContain('examples/complete');
   const { root, terraform } = await openWorkspace();
   writeGuide(root);

@@ -8,7 +8,6 @@ import { PubSub } from '@google-cloud/pubsub';
 import { expect, onTestFinished, test } from 'vitest';
 import { freePort, runProgram, untilAnswers } from '../../scripts/servers/processes.ts';
 import { endNotRun } from '../support/runner/not-run.ts';
-import { searchSize } from '../support/runner/seed.ts';
 import { until } from '../support/time/until.ts';
 import { applied } from './applied.ts';
 import { projectId } from './cases.ts';
@@ -62,12 +61,7 @@ const traffic = {
 /** The apply that adds the grant may take longer than ten attempts. */
 const noLimit = { dedup: {}, fifo: { FIFO_MAX_ATTEMPTS: '0' } };
 
-const functions = searchSize<(keyof typeof traffic)[]>({
-  usual: ['dedup'],
-  search: ['dedup', 'fifo'],
-});
-
-test.each(functions)(
+test.each(['dedup', 'fifo'] as const)(
   'the %s function delivers to a private Python service once sink_services names it',
   { timeout },
   async (name) => {

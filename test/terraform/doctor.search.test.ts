@@ -3,7 +3,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { runInProcess } from '../support/processes/command.ts';
-import { searchSize } from '../support/runner/seed.ts';
 import { applied } from './applied.ts';
 import { projectId } from './cases.ts';
 import { grantsIn } from './hooks/accounts.ts';
@@ -82,7 +81,7 @@ const deployments = [
   },
 ];
 
-test.each(searchSize({ usual: deployments.slice(0, 1), search: deployments }))(
+test.each(deployments)(
   'doctor passes on the root module with only $name',
   { timeout: 600_000 },
   async ({ name, own, inputs, passed }) => {
