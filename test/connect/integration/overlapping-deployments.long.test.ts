@@ -24,7 +24,7 @@ test('deployments that overlap and change numbering and transaction handle each 
     { numbering: 'compact', transaction: true },
     { numbering: 'outbox', transaction: true },
   ] as const;
-  const perDeployment = 5;
+  const perDeployment = searchSize({ usual: 3, search: 5 });
   const booked = new Map(['x', 'y', 'z'].map((stream) => [stream, [] as number[]]));
   const streams = [...booked.keys()];
   let previous: Toolkit | undefined;
@@ -76,7 +76,7 @@ test('two processes handle one stream in order, and need no sweep for it', async
       pull: { sweepEveryMs: 3_600_000 },
     });
   emulator().faults.replace([{ kind: 'reorder', probability: 0.3, delayMs: 200 }]);
-  const texts = range(0, 60).map(String);
+  const texts = range(0, searchSize({ usual: 20, search: 60 })).map(String);
   for (const text of texts) await processes[0].publish('ledger', { key: text, stream: 's', text });
   await until(texts.length);
   await expect.poll(() => backlog('ledger')).toBe(0);

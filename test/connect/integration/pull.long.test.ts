@@ -5,6 +5,7 @@ import { PubSub as OldestPubSub } from 'pubsub-oldest';
 import { expect, onTestFinished, test } from 'vitest';
 import { newProjectId } from '../../support/data/unique-names.ts';
 import { storedIn } from '../../support/databases/stored-rows.ts';
+import { searchSize } from '../../support/runner/seed.ts';
 import { connections, recorder } from '../../support/setups/connected.ts';
 
 const { connected, connectedAnew, emulator, waitingKeys } = connections();
@@ -29,10 +30,12 @@ test('the emulator allows 100 streams on a connection to Pub/Sub', async () => {
   expect(await once(session, 'remoteSettings')).toMatchObject([{ maxConcurrentStreams: 100 }]);
 });
 
-test.each([
+const clients: [string, typeof PubSub][] = [
   ['newest', PubSub],
   ['oldest', OldestPubSub as unknown as typeof PubSub],
-])(
+];
+
+test.each(searchSize({ usual: clients.slice(0, 1), search: clients }))(
   'more subscriptions than a connection has streams are handled and acked, with a user’s %s client',
   async (_, Client) => {
     const projectId = newProjectId();

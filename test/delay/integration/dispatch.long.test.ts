@@ -5,6 +5,7 @@ import type { Publisher } from '../../../src/shared/core/ports.ts';
 import type { ReleaseParts } from '../../../src/shared/delay/dispatch.ts';
 import type { DelayParts } from '../../../src/shared/delay/on-message.ts';
 import { deadLetterTopic } from '../../../src/shared/transports/dead-letters.ts';
+import { searchSize } from '../../support/runner/seed.ts';
 import { unentered } from '../../support/setups/memory-delay-layer.ts';
 import {
   callsOf,
@@ -48,16 +49,17 @@ const failing = (...errors: Error[]): Publisher => ({
 });
 
 describe.each(ledgers)('the response to CreateTask is lost, %s:', (_, id, delay) => {
-  test('25 concurrent messages each arrive once, on time', async () => {
+  test('concurrent messages each arrive once, on time', async () => {
+    const count = searchSize({ usual: 5, search: 25 });
     const stack = await open({ delay });
     faults.add({
       kind: 'answer-lost',
       rpc: 'CloudTasks.CreateTask',
       resource: stack.queue,
-      times: 25,
+      times: count,
     });
     const dueAtMs = time.nowMs() + hour;
-    const keys = Array.from({ length: 25 }, (_message, index) => `k${index + 10}`);
+    const keys = Array.from({ length: count }, (_message, index) => `k${index + 10}`);
     await Promise.all(
       keys.map((key) =>
         stack.publish({
@@ -67,8 +69,8 @@ describe.each(ledgers)('the response to CreateTask is lost, %s:', (_, id, delay)
         }),
       ),
     );
-    await armed(stack, 25);
-    expect(faults.counts()['answer-lost']).toBe(25);
+    await armed(stack, count);
+    expect(faults.counts()['answer-lost']).toBe(count);
     await stack.pass(40 * day);
     const { came, ...left } = await outcomeOf(stack);
     expect(came.map(([, key, atMs]) => [key, atMs]).sort()).toEqual(

@@ -2,6 +2,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { Publisher } from '../../../src/shared/core/ports.ts';
 import type { DelayParts } from '../../../src/shared/delay/on-message.ts';
+import { searchSize } from '../../support/runner/seed.ts';
 import { unentered } from '../../support/setups/memory-delay-layer.ts';
 import {
   callsOf,
@@ -53,16 +54,19 @@ describe.each<[string, Record<string, string>, Partial<DelayParts>]>([
       expect(statuses.filter((status) => status !== 200 && status !== 429)).toEqual([]);
     });
 
-    test.each([1, 2])('its task is dispatched again after %d lost responses', async (lost) => {
-      const { parser, statuses } = watchedDispatches(lost);
-      const stack = await open({ delay, parser });
-      const dueAtMs = await scheduled(stack, id);
-      await stack.pass(40 * day);
-      expect([await outcomeOf(stack), statuses]).toEqual([
-        cameAt(dueAtMs),
-        Array.from({ length: lost + 1 }, () => 200),
-      ]);
-    });
+    test.each(searchSize({ usual: [2], search: [1, 2] }))(
+      'its task is dispatched again after %d lost responses',
+      async (lost) => {
+        const { parser, statuses } = watchedDispatches(lost);
+        const stack = await open({ delay, parser });
+        const dueAtMs = await scheduled(stack, id);
+        await stack.pass(40 * day);
+        expect([await outcomeOf(stack), statuses]).toEqual([
+          cameAt(dueAtMs),
+          Array.from({ length: lost + 1 }, () => 200),
+        ]);
+      },
+    );
 
     test('its task is dispatched again 31 days after it was done', async () => {
       const stack = await open({ delay });

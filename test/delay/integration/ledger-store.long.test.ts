@@ -13,6 +13,7 @@ import { delayLedgerContract } from '../../../src/testing/contracts/delay-ledger
 import { memoryDelayLedger } from '../../../src/testing/memory-delays.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
 import { secondFirestore } from '../../support/databases/second-firestore.ts';
+import { searchSize } from '../../support/runner/seed.ts';
 import { patientSystem as system } from '../../support/time/patient-system.ts';
 
 const databases = await firestoreDatabases();
@@ -49,10 +50,15 @@ async function put(ledger: DelayLedger, record: DelayRecord): Promise<string> {
 describe.each<[string, () => DelayLedger]>([
   ['memory', () => memoryDelayLedger(system.clock)],
   // `storeContract` runs this contract with the usual client.
-  [
-    'Firestore, by a second copy of its client',
-    () => firestoreDelayLedger(second.db, system.clock, `second-${++opened}-`),
-  ],
+  ...searchSize<[string, () => DelayLedger][]>({
+    usual: [],
+    search: [
+      [
+        'Firestore, by a second copy of its client',
+        () => firestoreDelayLedger(second.db, system.clock, `second-${++opened}-`),
+      ],
+    ],
+  }),
 ])('DelayLedger in %s', (_, open) => delayLedgerContract({ test }, open));
 
 describe('ptk-delays in Firestore', () => {

@@ -10,22 +10,28 @@ import { payloadOf, payloadStoreContract } from '../../../src/testing/contracts/
 import { memoryPayloadStore } from '../../../src/testing/memory-delays.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
 import { secondFirestore } from '../../support/databases/second-firestore.ts';
+import { searchSize } from '../../support/runner/seed.ts';
 import { patientSystem as system } from '../../support/time/patient-system.ts';
 
 const databases = await firestoreDatabases();
 const second = secondFirestore(databases, databases.open().projectId);
 let opened = 0;
 
-describe.each<[string, () => PayloadStore]>([
+const stores: [string, () => PayloadStore][] = [
   ['memory', memoryPayloadStore],
-  // `storeContract` runs this contract with the usual client.
   [
     'Firestore, by a second copy of its client',
     () => firestorePayloadStore(second.db, system.clock, `second-${++opened}-`),
   ],
-])('PayloadStore: %s', (_, open) => {
-  payloadStoreContract({ test }, open);
+];
 
+// `storeContract` runs this contract on Firestore with the usual client.
+describe.each(searchSize({ usual: stores.slice(0, 1), search: stores }))(
+  'PayloadStore: %s',
+  (_, open) => payloadStoreContract({ test }, open),
+);
+
+describe.each(stores)('the id of a payload in %s', (_, open) => {
   test.each([
     ['', 'the id of a payload is empty'],
     ['a\ud800', 'the id of a payload holds a lone surrogate'],
@@ -149,17 +155,16 @@ describe('ptk-payloads in Firestore', () => {
 });
 
 describe('an incomplete or corrupt payload', () => {
-  test.each([[[0]], [[1]], [[2]], [[0, 1]], [[1, 2]]])(
-    'without the chunks %j reads as missing, and is repaired by a put',
-    async (missing) => {
-      const { db, store } = setUp();
-      await store.put(ref, bytes, 60_000);
-      for (const chunk of missing) await db.doc(`ptk-payloads/ab~${chunk}`).delete();
-      expect(await store.get(ref)).toBeUndefined();
-      await store.put(ref, bytes, 60_000);
-      expect(bytes.equals((await store.get(ref)) ?? Buffer.alloc(0))).toBe(true);
-    },
-  );
+  test.each(
+    searchSize({ usual: [[[0]], [[1, 2]]], search: [[[0]], [[1]], [[2]], [[0, 1]], [[1, 2]]] }),
+  )('without the chunks %j reads as missing, and is repaired by a put', async (missing) => {
+    const { db, store } = setUp();
+    await store.put(ref, bytes, 60_000);
+    for (const chunk of missing) await db.doc(`ptk-payloads/ab~${chunk}`).delete();
+    expect(await store.get(ref)).toBeUndefined();
+    await store.put(ref, bytes, 60_000);
+    expect(bytes.equals((await store.get(ref)) ?? Buffer.alloc(0))).toBe(true);
+  });
 
   test.each<[string, string, object]>([
     [
@@ -194,12 +199,11 @@ describe('an incomplete or corrupt payload', () => {
 });
 
 describe('when Firestore calls fail', () => {
-  test.each([
-    ['answer-lost', 1],
-    ['answer-lost', 3],
-    ['fail-before', 1],
-    ['fail-before', 3],
-  ] as const)('put and remove succeed despite the fault %s, %i times', async (kind, times) => {
+  test.each(
+    searchSize({ usual: [3], search: [1, 3] }).flatMap((times) =>
+      (['answer-lost', 'fail-before'] as const).map((kind) => [kind, times] as const),
+    ),
+  )('put and remove succeed despite the fault %s, %i times', async (kind, times) => {
     const { store, failCommits, keptUntil } = setUp();
     failCommits(kind, times);
     await store.put(ref, bytes, 60_000);

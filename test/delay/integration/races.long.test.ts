@@ -6,9 +6,9 @@ import { delayStacks, hour } from '../support/emulator-delay-layer.ts';
 
 const { time, open } = await delayStacks();
 
-const batch = 50;
-const cancels = searchSize({ usual: 100, search: 1_000 });
-const newTimes = searchSize({ usual: 50, search: 200 });
+const batch = searchSize({ usual: 20, search: 50 });
+const cancels = searchSize({ usual: batch, search: 1_000 });
+const newTimes = searchSize({ usual: batch, search: 200 });
 /** Less than a call may take: the calls that race see time go on too. */
 const dueMs = 500;
 /** Turns of the event loop that a call waits at most: about as many as a release takes. */

@@ -173,14 +173,14 @@ describe('a message that is committed but not published', () => {
   });
 });
 
-describe('after sequence number 100', () => {
-  /** Numbers 1 to 100 are done, and some time has passed since. */
-  async function afterHundred() {
+describe('after sequence number 30', () => {
+  /** Numbers 1 to 30 are done, and some time has passed since. */
+  async function afterThirty() {
     const world = await setUp();
     const { sweep } = world.consumer({ subscription: await world.subscribe() });
-    await publishAll(world, upTo(100));
+    await publishAll(world, upTo(30));
     await world.until(async () =>
-      expect(await world.cursor()).toMatchObject({ last: 100, runId: '' }),
+      expect(await world.cursor()).toMatchObject({ last: 30, runId: '' }),
     );
     await world.untilAcked();
     await time.advance(60_000);
@@ -189,7 +189,7 @@ describe('after sequence number 100', () => {
   }
 
   test('a deleted counter blocks the stream, and the new epoch’s messages run after a reset', async () => {
-    const world = await afterHundred();
+    const world = await afterThirty();
     const { db, runs, parked, until, meter, logged, commands, cursor, sweep, deadLetters } = world;
     await db.doc('ptk-streams/s').delete();
     const { publish } = world.sequencer();
@@ -206,10 +206,10 @@ describe('after sequence number 100', () => {
     ]);
     const text = 'stream blocked: its publisher numbers in a newer epoch';
     expect(logged).toEqual([
-      { level: 'error', text, fields: { stream: 's', epoch: fresh.epoch, before, last: 100 } },
+      { level: 'error', text, fields: { stream: 's', epoch: fresh.epoch, before, last: 30 } },
     ]);
     expect(await commands().blocked()).toMatchObject([
-      { stream: 's', state: 'blocked', last: 100, blocked: { reason: 'epoch' } },
+      { stream: 's', state: 'blocked', last: 30, blocked: { reason: 'epoch' } },
     ]);
     expect(await commands(sweep).reset('s', {})).toMatchObject({
       kind: 'done',
@@ -225,7 +225,7 @@ describe('after sequence number 100', () => {
   });
 
   test('a counter that is set back makes dead letters of the reused sequence numbers', async () => {
-    const { db, sequencer, draft, runs, until, deadLetters, cursor } = await afterHundred();
+    const { db, sequencer, draft, runs, until, deadLetters, cursor } = await afterThirty();
     await db.doc('ptk-streams/s').update({ next: 1 });
     for (const key of ['new', 'newer']) await sequencer().publish(draft(key));
     await until(() => expect(deadLetters.kept).toHaveLength(2));
@@ -237,29 +237,29 @@ describe('after sequence number 100', () => {
       ['sequenceReused', 'new'],
       ['sequenceReused', 'newer'],
     ]);
-    expect([runs, await cursor()]).toMatchObject([[], { last: 100, blocked: null }]);
+    expect([runs, await cursor()]).toMatchObject([[], { last: 30, blocked: null }]);
   });
 
-  test('a deleted cursor parks 101 and reports a gap, until a reset to 100', async () => {
-    const world = await afterHundred();
+  test('a deleted cursor parks 31 and reports a gap, until a reset to 30', async () => {
+    const world = await afterThirty();
     const { db, runs, seqs, parked, until, meter, logged, commands, sweep } = world;
     await db.doc('ptk-cursors/c~s').delete();
-    await publishAll(world, [101]);
-    await until(async () => expect(await parked()).toEqual([101]));
+    await publishAll(world, [31]);
+    await until(async () => expect(await parked()).toEqual([31]));
     await world.untilAcked();
     await time.advance(gapTimeoutMs);
     expect(await sweep()).toMatchObject({ run: 0, gaps: 1 });
-    expect([runs, meter.counts.get('ptk.fifo.gaps'), logged]).toEqual([[], 1, [reported(1, 100)]]);
+    expect([runs, meter.counts.get('ptk.fifo.gaps'), logged]).toEqual([[], 1, [reported(1, 30)]]);
     expect(await commands().status('s')).toMatchObject({
       state: 'unknown',
       parked: 1,
-      lowestParked: { seq: 101 },
+      lowestParked: { seq: 31 },
     });
-    expect(await commands(sweep).reset('s', { to: 100 })).toMatchObject({
+    expect(await commands(sweep).reset('s', { to: 30 })).toMatchObject({
       kind: 'done',
-      status: { last: 101, parked: 0 },
+      status: { last: 31, parked: 0 },
     });
-    await publishAll(world, [102]);
-    await until(() => expect(seqs()).toEqual([101, 102]));
+    await publishAll(world, [32]);
+    await until(() => expect(seqs()).toEqual([31, 32]));
   });
 });

@@ -9,6 +9,7 @@ import { memoryFifoStore } from '../../../src/testing/memory.ts';
 import { collected } from '../../support/data/collected.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
 import { secondFirestore } from '../../support/databases/second-firestore.ts';
+import { searchSize } from '../../support/runner/seed.ts';
 import { patientSystem as system } from '../../support/time/patient-system.ts';
 
 const databases = await firestoreDatabases();
@@ -45,10 +46,15 @@ const parked = (place: StreamPosition, parkedAtMs = 1_000) =>
 describe.each<[string, () => FifoStore]>([
   ['memory', () => memoryFifoStore(system.clock)],
   // `storeContract` runs this contract with the usual client.
-  [
-    'Firestore, by a second copy of its client',
-    () => firestoreFifoStore(second.db, system.clock, `second-${++opened}-`),
-  ],
+  ...searchSize<[string, () => FifoStore][]>({
+    usual: [],
+    search: [
+      [
+        'Firestore, by a second copy of its client',
+        () => firestoreFifoStore(second.db, system.clock, `second-${++opened}-`),
+      ],
+    ],
+  }),
 ])('FifoStore in %s', (_, open) => fifoStoreContract({ test }, open));
 
 describe('ptk-parked in Firestore', () => {

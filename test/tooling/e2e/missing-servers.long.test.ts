@@ -2,13 +2,15 @@ import { spawnSync } from 'node:child_process';
 import { expect, test } from 'vitest';
 import { root } from '../../rules/source.ts';
 
-/** Runs three files of `npm test` with no program on PATH. */
-function runWithoutServers(variables: Readonly<Record<string, string>> = {}) {
-  const files = [
-    'test/testing/integration/memory-store.test.ts',
-    'test/backends/redis/integration/test-client.test.ts',
-    'test/backends/postgres/integration/shutdown.test.ts',
-  ];
+const needsNothing = 'test/testing/integration/memory-store.test.ts';
+const needsRedis = 'test/backends/redis/integration/test-client.test.ts';
+const needsPostgres = 'test/backends/postgres/integration/shutdown.test.ts';
+
+/** Runs files of `npm test` with no program on PATH. */
+function runWithoutServers(
+  files: readonly string[],
+  variables: Readonly<Record<string, string>> = {},
+) {
   const flags = ['--mode', 'quick', '--project', 'integration', '--no-cache', '--maxWorkers', '1'];
   return spawnSync(
     process.execPath,
@@ -28,7 +30,7 @@ function runWithoutServers(variables: Readonly<Record<string, string>> = {}) {
 }
 
 test('without Redis and Postgres, the quick tier runs the other tests and says what to install', () => {
-  const { status, stdout, stderr } = runWithoutServers();
+  const { status, stdout, stderr } = runWithoutServers([needsNothing, needsRedis, needsPostgres]);
   expect(status, stderr).toBe(0);
   expect(stdout).toMatch(/^[1-9]\d* passed, 0 failed, [1-9]\d* skipped$/m);
   expect(stdout).toContain('install redis-server');
@@ -36,7 +38,7 @@ test('without Redis and Postgres, the quick tier runs the other tests and says w
 });
 
 test('with FAIL_ON_SKIP, a skipped test fails the run', () => {
-  const { status, stdout } = runWithoutServers({ FAIL_ON_SKIP: '1' });
+  const { status, stdout } = runWithoutServers([needsNothing, needsRedis], { FAIL_ON_SKIP: '1' });
   expect(stdout).toContain('Tests were skipped');
   expect(status).toBe(1);
 });

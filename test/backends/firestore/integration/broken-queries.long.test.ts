@@ -15,6 +15,7 @@ import { firestoreSettings } from '../../../../src/shared/firestore/settings.ts'
 import { firestoreStore } from '../../../../src/shared/firestore/store.ts';
 import { writeDocuments } from '../../../support/data/full-console.ts';
 import { newProjectId } from '../../../support/data/unique-names.ts';
+import { searchSize } from '../../../support/runner/seed.ts';
 import { type BreakPoint, breakStreams } from '../support/broken-streams.ts';
 import {
   type Calls,
@@ -116,24 +117,31 @@ test('store-calls.ts has a call of every method of the store and its inspection'
   expect(called.sort()).toEqual(methods.sort());
 });
 
-describe.each(['@google-cloud/firestore', 'firestore-oldest'])('with %s', (client) => {
-  test('every read and write has the same result if its streams break after each document', async () => {
-    const [healthy, broken] = await Promise.all([open(client), open(client)]);
-    const [expected = {}, actual = {}] = [healthy, broken].map(({ store }) => ({
-      ...reads(store),
-      ...writes(store),
-    }));
-    const seen = disturbQueries(broken.db);
-    const stop = broken.breakAt(({ sent }) => sent === 1);
-    for (const [name, call] of Object.entries(actual)) {
-      Object.assign(seen, { queries: 0, resumed: 0 });
-      expect.soft(comparable(await call()), name).toEqual(comparable(await expected[name]?.()));
-      if (seen.queries > 0)
-        expect.soft(seen.resumed, `${name} needs documents in store-calls.ts`).toBeGreaterThan(0);
-    }
-    expect(stop()).toBeGreaterThan(100);
-  });
+const clients = ['@google-cloud/firestore', 'firestore-oldest'];
 
+describe.each(searchSize({ usual: clients.slice(0, 1), search: clients }))(
+  'the whole store with %s',
+  (client) => {
+    test('every read and write has the same result if its streams break after each document', async () => {
+      const [healthy, broken] = await Promise.all([open(client), open(client)]);
+      const [expected = {}, actual = {}] = [healthy, broken].map(({ store }) => ({
+        ...reads(store),
+        ...writes(store),
+      }));
+      const seen = disturbQueries(broken.db);
+      const stop = broken.breakAt(({ sent }) => sent === 1);
+      for (const [name, call] of Object.entries(actual)) {
+        Object.assign(seen, { queries: 0, resumed: 0 });
+        expect.soft(comparable(await call()), name).toEqual(comparable(await expected[name]?.()));
+        if (seen.queries > 0)
+          expect.soft(seen.resumed, `${name} needs documents in store-calls.ts`).toBeGreaterThan(0);
+      }
+      expect(stop()).toBeGreaterThan(100);
+    });
+  },
+);
+
+describe.each(clients)('with %s', (client) => {
   test('a query resumes by an unselected field that only its filter names', async () => {
     const { db, breakAt } = await open(client);
     const query = db

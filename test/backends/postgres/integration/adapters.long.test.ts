@@ -20,6 +20,7 @@ import {
 } from '../../../../src/entry/postgres.ts';
 import { dropSchemas, testPool } from '../../../support/databases/postgres-schemas.ts';
 import { newSchema } from '../../../support/databases/postgres-stores.ts';
+import { searchSize } from '../../../support/runner/seed.ts';
 import {
   binaryMessageNamed,
   clientConnections,
@@ -205,7 +206,39 @@ const refusal = (text: string) => ({
 });
 const decline = () => expect.unreachable('declined');
 
-describe.each(Object.entries(libraries))('publish in a transaction of %s', (_, library) => {
+const variants = Object.entries(libraries);
+const onePerAdapter = variants.filter(
+  ([, { adapt }], index) => variants.findIndex(([, other]) => other.adapt === adapt) === index,
+);
+
+describe.each(searchSize({ usual: onePerAdapter, search: variants }))(
+  'the adapter of %s',
+  (_, { transaction }) => {
+    test('numbers concurrent calls in their order, and a savepoint takes its numbers back', async () => {
+      const { publish, handled } = await shop();
+      const last = await transaction(async ({ adapted, savepoint }) => {
+        await Promise.all(['a', 'b', 'c'].map((key) => publish(key, adapted())));
+        await savepoint((inner) => publish('d', inner.adapted()));
+        const declined = savepoint((inner) => publish('e', inner.adapted()).then(decline));
+        await expect(declined).rejects.toThrow('declined');
+        return (await publish('f', adapted())).sequence;
+      });
+      expect([last, await handled.keys()]).toEqual([5, ['a', 'b', 'c', 'd', 'f']]);
+    });
+
+    test('keeps binary data, and text that looks like a placeholder, an array or JSON', async () => {
+      const { ptk, handled } = await shop();
+      const names = ['a\0b', `'"\\ $1 $$ ? \\? :name {x,NULL} 𝒳`, '{"a_b":1}', '\\x00', 'true'];
+      const messages = names.map(binaryMessageNamed);
+      await transaction(({ adapted }) =>
+        ptk.publish('orders', messages, { transaction: adapted() }),
+      );
+      expect(new Set(await handled.messages())).toEqual(new Set(messages));
+    });
+  },
+);
+
+describe.each(variants)('publish in a transaction of %s', (_, library) => {
   const { transaction } = library;
 
   test('commits plain, ordered and delayed messages with the rows, or rolls them back', async () => {
@@ -231,26 +264,6 @@ describe.each(Object.entries(libraries))('publish in a transaction of %s', (_, l
     expect(await ptk.delays.get('b')).toBeUndefined();
     await ptk.delays.reschedule('a', { delayMs: 0 });
     await expect.poll(handled.keys).toContain('a3');
-  });
-
-  test('numbers concurrent calls in their order, and a savepoint takes its numbers back', async () => {
-    const { publish, handled } = await shop();
-    const last = await transaction(async ({ adapted, savepoint }) => {
-      await Promise.all(['a', 'b', 'c'].map((key) => publish(key, adapted())));
-      await savepoint((inner) => publish('d', inner.adapted()));
-      const declined = savepoint((inner) => publish('e', inner.adapted()).then(decline));
-      await expect(declined).rejects.toThrow('declined');
-      return (await publish('f', adapted())).sequence;
-    });
-    expect([last, await handled.keys()]).toEqual([5, ['a', 'b', 'c', 'd', 'f']]);
-  });
-
-  test('keeps binary data, and text that looks like a placeholder, an array or JSON', async () => {
-    const { ptk, handled } = await shop();
-    const names = ['a\0b', `'"\\ $1 $$ ? \\? :name {x,NULL} 𝒳`, '{"a_b":1}', '\\x00', 'true'];
-    const messages = names.map(binaryMessageNamed);
-    await transaction(({ adapted }) => ptk.publish('orders', messages, { transaction: adapted() }));
-    expect(new Set(await handled.messages())).toEqual(new Set(messages));
   });
 
   test('returns columns and values as the server has sent them', () =>

@@ -3,6 +3,7 @@ import { describe, expect, test, vi } from 'vitest';
 import { begun, postgresConnections } from '../../../support/databases/postgres-connections.ts';
 import { newPool, testPool } from '../../../support/databases/postgres-schemas.ts';
 import { unmigratedStore } from '../../../support/databases/postgres-stores.ts';
+import { searchSize } from '../../../support/runner/seed.ts';
 import { recorder } from '../../../support/setups/connected.ts';
 import { reusedSchemas } from '../../support/postgres-reused-schemas.ts';
 
@@ -303,17 +304,26 @@ describe('the user’s own BEGIN … COMMIT', () => {
   });
 });
 
-describe.each([
+const places = [
   ['without a stream', {}, {}],
   ['in a stream', { stream: 's' }, {}],
   ['in a group of a stream', { stream: 's' }, { commitEvery: 10 }],
-])('the transaction of a handler, %s', (_, place, fifo) => {
+] as const;
+
+describe.each(places)('the transaction of a handler, %s', (name, place, fifo) => {
+  /** Outside a search, each row runs in only one of the places. */
+  const shareOf = <Row>(rows: Row[]) =>
+    searchSize({
+      usual: rows.filter((_, index) => places[index % places.length]?.[0] === name),
+      search: rows,
+    });
   const options = { transaction: true, fifo: { onPoison: 'deadLetter', ...fifo } } as const;
 
   test.each([
     ['READ COMMITTED with one connection', { max: 1 }],
     ['SERIALIZABLE', serializable],
   ])('has its effect once at %s, while other transactions change the same row', async (_, pool) => {
+    const count = searchSize({ usual: 4, search: 12 });
     const { ptk, another, effects, rows } = await begin({ pool });
     for (const worker of [ptk, await another()])
       await worker.subscribe(
@@ -327,7 +337,7 @@ describe.each([
         options,
       );
     for (const round of [1, 2]) {
-      const copies = range(12).map((n) => ({ key: `k${n}`, text: '', ...place }));
+      const copies = range(count).map((n) => ({ key: `k${n}`, text: '', ...place }));
       if (round === 1)
         await Promise.all([
           ptk.publish('orders', copies),
@@ -337,62 +347,64 @@ describe.each([
     }
     await expect
       .poll(() => rows(`select n from ${effects} where id = 'total'`))
-      .toEqual([{ n: 13 }]);
+      .toEqual([{ n: count + 1 }]);
     await ptk.settled();
     expect(await rows(`select n, count(*)::int from ${effects} group by n order by n`)).toEqual([
-      { n: 1, count: 12 },
-      { n: 13, count: 1 },
+      { n: 1, count },
+      { n: count + 1, count: 1 },
     ]);
   });
 
-  test.each([
-    [
-      'swallows the error of a statement',
-      (client: pg.PoolClient) => client.query('select 1 / 0').catch(() => {}),
-    ],
-    [
-      'passes too few parameters',
-      (client: pg.PoolClient) => client.query('select $1::int, $2::int', [1]),
-    ],
-    [
-      'gets an internal error, as of PostGIS',
-      (client: pg.PoolClient) => client.query("do $$ begin raise sqlstate 'XX000'; end $$"),
-    ],
-    [
-      'takes a role without privileges',
-      (client: pg.PoolClient) => client.query('set local role pg_signal_backend'),
-    ],
-    ['leaves a nested transaction open', (client: pg.PoolClient) => client.query('begin')],
-    [
-      'begins two nested transactions at once',
-      async (client: pg.PoolClient) => {
-        await Promise.allSettled([client.query('begin'), client.query('begin')]);
-        await client.query('commit');
-      },
-    ],
-    [
-      'asks for another isolation level in a nested transaction',
-      (client: pg.PoolClient) =>
-        client.query('begin isolation level serializable').then(() => client.query('commit')),
-    ],
-    [
-      'gets the connection error of another server, as from dblink',
-      (client: pg.PoolClient) => client.query("do $$ begin raise sqlstate '08001'; end $$"),
-    ],
-    ['commits by itself', (client: pg.PoolClient) => client.query(' Commit')],
-    [
-      'runs into its statement timeout',
-      (client: pg.PoolClient) =>
-        client.query('set local statement_timeout = 1; select pg_sleep(60)'),
-    ],
-    [
-      'breaks a deferred constraint',
-      (client: pg.PoolClient) =>
-        client.query(
-          'create temp table d (id int unique deferrable initially deferred); insert into d values (1), (1)',
-        ),
-    ],
-  ])('fails, and has no effect, if the handler %s', async (_, fail) => {
+  test.each(
+    shareOf<[string, (client: pg.PoolClient) => Promise<unknown>]>([
+      [
+        'swallows the error of a statement',
+        (client: pg.PoolClient) => client.query('select 1 / 0').catch(() => {}),
+      ],
+      [
+        'passes too few parameters',
+        (client: pg.PoolClient) => client.query('select $1::int, $2::int', [1]),
+      ],
+      [
+        'gets an internal error, as of PostGIS',
+        (client: pg.PoolClient) => client.query("do $$ begin raise sqlstate 'XX000'; end $$"),
+      ],
+      [
+        'takes a role without privileges',
+        (client: pg.PoolClient) => client.query('set local role pg_signal_backend'),
+      ],
+      ['leaves a nested transaction open', (client: pg.PoolClient) => client.query('begin')],
+      [
+        'begins two nested transactions at once',
+        async (client: pg.PoolClient) => {
+          await Promise.allSettled([client.query('begin'), client.query('begin')]);
+          await client.query('commit');
+        },
+      ],
+      [
+        'asks for another isolation level in a nested transaction',
+        (client: pg.PoolClient) =>
+          client.query('begin isolation level serializable').then(() => client.query('commit')),
+      ],
+      [
+        'gets the connection error of another server, as from dblink',
+        (client: pg.PoolClient) => client.query("do $$ begin raise sqlstate '08001'; end $$"),
+      ],
+      ['commits by itself', (client: pg.PoolClient) => client.query(' Commit')],
+      [
+        'runs into its statement timeout',
+        (client: pg.PoolClient) =>
+          client.query('set local statement_timeout = 1; select pg_sleep(60)'),
+      ],
+      [
+        'breaks a deferred constraint',
+        (client: pg.PoolClient) =>
+          client.query(
+            'create temp table d (id int unique deferrable initially deferred); insert into d values (1), (1)',
+          ),
+      ],
+    ]),
+  )('fails, and has no effect, if the handler %s', async (_, fail) => {
     const { ptk, effects, rows } = await begin({ connect: { log: quiet } });
     await ptk.subscribe(
       'orders',

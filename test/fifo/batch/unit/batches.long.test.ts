@@ -4,6 +4,7 @@ import type { AnySubscribeOptions, Toolkit } from '../../../../src/connect/api.t
 import type { BatchTransactionContext } from '../../../../src/connect/batch-api.ts';
 import { deadLetter, nack, retry } from '../../../../src/entry/index.ts';
 import type { Delivered } from '../../../../src/runtime/context/message.ts';
+import { searchSize } from '../../../support/runner/seed.ts';
 import { virtualService } from '../../../support/setups/memory-runtimes.ts';
 
 type Context = BatchTransactionContext<FirebaseFirestore.Transaction>;
@@ -98,12 +99,13 @@ describe.each([false, true])('batches with transaction: %s', (transaction) => {
     'a full batch starts at once, and the rest after waitMs (stream "%s")',
     async (stream) => {
       const { subscribe, inject, advance, calls, unacked } = serviceWith(transaction);
-      await subscribe({ batch: { size: 500, waitMs: 3_000 } });
-      await inject(range(1_007, stream));
+      const size = searchSize({ usual: 120, search: 500 });
+      await subscribe({ batch: { size, waitMs: 3_000 } });
+      await inject(range(2 * size + 7, stream));
       await advance(2_900);
-      expect(calls.map(({ length }) => length)).toEqual([500, 500]);
+      expect(calls.map(({ length }) => length)).toEqual([size, size]);
       await advance(1_000);
-      expect(calls.flat()).toEqual(range(1_007, stream));
+      expect(calls.flat()).toEqual(range(2 * size + 7, stream));
       expect([calls.length, unacked()]).toEqual([3, 0]);
     },
   );
