@@ -162,6 +162,14 @@ const planted: Readonly<Record<string, Planted>> = {
     plant: ({ pubsub }) => pubsub.subscription('shop-probe').setMetadata({ deadLetterPolicy }),
     fails: ['probe setup', /would forward probes to letters/],
   },
+  'a wrong release account': {
+    variables: { RELEASE_ACCOUNT: account('other') },
+    fails: ['delay', /other@.*RELEASE_ACCOUNT is wrong/],
+  },
+  'pushes for another audience': {
+    variables: { PUSH_AUDIENCE: 'https://other.example.com' },
+    fails: ['push', /PUSH_AUDIENCE is https:\/\/other/],
+  },
 };
 
 /** Further mistakes for the checks that a row above or another file already tests. */
@@ -211,10 +219,6 @@ const variants: typeof planted = {
       /platform rejects the token \(403\).*--member=serviceAccount:tasks@\S+ --role=roles\/run\.invoker/,
     ],
   },
-  'a wrong release account': {
-    variables: { RELEASE_ACCOUNT: account('other') },
-    fails: ['delay', /other@.*RELEASE_ACCOUNT is wrong/],
-  },
   'a release that expects another audience': {
     releaseVariables: { RELEASE_URL: 'https://release.example.com' },
     fails: ['delay', /rejects its token.*audience RELEASE_URL=http:/],
@@ -237,10 +241,6 @@ const variants: typeof planted = {
   'a dead-letter topic without a subscription': {
     plant: ({ pubsub }) => pubsub.subscription('letters').delete(),
     fails: ['topics', /^topic letters: it has no subscription.*createSubscription/],
-  },
-  'pushes for another audience': {
-    variables: { PUSH_AUDIENCE: 'https://other.example.com' },
-    fails: ['push', /PUSH_AUDIENCE is https:\/\/other/],
   },
 };
 
