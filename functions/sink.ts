@@ -6,12 +6,17 @@ import type { Runtime } from '../src/runtime/runtime.ts';
 import type { LoadedSink } from '../src/runtime/sink-services.ts';
 import type { Context, Handler } from '../src/shared/core/delivery.ts';
 import { invalid } from '../src/shared/core/errors.ts';
-import { forwarded } from '../src/shared/core/forwarded-messages.ts';
+import { forwarded, forwardedInOrder } from '../src/shared/core/forwarded-messages.ts';
 import { dedupKeyOf } from '../src/shared/core/message.ts';
 import { topicName } from '../src/shared/core/names.ts';
 import type { Publisher } from '../src/shared/core/ports.ts';
 import type { Reconcile } from '../src/shared/dedup/run.ts';
 import { type HttpSinkSettings, httpSink } from './http-sink.ts';
+
+type SinkSettings = HttpSinkSettings & {
+  /** Whether the function calls the sink in the order of each stream. */
+  readonly isOrdered?: boolean;
+};
 
 /** Loads the sink configured by the function's environment variables. @throws INVALID_SETTINGS */
 export async function loadSink(
@@ -25,6 +30,7 @@ export async function loadSink(
     );
   const handle = await createSink(SINK, publisher, folder, SINK_IDEMPOTENCY_KEY, {
     audience: SINK_AUDIENCE,
+    isOrdered: config.service.program !== 'dedup',
   });
   return {
     handle,
@@ -46,21 +52,23 @@ export async function createSink<C extends Context>(
   publisher: Publisher,
   folder: string,
   keyForm = 'plain',
-  http: HttpSinkSettings = {},
+  settings: SinkSettings = {},
 ): Promise<Handler<C>> {
   const [, scheme = '', target = ''] = /^([a-z]+):(.+)$/s.exec(sink) ?? [];
-  if (scheme === 'topic' && topicName.test(target)) return topicSink(publisher, target);
-  if (scheme === 'https' || scheme === 'http') return httpSink(sink, keyForm === 'quoted', http);
+  if (scheme === 'topic' && topicName.test(target)) return topicSink(publisher, target, settings);
+  if (scheme === 'https' || scheme === 'http')
+    return httpSink(sink, keyForm === 'quoted', settings);
   if (scheme === 'module') return moduleSink(target, folder);
   throw invalid(
     `SINK is "${withoutSecret(sink)}"; it must be topic:NAME, https://… or module:./path.js`,
   );
 }
 
-function topicSink(publisher: Publisher, topic: string): Handler {
+function topicSink(publisher: Publisher, topic: string, { isOrdered }: SinkSettings): Handler {
+  const forward = isOrdered ? forwardedInOrder : forwarded;
   return async (message, context) => {
     await publisher.publish(topic, [
-      forwarded(message, context.idempotencyKey ?? dedupKeyOf(message)),
+      forward(message, context.idempotencyKey ?? dedupKeyOf(message)),
     ]);
   };
 }

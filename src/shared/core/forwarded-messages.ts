@@ -70,6 +70,15 @@ export function forwarded(
   };
 }
 
+/**
+ * Like `forwarded`, for a consumer that keeps streams in order. Pub/Sub keeps that order only under
+ * an ordering key, so a message without its own key gets the name of its stream.
+ */
+export function forwardedInOrder(message: Message, key: string): OutgoingMessage {
+  const orderingKey = message.orderingKey || (message.attributes[attribute.stream] ?? '');
+  return forwarded({ ...message, orderingKey }, key);
+}
+
 /** The attributes that a publisher gave a message, without those of the toolkit and of Google. */
 export const userAttributesOf = (attributes: Message['attributes']): Message['attributes'] =>
   Object.fromEntries(Object.entries(attributes).filter(([name]) => !/^(ptk-|goog)/i.test(name)));

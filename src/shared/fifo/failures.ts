@@ -8,7 +8,7 @@ import {
   waitOf,
 } from '../core/delivery.ts';
 import { errorCodeOf, type Failure, textOf } from '../core/errors.ts';
-import { forwarded } from '../core/forwarded-messages.ts';
+import { forwardedInOrder } from '../core/forwarded-messages.ts';
 import { keyOrIdOf, logIdsOf } from '../core/message.ts';
 import { backOffAfter } from '../core/retry-policy.ts';
 import { type Wait, waitFor } from '../core/wait.ts';
@@ -145,7 +145,7 @@ export function createFailures(layer: FifoLayer, checkLease: () => Promise<void>
   const divert = (item: StreamItem, blocked: Blocked | null, { publisher, topic }: Lane) =>
     handOver(item, blocked, 'lane', () =>
       publisher
-        .publish(topic, [forwarded(item.message, keyOrIdOf(item.message))])
+        .publish(topic, [forwardedInOrder(item.message, keyOrIdOf(item.message))])
         .catch((error: unknown) => {
           if (errorCodeOf(error) !== 'REFUSED') throw error;
           return deadLetters.publish(item.message, {
