@@ -1,9 +1,15 @@
 import { withoutSecret } from '../src/runtime/config/settings.ts';
 import type { Handler } from '../src/shared/core/delivery.ts';
-import { invalid, ToolkitError, textOf } from '../src/shared/core/errors.ts';
+import {
+  causeCodesOf,
+  invalid,
+  ToolkitError,
+  textOf,
+  withExternalCause,
+} from '../src/shared/core/errors.ts';
 import { gcloudIn } from '../src/shared/core/gcloud.ts';
 import { dedupKeyOf, hash } from '../src/shared/core/message.ts';
-import { system } from '../src/shared/core/time.ts';
+import { system, waitAtMost } from '../src/shared/core/time.ts';
 import { accountOfToken, idTokens } from '../src/shared/google/id-tokens.ts';
 import { envelopeOf } from '../src/shared/transports/push.ts';
 import { isRefusal, retryDelayOf } from './decide-sink.ts';
@@ -11,6 +17,8 @@ import { isRefusal, retryDelayOf } from './decide-sink.ts';
 export type HttpSinkSettings = {
   /** The audience of the OIDC token; without one, no token is sent. */
   readonly audience?: string;
+  /** Whether the start of an error response is stored with the failure. */
+  readonly errorDetails?: boolean;
 };
 
 const loopback = new Set(['localhost', '127.0.0.1', '[::1]']);
@@ -48,7 +56,7 @@ function accessAdvice(audience: string, authorization: string | undefined): stri
 export function httpSink(
   sink: string,
   isQuoted: boolean,
-  { audience = '' }: HttpSinkSettings,
+  { audience = '', errorDetails = false }: HttpSinkSettings,
 ): Handler {
   const url = URL.canParse(sink) ? new URL(sink) : undefined;
   if (!url || url.username || url.password)
@@ -60,6 +68,8 @@ export function httpSink(
   const authorize = audience === '' ? undefined : idTokens(audience, system.clock);
   return async (message, context) => {
     const authorization = await authorize?.();
+    const { attempt = 1 } = context;
+    const deliveryAttempt = message.deliveryAttempt ?? attempt;
     const response = await fetch(url, {
       method: 'POST',
       headers: {
@@ -70,27 +80,60 @@ export function httpSink(
         ),
         ...(authorization !== undefined && { authorization }),
       },
-      body: JSON.stringify(envelopeOf(message)),
+      body: JSON.stringify(envelopeOf({ ...message, deliveryAttempt })),
       signal: context.signal,
       // The message and the token are for this URL alone.
       redirect: 'manual',
     }).catch((error: unknown) => {
-      throw new ToolkitError(
-        'SERVICE_UNAVAILABLE',
-        `the sink ${url.origin} gave no answer: ${textOf(error)}`,
-        error,
-      );
+      throw unanswered(url, error);
     });
-    await response.body?.cancel();
-    if (response.ok) return;
-    const { status, headers } = response;
-    const text = `the sink ${url.origin} answered ${status}`;
-    if (isRefusal(status, headers)) throw new ToolkitError('REFUSED', text);
-    throw new ToolkitError(
-      'SERVICE_UNAVAILABLE',
-      status === 401 || status === 403 ? `${text}; ${accessAdvice(audience, authorization)}` : text,
-      undefined,
-      retryDelayOf(headers, context.attempt ?? 1, system.clock.nowMs()),
-    );
+    const { ok, status, headers } = response;
+    const body = await startOfBody(response, !ok && errorDetails ? storedBodyBytes : 0);
+    if (ok) return;
+    const advice =
+      status === 401 || status === 403 ? `; ${accessAdvice(audience, authorization)}` : '';
+    const text = `the sink ${url.origin} answered ${status}${advice}`;
+    const delayMs = retryDelayOf(headers, attempt, system.clock.nowMs());
+    const error = isRefusal(status, headers)
+      ? new ToolkitError('REFUSED', text)
+      : new ToolkitError('SERVICE_UNAVAILABLE', text, undefined, delayMs);
+    throw withExternalCause(error, {
+      name: 'SinkError',
+      code: `HTTP_${status}`,
+      message: body || text,
+    });
   };
+}
+
+/** The error for a failed request, with a code such as `ECONNREFUSED`. */
+function unanswered(url: URL, cause: unknown): ToolkitError {
+  const [code = 'NO_ANSWER'] = causeCodesOf(cause);
+  const message = `the sink ${url.origin} gave no answer: ${textOf(cause)} (${code})`;
+  const error = new ToolkitError('SERVICE_UNAVAILABLE', message, cause);
+  return withExternalCause(error, { name: 'SinkError', code, message });
+}
+
+const storedBodyBytes = 1_000;
+const bodyWaitMs = 1_000;
+
+/** Reads the first bytes of a body and discards the rest. A slow or broken body is cut short. */
+async function startOfBody({ body }: Response, maxBytes: number): Promise<string> {
+  if (!body) return '';
+  const reader = body.getReader();
+  let bytes = Buffer.alloc(0);
+  const read = async () => {
+    while (bytes.length < maxBytes) {
+      const { value } = await reader.read();
+      if (!value) return;
+      bytes = Buffer.concat([bytes, value]);
+    }
+  };
+  if (maxBytes > 0)
+    await waitAtMost(
+      system.clock,
+      bodyWaitMs,
+      read().catch(() => {}),
+    );
+  await reader.cancel().catch(() => {});
+  return bytes.subarray(0, maxBytes).toString().trim();
 }

@@ -30,6 +30,7 @@ export async function loadSink(
     );
   const handle = await createSink(SINK, publisher, folder, SINK_IDEMPOTENCY_KEY, {
     audience: SINK_AUDIENCE,
+    errorDetails: config.errorDetails,
     isOrdered: config.service.program !== 'dedup',
   });
   return {

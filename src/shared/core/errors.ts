@@ -295,7 +295,26 @@ const wordOf = (value: unknown = ''): string =>
 const ownCall =
   /^ +at (?!.*(?:node:|[/\\]node_modules[/\\])).*?((?:[^\s()<>/\\]+[/\\])?[^\s()<>/\\]+:\d+):\d+\)?$/m;
 
+/** A cause outside the toolkit, such as a sink's answer. `message` may quote a payload. */
+type ExternalCause = Pick<Failure, 'name' | 'code'> & { readonly message: string };
+
+const externalCauses = new WeakMap<object, ExternalCause>();
+
+/** Stores `cause` as the error's failure, because the toolkit's own stack would explain nothing. */
+export function withExternalCause<E extends Error>(error: E, cause: ExternalCause): E {
+  externalCauses.set(error, cause);
+  return error;
+}
+
 export function keptFailureOf(error: unknown, hasDetails = false): Failure {
+  const external = externalCauses.get(Object(error));
+  if (external)
+    return {
+      name: external.name,
+      code: external.code,
+      place: '',
+      ...(hasDetails && { message: storable(external.message, longest.message) }),
+    };
   const { name, code, message, stack } = Object(error);
   // The message precedes the stack frames, and may look like a frame.
   const calls = String(stack).split(`${message}\n`).slice(1).join('\n');
@@ -314,7 +333,7 @@ export function keptFailureOf(error: unknown, hasDetails = false): Failure {
  * Includes the members of an `AggregateError`, which a connection to several addresses throws. Each
  * code is listed once.
  */
-function causeCodesOf(error: unknown): string[] {
+export function causeCodesOf(error: unknown): string[] {
   const errors = [error];
   for (const one of errors) {
     const { cause, errors: members } = Object(one);

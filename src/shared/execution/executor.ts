@@ -11,7 +11,7 @@ import {
   type VerdictHandler,
   verdictOf,
 } from '../core/delivery.ts';
-import { failureOf, invalid, isStoreFault } from '../core/errors.ts';
+import { failureOf, invalid, isStoreFault, withExternalCause } from '../core/errors.ts';
 import { logIdsOf, type Message, positionOf } from '../core/message.ts';
 import { untilClose } from '../core/time.ts';
 import { longestWaitMs } from '../core/wait.ts';
@@ -270,6 +270,7 @@ export function createExecutor(
     };
     const timeOut = ({ option, ms, graceMs }: Limit) => {
       const reason = new TimeoutError(`the handler exceeded ${option} (${ms} ms)`);
+      withExternalCause(reason, { name: reason.name, code: '', message: reason.message });
       if (graceMs === 0) return abandon(reason);
       meter?.record('ptk.dedup.given_up', { consumer });
       log.error(

@@ -5,6 +5,7 @@ import { createSink } from '../../../functions/sink.ts';
 import { freePort } from '../../../scripts/servers/processes.ts';
 import { configOf } from '../../../src/runtime/config/config.ts';
 import { sinkTimeoutMsOf } from '../../../src/runtime/sink-services.ts';
+import { failureOf, keptFailureOf } from '../../../src/shared/core/errors.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
@@ -158,6 +159,31 @@ describe('an HTTP sink', () => {
     });
   });
 
+  test.each([301, 401, 422, 500])(
+    'that answers %d has that status stored as the failure',
+    async (status) => {
+      const failure = await post(status).catch(keptFailureOf);
+      expect(failure).toEqual({ name: 'SinkError', code: `HTTP_${status}`, place: '' });
+    },
+  );
+
+  test('has its response body stored with error details, but never logged', async () => {
+    answer = { status: 422, headers: {} };
+    const sink = await createSink(url, { publish: async () => [] }, '.', 'plain', {
+      errorDetails: true,
+    });
+    const error = await sink(testMessage(), context).catch((thrown) => thrown);
+    expect(keptFailureOf(error, true).message).toBe('said the sink');
+    expect(JSON.stringify(failureOf(error, true))).not.toContain('said the sink');
+  });
+
+  test('receives the attempt number of a message that Pub/Sub does not count', async () => {
+    answer = { status: 200, headers: {} };
+    const sink = await createSink(url, { publish: async () => [] }, '.');
+    await sink(testMessage(), { ...context, attempt: 3 });
+    expect(JSON.parse(seen[0]?.body ?? '').deliveryAttempt).toBe(3);
+  });
+
   test('that is unreachable is retried', async () => {
     const sink = await createSink(
       `http://127.0.0.1:${await freePort()}/`,
@@ -166,6 +192,7 @@ describe('an HTTP sink', () => {
     );
     await expect(sink(testMessage(), context)).rejects.toMatchObject({
       code: 'SERVICE_UNAVAILABLE',
+      message: expect.stringContaining('ECONNREFUSED'),
       cause: expect.anything(),
     });
   });
