@@ -13,6 +13,7 @@ import { expireEveryMs, expirySource } from './background/expiry.ts';
 import { consumerNameWarning } from './config/settings.ts';
 import type { ConsumerConfig, FifoConfig, Sink } from './consume/layers.ts';
 import { deadLettersOf } from './context/dead-letters.ts';
+import { sinkTimeoutMsOf, sinkTimeoutWarningOf } from './decide-sink-timeouts.ts';
 import type { Runtime } from './runtime.ts';
 import type { PushService } from './services.ts';
 
@@ -20,8 +21,8 @@ import type { PushService } from './services.ts';
 
 export type LoadedSink = { readonly handle: Sink; readonly reconcile?: Reconcile | undefined };
 
-/** The most that Cloud Run sends to one instance, so only the platform's setting limits it. */
-const concurrency = 1_000;
+/** After a longer sweep, the same request has no time left for the stored retries. */
+const shortSweepMs = 5_000;
 
 /**
  * Runs the sink once per message. With a topic as sink, a sequence number whose message ends here
@@ -67,7 +68,7 @@ async function sinkService<Transaction>(
   { handle }: LoadedSink,
 ): Promise<PushService> {
   const { config, system, log, isReady } = runtime;
-  const { SUBSCRIPTION, SINK_RATE_PER_SECOND } = config.settings;
+  const { SUBSCRIPTION, SINK_CONCURRENCY, SINK_RATE_PER_SECOND } = config.settings;
   const name = SUBSCRIPTION && fullSubscriptionName(SUBSCRIPTION, config.projectId);
   // Every message will need the client, and the first one would wait for it under its lease.
   if (sinkTopicOf(runtime)) await runtime.broker.load();
@@ -78,7 +79,7 @@ async function sinkService<Transaction>(
       name,
       topic: undefined,
       consumer,
-      pull: { concurrency },
+      pull: { concurrency: Number(SINK_CONCURRENCY) },
       token: 'platform',
       // The delay function, if there is one, comes before this one.
       deliverEarly: true,
@@ -88,6 +89,12 @@ async function sinkService<Transaction>(
     },
     handle as UserHandler,
   );
+  const checkTimeout = (known: typeof receiver.known) => {
+    const warning = sinkTimeoutWarningOf(config, known?.facts.ackDeadlineSeconds);
+    if (warning) warnOnce(log, warning);
+  };
+  checkTimeout(receiver.known);
+  void receiver.knownLater?.then(checkTimeout);
   const expire = duringRequests(expirySource(runtime, 1), expireEveryMs, system.clock, log);
 
   const runRetries = async (): Promise<number> => {
@@ -105,8 +112,13 @@ async function sinkService<Transaction>(
     }
   };
   const sweep = async () => {
+    const startedAtMs = system.clock.monotonicMs();
     const found = await receiver.sweepAll();
-    const retries = await runRetries().finally(runtime.registration.renewed);
+    const isLong = system.clock.monotonicMs() - startedAtMs > shortSweepMs;
+    const isLeftToTask = isLong && (await receiver.wakeNow?.());
+    const retries = await (isLeftToTask ? Promise.resolve(0) : runRetries()).finally(
+      runtime.registration.renewed,
+    );
     return { ...found, ...(retries > 0 && { retries }) };
   };
 
@@ -123,15 +135,6 @@ type Configured = Pick<Runtime, 'config' | 'publisher' | 'log'>;
 
 const sinkTopicOf = ({ config }: Configured): string | undefined =>
   /^topic:(.+)$/s.exec(config.settings.SINK)?.[1];
-
-const httpSinkTimeoutMs = 60_000;
-
-/** The `timeoutMs` of the sink, which replaces `DEDUP_MAX_RUN_MS`. Only an HTTP sink has a default. */
-export function sinkTimeoutMsOf({ settings, tuning }: Runtime['config']): number | undefined {
-  if (settings.SINK_TIMEOUT_MS !== '') return Number(settings.SINK_TIMEOUT_MS);
-  if (!/^https?:/i.test(settings.SINK)) return undefined;
-  return Math.min(httpSinkTimeoutMs, readOptions(dedupOptions, {}, tuning).maxRunMs);
-}
 
 /** The consumer that the variables describe. @throws INVALID_SETTINGS */
 function consumerOf({ config, log }: Configured, { reconcile }: LoadedSink): ConsumerConfig {

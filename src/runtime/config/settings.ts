@@ -128,6 +128,12 @@ export const settings = {
       'How long the sink may take before its attempt fails: a whole number of ms from 1 to 3600000.',
     pattern: /^([1-9]\d{0,5}|[12]\d{6}|3[0-5]\d{5}|3600000)$/,
   },
+  SINK_CONCURRENCY: {
+    about:
+      "How many sink calls each instance runs at once, stored messages included: a whole number from 1 to 1000. Terraform sets it to the function's concurrency.",
+    default: '1000',
+    pattern: /^(1000|[1-9]\d{0,2})$/,
+  },
   SINK_RATE_PER_SECOND: {
     about: 'How many sink calls each instance starts per second at most: from 0.01 to 10000.',
     pattern: /^(10000|[1-9]\d{0,3}(\.\d+)?|0\.0?[1-9]\d*)$/,

@@ -128,11 +128,12 @@ export async function openPushDelivery<Transaction>(
     ...consuming,
     known,
     passes: createRequestPasses(context, consuming, parts),
-    answer: (message: Message, signal: AbortSignal) =>
+    /** @param heldMs the age of the request, which includes its wait for a concurrency slot */
+    answer: (message: Message, signal: AbortSignal, heldMs = () => 0) =>
       answerPush(
         { handle, deadLetters, log },
         message,
-        lazyContext(() => signal, { scope: captureScope() }),
+        lazyContext(() => signal, { scope: captureScope(), heldMs }),
       ),
   };
 }

@@ -46,7 +46,7 @@ export type RunningReceiver = RunningSubscription & {
   readonly listener: HttpHandler;
   /** Like `listener`, for a server that has checked the caller and read the body. */
   answer(call: HttpCall): Promise<HttpReply>;
-  /** Runs the parked messages of all streams, without a concurrency slot. */
+  /** Runs the parked messages of all streams. */
   sweepAll(): Promise<Sweep>;
   event(event: unknown, context?: unknown): Promise<void>;
   wake(wakeUp: WakeUp): Promise<HttpReply>;
@@ -170,6 +170,8 @@ export async function receive<Transaction>(
 
   const take = (pushed: Message, share?: BodyShare): Promise<HttpReply> =>
     slots.inRequest(async ({ inPlace, signal }) => {
+      const receivedAtMs = system.clock.monotonicMs() - (share?.waitedMs() ?? 0);
+      const heldMs = () => system.clock.monotonicMs() - receivedAtMs;
       context.registration.touch();
       const checking = directives.check();
       // Protection: a receiver reads the stored pause before it handles a push.
@@ -185,7 +187,7 @@ export async function receive<Transaction>(
       await inPlace(async () => {
         // From here on, `concurrency` limits the memory.
         share?.release();
-        result = await (isOther ? await ofOthers() : current).answer(message, signal);
+        result = await (isOther ? await ofOthers() : current).answer(message, signal, heldMs);
       });
       // Parking needs no slot, and a rejected push would stall its stream for a back-off.
       const mayPark = current.handsOver(message);
@@ -293,7 +295,8 @@ export async function receive<Transaction>(
       }),
     async sweepAll() {
       await checkPause();
-      return (!controls.isPaused() && (await current.sweep?.())) || noSweep;
+      if (controls.isPaused()) return noSweep;
+      return (await slots.inRequest(async (scope) => current.sweep?.(undefined, scope))) ?? noSweep;
     },
     wake,
     check: wakes.check,

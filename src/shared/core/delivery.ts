@@ -295,7 +295,7 @@ export type DeliveryContext = Context & {
    * sequence number.
    */
   readonly original?: Message;
-  /** Set for a pulled delivery: the time since its receipt. A layer may have another clock. */
+  /** The time since the receipt of a delivery. A layer may have another clock. */
   readonly heldMs?: () => number;
   /** The async context of the request or caller that brought this message. */
   readonly scope?: AsyncResource;

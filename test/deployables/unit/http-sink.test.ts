@@ -4,7 +4,10 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { createSink } from '../../../functions/sink.ts';
 import { freePort } from '../../../scripts/servers/processes.ts';
 import { configOf } from '../../../src/runtime/config/config.ts';
-import { sinkTimeoutMsOf } from '../../../src/runtime/sink-services.ts';
+import {
+  sinkTimeoutMsOf,
+  sinkTimeoutWarningOf,
+} from '../../../src/runtime/decide-sink-timeouts.ts';
 import { failureOf, keptFailureOf } from '../../../src/shared/core/errors.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../../src/shared/dedup/dedup.ts';
@@ -206,6 +209,19 @@ describe('an HTTP sink', () => {
     const required = { GOOGLE_CLOUD_PROJECT: 'p', CONSUMER: 'c', SINK: url };
     expect(sinkTimeoutMsOf(configOf('dedup', { ...required, ...variables }))).toBe(timeoutMs);
   });
+
+  test.each([
+    ['', 60, expect.stringContaining("the function's timeout to 100 s")],
+    ['600000', undefined, expect.stringContaining('at most 300000')],
+    ['30000', 70, undefined],
+    ['', undefined, undefined],
+  ])(
+    'with the timeout %j and an ack deadline of %s s, gets a warning only if a call can end early',
+    (SINK_TIMEOUT_MS, deadline, warning) => {
+      const variables = { GOOGLE_CLOUD_PROJECT: 'p', CONSUMER: 'c', SINK: url, SINK_TIMEOUT_MS };
+      expect(sinkTimeoutWarningOf(configOf('dedup', variables), deadline)).toEqual(warning);
+    },
+  );
 
   test('is not called once the signal has aborted', async () => {
     const sink = await createSink(url, { publish: async () => [] }, '.');
