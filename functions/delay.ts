@@ -1,8 +1,11 @@
+import { createInputRecorder } from '../src/runtime/delays/input-topics.ts';
 import { openDeployable } from '../src/runtime/deployable.ts';
 import { delayService } from '../src/runtime/services.ts';
 import type { Environment } from '../src/shared/core/options.ts';
 import { type HttpFunction, httpFunction } from './http.ts';
 
 /** Turns messages with a due time into tasks. */
-export const startDelay = async (environment: Environment): Promise<HttpFunction> =>
-  httpFunction(await delayService(await openDeployable('delay', environment)));
+export async function startDelay(environment: Environment): Promise<HttpFunction> {
+  const runtime = await openDeployable('delay', environment);
+  return httpFunction(await delayService(runtime, createInputRecorder(runtime)));
+}

@@ -30,6 +30,6 @@ export async function openDeployable(
     meter: otelMeter(),
     tracing: otelTracing(config.projectId, log),
     restIn: deployable === 'dedup' ? environment : undefined,
-    lookUpRestIn: deployable === 'fifo' ? environment : undefined,
+    lookUpRestIn: ['fifo', 'delay'].includes(deployable) ? environment : undefined,
   });
 }

@@ -25,16 +25,19 @@ export type PushService = {
 /**
  * Turns messages with a due time into tasks. `/relay` creates the tasks that crashed publishers did
  * not create.
+ * @param onInput called with the topic of each message; it must not reject
  */
 export async function delayService<Transaction>(
   runtime: Runtime<Transaction>,
+  onInput?: (topic: string) => Promise<void>,
 ): Promise<PushService> {
   const { DELAY_LEDGER, DELAY_MODE } = runtime.config.settings;
   const [parts] = await Promise.all([runtime.delays.services(), runtime.tasks.load()]);
   const topicOf = topicsOf(runtime);
-  // Called only for its warnings. If no variable names the subscription, the first message
-  // identifies it.
-  void topicOf(pushSubscriptionOf(runtime)?.name ?? '');
+  const noteInput = (subscription: string) =>
+    topicOf(subscription).then((topic) => (topic ? onInput?.(topic) : undefined));
+  // If no variable names the subscription, the first message identifies it.
+  void noteInput(pushSubscriptionOf(runtime)?.name ?? '');
   const handlerless = DELAY_MODE === 'handler-less';
   // A handler-less function keeps the store out of a message's path, so a message that waits here
   // may be published twice.
@@ -47,8 +50,13 @@ export async function delayService<Transaction>(
     topicOf,
   });
   if (!handlerless) runtime.registration.delays(parts.release);
+  const handleAndNote: VerdictHandler = (message, context) => {
+    // No message waits for the look-up. An instance that loses its CPU continues in its next request.
+    if (onInput) void noteInput(message.subscription);
+    return handle(message, context);
+  };
   return {
-    ...pushService(runtime, handle),
+    ...pushService(runtime, handleAndNote),
     commands: { '/relay': async () => ({ tasks: await runtime.createMissingTasks() }) },
   };
 }

@@ -14,8 +14,10 @@ import { consumerNameWarning } from './config/settings.ts';
 import type { ConsumerConfig, FifoConfig, Sink } from './consume/layers.ts';
 import { deadLettersOf } from './context/dead-letters.ts';
 import { sinkTimeoutMsOf, sinkTimeoutWarningOf } from './decide-sink-timeouts.ts';
+import { holdUnlessDelayInput } from './delays/input-topics.ts';
 import type { Runtime } from './runtime.ts';
 import type { PushService } from './services.ts';
+import type { RunningReceiver } from './transports/receive.ts';
 
 // The dedup and fifo functions: the receiver of `receive`, configured by variables.
 
@@ -68,21 +70,23 @@ async function sinkService<Transaction>(
   { handle }: LoadedSink,
 ): Promise<PushService> {
   const { config, system, log, isReady } = runtime;
-  const { SUBSCRIPTION, SINK_CONCURRENCY, SINK_RATE_PER_SECOND } = config.settings;
+  const { SUBSCRIPTION, SINK_CONCURRENCY, SINK_DELIVER_EARLY, SINK_RATE_PER_SECOND } =
+    config.settings;
   const name = SUBSCRIPTION && fullSubscriptionName(SUBSCRIPTION, config.projectId);
   // Every message will need the client, and the first one would wait for it under its lease.
   if (sinkTopicOf(runtime)) await runtime.broker.load();
   const deadLetters = deadLettersOf(runtime, { consumer: consumer.name });
   const strays = deadLetters.topic === undefined ? undefined : deadLetters;
-  const receiver = await runtime.openReceiver(
+  const receiver: RunningReceiver = await runtime.openReceiver(
     {
       name,
       topic: undefined,
       consumer,
       pull: { concurrency: Number(SINK_CONCURRENCY) },
       token: 'platform',
-      // The delay function, if there is one, comes before this one.
-      deliverEarly: true,
+      // A topic gets the due time with the message, and may be the delay function's input.
+      deliverEarly: sinkTopicOf(runtime) !== undefined || SINK_DELIVER_EARLY === 'on',
+      holdUntil: holdUnlessDelayInput(runtime, () => receiver.known?.topic),
       timeoutMs: sinkTimeoutMsOf(config),
       perSecond: Number(SINK_RATE_PER_SECOND) || undefined,
       readMessage: createPushReader({ strays, system, log, subscription: name || undefined }),

@@ -138,6 +138,12 @@ export const settings = {
     about: 'How many sink calls each instance starts per second at most: from 0.01 to 10000.',
     pattern: /^(10000|[1-9]\d{0,3}(\.\d+)?|0\.0?[1-9]\d*)$/,
   },
+  SINK_DELIVER_EARLY: {
+    about:
+      "Whether a URL or module gets a message with `ptk-delay-ms` or `ptk-deliver-at` before its due time. Set it to `on` if the sink publishes to the delay function's input, or if the function reads that topic without `SUBSCRIPTION` or with another database.",
+    default: 'off',
+    oneOf: ['on', 'off'],
+  },
   SUBSCRIPTION: {
     about:
       'The subscription that pushes to this function. `dedup` and `fifo` check its settings, and follow its back-off, attempt limit and retention.',

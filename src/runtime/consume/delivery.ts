@@ -30,7 +30,8 @@ type DeliveryParts = {
   readonly deadLetters: DeadLetterRoute;
   readonly isExpiring: IsExpiring;
   readonly isInStream: (message: Message) => boolean;
-  readonly deliverEarly: boolean | undefined;
+  /** Whether a message that is not due is rejected, unless a short wait is enough. */
+  readonly rejectsEarly: boolean;
 };
 
 /**
@@ -59,7 +60,7 @@ export function createDelivery(
     deadLetters,
     isExpiring,
     isInStream,
-    deliverEarly,
+    rejectsEarly,
   }: DeliveryParts,
 ) {
   const unlessUndeliverable = async (message: Message, verdict: Verdict): Promise<Verdict> => {
@@ -93,7 +94,7 @@ export function createDelivery(
       const preparing = prepareReplay(message);
       const refusal =
         (preparing && (await preparing)) ??
-        (!deliverEarly && hasDueTime(message)
+        (rejectsEarly && hasDueTime(message)
           ? await waitUntilDue(system.clock, message, context)
           : undefined);
       verdict =

@@ -2,6 +2,7 @@ import {
   type Context,
   deadLetter,
   nack,
+  nackWithWait,
   type Verdict,
   verdictOfError,
 } from '../../shared/core/delivery.ts';
@@ -10,8 +11,8 @@ import { attribute, type Message } from '../../shared/core/message.ts';
 import type { Clock } from '../../shared/core/ports.ts';
 
 // A publisher in another language may set `ptk-deliver-at` or `ptk-delay-ms` on a topic that no
-// delay function reads. Released messages have neither. Such a message cannot be delayed here:
-// releasing it would deliver it to the topic's other subscriptions a second time.
+// delay function reads. Released messages have neither. A function stores such a message like a
+// retry. A subscriber waits briefly, and otherwise makes a dead letter that names the fix.
 
 /**
  * A message that is due this soon waits in the process. This also covers a publisher whose clock is
@@ -19,17 +20,20 @@ import type { Clock } from '../../shared/core/ports.ts';
  */
 const longestWaitMs = 10_000;
 
-/** How long until a message is due, or the verdict on one that cannot wait. */
-function decideEarly(message: Message, nowMs: number, mayWaitMs: number): number | Verdict {
+/** @throws MALFORMED_MESSAGE */
+function dueTimeOf(message: Message): number | undefined {
   const { attributes } = message;
   // A dead letter keeps its attributes, and its subscribers need it immediately.
-  if (
+  const isDeadLetter =
     attributes[attribute.deadReason] !== undefined ||
-    attributes.CloudPubSubDeadLetterSourceSubscription !== undefined
-  )
-    return 0;
+    attributes.CloudPubSubDeadLetterSourceSubscription !== undefined;
+  return isDeadLetter ? undefined : dueOf(message)?.dueAtMs;
+}
+
+/** How long until a message is due, or the verdict on one that cannot wait. */
+function decideEarly(message: Message, nowMs: number, mayWaitMs: number): number | Verdict {
   try {
-    const dueAtMs = dueOf(message)?.dueAtMs ?? nowMs;
+    const dueAtMs = dueTimeOf(message) ?? nowMs;
     if (dueAtMs - nowMs <= mayWaitMs) return Math.max(dueAtMs - nowMs, 0);
     const fix =
       'publish it to the topic of the delay function or with deliverAt, or subscribe with deliverEarly: true';
@@ -71,4 +75,25 @@ export async function waitUntilDue(
 export function refusalIfEarly(clock: Clock, message: Message): Verdict | undefined {
   const early = decideEarly(message, clock.nowMs(), longestWaitMs);
   return typeof early !== 'number' ? early : early > 0 ? nack('early', early) : undefined;
+}
+
+/** When to look again at a message that is not due; `undefined` to deliver the message now. */
+export type HoldUntil = (message: Message, dueAtMs: number) => Promise<number | undefined>;
+
+/**
+ * Defers a message that is not due as `retry({ at })` does, so the message uses no attempt and keeps
+ * its place in its stream or ordering key.
+ */
+export async function retryIfEarly(
+  clock: Clock,
+  message: Message,
+  holdUntil: HoldUntil,
+): Promise<Verdict | undefined> {
+  try {
+    const dueAtMs = dueTimeOf(message) ?? 0;
+    const untilMs = dueAtMs > clock.nowMs() ? await holdUntil(message, dueAtMs) : undefined;
+    return untilMs === undefined ? undefined : nackWithWait({ forMs: 0, untilMs });
+  } catch (error) {
+    return verdictOfError(error);
+  }
 }

@@ -10,6 +10,7 @@ import {
   type ExecutorOptions,
   type UserHandler,
 } from '../../shared/execution/executor.ts';
+import type { Job } from '../../shared/execution/job.ts';
 import type { Sender } from '../../shared/execution/sends.ts';
 import { createOutbox } from '../../shared/outbox/outbox.ts';
 import { withoutSequence } from '../../shared/redrive/restore.ts';
@@ -17,7 +18,7 @@ import type { RuntimeContext } from '../context/context.ts';
 import { copyOf, type Published, toDelivered } from '../context/message.ts';
 import type { Prepared } from '../context/prepare.ts';
 import { createSentMessages, type SentMessage } from '../publish/send.ts';
-import { refusalIfEarly } from './early-messages.ts';
+import { type HoldUntil, refusalIfEarly, retryIfEarly } from './early-messages.ts';
 import type { ConsumerConfig } from './layers.ts';
 import type { StandardSchema } from './standard-schema.ts';
 import { timedExecutor } from './timing.ts';
@@ -65,6 +66,8 @@ export async function executorOf<Transaction>(
 export type InputRules = {
   readonly schema?: StandardSchema<unknown, unknown> | undefined;
   readonly deliverEarly?: boolean | undefined;
+  /** If set, a message that is not due is stored instead of rejected. */
+  readonly holdUntil?: HoldUntil | undefined;
 };
 
 /**
@@ -73,16 +76,13 @@ export type InputRules = {
  * @param followsPolicy a dead-letter policy applies, so a stored message, which Pub/Sub no longer
  * counts, gets its attempt as `deliveryAttempt`
  */
-export const inputBy =
-  (
-    { system, config }: Pick<RuntimeContext, 'system' | 'config'>,
-    { schema, deliverEarly }: InputRules,
-    followsPolicy: boolean,
-    onRun?: (message: Message) => void,
-  ): NonNullable<ExecutorOptions['prepare']> =>
-  ({ message, key, context }) => {
-    const refusal = !deliverEarly && hasDueTime(message) && refusalIfEarly(system.clock, message);
-    if (refusal) return refusal;
+export function inputBy(
+  { system, config }: Pick<RuntimeContext, 'system' | 'config'>,
+  { schema, deliverEarly, holdUntil }: InputRules,
+  followsPolicy: boolean,
+  onRun?: (message: Message) => void,
+): NonNullable<ExecutorOptions['prepare']> {
+  const inputOf = ({ message, key, context }: Job) => {
     onRun?.(message);
     // A sink may forward a retried dead letter, and the next consumer has passed its sequence number.
     const isUnnumbered = config.preset.isFunction && context.original !== undefined;
@@ -92,3 +92,11 @@ export const inputBy =
     const input = toDelivered(copyOf({ ...message, attributes, deliveryAttempt }), key);
     return schema ? withValue(schema, input) : input;
   };
+  return (job) => {
+    if (deliverEarly || !hasDueTime(job.message)) return inputOf(job);
+    if (!holdUntil) return refusalIfEarly(system.clock, job.message) ?? inputOf(job);
+    return retryIfEarly(system.clock, job.message, holdUntil).then(
+      (retry) => retry ?? inputOf(job),
+    );
+  };
+}

@@ -161,7 +161,7 @@ export async function openSubscriptionConsumer<Transaction>(
   given: TransportRules,
 ) {
   const { resources } = context;
-  const { name, consumer, batch, timeoutMs, deliverEarly } = config;
+  const { name, consumer, batch, timeoutMs } = config;
   const { known, controls, storesInsteadOfNack = false, storesNothing = false } = given;
   const { opensOnDemand, sharesEndpoint, isFunction } = context.config.preset;
   if (known)
@@ -334,7 +334,7 @@ export async function openSubscriptionConsumer<Transaction>(
     deadLetters,
     isExpiring,
     isInStream,
-    deliverEarly,
+    rejectsEarly: !config.deliverEarly && !config.holdUntil,
   });
   return {
     described: {

@@ -3,6 +3,7 @@ import {
   lazyContext,
   nack,
   type VerdictHandler,
+  waitOf,
 } from '../../shared/core/delivery.ts';
 import { isPermissionDenied } from '../../shared/core/denials.ts';
 import { errorCodeOf, textOf } from '../../shared/core/errors.ts';
@@ -100,7 +101,9 @@ export async function openPushDelivery<Transaction>(
   /** A delivery is acked only after a wake-up is scheduled for the work that it leaves. */
   const handle: VerdictHandler = async (message, given) => {
     const verdict = await deliver(message, given);
-    if (fix && (isFailure(verdict) || isRunningDuplicate(verdict))) parts.onAvoidableNack(fix);
+    const isAvoidable =
+      isFailure(verdict) || isRunningDuplicate(verdict) || (config.holdUntil && waitOf(verdict));
+    if (fix && isAvoidable) parts.onAvoidableNack(fix);
     else if (consumer.mode === 'off' && isFailure(verdict))
       parts.onAvoidableNack('set DEDUP_MODE to another value than off');
     if (

@@ -7,8 +7,14 @@ import type { RecordStore, Revised } from '../core/ports.ts';
  */
 export type ReleaseAddress = { readonly queue: string; readonly service: string };
 
-/** Records that a deployed release service reads the database that holds this record (**wire**). */
-export type ReleaseRecord = Revised & ReleaseAddress & { readonly v: 1 };
+/**
+ * Records that a deployed release service reads the database that holds this record, or that a delay
+ * function reads a topic (**wire**).
+ */
+export type ReleaseRecord = Revised & { readonly v: 1 } & (
+    | ReleaseAddress
+    | { readonly topic: string }
+  );
 
 const keyOf = ({ queue, service }: ReleaseAddress): string =>
   hash(`${queue} ${service || 'default'}`);

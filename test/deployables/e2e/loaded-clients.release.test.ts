@@ -60,7 +60,7 @@ beforeAll(async () => {
 });
 
 let keys = 0;
-const message = (data?: string) => {
+const message = (data?: string, isDelayed = false) => {
   const key = `key-${++keys}`;
   const later = new Date(Date.now() + 3_600_000).toISOString();
   return pushBody(
@@ -69,7 +69,7 @@ const message = (data?: string) => {
       'ptk-stream': key,
       'ptk-epoch': '1',
       'ptk-seq': '1',
-      'ptk-deliver-at': later,
+      ...(isDelayed && { 'ptk-deliver-at': later }),
     },
     data,
   );
@@ -86,7 +86,7 @@ async function loadedBy(target: Target, own: Env) {
     ? startAppEngine(env)
     : startFunction(target, env));
   onTestFinished(kill);
-  const body = message();
+  const body = message(undefined, target === 'delay');
   if (target === 'appengine') await fetch(`${url}/_ah/warmup`);
   else expect([await post(url, body), await post(url, body)]).toEqual([204, 204]);
   await fetch(`${url}/loaded`);
