@@ -7,12 +7,15 @@ import { backOffAfter, defaultBackOff } from '../src/shared/core/retry-policy.ts
  */
 const retryableStatuses: readonly number[] = [401, 403, 404, 408, 409, 421, 423, 425, 429];
 
-/** Whether a sink's response rejects the message permanently. */
-export const isRefusal = (status: number, headers: Headers): boolean =>
-  status >= 400 &&
-  status < 500 &&
-  !retryableStatuses.includes(status) &&
-  !headers.has('retry-after');
+/**
+ * Whether a sink's response rejects the message permanently. On a route only 422 does, because a
+ * bad deploy of the sink can answer 400 or 405 to every message, which would break their order.
+ */
+export function isRefusal(status: number, headers: Headers, isRoute: boolean): boolean {
+  if (headers.has('retry-after')) return false;
+  if (isRoute) return status === 422;
+  return status >= 400 && status < 500 && !retryableStatuses.includes(status);
+}
 
 /** A whole stream waits behind its message, so one response must not stop it for days. */
 const longestDelayMs = 3_600_000;

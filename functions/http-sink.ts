@@ -19,6 +19,7 @@ export type HttpSinkSettings = {
   readonly audience?: string;
   /** Whether the start of an error response is stored with the failure. */
   readonly errorDetails?: boolean;
+  readonly isRoute?: boolean;
 };
 
 const loopback = new Set(['localhost', '127.0.0.1', '[::1]']);
@@ -56,7 +57,7 @@ function accessAdvice(audience: string, authorization: string | undefined): stri
 export function httpSink(
   sink: string,
   isQuoted: boolean,
-  { audience = '', errorDetails = false }: HttpSinkSettings,
+  { audience = '', errorDetails = false, isRoute = false }: HttpSinkSettings,
 ): Handler {
   const url = URL.canParse(sink) ? new URL(sink) : undefined;
   if (!url || url.username || url.password)
@@ -69,7 +70,8 @@ export function httpSink(
   return async (message, context) => {
     const authorization = await authorize?.();
     const { attempt = 1 } = context;
-    const deliveryAttempt = message.deliveryAttempt ?? attempt;
+    // Pub/Sub's own count includes deliveries that never reached the sink.
+    const deliveryAttempt = isRoute ? attempt : (message.deliveryAttempt ?? attempt);
     const response = await fetch(url, {
       method: 'POST',
       headers: {
@@ -94,7 +96,7 @@ export function httpSink(
       status === 401 || status === 403 ? `; ${accessAdvice(audience, authorization)}` : '';
     const text = `the sink ${url.origin} answered ${status}${advice}`;
     const delayMs = retryDelayOf(headers, attempt, system.clock.nowMs());
-    const error = isRefusal(status, headers)
+    const error = isRefusal(status, headers, isRoute)
       ? new ToolkitError('REFUSED', text)
       : new ToolkitError('SERVICE_UNAVAILABLE', text, undefined, delayMs);
     throw withExternalCause(error, {

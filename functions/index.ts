@@ -9,6 +9,7 @@ import { startFifo } from './fifo.ts';
 import type { HttpFunction } from './http.ts';
 import { withProbes } from './probes.ts';
 import { startRelease } from './release.ts';
+import { startRoute } from './route.ts';
 
 const targets: Readonly<
   Record<string, (environment: Environment, folder: string) => Promise<HttpFunction>>
@@ -17,6 +18,7 @@ const targets: Readonly<
   delay: startDelay,
   fifo: startFifo,
   release: startRelease,
+  route: startRoute,
 };
 
 /**

@@ -30,6 +30,7 @@ export async function loadSink(
     );
   const handle = await createSink(SINK, publisher, folder, SINK_IDEMPOTENCY_KEY, {
     audience: SINK_AUDIENCE,
+    isRoute: config.service.program === 'route',
     errorDetails: config.errorDetails,
     isOrdered: config.service.program !== 'dedup',
   });

@@ -26,11 +26,13 @@ const variablesOf = <Table extends OptionTable>(
 
 /** Results are kept only for `replay`, which no deployable has. */
 const dedup = variablesOf(dedupOptions, 'maxResultBytes');
+const fifo = [...dedup, ...variablesOf(fifoOptions), ...variablesOf(outboxOptions, 'relayPollMs')];
 const release = variablesOf(delayOptions, 'defaultMs', 'holdMs');
 
 const numbers: Partial<Record<Program, readonly string[]>> = {
   dedup,
-  fifo: [...dedup, ...variablesOf(fifoOptions), ...variablesOf(outboxOptions, 'relayPollMs')],
+  fifo,
+  route: fifo,
   delay: variablesOf(delayOptions, 'maxAttempts'),
   appengine: release,
   release,

@@ -30,6 +30,6 @@ export async function openDeployable(
     meter: otelMeter(),
     tracing: otelTracing(config.projectId, log),
     restIn: deployable === 'dedup' ? environment : undefined,
-    lookUpRestIn: ['fifo', 'delay'].includes(deployable) ? environment : undefined,
+    lookUpRestIn: ['fifo', 'route', 'delay'].includes(deployable) ? environment : undefined,
   });
 }

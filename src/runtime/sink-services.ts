@@ -19,7 +19,7 @@ import type { Runtime } from './runtime.ts';
 import type { PushService } from './services.ts';
 import type { RunningReceiver } from './transports/receive.ts';
 
-// The dedup and fifo functions: the receiver of `receive`, configured by variables.
+// The dedup, fifo and route functions: the receiver of `receive`, configured by variables.
 
 export type LoadedSink = { readonly handle: Sink; readonly reconcile?: Reconcile | undefined };
 
@@ -86,7 +86,9 @@ async function sinkService<Transaction>(
       token: 'platform',
       // A topic gets the due time with the message, and may be the delay function's input.
       deliverEarly: sinkTopicOf(runtime) !== undefined || SINK_DELIVER_EARLY === 'on',
-      holdUntil: holdUnlessDelayInput(runtime, () => receiver.known?.topic),
+      holdUntil: holdUnlessDelayInput(runtime, () =>
+        config.service.program === 'route' ? undefined : receiver.known?.topic,
+      ),
       timeoutMs: sinkTimeoutMsOf(config),
       perSecond: Number(SINK_RATE_PER_SECOND) || undefined,
       readMessage: createPushReader({ strays, system, log, subscription: name || undefined }),
@@ -158,7 +160,10 @@ function consumerOf({ config, log }: Configured, { reconcile }: LoadedSink): Con
   return { name, mode: mode === 'inbox' || mode === 'off' ? mode : 'lease', dedup, keys, lease };
 }
 
-function streamRulesOf({ config: { settings, tuning }, publisher }: Configured): FifoConfig {
+function streamRulesOf({
+  config: { settings, tuning, service },
+  publisher,
+}: Configured): FifoConfig {
   const { FIFO_START_AT: startAt } = settings;
   const onPoison = {
     block: 'block',
@@ -168,7 +173,8 @@ function streamRulesOf({ config: { settings, tuning }, publisher }: Configured):
   } as const;
   return {
     options: readOptions(fifoOptions, {}, tuning),
-    early: settings.FIFO_EARLY,
+    // A route always parks, as `receive` does, so its subscription may have ordering enabled.
+    ...(service.program !== 'route' && { early: settings.FIFO_EARLY }),
     onPoison: onPoison[settings.FIFO_ON_POISON],
     onNewEpoch: settings.FIFO_ON_NEW_EPOCH,
     ...(startAt !== '' && { startAt: startAt === 'first-seen' ? 'firstSeen' : Number(startAt) }),

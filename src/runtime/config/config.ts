@@ -8,6 +8,7 @@ import { explicitPostgresOf, type PostgresAddress } from './decide-database.ts';
 import { emulationOf } from './emulation.ts';
 import {
   deployables,
+  hasSink,
   type Program,
   readSettings,
   type SettingName,
@@ -144,6 +145,7 @@ const dedup = [
   'TASK_QUEUES' as const,
   ...all.filter((name) => /^(CONSUMER|SUBSCRIPTION|SINK|DEDUP_)/.test(name)),
 ];
+const fifo = [...dedup, ...all.filter((name) => name.startsWith('FIFO_'))];
 /** It also releases what `connect` has delayed, and any process can retry such a dead letter. */
 const release = {
   preset: presets.withStoredDeadLetters,
@@ -155,10 +157,9 @@ export const programs: Readonly<
   Record<Program, { readonly preset: Preset; readonly variables: readonly SettingName[] }>
 > = {
   dedup: { preset: presets.withStoredDeadLetters, variables: dedup },
-  fifo: {
-    preset: presets.withStoredDeadLetters,
-    variables: [...dedup, ...all.filter((name) => name.startsWith('FIFO_'))],
-  },
+  fifo: { preset: presets.withStoredDeadLetters, variables: fifo },
+  // A route has one subscription, so it can skip the sequence numbers that its filter excludes.
+  route: { preset: { ...presets.withStoredDeadLetters, sharesEndpoint: false }, variables: fifo },
   delay: {
     preset: presets.withStoredDeadLetters,
     variables: [
@@ -270,8 +271,7 @@ export function configOf(program: Program, environment: Environment, overrides: 
   const full = (topic: string) => fullTopicName(topic, projectId);
   const given = overrides.queues?.length ? overrides.queues : listOf(settings.TASK_QUEUES);
   // The queues of these functions only wake them, and take no delayed message.
-  const hasSink = program === 'dedup' || program === 'fifo';
-  const queues = hasSink ? [] : given;
+  const queues = hasSink(program) ? [] : given;
   const { release, releaseToken } = releaseOf(settings, overrides);
   // `connect` takes its database from its options alone.
   const postgres =
@@ -347,7 +347,7 @@ export function configOf(program: Program, environment: Environment, overrides: 
         : undefined,
     },
     /** The queues of the tasks that wake a receiver. */
-    wakeUps: hasSink
+    wakeUps: hasSink(program)
       ? {
           queues: given,
           hasQueue: given.length > 0 && settings.SUBSCRIPTION !== '' && !lacksDatabase,

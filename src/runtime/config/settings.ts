@@ -7,7 +7,11 @@ import {
 } from '../../shared/core/names.ts';
 import { type Environment, trimAndUnquote } from '../../shared/core/options.ts';
 
-export const deployables = ['dedup', 'delay', 'fifo', 'appengine', 'release'] as const;
+/** The functions that deliver messages to a sink. */
+const sinkFunctions = ['dedup', 'fifo', 'route'] as const;
+export const hasSink = (program: string): boolean => sinkFunctions.some((name) => name === program);
+
+export const deployables = [...sinkFunctions, 'delay', 'appengine', 'release'] as const;
 const commands = [
   'redrive',
   'relay',
@@ -98,7 +102,7 @@ export const settings = {
   CONSUMER: {
     about:
       'The deduplication scope: keys and stream positions are stored under this name. Give each consumer a different name.',
-    requiredBy: ['dedup', 'fifo'],
+    requiredBy: sinkFunctions,
     // Normalising the name would orphan existing keys and cursors.
     isVerbatim: true,
   },
@@ -108,7 +112,7 @@ export const settings = {
   },
   SINK: {
     about: 'Where messages are delivered: `topic:NAME`, `https://…` or `module:./path.js`.',
-    requiredBy: ['dedup', 'fifo'],
+    requiredBy: sinkFunctions,
     hasKind: true,
   },
   SINK_AUDIENCE: {
@@ -146,7 +150,8 @@ export const settings = {
   },
   SUBSCRIPTION: {
     about:
-      'The subscription that pushes to this function. `dedup` and `fifo` check its settings, and follow its back-off, attempt limit and retention.',
+      'The subscription that pushes to this function. A function with a sink checks its settings, and follows its back-off, attempt limit and retention.',
+    requiredBy: ['route'],
   },
   STORE: {
     about:
@@ -239,8 +244,8 @@ export const settings = {
   REDIS_CA_FILE: { about: "The PEM file of the CA that signed the Redis server's certificate." },
   TASK_QUEUES: {
     about:
-      'Full names of the queues that hold delayed messages and wake a push service for its retries, comma-separated: `projects/P/locations/L/queues/Q`. `dedup` and `fifo` use them only for retries, and need `SUBSCRIPTION` too.',
-    requiredBy: ['delay', 'appengine', 'release'],
+      'Full names of the queues that hold delayed messages and wake a push service for its retries, comma-separated: `projects/P/locations/L/queues/Q`. A function with a sink uses them only to wake itself, and needs `SUBSCRIPTION` too.',
+    requiredBy: ['route', 'delay', 'appengine', 'release'],
     isList: true,
     pattern: new RegExp(`^${queue}(,${queue})*$`),
   },
@@ -341,6 +346,15 @@ const leaseModeOnly = {
   DEDUP_EFFECTS: 'external',
 };
 
+/** A route keeps retrying a stream, so that the stream continues once its sink is repaired. */
+export const routeDefaults = { FIFO_ON_POISON: 'retry', SINK_TIMEOUT_MS: '30000' };
+
+/** Values with which a route could not keep its guarantees. */
+const notOnRoutes = [
+  ['FIFO_EARLY', 'nack', 'a nacked early message would block its predecessor forever'],
+  ['DEDUP_MODE', 'off', 'a route needs dedup records for its retries and delays'],
+] as const;
+
 export type SettingName = keyof typeof settings;
 type ValueOf<One> = One extends { oneOf: readonly (infer Value)[] } ? Value : string;
 export type Settings = { readonly [Name in SettingName]: ValueOf<(typeof settings)[Name]> };
@@ -351,9 +365,10 @@ export type Settings = { readonly [Name in SettingName]: ValueOf<(typeof setting
  */
 export function readSettings(program: Program, environment: Environment): Settings {
   const values: Record<string, string> = {};
+  const defaults: Environment = program === 'route' ? routeDefaults : {};
   for (const [name, setting] of Object.entries<Setting>(settings)) {
     const given = environment[name] ?? '';
-    const value = normalise(setting, given) || setting.default || '';
+    const value = normalise(setting, given) || defaults[name] || setting.default || '';
     if (value === '' && setting.requiredBy?.includes(program))
       throw invalid(
         `${name} is not set; ${programNames[program] ?? program} needs it. ${setting.about}`,
@@ -370,6 +385,9 @@ export function readSettings(program: Program, environment: Environment): Settin
       );
     values[name] = value;
   }
+  for (const [name, value, reason] of program === 'route' ? notOnRoutes : [])
+    if (values[name] === value)
+      throw invalid(`${name} is "${value}", but ${reason}; remove ${name}`);
   const needs = (name: SettingName, needed: SettingName) => {
     if (values[needed] === '')
       throw invalid(`${needed} is not set; ${name}=${values[name]} needs it`);

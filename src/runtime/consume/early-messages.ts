@@ -8,7 +8,8 @@ import {
 } from '../../shared/core/delivery.ts';
 import { dueOf } from '../../shared/core/due.ts';
 import { attribute, type Message } from '../../shared/core/message.ts';
-import type { Clock } from '../../shared/core/ports.ts';
+import type { Clock, Log } from '../../shared/core/ports.ts';
+import { warnOnce } from '../../shared/core/warn-once.ts';
 
 // A publisher in another language may set `ptk-deliver-at` or `ptk-delay-ms` on a topic that no
 // delay function reads. Released messages have neither. A function stores such a message like a
@@ -85,14 +86,20 @@ export type HoldUntil = (message: Message, dueAtMs: number) => Promise<number | 
  * its place in its stream or ordering key.
  */
 export async function retryIfEarly(
-  clock: Clock,
+  { clock, log }: { readonly clock: Clock; readonly log: Log },
   message: Message,
   holdUntil: HoldUntil,
 ): Promise<Verdict | undefined> {
   try {
     const dueAtMs = dueTimeOf(message) ?? 0;
     const untilMs = dueAtMs > clock.nowMs() ? await holdUntil(message, dueAtMs) : undefined;
-    return untilMs === undefined ? undefined : nackWithWait({ forMs: 0, untilMs });
+    if (untilMs === undefined) return undefined;
+    if (attribute.delayId in message.attributes)
+      warnOnce(
+        log,
+        `${attribute.delayId} has no effect here; to cancel or replace a message, publish the message to the delay function's topic`,
+      );
+    return nackWithWait({ forMs: 0, untilMs });
   } catch (error) {
     return verdictOfError(error);
   }

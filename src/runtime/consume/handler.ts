@@ -77,7 +77,7 @@ export type InputRules = {
  * counts, gets its attempt as `deliveryAttempt`
  */
 export function inputBy(
-  { system, config }: Pick<RuntimeContext, 'system' | 'config'>,
+  { system: { clock }, config, log }: Pick<RuntimeContext, 'system' | 'config' | 'log'>,
   { schema, deliverEarly, holdUntil }: InputRules,
   followsPolicy: boolean,
   onRun?: (message: Message) => void,
@@ -94,8 +94,8 @@ export function inputBy(
   };
   return (job) => {
     if (deliverEarly || !hasDueTime(job.message)) return inputOf(job);
-    if (!holdUntil) return refusalIfEarly(system.clock, job.message) ?? inputOf(job);
-    return retryIfEarly(system.clock, job.message, holdUntil).then(
+    if (!holdUntil) return refusalIfEarly(clock, job.message) ?? inputOf(job);
+    return retryIfEarly({ clock, log }, job.message, holdUntil).then(
       (retry) => retry ?? inputOf(job),
     );
   };

@@ -175,6 +175,11 @@ export function createRetries<Transaction>(
 
   const hasQueue = (message: Message) =>
     message.orderingKey !== '' && isOrdered() && !isInStream(message);
+  const blocksOrderingKey = (message: Message, { reason }: Verdict) =>
+    ['early', 'blocked'].includes(reason) &&
+    message.orderingKey !== '' &&
+    isOrdered() &&
+    isInStream(message);
 
   return {
     keepCopy: createCopies({
@@ -222,6 +227,9 @@ export function createRetries<Transaction>(
         return lacksQueue ? warnOfNoDatabase().then(() => verdict) : store(message, verdict, place);
       if (rules.storesDuplicates && isRunningDuplicate(verdict) && !lacksQueue)
         return store(message, verdict, place);
+      // A message that is too large to park would block a predecessor behind it in its ordering key.
+      if (isPushed && blocksOrderingKey(message, verdict))
+        return store(message, verdict, undefined);
       // A failed message is also stored if Pub/Sub might delete it instead of redelivering it.
       if (!isFailure(verdict) || !mayExpire(message) || isExpiring(message, !isInStream(message)))
         return verdict;

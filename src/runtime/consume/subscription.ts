@@ -420,7 +420,7 @@ function checkFits(
   facts: SubscriptionFacts,
   { mode, dedup, fifo }: ConsumerConfig & { readonly dedup: typeof defaults },
 ): void {
-  // Only a function sets `early`, and without stored retries it relies on the subscription.
+  // Only the fifo function sets `early`, and without stored retries it relies on the subscription.
   const ofStreams = fifo?.early
     ? checkFifoSubscription(facts, { early: fifo.early, leaseMs: fifo.options?.leaseMs ?? 0 })
     : checkStreamAttempts(facts, { early: 'park', leaseMs: dedup.leaseMs });

@@ -313,7 +313,7 @@ export function createResources(
         found = await readSubscription(name);
       }
       // A function starts before its subscription and the grant on it, and looks again at a push.
-      const isEarly = preset.sharesEndpoint && forPush?.suggested !== undefined;
+      const isEarly = preset.isFunction && forPush?.suggested !== undefined;
       if (found === 'denied' && !hasWarnedOfViewer && !isEarly) {
         hasWarnedOfViewer = true;
         const fix = `\`${gcloud.grant('pubsub.viewer')}\` grants the permission`;

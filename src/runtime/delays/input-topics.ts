@@ -41,7 +41,7 @@ export function createInputRecorder<Transaction>({
 
 /**
  * Holds a message until it is due, unless its topic is the input of a delay function.
- * @param topicOf `undefined` while the function cannot read its subscription
+ * @param topicOf `undefined` for a route, which always waits, and for an unknown subscription
  */
 export function holdUnlessDelayInput<Transaction>(
   { config, store, system: { clock } }: Parts<Transaction>,

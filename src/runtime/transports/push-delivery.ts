@@ -9,6 +9,7 @@ import { isPermissionDenied } from '../../shared/core/denials.ts';
 import { errorCodeOf, textOf } from '../../shared/core/errors.ts';
 import type { Message } from '../../shared/core/message.ts';
 import { isFailure } from '../../shared/core/retry-policy.ts';
+import { warnOnce } from '../../shared/core/warn-once.ts';
 import { captureScope } from '../../shared/execution/executor.ts';
 import { answerPush } from '../../shared/transports/push.ts';
 import { needsCheck } from '../../shared/wake/decide.ts';
@@ -24,6 +25,7 @@ import { retriesAtOnce } from '../consume/subscription-streams.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { deniedTopicOf } from '../context/dead-letters.ts';
 import type { KnownSubscription } from '../context/resources.ts';
+import { orderingWarningOf } from './decide-ordering-keys.ts';
 import { missingForStoredRetries } from './decide-push-retries.ts';
 
 type PushDeliveryParts<Transaction> = SubscriptionConsumerParts<Transaction> &
@@ -97,9 +99,12 @@ export async function openPushDelivery<Transaction>(
     },
   );
   const { deliver, deadLetters } = consuming;
+  const ordering = { hasOrdering: known?.facts.ordering, ordersStreams: fifo !== undefined };
 
   /** A delivery is acked only after a wake-up is scheduled for the work that it leaves. */
   const handle: VerdictHandler = async (message, given) => {
+    const warning = isFunction && orderingWarningOf(message, ordering);
+    if (warning) warnOnce(log, warning, { subscription: name });
     const verdict = await deliver(message, given);
     const isAvoidable =
       isFailure(verdict) || isRunningDuplicate(verdict) || (config.holdUntil && waitOf(verdict));

@@ -44,7 +44,7 @@ async function start(
 }
 
 export const startFunction = (
-  name: 'dedup' | 'delay' | 'fifo',
+  name: 'dedup' | 'delay' | 'fifo' | 'route',
   env: Readonly<Record<string, string>>,
 ): Promise<Deployed> =>
   start(name, framework, env, '/', (port) => [`--target=${name}`, `--port=${port}`]);

@@ -1,0 +1,23 @@
+import { attribute, type Message } from '../../shared/core/message.ts';
+
+type FunctionFacts = {
+  /** Whether the subscription has ordering enabled; `undefined` if that is unknown. */
+  readonly hasOrdering: boolean | undefined;
+  readonly ordersStreams: boolean;
+};
+
+/** The warning for an ordering key that a function cannot honour. */
+export function orderingWarningOf(
+  { orderingKey, attributes }: Pick<Message, 'orderingKey' | 'attributes'>,
+  { hasOrdering, ordersStreams }: FunctionFacts,
+): string | undefined {
+  if (orderingKey === '') return undefined;
+  const stream = attributes[attribute.stream];
+  if (ordersStreams && stream !== undefined)
+    return stream === orderingKey
+      ? undefined
+      : `ordering key not honoured: a message with ${attribute.stream} follows only the order of its stream; use the stream's name as the ordering key, or set no ordering key`;
+  return hasOrdering === false
+    ? 'ordering key not honoured: the subscription has no message ordering; deploy a route, whose subscription has ordering enabled'
+    : undefined;
+}
