@@ -28,7 +28,7 @@ export function sinkFunctions() {
 
   /** A function with a push subscription, a queue and an HTTP sink, as Terraform deploys it. */
   async function deployed(
-    name: 'dedup' | 'fifo',
+    name: 'dedup' | 'fifo' | 'route',
     answer: Answer,
     variables: Record<string, string> = {},
     plan: SubscriptionPlan = {},
@@ -88,8 +88,31 @@ export function sinkFunctions() {
     const logged = (text: string) =>
       running.log.filter(({ message }) => String(message).startsWith(text));
     const sweep = async () => (await fetch(`${running.url}/sweep`, { method: 'POST' })).json();
-    return { ptk, running, calls, deliveryAttempts, keys, logged, sweep, startInstance };
+    /** Publishes with Google's client, as a service in another language does. */
+    const publish = (key: string, attributes = {}, orderingKey = '', data = Buffer.from(key)) =>
+      ptk.pubsub
+        .topic('orders')
+        .publishMessage({ data, orderingKey, attributes: { 'ptk-key': key, ...attributes } });
+    return {
+      ptk,
+      settings,
+      publish,
+      running,
+      calls,
+      deliveryAttempts,
+      keys,
+      logged,
+      sweep,
+      startInstance,
+    };
   }
 
   return { ...shared, deployed };
 }
+
+/** The attributes of a publisher that numbers its own messages. */
+export const numbered = (stream: string, sequence: number) => ({
+  'ptk-stream': stream,
+  'ptk-seq': String(sequence),
+  'ptk-epoch': '1',
+});

@@ -1,0 +1,70 @@
+import { expect, test } from 'vitest';
+import { type Answer, numbered, sinkFunctions } from '../support/sink-functions.ts';
+
+const { deployed, backlog, waitingKeys } = sinkFunctions();
+const route = (answer: Answer, variables = {}, filter = '') =>
+  deployed('route', answer, variables, { isOrdered: true, maxDeliveryAttempts: 100, filter });
+
+test('an early message does not block a predecessor with the same ordering key, whatever its size', async () => {
+  const { publish, keys, logged } = await route(() => 204);
+  await publish('third', numbered('s', 3), 's', Buffer.alloc(1_100_000));
+  await publish('second', numbered('s', 2), 's');
+  await publish('first', numbered('s', 1), 's');
+  await expect.poll(keys).toEqual(['first', 'second', 'third']);
+  expect(logged('ordering key not honoured')).toEqual([]);
+});
+
+test('only 422 gives a message up, and an ordering key waits for the retries of other statuses', async () => {
+  const { ptk, publish, keys, deliveryAttempts } = await route((key, earlier) =>
+    key === 'invalid' ? 422 : key === 'retried' ? ([400, 405][earlier] ?? 204) : 204,
+  );
+  for (const key of ['retried', 'invalid', 'retried', 'last']) await publish(key, {}, 'order');
+  await expect.poll(keys).toEqual(['retried', 'retried', 'retried', 'invalid', 'last']);
+  expect(deliveryAttempts).toEqual([1, 2, 3, 1, 1]);
+  expect(waitingKeys('dead')).toEqual(['invalid']);
+  expect(await ptk.deadLetters.count()).toBe(1);
+});
+
+test('a delayed message keeps its place in its stream or ordering key, and uses no attempt', async () => {
+  const calledAtMs: number[] = [];
+  const { publish, keys, deliveryAttempts } = await route(() => {
+    calledAtMs.push(Date.now());
+    return 204;
+  });
+  const dueAtMs = Date.now() + 4_000;
+  const later = { 'ptk-deliver-at': new Date(dueAtMs).toISOString() };
+  await publish('key 1', later, 'order');
+  await publish('key 2', {}, 'order');
+  await publish('stream 2', numbered('s', 2));
+  await publish('stream 1', { ...numbered('s', 1), ...later });
+  await publish('plain', { 'ptk-delay-ms': '4000' });
+  await expect.poll(keys).toHaveLength(5);
+  for (const kind of ['key', 'stream'])
+    expect(keys().filter((key) => key?.startsWith(kind))).toEqual([`${kind} 1`, `${kind} 2`]);
+  expect(Math.min(...calledAtMs)).toBeGreaterThanOrEqual(dueAtMs);
+  expect(deliveryAttempts).toEqual([1, 1, 1, 1, 1]);
+});
+
+test('a stream continues past a message that the filter excludes', async () => {
+  const { ptk, keys } = await route(() => 204, {}, 'attributes.kind = "wanted"');
+  for (const [index, kind] of ['wanted', 'other', 'wanted'].entries())
+    await ptk.publish('orders', { key: `${index}`, stream: 's', text: '', attributes: { kind } });
+  await expect.poll(keys).toEqual(['0', '2']);
+});
+
+test('stored messages and parked streams obey SINK_CONCURRENCY', async () => {
+  let [open, mostOpen] = [0, 0];
+  const slowly: Answer = async () => {
+    mostOpen = Math.max(mostOpen, ++open);
+    await new Promise((resolve) => setTimeout(resolve, 100));
+    open -= 1;
+    return 204;
+  };
+  const { publish, keys, sweep } = await route(slowly, { SINK_CONCURRENCY: '2' });
+  const later = { 'ptk-deliver-at': new Date(Date.now() + 3_000).toISOString() };
+  for (let index = 0; index < 12; index++)
+    await publish(`${index}`, { ...later, ...(index % 2 && numbered(`s${index}`, 1)) });
+  await expect.poll(async () => (await sweep()) && keys(), { interval: 300 }).toHaveLength(12);
+  await expect.poll(() => backlog('billing')).toBe(0);
+  expect(mostOpen).toBeLessThanOrEqual(2);
+});
