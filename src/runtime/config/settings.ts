@@ -353,6 +353,8 @@ export const routeDefaults = { FIFO_ON_POISON: 'retry', SINK_TIMEOUT_MS: '30000'
 const notOnRoutes = [
   ['FIFO_EARLY', 'nack', 'a nacked early message would block its predecessor forever'],
   ['DEDUP_MODE', 'off', 'a route needs dedup records for its retries and delays'],
+  ['DEDUP_MODE', 'shadow', 'a route could then not store the messages of an ordering key'],
+  ['DEDUP_ON_OUTAGE', 'open', 'a route could then not store the messages of an ordering key'],
 ] as const;
 
 export type SettingName = keyof typeof settings;
