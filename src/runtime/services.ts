@@ -2,6 +2,7 @@ import type { VerdictHandler } from '../shared/core/delivery.ts';
 import { textOf } from '../shared/core/errors.ts';
 import { fullSubscriptionName } from '../shared/core/message.ts';
 import { delayConsumer } from '../shared/core/names.ts';
+import { warnOnce } from '../shared/core/warn-once.ts';
 import { createDelay } from '../shared/delay/on-message.ts';
 import { createLateness } from '../shared/delay/status.ts';
 import { codeOf, grpcCode } from '../shared/google/grpc.ts';
@@ -13,6 +14,7 @@ import { lookUpPauseMs } from './context/decide-look-ups.ts';
 import type { HttpCall } from './context/http.ts';
 import { recordReleaseDatabase } from './delays/release-database.ts';
 import type { Runtime } from './runtime.ts';
+import { delayOrderingWarningOf } from './transports/decide-ordering-keys.ts';
 
 /** A deployed function without its HTTP glue. */
 export type PushService = {
@@ -51,6 +53,8 @@ export async function delayService<Transaction>(
   });
   if (!handlerless) runtime.registration.delays(parts.release);
   const handleAndNote: VerdictHandler = (message, context) => {
+    const warning = delayOrderingWarningOf(message);
+    if (warning) warnOnce(runtime.log, warning);
     // No message waits for the look-up. An instance that loses its CPU continues in its next request.
     if (onInput) void noteInput(message.subscription);
     return handle(message, context);

@@ -21,3 +21,12 @@ export function orderingWarningOf(
     ? 'ordering key not honoured: the subscription has no message ordering; deploy a route, whose subscription has ordering enabled'
     : undefined;
 }
+
+/** The same for the delay function, whose tasks run in any order. A stream is sorted afterwards. */
+export const delayOrderingWarningOf = ({
+  orderingKey,
+  attributes,
+}: Pick<Message, 'orderingKey' | 'attributes'>): string | undefined =>
+  orderingKey === '' || attribute.stream in attributes
+    ? undefined
+    : "ordering key not honoured: the delay function publishes messages in any order; publish to a route's topic, or number the messages in a stream";
