@@ -1,3 +1,4 @@
+import { withAbsoluteDueTime } from '../../shared/core/due.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { forwarded } from '../../shared/core/forwarded-messages.ts';
 import { lazy, memoized } from '../../shared/core/lazy.ts';
@@ -62,7 +63,8 @@ export function createOperations<Transaction>(
     );
     return async (message: Message): Promise<void> => {
       const topic = await topicOf(message.subscription)();
-      await publisher.publish(topic, [forwarded(message, keyOrIdOf(message))]);
+      const again = { ...message, attributes: withAbsoluteDueTime(message) };
+      await publisher.publish(topic, [forwarded(again, keyOrIdOf(message))]);
     };
   };
 

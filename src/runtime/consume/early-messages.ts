@@ -9,7 +9,9 @@ import {
 import { dueOf } from '../../shared/core/due.ts';
 import { attribute, type Message } from '../../shared/core/message.ts';
 import type { Clock, Log } from '../../shared/core/ports.ts';
+import { longestWaitMs } from '../../shared/core/wait.ts';
 import { warnOnce } from '../../shared/core/warn-once.ts';
+import { isDeadLetter } from '../../shared/redrive/restore.ts';
 
 // A publisher in another language may set `ptk-deliver-at` or `ptk-delay-ms` on a topic that no
 // delay function reads. Released messages have neither. A function stores such a message like a
@@ -19,32 +21,29 @@ import { warnOnce } from '../../shared/core/warn-once.ts';
  * A message that is due this soon waits in the process. This also covers a publisher whose clock is
  * ahead.
  */
-const longestWaitMs = 10_000;
+const longestInProcessWaitMs = 10_000;
 
-/** @throws MALFORMED_MESSAGE */
-function dueTimeOf(message: Message): number | undefined {
-  const { attributes } = message;
-  // A dead letter keeps its attributes, and its subscribers need it immediately.
-  const isDeadLetter =
-    attributes[attribute.deadReason] !== undefined ||
-    attributes.CloudPubSubDeadLetterSourceSubscription !== undefined;
-  return isDeadLetter ? undefined : dueOf(message)?.dueAtMs;
-}
-
-/** How long until a message is due, or the verdict on one that cannot wait. */
-function decideEarly(message: Message, nowMs: number, mayWaitMs: number): number | Verdict {
+/** A message's due time, 0 if it has none, or the verdict on an invalid due time. */
+function dueTimeOf(message: Message): number | Verdict {
   try {
-    const dueAtMs = dueTimeOf(message) ?? nowMs;
-    if (dueAtMs - nowMs <= mayWaitMs) return Math.max(dueAtMs - nowMs, 0);
-    const fix =
-      'publish it to the topic of the delay function or with deliverAt, or subscribe with deliverEarly: true';
-    return deadLetter(
-      'refused',
-      `the message is due at ${new Date(dueAtMs).toISOString()}, but nothing delayed it: ${fix}`,
-    );
+    // A dead letter keeps its attributes, and its subscribers need it immediately.
+    return isDeadLetter(message) ? 0 : (dueOf(message)?.dueAtMs ?? 0);
   } catch (error) {
     return verdictOfError(error);
   }
+}
+
+/** How long until a message is due, or the verdict on a message that cannot wait. */
+function decideEarly(message: Message, nowMs: number, mayWaitMs: number): number | Verdict {
+  const due = dueTimeOf(message);
+  if (typeof due !== 'number') return due;
+  if (due - nowMs <= mayWaitMs) return Math.max(due - nowMs, 0);
+  const fix =
+    'publish it to the topic of the delay function or with deliverAt, or subscribe with deliverEarly: true';
+  return deadLetter(
+    'refused',
+    `the message is due at ${new Date(due).toISOString()}, but nothing delayed it: ${fix}`,
+  );
 }
 
 /**
@@ -58,7 +57,7 @@ export async function waitUntilDue(
   message: Message,
   { signal }: Context,
 ): Promise<Verdict | undefined> {
-  const early = decideEarly(message, clock.nowMs(), longestWaitMs);
+  const early = decideEarly(message, clock.nowMs(), longestInProcessWaitMs);
   if (typeof early !== 'number') return attribute.stream in message.attributes ? undefined : early;
   if (early === 0) return undefined;
   const { promise, resolve } = Promise.withResolvers<void>();
@@ -74,7 +73,7 @@ export async function waitUntilDue(
 
 /** The check directly before the handler, which parked messages reach too. */
 export function refusalIfEarly(clock: Clock, message: Message): Verdict | undefined {
-  const early = decideEarly(message, clock.nowMs(), longestWaitMs);
+  const early = decideEarly(message, clock.nowMs(), longestInProcessWaitMs);
   return typeof early !== 'number' ? early : early > 0 ? nack('early', early) : undefined;
 }
 
@@ -90,17 +89,18 @@ export async function retryIfEarly(
   message: Message,
   holdUntil: HoldUntil,
 ): Promise<Verdict | undefined> {
-  try {
-    const dueAtMs = dueTimeOf(message) ?? 0;
-    const untilMs = dueAtMs > clock.nowMs() ? await holdUntil(message, dueAtMs) : undefined;
-    if (untilMs === undefined) return undefined;
-    if (attribute.delayId in message.attributes)
+  const due = dueTimeOf(message);
+  // An invalid due time is rejected only where a valid due time would be awaited.
+  const dueAtMs = typeof due === 'number' ? due : Number.POSITIVE_INFINITY;
+  const untilMs = dueAtMs > clock.nowMs() ? await holdUntil(message, dueAtMs) : undefined;
+  if (untilMs === undefined) return undefined;
+  if (typeof due !== 'number' && untilMs === dueAtMs) return due;
+  for (const name of [attribute.delayId, attribute.target])
+    if (name in message.attributes)
       warnOnce(
         log,
-        `${attribute.delayId} has no effect here; to cancel or replace a message, publish the message to the delay function's topic`,
+        `${name} has no effect here; publish the message to the delay function's topic`,
       );
-    return nackWithWait({ forMs: 0, untilMs });
-  } catch (error) {
-    return verdictOfError(error);
-  }
+  // A longer delay consists of several waits.
+  return nackWithWait({ forMs: 0, untilMs: Math.min(untilMs, clock.nowMs() + longestWaitMs) });
 }

@@ -73,6 +73,27 @@ export function dueOf(
 }
 
 /**
+ * The attributes for republishing a message, whose delay must not start again with the new publish
+ * time. An invalid due time is kept, for the consumer to report.
+ */
+export function withAbsoluteDueTime(
+  message: Pick<Message, 'attributes' | 'publishTimeMs'>,
+): Message['attributes'] {
+  const { attributes } = message;
+  const { [attribute.delayMs]: delay, [attribute.delayFrom]: countedFrom, ...others } = attributes;
+  const isRelative =
+    (delay ?? countedFrom ?? durationMs(attributes[attribute.deliverAt] ?? '')) !== undefined;
+  try {
+    const due = isRelative && dueOf(message);
+    return due
+      ? { ...others, [attribute.deliverAt]: new Date(due.dueAtMs).toISOString() }
+      : attributes;
+  } catch {
+    return attributes;
+  }
+}
+
+/**
  * Converts `when` to a timestamp in ms, rounded up so that nothing is delivered early.
  * @param name the option name to use in error messages
  * @throws MALFORMED_MESSAGE for an invalid time, a timestamp in seconds, a negative or infinite

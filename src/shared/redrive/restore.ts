@@ -1,4 +1,4 @@
-import { dueOf } from '../core/due.ts';
+import { withAbsoluteDueTime } from '../core/due.ts';
 import { forwardedAttributes } from '../core/forwarded-messages.ts';
 import { attribute, type OutgoingMessage } from '../core/message.ts';
 import { type DeadLetterInfo, deadLetterPolicyAttributes, ownTopicOf } from './parse.ts';
@@ -53,12 +53,7 @@ function withOriginalSchedule(
 ): Record<string, string> {
   const { deadLetter, source, firstPublishedMs } = info;
   if (firstPublishedMs === undefined) return attributes;
-  const { [attribute.delayMs]: _, ...others } = attributes;
-  const dueAtMs = relativeDueAt(firstPublishedMs, attributes);
-  const due =
-    dueAtMs === undefined
-      ? attributes
-      : { ...others, [attribute.deliverAt]: new Date(dueAtMs).toISOString() };
+  const due = withAbsoluteDueTime({ attributes, publishTimeMs: firstPublishedMs });
   if (attributes[attribute.delayId] === undefined) return due;
   const [recordedTime = '', recordedSource] = attributes[redrivenAttribute]?.split(' ') ?? [];
   const currentTime =
@@ -73,20 +68,11 @@ function withOriginalSchedule(
   };
 }
 
-/** When a relative delay ends; `undefined` if the due time is absolute or invalid. */
-function relativeDueAt(
-  publishTimeMs: number,
-  attributes: Record<string, string>,
-): number | undefined {
-  const isDelay =
-    attributes[attribute.delayMs] !== undefined ||
-    /^p/i.test(attributes[attribute.deliverAt] ?? '');
-  try {
-    return isDelay ? dueOf({ attributes, publishTimeMs })?.dueAtMs : undefined;
-  } catch {
-    return undefined;
-  }
-}
+/** Whether a message is a dead letter. A redriven message may keep some of Pub/Sub's attributes. */
+export const isDeadLetter = ({ attributes }: Pick<OutgoingMessage, 'attributes'>): boolean =>
+  attribute.deadReason in attributes ||
+  deadLetterPolicyAttributes[redrivenAttribute in attributes ? 'attempts' : 'subscription'] in
+    attributes;
 
 /**
  * Names the sequence number that a message had, and the subscription that gave it up. Other

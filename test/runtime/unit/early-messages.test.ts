@@ -1,6 +1,11 @@
 import { expect, test, vi } from 'vitest';
-import { refusalIfEarly, waitUntilDue } from '../../../src/runtime/consume/early-messages.ts';
-import { ack, verdictOf } from '../../../src/shared/core/delivery.ts';
+import {
+  type HoldUntil,
+  refusalIfEarly,
+  retryIfEarly,
+  waitUntilDue,
+} from '../../../src/runtime/consume/early-messages.ts';
+import { ack, nackWithWait, verdictOf } from '../../../src/shared/core/delivery.ts';
 import type { Clock } from '../../../src/shared/core/ports.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 
@@ -61,3 +66,41 @@ test.each([dueIn(-1), { ...dueIn(3_600_000), 'ptk-dead-reason': 'refused' }])(
     expect(await delivered(attributes).verdict).toEqual(ack('processed'));
   },
 );
+
+function deferred(
+  attributes: Record<string, string>,
+  holdUntil: HoldUntil = async (_, atMs) => atMs,
+) {
+  const clock = { nowMs: () => startMs, monotonicMs: () => 0, after: () => () => {} };
+  const log = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
+  return { log, verdict: retryIfEarly({ clock, log }, testMessage({ attributes }), holdUntil) };
+}
+const waitOf = (ms: number) => nackWithWait({ forMs: 0, untilMs: startMs + ms });
+
+test('a function waits at most 366 days at a time', async () => {
+  const { verdict } = deferred({ 'ptk-deliver-at': '9999-12-31T00:00:00Z' });
+  expect(await verdict).toEqual(waitOf(366 * 86_400_000));
+});
+
+test("a function rejects an invalid due time, except on the delay function's input", async () => {
+  const invalid = { 'ptk-deliver-at': 'tomorrow' };
+  expect(await deferred(invalid).verdict).toMatchObject({ reason: 'malformed' });
+  expect(await deferred(invalid, async () => undefined).verdict).toBeUndefined();
+});
+
+test('a redriven message waits for its due time, unless it is a dead letter again', async () => {
+  const redriven = {
+    ...dueIn(60_000),
+    'ptk-redriven': '2026-01-01T00:00:00Z billing',
+    CloudPubSubDeadLetterSourceSubscription: 'billing',
+  };
+  expect(await deferred(redriven).verdict).toEqual(waitOf(60_000));
+  const dead = { ...redriven, CloudPubSubDeadLetterSourceDeliveryCount: '5' };
+  expect(await deferred(dead).verdict).toBeUndefined();
+});
+
+test.each(['ptk-delay-id', 'ptk-target'])('a function warns that it ignores %s', async (name) => {
+  const { log, verdict } = deferred({ ...dueIn(60_000), [name]: 'x' });
+  await verdict;
+  expect(log.warn).toHaveBeenCalledWith({}, expect.stringContaining(`${name} has no effect`));
+});
