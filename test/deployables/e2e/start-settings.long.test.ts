@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { startDedup } from '../../../functions/dedup.ts';
 import { startDelay } from '../../../functions/delay.ts';
 import { startFifo } from '../../../functions/fifo.ts';
+import { startRoute } from '../../../functions/route.ts';
 import { startAppEngine, startFunction } from '../../support/processes/deployables.ts';
 import {
   badSettings,
@@ -11,7 +12,12 @@ import {
   withoutAppEngine,
 } from '../support/start-cases.ts';
 
-const starts = { dedup: startDedup, delay: startDelay, fifo: startFifo } as const;
+const starts = {
+  dedup: startDedup,
+  delay: startDelay,
+  fifo: startFifo,
+  route: startRoute,
+} as const;
 /**
  * What the function of that name does in its process before it listens, done in this one: a process
  * takes a second to start.

@@ -28,6 +28,12 @@ export const badSettings: readonly [string, Name, Record<string, string>, RegExp
     { CONSUMER: 'c', SINK: 'topic:t-out' },
     /GOOGLE_CLOUD_PROJECT is not set/,
   ],
+  [
+    'a route that would nack early messages',
+    'route',
+    { ...delay, CONSUMER: 'c', SINK: 'https://s.test', SUBSCRIPTION: 'sub', FIFO_EARLY: 'nack' },
+    /FIFO_EARLY is "nack", but .*; remove FIFO_EARLY/,
+  ],
   ['a missing consumer', 'dedup', { ...project, SINK: 'topic:t-out' }, /CONSUMER is not set/],
   ['a missing sink', 'fifo', { ...project, CONSUMER: 'c' }, /SINK is not set/],
   [

@@ -9,7 +9,8 @@ const queue = 'projects/p/locations/l/queues/q';
 const dedup = { GOOGLE_CLOUD_PROJECT: 'p', CONSUMER: 'c', SINK: 'topic:out' };
 const delay = { GOOGLE_CLOUD_PROJECT: 'p', TASK_QUEUES: queue, FINAL_TOPIC: 'final' };
 const release = { ...delay, RELEASE_ACCOUNT: 'caller@p.iam.gserviceaccount.com' };
-const needed = { dedup, fifo: dedup, delay, appengine: delay, release } satisfies Record<
+const route = { ...dedup, SUBSCRIPTION: 's', TASK_QUEUES: queue };
+const needed = { dedup, fifo: dedup, route, delay, appengine: delay, release } satisfies Record<
   Deployable,
   object
 >;
@@ -55,6 +56,8 @@ describe('readSettings', () => {
       COLLECTION_PREFIX: '',
       DEAD_LETTER_TOPIC: '',
       SINK_AUDIENCE: '',
+      SINK_CONCURRENCY: '1000',
+      SINK_DELIVER_EARLY: 'off',
       SINK_IDEMPOTENCY_KEY: 'plain',
       SUBSCRIPTION: '',
       STORE: 'firestore',

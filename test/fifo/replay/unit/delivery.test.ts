@@ -28,7 +28,7 @@ test('a worker that has failed to check for a replay moves no stream until a che
       mustHold: () => false,
       isExpiring: () => false,
       isInStream: () => true,
-      deliverEarly: false,
+      rejectsEarly: true,
     },
   );
   await directives.read();
