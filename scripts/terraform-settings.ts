@@ -16,6 +16,8 @@ type Allowed =
 const texts = {
   dedup: /^(CONSUMER|SINK_\w+|SUBSCRIPTION|ERROR_DETAILS|LOG_LEVEL|PROBE_TIMEOUT_MS|DEDUP_\w+)$/,
   fifo: /^(CONSUMER|SINK_\w+|SUBSCRIPTION|ERROR_DETAILS|LOG_LEVEL|PROBE_TIMEOUT_MS|DEDUP_\w+|FIFO_\w+)$/,
+  route:
+    /^(SINK_(AUDIENCE|IDEMPOTENCY_KEY)|ERROR_DETAILS|LOG_LEVEL|PROBE_TIMEOUT_MS|DEDUP_\w+|FIFO_\w+)$/,
   delay: /^(DELAY_LEDGER|LOG_LEVEL|PROBE_TIMEOUT_MS)$/,
   release: /^(RELEASE_TOKEN|LOG_LEVEL|PROBE_TIMEOUT_MS)$/,
 } as const;
@@ -25,12 +27,15 @@ export type Configured = keyof typeof texts;
 const numbers: Readonly<Record<Configured, readonly OptionTable[]>> = {
   dedup: [dedupOptions],
   fifo: [fifoOptions, dedupOptions, outboxOptions],
+  route: [fifoOptions, dedupOptions, outboxOptions],
   delay: [delayOptions],
   release: [delayOptions],
 };
 
 /** Follow from other variables of Terraform. */
 const computed = new Set(['DEDUP_TTL_SECONDS']);
+/** A route's guarantees or its `timeout_seconds` determine these. */
+const fixedOnRoutes = /^(FIFO_EARLY|DEDUP_(MODE|ON_OUTAGE|LEASE_MS|MAX_RUN_MS))$/;
 
 /** For each deployable the names that `var.settings` may hold, and what each may be. */
 export function allowedSettings(): Readonly<Record<Configured, Readonly<Record<string, Allowed>>>> {
@@ -49,9 +54,17 @@ export function allowedSettings(): Readonly<Record<Configured, Readonly<Record<s
         [everyEnv ?? env, env].map((name): [string, Allowed] => [name, { range: [min, max] }]),
       ),
     );
-    return Object.fromEntries([...named, ...ranged].filter(([name]) => !computed.has(name)));
+    const isFixed = (name: string) =>
+      computed.has(name) || (deployable === 'route' && fixedOnRoutes.test(name));
+    return Object.fromEntries([...named, ...ranged].filter(([name]) => !isFixed(name)));
   };
-  return { dedup: of('dedup'), fifo: of('fifo'), delay: of('delay'), release: of('release') };
+  return {
+    dedup: of('dedup'),
+    fifo: of('fifo'),
+    route: of('route'),
+    delay: of('delay'),
+    release: of('release'),
+  };
 }
 
 /** `terraform/settings.json`: one line for each name. */

@@ -11,20 +11,32 @@ locals {
     state  = "keys, streams, outbox and delayed messages would be left behind and no longer read"
   }
 
+  lasting_of_routes = merge([
+    for name, route in var.routes : {
+      "routes.${name}.topic"              = { lost = "${local.anew.source}, and a topic that was created only for this route would be deleted", value = local.route_topics["route-${name}"] }
+      "routes.${name}.filter"             = { lost = local.anew.source, value = route.filter == null ? "" : route.filter }
+      "routes.${name}.settings.DEDUP_KEY" = { lost = local.anew.keys, value = lookup(route.settings, "DEDUP_KEY", "") }
+      "routes.${name}.create_topic" = {
+        lost  = local.creates_topic["route-${name}"] ? "the topic must be imported, and a destroy would then delete it" : "the topic would be deleted, and its subscriptions would get no more messages"
+        value = tostring(local.creates_topic["route-${name}"])
+      }
+    }
+  ]...)
+
   # Inputs that cannot change without losing data. Null means not in use.
   lasting = {
     "project_id"                  = { lost = local.anew.all, value = var.project_id }
     "name_prefix"                 = { lost = local.anew.all, value = var.name_prefix }
     "region"                      = { lost = local.anew.all, value = var.region }
-    "topics.final"                = { lost = local.anew.source, value = var.features.dedup ? local.topics.final : null }
+    "topics.final"                = { lost = local.anew.source, value = local.enabled.dedup ? local.topics.final : null }
     "topics.fifo"                 = { lost = local.anew.source, value = local.topics.fifo }
     "topics.delayed"              = { lost = local.anew.source, value = local.topics.delayed }
-    "dedup_backend"               = { lost = local.anew.keys, value = var.features.dedup ? var.dedup_backend : null }
+    "dedup_backend"               = { lost = local.anew.keys, value = local.enabled.dedup ? var.dedup_backend : null }
     "cache.two_tier"              = { lost = local.anew.keys, value = local.uses_cache ? tostring(var.cache.two_tier) : null }
     "cache.network"               = { lost = local.anew.keys, value = local.uses_cache ? coalesce(var.cache.network, "made here") : null }
     "cache.tier"                  = { lost = local.anew.keys, value = local.uses_cache && var.dedup_backend == "redis" ? var.cache.tier : null }
-    "settings.dedup.CONSUMER"     = { lost = local.anew.keys, value = var.features.dedup ? lookup(var.settings.dedup, "CONSUMER", "") : null }
-    "settings.dedup.DEDUP_KEY"    = { lost = local.anew.keys, value = var.features.dedup ? lookup(var.settings.dedup, "DEDUP_KEY", "") : null }
+    "settings.dedup.CONSUMER"     = { lost = local.anew.keys, value = local.enabled.dedup ? lookup(var.settings.dedup, "CONSUMER", "") : null }
+    "settings.dedup.DEDUP_KEY"    = { lost = local.anew.keys, value = local.enabled.dedup ? lookup(var.settings.dedup, "DEDUP_KEY", "") : null }
     "settings.fifo.CONSUMER"      = { lost = local.anew.state, value = var.features.fifo ? lookup(var.settings.fifo, "CONSUMER", "") : null }
     "settings.fifo.DEDUP_KEY"     = { lost = local.anew.keys, value = var.features.fifo ? lookup(var.settings.fifo, "DEDUP_KEY", "") : null }
     "postgres"                    = { lost = local.anew.state, value = local.uses_postgres ? "schema ${var.postgres.schema} on ${var.postgres.connection_name}" : null }
@@ -37,12 +49,12 @@ locals {
       value = local.uses_firestore && (!var.firestore.create || var.firestore.delete_on_destroy) ? tostring(var.firestore.create) : null
     }
   }
-  may_be_drained = concat(keys(local.lasting), [for input in keys(local.retentions) : "subscription.${input}"], ["features.dedup", "features.fifo", "features.delay", "features.stored_retries", "delay.mode", "delay.release", "delay.target_topics", "queues"])
+  may_be_drained = concat(keys(local.lasting), keys(local.lasting_of_routes), [for input in keys(local.retentions) : "subscription.${input}"], ["features.dedup", "features.fifo", "features.delay", "features.stored_retries", "delay.mode", "delay.release", "delay.target_topics", "queues"])
 }
 
 # Keeps each value as it was first applied, or as `drained` last let it through.
 resource "terraform_data" "lasting" {
-  for_each = { for input, of in local.lasting : input => of if of.value != null }
+  for_each = merge({ for input, of in local.lasting : input => of if of.value != null }, local.lasting_of_routes)
 
   input            = each.value.value
   triggers_replace = contains(var.drained, each.key) ? each.value.value : null
@@ -67,12 +79,30 @@ data "google_service_accounts" "now" {
 }
 
 resource "terraform_data" "turned_off" {
-  for_each = toset([for name in ["dedup", "fifo", "delay"] : name if !var.features[name]])
+  for_each = toset([for name, enabled in local.enabled : name if !enabled])
 
   lifecycle {
     precondition {
       condition     = contains(var.drained, "features.${each.key}") || !contains(data.google_service_accounts.now.accounts[*].account_id, "${var.name_prefix}-${each.key}")
-      error_message = "features.${each.key} was true and is now false: this would delete the function, its subscription${each.key == "delay" ? ", its queues" : ""} and its dead letters, including all pending messages. ${format(local.how_to_change, "features.${each.key}")}"
+      error_message = "features.${each.key} was true and is now false${var.features[each.key] == null ? ", which is its default beside routes (set features.dedup = true to keep the function)" : ""}: this would delete the function, its subscription${each.key == "delay" ? ", its queues" : ""} and its dead letters, including all pending messages. ${format(local.how_to_change, "features.${each.key}")}"
+    }
+  }
+}
+
+# The id of a route's account may be shortened, but its display name has the whole name.
+locals {
+  applied_routes = flatten([
+    for account in data.google_service_accounts.now.accounts[*] : regexall("^Pub/Sub toolkit route-(.+): runs the function$", account.display_name)
+    if startswith(account.account_id, "${var.name_prefix}-route-")
+  ])
+  removed_routes = [for name in local.applied_routes : "routes.${name}" if !contains(keys(var.routes), name) && !contains(var.drained, "routes.${name}")]
+}
+
+resource "terraform_data" "removed_routes" {
+  lifecycle {
+    precondition {
+      condition     = length(local.removed_routes) == 0
+      error_message = "Removing or renaming ${join(" and ", local.removed_routes)} would delete the function, its subscription and its dead letters, and its stored messages would never be delivered. A topic that was created only for a removed route would be deleted too. ${format(local.how_to_change, join("\", \"", local.removed_routes))}"
     }
   }
 }
@@ -155,7 +185,7 @@ resource "terraform_data" "delayed" {
 
 # Without its queue and its sweep, nothing would run the retries that dedup has stored and acked. fifo keeps its sweep.
 data "google_cloudfunctions2_function" "dedup" {
-  count = var.features.dedup && !contains(local.retrying, "dedup") ? 1 : 0
+  count = local.enabled.dedup && !contains(local.retrying, "dedup") ? 1 : 0
 
   project  = var.project_id
   location = var.region

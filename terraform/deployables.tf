@@ -1,10 +1,17 @@
 # --- accounts ---------------------------------------------------------------
 
+# An account id has at most 30 characters, so a hash replaces the end of a long route name.
+locals {
+  names       = { for key in setunion(local.functions, local.has_release ? ["release"] : []) : key => "${var.name_prefix}-${key}" }
+  account_ids = { for key, name in local.names : key => length(name) <= 30 ? name : "${substr(name, 0, 23)}-${substr(sha1(name), 0, 6)}" }
+  invoker_ids = { for key, name in local.names : key => length(name) <= 22 ? "${name}-invoker" : "${substr(name, 0, 15)}-${substr(sha1(name), 0, 6)}-invoker" }
+}
+
 resource "google_service_account" "deployable" {
-  for_each = setunion(local.functions, local.has_release ? ["release"] : [])
+  for_each = local.account_ids
 
   project      = var.project_id
-  account_id   = "${var.name_prefix}-${each.key}"
+  account_id   = each.value
   display_name = "Pub/Sub toolkit ${each.key}: ${each.key == "release" ? "publishes what is due" : "runs the function"}"
 
   depends_on = [module.services]
@@ -13,7 +20,28 @@ resource "google_service_account" "deployable" {
 # --- functions and what is pushed to them -----------------------------------
 
 locals {
+  # An instance opens up to 6 connections, so six routes, the delay function and its release service fit into 100.
+  postgres_instances = 2
+  saves_connections  = local.uses_postgres && local.has_routes && !local.enabled.dedup && !local.enabled.fifo
+  # 400 messages at a time limit the cost of a backlog and the load on a sink.
+  max_instances = coalesce(var.functions.max_instances, local.saves_connections ? local.postgres_instances : 20)
+  # Ten instances release 100 messages at a time. That is the 500 a second of one queue, at 0.2 s for each.
+  app_engine_instances = coalesce(var.app_engine.max_instances, local.saves_connections ? local.postgres_instances : 10)
+
   sources = { dedup = local.topics.final, fifo = local.topics.fifo, delay = local.topics.delayed }
+  # The settings that differ between functions and their subscriptions.
+  deployed = merge(local.route_functions, {
+    for name, enabled in local.enabled : name => {
+      entry_point           = name
+      topic                 = local.sources[name]
+      filter                = null
+      max_delivery_attempts = name == "fifo" ? var.fifo.max_delivery_attempts : var.subscription.max_delivery_attempts
+      ack_deadline_seconds  = var.subscription.ack_deadline_seconds
+      timeout_seconds       = var.functions.timeout_seconds
+      max_instances         = local.max_instances
+    } if enabled
+  })
+
   ca_file = "/etc/pubsub-toolkit/ca.pem"
   secrets = { for name in local.functions : name => name == "dedup" && local.uses_cache ? module.cache[0].secrets : {} }
 
@@ -27,7 +55,7 @@ locals {
 
 # `/relay` of the delay function creates the tasks that dead publishers left: only its account may add tasks to the queues.
 locals {
-  scheduled = { dedup = contains(local.retrying, "dedup") ? ["sweep"] : [], fifo = ["sweep", "relay"], delay = local.uses_handler ? ["relay"] : [] }
+  scheduled = { dedup = contains(local.retrying, "dedup") ? ["sweep"] : [], fifo = ["sweep", "relay"], route = ["sweep", "relay"], delay = local.uses_handler ? ["relay"] : [] }
 }
 
 module "subscription" {
@@ -35,20 +63,27 @@ module "subscription" {
   for_each = local.functions
 
   project_id                    = var.project_id
-  name                          = "${var.name_prefix}-${each.key}"
-  topic_id                      = local.sources[each.key]
+  name                          = local.names[each.key]
+  topic_id                      = local.deployed[each.key].topic
+  filter                        = local.deployed[each.key].filter
+  ordering                      = local.deployed[each.key].entry_point == "route"
   pubsub_agent                  = local.pubsub_agent
   push                          = module.function[each.key].push
-  ack_deadline_seconds          = var.subscription.ack_deadline_seconds
+  ack_deadline_seconds          = local.deployed[each.key].ack_deadline_seconds
   retention_seconds             = var.subscription.retention_seconds
   retain_acked_messages         = var.subscription.retain_acked_messages
   minimum_backoff_seconds       = var.subscription.minimum_backoff_seconds
   maximum_backoff_seconds       = var.subscription.maximum_backoff_seconds
-  max_delivery_attempts         = each.key == "fifo" ? var.fifo.max_delivery_attempts : var.subscription.max_delivery_attempts
+  max_delivery_attempts         = local.deployed[each.key].max_delivery_attempts
   dead_letter_retention_seconds = var.subscription.dead_letter_retention_seconds
   dead_letter_publishers = {
     for who, account in google_service_account.deployable : who => account.member
     if who == each.key || (each.key == "delay" && who == "release" && local.uses_handler)
+  }
+  # A scheduled call acks the copies of resolved dead letters, which ends their alert.
+  dead_letter_subscribers = {
+    for who, account in google_service_account.deployable : who => account.member
+    if who == each.key && length(local.scheduled[local.deployed[each.key].entry_point]) > 0
   }
   viewers = { (each.key) = google_service_account.deployable[each.key].member }
   labels  = var.labels
@@ -62,18 +97,19 @@ module "function" {
 
   project_id      = var.project_id
   region          = var.region
-  name            = "${var.name_prefix}-${each.key}"
-  entry_point     = each.key
+  name            = local.names[each.key]
+  invoker_id      = local.invoker_ids[each.key]
+  entry_point     = local.deployed[each.key].entry_point
   runtime         = var.runtime
   account_email   = google_service_account.deployable[each.key].email
   environment     = local.environment[each.key]
-  timeout_seconds = var.functions.timeout_seconds
+  timeout_seconds = local.deployed[each.key].timeout_seconds
   memory          = var.functions.memory
   cpu             = var.functions.cpu
   concurrency     = var.functions.concurrency
-  max_instances   = var.functions.max_instances
+  max_instances   = local.deployed[each.key].max_instances
   ingress         = var.functions.ingress
-  schedules       = { for path in local.scheduled[each.key] : path => "/${path}" }
+  schedules       = { for path in local.scheduled[local.deployed[each.key].entry_point] : path => "/${path}" }
   source_code     = local.function_code
   labels          = var.labels
 
@@ -108,8 +144,8 @@ locals {
   releases_per_instance = 10
   release_concurrency   = min(var.functions.concurrency, local.releases_per_instance)
   release_capacity = {
-    app_engine = var.app_engine.max_instances * local.releases_per_instance
-    function   = var.functions.max_instances * local.release_concurrency
+    app_engine = local.app_engine_instances * local.releases_per_instance
+    function   = local.max_instances * local.release_concurrency
   }
   releases_per_queue = [for release in local.releases : max(1, floor(local.release_capacity[release] / (var.queues.count + var.queues.draining)))]
   dispatches         = min(var.queues.max_concurrent_dispatches, local.releases_per_queue...)
@@ -147,7 +183,7 @@ module "delay" {
     location       = local.app_engine_location
     service        = local.app_engine_service
     instance_class = var.app_engine.instance_class
-    max_instances  = var.app_engine.max_instances
+    max_instances  = local.app_engine_instances
     max_requests   = local.releases_per_instance
     runtime        = var.runtime
     vpc_connector  = local.postgres_connector
@@ -167,6 +203,7 @@ module "release_function" {
   project_id      = var.project_id
   region          = var.region
   name            = "${var.name_prefix}-release"
+  invoker_id      = "${var.name_prefix}-release-invoker"
   entry_point     = "release"
   runtime         = var.runtime
   account_email   = google_service_account.deployable["release"].email
@@ -175,7 +212,7 @@ module "release_function" {
   memory          = var.functions.memory
   cpu             = var.functions.cpu
   concurrency     = local.release_concurrency
-  max_instances   = var.functions.max_instances
+  max_instances   = local.max_instances
   ingress         = var.functions.ingress
   vpc_connector   = local.postgres_connector
   source_code     = local.function_code

@@ -20,9 +20,11 @@ locals {
   # A task lives for 31 days, and the last copy that it publishes finds the key, too.
   dedup_ttl_seconds = var.subscription.retention_seconds + max(var.subscription.dead_letter_retention_seconds, var.features.delay ? 2678400 : 0) + 86400
   # A lease outlives the time in which Pub/Sub waits for an answer.
-  dedup_environment = {
+  consumer_environment = {
     DEDUP_TTL_SECONDS = tostring(local.dedup_ttl_seconds)
     DEDUP_LEASE_MS    = tostring(max(60000, var.subscription.ack_deadline_seconds * 1000))
+    # One request can start many stored messages, so the platform's limit alone does not protect the sink.
+    SINK_CONCURRENCY = tostring(var.functions.concurrency)
   }
 
   sinks = {
@@ -33,7 +35,7 @@ locals {
 
   delay_environment = merge(
     { FINAL_TOPIC = local.topics.final },
-    length(local.target_topics) > 0 ? { TARGET_TOPICS = join(",", local.target_topics) } : {},
+    length(local.delay_targets) > 0 ? { TARGET_TOPICS = join(",", local.delay_targets) } : {},
   )
 
   # Where new tasks go. A draining release is told the same, so that recurrences and long delays move with their next task.
@@ -55,13 +57,13 @@ locals {
   # A map for each, as objects of different attributes cannot be chosen from.
   own_environment = {
     dedup = merge(
-      local.dedup_environment,
+      local.consumer_environment,
       local.retry_environment.dedup,
       { CONSUMER = "${var.name_prefix}-dedup", SINK = local.sinks.dedup, STORE = local.store },
       local.uses_cache ? { REDIS_CA_FILE = local.ca_file } : {},
       local.uses_cache && !var.cache.two_tier ? {} : local.state_environment,
     )
-    fifo = merge(local.dedup_environment, local.retry_environment.fifo, local.state_environment, { CONSUMER = "${var.name_prefix}-fifo", SINK = local.sinks.fifo })
+    fifo = merge(local.consumer_environment, local.retry_environment.fifo, local.state_environment, { CONSUMER = "${var.name_prefix}-fifo", SINK = local.sinks.fifo })
     delay = merge(
       local.state_environment,
       local.delay_environment,
@@ -99,7 +101,15 @@ locals {
     { GOOGLE_CLOUD_PROJECT = var.project_id, PROBE_TOPIC = local.probe_topic },
   ) : null
 
-  environment = { for name in local.functions : name => merge(local.common_environment[name], local.own_environment[name], lookup(local.sink_environment, name, {}), var.settings[name]) }
+  user_settings = merge(var.settings, { for name, route in local.routes : name => route.settings })
+  environment = {
+    for name in local.functions : name => merge(
+      local.common_environment[name],
+      merge(local.own_environment, local.route_environment)[name],
+      { for function, audience in local.sink_audiences : "SINK_AUDIENCE" => audience if function == name },
+      local.user_settings[name],
+    )
+  }
 
   # The variables that the CLI needs to find a function's state.
   commands_environment = {

@@ -1,18 +1,25 @@
 # What the deployables may do. Each grant adds one member, on the one resource where there is such a thing.
 
 locals {
-  delay_topics = compact(concat([local.topics.final], local.target_topics))
+  delay_topics = compact(concat([local.topics.final], local.delay_targets))
   relay_topics = [for topic in var.fifo.relay_topics : startswith(topic, "projects/") ? topic : "projects/${var.project_id}/topics/${topic}"]
-  lane_topic   = lookup(var.settings.fifo, "FIFO_LANE_TOPIC", null)
-  lane         = local.lane_topic == null ? null : startswith(local.lane_topic, "projects/") ? local.lane_topic : "projects/${var.project_id}/topics/${local.lane_topic}"
 
-  # The relay of fifo publishes what dead publishers left: to its own source, or to the delayed topic if the message is due later.
-  publishes = {
+  # The functions that order streams, each with its diversion topic, if any.
+  lanes = {
+    for name in concat(["fifo"], keys(local.routes)) : name => [
+      for variable, topic in local.user_settings[name] :
+      startswith(topic, "projects/") ? topic : "projects/${var.project_id}/topics/${topic}" if variable == "FIFO_LANE_TOPIC"
+    ]
+  }
+
+  # Their relays share one outbox, so each relay may publish to the source of any of them, or to the delayed topic if the message is due later.
+  relayed = concat([local.topics.fifo, local.topics.delayed], values(local.route_topics), local.relay_topics)
+  publishes = merge({ for name in keys(local.routes) : name => concat(local.relayed, local.lanes[name]) }, {
     dedup   = [local.topics.dedup_out]
-    fifo    = concat([local.topics.fifo_out, local.topics.fifo, local.topics.delayed, local.lane], local.relay_topics)
+    fifo    = concat([local.topics.fifo_out], local.relayed, local.lanes.fifo)
     delay   = local.delay_topics
     release = concat(local.delay_topics, local.uses_handler ? [local.probe_topic] : [])
-  }
+  })
   publishers = merge([
     for who, account in google_service_account.deployable :
     { for topic in toset(compact(local.publishes[who])) : "${who} ${topic}" => { topic = topic, member = account.member } }
@@ -39,7 +46,8 @@ resource "google_service_account_iam_member" "push_tokens" {
   member             = local.pubsub_agent
 }
 
-# Firestore has nothing finer than the project, so a condition names the one database.
+# Firestore has nothing finer than the project, so a condition names the one database. A grant takes minutes to propagate,
+# so it does not wait for the indexes.
 resource "google_project_iam_member" "datastore_user" {
   for_each = local.uses_firestore ? local.database_users : []
 
@@ -49,7 +57,7 @@ resource "google_project_iam_member" "datastore_user" {
 
   condition {
     title      = "only-the-toolkit-database"
-    expression = "resource.name == \"projects/${var.project_id}/databases/${local.database}\""
+    expression = "resource.name == \"projects/${var.project_id}/databases/${var.firestore.name}\""
   }
 }
 

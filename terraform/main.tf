@@ -5,13 +5,21 @@ data "google_project" "this" {
 locals {
   pubsub_agent = "serviceAccount:service-${data.google_project.this.number}@gcp-sa-pubsub.iam.gserviceaccount.com"
 
-  functions             = toset([for name in ["dedup", "fifo", "delay"] : name if var.features[name]])
+  # Routes deduplicate, so beside them the dedup function is deployed only if an input asks for it.
+  configures_dedup = var.sinks.dedup != null || var.dedup_backend != "firestore" || length(var.settings.dedup) > 0
+  enabled = {
+    dedup = var.features.dedup != null ? var.features.dedup : !local.has_routes || local.configures_dedup
+    fifo  = var.features.fifo
+    delay = var.features.delay
+  }
+
+  functions             = toset(concat([for name, enabled in local.enabled : name if enabled], keys(local.routes)))
   has_release           = var.features.delay
   uses_handler          = var.features.delay && var.delay.mode == "handler"
   releases              = local.uses_handler ? compact([var.delay.release, var.delay.draining_release]) : []
   uses_app_engine       = contains(local.releases, "app_engine")
   uses_release_function = contains(local.releases, "function")
-  uses_cache            = var.features.dedup && var.dedup_backend != "firestore"
+  uses_cache            = local.enabled.dedup && var.dedup_backend != "firestore"
 
   # The deployables that keep state in the database.
   database_users = setsubtract(
@@ -78,7 +86,7 @@ locals {
   definitions = jsondecode(file("${path.module}/firestore.indexes.json"))
 
   # Dedup alone touches only these collections, unless its handler sends through the outbox.
-  needs_all   = var.features.fifo || var.features.delay || lookup(var.settings.dedup, "DEDUP_MODE", "lease") == "inbox"
+  needs_all   = local.has_routes || var.features.fifo || var.features.delay || lookup(var.settings.dedup, "DEDUP_MODE", "lease") == "inbox"
   collections = local.needs_all ? distinct(local.definitions.fieldOverrides[*].collectionGroup) : ["ptk-dedup", "ptk-duplicates", "ptk-services", "ptk-retries", "ptk-dead-letters", "ptk-payloads"]
 }
 
@@ -153,24 +161,33 @@ locals {
     )
   }
 
-  uses_final = var.features.dedup || var.features.delay || (var.features.fifo && var.topics.fifo == null)
-  made_topics = {
-    for key, topic in {
-      # Behind another topics.final it stays for what still waits for it, as long as delay.target_topics names it.
-      final     = { name = "${var.name_prefix}-final", made = local.uses_final && (var.topics.final == null || contains(local.target_topics, "projects/${var.project_id}/topics/${var.name_prefix}-final")), retention_seconds = null }
-      delayed   = { name = "${var.name_prefix}-delayed", made = var.features.delay && var.topics.delayed == null, retention_seconds = null }
-      dedup_out = { name = "${var.name_prefix}-dedup-out", made = var.features.dedup && var.sinks.dedup == null, retention_seconds = 86400 }
-      probe     = { name = "${var.name_prefix}-probe", made = local.uses_handler, retention_seconds = null }
-      fifo_out  = { name = "${var.name_prefix}-fifo-out", made = var.features.fifo && var.sinks.fifo == null, retention_seconds = 86400 }
-    } : key => topic if topic.made
+  uses_final = local.enabled.dedup || var.features.delay || (var.features.fifo && var.topics.fifo == null)
+  own_topics = {
+    # Behind another topics.final it stays for what still waits for it, as long as delay.target_topics names it.
+    final     = { name = "${var.name_prefix}-final", made = local.uses_final && (var.topics.final == null || contains(local.target_topics, "projects/${var.project_id}/topics/${var.name_prefix}-final")), retention_seconds = null }
+    delayed   = { name = "${var.name_prefix}-delayed", made = var.features.delay && var.topics.delayed == null, retention_seconds = null }
+    dedup_out = { name = "${var.name_prefix}-dedup-out", made = local.enabled.dedup && var.sinks.dedup == null, retention_seconds = 86400 }
+    probe     = { name = "${var.name_prefix}-probe", made = local.uses_handler, retention_seconds = null }
+    fifo_out  = { name = "${var.name_prefix}-fifo-out", made = var.features.fifo && var.sinks.fifo == null, retention_seconds = 86400 }
   }
+  made_topics = merge(
+    # A topic that a route reads outlives the function for which it was created.
+    {
+      for key, topic in local.own_topics : key => topic
+      if topic.made || (contains(values(local.route_topics), "projects/${var.project_id}/topics/${topic.name}") && !contains([for given in compact(values(var.topics)) : basename(given)], topic.name))
+    },
+    {
+      for topic in toset([for name, route in local.routes : route.topic if local.creates_topic[name]]) :
+      "routes/${topic}" => { name = topic, retention_seconds = null } if !contains(values(local.own_topics)[*].name, topic)
+    },
+  )
 
   # Full names, by what a topic is for; null where nothing uses it.
   short_topics = {
     final     = local.uses_final ? coalesce(var.topics.final, "${var.name_prefix}-final") : null
     fifo      = var.features.fifo ? coalesce(var.topics.fifo, var.topics.final, "${var.name_prefix}-final") : null
     delayed   = var.features.delay ? coalesce(var.topics.delayed, "${var.name_prefix}-delayed") : null
-    dedup_out = var.features.dedup ? local.sink_topics.dedup : null
+    dedup_out = local.enabled.dedup ? local.sink_topics.dedup : null
     fifo_out  = var.features.fifo ? local.sink_topics.fifo : null
   }
   topics = {
@@ -179,6 +196,7 @@ locals {
   }
   probe_topic   = "projects/${var.project_id}/topics/${var.name_prefix}-probe"
   target_topics = [for topic in var.delay.target_topics : startswith(topic, "projects/") ? topic : "projects/${var.project_id}/topics/${topic}"]
+  delay_targets = distinct(concat(local.target_topics, values(local.route_topics)))
 }
 
 module "topic" {

@@ -1,6 +1,6 @@
 output "topics" {
-  description = "Full topic names. Publish to `final`, `delayed` or, for streams, `fifo`. Subscribe to `dedup_out` and `fifo_out` if the sinks are topics."
-  value       = { for key, topic in local.topics : key => topic if topic != null }
+  description = "Full topic names. Publish to `route-NAME`, `final`, `delayed` or, for streams, `fifo`. Subscribe to `dedup_out` and `fifo_out` if the sinks are topics."
+  value       = merge({ for key, topic in local.topics : key => topic if topic != null }, local.route_topics)
 
   depends_on = [module.topic]
 }

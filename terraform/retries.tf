@@ -1,14 +1,14 @@
-# Pub/Sub slows a whole push subscription for each nack. With a queue, dedup and fifo store a failed message, ack it, and create a task that wakes them for its retry.
+# Pub/Sub slows a whole push subscription for each nack. With a queue, routes, dedup and fifo store a failed message, ack it, and create a task that wakes them for its retry.
 
 locals {
   # With enable_apis = false, Cloud Tasks and Cloud Scheduler are known to be enabled only if a release service uses them.
   stores_retries = coalesce(var.features.stored_retries, var.enable_apis || local.uses_handler)
 
   dedup_has_database = (!local.uses_cache || var.cache.two_tier) && lookup(var.settings.dedup, "DEDUP_MODE", "lease") != "off"
-  retrying           = toset([for name in local.functions : name if local.stores_retries && (name == "fifo" || (name == "dedup" && local.dedup_has_database))])
+  retrying           = setunion(keys(local.routes), [for name in local.functions : name if local.stores_retries && (name == "fifo" || (name == "dedup" && local.dedup_has_database))])
 
   retry_environment = {
-    for name in ["dedup", "fifo"] : name => merge(
+    for name in concat(["dedup", "fifo"], keys(local.routes)) : name => merge(
       { SUBSCRIPTION = "${var.name_prefix}-${name}" },
       contains(local.retrying, name) ? { TASK_QUEUES = "projects/${var.project_id}/locations/${local.queue_region}/queues/${google_cloud_tasks_queue.retries[name].name}" } : {},
     )
@@ -26,7 +26,7 @@ resource "google_cloud_tasks_queue" "retries" {
   # All retries that are due in the same second share a task.
   rate_limits {
     max_dispatches_per_second = 10
-    max_concurrent_dispatches = min(10, var.functions.max_instances * var.functions.concurrency)
+    max_concurrent_dispatches = min(10, local.deployed[each.key].max_instances * var.functions.concurrency)
   }
 
   retry_config {
@@ -72,7 +72,7 @@ resource "google_service_account_iam_member" "retries" {
 
 check "stored_retries" {
   assert {
-    condition     = var.features.stored_retries != true || !var.features.dedup || local.dedup_has_database
+    condition     = var.features.stored_retries != true || !local.enabled.dedup || local.dedup_has_database
     error_message = "features.stored_retries is true, but dedup has no database for its retries, and nacks instead. Set cache.two_tier = true, and do not set DEDUP_MODE to off."
   }
 }

@@ -3,28 +3,34 @@
 locals {
   settings = jsondecode(file("${path.module}/settings.json"))
 
+  # By the input that holds them.
+  given_settings = merge(
+    { for kind, values in var.settings : "settings.${kind}" => { kind = kind, values = values } },
+    { for name, route in var.routes : "routes.${name}.settings" => { kind = "route", values = route.settings } },
+  )
+
   unknown_settings = flatten([
-    for who, values in var.settings : [
-      for name in keys(values) :
-      "settings.${who}.${name} is not a configurable setting of ${who}; use one of ${join(", ", keys(local.settings[who]))}."
-      if !contains(keys(local.settings[who]), name)
+    for input, given in local.given_settings : [
+      for name in keys(given.values) :
+      "${input}.${name} is not a configurable setting of ${given.kind}; use one of ${join(", ", keys(local.settings[given.kind]))}."
+      if !contains(keys(local.settings[given.kind]), name)
     ]
   ])
   wrong_settings = flatten([
-    for who, values in var.settings : [
-      for name, value in values : concat(
+    for input, given in local.given_settings : [
+      for name, value in given.values : concat(
         [
-          for choices in compact([join(", ", try(local.settings[who][name].one_of, []))]) :
-          "settings.${who}.${name} is \"${value}\"; it must be one of ${choices}." if !contains(split(", ", choices), value)
+          for choices in compact([join(", ", try(local.settings[given.kind][name].one_of, []))]) :
+          "${input}.${name} is \"${value}\"; it must be one of ${choices}." if !contains(split(", ", choices), value)
         ],
         [
-          for range in try([local.settings[who][name].range], []) :
-          "settings.${who}.${name} is \"${value}\"; it must be a whole number from ${range[0]} to ${range[1]}."
+          for range in try([local.settings[given.kind][name].range], []) :
+          "${input}.${name} is \"${value}\"; it must be a whole number from ${range[0]} to ${range[1]}."
           if !try(can(regex("^[0-9]{1,15}$", value)) && tonumber(value) >= range[0] && tonumber(value) <= range[1], false)
         ],
         [
-          for pattern in try([local.settings[who][name].pattern], []) :
-          "settings.${who}.${name} is \"${value}\"; it must match ${pattern}." if !can(regex(pattern, value))
+          for pattern in try([local.settings[given.kind][name].pattern], []) :
+          "${input}.${name} is \"${value}\"; it must match ${pattern}." if !can(regex(pattern, value))
         ],
       )
     ]
@@ -34,7 +40,7 @@ locals {
   ack_deadline_ms   = var.subscription.ack_deadline_seconds * 1000
   short_leases      = [for name in ["dedup", "fifo"] : name if try(tonumber(var.settings[name].DEDUP_LEASE_MS) < local.ack_deadline_ms, false)]
   early             = lookup(var.settings.fifo, "FIFO_EARLY", "park")
-  on_poison         = lookup(var.settings.fifo, "FIFO_ON_POISON", "block")
+  missing_lanes     = [for input, given in local.given_settings : input if lookup(given.values, "FIFO_ON_POISON", "") == "divert" && lookup(given.values, "FIFO_LANE_TOPIC", "") == ""]
   fifo_lease_ms     = try(tonumber(var.settings.fifo.FIFO_LEASE_MS), 60000)
   missing_archives  = [for component, path in local.needed_archives : "source_archives.${component}: there is no file ${path}" if !fileexists(path)]
   inbox_needs_store = lookup(var.settings.dedup, "DEDUP_MODE", "lease") == "inbox" && local.uses_cache
@@ -43,6 +49,9 @@ locals {
   connector_regions = toset([var.region, local.uses_app_engine ? local.app_engine_region : var.region])
 
   on_delayed = [for name in ["final", "fifo"] : "topics.${name}" if local.topics.delayed != null && local.topics[name] == local.topics.delayed]
+
+  routes_on_delayed = [for name in keys(var.routes) : "routes.${name}.topic" if local.route_topics["route-${name}"] == local.topics.delayed]
+  unknown_drained   = [for input in setsubtract(var.drained, local.may_be_drained) : input if !can(regex("^routes\\.[a-z0-9-]+$", input))]
 
   # What keys may take of a node of Valkey, by its type.
   node_types_by_gb = {
@@ -74,8 +83,8 @@ resource "terraform_data" "rules" {
     }
 
     precondition {
-      condition     = length(setsubtract(var.drained, local.may_be_drained)) == 0
-      error_message = "drained contains unknown inputs: ${join(" and ", setsubtract(var.drained, local.may_be_drained))}. Valid inputs are ${join(", ", local.may_be_drained)}."
+      condition     = length(local.unknown_drained) == 0
+      error_message = "drained contains unknown inputs: ${join(" and ", local.unknown_drained)}. Valid inputs are ${join(", ", local.may_be_drained)}, and routes.NAME for a removed route."
     }
 
     precondition {
@@ -94,8 +103,8 @@ resource "terraform_data" "rules" {
     }
 
     precondition {
-      condition     = local.on_poison != "divert" || lookup(var.settings.fifo, "FIFO_LANE_TOPIC", "") != ""
-      error_message = "settings.fifo.FIFO_ON_POISON is divert: set settings.fifo.FIFO_LANE_TOPIC to an existing diversion topic."
+      condition     = length(local.missing_lanes) == 0
+      error_message = join(" ", [for input in local.missing_lanes : "${input}.FIFO_ON_POISON is divert: set ${input}.FIFO_LANE_TOPIC to an existing diversion topic."])
     }
 
     precondition {
@@ -141,6 +150,11 @@ resource "terraform_data" "rules" {
     precondition {
       condition     = length(local.on_delayed) == 0
       error_message = "topics.delayed and ${join(" and ", local.on_delayed)} are the same topic, ${coalesce(local.topics.delayed, "none")}: messages would be handled before they are due. Set topics.delayed to another topic, or omit it to create one."
+    }
+
+    precondition {
+      condition     = length(local.routes_on_delayed) == 0
+      error_message = "${join(" and ", local.routes_on_delayed)} and topics.delayed are the same topic, ${coalesce(local.topics.delayed, "none")}: the route would also deliver cancelled and replaced messages. Give the route another topic, and name that topic in ptk-target or topics.final."
     }
 
     precondition {

@@ -51,10 +51,77 @@ variable "enable_apis" {
 
 # --- what -------------------------------------------------------------------
 
+variable "routes" {
+  description = "Routes by name. Each route delivers the messages of `topic` to the HTTPS `url` once, in order and when they are due. Both attributes are required. See [Routes](#routes)."
+  type = map(object({
+    topic           = string
+    url             = string
+    service         = optional(string)
+    create_topic    = optional(bool)
+    filter          = optional(string)
+    concurrency     = optional(number)
+    rate_per_second = optional(number)
+    timeout_seconds = optional(number, 30)
+    settings        = optional(map(string), {})
+  }))
+  default  = {}
+  nullable = false
+
+  validation {
+    condition     = alltrue([for name, route in var.routes : (can(regex("^[a-z]([a-z0-9-]{0,25}[a-z0-9])?$", name)) && !can(regex("-(invoker|dead-letter)$", name)))])
+    error_message = "${join(", ", [for name, route in var.routes : "routes.${name}" if !(can(regex("^[a-z]([a-z0-9-]{0,25}[a-z0-9])?$", name)) && !can(regex("-(invoker|dead-letter)$", name)))])}: a name must have 1-27 lower-case letters, digits and hyphens, start with a letter, and not end with a hyphen, -invoker or -dead-letter."
+  }
+
+  validation {
+    condition     = alltrue([for name, route in var.routes : (can(regex("^(projects/[^/]+/topics/)?[A-Za-z][A-Za-z0-9._~+%-]{2,254}$", route.topic)) && !can(regex("(^|/)goog[^/]*$", route.topic)))])
+    error_message = "${join(", ", [for name, route in var.routes : "routes.${name}.topic is ${jsonencode(route.topic)}" if !(can(regex("^(projects/[^/]+/topics/)?[A-Za-z][A-Za-z0-9._~+%-]{2,254}$", route.topic)) && !can(regex("(^|/)goog[^/]*$", route.topic)))])}: a topic must be NAME or projects/PROJECT/topics/NAME. A name has 3-255 letters, digits and -._~+%, and starts with a letter (not with goog)."
+  }
+
+  validation {
+    condition     = alltrue([for name, route in var.routes : (route.create_topic != true || !can(regex("/", route.topic)))])
+    error_message = "${join(", ", [for name, route in var.routes : "routes.${name}.create_topic is true" if !(route.create_topic != true || !can(regex("/", route.topic)))])}: a full name refers to an existing topic. Use the short name, or omit create_topic."
+  }
+
+  validation {
+    condition     = alltrue([for name, route in var.routes : alltrue([for other in var.routes : can(regex("/", route.topic)) || other.topic != route.topic || (other.create_topic == false) == (route.create_topic == false)])])
+    error_message = "${join(", ", [for name, route in var.routes : "routes.${name}.create_topic" if !alltrue([for other in var.routes : can(regex("/", route.topic)) || other.topic != route.topic || (other.create_topic == false) == (route.create_topic == false)])])}: routes with the same topic must agree on whether the topic is created."
+  }
+
+  validation {
+    condition     = alltrue([for name, route in var.routes : can(regex("^https://[A-Za-z0-9._-]+(:[0-9]{1,5})?([/?][^\\s#]*)?$", route.url))])
+    error_message = "${join(", ", [for name, route in var.routes : "routes.${name}.url" if !can(regex("^https://[A-Za-z0-9._-]+(:[0-9]{1,5})?([/?][^\\s#]*)?$", route.url))])}: a URL must be https://HOST or https://HOST/PATH, without user, password, spaces or a fragment."
+  }
+
+  validation {
+    condition     = alltrue([for name, route in var.routes : (route.service == null || can(regex("^(projects/[^/]+/locations/[^/]+/services/)?[a-z]([a-z0-9-]{0,61}[a-z0-9])?$", route.service)))])
+    error_message = "${join(", ", [for name, route in var.routes : "routes.${name}.service is ${jsonencode(route.service)}" if !(route.service == null || can(regex("^(projects/[^/]+/locations/[^/]+/services/)?[a-z]([a-z0-9-]{0,61}[a-z0-9])?$", route.service)))])}: a service must be NAME, for a Cloud Run service in project_id and region, or projects/PROJECT/locations/REGION/services/NAME."
+  }
+
+  validation {
+    condition     = alltrue([for name, route in var.routes : (route.filter == null ? true : trimspace(route.filter) != "" && length(replace(base64encode(route.filter), "=", "")) <= 342)])
+    error_message = "${join(", ", [for name, route in var.routes : "routes.${name}.filter is ${jsonencode(route.filter)}" if !(route.filter == null ? true : trimspace(route.filter) != "" && length(replace(base64encode(route.filter), "=", "")) <= 342)])}: a filter must have 1-256 bytes. Omit it to receive every message."
+  }
+
+  validation {
+    condition     = alltrue([for name, route in var.routes : (route.concurrency == null ? true : route.concurrency >= 1 && route.concurrency <= 10000 && floor(route.concurrency) == route.concurrency)])
+    error_message = "${join(", ", [for name, route in var.routes : "routes.${name}.concurrency is ${jsonencode(route.concurrency)}" if !(route.concurrency == null ? true : route.concurrency >= 1 && route.concurrency <= 10000 && floor(route.concurrency) == route.concurrency)])}: the concurrency must be a whole number from 1 to 10000."
+  }
+
+  validation {
+    condition     = alltrue([for name, route in var.routes : (route.rate_per_second == null ? true : route.rate_per_second >= 0.01 && route.rate_per_second <= 10000)])
+    error_message = "${join(", ", [for name, route in var.routes : "routes.${name}.rate_per_second is ${jsonencode(route.rate_per_second)}" if !(route.rate_per_second == null ? true : route.rate_per_second >= 0.01 && route.rate_per_second <= 10000)])}: the rate must be from 0.01 to 10000."
+  }
+
+  validation {
+    condition     = alltrue([for name, route in var.routes : contains(range(1, 301), route.timeout_seconds)])
+    error_message = "${join(", ", [for name, route in var.routes : "routes.${name}.timeout_seconds is ${jsonencode(route.timeout_seconds)}" if !contains(range(1, 301), route.timeout_seconds)])}: the timeout must be a whole number from 1 to 300."
+  }
+}
+
 variable "features" {
-  description = "Features to deploy. The default is deduplication on Firestore, with alerts. `stored_retries` gives dedup and fifo a queue, so that they store failed messages instead of nacking them. It is on by default, except with enable_apis = false and no release service."
+  description = "Features to deploy. The default is deduplication on Firestore, with alerts. Beside `routes`, `dedup` is on by default only if `sinks.dedup`, `settings.dedup` or `dedup_backend` configures it. `stored_retries` gives dedup and fifo a queue, so that they store failed messages instead of nacking them. It is on by default, except with enable_apis = false and no release service. A route always has a queue."
   type = object({
-    dedup          = optional(bool, true)
+    dedup          = optional(bool)
     delay          = optional(bool, false)
     fifo           = optional(bool, false)
     observability  = optional(bool, true)
@@ -107,7 +174,7 @@ variable "sink_services" {
 }
 
 variable "subscription" {
-  description = "Settings of the functions' push subscriptions. A message is dead-lettered after `max_delivery_attempts`; the fifo subscription uses `fifo.max_delivery_attempts`. `retain_acked_messages` also keeps acked messages for `retention_seconds`, for a seek after the database is restored."
+  description = "Settings of the functions' push subscriptions. A message is dead-lettered after `max_delivery_attempts`; the fifo subscription uses `fifo.max_delivery_attempts`. A route has 100 attempts, and derives its ack deadline from its timeout. `retain_acked_messages` also keeps acked messages for `retention_seconds`, for a seek after the database is restored."
   type = object({
     ack_deadline_seconds          = optional(number, 60)
     retention_seconds             = optional(number, 604800)
@@ -229,7 +296,7 @@ variable "cache" {
 # --- fifo -------------------------------------------------------------------
 
 variable "fifo" {
-  description = "`max_delivery_attempts` limits deliveries on the fifo subscription; 0 is unlimited. With FIFO_EARLY=nack it must be 0 or 100, because early messages use up attempts. `relay_topics` lists other existing topics that the outbox relay may publish to."
+  description = "`max_delivery_attempts` limits deliveries on the fifo subscription; 0 is unlimited. With FIFO_EARLY=nack it must be 0 or 100, because early messages use up attempts. `relay_topics` lists other existing topics that the outbox relay of fifo or a route may publish to."
   type = object({
     max_delivery_attempts = optional(number, 100)
     relay_topics          = optional(set(string), [])
@@ -250,7 +317,7 @@ variable "fifo" {
 # --- delay ------------------------------------------------------------------
 
 variable "delay" {
-  description = "`mode` selects whether tasks call a release service (`handler`) or publish directly (`handler-less`). `release` is `app_engine` or `function`. `draining_release` keeps the previous release service running after a switch. `target_topics` lists existing topics that messages may name in ptk-target."
+  description = "`mode` selects whether tasks call a release service (`handler`) or publish directly (`handler-less`). `release` is `app_engine` or `function`. `draining_release` keeps the previous release service running after a switch. `target_topics` lists existing topics that messages may name in ptk-target, in addition to the topics of `routes`."
   type = object({
     mode             = optional(string, "handler")
     release          = optional(string, "app_engine")
@@ -336,15 +403,14 @@ variable "queues" {
 }
 
 variable "app_engine" {
-  description = "The App Engine release service. Set `create` to false and give its `location` if the application exists; it can never be moved or deleted. `service` defaults to `default` in a new application and `release` in an existing one. Allow 10 `max_instances` per queue. `grant_default_account` grants build roles to PROJECT@appspot.gserviceaccount.com. Disable it if that account was deleted, or if it already has the roles, which a destroy would revoke."
+  description = "The App Engine release service. Set `create` to false and give its `location` if the application exists; it can never be moved or deleted. `service` defaults to `default` in a new application and `release` in an existing one. Allow 10 `max_instances` per queue; the default is 10, or 2 for [routes on Postgres](#limits-of-a-route). `grant_default_account` grants build roles to PROJECT@appspot.gserviceaccount.com. Disable it if that account was deleted, or if it already has the roles, which a destroy would revoke."
   type = object({
     create   = optional(bool, true)
     location = optional(string)
     service  = optional(string)
     # Of its 384 MB ten releases of the largest messages take 262, the process included.
     instance_class = optional(string, "F1")
-    # Ten instances release 100 messages at a time. That is the 500 a second of one queue, at 0.2 s for each.
-    max_instances = optional(number, 10)
+    max_instances  = optional(number)
 
     grant_default_account = optional(bool, true)
   })
@@ -366,12 +432,12 @@ variable "app_engine" {
   }
 
   validation {
-    condition     = var.app_engine.max_instances >= 1 && var.app_engine.max_instances <= 1000
+    condition     = var.app_engine.max_instances == null ? true : var.app_engine.max_instances >= 1 && var.app_engine.max_instances <= 1000
     error_message = "app_engine.max_instances must be between 1 and 1000."
   }
 
   validation {
-    condition     = floor(var.app_engine.max_instances) == var.app_engine.max_instances
+    condition     = var.app_engine.max_instances == null ? true : floor(var.app_engine.max_instances) == var.app_engine.max_instances
     error_message = "app_engine.max_instances must be a whole number."
   }
 }
@@ -481,7 +547,7 @@ variable "runtime" {
 }
 
 variable "functions" {
-  description = "Resources and limits of each function. `timeout_seconds` must not exceed subscription.ack_deadline_seconds. `concurrency` is per instance. When all instances are full, a delivery is rejected and counts as an attempt."
+  description = "Resources and limits of each function. `timeout_seconds` must not exceed subscription.ack_deadline_seconds, and does not apply to routes. `concurrency` is per instance. `max_instances` defaults to 20, or 2 for [routes on Postgres](#limits-of-a-route). When all instances are full, a delivery is rejected and counts as an attempt."
   type = object({
     timeout_seconds = optional(number, 60)
     # A process takes 140 MB, and up to 500 with as many of the largest messages as it has in hand at a time: 1G leaves room.
@@ -489,9 +555,8 @@ variable "functions" {
     # Less than one takes one message at a time.
     cpu = optional(number, 1)
     # Handlers wait for stores and sinks most of their time. Of large messages most wait in their connections, whatever stands here.
-    concurrency = optional(number, 20)
-    # 400 messages at a time, as a limit of what a backlog may cost and of what a sink is to bear.
-    max_instances = optional(number, 20)
+    concurrency   = optional(number, 20)
+    max_instances = optional(number)
     ingress       = optional(string, "ALLOW_INTERNAL_ONLY")
   })
   default = {}
@@ -507,7 +572,7 @@ variable "functions" {
   }
 
   validation {
-    condition     = var.functions.max_instances >= 1 && var.functions.max_instances <= 1000
+    condition     = var.functions.max_instances == null ? true : var.functions.max_instances >= 1 && var.functions.max_instances <= 1000
     error_message = "functions.max_instances must be between 1 and 1000."
   }
 
@@ -527,7 +592,7 @@ variable "functions" {
   }
 
   validation {
-    condition     = alltrue([for number in [var.functions.timeout_seconds, var.functions.concurrency, var.functions.max_instances] : floor(number) == number])
+    condition     = alltrue([for number in [var.functions.timeout_seconds, var.functions.concurrency, var.functions.max_instances] : floor(number) == number if number != null])
     error_message = "functions.timeout_seconds, concurrency and max_instances must be whole numbers."
   }
 

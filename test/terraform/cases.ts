@@ -145,6 +145,35 @@ export const usedProjectCase: Case = {
   ],
 };
 
+export const billingRoute = { topic: 'orders', url: 'https://billing.example.com/events' };
+/** Its name is too long for the id of an account. */
+export const longRouteName = 'customer-notifications-mail';
+/** Routes on a new and an existing topic, with the delay function. */
+export const routesCase: Case = {
+  name: 'routes',
+  folder: '.',
+  variables: {
+    project_id: projectId,
+    postgres: existingPostgres,
+    features: { delay: true },
+    topics: { final: 'orders' },
+    routes: {
+      billing: billingRoute,
+      [longRouteName]: {
+        topic: 'customers',
+        create_topic: false,
+        url: 'https://mail.example.com',
+        filter: 'attributes.kind = "paid"',
+        concurrency: 50,
+        rate_per_second: 10,
+        timeout_seconds: 300,
+        settings: { ERROR_DETAILS: 'on' },
+      },
+    },
+  },
+  existing: [existingSecret, existing('google_pubsub_topic', { name: 'customers' })],
+};
+
 /** `examples/shop/terraform`, with alerts. */
 export const shopCase: Case = {
   name: 'shop',
@@ -180,6 +209,7 @@ export const rootCases: readonly Case[] = [
   switchingCase('function'),
   switchingCase('app_engine'),
   usedProjectCase,
+  routesCase,
   { name: 'valkey', folder: '.', variables: { project_id: projectId, dedup_backend: 'valkey' } },
 ];
 

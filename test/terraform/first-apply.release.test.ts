@@ -32,11 +32,21 @@ test('the service of the deployment guide is applied at once, and can be destroy
   expect(await deployment.destroy()).toEqual([]);
 });
 
-test('a service that could start before the field settings is found', { timeout }, async () => {
+test('a service that starts before the field settings, and a late grant, are found', {
+  timeout,
+}, async () => {
   const { late } = await firstApply(guideCase, [
     { file: 'modules/firestore/outputs.tf', from: 'google_firestore_field.this, ', to: '' },
+    {
+      file: 'modules/library/grants.tf',
+      from: '{var.firestore.name}',
+      to: '{module.firestore.database}',
+    },
   ]);
-  expect(late).toEqual([expect.stringMatching(/does not wait for \S+google_firestore_field/)]);
+  expect(late).toEqual([
+    expect.stringContaining('granted only after the indexes'),
+    expect.stringMatching(/does not wait for \S+google_firestore_field/),
+  ]);
 });
 
 test("the README's import blocks adopt existing resources without replacing them", async () => {

@@ -53,7 +53,7 @@ export const unusedGrants = (stage: Used): readonly string[] =>
  * `unusedGrants` shows whether it looks again.
  */
 const isGrantedAfterStart = (cloud: Stage['cloud'], account: string, resource: string) =>
-  /-(dedup|fifo)@/.test(account) &&
+  /-(dedup|fifo|route-.+)@/.test(account) &&
   grantsIn(cloud.all('google_pubsub_subscription_iam_member')).some(
     (grant) => grant.account === account && grant.on === resource,
   );

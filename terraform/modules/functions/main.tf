@@ -58,7 +58,7 @@ resource "google_cloudfunctions2_function" "this" {
 
 resource "google_service_account" "invoker" {
   project      = var.project_id
-  account_id   = "${var.name}-invoker"
+  account_id   = var.invoker_id
   display_name = "Pub/Sub toolkit ${var.entry_point}: invoker for its subscription and schedules"
 }
 

@@ -11,15 +11,20 @@ variable "region" {
 variable "name" {
   description = "Name of the function."
   type        = string
+}
+
+variable "invoker_id" {
+  description = "Id of the service account that is created to call the function."
+  type        = string
 
   validation {
-    condition     = length(var.name) <= 22
-    error_message = "A function name is limited to 22 characters, because the account NAME-invoker is limited to 30: with a release function, name_prefix must have 1-14 characters."
+    condition     = length(var.invoker_id) <= 30
+    error_message = "invoker_id is ${var.invoker_id}, but an account id is limited to 30 characters: with a release function, name_prefix must have 1-14 characters."
   }
 }
 
 variable "entry_point" {
-  description = "Which function of the archive this is: dedup, delay, fifo or release."
+  description = "Which function of the archive this is: dedup, delay, fifo, route or release."
   type        = string
 }
 

@@ -42,6 +42,7 @@ moved {
   to   = google_project_iam_member.datastore_user[0]
 }
 
+# A grant takes minutes to propagate, so it does not wait for the indexes.
 resource "google_project_iam_member" "datastore_user" {
   count = local.uses_postgres ? 0 : 1
 
@@ -51,8 +52,10 @@ resource "google_project_iam_member" "datastore_user" {
 
   condition {
     title      = "only-the-database-of-${var.name}"
-    expression = "resource.name == \"projects/${var.project_id}/databases/${module.firestore.database}\""
+    expression = "resource.name == \"projects/${var.project_id}/databases/${var.firestore.name}\""
   }
+
+  depends_on = [module.services]
 }
 
 resource "google_project_iam_member" "metric_writer" {

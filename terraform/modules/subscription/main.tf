@@ -98,6 +98,19 @@ resource "google_pubsub_topic_iam_member" "dead_letter_publisher" {
   member  = each.value
 }
 
+resource "google_pubsub_subscription_iam_member" "dead_letter_subscriber" {
+  for_each = var.dead_letter_subscribers
+
+  project      = var.project_id
+  subscription = google_pubsub_subscription.dead_letter[0].name
+  role         = "roles/pubsub.subscriber"
+  member       = each.value
+
+  lifecycle {
+    replace_triggered_by = [google_pubsub_subscription.dead_letter[0].id]
+  }
+}
+
 resource "google_pubsub_subscription_iam_member" "viewer" {
   for_each = var.viewers
 

@@ -35,7 +35,7 @@ variable "filter" {
 }
 
 variable "ordering" {
-  description = "Whether Pub/Sub orders messages by ordering key. Never for a function: an early message that it nacks would block its predecessor."
+  description = "Whether Pub/Sub orders messages by ordering key. Never for the fifo function: an early message that it nacks would block its predecessor."
   type        = bool
   default     = false
 }
@@ -97,6 +97,12 @@ variable "max_delivery_attempts" {
 
 variable "dead_letter_publishers" {
   description = "IAM members that may publish dead letters, by label."
+  type        = map(string)
+  default     = {}
+}
+
+variable "dead_letter_subscribers" {
+  description = "IAM members that may pull and ack its own dead letters, by label."
   type        = map(string)
   default     = {}
 }

@@ -75,8 +75,8 @@ describe('Terraform', () => {
     expect(
       configurations.get('modules/subscription/variables.tf')?.variable?.ordering?.[0],
     ).toMatchObject({ default: false });
-    expect(configurations.get('deployables.tf')?.module?.subscription?.[0]).not.toHaveProperty(
-      'ordering',
+    expect(configurations.get('deployables.tf')?.module?.subscription?.[0]?.ordering).toContain(
+      'entry_point == "route"',
     );
     expect(
       only('google_cloudfunctions2_function').filter(({ body }) => 'event_trigger' in body),
@@ -144,7 +144,7 @@ describe('environment variables', () => {
     );
   });
 
-  test.each(['dedup', 'fifo', 'delay', 'appengine', 'release'])(
+  test.each(['dedup', 'fifo', 'route', 'delay', 'appengine', 'release'])(
     'that %s requires are set by Terraform',
     (program) => {
       const required = Object.entries(settings).filter(

@@ -87,7 +87,7 @@ export const accessFaults: readonly Planted[] = [
   },
   {
     kind: 'a grant on the wrong database',
-    edits: [{ file: 'grants.tf', from: '{local.database}', to: '{var.name_prefix}' }],
+    edits: [{ file: 'grants.tf', from: '{var.firestore.name}', to: '{var.name_prefix}' }],
     foundBy: 'rules',
     says: /ptk-fifo@\S+ has no roles\/datastore\.user on \S+\/databases\/pubsub-toolkit/,
   },

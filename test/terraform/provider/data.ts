@@ -19,8 +19,9 @@ const readers: Readonly<Record<string, Reader>> = {
       .all('google_service_account')
       .filter(({ values }) => text(values.account_id).startsWith(text(config.prefix)))
       .map(
-        ({ values: { account_id = '', email = '', member = '' } }): Values => ({
+        ({ values: { account_id = '', display_name = '', email = '', member = '' } }): Values => ({
           account_id,
+          display_name,
           email,
           member,
         }),

@@ -1,6 +1,7 @@
+import { hasSink } from '../../../src/runtime/config/settings.ts';
 import { type Applied, blockOf, type Fields, isSame, textOf, type World } from './world.ts';
 
-export type Deployable = 'dedup' | 'delay' | 'fifo' | 'appengine' | 'release';
+export type Deployable = 'dedup' | 'delay' | 'fifo' | 'route' | 'appengine' | 'release';
 type Texts = Readonly<Record<string, string>>;
 export type Deployed = Applied & {
   readonly kind: Deployable;
@@ -17,7 +18,7 @@ export type Deployed = Applied & {
   readonly secrets: readonly string[];
 };
 
-const kinds: readonly string[] = ['dedup', 'delay', 'fifo', 'release'];
+const kinds: readonly string[] = ['dedup', 'delay', 'fifo', 'route', 'release'];
 const blocksOf = (fields: Fields | undefined, name: string) =>
   (fields?.[name] ?? []) as readonly Fields[];
 
@@ -95,6 +96,8 @@ export function deployedIn(world: World): readonly Deployed[] {
 export const isRelease = ({ kind }: Deployed): boolean =>
   kind === 'appengine' || kind === 'release';
 
+export const ordersStreams = ({ kind }: Deployed): boolean => kind === 'fifo' || kind === 'route';
+
 /** Whether a deployable keeps anything in Firestore. */
 export const usesFirestore = ({ kind, environment }: Deployed): boolean =>
   environment.STORE !== 'postgres' && (kind !== 'dedup' || environment.STORE !== 'redis');
@@ -106,10 +109,10 @@ export const pushedTo = (world: World, { uri }: Deployed) =>
     return uri !== '' && (endpoint === uri || endpoint.startsWith(`${uri}/`));
   });
 
-/** The queues whose tasks hold messages. Those of dedup and fifo only wake them, as the sweep does. */
+/** The queues whose tasks hold messages. A function with a sink has a queue that only wakes it. */
 export function delayQueuesIn(world: World): readonly Applied[] {
   const waking = deployedIn(world)
-    .filter(({ kind }) => kind === 'dedup' || kind === 'fifo')
+    .filter(({ kind }) => hasSink(kind))
     .map(({ environment }) => environment.TASK_QUEUES);
   return world
     .all('google_cloud_tasks_queue')

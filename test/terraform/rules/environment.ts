@@ -11,6 +11,7 @@ import type { Rule } from './world.ts';
 export const optionsOf: Readonly<Record<Deployable, readonly OptionTable[]>> = {
   dedup: [dedupOptions],
   fifo: [fifoOptions, dedupOptions, outboxOptions],
+  route: [fifoOptions, dedupOptions, outboxOptions],
   delay: [delayOptions],
   appengine: [delayOptions],
   release: [delayOptions],

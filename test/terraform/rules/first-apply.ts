@@ -1,12 +1,9 @@
 import { deployedIn } from './deployables.ts';
 import { type Applied, blockOf, hasWaitedFor, isSame, type Rule, textOf } from './world.ts';
 
-function isOnPostgres({ values }: Applied): boolean {
+function namesFirestore({ values }: Applied): boolean {
   const variables = blockOf(blockOf(values, 'template'), 'containers')?.env;
-  return (
-    Array.isArray(variables) &&
-    variables.some(({ name, value }) => name === 'STORE' && value === 'postgres')
-  );
+  return Array.isArray(variables) && variables.some(({ name }) => name === 'FIRESTORE_DATABASE');
 }
 
 /** The order that a new project needs. An apply can get it right by chance. */
@@ -32,6 +29,19 @@ export const firstApplyRules: readonly Rule[] = [
       }),
   },
   {
+    name: 'database access propagates while the indexes are built',
+    findings: (world) =>
+      world
+        .all('google_project_iam_member')
+        .filter(({ values }) => values.role === 'roles/datastore.user')
+        .filter(({ address, waitedFor = [] }) => {
+          // A service that shares another module's database waits for that whole module.
+          const module = address.slice(0, address.indexOf('google_project_iam_member'));
+          return waitedFor.includes(`${module}module.firestore.google_firestore_index.this`);
+        })
+        .map(({ address }) => `${address}: it is granted only after the indexes are built`),
+  },
+  {
     name: 'no service starts before all indexes and field settings are applied',
     findings(world) {
       const settings = [
@@ -40,7 +50,7 @@ export const firstApplyRules: readonly Rule[] = [
       ];
       const services = [
         ...deployedIn(world).filter(({ environment }) => environment.FIRESTORE_DATABASE),
-        ...world.all('google_cloud_run_v2_service').filter((service) => !isOnPostgres(service)),
+        ...world.all('google_cloud_run_v2_service').filter(namesFirestore),
       ];
       return services.flatMap((service) => {
         const late = settings.find((setting) => !hasWaitedFor(service, setting));

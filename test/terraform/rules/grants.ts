@@ -1,3 +1,4 @@
+import { hasSink } from '../../../src/runtime/config/settings.ts';
 import { type Deployed, deployedIn, pushedTo } from './deployables.ts';
 import { type NamedResource, resourcesNamedBy } from './named-resources.ts';
 import {
@@ -88,10 +89,9 @@ export function neededAtStart(deployed: Deployed): readonly Need[] {
     ({ variable }) => variable !== callers && !madeLater.includes(variable),
   );
   const queues = told.filter(({ type }) => type === 'google_cloud_tasks_queue');
-  // The tasks of dedup and fifo call their own push endpoint.
+  // The tasks of a function with a sink call its own push endpoint.
   const callsAppEngine =
-    kind !== 'dedup' &&
-    kind !== 'fifo' &&
+    !hasSink(kind) &&
     queues.length > 0 &&
     environment.DELAY_MODE !== 'handler-less' &&
     !environment.RELEASE_URL;

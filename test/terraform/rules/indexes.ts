@@ -1,4 +1,4 @@
-import { type Deployable, deployedIn } from './deployables.ts';
+import { type Deployable, deployedIn, ordersStreams } from './deployables.ts';
 import { type Fields, type Rule, textOf, type World } from './world.ts';
 
 /** The content of a `firestore.indexes.json`, as far as Terraform deploys it. */
@@ -23,6 +23,7 @@ const ofDelays = ['ptk-delays', 'ptk-payloads', 'ptk-lateness', 'ptk-dead-letter
 /** Where each deployable writes records that Firestore itself is to remove. */
 const endingCollections: Readonly<Record<Deployable, readonly string[]>> = {
   dedup: ['ptk-dedup', 'ptk-duplicates', 'ptk-services', 'ptk-dead-letters', 'ptk-payloads'],
+  route: ['ptk-dedup', 'ptk-duplicates', 'ptk-outbox', 'ptk-services'],
   fifo: ['ptk-dedup', 'ptk-duplicates', 'ptk-outbox', 'ptk-services'],
   delay: ofDelays,
   appengine: ofDelays,
@@ -38,9 +39,8 @@ export const endlessIn = ({ fieldOverrides }: Definitions): readonly string[] =>
     )
     .map((collection) => `no field of ${collection} has a TTL`);
 
-/** Collections that only the fifo function and publishers with numbers query. */
-const needIndexes = (world: World): boolean =>
-  deployedIn(world).some(({ kind }) => kind === 'fifo');
+/** Collections that only routes, the fifo function and publishers with numbers query. */
+const needIndexes = (world: World): boolean => deployedIn(world).some(ordersStreams);
 
 /**
  * Rules about the indexes of a database that this deployment uses; `definitions` says which the

@@ -1,4 +1,4 @@
-import { type Deployed, deployedIn } from './deployables.ts';
+import { type Deployed, deployedIn, ordersStreams } from './deployables.ts';
 import { type Applied, blockOf, type Rule, secondsOf, textOf } from './world.ts';
 
 /** App Engine calls two regions by other names than the rest of the cloud. */
@@ -79,10 +79,10 @@ export const storeRules: readonly Rule[] = [
         ),
   },
   {
-    name: 'the fifo function is swept and its outbox relayed every minute',
+    name: 'routes and the fifo function are swept, and their outbox is relayed, every minute',
     findings: (world) =>
       deployedIn(world)
-        .filter(({ kind }) => kind === 'fifo')
+        .filter(ordersStreams)
         .flatMap(({ address, uri }) =>
           ['/sweep', '/relay'].flatMap((path) => {
             const job = world

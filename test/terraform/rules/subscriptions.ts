@@ -1,3 +1,5 @@
+import { hasSink } from '../../../src/runtime/config/settings.ts';
+import { requestSecondsFor } from '../../../src/runtime/decide-sink-timeouts.ts';
 import type { NumberOption } from '../../../src/shared/core/options.ts';
 import { dedupOptions } from '../../../src/shared/dedup/options.ts';
 import { fifoOptions } from '../../../src/shared/fifo/options.ts';
@@ -59,7 +61,7 @@ function deadLetterSeconds({ values }: Applied, world: World): number {
 }
 
 const dedups = ({ kind, environment }: Deployed): boolean =>
-  (kind === 'dedup' || kind === 'fifo') && environment.DEDUP_MODE !== 'off';
+  hasSink(kind) && environment.DEDUP_MODE !== 'off';
 
 const pushes = (world: World) =>
   deployedIn(world).flatMap((deployed) =>
@@ -70,6 +72,9 @@ const pushes = (world: World) =>
     })),
   );
 
+const routePushes = (world: World) =>
+  pushes(world).filter(({ deployed }) => deployed.kind === 'route');
+
 export const subscriptionRules: readonly Rule[] = [
   {
     name: 'every function has a subscription that pushes to it',
@@ -79,17 +84,39 @@ export const subscriptionRules: readonly Rule[] = [
         .map(({ address }) => `${address}: nothing pushes to it`),
   },
   {
-    name: 'no subscription that pushes has message ordering',
+    name: 'no push subscription except that of a route has message ordering',
     findings: (world) =>
       world
         .all('google_pubsub_subscription')
         .filter(
           ({ values }) => values.enable_message_ordering === true && blockOf(values, 'push_config'),
         )
+        .filter(
+          (ordered) => !routePushes(world).some(({ subscription }) => subscription === ordered),
+        )
         .map(
           ({ address }) =>
             `${address}: enable_message_ordering must be false; an early message would stay in front of its predecessor`,
         ),
+  },
+  {
+    name: 'the subscription of a route has message ordering and 100 attempts',
+    findings: (world) =>
+      routePushes(world)
+        .filter(({ facts }) => !facts.ordering || facts.maxDeliveryAttempts !== 100)
+        .map(
+          ({ subscription }) => `${subscription.address}: a route needs ordering and 100 attempts`,
+        ),
+  },
+  {
+    name: "a route's request outlasts its last sink call",
+    findings: (world) =>
+      routePushes(world).flatMap(({ deployed: { address, environment, timeoutSeconds } }) => {
+        const needed = requestSecondsFor(Number(environment.SINK_TIMEOUT_MS));
+        return timeoutSeconds >= needed
+          ? []
+          : [`${address}: timeout_seconds is ${timeoutSeconds}; its sink needs ${needed}`];
+      }),
   },
   {
     name: 'Pub/Sub waits for an answer as long as a function may run',
