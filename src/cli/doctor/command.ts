@@ -3,7 +3,6 @@ import { configOf } from '../../runtime/config/config.ts';
 import { decideDatabase } from '../../runtime/config/decide-database.ts';
 import { ToolkitError } from '../../shared/core/errors.ts';
 import type { Environment } from '../../shared/core/options.ts';
-import { trimAndUnquote } from '../../shared/core/options.ts';
 import { quoted } from '../../shared/core/quoted.ts';
 import { databaseFlagsOf } from '../command-line/database-flags.ts';
 import { UsageError } from '../command-line/failure.ts';
@@ -14,7 +13,7 @@ import { printable } from '../command-line/printable.ts';
 import { commandLog } from '../command-line/with-runtime.ts';
 import { diagnose, isLocal } from './decide.ts';
 import { checkedIn, hasFoundNothing } from './decide-checked.ts';
-import { scopeOf } from './decide-scope.ts';
+import { targetOf } from './decide-target.ts';
 import { gatherFacts } from './gather.ts';
 import {
   checkedLines,
@@ -49,44 +48,29 @@ export async function runDoctor(
   print: (line: string) => void,
   say: (step: string) => void,
 ): Promise<number> {
-  const { subscription, consumer, terraform, live, json } = flags;
+  const { subscription, terraform, live, json } = flags;
   const stray = live ? undefined : liveFlags.find((name) => [flags[name] ?? []].flat().length > 0);
   if (stray) throw new UsageError(`--${stray} needs --live`);
   const output = terraform === undefined ? undefined : await readTerraformOutput(terraform);
-  const given: Environment = {
-    ...shell,
-    ...output?.variables,
-    ...(consumer !== undefined && { CONSUMER: consumer }),
-  };
+  const { environment, scope, subscriptions, functions } = targetOf(shell, output, flags);
   // It does not look for the schema first, as other commands do: a missing schema is a finding.
-  const choice = decideDatabase(given, databaseFlagsOf(flags));
+  const choice = decideDatabase(environment, databaseFlagsOf(flags));
   if (choice.database === 'firestore' && choice.warning) commandLog().warn({}, choice.warning);
   const postgres = postgresTargetOf(choice, databaseFlagsOf(flags));
   const fromTerraform = locationVariables.filter(
-    (name) => given[name] && given[name] !== shell[name],
+    (name) => environment[name] && environment[name] !== shell[name],
   );
   const location = {
-    variables: fromTerraform.map((name) => `${name}=${quoted(given[name] ?? '')}`).join(' '),
+    variables: fromTerraform.map((name) => `${name}=${quoted(environment[name] ?? '')}`).join(' '),
     flags: databaseWordsOf(postgres?.address, databaseFlagsOf(flags)),
   };
-  const scope = scopeOf(given, output?.root?.features);
-  // Doctor never opens Redis, so it can do without the secret.
-  const environment =
-    scope.isFunctions && scope.usesRedis && !given.REDIS_URL
-      ? { ...given, STORE: undefined }
-      : given;
-  // Without --live a subscription is compared with the variables, which are those of one function.
-  const applied = (live ? output : (output?.root ?? output))?.subscriptions ?? [];
-  const named = subscription.length > 0 ? subscription : applied;
-  const subscriptions = [
-    ...new Set([...named, trimAndUnquote(environment.SUBSCRIPTION ?? '')]),
-  ].filter((name) => name !== '');
   if (live)
     return (await import('./live.ts')).runLive({
       flags,
       environment,
       scope,
       subscriptions,
+      functions,
       functionSubscriptions: subscription.length > 0 ? [] : (output?.functionSubscriptions ?? []),
       postgres,
       location,
@@ -101,6 +85,7 @@ export async function runDoctor(
     sound,
     scope,
     subscriptions,
+    functions,
     postgres,
     own: ownPackage(),
     folder: process.cwd(),

@@ -17,6 +17,7 @@ export type WantedJob = JobTarget & {
 const commands = {
   receive: ['work'],
   fifo: ['sweep', 'relay'],
+  route: ['sweep'],
   delay: ['relay'],
   dedup: ['sweep'],
 };

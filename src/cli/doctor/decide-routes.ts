@@ -3,9 +3,9 @@ import { shortName } from '../../shared/core/names.ts';
 import type { CallerToken } from '../../shared/core/ports.ts';
 import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
 import type { TaskState } from '../../shared/google/admin.ts';
+import { type FunctionKind, functionKindOf } from '../../shared/services/decide-function.ts';
 import type { RegisteredSubscription } from '../../shared/services/registry.ts';
 import { probeStatus } from '../../shared/transports/route-probes.ts';
-import { type Feature, features } from './decide-scope.ts';
 import type { FoundSubscription, Outcome, Place } from './facts.ts';
 
 // Which URLs may be probed, and what their responses mean.
@@ -15,7 +15,7 @@ type Fault = { readonly why: string; readonly command: string };
 
 /** A push subscription whose endpoint is known to be one of the toolkit's. */
 export type PushRoute = Endpoint & {
-  readonly kind: 'receive' | Feature;
+  readonly kind: 'receive' | FunctionKind;
   readonly subscription: string;
   readonly isUnwrapped: boolean;
   /** Whether its registered version answers probes. */
@@ -28,6 +28,8 @@ export type RouteFacts = {
   readonly name: string;
   readonly push: NonNullable<FoundSubscription['push']>;
   readonly registered: readonly RegisteredSubscription[];
+  /** The function that Terraform's outputs name for this subscription. */
+  readonly deployed?: FunctionKind | undefined;
   /** Whether tasks are known to call a release service. */
   readonly hasRelease: boolean;
 };
@@ -40,7 +42,13 @@ const isAfter030 = (version: string): boolean =>
  * a dead letter.
  * @returns the route, or why it gets no probe
  */
-export function routeOf({ name, push, registered, hasRelease }: RouteFacts): PushRoute | string {
+export function routeOf({
+  name,
+  push,
+  registered,
+  deployed,
+  hasRelease,
+}: RouteFacts): PushRoute | string {
   const { endpoint: url, account, audience } = push;
   if (url.includes('__GCP_CloudEventsMode')) return 'Eventarc accepts only its own pushes';
   if (account === '') return 'its pushes carry no token';
@@ -48,13 +56,10 @@ export function routeOf({ name, push, registered, hasRelease }: RouteFacts): Pus
   const [own] = registered
     .filter((one) => one.name === id && one.delivery === 'push')
     .toSorted((a, b) => b.lastSeenAtMs - a.lastSeenAtMs);
-  // The root module names a function, its subscription and its invoker alike.
-  const isOfModule = (feature: Feature) =>
-    id.endsWith(`-${feature}`) && account.startsWith(`${id}-invoker@`);
   const kind =
     own?.service.program === 'connect'
       ? 'receive'
-      : features.find((feature) => (own ? own.service.program === feature : isOfModule(feature)));
+      : (deployed ?? functionKindOf(name, account, { subscriptions: registered }));
   if (!kind)
     return 'no receiver has registered it in this database, and other code might take a probe for a message: start the service once, or set SUBSCRIPTION for a function';
   return {

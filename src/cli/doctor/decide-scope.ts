@@ -1,10 +1,5 @@
 import { type Environment, trimAndUnquote } from '../../shared/core/options.ts';
-
-/**
- * The functions of the root module. Doctor takes the variables of the first one that is deployed.
- */
-export const features = ['fifo', 'delay', 'dedup'] as const;
-export type Feature = (typeof features)[number];
+import { type FunctionKind, functionKinds } from '../../shared/services/decide-function.ts';
 
 /** Why a part does not apply to a deployment, or false if it does. */
 type Absence = string | false;
@@ -13,6 +8,8 @@ type Absence = string | false;
 export type Scope = {
   /** Whether it is a deployment of functions, whose REDIS_URL is a secret that no output has. */
   readonly isFunctions: boolean;
+  /** The function whose variables doctor runs with, if that is known. */
+  readonly kind: FunctionKind | undefined;
   readonly usesRedis: boolean;
   /** False for the variables of the delay function, which has no dedup keys. */
   readonly keepsKeys: boolean;
@@ -38,7 +35,7 @@ const retryingCollections = [
  * Variables that were written by hand fit none: a fifo function can have the same ones as a dedup
  * function.
  */
-function functionOf(environment: Environment): Feature | undefined {
+function functionOf(environment: Environment): FunctionKind | undefined {
   const {
     SINK,
     STORE,
@@ -47,7 +44,10 @@ function functionOf(environment: Environment): Feature | undefined {
     TASK_QUEUES,
     DELAY_MODE,
   } = environment;
-  const named = features.find((feature) => DEAD_LETTER_TOPIC.endsWith(`-${feature}-dead-letter`));
+  // Only dedup is given a key store, which tells it from a route under a prefix with "route".
+  const mayBeRoute = SINK && TASK_QUEUES && (!STORE || STORE === 'postgres');
+  if (mayBeRoute && /-route-[^/]+-dead-letter$/.test(DEAD_LETTER_TOPIC)) return 'route';
+  const named = functionKinds.find((kind) => DEAD_LETTER_TOPIC.endsWith(`-${kind}-dead-letter`));
   // A function with a sink has a queue only for its retries.
   if (TASK_QUEUES && !SINK) return named === 'delay' && DELAY_MODE ? named : undefined;
   if (named === 'fifo' && SINK) return named;
@@ -58,19 +58,23 @@ function functionOf(environment: Environment): Feature | undefined {
 }
 
 /**
- * @param deployed the features in Terraform's outputs; without them the variables decide, and in
+ * @param deployed the kinds in Terraform's outputs; without them the variables decide, and in
  * doubt everything applies
  */
-export function scopeOf(environment: Environment, deployed?: readonly Feature[]): Scope {
-  const own = functionOf(environment);
+export function scopeOf(
+  environment: Environment,
+  deployed?: readonly FunctionKind[],
+  own = functionOf(environment),
+): Scope {
   const present = deployed ?? (own && [own]);
   const [store, mode, delayMode] = [
     environment.STORE,
     environment.DEDUP_MODE,
     environment.DELAY_MODE,
   ].map((value) => trimAndUnquote(value ?? ''));
-  const has = (feature: Feature) => present?.includes(feature) ?? true;
-  const isKeysOnly = !has('fifo') && !has('delay') && mode !== 'inbox';
+  const has = (kind: FunctionKind) => present?.includes(kind) ?? true;
+  const hasStreams = has('fifo') || has('route') || has('delay');
+  const isKeysOnly = !hasStreams && mode !== 'inbox';
   const ofDedup = environment.TASK_QUEUES ? retryingCollections : dedupCollections;
   const subject = deployed
     ? `the deployment has only ${deployed.join(' and ')}`
@@ -79,13 +83,14 @@ export function scopeOf(environment: Environment, deployed?: readonly Feature[])
     !applies && `not applicable: ${subject}${detail}`;
   return {
     isFunctions: present !== undefined,
+    kind: own,
     usesRedis: store === 'redis' || store === 'two-tier',
     keepsKeys: own !== 'delay',
     collections: isKeysOnly ? ofDedup : 'all',
     without: {
       database: unless(!(isKeysOnly && store === 'redis'), ', with keys in Redis and no database'),
       // The indexes of streams and the outbox come with every feature but dedup.
-      streams: unless(has('fifo') || has('delay')),
+      streams: unless(hasStreams),
       outbox: unless(!isKeysOnly),
       deadLetters: unless(
         !isKeysOnly || ofDedup === retryingCollections,

@@ -1,8 +1,8 @@
 import { shortName } from '../../shared/core/names.ts';
 import { quoted } from '../../shared/core/quoted.ts';
-import { checkFifoSubscription, checkSubscription } from '../../shared/transports/subscription.ts';
 import { type Shell, toolkitCommand } from './action-commands.ts';
 import { decideAttention } from './decide-attention.ts';
+import { mismatchesOf } from './decide-consuming.ts';
 import { decideFields } from './decide-fields.ts';
 import { decidePostgres } from './decide-postgres.ts';
 import {
@@ -220,13 +220,13 @@ export function usableSubscriptionsOf(
 /**
  * Deadlines, lifetimes, dead letters and ordering, by the rules that consumers themselves start by.
  */
-function unfitting({ consuming, place }: Facts, name: string, found: FoundSubscription): Finding[] {
-  const { fifo, ...dedup } = consuming;
-  const wrong = [
-    ...checkSubscription(found.facts, dedup),
-    ...(fifo ? checkFifoSubscription(found.facts, fifo) : []),
-  ];
-  return wrong.map(({ level, text }) => ({
+function unfitting(
+  { consuming, subscriptions, place }: Facts,
+  name: string,
+  found: FoundSubscription,
+): Finding[] {
+  const own = subscriptions.find((one) => one.name === name)?.consuming;
+  return mismatchesOf(found.facts, own ?? consuming).map(({ level, text }) => ({
     level: level === 'refuse' ? 'error' : 'warning',
     what: `subscription ${name}`,
     why: text,

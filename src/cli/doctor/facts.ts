@@ -1,5 +1,6 @@
 import type { Problem } from '../../shared/core/diagnosis.ts';
 import type { FieldSetting } from '../../shared/google/admin.ts';
+import type { FunctionKind } from '../../shared/services/decide-function.ts';
 import type { DatabaseHealth } from '../../shared/store/inspection.ts';
 import type {
   FifoSubscriptionRules,
@@ -90,12 +91,23 @@ export type FoundSubscription = {
   };
 };
 
+/** The settings of a consumer that its subscription must fit. */
+export type Consuming = {
+  readonly kind?: FunctionKind | undefined;
+  readonly leaseMs: number;
+  readonly ttlSeconds: number;
+  /** Undefined where nothing says that it is a fifo consumer. */
+  readonly fifo: FifoSubscriptionRules | undefined;
+};
+
 export type Subscription = {
   readonly name: string;
   /** `undefined` where there is none of the name. */
   readonly found: Told<FoundSubscription | undefined>;
-  /** Set if a registered service checks it against its own settings, which doctor does not know. */
-  readonly registeredTopic?: string;
+  /** Set if a service checks it against its own settings, which doctor does not know. */
+  readonly registeredTopic?: string | undefined;
+  /** The settings of the function that it pushes to, in place of `Facts.consuming`. */
+  readonly consuming?: Consuming;
 };
 
 export type Index = {
@@ -127,13 +139,8 @@ export type Facts = {
   readonly postgres?: PostgresFacts;
   readonly topics: readonly Topic[];
   readonly subscriptions: readonly Subscription[];
-  /** The consumer's settings. */
-  readonly consuming: {
-    readonly leaseMs: number;
-    readonly ttlSeconds: number;
-    /** Undefined where nothing says that it is a fifo consumer. */
-    readonly fifo: FifoSubscriptionRules | undefined;
-  };
+  /** The consumer that the shell's variables describe. */
+  readonly consuming: Consuming;
   readonly indexes: readonly Index[];
   /** Absent if Firestore was not reached. */
   readonly fields?: Fields;

@@ -10,10 +10,12 @@ import { quoted } from '../../shared/core/quoted.ts';
 import { system, waitAtMost } from '../../shared/core/time.ts';
 import { cloudAdmin } from '../../shared/google/admin.ts';
 import { attemptLimitOf, longestRetentionSeconds } from '../../shared/google/safe-resources.ts';
-import type { RegisteredSubscription } from '../../shared/services/registry.ts';
+import { functionKindOf } from '../../shared/services/decide-function.ts';
+import type { RegisteredSubscription, Registry } from '../../shared/services/registry.ts';
 import { retiredAs } from '../../shared/services/standing.ts';
 import { manifestIn, type ownPackage } from '../command-line/package-folder.ts';
 import { type Asking, answers, nameIn, placeOf, reachOf, told } from './ask.ts';
+import { consumingOf, hasVariablesOf } from './decide-consuming.ts';
 import { isReadable } from './decide-postgres.ts';
 import type { Scope } from './decide-scope.ts';
 import type { Facts, Place, Reach, Subscription, Told } from './facts.ts';
@@ -21,19 +23,23 @@ import { readAttention } from './read-attention.ts';
 import { fieldsOf, indexesOf } from './read-indexes.ts';
 import { type PostgresTarget, readPostgres } from './read-postgres.ts';
 import { type Need, readSubscription, readTopic } from './read-pubsub.ts';
-import type { soundSettings } from './sound-settings.ts';
+import { type SoundSettings, soundSettings } from './sound-settings.ts';
+import { type DeployedFunction, queuesOf } from './terraform-output.ts';
 
 export type Asked = {
-  readonly sound: ReturnType<typeof soundSettings>;
+  readonly sound: SoundSettings;
   readonly scope: Scope;
   /** If empty: the registered ones, and on an emulator all. */
   readonly subscriptions: readonly string[];
+  readonly functions?: readonly DeployedFunction[];
   readonly postgres?: PostgresTarget | undefined;
   readonly own: ReturnType<typeof ownPackage>;
   /** Where the program lies that uses the toolkit. */
   readonly folder: string;
   readonly say: (step: string) => void;
 };
+
+type CheckedFunction = DeployedFunction & { readonly sound: SoundSettings };
 
 const closeMs = 1_000;
 const mostEntries = 50;
@@ -47,12 +53,16 @@ export async function gatherFacts({
   sound,
   scope,
   subscriptions: named,
+  functions: deployed = [],
   postgres: target,
   own,
   folder,
   say,
 }: Asked): Promise<Facts> {
-  const { settings, numbers, environment } = sound;
+  const functions = deployed.map((one) => ({ ...one, sound: soundSettings(one.variables) }));
+  const { settings } = sound;
+  const allQueues = [...new Set([...settings.TASK_QUEUES.split(','), ...queuesOf(functions)])];
+  const environment = { ...sound.environment, TASK_QUEUES: allQueues.filter(Boolean).join(',') };
   const { without } = scope;
   const where = placeOf(settings, environment, own.folder, target?.place);
   const place = { ...where, timeoutMs: Number(settings.PROBE_TIMEOUT_MS) };
@@ -90,11 +100,11 @@ export async function gatherFacts({
       await checkProject(runtime, [], name).catch((error: unknown) => {
         if (errorCodeOf(error) === 'INVALID_SETTINGS') throw error;
       });
-    const registered = ('value' in resolved ? resolved.value.registry.subscriptions : []).filter(
-      ({ name, consumer }) =>
-        named.length > 0
-          ? named.some((one) => shortName(one) === name)
-          : settings.CONSUMER === '' || consumer === settings.CONSUMER,
+    const registry = 'value' in resolved ? resolved.value.registry : { subscriptions: [] };
+    const registered = registry.subscriptions.filter(({ name, consumer }) =>
+      named.length > 0
+        ? named.some((one) => shortName(one) === name)
+        : settings.CONSUMER === '' || consumer === settings.CONSUMER,
     );
     const queues = 'value' in resolved ? resolved.value.queues : runtime.config.delays.namedQueues;
     const narrowing = {
@@ -108,8 +118,10 @@ export async function gatherFacts({
         return 'value' in found ? { ...one, name: found.value } : one;
       }),
     );
+    const pushed = functions.flatMap(({ subscription }) => nameIn(subscription, place) || []);
+    const names = { named, pushed, isNarrowed: settings.CONSUMER !== '' || pushed.length > 0 };
     const [listed, indexes, outbox, attention, tasks] = await Promise.all([
-      isPubsub ? subscriptionsOf(pubsub, named, located, settings.CONSUMER !== '', place) : [],
+      isPubsub ? subscriptionsOf(pubsub, names, located, place) : [],
       firestore && isFirestore ? indexesOf(firestore, place, scope) : [],
       hasDatabase && !without.outbox ? told(place, () => outboxTopicsOf(runtime)) : unread,
       hasDatabase
@@ -121,14 +133,17 @@ export async function gatherFacts({
     ]);
     const retired = 'value' in attention ? attention.value.standing.retired : [];
     const deleted = retired.flatMap(({ name, why }) => (why === 'deleted' ? name : []));
-    const subscriptions = listed.filter(
-      ({ name }) => named.length > 0 || !deleted.includes(shortName(name)),
-    );
+    const subscriptions = listed
+      .filter(
+        ({ name }) =>
+          named.length > 0 || pushed.includes(name) || !deleted.includes(shortName(name)),
+      )
+      .map((one) => withFunctionSettings(one, functions, registry, sound));
     say('reading topics and TTL policies');
     const fields = isFirestore && (await fieldsOf(cloudAdmin(place), indexes, place, scope));
     const current = registered.filter((one) => !retiredAs(retired, one));
     const needs = neededTopics(
-      settings,
+      [settings, ...functions.map((one) => one.sound.settings)],
       subscriptions,
       current,
       'value' in outbox ? outbox.value : [],
@@ -142,7 +157,12 @@ export async function gatherFacts({
     );
     return {
       place: where,
-      settings: sound.wrong,
+      settings: [
+        ...functions.flatMap(({ name, sound: { wrong } }) =>
+          wrong.map((one) => ({ ...one, why: `${one.why} (function ${name})` })),
+        ),
+        ...sound.wrong,
+      ],
       clients: clientsOf(own.manifest, folder, target ? 'pg' : '@google-cloud/firestore'),
       services: {
         pubsub: pubsubReach,
@@ -157,16 +177,7 @@ export async function gatherFacts({
           named.includes(one.name) ||
           !(letterTopics.has(topicIn(one.found, place)) || isMadeForDeadLetters(one)),
       ),
-      consuming: {
-        leaseMs: numbers.dedup.leaseMs,
-        ttlSeconds: scope.keepsKeys ? numbers.dedup.ttlSeconds : Number.POSITIVE_INFINITY,
-        fifo: Object.keys(environment).some((name) => name.startsWith('FIFO_'))
-          ? {
-              early: settings.FIFO_EARLY === 'nack' ? 'nack' : 'park',
-              leaseMs: numbers.fifo.leaseMs,
-            }
-          : undefined,
-      },
+      consuming: consumingOf(sound, scope.kind),
       indexes,
       ...(fields && { fields }),
       attention,
@@ -181,11 +192,36 @@ export async function gatherFacts({
   }
 }
 
+/** The subscription of a function is compared only with the variables of that function. */
+function withFunctionSettings(
+  subscription: Subscription,
+  functions: readonly CheckedFunction[],
+  registry: Pick<Registry, 'subscriptions'>,
+  shell: SoundSettings,
+): Subscription {
+  const { name, found, registeredTopic } = subscription;
+  if (!('value' in found && found.value)) return subscription;
+  const own = functions.find((one) => shortName(one.subscription) === shortName(name));
+  if (own) return { name, found, consuming: consumingOf(own.sound, own.kind) };
+  const { push, topic } = found.value;
+  const kind = push && functionKindOf(name, push.account, registry);
+  if (!kind || registeredTopic !== undefined) return subscription;
+  return kind === 'delay' || hasVariablesOf(shell, name)
+    ? { name, found, consuming: consumingOf(shell, kind) }
+    : { name, found, registeredTopic: topic };
+}
+
+type Names = {
+  readonly named: readonly string[];
+  /** The subscriptions of the functions in Terraform's outputs. */
+  readonly pushed: readonly string[];
+  readonly isNarrowed: boolean;
+};
+
 async function subscriptionsOf(
   pubsub: PubSub,
-  named: readonly string[],
+  { named, pushed, isNarrowed }: Names,
   registered: readonly RegisteredSubscription[],
-  isNarrowed: boolean,
   place: Asking,
 ): Promise<readonly Subscription[]> {
   const readNamed = async (name: string): Promise<Subscription> => {
@@ -205,6 +241,7 @@ async function subscriptionsOf(
       name === '' ? [] : [[name, nameIn(topic, place)] as const],
     ),
   );
+  for (const name of pushed) if (!topics.has(name)) topics.set(name, '');
   const all = async () =>
     (await pubsub.getSubscriptions())[0].map(({ name }) => nameIn(name, place));
   const none =
@@ -240,15 +277,21 @@ const isMadeForDeadLetters = ({ name, found }: Subscription): boolean =>
 
 /** Each topic that something publishes to, once. */
 function neededTopics(
-  settings: Settings,
+  services: readonly Settings[],
   subscriptions: readonly Subscription[],
   registered: readonly RegisteredSubscription[],
   outbox: readonly string[],
   place: Place,
 ): Need[] {
-  const { DEAD_LETTER_TOPIC, FINAL_TOPIC, TARGET_TOPICS, FIFO_LANE_TOPIC, SINK } = settings;
-  const needs: readonly (readonly [name: string, need: string, isForLetters?: true])[] = [
-    [DEAD_LETTER_TOPIC, 'DEAD_LETTER_TOPIC sends dead letters there', true],
+  type Row = readonly [name: string, need: string, isForLetters?: true];
+  const needs: readonly Row[] = [
+    ...services.map(
+      ({ DEAD_LETTER_TOPIC }): Row => [
+        DEAD_LETTER_TOPIC,
+        'DEAD_LETTER_TOPIC sends dead letters there',
+        true,
+      ],
+    ),
     ...subscriptions.map(
       ({ name, found }) =>
         [
@@ -262,12 +305,14 @@ function neededTopics(
         ? [[registeredTopic || name, `subscription ${name} needs a topic`] as const]
         : [],
     ),
-    [FINAL_TOPIC, 'FINAL_TOPIC is where delayed messages go when they are due'],
-    ...TARGET_TOPICS.split(',').map(
-      (name) => [name, 'TARGET_TOPICS lets messages name it'] as const,
-    ),
-    [FIFO_LANE_TOPIC, 'FIFO_LANE_TOPIC is where diverted streams go'],
-    [/^topic:(.+)/.exec(SINK)?.[1] ?? '', 'SINK publishes to it'],
+    ...services.flatMap(({ FINAL_TOPIC, TARGET_TOPICS, FIFO_LANE_TOPIC, SINK }): Row[] => [
+      [FINAL_TOPIC, 'FINAL_TOPIC is where delayed messages go when they are due'],
+      ...TARGET_TOPICS.split(',').map(
+        (name) => [name, 'TARGET_TOPICS lets messages name it'] as const,
+      ),
+      [FIFO_LANE_TOPIC, 'FIFO_LANE_TOPIC is where diverted streams go'],
+      [/^topic:(.+)/.exec(SINK)?.[1] ?? '', 'SINK publishes to it'],
+    ]),
     ...registered.map(
       ({ consumer, deadLetterTopic, storesDeadLetters }) =>
         [

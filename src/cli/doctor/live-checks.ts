@@ -38,6 +38,7 @@ import { fixesFor } from './fixes.ts';
 import type { Live } from './live-context.ts';
 import { readPostgres } from './read-postgres.ts';
 import { type Need, readTopic } from './read-pubsub.ts';
+import { queuesOf } from './terraform-output.ts';
 
 // The steps of `doctor --live` that only read.
 
@@ -244,9 +245,10 @@ export const noQueues = 'TASK_QUEUES is not set';
 
 export async function checkQueues(live: Live): Promise<Outcome> {
   const { place, account, runtime, admin } = live;
-  const { queues } = runtime.config.delays;
+  const { queues: own } = runtime.config.delays;
+  const queues = [...new Set([...own, ...queuesOf(live.functions)])];
   if (queues.length === 0) return skipped('queues', noQueues);
-  // The dedup and fifo functions never delete a task.
+  // A function with a sink never deletes a task.
   const needed: readonly Permission[] =
     live.scope.isFunctions && live.scope.keepsKeys
       ? ['cloudtasks.tasks.create']
@@ -270,13 +272,16 @@ export async function checkQueues(live: Live): Promise<Outcome> {
     ]);
     if ('value' in read && read.value === 'missing')
       return { findings: [stoppedQueue(queue, 'missing', place)] };
-    const grants = decideGrants(
-      live,
-      what,
-      queue,
-      needed,
-      await told(place, () => admin.queuePermissions(queue, needed)),
-    );
+    // This account needs no grant on the queue of another function.
+    const grants = !own.includes(queue)
+      ? {}
+      : decideGrants(
+          live,
+          what,
+          queue,
+          needed,
+          await told(place, () => admin.queuePermissions(queue, needed)),
+        );
     if ('value' in read) return merged([settingsOf(queue, read.value), grants]);
     const command = fixesFor(place).grant('cloudtasks.viewer', account, queue);
     return merged([

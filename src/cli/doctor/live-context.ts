@@ -5,6 +5,7 @@ import type { Environment } from '../../shared/core/options.ts';
 import type { CloudAdmin } from '../../shared/google/admin.ts';
 import type { Asking } from './ask.ts';
 import type { Scope } from './decide-scope.ts';
+import type { DeployedFunction } from './terraform-output.ts';
 
 /** What the steps of `doctor --live` share. */
 export type Live = {
@@ -12,6 +13,7 @@ export type Live = {
   readonly settings: Settings;
   readonly environment: Environment;
   readonly scope: Scope;
+  readonly functions: readonly DeployedFunction[];
   /** The email of the account that it runs as; a placeholder if that is unknown. */
   readonly account: string;
   /** On an emulator that is known not to be strict. */

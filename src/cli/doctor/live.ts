@@ -28,11 +28,13 @@ import type { PostgresTarget } from './read-postgres.ts';
 import { readSubscription } from './read-pubsub.ts';
 import { readRoutes } from './read-routes.ts';
 import { soundSettings } from './sound-settings.ts';
+import type { DeployedFunction } from './terraform-output.ts';
 
 export type LiveCall = {
   readonly flags: Invocation<'doctor'>['flags'];
   readonly environment: Environment;
   readonly scope: Scope;
+  readonly functions: readonly DeployedFunction[];
   readonly subscriptions: readonly string[];
   /** Only their URLs and schedules are checked: the service has no grants on them. */
   readonly functionSubscriptions: readonly string[];
@@ -58,6 +60,7 @@ export async function runLive({
   environment: given,
   scope,
   subscriptions,
+  functions,
   functionSubscriptions,
   postgres,
   location,
@@ -100,6 +103,7 @@ export async function runLive({
     settings,
     environment,
     scope,
+    functions,
     account: identity?.email ?? unknownAccount,
     runtime,
     pubsub: await runtime.pubsub(),

@@ -1,5 +1,6 @@
 import { gcloudIn } from '../../shared/core/gcloud.ts';
 import { fullSubscriptionName } from '../../shared/core/message.ts';
+import { shortName } from '../../shared/core/names.ts';
 import { told } from './ask.ts';
 import { type PushRoute, routeOf } from './decide-routes.ts';
 import type { Unchecked } from './facts.ts';
@@ -14,7 +15,7 @@ export type Routes = {
 
 /** Finds out what is behind the endpoint of each push subscription. */
 export async function readRoutes(live: Live, names: readonly string[]): Promise<Routes> {
-  const { place, settings, scope, runtime, pubsub } = live;
+  const { place, settings, scope, functions, runtime, pubsub } = live;
   const subscriptions = await Promise.all(
     [...new Set(names)].map((name) => readSubscription(pubsub, name, place)),
   );
@@ -34,7 +35,14 @@ export async function readRoutes(live: Live, names: readonly string[]): Promise<
       return { what, why: `the subscription cannot be read: ${found.unchecked}`, command };
     }
     if (!found.value?.push) return [];
-    const route = routeOf({ name, push: found.value.push, registered, hasRelease });
+    const own = functions.find(({ subscription }) => shortName(subscription) === shortName(name));
+    const route = routeOf({
+      name,
+      push: found.value.push,
+      registered,
+      deployed: own?.kind,
+      hasRelease: own ? own.variables.DELAY_MODE === 'handler' : hasRelease,
+    });
     return typeof route === 'string' ? { what, why: route } : route;
   });
   return {

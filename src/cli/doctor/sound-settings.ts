@@ -7,6 +7,8 @@ import { fifoOptions } from '../../shared/fifo/options.ts';
 import { outboxOptions } from '../../shared/outbox/options.ts';
 import type { WrongSetting } from './facts.ts';
 
+export type SoundSettings = ReturnType<typeof soundSettings>;
+
 /**
  * Every setting, with its default where the variable is wrong, and what is wrong with each of
  * these.

@@ -1,24 +1,34 @@
 import { savedJson } from '../../emulator/saved-json.ts';
 import { invalid, textOf } from '../../shared/core/errors.ts';
+import type { Environment } from '../../shared/core/options.ts';
+import {
+  type FunctionKind,
+  functionKinds,
+  subscriptionOfDeadLetterTopic,
+} from '../../shared/services/decide-function.ts';
 import { readFileArgument } from '../command-line/json-argument.ts';
-import { type Feature, features } from './decide-scope.ts';
 
 type Variables = Readonly<Record<string, string>>;
 
+/** A function of the root module. */
+export type DeployedFunction = {
+  /** Its key in the outputs, such as `fifo` or `route-billing`. */
+  readonly name: string;
+  readonly kind: FunctionKind;
+  readonly variables: Environment;
+  /** Empty if the outputs do not show it. */
+  readonly subscription: string;
+};
+
 export type TerraformOutput = {
-  readonly variables: Variables;
-  /** The full names in the output of that name. */
+  /** The variables of a single service; absent if the outputs have only those of the functions. */
+  readonly variables?: Variables;
+  /** The full names of that service's subscriptions. */
   readonly subscriptions: readonly string[];
-  /** With the variables of one output, the subscriptions of the root module's functions. */
+  /** Beside such a service, the subscriptions of the root module's functions. */
   readonly functionSubscriptions?: readonly string[];
-  /**
-   * For a root module without a release: its features, and the subscription of the function whose
-   * variables these are.
-   */
-  readonly root?: {
-    readonly features: readonly Feature[];
-    readonly subscriptions: readonly string[];
-  };
+  /** Dedup is last, because its variables may name no database. */
+  readonly functions?: readonly DeployedFunction[];
 };
 
 const isVariables = (value: unknown): value is Variables =>
@@ -27,6 +37,27 @@ const isVariables = (value: unknown): value is Variables =>
 
 const fullNames = (values: readonly unknown[]): string[] =>
   values.map(String).filter((name) => /^projects\/[^/]+\/subscriptions\/[^/]+$/.test(name));
+
+/** The keys of an output that belong to functions. */
+const functionKeysIn = (output: object) =>
+  functionKinds.flatMap((kind) =>
+    Object.keys(output)
+      .filter((name) => (kind === 'route' ? name.startsWith('route-') : name === kind))
+      .map((name) => ({ name, kind })),
+  );
+
+type Output = Readonly<Record<string, unknown>>;
+
+const functionsIn = (environments: Output, subscriptions: Output): DeployedFunction[] =>
+  functionKeysIn(environments).flatMap(({ name, kind }) => {
+    const variables = environments[name];
+    if (!isVariables(variables)) return [];
+    const subscription =
+      fullNames([subscriptions[name]])[0] ??
+      variables.SUBSCRIPTION ??
+      subscriptionOfDeadLetterTopic(variables.DEAD_LETTER_TOPIC ?? '');
+    return { name, kind, variables, subscription: subscription ?? '' };
+  });
 
 /**
  * The variables in the JSON of `terraform output -json`, with or without the name of an output.
@@ -47,23 +78,17 @@ export function parseTerraformOutput(file: Uint8Array): TerraformOutput {
     isVariables(output?.value) ? [[name, output.value] as const] : [],
   );
   const [first] = maps;
+  const functions = functionsIn(Object(outputs.environment?.value ?? outputs), byKey);
   if (first && maps.length === 1) {
-    const functionSubscriptions = fullNames(features.map((feature) => byKey[feature]));
-    return {
-      variables: first[1],
-      subscriptions: [],
-      ...(functionSubscriptions.length > 0 && { functionSubscriptions }),
-    };
+    const functionSubscriptions = [
+      ...new Set([
+        ...fullNames(functionKeysIn(byKey).map(({ name }) => byKey[name])),
+        ...functions.flatMap(({ subscription }) => subscription || []),
+      ]),
+    ];
+    return { variables: first[1], subscriptions: [], functionSubscriptions, functions };
   }
-  const byFunction = Object(outputs.environment?.value ?? outputs);
-  const deployed = features.filter((feature) => isVariables(byFunction[feature]));
-  const [own] = deployed;
-  if (own && !first)
-    return {
-      variables: byFunction[own],
-      subscriptions,
-      root: { features: deployed, subscriptions: fullNames([byKey[own]]) },
-    };
+  if (functions.length > 0 && !first) return { subscriptions: [], functions };
   throw invalid(
     first
       ? `--terraform has the variables of several services (${maps.map(([name]) => name).join(', ')}); pass \`terraform output -json ${first[0]}\``
@@ -78,3 +103,6 @@ export async function readTerraformOutput(path: string): Promise<TerraformOutput
   });
   return parseTerraformOutput(file);
 }
+
+export const queuesOf = (functions: readonly DeployedFunction[]): string[] =>
+  functions.flatMap(({ variables }) => variables.TASK_QUEUES?.split(',').filter(Boolean) ?? []);

@@ -17,6 +17,7 @@ import { successorsOf } from '../../shared/fifo/consumers.ts';
 import { keyOfSetting } from '../../shared/keys/keys.ts';
 import { acceptNew } from '../../shared/redrive/redrive.ts';
 import type { RegisteredSubscription, Registry } from '../../shared/services/registry.ts';
+import { hasSink } from '../config/settings.ts';
 import type { RunningSubscription } from '../consume/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { deadLetterPartsOf } from '../context/dead-letters.ts';
@@ -112,7 +113,7 @@ function createRetrier<Transaction>(
     const registered = registrationOf({ subscriptions }, message?.source ?? '');
     // A function runs only the retries of its `SUBSCRIPTION`, although others may push to it.
     const isOfFunction = subscriptions.some(
-      (one) => one.consumer === consumer && ['dedup', 'fifo'].includes(one.service.program),
+      (one) => one.consumer === consumer && hasSink(one.service.program),
     );
     if (!registered && isOfFunction) return { kind: 'republished', consumer };
     // Only a service that runs stored retries lists its subscriptions in its consumer's record.

@@ -92,9 +92,9 @@ describe('the output of Terraform', () => {
     [{ environment: { value: variables } }],
     [{ environment: ofFunctions, connect_environment: { value: variables } }],
   ])('%j has the variables', (output) =>
-    expect(parseTerraformOutput(Buffer.from(`\uFEFF${JSON.stringify(output)}`, 'utf16le'))).toEqual(
-      { variables, subscriptions: [] },
-    ),
+    expect(
+      parseTerraformOutput(Buffer.from(`\uFEFF${JSON.stringify(output)}`, 'utf16le')),
+    ).toMatchObject({ variables, subscriptions: [] }),
   );
 
   test.each([

@@ -1,0 +1,43 @@
+import { shortName } from '../../shared/core/names.ts';
+import type { FunctionKind } from '../../shared/services/decide-function.ts';
+import {
+  checkFifoSubscription,
+  checkStreamAttempts,
+  checkSubscription,
+  type SubscriptionFacts,
+} from '../../shared/transports/subscription.ts';
+import type { Consuming } from './facts.ts';
+import type { SoundSettings } from './sound-settings.ts';
+
+// Which settings a subscription is compared with, and by which rules.
+
+const hasVariable = ({ environment }: SoundSettings, pattern: RegExp): boolean =>
+  Object.keys(environment).some((name) => pattern.test(name));
+
+export function consumingOf(sound: SoundSettings, kind: FunctionKind | undefined): Consuming {
+  const { dedup, fifo } = sound.numbers;
+  const hasStreams = kind === undefined ? hasVariable(sound, /^FIFO_/) : kind === 'fifo';
+  const early = sound.settings.FIFO_EARLY === 'nack' ? 'nack' : 'park';
+  return {
+    kind,
+    leaseMs: dedup.leaseMs,
+    ttlSeconds: dedup.ttlSeconds,
+    fifo: hasStreams ? { early, leaseMs: fifo.leaseMs } : undefined,
+  };
+}
+
+/** Whether the shell has the variables of the function that this subscription pushes to. */
+export const hasVariablesOf = (sound: SoundSettings, subscription: string): boolean =>
+  hasVariable(sound, /^(SINK$|DEDUP_|FIFO_)/) &&
+  ['', shortName(subscription)].includes(shortName(sound.settings.SUBSCRIPTION));
+
+/** Applies the rules that the consumer itself applies when it starts. */
+export function mismatchesOf(facts: SubscriptionFacts, { kind, fifo, ...dedup }: Consuming) {
+  const general = checkSubscription(facts, dedup);
+  // The delay function has no dedup keys.
+  if (kind === 'delay') return general.filter(({ text }) => !/^(leaseMs|ttlSeconds)/.test(text));
+  // A route always parks, so its subscription may have ordering enabled.
+  if (kind === 'route')
+    return [...general, ...checkStreamAttempts(facts, { early: 'park', leaseMs: dedup.leaseMs })];
+  return [...general, ...(fifo ? checkFifoSubscription(facts, fifo) : [])];
+}

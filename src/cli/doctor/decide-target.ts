@@ -1,0 +1,65 @@
+import { shortName } from '../../shared/core/names.ts';
+import { type Environment, trimAndUnquote } from '../../shared/core/options.ts';
+import { type Scope, scopeOf } from './decide-scope.ts';
+import type { DeployedFunction, TerraformOutput } from './terraform-output.ts';
+
+type Flags = {
+  readonly subscription: readonly string[];
+  readonly consumer: string | undefined;
+  readonly live: boolean;
+};
+
+/** What a run of doctor checks. */
+export type Target = {
+  /** The variables with which doctor opens its clients. */
+  readonly environment: Environment;
+  readonly scope: Scope;
+  readonly subscriptions: readonly string[];
+  /** Each function is checked against its own variables. */
+  readonly functions: readonly DeployedFunction[];
+};
+
+/** Doctor never opens Redis, and no output of Terraform has the secret URL. */
+const withoutRedis = (variables: Environment): Environment =>
+  scopeOf(variables).usesRedis && !variables.REDIS_URL
+    ? { ...variables, STORE: undefined }
+    : variables;
+
+/** `--subscription` and `--consumer` select among the functions in Terraform's outputs. */
+export function targetOf(
+  shell: Environment,
+  output: TerraformOutput | undefined,
+  { subscription: named, consumer, live }: Flags,
+): Target {
+  const deployed = output?.functions ?? [];
+  const functions = deployed.filter(
+    ({ subscription, variables }) =>
+      (named.length === 0 || named.map(shortName).includes(shortName(subscription))) &&
+      (consumer === undefined || consumer === variables.CONSUMER),
+  );
+  // The functions share a database, so the variables of the first function lead to all their data.
+  const first = output?.variables ? undefined : (functions[0] ?? deployed[0]);
+  const isOfOneFunction = functions.length === 1 && named.length <= 1;
+  const given: Environment = {
+    ...shell,
+    ...(output?.variables ?? first?.variables),
+    ...(first && !isOfOneFunction && { CONSUMER: undefined, SUBSCRIPTION: undefined }),
+    ...(consumer !== undefined && { CONSUMER: consumer }),
+  };
+  const kinds = new Set((functions.length > 0 ? functions : deployed).map(({ kind }) => kind));
+  const scope = first ? scopeOf(given, [...kinds], first.kind) : scopeOf(given);
+  // Without --live, a list of subscriptions would hide the stored work of the release service.
+  const ofFunctions = first && live ? functions.map(({ subscription }) => subscription) : [];
+  const listed = named.length > 0 ? named : [...(output?.subscriptions ?? []), ...ofFunctions];
+  const own = trimAndUnquote(given.SUBSCRIPTION ?? '');
+  const isListed = first !== undefined && listed.map(shortName).includes(own);
+  return {
+    environment: scope.isFunctions ? withoutRedis(given) : given,
+    scope: {
+      ...scope,
+      usesRedis: scope.usesRedis || functions.some(({ variables }) => scopeOf(variables).usesRedis),
+    },
+    subscriptions: [...new Set(isListed ? listed : [...listed, own])].filter((name) => name !== ''),
+    functions: functions.map((one) => ({ ...one, variables: withoutRedis(one.variables) })),
+  };
+}
