@@ -1,4 +1,5 @@
 # The private service `billing` gets the messages of the new topic `orders` once, in order and when they are due.
+# The reference to its URL orders the apply, so the module needs no `depends_on`.
 module "toolkit" {
   source = "../.."
 
