@@ -102,7 +102,7 @@ resource "terraform_data" "removed_routes" {
   lifecycle {
     precondition {
       condition     = length(local.removed_routes) == 0
-      error_message = "Removing or renaming ${join(" and ", local.removed_routes)} would delete the function, its subscription and its dead letters, and its stored messages would never be delivered. A topic that was created only for a removed route would be deleted too. ${format(local.how_to_change, join("\", \"", local.removed_routes))}"
+      error_message = "Removing or renaming ${join(" and ", local.removed_routes)} would delete the function, its subscription and its dead letters, and its stored messages would never be delivered. A topic that no remaining route creates would be deleted too, even if it has other subscriptions. ${format(local.how_to_change, join("\", \"", local.removed_routes))}"
     }
   }
 }

@@ -110,6 +110,7 @@ run "given_topics_are_not_made" {
     features = { dedup = true, fifo = true }
     topics   = { final = "orders", fifo = "projects/other-project/topics/numbered" }
     sinks    = { dedup = "topic:numbered-later", fifo = "https://example.org/orders" }
+    settings = { fifo = { SINK_TIMEOUT_MS = "20000" } }
   }
 
   assert {

@@ -12,6 +12,8 @@ variables {
   project_id      = "my-project-1"
   source_archives = { functions = "./tests/fixtures/empty.zip" }
   features        = { dedup = true, fifo = true, observability = false }
+  functions       = { timeout_seconds = 100, concurrency = 4 }
+  subscription    = { ack_deadline_seconds = 100 }
   sinks           = { dedup = "https://orders-abc-ew.a.run.app/handle?a=1", fifo = "https://orders.example.com/handle" }
 }
 
@@ -21,6 +23,11 @@ run "a_sink_gets_no_token_by_default" {
   assert {
     condition     = !can(output.environment.dedup.SINK_AUDIENCE) && !can(output.environment.fifo.SINK_AUDIENCE) && length(google_cloud_run_v2_service_iam_member.sink) == 0
     error_message = "sinks alone must add no audience and no grant"
+  }
+
+  assert {
+    condition     = output.environment.dedup.SINK_CONCURRENCY == "4" && output.environment.fifo.SINK_CONCURRENCY == "4"
+    error_message = "stored messages must obey functions.concurrency"
   }
 }
 

@@ -511,3 +511,118 @@ run "sinks_with_a_url_in_place_of_a_name" {
 
   expect_failures = [var.sink_services]
 }
+
+# --- routes -----------------------------------------------------------------
+
+run "route_name_of_28_characters" {
+  command = plan
+
+  variables {
+    routes = { aaaaaaaaaaaaaaaaaaaaaaaaaaaa = { topic = "orders", url = "https://billing.example.com" } }
+  }
+
+  expect_failures = [var.routes]
+}
+
+run "route_name_of_an_invoker" {
+  command = plan
+
+  variables {
+    routes = { billing-invoker = { topic = "orders", url = "https://billing.example.com" } }
+  }
+
+  expect_failures = [var.routes]
+}
+
+run "route_topic_of_google" {
+  command = plan
+
+  variables {
+    routes = { billing = { topic = "google-orders", url = "https://billing.example.com" } }
+  }
+
+  expect_failures = [var.routes]
+}
+
+run "route_that_creates_a_full_name" {
+  command = plan
+
+  variables {
+    routes = { billing = { topic = "projects/other/topics/orders", url = "https://billing.example.com", create_topic = true } }
+  }
+
+  expect_failures = [var.routes]
+}
+
+run "route_that_disagrees_on_its_topic" {
+  command = plan
+
+  variables {
+    routes = {
+      billing = { topic = "orders", url = "https://billing.example.com" }
+      mail    = { topic = "orders", url = "https://billing.example.com", create_topic = false }
+    }
+  }
+
+  expect_failures = [var.routes]
+}
+
+run "route_url_with_a_password" {
+  command = plan
+
+  variables {
+    routes = { billing = { topic = "orders", url = "https://me:secret@example.com" } }
+  }
+
+  expect_failures = [var.routes]
+}
+
+run "route_service_that_is_a_url" {
+  command = plan
+
+  variables {
+    routes = { billing = { topic = "orders", url = "https://billing.example.com", service = "https://billing" } }
+  }
+
+  expect_failures = [var.routes]
+}
+
+run "route_with_an_empty_filter" {
+  command = plan
+
+  variables {
+    routes = { billing = { topic = "orders", url = "https://billing.example.com", filter = "" } }
+  }
+
+  expect_failures = [var.routes]
+}
+
+run "route_concurrency_of_0" {
+  command = plan
+
+  variables {
+    routes = { billing = { topic = "orders", url = "https://billing.example.com", concurrency = 0 } }
+  }
+
+  expect_failures = [var.routes]
+}
+
+run "route_rate_of_0" {
+  command = plan
+
+  variables {
+    routes = { billing = { topic = "orders", url = "https://billing.example.com", rate_per_second = 0 } }
+  }
+
+  expect_failures = [var.routes]
+}
+
+run "route_timeout_with_a_fraction" {
+  command = plan
+
+  variables {
+    routes = { billing = { topic = "orders", url = "https://billing.example.com", timeout_seconds = 1.5 } }
+  }
+
+  expect_failures = [var.routes]
+}

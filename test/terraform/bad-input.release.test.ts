@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { searchSize } from '../support/runner/seed.ts';
-import { existingPostgres, projectId } from './cases.ts';
+import { billingRoute, existingPostgres, projectId } from './cases.ts';
 import { errorsOf, sentence } from './deployment.ts';
 import { openSimulated, type Simulated } from './simulated.ts';
 
@@ -29,10 +29,12 @@ const mistakes = [
       runtime: 'nodejs26',
       firestore: { name: '(default)' },
       name_prefix: 'abcdefghijklmnop',
+      routes: { billing: { ...billingRoute, timeout_seconds: 301 } },
     },
     messages: [
       'subscription.ack_deadline_seconds must be between 10 and 600.',
       'runtime must be nodejs24',
+      'routes.billing.timeout_seconds is 301: the timeout must be a whole number from 1 to 300.',
       'firestore.name is (default), which exists or is made by App Engine: set firestore.create = false to use it, or another firestore.name.',
       'name_prefix must have 1-15 lower-case letters, digits and hyphens, start with a letter (not with goog) and not end with a hyphen',
     ],
@@ -129,17 +131,26 @@ const mistakes = [
 
 const doubtful = [
   {
-    what: 'risky retry and memory settings',
+    what: 'risky retry, memory and sink settings',
     variables: {
       features: { fifo: true, delay: true },
       subscription: { minimum_backoff_seconds: 0 },
       fifo: { max_delivery_attempts: 6 },
       functions: { memory: '256Mi' },
+      sinks: { dedup: billingRoute.url, fifo: billingRoute.url },
       delay: { mode: 'handler-less' },
       queues: { max_attempts: 20 },
       cache: { two_tier: true },
     },
-    checks: ['cache_unused', 'fifo_head', 'function_memory', 'handler_less_attempts', 'retry_pace'],
+    checks: [
+      'cache_unused',
+      'double_delivery',
+      'fifo_head',
+      'function_memory',
+      'handler_less_attempts',
+      'retry_pace',
+      'sink_timeout',
+    ],
   },
   {
     what: 'settings that Valkey ignores',

@@ -6,6 +6,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { commitOf } from '../../simulate/toolkit/released-versions.ts';
 import { searchSize } from '../support/runner/seed.ts';
 import {
+  billingRoute,
   type Case,
   everyFeatureCase,
   existingPostgres,
@@ -14,7 +15,7 @@ import {
   projectId,
   usedProjectCase,
 } from './cases.ts';
-import { deploymentOf } from './deployment.ts';
+import { deploymentOf, sentence } from './deployment.ts';
 import { startProvider } from './provider/server.ts';
 import { needTerraform } from './terraform-needed.ts';
 import { copyOf, treeOfRepository } from './workspace.ts';
@@ -27,10 +28,10 @@ const example = (name: string): Case => ({
 });
 
 /**
- * Applies a case with the modules of 0.3.0, and then installs today's. The examples stay those of
- * 0.3.0, as a user's configuration would.
+ * Applies a case with the modules of a release, and then installs today's. The examples stay those
+ * of that release, as a user's configuration would.
  */
-async function upgraded(one: Case) {
+async function upgraded(one: Case, version: '0.3.0' | '0.4.0' = '0.3.0') {
   const today = copyOf(treeOfRepository);
   const { root, remove } = copyOf(treeOfRepository);
   const provider = await startProvider({
@@ -38,7 +39,7 @@ async function upgraded(one: Case) {
   });
   onTestFinished(() => provider.close().finally(remove).finally(today.remove));
   rmSync(root, { recursive: true });
-  const input = execFileSync('git', ['archive', commitOf('0.3.0'), 'terraform'], {
+  const input = execFileSync('git', ['archive', commitOf(version), 'terraform'], {
     cwd: dirname(treeOfRepository),
     maxBuffer: 64_000_000,
   });
@@ -59,6 +60,8 @@ async function upgraded(one: Case) {
   return { deployment, withInputs };
 }
 
+const isDestructive = (change: string) => !/: (create|update)$|^output /.test(change);
+
 const upgrades = searchSize({
   usual: [everyFeatureCase],
   search: [handlerLessCase, usedProjectCase, example('library'), example('library-worker')],
@@ -71,11 +74,35 @@ test.each(upgrades)(
     const { deployment } = await upgraded(one);
     const changes = await deployment.changes();
     expect(changes).not.toEqual([]);
-    expect(changes.filter((change) => !/: (create|update)$|^output /.test(change))).toEqual([]);
+    expect(changes.filter(isDestructive)).toEqual([]);
     expect(await deployment.applyChanges()).toEqual([]);
     expect(await deployment.changes()).toEqual([]);
   },
 );
+
+const otherFeatures = searchSize({
+  usual: { observability: false },
+  search: { fifo: true, delay: true },
+});
+
+test('a deployment of 0.4.0 keeps its default dedup function when it gets a route', {
+  timeout,
+}, async () => {
+  const variables = { project_id: projectId, features: otherFeatures };
+  const { withInputs } = await upgraded({ name: '0.4.0', folder: '.', variables }, '0.4.0');
+  const routes = { billing: { ...billingRoute, topic: 'ptk-final' } };
+  expect(sentence(await withInputs({ routes }).plan())).toContain(
+    'set features.dedup = true to keep the function',
+  );
+  const changes = await withInputs({
+    routes,
+    features: { ...otherFeatures, dedup: true },
+  }).changes();
+  expect(changes).toContain(
+    'module.subscription["route-billing"].google_pubsub_subscription.this: create',
+  );
+  expect(changes.filter(isDestructive)).toEqual([]);
+});
 
 const moves = searchSize<readonly Case[]>({
   usual: [

@@ -14,7 +14,7 @@ const allNames = readdirSync(join(treeOfRepository, 'tests'))
 const listed = {
   modules: ['modules'],
   changes: ['changes'],
-  root: ['environment', 'features'],
+  root: ['environment', 'features', 'routes'],
   variables: ['variables'],
   rules: ['rules'],
 };

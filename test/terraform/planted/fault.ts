@@ -1,4 +1,10 @@
-import { type Case, everyFeatureCase, handlerLessCase, usedProjectCase } from '../cases.ts';
+import {
+  type Case,
+  everyFeatureCase,
+  handlerLessCase,
+  routesCase,
+  usedProjectCase,
+} from '../cases.ts';
 import type { Edit } from '../workspace.ts';
 
 /** A mistake that somebody could make in `terraform/`, and the check that must find it. */
@@ -22,5 +28,6 @@ export type Planted = {
 export const deployments = {
   everyFeature: everyFeatureCase,
   handlerLess: handlerLessCase,
+  routes: routesCase,
   usedProject: usedProjectCase,
 } as const satisfies Record<string, Case>;

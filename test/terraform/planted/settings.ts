@@ -59,6 +59,20 @@ export const settingFaults: readonly Planted[] = [
     says: /enable_message_ordering must be false/,
   },
   {
+    kind: 'a route that ignores ordering keys',
+    deployment: 'routes',
+    edits: [{ file: 'deployables.tf', from: 'entry_point == "route"', to: 'entry_point == ""' }],
+    foundBy: 'rules',
+    says: /a route needs ordering/,
+  },
+  {
+    kind: 'a request that ends before its sink call',
+    deployment: 'routes',
+    edits: [{ file: 'routes.tf', from: 'margin_seconds = 40', to: 'margin_seconds = 39' }],
+    foundBy: 'rules',
+    says: /timeout_seconds is 69; its sink needs 70/,
+  },
+  {
     kind: 'few attempts for early messages that do not park',
     edits: [
       {

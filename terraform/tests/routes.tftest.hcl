@@ -1,0 +1,121 @@
+mock_provider "google" {
+  source = "./tests/mocks"
+}
+
+# These runs check no index, and indexes are slow to plan.
+override_module {
+  target  = module.firestore
+  outputs = { database = "pubsub-toolkit" }
+}
+
+variables {
+  project_id      = "my-project-1"
+  source_archives = { functions = "./tests/fixtures/empty.zip", appengine = "./tests/fixtures/empty.zip" }
+}
+
+run "routes_with_different_filters_share_a_topic_and_a_sink" {
+  command = plan
+
+  variables {
+    routes = {
+      billing = { topic = "orders", url = "https://billing.example.com", filter = "attributes:a" }
+      mail    = { topic = "orders", url = "https://billing.example.com", filter = "attributes:b", rate_per_second = 10000 }
+    }
+  }
+
+  assert {
+    condition     = keys(module.topic) == ["routes/orders"] && keys(module.function) == ["route-billing", "route-mail"]
+    error_message = "two routes must create one topic and two functions"
+  }
+
+  assert {
+    condition     = local.deployed.route-billing.max_instances == 20 && local.deployed.route-mail.max_instances == 1 && output.environment.route-mail.SINK_RATE_PER_SECOND == "10000"
+    error_message = "a route with only a rate must have one instance"
+  }
+}
+
+run "a_low_rate_limits_the_instances" {
+  command = plan
+
+  variables {
+    routes = { billing = { topic = "projects/other/topics/orders", url = "https://billing.example.com", concurrency = 100, rate_per_second = 0.02 } }
+  }
+
+  assert {
+    condition     = length(module.topic) == 0 && local.deployed.route-billing.max_instances == 2 && output.environment.route-billing.SINK_RATE_PER_SECOND == "0.01" && output.environment.route-billing.SINK_CONCURRENCY == "20"
+    error_message = jsonencode(output.environment)
+  }
+}
+
+run "a_route_keeps_the_final_topic_and_has_a_queue_without_stored_retries" {
+  command = plan
+
+  variables {
+    features = { stored_retries = false }
+    routes   = { billing = { topic = "ptk-final", url = "https://billing.example.com", service = "billing" } }
+  }
+
+  assert {
+    condition     = keys(module.topic) == ["final"] && keys(google_cloud_tasks_queue.retries) == ["route-billing"] && output.environment.route-billing.SINK_AUDIENCE == "https://billing-123456789012.europe-west1.run.app"
+    error_message = jsonencode(output.environment)
+  }
+}
+
+run "a_configured_dedup_function_stays_and_delivers_a_second_time" {
+  command = plan
+
+  variables {
+    sinks  = { dedup = "https://billing.example.com/" }
+    routes = { billing = { topic = "ptk-final", url = "https://billing.example.com" } }
+  }
+
+  expect_failures = [check.double_delivery, check.sink_timeout]
+}
+
+run "delayed_messages_without_a_target" {
+  command = plan
+
+  variables {
+    features = { delay = true }
+    routes   = { billing = { topic = "orders", url = "https://billing.example.com" } }
+  }
+
+  expect_failures = [check.untargeted_delays]
+}
+
+run "a_route_on_the_delayed_topic" {
+  command = plan
+
+  variables {
+    features = { delay = true }
+    topics   = { final = "orders" }
+    routes   = { billing = { topic = "ptk-delayed", url = "https://billing.example.com" } }
+  }
+
+  expect_failures = [terraform_data.rules]
+}
+
+run "a_setting_that_a_route_does_not_allow" {
+  command = plan
+
+  variables {
+    routes = { billing = { topic = "orders", url = "https://billing.example.com", settings = { FIFO_EARLY = "nack" } } }
+  }
+
+  expect_failures = [terraform_data.rules]
+}
+
+run "the_last_route_is_removed" {
+  command = plan
+
+  variables {
+    routes = {}
+  }
+
+  override_data {
+    target = data.google_service_accounts.now
+    values = { accounts = [{ account_id = "ptk-route-billing", display_name = "Pub/Sub toolkit route-billing: runs the function" }] }
+  }
+
+  expect_failures = [terraform_data.removed_routes]
+}
