@@ -3,6 +3,7 @@ import { chmodSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { type Plugin, type RenderedChunk, rolldown } from 'rolldown';
 import { buildCommonJs } from './build-commonjs.ts';
+import { buildExpress } from './build-express.ts';
 import { noticesOf } from './build-notices.ts';
 
 /** Whether an import is of a package, or of Node, and no file of ours. */
@@ -67,6 +68,8 @@ export async function buildPackage(root: string, dist: string): Promise<void> {
     chunkFileNames: ({ moduleIds }) =>
       `${moduleIds.some((id) => id.startsWith(join(root, 'demo/'))) ? 'demo' : 'src/chunks'}/[name].js`,
     codeSplitting: { groups: [libraryGroup] },
+    // Only a chunk of the `dev` command imports Express.
+    paths: { express: './express-bundle.cjs' },
     banner: checkFirst,
     plugins: [
       { name: 'late-modules', renderChunk: (code) => ({ code: inLatin(late(code)), map: null }) },
@@ -78,6 +81,7 @@ export async function buildPackage(root: string, dist: string): Promise<void> {
     sourcemapExcludeSources: true,
   });
   await built.close();
+  const inExpress = await buildExpress(root, join(dist, 'src/chunks/express-bundle.cjs'));
   const check = versionCheck(engines.node);
   writeFileSync(join(dist, 'src/node-version.js'), check);
   const inCommonJs = await buildCommonJs(root, dist, library, check);
@@ -86,7 +90,7 @@ export async function buildPackage(root: string, dist: string): Promise<void> {
   );
   writeFileSync(
     join(dist, 'src/THIRD-PARTY-NOTICES.txt'),
-    noticesOf([...textFiles, ...inCommonJs]),
+    noticesOf([...textFiles, ...inCommonJs, ...inExpress]),
   );
   chmodSync(join(dist, 'src/cli/main.js'), 0o755);
 }

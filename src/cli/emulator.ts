@@ -52,11 +52,7 @@ export async function runEmulator(
     production,
     accounts: definitions,
     host: trimAndUnquote(flags.host),
-    ports: {
-      pubsub: whole('--pubsub-port', flags['pubsub-port'], 65_535),
-      firestore: whole('--firestore-port', flags['firestore-port'], 65_535),
-      tasks: whole('--tasks-port', flags['tasks-port'], 65_535),
-    },
+    ports: portsOf(flags),
     faults: {
       seed,
       rules:
@@ -84,8 +80,7 @@ export async function runEmulator(
   const stop = () => void emulator.close().catch(() => {});
   process.once('SIGTERM', stop);
   process.once('SIGINT', stop);
-  if (dataDir !== undefined)
-    writeFileSync(join(dataDir, addressFile), JSON.stringify(emulator.env));
+  if (dataDir !== undefined) saveVariables(dataDir, emulator.env);
   const accounts = await Promise.all(definitions.map(({ email }) => emulator.account(email)));
   if (flags.json) {
     const { pubsub, firestore, tasks, appEngine } = emulator;
@@ -120,6 +115,19 @@ export async function runEmulator(
   process.exit(0);
 }
 
+/** @throws UsageError */
+export const portsOf = (
+  flags: Readonly<Record<`${'pubsub' | 'firestore' | 'tasks'}-port`, string>>,
+) => ({
+  pubsub: whole('--pubsub-port', flags['pubsub-port'], 65_535),
+  firestore: whole('--firestore-port', flags['firestore-port'], 65_535),
+  tasks: whole('--tasks-port', flags['tasks-port'], 65_535),
+});
+
+/** For `emulator env --data-dir`. */
+export const saveVariables = (dataDir: string, variables: Variables): void =>
+  writeFileSync(join(dataDir, addressFile), JSON.stringify(variables));
+
 function permissionsOf(emulator: Emulator, asJson: boolean): string {
   const lists = { used: emulator.permissionsUsed(), denied: emulator.permissionsDenied() };
   if (asJson) return JSON.stringify(lists);
@@ -138,10 +146,11 @@ function permissionsOf(emulator: Emulator, asJson: boolean): string {
 async function variablesOf(flags: Invocation<'emulator'>['flags']): Promise<Variables> {
   const folder = flags['data-dir'];
   if (folder === undefined) {
+    const { pubsub, firestore, tasks } = portsOf(flags);
     return {
-      PUBSUB_EMULATOR_HOST: `127.0.0.1:${whole('--pubsub-port', flags['pubsub-port'], 65_535)}`,
-      FIRESTORE_EMULATOR_HOST: `127.0.0.1:${whole('--firestore-port', flags['firestore-port'], 65_535)}`,
-      CLOUD_TASKS_EMULATOR_HOST: `127.0.0.1:${whole('--tasks-port', flags['tasks-port'], 65_535)}`,
+      PUBSUB_EMULATOR_HOST: `127.0.0.1:${pubsub}`,
+      FIRESTORE_EMULATOR_HOST: `127.0.0.1:${firestore}`,
+      CLOUD_TASKS_EMULATOR_HOST: `127.0.0.1:${tasks}`,
       METADATA_SERVER_DETECTION: 'none',
       ...modeVariables(flags.production === true),
     };
@@ -160,7 +169,10 @@ async function variablesOf(flags: Invocation<'emulator'>['flags']): Promise<Vari
 const defaultProject = 'local';
 
 function exportsOf(variables: Variables, environment: Environment): string {
-  const project = trimAndUnquote(environment.GOOGLE_CLOUD_PROJECT ?? '') || defaultProject;
+  const project =
+    variables.GOOGLE_CLOUD_PROJECT ||
+    trimAndUnquote(environment.GOOGLE_CLOUD_PROJECT ?? '') ||
+    defaultProject;
   return assignmentsOf({ ...variables, GOOGLE_CLOUD_PROJECT: project })
     .map((assignment) => `export ${assignment}`)
     .join('\n');

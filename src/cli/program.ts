@@ -30,6 +30,8 @@ const runners: Runners = {
     (await import('./restored.ts')).runRestored(call, environment, print),
   erase: async (call, context) => (await import('./erase.ts')).runErase(call, context),
   consumer: async (call, context) => (await import('./erase.ts')).runConsumer(call, context),
+  dev: async (call, { environment, print }) =>
+    (await import('./dev/command.ts')).runDev(call, environment, print),
   emulator: async (call, { environment, print }) =>
     (await import('./emulator.ts')).runEmulator(call, environment, print),
   console: async (call, { environment, print }) =>

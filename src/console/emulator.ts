@@ -26,7 +26,7 @@ export function startEmulator<T extends Time = Time>(
  * Serves `/console/`. The console's code is loaded with the first request, so that starting an
  * emulator does not load the library.
  */
-function consoleRoutes(): Routes {
+export function consoleRoutes(): Routes {
   let listener: RequestListener | undefined;
   return ({ url = '' }, emulator, hosts) => {
     if (!/^\/console(\/|\?|$)/.test(url)) return undefined;

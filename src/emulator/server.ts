@@ -14,6 +14,7 @@ import { createAuthority, owner } from './iam/authority.ts';
 import { guarded } from './iam/guard.ts';
 import { listen } from './listen.ts';
 import { modeOf, modeVariables } from './mode.ts';
+import type { PushLimits } from './pubsub/push-limits.ts';
 import { createPubsubEmulator, type PubsubOptions } from './pubsub/service.ts';
 import { createRest, isRest } from './rest/rest.ts';
 import { createAppEngineFront } from './tasks/app-engine-front.ts';
@@ -83,6 +84,7 @@ export type Routes = (
 export async function startEmulator<T extends Time = Time>(
   options: EmulatorOptions & { time?: T } = {},
   routes?: Routes,
+  pushLimits?: PushLimits,
 ): Promise<Emulator<T>> {
   const host = checkAddress(options.host ?? '127.0.0.1');
   const allowedHosts = [host, ...(options.allowedHosts?.map(checkHost) ?? [])];
@@ -102,7 +104,7 @@ export async function startEmulator<T extends Time = Time>(
   const identity = createIdentity(time);
   const parts = { time, faults, journal };
   const createServices = () => ({
-    pubsub: createPubsubEmulator({ ...options.pubsub, ...parts, identity, production }),
+    pubsub: createPubsubEmulator({ ...options.pubsub, ...parts, identity, production }, pushLimits),
     firestore: createFirestoreEmulator({ ...options.firestore, ...parts, strict, production }),
     tasks: createTasksEmulator({ ...options.tasks, ...parts, identity, appEngineUrl }),
   });

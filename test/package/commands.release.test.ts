@@ -58,6 +58,7 @@ async function told(line: string, more: Readonly<Record<string, string>> = {}): 
 const uses: readonly (readonly [string, string])[] = [
   ['emulator env', '0: export PUBSUB_EMULATOR_HOST='],
   ['console --port none', '2: pubsub-toolkit console: --port is "none"'],
+  ['dev', '2: pubsub-toolkit dev: --route is required'],
   ['demo', '1: pubsub-toolkit demo: the demo runs only in a checkout of the repository'],
   ['dead-letters groups', '0: 0 dead letters in the database'],
   [

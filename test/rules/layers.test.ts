@@ -50,7 +50,7 @@ const allowed: Readonly<Record<Layer, readonly (Layer | `${'type' | 'late'} ${La
   runtime: [...library, 'runtime'],
   deployable: [...library, 'runtime', 'deployable'],
   console: [...library, 'runtime', 'console', 'emulator'],
-  command: [...library, 'emulator', 'runtime', 'console', 'command'],
+  command: [...library, 'emulator', 'runtime', 'deployable', 'console', 'command'],
   servers: ['servers'],
   demo: [...library, 'emulator', 'runtime', 'command', 'servers', 'demo'],
 };

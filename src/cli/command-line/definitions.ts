@@ -124,6 +124,22 @@ export const emulatorFlags = {
   json: { ...json, about: 'print the addresses as one line of JSON' },
 } as const satisfies Flags;
 
+const devFlags = {
+  route: {
+    ...repeatable,
+    value: 'TOPIC=URL',
+    about: 'create this topic, and post its messages to this URL; required, and may be repeated',
+  },
+  ...portFlags,
+  'pubsub-port': emulatorFlags['pubsub-port'],
+  'data-dir': emulatorFlags['data-dir'],
+  json: {
+    ...json,
+    about:
+      'print lines of JSON: {"dev":{"project","env","console"}} once it is ready, then {"delivery":{…}} for each call of a URL, and {"sink":{…}} when a URL goes down or comes up',
+  },
+} as const satisfies Flags;
+
 const emulatorEnvFlags = {
   ...portFlags,
   'data-dir': { ...dataDir, about: 'print the variables of the emulator that uses this directory' },
@@ -750,6 +766,25 @@ Exit code 0: done, or a preview; 1: it refused, or records were left; 2: it coul
         activity: 'reading the database',
       },
     },
+  },
+  dev: {
+    about: 'delivers topics to your local services once, later and in order, until Ctrl-C',
+    flags: devFlags,
+    notes: [
+      "Runs the emulator, a function for each route, the delay function, its App Engine handler and the web console on loopback. The project is `local`, and the shell's credentials and settings are ignored. The printed variables connect Google's clients, `connect` and the other commands.",
+      'A route is named `ptk-route-TOPIC`, and a second route of that topic `ptk-route-TOPIC-2`. With --data-dir, a route keeps its name, keys and messages when its URL changes. The delay function reads `ptk-delayed`, and publishes to the topic in `ptk-target`. The default target is `ptk-final` if it has a route, or else the topic of the first route.',
+      "Unlike on Google Cloud, a failed call is retried after 1 to 10 seconds, for 100 attempts, and the start of the response is stored. While nothing listens at a route's URL, or a stored route is not given, its messages use no attempts and wait for up to 7 days.",
+    ].join('\n'),
+    examples: [
+      [
+        'pubsub-toolkit dev --route orders=http://127.0.0.1:8000/events',
+        'prints the variables for clients, then a line for each delivery',
+      ],
+      [
+        'pubsub-toolkit dev --route orders=http://127.0.0.1:8000 --route orders=http://127.0.0.1:8001 --data-dir .dev',
+        'two services get every order, and messages survive a restart',
+      ],
+    ],
   },
   emulator: {
     about: 'runs Pub/Sub, Firestore and Cloud Tasks on loopback until SIGTERM',

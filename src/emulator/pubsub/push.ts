@@ -6,6 +6,7 @@ import type { Consumer, Delivery } from './delivery.ts';
 import type { HeadStart } from './head-start.ts';
 import type { History } from './history.ts';
 import { productionPace } from './production-pace.ts';
+import type { PushLimits } from './push-limits.ts';
 import { lenientPace } from './push-pace.ts';
 import { createPushRequests } from './push-request.ts';
 import type { SubscriptionSettings } from './settings.ts';
@@ -20,6 +21,7 @@ export type PushParts = {
   readonly headStart: HeadStart;
   readonly identity: Identity;
   readonly production: boolean;
+  readonly pushLimits?: PushLimits | undefined;
   readonly settings: () => SubscriptionSettings;
   /** The endpoint took a message. */
   readonly acked: () => void;
@@ -31,13 +33,24 @@ export type PushParts = {
  */
 export function startPush(
   backlog: Backlog,
-  { time, faults, history, headStart, identity, production, settings, acked }: PushParts,
+  {
+    time,
+    faults,
+    history,
+    headStart,
+    identity,
+    production,
+    pushLimits,
+    settings,
+    acked,
+  }: PushParts,
 ): () => void {
   let underWay = 0;
   const pace = production
     ? productionPace(time, backlog.wake)
     : lenientPace(time, backlog.wake, () => Boolean(settings().retryPolicy));
   const requests = createPushRequests(time, identity);
+  const limit = () => pushLimits?.of(settings().name) ?? Number.POSITIVE_INFINITY;
   let isStopped = false;
   const post = async (delivery: Delivery) => {
     const leasedWith = settings();
@@ -60,7 +73,7 @@ export function startPush(
   const consumer: Consumer = {
     keyBatch: 1,
     room: () => ({
-      messages: pace.room(underWay),
+      messages: Math.min(pace.room(underWay), limit() - underWay),
       bytes: Number.POSITIVE_INFINITY,
       isIdle: underWay === 0,
     }),
@@ -76,7 +89,9 @@ export function startPush(
     expired: () => pace.expired?.(),
   };
   const detach = backlog.attach(consumer);
+  const unwatch = pushLimits?.onChange(backlog.wake);
   return () => {
+    unwatch?.();
     detach();
     pace.stop();
     isStopped = true;

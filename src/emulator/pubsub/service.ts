@@ -17,6 +17,7 @@ import type { BacklogMessage, Flow } from './backlog.ts';
 import type { StaleAnswer } from './exactly-once.ts';
 import type { HistoryEvent, MessageUsage } from './history.ts';
 import { publisherMethods } from './publisher-methods.ts';
+import type { PushLimits } from './push-limits.ts';
 import { schemaMethods } from './schema-methods.ts';
 import type { SubscriptionSettings } from './settings.ts';
 import { snapshotMethods } from './snapshot-methods.ts';
@@ -85,16 +86,15 @@ export type PubsubOptions = CallParts & {
 };
 
 /** google.pubsub.v1.Publisher, Subscriber and SchemaService, and google.iam.v1.IAMPolicy. */
-export function createPubsubEmulator({
-  ordering = 'batch',
-  exactlyOnce = 'faithful',
-  production = false,
-  ...options
-}: PubsubOptions): PubsubEmulator {
+export function createPubsubEmulator(
+  { ordering = 'batch', exactlyOnce = 'faithful', production = false, ...options }: PubsubOptions,
+  pushLimits?: PushLimits,
+): PubsubEmulator {
   const parts = { ...options, identity: options.identity ?? createIdentity(options.time) };
   const state = createState({
     ...parts,
     production,
+    pushLimits,
     keyBatch: ordering === 'strict' ? 1 : Number.POSITIVE_INFINITY,
   });
   const { subscriptions } = state;

@@ -5,6 +5,7 @@ import { createHeadStart, type HeadStart } from './head-start.ts';
 import { createHistory, type History } from './history.ts';
 import type { PubsubMessage } from './messages.ts';
 import { checkName } from './names.ts';
+import type { PushLimits } from './push-limits.ts';
 import { createSchemas, type Schemas } from './schema-store.ts';
 import { createSerials } from './serials.ts';
 import type { SubscriptionSettings } from './settings.ts';
@@ -35,6 +36,7 @@ export type StateParts = CallParts & {
   readonly identity: Identity;
   readonly keyBatch: number;
   readonly production: boolean;
+  readonly pushLimits?: PushLimits | undefined;
 };
 
 /** Reads back what the journal holds. */

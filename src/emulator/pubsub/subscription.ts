@@ -13,6 +13,7 @@ import type { Item } from './items.ts';
 import type { PubsubMessage } from './messages.ts';
 import { missing } from './names.ts';
 import { startPush } from './push.ts';
+import type { PushLimits } from './push-limits.ts';
 import type { Serials } from './serials.ts';
 import { type Duration, msOfDuration, type SubscriptionSettings } from './settings.ts';
 
@@ -58,6 +59,7 @@ export type SubscriptionParts = {
   readonly serials: Serials;
   readonly identity: Identity;
   readonly production: boolean;
+  readonly pushLimits?: PushLimits | undefined;
   readonly keyBatch: number;
   readonly publishDead: (topic: string, item: Item, attributes: Record<string, string>) => boolean;
   readonly topicRetention: (topic: string) => Duration | null;

@@ -1,0 +1,118 @@
+import { routeDefaults } from '../../runtime/config/settings.ts';
+import { requestSecondsFor } from '../../runtime/decide-sink-timeouts.ts';
+import type { Environment } from '../../shared/core/options.ts';
+import { delayOptions } from '../../shared/delay/options.ts';
+import { longestRetentionSeconds } from '../../shared/google/safe-resources.ts';
+import type { Route } from './decide-routes.ts';
+import { localQueue, type Resources } from './resources.ts';
+
+// What the Terraform module deploys for routes and the delay function, with shorter waits.
+
+export const project = 'local';
+export const delay = { name: 'ptk-delay', topic: 'ptk-delayed' } as const;
+/** The pushes that a function takes at once. */
+export const concurrency = 20;
+export const tickMs = 5_000;
+
+const defaultFinalTopic = 'ptk-final';
+const leaseMs = 10_000;
+const maxAttempts = 100;
+const retentionSeconds = 604_800;
+const ackDeadlineSeconds = requestSecondsFor(Number(routeDefaults.SINK_TIMEOUT_MS));
+
+const delayQueue = localQueue(project, delay.name);
+/** With the default queue of `connect`, whose publishers may exit before their messages are due. */
+export const releasedQueues = [delayQueue, localQueue(project, 'ptk')];
+
+const retryQueueOf = (name: string) => localQueue(project, `${name}-retries`);
+const deadLetterTopicOf = (name: string) => `projects/${project}/topics/${name}-dead-letter`;
+
+/** Settings with which the work of a killed process continues after `ms`. */
+export const shortLeases = (ms: number) => ({
+  DEDUP_LEASE_MS: String(ms),
+  FIFO_LEASE_MS: String(ms),
+  FIFO_SWEEP_AFTER_MS: String(ms),
+  OUTBOX_RELAY_LEASE_MS: String(ms),
+});
+
+const settingsOf = (name: string) => ({
+  ...shortLeases(leaseMs),
+  DELAY_LEASE_MS: String(delayOptions.leaseMs.min),
+  DEAD_LETTER_TOPIC: deadLetterTopicOf(name),
+  // All deployables start at once, in the process of the emulator that they check.
+  PROBE_TIMEOUT_MS: '60000',
+});
+
+export const routeSettings = ({ name, url }: Route): Environment => ({
+  ...settingsOf(name),
+  K_SERVICE: name,
+  SUBSCRIPTION: name,
+  CONSUMER: name,
+  SINK: url,
+  SINK_CONCURRENCY: String(concurrency),
+  TASK_QUEUES: retryQueueOf(name),
+  DEDUP_TTL_SECONDS: String(retentionSeconds + longestRetentionSeconds + 86_400),
+  DEDUP_LEASE_MS: String(ackDeadlineSeconds * 1_000),
+  // With the short back-off, the default would block a stream after a minute.
+  FIFO_MAX_ATTEMPTS: String(maxAttempts),
+  ERROR_DETAILS: 'on',
+});
+
+const targetsOf = (routes: readonly Route[]) =>
+  routes.flatMap(({ topic }) => (topic === delay.topic ? [] : topic));
+
+/** The topic for delayed messages without `ptk-target`. A topic without a route would drop them. */
+export function finalTopicOf(routes: readonly Route[]): string {
+  const targets = targetsOf(routes.filter(({ isActive }) => isActive));
+  const [first = defaultFinalTopic] = targets;
+  return targets.includes(defaultFinalTopic) ? defaultFinalTopic : first;
+}
+
+export const delaySettings = (routes: readonly Route[]): Environment => ({
+  ...settingsOf(delay.name),
+  K_SERVICE: delay.name,
+  SUBSCRIPTION: delay.name,
+  TASK_QUEUES: delayQueue,
+  FINAL_TOPIC: finalTopicOf(routes),
+  TARGET_TOPICS: targetsOf(routes).join(),
+});
+
+export const appEngineSettings = (routes: readonly Route[]): Environment => ({
+  ...settingsOf(delay.name),
+  TASK_QUEUES: releasedQueues.join(),
+  FINAL_TOPIC: finalTopicOf(routes),
+});
+
+/** @param origin the server that has each function under its name */
+export function resourcesOf(routes: readonly Route[], origin: string): Resources {
+  const subscriptions = [delay, ...routes].flatMap(({ name, topic }) => [
+    {
+      name: `${name}-dead-letter`,
+      topic: `${name}-dead-letter`,
+      ackDeadlineSeconds: 60,
+      messageRetentionDuration: `${longestRetentionSeconds}s`,
+      expirationPolicy: {},
+    },
+    {
+      name,
+      topic,
+      pushConfig: { pushEndpoint: `${origin}/${name}/` },
+      enableMessageOrdering: name !== delay.name,
+      ackDeadlineSeconds: name === delay.name ? 60 : ackDeadlineSeconds,
+      messageRetentionDuration: `${retentionSeconds}s`,
+      expirationPolicy: {},
+      retryPolicy: { minimumBackoff: '1s', maximumBackoff: '10s' },
+      deadLetterPolicy: {
+        deadLetterTopic: deadLetterTopicOf(name),
+        maxDeliveryAttempts: maxAttempts,
+      },
+    },
+  ]);
+  // Wake-ups of an earlier run have its port. They hold no message, and a sweep replaces them.
+  const retryQueues = routes.map(({ name }) => ({ name: retryQueueOf(name), purge: true }));
+  return {
+    topics: [finalTopicOf(routes)],
+    subscriptions,
+    queues: [...retryQueues, ...releasedQueues.map((name) => ({ name }))],
+  };
+}

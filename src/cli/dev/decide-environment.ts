@@ -1,0 +1,34 @@
+import type { Environment } from '../../shared/core/options.ts';
+import { project } from './decide-deployment.ts';
+
+/** Values that undo what a shell has set for another deployment. */
+const neutral = {
+  FIRESTORE_DATABASE: '(default)',
+  COLLECTION_PREFIX: '',
+  PTK_EMULATOR_MODE: '',
+  TASK_QUEUES: '',
+  DRAINING_QUEUES: '',
+  RELEASE_URL: '',
+  RELEASE_SERVICE: '',
+  FINAL_TOPIC: '',
+  DEAD_LETTER_TOPIC: '',
+};
+
+/** The variables for Google's clients, the other commands and `connect`. */
+export const clientVariables = (
+  ofEmulator: Readonly<Record<string, string>>,
+  shell: Environment,
+): Readonly<Record<string, string>> => ({
+  ...ofEmulator,
+  GOOGLE_CLOUD_PROJECT: project,
+  // Commands would otherwise read the database at the application's DATABASE_URL.
+  STORE: 'firestore',
+  ...Object.fromEntries(Object.entries(neutral).filter(([name]) => shell[name])),
+});
+
+/**
+ * Whether the `dev` process keeps a variable of its shell. Google's clients and the console read
+ * credentials, endpoints, proxies and databases from the process, so only harmless variables stay.
+ */
+export const isKept = (name: string): boolean =>
+  /^(TZ|TERM|COLORTERM|NO_COLOR|FORCE_COLOR|TMPDIR|TEMP|TMP|SYSTEMROOT|NODE_\w+)$/i.test(name);

@@ -1,0 +1,104 @@
+import { withoutSecret } from '../../runtime/config/settings.ts';
+import { idRule, topicName } from '../../shared/core/names.ts';
+import { UsageError } from '../command-line/failure.ts';
+
+export type RouteFlag = { readonly topic: string; readonly url: string };
+
+export type Route = RouteFlag & {
+  /** The name of its subscription, function and consumer. */
+  readonly name: string;
+  /** False for a route of an earlier run. Its messages wait until it is given again. */
+  readonly isActive: boolean;
+};
+
+const loopback = ['localhost', '127.0.0.1', '[::1]'];
+const example = 'orders=http://127.0.0.1:8000/events';
+
+export const portOf = ({ port, protocol }: URL): number =>
+  Number(port || (protocol === 'https:' ? 443 : 80));
+
+/** A URL without its query, which may hold a secret. */
+export const shownUrl = (url: string): string => url.replace(/\?.*/s, '?…');
+
+/**
+ * Parses the values of `--route`.
+ * @param ports the emulator's port for each service
+ * @throws UsageError
+ */
+export function parseRoutes(
+  values: readonly string[],
+  ports: Readonly<Record<string, number>>,
+): RouteFlag[] {
+  if (values.length === 0) throw new UsageError(`--route is required, such as --route ${example}`);
+  const routes: RouteFlag[] = [];
+  for (const value of values) {
+    const invalid = (rule: string) =>
+      new UsageError(`--route is "${withoutSecret(value)}"; ${rule}`);
+    const [, topic, address = ''] = /^([^=:]*)=(.*)$/s.exec(value.trim()) ?? [];
+    if (topic === undefined) throw invalid(`it must be TOPIC=URL, such as ${example}`);
+    if (!topicName.test(topic) || /^goog|\//.test(topic))
+      throw invalid(`the topic must have ${idRule}, and must not start with goog`);
+    const url = URL.parse(address);
+    if (!url || !/^https?:$/.test(url.protocol))
+      throw invalid('the URL must be valid, and start with http:// or https://');
+    if (url.username || url.password) throw invalid('the URL must have no user name or password');
+    const isLocal = loopback.includes(url.hostname);
+    if (url.protocol === 'http:' && !isLocal)
+      throw invalid(`http:// is allowed only for ${loopback.join(', ')}`);
+    if (portOf(url) === 0) throw invalid('the port must be from 1 to 65535');
+    const service = isLocal && Object.keys(ports).find((name) => ports[name] === portOf(url));
+    if (service)
+      throw invalid(
+        `the emulator uses port ${portOf(url)} too, so pass another --${service}-port (0 picks a free port)`,
+      );
+    if (routes.some((other) => other.topic === topic && other.url === url.href))
+      throw invalid('it is given twice, which would deliver every message twice');
+    routes.push({ topic, url: url.href });
+  }
+  return routes;
+}
+
+const same = (part: 'href' | 'origin' | 'pathname') => (flag: RouteFlag, earlier: Route) =>
+  new URL(flag.url)[part] === new URL(earlier.url)[part];
+
+/** Signs that a flag continues an earlier route of its topic, the strongest first. */
+const likenesses: readonly ((flag: RouteFlag, earlier: Route) => boolean)[] = [
+  same('href'),
+  (...pair) => same('origin')(...pair) && same('pathname')(...pair),
+  same('origin'),
+  same('pathname'),
+  () => true,
+];
+
+/**
+ * Names the routes. Keys and waiting messages are stored under the name, so a route keeps its name
+ * when the flags are reordered or its URL changes.
+ * @returns the given routes, followed by the earlier routes that no flag continues
+ */
+export function nameRoutes(flags: readonly RouteFlag[], earlier: readonly Route[]): Route[] {
+  const names = new Map<RouteFlag, string>();
+  const left = new Set(earlier.toSorted((a, b) => Number(b.isActive) - Number(a.isActive)));
+  for (const isLike of likenesses)
+    for (const flag of flags) {
+      const match = [...left].find((route) => route.topic === flag.topic && isLike(flag, route));
+      if (!match || names.has(flag)) continue;
+      names.set(flag, match.name);
+      left.delete(match);
+    }
+  const taken = new Set(earlier.map(({ name }) => name));
+  const given = flags.map((flag) => {
+    const name = names.get(flag) ?? freeName(flag.topic, taken);
+    taken.add(name);
+    return { ...flag, name, isActive: true };
+  });
+  return [...given, ...[...left].map((route) => ({ ...route, isActive: false }))];
+}
+
+/** The name is also part of a queue's name, which has at most 100 letters, digits and hyphens. */
+function freeName(topic: string, taken: ReadonlySet<string>): string {
+  const base = `ptk-route-${topic.replace(/[^A-Za-z\d]/g, '-').slice(0, 60)}`.toLowerCase();
+  let name = base;
+  for (let number = 2; taken.has(name) || name.endsWith('-dead-letter'); number++)
+    name = `${base}-${number}`;
+  return name;
+}

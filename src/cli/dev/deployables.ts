@@ -1,0 +1,93 @@
+import express from 'express';
+import { createApp } from '../../../appengine/app.ts';
+import { httpFunction } from '../../../functions/http.ts';
+import { withProbes } from '../../../functions/probes.ts';
+import { loadSink } from '../../../functions/sink.ts';
+import { refusalOf } from '../../emulator/callers.ts';
+import { configOf } from '../../runtime/config/config.ts';
+import type { Deployable } from '../../runtime/config/settings.ts';
+import { serveOnLoopback } from '../../runtime/context/loopback-server.ts';
+import { createInputRecorder } from '../../runtime/delays/input-topics.ts';
+import { openRuntime } from '../../runtime/open.ts';
+import { delayService, type PushService, releaseService } from '../../runtime/services.ts';
+import { fifoService } from '../../runtime/sink-services.ts';
+import type { Environment } from '../../shared/core/options.ts';
+import type { Log } from '../../shared/core/ports.ts';
+import { appEngineSettings, delay, delaySettings, routeSettings } from './decide-deployment.ts';
+import type { Route } from './decide-routes.ts';
+import type { DevEvent } from './lines.ts';
+import { watchedSink } from './watched-sink.ts';
+
+type HostParts = {
+  readonly env: Environment;
+  readonly log: Log;
+  /** Whether a function may run its stored messages now. */
+  readonly isOpen: (name: string) => boolean;
+  readonly report: (event: DevEvent) => void;
+};
+
+/**
+ * Hosts the deployables in this process, which loads Google's clients only once. One server has
+ * each function under its name, and the App Engine app at its root.
+ */
+export async function hostDeployables({ env, log, isOpen, report }: HostParts) {
+  const app = express();
+  const server = await serveOnLoopback(async (request, response) => {
+    const refusal = refusalOf(request, []);
+    if (refusal === undefined) app(request, response);
+    else response.writeHead(403).end(refusal);
+  });
+  const closers: (() => Promise<unknown>)[] = [];
+  const open = (deployable: Deployable, settings: Environment) =>
+    openRuntime(configOf(deployable, { ...env, ...settings }), { log });
+
+  /** @returns the function's scheduled jobs */
+  const mount = (kind: Deployable, name: string, service: PushService) => {
+    const handle = withProbes(kind, { SUBSCRIPTION: name }, httpFunction(service));
+    app.use(`/${name}`, async (request, response) => {
+      // The first sweep after the function opens replaces a dropped wake-up.
+      if ('x-cloudtasks-queuename' in request.headers && !isOpen(name)) response.status(204).end();
+      else await handle(request, response);
+    });
+    return Object.entries(service.commands ?? {}).map(
+      ([path, run]) =>
+        async () =>
+          (path !== '/sweep' || isOpen(name)) && run(),
+    );
+  };
+  const startRoute = async (route: Route) => {
+    const runtime = open('route', routeSettings(route));
+    closers.push(runtime.close);
+    const sink = watchedSink(route, await loadSink(runtime, ''), report);
+    const service = await fifoService(runtime, sink);
+    // The other commands find a route in the registry.
+    await runtime.registration.renewed();
+    return mount('route', route.name, service);
+  };
+  const startDelay = async (routes: readonly Route[]) => {
+    const runtime = open('delay', delaySettings(routes));
+    return mount('delay', delay.name, await delayService(runtime, createInputRecorder(runtime)));
+  };
+  const startAppEngine = async (routes: readonly Route[]) => {
+    const runtime = open('appengine', appEngineSettings(routes));
+    const { flush, ...service } = await releaseService(runtime);
+    closers.push(flush);
+    app.use(createApp(service));
+    return [];
+  };
+
+  return {
+    origin: server.url,
+    /** Call it once the resources exist. @returns the jobs for a schedule */
+    async start(routes: readonly Route[]) {
+      const active = routes.filter(({ isActive }) => isActive);
+      const starting = [...active.map(startRoute), startDelay(routes), startAppEngine(routes)];
+      return (await Promise.all(starting)).flat();
+    },
+    /** Gives running sink calls a few seconds to finish, and stores their results. */
+    async stop(): Promise<void> {
+      await Promise.all(closers.map((close) => close()));
+      await server.close();
+    },
+  };
+}

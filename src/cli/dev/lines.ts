@@ -1,0 +1,71 @@
+import { quoted } from '../../shared/core/quoted.ts';
+import { delay, finalTopicOf, project } from './decide-deployment.ts';
+import { type Route, shownUrl } from './decide-routes.ts';
+
+export type Outcome = 'delivered' | 'failed' | 'refused';
+
+/** A line of output after the start, as `--json` prints it. */
+export type DevEvent =
+  | {
+      readonly delivery: {
+        readonly route: string;
+        readonly topic: string;
+        readonly outcome: Outcome;
+        readonly code: string | undefined;
+        readonly key: string;
+        readonly messageId: string;
+        readonly orderingKey: string | undefined;
+        readonly stream: string | undefined;
+        readonly sequence: number | undefined;
+        readonly attempt: number;
+        readonly ms: number;
+      };
+    }
+  | {
+      readonly sink: {
+        readonly route: string;
+        readonly url: string;
+        readonly state: 'down' | 'up';
+        readonly code?: string;
+      };
+    };
+
+type Variables = Readonly<Record<string, string>>;
+
+export const consoleUrlOf = (env: Variables): string =>
+  `http://${env.PUBSUB_EMULATOR_HOST}/console/`;
+
+/** The lines can be pasted into a shell. */
+export function readyLines(env: Variables, routes: readonly Route[]): string[] {
+  const topic = encodeURIComponent(routes[0]?.topic ?? '');
+  const publishUrl = `http://${env.PUBSUB_EMULATOR_HOST}/v1/projects/${project}/topics/${topic}:publish`;
+  const message = {
+    data: btoa('{"order":1}'),
+    orderingKey: 'order-1',
+    attributes: { 'ptk-key': 'order-1/paid' },
+  };
+  return [
+    ...Object.entries(env).map(([name, value]) => `export ${name}=${quoted(value)}`),
+    ...routes.map(({ name, topic, url }) => `# ${name}: from ${topic} to ${shownUrl(url)}`),
+    `# delay function: from ${delay.topic} to ${finalTopicOf(routes)}, or to the topic in ptk-target`,
+    `# web console: ${consoleUrlOf(env)}`,
+    '# publish a message (a repeat with the same ptk-key is not delivered again):',
+    `curl ${publishUrl} -H 'content-type: application/json' -d '${JSON.stringify({ messages: [message] })}'`,
+    '# ready; press Ctrl-C to stop',
+  ];
+}
+
+export function eventLine(event: DevEvent, at: Date): string {
+  const time = at.toTimeString().slice(0, 8);
+  if ('sink' in event) {
+    const { route, url, state, code } = event.sink;
+    return state === 'down'
+      ? `${time} ${route} waiting: nothing listens at ${url} (${code}); its messages are kept`
+      : `${time} ${route} continuing: ${url} is up`;
+  }
+  const { route, outcome, topic: _topic, messageId: _id, ...fields } = event.delivery;
+  const pairs = Object.entries(fields).flatMap(([name, value]) =>
+    value === undefined ? [] : `${name}=${quoted(String(value))}`,
+  );
+  return [time, route, outcome, ...pairs].join(' ');
+}

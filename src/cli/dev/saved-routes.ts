@@ -1,0 +1,23 @@
+import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { tryParseJson } from '../../shared/core/json.ts';
+import { nameRoutes, type Route, type RouteFlag } from './decide-routes.ts';
+
+/** Names the routes after those of the data folder, and saves the result there. */
+export function continueRoutes(flags: readonly RouteFlag[], dataDir: string | undefined): Route[] {
+  if (dataDir === undefined) return nameRoutes(flags, []);
+  const file = join(dataDir, 'routes.json');
+  const earlier = existsSync(file) ? tryParseJson(readFileSync(file, 'utf8')) : [];
+  if (!Array.isArray(earlier) || !earlier.every(isRoute))
+    throw new Error(`${file} is not a list of routes; restore it, or pass another --data-dir`);
+  const routes = nameRoutes(flags, earlier);
+  // A URL may hold a secret.
+  writeFileSync(`${file}.new`, JSON.stringify(routes, null, 2), { mode: 0o600, flush: true });
+  renameSync(`${file}.new`, file);
+  return routes;
+}
+
+function isRoute(value: unknown): value is Route {
+  const { name, topic, url } = Object(value);
+  return typeof name === 'string' && typeof topic === 'string' && URL.canParse(url);
+}

@@ -1,0 +1,23 @@
+export type Schedule = { runNow(): void; stop(): void };
+
+/**
+ * Stands in for Cloud Scheduler: runs each job now and then regularly, unless its previous run has
+ * not ended. A job that fails is repeated by its next run.
+ */
+export function startSchedule(
+  everyMs: number,
+  jobs: readonly (() => Promise<unknown>)[],
+): Schedule {
+  const running = new Set<unknown>();
+  const runNow = () => {
+    for (const job of jobs) {
+      if (running.has(job)) continue;
+      running.add(job);
+      const end = () => running.delete(job);
+      job().then(end, end);
+    }
+  };
+  const timer = setInterval(runNow, everyMs);
+  runNow();
+  return { runNow, stop: () => clearInterval(timer) };
+}

@@ -1,0 +1,82 @@
+import { connect } from 'node:net';
+import type { LoadedSink } from '../../runtime/sink-services.ts';
+import { type Handler, nackWithWait } from '../../shared/core/delivery.ts';
+import { errorCodeOf, keptFailureOf } from '../../shared/core/errors.ts';
+import { dedupKeyOf, positionOf } from '../../shared/core/message.ts';
+import { pause, system } from '../../shared/core/time.ts';
+import { waitFor } from '../../shared/core/wait.ts';
+import { portOf, type Route, shownUrl } from './decide-routes.ts';
+import type { DevEvent, Outcome } from './lines.ts';
+
+/** With these errors, no request was sent. */
+const unreachable = [
+  'ECONNREFUSED',
+  'EADDRNOTAVAIL',
+  'EHOSTUNREACH',
+  'ENETUNREACH',
+  'ENOTFOUND',
+  'EAI_AGAIN',
+];
+const checkEveryMs = 500;
+const connectTimeoutMs = 5_000;
+
+/**
+ * Reports each call of a sink. If nothing listens at the sink's URL, the message waits without using
+ * an attempt, and the sink is reported as down until its port accepts a connection.
+ */
+export function watchedSink(
+  { name: route, topic, url }: Route,
+  { handle: call }: LoadedSink,
+  report: (event: DevEvent) => void,
+): LoadedSink {
+  const { clock } = system;
+  let isDown = false;
+  const watch = async (code: string) => {
+    isDown = true;
+    report({ sink: { route, url: shownUrl(url), state: 'down', code } });
+    do await pause(clock, checkEveryMs);
+    while (!(await isListening(new URL(url))));
+    isDown = false;
+    report({ sink: { route, url: shownUrl(url), state: 'up' } });
+  };
+  const handle: Handler = async (message, context) => {
+    const startedAtMs = clock.monotonicMs();
+    const end = (outcome: Outcome, code?: string) =>
+      report({
+        delivery: {
+          route,
+          topic,
+          outcome,
+          code,
+          key: context.idempotencyKey ?? dedupKeyOf(message),
+          messageId: message.messageId,
+          orderingKey: message.orderingKey || undefined,
+          ...positionOf(message),
+          attempt: context.attempt ?? 1,
+          ms: Math.round(clock.monotonicMs() - startedAtMs),
+        },
+      });
+    try {
+      await (call as Handler)(message, context);
+    } catch (error) {
+      const { code } = keptFailureOf(error);
+      if (!unreachable.includes(code)) {
+        end(errorCodeOf(error) === 'REFUSED' ? 'refused' : 'failed', code);
+        throw error;
+      }
+      if (!isDown) void watch(code);
+      return nackWithWait(waitFor(2 * checkEveryMs));
+    }
+    return end('delivered');
+  };
+  return { handle };
+}
+
+function isListening(url: URL): Promise<boolean> {
+  const host = url.hostname.replace(/^\[|\]$/g, '');
+  const socket = connect({ host, port: portOf(url), timeout: connectTimeoutMs });
+  return new Promise<boolean>((resolve) => {
+    socket.on('connect', () => resolve(true));
+    for (const event of ['error', 'timeout']) socket.on(event, () => resolve(false));
+  }).finally(() => socket.destroy());
+}
