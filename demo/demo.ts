@@ -1,5 +1,6 @@
 import { PubSub } from '@google-cloud/pubsub';
 import type { Invocation } from '../src/cli/command-line/invocation.ts';
+import { startSchedule } from '../src/cli/dev/schedule.ts';
 import { type FaultRule, seededRandom } from '../src/emulator/core/faults.ts';
 import { pubsubPublisher } from '../src/shared/google/pubsub.ts';
 import { checkEffects } from './check.ts';
@@ -63,10 +64,10 @@ async function keepRunning(stack: Stack, official: boolean): Promise<never> {
 
 /** What a scheduler calls in production. */
 const runSchedule = ({ urls }: Stack) =>
-  everyMs(scheduleEveryMs, async () => {
-    for (const command of ['relay', 'sweep'])
-      await fetch(`${urls.fifo}${command}`, { method: 'POST' });
-  });
+  startSchedule(
+    scheduleEveryMs,
+    ['relay', 'sweep'].map((command) => () => fetch(`${urls.fifo}${command}`, { method: 'POST' })),
+  );
 
 type DemoOptions = Pick<StackOptions, 'seed' | 'without' | 'official'> & {
   readonly chaos: number;
@@ -99,7 +100,7 @@ async function pushThrough(
     topics,
   );
   publishing.catch(() => {});
-  const stopSchedule = runSchedule(stack);
+  const schedule = runSchedule(stack);
   const killAt = options.chaos > 0 ? Math.floor(deliveries.length * 0.3) : Number.POSITIVE_INFINITY;
   const cutAt = options.chaos > 0 ? Math.floor(deliveries.length * 0.6) : Number.POSITIVE_INFINITY;
   let killed = 0;
@@ -123,7 +124,7 @@ async function pushThrough(
     if (stalledMs({ effects: done, backlog, nowMs: performance.now() }) > limitMs) break;
     await new Promise((resolve) => setTimeout(resolve, pollMs));
   }
-  stopSchedule();
+  schedule.stop();
   bar.end();
   const { again, knownToOutbox } = await publishing;
   const counts = unruly?.counts ?? (await stack.emulators.faultCounts());
@@ -200,18 +201,6 @@ const faultsOf = (chaos: number): FaultRule[] =>
         { kind: 'answer-lost', rpc: 'CloudTasks.CreateTask', probability: 0.1 * chaos },
         { kind: 'abort-transaction', probability: 0.05 * chaos },
       ];
-
-/** As in Cloud Scheduler, a run is skipped while the one before it has not ended. */
-function everyMs(ms: number, call: () => Promise<unknown>): () => void {
-  let isRunning = false;
-  const timer = setInterval(async () => {
-    if (isRunning) return;
-    isRunning = true;
-    await call().catch(() => {});
-    isRunning = false;
-  }, ms);
-  return () => clearInterval(timer);
-}
 
 function readOfficial(emulators = 'embedded'): boolean {
   if (!['embedded', 'official'].includes(emulators))

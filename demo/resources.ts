@@ -1,9 +1,9 @@
 import type { PubSub, Subscription } from '@google-cloud/pubsub';
 import { forward } from '../scripts/servers/push-forwarder.ts';
-import { cloudTasksClient } from '../src/shared/google/tasks-client.ts';
-import { projectId, queue, type Stack, type StackOptions, topics } from './stack.ts';
+import { createResources } from '../src/cli/dev/resources.ts';
+import { queue, type Stack, type StackOptions, topics } from './stack.ts';
 
-const retryPolicy = { minimumBackoff: { nanos: 100_000_000 }, maximumBackoff: { seconds: 1 } };
+const retryPolicy = { minimumBackoff: '0.1s', maximumBackoff: '1s' };
 
 type ResourcesOptions = Pick<StackOptions, 'without' | 'official'>;
 
@@ -16,35 +16,17 @@ export async function prepare(
   pubsub: PubSub,
   { without, official }: ResourcesOptions,
 ): Promise<readonly Subscription[]> {
-  const endpoints = {
+  const endpoints = Object.entries({
     [topics.delayed]: stack.urls.delay,
     [topics.final]: without === 'fifo' ? stack.urls.dedup : stack.urls.fifo,
     [topics.plain]: stack.urls.dedup,
-  };
-  const forwarded = await Promise.all(
-    Object.entries(endpoints).map(async ([topic, pushEndpoint]) => {
-      await pubsub.createTopic(topic);
-      const push = official ? {} : { pushConfig: { pushEndpoint }, retryPolicy };
-      await pubsub.topic(topic).createSubscription(topic, {
-        ...push,
-        enableMessageOrdering: false,
-        ackDeadlineSeconds: 10,
-      });
-      return official ? [forward(pubsub, topic, pushEndpoint)] : [];
-    }),
-  );
-  const tasks = cloudTasksClient(projectId, stack.env.CLOUD_TASKS_EMULATOR_HOST);
-  await tasks.createQueue({
-    parent: queue.slice(0, queue.indexOf('/queues/')),
-    queue: {
-      name: queue,
-      retryConfig: {
-        maxAttempts: -1,
-        minBackoff: { nanos: 100_000_000 },
-        maxBackoff: { seconds: 1 },
-      },
-    },
   });
-  await tasks.close();
-  return forwarded.flat();
+  const subscriptions = endpoints.map(([topic, pushEndpoint]) => ({
+    name: topic,
+    topic,
+    ackDeadlineSeconds: 10,
+    ...(!official && { pushConfig: { pushEndpoint }, retryPolicy }),
+  }));
+  await createResources(stack.env, { subscriptions, queues: [{ name: queue }] });
+  return official ? endpoints.map(([topic, url]) => forward(pubsub, topic, url)) : [];
 }

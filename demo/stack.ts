@@ -9,6 +9,8 @@ import {
   run,
   untilAnswers,
 } from '../scripts/servers/processes.ts';
+import { shortLeases } from '../src/cli/dev/decide-deployment.ts';
+import { localQueue } from '../src/cli/dev/resources.ts';
 import { type Emulators, startEmulators } from './emulators.ts';
 import { demoDatabase } from './open-database.ts';
 
@@ -18,7 +20,7 @@ export const topics = {
   final: 'ptk-demo-final',
   plain: 'ptk-demo-plain',
 } as const;
-export const queue = `projects/${projectId}/locations/local/queues/ptk-demo`;
+export const queue = localQueue(projectId, 'ptk-demo');
 
 export type StackOptions = {
   readonly seed: number;
@@ -45,7 +47,7 @@ export type Stack = {
 };
 
 const dist = dirname(dirname(fileURLToPath(import.meta.url)));
-const leaseMs = '2000';
+const leaseMs = 2_000;
 const mostStarts = 10;
 /** Above the longest back-off of the subscriptions. */
 const quietMs = 5_000;
@@ -122,11 +124,8 @@ export async function startStack({
     ...settings,
     SINK: 'module:../../demo/sink.js',
     DEDUP_MODE: without === 'dedup' ? 'off' : 'inbox',
-    DEDUP_LEASE_MS: leaseMs,
-    FIFO_LEASE_MS: leaseMs,
+    ...shortLeases(leaseMs),
     FIFO_HOLD_MS: '1000',
-    FIFO_SWEEP_AFTER_MS: '2000',
-    OUTBOX_RELAY_LEASE_MS: leaseMs,
     LOG_LEVEL: 'debug',
   };
   const onLine = (line: string) => {
