@@ -1,3 +1,4 @@
+import { withCopyCleanup } from '../src/runtime/admin/copy-cleanup.ts';
 import { openDeployable } from '../src/runtime/deployable.ts';
 import { dedupService } from '../src/runtime/sink-services.ts';
 import type { Environment } from '../src/shared/core/options.ts';
@@ -7,5 +8,6 @@ import { loadSink } from './sink.ts';
 /** Runs the sink once per message. */
 export async function startDedup(environment: Environment, folder: string): Promise<HttpFunction> {
   const runtime = await openDeployable('dedup', environment);
-  return httpFunction(await dedupService(runtime, await loadSink(runtime, folder)));
+  const service = await dedupService(runtime, await loadSink(runtime, folder));
+  return httpFunction(withCopyCleanup(runtime, service));
 }

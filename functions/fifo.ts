@@ -1,3 +1,4 @@
+import { withCopyCleanup } from '../src/runtime/admin/copy-cleanup.ts';
 import { openDeployable } from '../src/runtime/deployable.ts';
 import { fifoService } from '../src/runtime/sink-services.ts';
 import type { Environment } from '../src/shared/core/options.ts';
@@ -7,5 +8,6 @@ import { loadSink } from './sink.ts';
 /** Runs the sink in order and once. */
 export async function startFifo(environment: Environment, folder: string): Promise<HttpFunction> {
   const runtime = await openDeployable('fifo', environment);
-  return httpFunction(await fifoService(runtime, await loadSink(runtime, folder)));
+  const service = await fifoService(runtime, await loadSink(runtime, folder));
+  return httpFunction(withCopyCleanup(runtime, service));
 }

@@ -1,3 +1,4 @@
+import { resolveDeadLetters } from '../../runtime/admin/copy-cleanup.ts';
 import {
   checkDeadLetterTopics,
   defaultDeadLetterSubscription,
@@ -206,7 +207,7 @@ const changing =
         );
       const counts = { requested: 0, published: 0, discarded: 0, left: 0 };
       if (of)
-        await commands.work(verb, {
+        await resolveDeadLetters(runtime, verb, {
           of,
           limit,
           batch: id === undefined ? batch : undefined,

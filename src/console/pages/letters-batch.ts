@@ -1,3 +1,4 @@
+import { resolveDeadLetters } from '../../runtime/admin/copy-cleanup.ts';
 import { malformed } from '../../shared/core/errors.ts';
 import { type DeadLetterGroup, lettersIn, readCauses } from '../../shared/dead-letters/causes.ts';
 import type { DeadLetterAction } from '../../shared/dead-letters/commands.ts';
@@ -134,8 +135,8 @@ export const actOnGroup =
     }
     const known = jobs.find(view, id);
     const run = ({ progress: left }: Job<Map<string, number>>) =>
-      withCheckedRuntime(view, async (runtime) =>
-        (await runtime.deadLetterCommands()).work(verb, {
+      withCheckedRuntime(view, (runtime) =>
+        resolveDeadLetters(runtime, verb, {
           of: { group, cause, untilOrderMs },
           batch: { id, untilMs },
           onResult(_, result) {
