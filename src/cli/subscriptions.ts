@@ -11,7 +11,7 @@ import { withShell } from './doctor/session.ts';
 
 type Act = (
   commands: OpenRuntime['subscriptionCommands'],
-) => Promise<readonly [change: SubscriptionChange, text: string]>;
+) => Promise<readonly [change: SubscriptionChange, text: string, exitCode?: number]>;
 
 /** Pauses, resumes or replays a subscription, or skips its lost messages. */
 export async function runSubscriptions(
@@ -29,12 +29,12 @@ export async function runSubscriptions(
   const act = actOf(invocation, name);
   const everyConsumer = { ...flags, consumer: undefined };
   return withShell('subscriptionsCommand', everyConsumer, environment, async (runtime) => {
-    const [change, text] = await act(runtime.subscriptionCommands);
+    const [change, text, exitCode = 0] = await act(runtime.subscriptionCommands);
     const lines = flags.json
       ? [JSON.stringify({ subscriptions: change })]
       : [...change.warnings.map((warning) => `warning: ${warning}`), text];
     for (const line of lines) print(line);
-    return 0;
+    return exitCode;
   });
 }
 
@@ -50,6 +50,14 @@ function actOf({ verb, flags }: Invocation<'subscriptions'>, name: string): Act 
   if (verb === 'pause')
     return async (commands) => {
       const change = await commands.pause(name);
+      if (change.reach === 'unconfirmed')
+        return [
+          change,
+          `${name} may keep delivering: the pause is stored, but not every worker is known to follow it`,
+          1,
+        ];
+      if (change.reach === 'later')
+        return [change, `the pause of ${name} is stored for workers that start with this database`];
       const text = change.isChanged
         ? 'is paused: every worker stops within ten seconds'
         : 'was paused already';

@@ -960,7 +960,7 @@ Exit code 0: done, or a preview; 1: it refused, or records were left; 2: it coul
       pause: subscriptionVerb(
         'stops all workers within ten seconds, also those that start later',
         [],
-        'Running handlers finish. Pub/Sub keeps the backlog for the retention of the subscription.',
+        'Running handlers finish. Pub/Sub keeps the backlog for the retention of the subscription. The delay function, and dedup with Redis alone, cannot be paused.',
         ['pubsub-toolkit subscriptions pause crm', 'while a downstream service is down'],
       ),
       resume: subscriptionVerb(

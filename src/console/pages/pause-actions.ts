@@ -46,8 +46,10 @@ const pause: Action = async (view, form) => {
   const about = { subscription: name };
   if (pausedSinceMs !== undefined)
     return { kind: 'nothing', text: `${name} is already paused.`, about };
-  const { warnings } = await view.runtime.subscriptionCommands.pause(name);
-  const text = withWarnings(`Paused ${name}. This takes effect within ten seconds.`, warnings);
+  const { warnings, reach } = await view.runtime.subscriptionCommands.pause(name);
+  const effect =
+    reach === 'all' ? 'This takes effect within ten seconds.' : 'Some workers may keep running.';
+  const text = withWarnings(`Paused ${name}. ${effect}`, warnings);
   return { kind: 'done', text, about };
 };
 

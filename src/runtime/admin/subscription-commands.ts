@@ -14,11 +14,14 @@ import {
 import { changeDirective } from '../../shared/directives/store.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import { replayRefusalOf, replayWaitsOf, seekMarginMs } from '../../shared/replay/decide.ts';
+import { functionKindOf } from '../../shared/services/decide-function.ts';
+import type { RegisteredSubscription } from '../../shared/services/registry.ts';
 import { factsOf } from '../../shared/transports/subscription.ts';
 import { takesProductionPaths } from '../config/emulation.ts';
 import type { RunningSubscription } from '../consume/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { RuntimeDelays } from '../delays/delays.ts';
+import { pauseRefusalOf } from './decide-pause.ts';
 import { checkProject, pubsubNameOf } from './subscription-projects.ts';
 import { wakeSubscription } from './wake-subscription.ts';
 
@@ -30,6 +33,14 @@ export type SubscriptionChange = {
   readonly warnings: readonly string[];
 };
 
+export type PauseChange = SubscriptionChange & {
+  /**
+   * Which workers the pause stops. `unconfirmed`: a worker ignores pauses, or a push endpoint is not
+   * known to use this database. `later`: no worker of a pull subscription has registered yet.
+   */
+  readonly reach: 'all' | 'unconfirmed' | 'later';
+};
+
 type DryRun = { readonly dryRun?: boolean | undefined };
 
 const storeTimeoutMs = fifoOptions.storeTimeoutMs.default;
@@ -38,6 +49,9 @@ const clockMarginMs = 5_000;
 /** Longer than any postponement of a stream that waits for a missing message. */
 const postponedMs = 3_600_000;
 const streamsAtOnce = 50;
+
+const ignoresCommands = ({ activity, status }: RegisteredSubscription): boolean =>
+  !activity && status !== 'down';
 
 /** The commands for a whole subscription, used by `connect`, the CLI and the console. */
 export function createSubscriptionCommands<Transaction>(
@@ -51,7 +65,8 @@ export function createSubscriptionCommands<Transaction>(
   /** A mistyped name must not look like a pause. @throws NOT_FOUND, INVALID_SETTINGS */
   const find = async (given: string, mayBeGone = false) => {
     const name = shortName(given);
-    const { subscriptions } = await context.registry();
+    const registry = await context.registry();
+    const { subscriptions } = registry;
     const registered = subscriptions.filter((one) => (one.name || one.consumer) === name);
     const here = [...running].filter((one) => shortName(one.name) === name);
     const consumers = [...new Set([...here, ...registered].map(({ consumer }) => consumer))];
@@ -68,8 +83,9 @@ export function createSubscriptionCommands<Transaction>(
         `no worker of ${name} has registered in this database, and only workers that use this database follow the command; check the database with pubsub-toolkit status`,
       );
     }
-    for (const { activity, version, name: told, status } of registered) {
-      if (!activity && status !== 'down')
+    for (const worker of registered) {
+      const { version, name: told } = worker;
+      if (ignoresCommands(worker))
         warnings.push(
           `a worker of ${name} runs version ${version}, which ignores the command; upgrade it`,
         );
@@ -95,7 +111,7 @@ export function createSubscriptionCommands<Transaction>(
         );
     }
     const pubsubName = async () => (given === name ? consumedName() : given);
-    return { name, consumers, warnings, pubsubName };
+    return { name, consumers, warnings, pubsubName, registry, registered };
   };
 
   const storeNowMs = async (): Promise<number> => {
@@ -151,11 +167,18 @@ export function createSubscriptionCommands<Transaction>(
 
   return {
     /** @throws NOT_FOUND, INVALID_SETTINGS, STORE_UNAVAILABLE */
-    async pause(subscription: string): Promise<SubscriptionChange> {
-      const [{ name, warnings }, nowMs] = await Promise.all([find(subscription), storeNowMs()]);
+    async pause(subscription: string): Promise<PauseChange> {
+      const [found, nowMs] = await Promise.all([find(subscription), storeNowMs()]);
+      const { name, consumers, warnings, registry, registered } = found;
+      const push = consumers.length === 0 ? await resources.pushConfig(subscription) : undefined;
+      const refusal =
+        push && pauseRefusalOf(functionKindOf(name, push.token?.account ?? '', registry));
+      if (refusal) throw invalid(`${name} cannot be paused: ${refusal}`);
+      const isUnconfirmed = push !== undefined || registered.some(ignoresCommands);
+      const reach = isUnconfirmed ? 'unconfirmed' : consumers.length > 0 ? 'all' : 'later';
       const isChanged = await change(name, (directive) => paused(directive, Math.floor(nowMs)));
       if (isChanged) log.info({ subscription: name }, 'subscription paused by an operator');
-      return { subscription: name, isChanged, warnings };
+      return { subscription: name, isChanged, warnings, reach };
     },
 
     /** @throws NOT_FOUND, INVALID_SETTINGS, STORE_UNAVAILABLE */
