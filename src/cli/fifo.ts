@@ -4,6 +4,7 @@ import { failureLine } from '../shared/core/errors.ts';
 import { topicName } from '../shared/core/names.ts';
 import { type Environment, trimAndUnquote } from '../shared/core/options.ts';
 import { quoted } from '../shared/core/quoted.ts';
+import { sinkAdviceOf } from '../shared/diagnosis/sink-advice.ts';
 import type { CommandOutcome, FifoCommands, StreamStatus } from '../shared/fifo/commands.ts';
 import {
   type BlockedGroup,
@@ -101,7 +102,10 @@ const hasCause = (cause: string | undefined) => (status: StreamStatus) => {
 
 const groupLines = (group: BlockedGroup, location: Location): string[] => [
   groupLine(group),
-  ...fixLines({ command: located(commandsOfGroup(group).command, location) }),
+  ...fixLines({
+    details: sinkAdviceOf(group.cause.failure),
+    command: located(commandsOfGroup(group).command, location),
+  }),
 ];
 
 type Act = (commands: FifoCommands, isConsumerNamed: boolean) => Promise<CommandOutcome>;

@@ -71,6 +71,18 @@ const deployments = [
     passed: [...onDatabase, 'once', 'in order', 'transaction', 'dead letter'],
   },
   {
+    name: 'routes',
+    own: 'route-mail',
+    inputs: {
+      features: { observability: false },
+      routes: {
+        billing: { topic: 'orders', url: 'https://127.0.0.1:1/billing' },
+        mail: { topic: 'orders', url: 'https://127.0.0.1:1/mail', timeout_seconds: 120 },
+      },
+    },
+    passed: [...onDatabase, 'once', 'in order', 'transaction', 'dead letter'],
+  },
+  {
     name: 'handler-less delay',
     own: 'delay',
     inputs: {

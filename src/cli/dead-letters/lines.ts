@@ -7,6 +7,7 @@ import { reasonSentence } from '../../shared/dead-letters/explanations.ts';
 import { shortIdOf } from '../../shared/dead-letters/group-key.ts';
 import type { DeadLetterGroups } from '../../shared/dead-letters/groups.ts';
 import type { DeadLetterRow } from '../../shared/dead-letters/inspection.ts';
+import { sinkAdviceOf } from '../../shared/diagnosis/sink-advice.ts';
 import { evidenceOf } from '../../shared/redrive/parse.ts';
 import type { Count } from '../../shared/store/inspection.ts';
 import { ageText, row } from '../redrive/table.ts';
@@ -72,12 +73,17 @@ export function groupLines({
   const reasons = [...new Set(groups.map(({ reason }) => reason))].map(
     (reason) => `${reason}: ${reasonSentence(reason)}`,
   );
+  const advice = new Set(
+    groups.flatMap(({ failure }) =>
+      sinkAdviceOf(failure).map((text) => `${failure?.code}: ${text}`),
+    ),
+  );
   const cut = lacksIndex
     ? 'the index of the groups is missing; run terraform apply'
     : 'some dead letters are in none of these groups';
   return [
     `${lettersText(total)} in the database${retrying.count > 0 ? `, and ${countText(retrying)} being retried` : ''}`,
-    ...(groups.length > 0 ? ['', ...groupTable(groups, nowMs), '', ...reasons] : []),
+    ...(groups.length > 0 ? ['', ...groupTable(groups, nowMs), '', ...reasons, ...advice] : []),
     ...(isMore ? [`The list is incomplete: ${cut}. \`dead-letters list\` prints all.`] : []),
   ].map((line) => line.trimEnd());
 }
@@ -195,6 +201,7 @@ export function letterLines(letter: DeadLetterRow): string[] {
     ),
     ...indented(failure?.message),
     ...indented(failure?.stack),
+    ...sinkAdviceOf(failure),
   ];
 }
 

@@ -1,6 +1,7 @@
 import type { Problem } from '../../shared/core/diagnosis.ts';
 import { failureLine } from '../../shared/core/errors.ts';
 import { quoted } from '../../shared/core/quoted.ts';
+import { sinkAdviceOf } from '../../shared/diagnosis/sink-advice.ts';
 import { blockExplanations } from '../../shared/fifo/block-explanations.ts';
 import {
   type BlockedGroup,
@@ -43,6 +44,7 @@ function findingOf(group: BlockedGroup, problems: readonly Problem[]): Finding {
       `Affected: ${[...examples.map(quoted), ...more].join(', ')}`,
       `since ${instant(oldestAtMs)}`,
       ...(cause.failure ? [`Last error: ${failureLine(cause.failure)}`] : []),
+      ...sinkAdviceOf(cause.failure),
       advice,
     ],
     ...commandsOfGroup(group),

@@ -4,6 +4,7 @@ import { quoted } from '../../shared/core/quoted.ts';
 import type { DeadLetterGroup } from '../../shared/dead-letters/causes.ts';
 import { importWarning, reasonSentence } from '../../shared/dead-letters/explanations.ts';
 import { describeUnowned } from '../../shared/diagnosis/describe-unowned.ts';
+import { sinkAdviceOf } from '../../shared/diagnosis/sink-advice.ts';
 import { titles } from '../../shared/diagnosis/titles.ts';
 import type { PauseVerdict } from '../../shared/services/decide-pause.ts';
 import { retiredAs, retiredText } from '../../shared/services/standing.ts';
@@ -244,6 +245,7 @@ function findingOfGroup(group: DeadLetterGroup): Finding {
     details: [
       `since ${instant(oldestAtMs)}`,
       ...(failure ? [`Last error: ${failureLine(failure)}`] : []),
+      ...sinkAdviceOf(failure),
       ...(group.cause === undefined
         ? [`Not one group: ${unsplitText(group)}. \`dead-letters groups\` splits them.`]
         : []),

@@ -17,7 +17,7 @@ export type WantedJob = JobTarget & {
 const commands = {
   receive: ['work'],
   fifo: ['sweep', 'relay'],
-  route: ['sweep'],
+  route: ['sweep', 'relay'],
   delay: ['relay'],
   dedup: ['sweep'],
 };

@@ -152,9 +152,10 @@ export async function gatherFacts({
     const topics = isPubsub
       ? await Promise.all(needs.map((need) => readTopic(pubsub, need, place)))
       : [];
-    const letterTopics = new Set(
-      needs.filter(({ isForLetters }) => isForLetters).map(({ name }) => name),
-    );
+    const letterTopics = new Set([
+      ...needs.filter(({ isForLetters }) => isForLetters).map(({ name }) => name),
+      ...current.flatMap(({ deadLetterTopic }) => nameIn(deadLetterTopic, place) || []),
+    ]);
     return {
       place: where,
       settings: [

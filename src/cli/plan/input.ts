@@ -125,7 +125,7 @@ export function needOf(
   };
   if (load.retries > 0 && (order || via !== 'connect'))
     throw new UsageError(
-      '--retries is for connect without --order: a stream parks a message that waits, and a function leaves it to Pub/Sub',
+      '--retries is for connect without --order: a stream parks a message that waits, and the retries of functions are not estimated',
     );
   if (load.early + load.together > 1 + Number.EPSILON)
     throw new UsageError(

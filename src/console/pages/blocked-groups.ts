@@ -8,7 +8,7 @@ import {
 } from '../../shared/fifo/decide-bulk.ts';
 import type { BlockedGroups } from '../reads/streams.ts';
 import { confirmButton } from '../view/confirm.ts';
-import { failureLine } from '../view/failure.ts';
+import { failureLine, sinkAdvice } from '../view/failure.ts';
 import { type Html, html } from '../view/html.ts';
 import { distance, form, grouped, linkTo, named, plural, streamLink } from '../view/parts.ts';
 import type { Action, View } from '../view/view.ts';
@@ -65,7 +65,7 @@ function card(view: View, group: BlockedGroup, { partial, nowMs }: BlockedGroups
 ${partial ? html`<span class="size" title="Not counted yet">…</span>` : html`<span class="size">${grouped(count)}</span>`}
 <div>
 <h2>${named(consumer)} <span class="badge bad">${cause.reason}</span></h2>
-${cause.failure && html`<div>${failureLine(cause.failure)}</div>`}
+${cause.failure && html`<div>${failureLine(cause.failure)}</div>`}${sinkAdvice(cause.failure)}
 <div>${summary} ${advice}</div>
 <small>Cause ${named(cause.id)} · first blocked ${distance(oldestAtMs, nowMs)} · ${streams}${count > examples.length && ', …'}</small>
 </div>

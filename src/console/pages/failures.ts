@@ -1,7 +1,7 @@
 import { failureLine as textOfFailure, withoutDetails } from '../../shared/core/errors.ts';
 import { readBadges } from '../reads/badges.ts';
 import { type Retrying, readRetrying, readRunning } from '../reads/runs.ts';
-import { failureLine } from '../view/failure.ts';
+import { failureLine, sinkAdvice } from '../view/failure.ts';
 import { type Html, html, link } from '../view/html.ts';
 import {
   cutNote,
@@ -72,7 +72,7 @@ function groupOf(
     '',
   ];
   return html`<section class="why wait" id="failed ${name}">
-<p><b>${plural(rows.length, 'message')}${isMore && ' on this page'}</b> ${failure ? failureLine(failure) : 'waiting for a retry that the handler asked for'}</p>
+<p><b>${plural(rows.length, 'message')}${isMore && ' on this page'}</b> ${failure ? failureLine(failure) : 'delayed, or waiting for a retry that the handler asked for'}</p>${sinkAdvice(failure)}
 ${table(
   head,
   rows.map((row) => rowOf(view, row, nowMs)),

@@ -5,6 +5,7 @@ import type { DeadLetterRow } from '../../shared/dead-letters/inspection.ts';
 import type { DeadLetterQuery } from '../../shared/dead-letters/store.ts';
 import { letterBodyName } from '../reads/body.ts';
 import { type LetterList, readLetters } from '../reads/dead-letters.ts';
+import { sinkAdvice } from '../view/failure.ts';
 import { hiddenFields } from '../view/fields.ts';
 import { type Html, html, link } from '../view/html.ts';
 import {
@@ -49,7 +50,7 @@ export async function groupPage(view: View, query: URLSearchParams): Promise<Htm
     html`
 <section class="why dead">
 <p>${reasonBadge(group.reason)} ${reasonSentence(group.reason)}</p>
-${common}
+${common}${sinkAdvice(latest.failure)}
 ${groupButtons(view, { group, cause, untilMs, untilOrderMs: latest.orderMs })}
 </section>
 <h2>${total ? letters(total) : `${letters({ count: rows.length, isMore: false })} on this page`} <small>oldest first</small></h2>`;

@@ -1,3 +1,4 @@
+import { resolveDeadLetters } from '../../runtime/admin/copy-cleanup.ts';
 import { malformed } from '../../shared/core/errors.ts';
 import type {
   DeadLetterAction,
@@ -11,7 +12,7 @@ import { evidenceOf } from '../../shared/redrive/parse.ts';
 import { letterBodyName } from '../reads/body.ts';
 import { type Handled, readLetter } from '../reads/dead-letters.ts';
 import { confirmButton, isAsking, question } from '../view/confirm.ts';
-import { failureDetails } from '../view/failure.ts';
+import { failureDetails, sinkAdvice } from '../view/failure.ts';
 import { type Html, html } from '../view/html.ts';
 import {
   button,
@@ -126,7 +127,7 @@ function open(
   return html`
 <section class="why ${state === 'dead' ? 'dead' : 'wait'}">
 <p>${state === 'dead' ? html`${reasonBadge(reason)} ${reasonSentence(reason)}` : html`${stateBadge('retrying')} A retry was requested. A running service picks it up; a push service does so on its next tick.`}</p>
-${cause && html`<div>${cause}</div>`}
+${cause && html`<div>${cause}</div>`}${sinkAdvice(failure)}
 <div class="buttons">${letterButtons(view, letter, nowMs, 'main')}${lookButton(view, letterBodyName(id))}${hasDetails && form({ action: 'letters.error', label: 'Show error', fields: { id } }, 'quiet')}</div>
 </section>
 ${state === 'dead' && reason === 'conflict' && evidence && conflict(view, letter, evidence, handled)}
@@ -230,9 +231,7 @@ export const actOnLetter =
       of: { id, rev, query: { state: letter.state } },
       onResult: (_: unknown, result: DeadLetterCommandResult) => void results.push(result),
     };
-    await withCheckedRuntime(view, async (runtime) =>
-      (await runtime.deadLetterCommands()).work(verb, work),
-    );
+    await withCheckedRuntime(view, (runtime) => resolveDeadLetters(runtime, verb, work));
     const [result] = results;
     if (!result) return changed;
     if (result.kind === 'left')

@@ -5,6 +5,7 @@ import type { DeadLetterGroups } from '../../shared/dead-letters/groups.ts';
 import { readTopicChecks } from '../reads/dead-letter-topics.ts';
 import { readGroups } from '../reads/dead-letters.ts';
 import { readRegistered } from '../reads/registered.ts';
+import { sinkAdvice } from '../view/failure.ts';
 import { type Html, html, link } from '../view/html.ts';
 import {
   countCell,
@@ -134,7 +135,7 @@ function card(
 <div>
 <h2>${sourceOf(group)} ${reasonBadge(reason)}</h2>
 ${cause === undefined && unsplit(group)}${causeOfGroup(group)}
-<div>${reasonSentence(reason)}</div>
+<div>${reasonSentence(reason)}</div>${sinkAdvice(group.failure)}
 <small>Latest ${distance(latestAtMs, nowMs)}${count.count > 1 && html`, oldest ${distance(oldestAtMs, nowMs)}`}${consumer !== subscription && consumer !== '' && html` · consumer ${named(consumer)}`}${isImported && ' · imported'} · ${linkTo(path, list, 'Show messages')}</small>
 </div>
 ${groupButtons(view, { group, cause, untilMs, untilOrderMs })}

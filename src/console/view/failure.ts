@@ -1,4 +1,5 @@
 import { type Failure, failureLine as lineOf, withoutDetails } from '../../shared/core/errors.ts';
+import { sinkAdviceOf } from '../../shared/diagnosis/sink-advice.ts';
 import { type Html, html } from './html.ts';
 
 /**
@@ -7,6 +8,9 @@ import { type Html, html } from './html.ts';
  */
 export const failureLine = (failure: Failure): Html =>
   html`<code class="failure">${lineOf(withoutDetails(failure))}</code>`;
+
+export const sinkAdvice = (failure: Failure | null | undefined): Html[] =>
+  sinkAdviceOf(failure).map((text) => html`<div>${text}</div>`);
 
 export type ErrorDetails = {
   readonly message?: string | undefined;

@@ -7,7 +7,7 @@ const sentences: Readonly<Record<KnownReason, string>> = {
   conflict: 'Another message with the same key and different content was handled first.',
   abandoned:
     'A handler with external effects was interrupted, so it is unknown whether its effect happened.',
-  refused: 'The message was rejected by its handler, a topic or the database.',
+  refused: 'The message was rejected by its handler or sink, a topic or the database.',
   skipped: 'Its sequence number was skipped, so the stream went on without the message.',
   beforeStart:
     'Its sequence number is lower than the one at which the consumer started the stream.',

@@ -1,5 +1,6 @@
 import { type Cause, type Diagnosis, stateOfCause } from '../core/diagnosis.ts';
 import { shortName } from '../core/names.ts';
+import { sinkAdviceOf } from './sink-advice.ts';
 
 type Decided = Omit<Diagnosis, 'state' | 'cause' | 'level' | 'summary' | 'advice'>;
 
@@ -43,6 +44,7 @@ export function described(finding: Finding): Diagnosis {
   const [summary = '', ...advice] = texts[finding.cause](finding, subject).flatMap((text) =>
     text ? [printable(text)] : [],
   );
+  if (finding.level === 'problem') advice.unshift(...sinkAdviceOf(finding.failure));
   if (finding.pause && finding.cause !== 'paused')
     advice.push(
       printable(`Subscription ${finding.pause.subscription} is paused. ${untilResumed(finding)}`),
@@ -130,7 +132,7 @@ const texts: Readonly<
   'retry-requested': ({ deadLetter, dueAtMs, isStalled }, subject) => {
     if (!deadLetter)
       return [
-        `${subject} waits for the retry that its handler asked for${dueAtMs ? `, at ${instant(dueAtMs)}` : ''}.`,
+        `${subject} waits${dueAtMs ? ` until ${instant(dueAtMs)}` : ''}, because it is delayed or its handler asked for a retry.`,
         isStalled && stalled,
       ];
     return isStalled

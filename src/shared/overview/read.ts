@@ -1,6 +1,7 @@
 import { shortName } from '../core/names.ts';
 import { isOwnConsumer } from '../diagnosis/read-consumers.ts';
 import { maxCounted, type ReadResult, type Sources } from '../diagnosis/sources.ts';
+import { functionKinds } from '../services/decide-function.ts';
 import { type Registry, readRegistry } from '../services/registry.ts';
 import type { Count, LimitedRows, Queries } from '../store/inspection.ts';
 import {
@@ -225,11 +226,19 @@ function createRows({ queries, registry, totals, running, retrying, stored, limi
         ? await queries.retryingRunsOf(consumer, listed)
         : shareOf(retrying, consumer);
     const ownStored = (stored ?? []).filter((one) => one.consumer === consumer);
+    // A function stores a delayed message like a retry. Neither that message nor those behind it
+    // are late, so only running, failing and overdue messages count while a function has delays.
+    const hasDelays =
+      functionKinds.some((kind) => kind === registered?.service.program) &&
+      ownRetrying.rows.some(({ failure }) => !failure);
+    const lateRetries = ownRetrying.rows.filter(({ failure }) => failure || !hasDelays);
+    const lateStored = ownStored.filter(({ overdue }) => overdue > 0 || !hasDelays);
     const seenAtMs = [
-      ...[...(runs?.rows ?? []), ...ownRetrying.rows].map(({ firstSeenAtMs }) => firstSeenAtMs),
-      ...ownStored.flatMap(({ sinceMs }) => sinceMs ?? []),
+      ...[...(runs?.rows ?? []), ...lateRetries].map(({ firstSeenAtMs }) => firstSeenAtMs),
+      ...lateStored.flatMap(({ sinceMs }) => sinceMs ?? []),
     ];
-    const parkedAtMs = isAny(parked) ? await queries.firstParkedAtMs(consumer) : undefined;
+    const parkedAtMs =
+      isAny(parked) && !hasDelays ? await queries.firstParkedAtMs(consumer) : undefined;
     if (parkedAtMs !== undefined) seenAtMs.push(parkedAtMs);
     return {
       consumer,
