@@ -30,6 +30,7 @@ export const renderMetrics = (): string =>
       "- **Unknown values.** A count that cannot be read has no gauge. A worker withdraws its gauges when it closes, loses the lease, or has not read the database for three minutes. OpenTelemetry's SDK cannot delete a series, so it is then NaN.",
       "- **Push services.** Without CPU between requests, the instance that gets a tick reports. Schedule `ptk.work` every minute, and with a periodic exporter call the provider's `forceFlush()` after `ptk.tick()`.",
       '- **Your own meter.** `record(name, attributes, value)` receives each gauge about once a minute; discard a value after three minutes. To be asked instead, add `observe(collect)`: call `collect()` for each export, and replace all gauges with its result.',
+      '- **Delays in a function.** A delayed message that a function has stored counts as `retrying`. While the function has such messages, its oldest wait covers only running, failing and overdue messages, and blocked streams.',
       "- **Limits.** Counts stop at 1,000,000. Ages come from samples, so a large backlog may hold an older item. If a subscription has more than 25 stored retries and timers of streams, and of both kinds, `retrying` is an estimate. Pub/Sub's own backlog is not included.",
     ].join('\n'),
     '## Alerts',
