@@ -5,8 +5,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { runInProcess } from '../support/processes/command.ts';
 import { applied } from './applied.ts';
 import { projectId } from './cases.ts';
-import { grantsIn } from './hooks/accounts.ts';
-import type { Stage } from './hooks/stage.ts';
+import { serveAgentGrants } from './hooks/agent-grants.ts';
 import { needTerraform } from './terraform-needed.ts';
 
 type Report = {
@@ -37,23 +36,6 @@ async function doctor(env: Readonly<Record<string, string>>, ...flags: readonly 
     findings,
     passed: applicable.map(({ name, status }) => (status === 'ok' ? name : `${name}: ${status}`)),
   };
-}
-
-/**
- * The stage keeps grants with their accounts. Doctor reads those of Pub/Sub's service agent in the
- * policies, so the applied ones are put there.
- */
-async function serveAgentGrants({ cloud, env }: Stage): Promise<void> {
-  for (const { account, role, on } of grantsIn(cloud.all())) {
-    if (!account.includes('@gcp-sa-pubsub.') || !role.startsWith('roles/pubsub.')) continue;
-    const body = JSON.stringify({
-      policy: { bindings: [{ role, members: [`serviceAccount:${account}`] }] },
-    });
-    const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body };
-    expect(
-      (await fetch(`http://${env.PUBSUB_EMULATOR_HOST}/v1/${on}:setIamPolicy`, request)).status,
-    ).toBe(200);
-  }
 }
 
 const deployments = [

@@ -28,8 +28,8 @@ export type DeployablesParts = {
   readonly accounts: Accounts;
   readonly addresses: Addresses;
   readonly cloudSql?: CloudSql | undefined;
-  /** The program that stands in for an image of a Cloud Run service. */
-  readonly container?: ((image: string) => Container) | undefined;
+  /** The program that stands in for an image of a Cloud Run service, unless the test serves it. */
+  readonly container?: ((image: string) => Container | undefined) | undefined;
   /** Where the emulator calls App Engine. */
   readonly appEnginePort: number;
   /** Each line of JSON that a deployable logs. */
@@ -38,6 +38,8 @@ export type DeployablesParts = {
 
 export type Deployables = {
   readonly hooks: Hooks;
+  /** Ends a function or service as `kill -9` does, and starts it again. */
+  restart(name: string): Promise<void>;
   /** Ends what no destroy has ended. */
   stop(): Promise<void>;
 };
@@ -103,7 +105,9 @@ export function createDeployables({
       service?.environment_variables,
       cloud,
     );
+    // On Postgres, the function already has a metadata server, which also issues the sink's tokens.
     const metadata =
+      !('GCE_METADATA_HOST' in ofTest) &&
       texts(service?.environment_variables).SINK_AUDIENCE &&
       (await addresses.metadataFor(text(service?.service_account_email)));
     const starting = () =>
@@ -132,6 +136,7 @@ export function createDeployables({
     const [template] = objectsOf(values.template);
     const [declared] = objectsOf(template?.containers);
     const program = container(text(declared?.image));
+    if (!program) return;
     const given = objectsOf(declared?.env).map(({ name, value, value_source }) => {
       const [secret] = objectsOf(objectsOf(value_source)[0]?.secret_key_ref);
       return [text(name), secret ? cloudSql?.secretVariable(secret, template ?? {}) : text(value)];
@@ -208,6 +213,12 @@ export function createDeployables({
           await appEngine?.kill();
         },
       },
+    },
+    async restart(name) {
+      const running = [...services.values()].find((service) => service.name === name);
+      if (!running) throw new Error(`there is no function or service ${name}`);
+      await running.kill();
+      await start(running.restart);
     },
     async stop() {
       await Promise.all([...services.values()].map((running) => running.kill()));

@@ -6,7 +6,7 @@ import { createAccounts } from './accounts.ts';
 import { type Addresses, createAddresses, withLocalAddresses } from './addresses.ts';
 import { connectClients } from './clients.ts';
 import { type CloudSql, type IpType, startCloudSql } from './cloud-sql.ts';
-import { createDeployables, type DeployablesParts } from './deployables.ts';
+import { createDeployables, type Deployables, type DeployablesParts } from './deployables.ts';
 import { firestoreHooks } from './firestore.ts';
 import { pubsubHooks } from './pubsub.ts';
 import { createRedisServers } from './redis.ts';
@@ -27,6 +27,7 @@ export type Stage = {
   readonly fronts: Addresses['fronts'];
   /** Puts a server of the test behind the front of a Cloud Run service. */
   readonly serve: Addresses['serve'];
+  readonly restart: Deployables['restart'];
   /**
    * The variables of a process that has an output's variables and runs as an account, or else as
    * the owner.
@@ -98,6 +99,7 @@ export async function startStage({
     env: emulator.env,
     fronts: addresses.fronts,
     serve: addresses.serve,
+    restart: deployables.restart,
     log,
     environment: async (output, account) => ({
       ...(await addresses.local(output as Record<string, string>, cloud)),
