@@ -5,7 +5,7 @@ import { installedFolder } from './support/folders.ts';
 import { section } from './support/page.ts';
 import { openTerminal } from './support/terminal.ts';
 
-test("the README's Terraform block deploys to an empty project, and the guide's duplicate arrives once", {
+test("the deployment guide's functions deploy to an empty project, and the guide's duplicate arrives once", {
   timeout: 600_000,
 }, async () => {
   const [project, service] = [await emptyProject(), installedFolder()];
@@ -21,12 +21,10 @@ test("the README's Terraform block deploys to an empty project, and the guide's 
   }
   const { run } = await openTerminal(service, project, { standIns: { sleep } });
   const guide = section('docs/deploy.md', 'Deploy the functions');
-  const hcl = section('README.md', 'Three deployables').block('hcl');
-  expect(guide.block('hcl')).toContain(hcl);
 
   await run(section('docs/deploy.md', 'Deploying with Terraform').block('sh'));
   await expect(run(guide.block('sh'))).rejects.toThrow('NOT_FOUND');
-  await project.applyHcl(service.folder, hcl);
+  await project.applyHcl(service.folder, guide.block('hcl'));
   // In production mode, some pulls return nothing.
   project.emulator.faults.replace([]);
   expect(await run(guide.block('sh'))).toBe('hello\n');

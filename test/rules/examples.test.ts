@@ -4,6 +4,7 @@ import { nonEmpty, ourFiles, textOf } from './source.ts';
 const ownEmulator = 'a test that starts its own emulator and sets its own number of messages';
 const noMessages = 'it handles no messages';
 const imported = 'other examples import it';
+const routeJourneys = 'test/journeys/ runs it with docs/routes.md';
 
 /** The examples that get no burst there, each with its reason. */
 const exempt: Readonly<Record<string, string>> = {
@@ -15,8 +16,8 @@ const exempt: Readonly<Record<string, string>> = {
   'fastify.mjs': 'test/package/fastify.release.test.ts installs Fastify and sends the burst',
   'next/app/toolkit.js': imported,
   'postgres.test.mjs': ownEmulator,
-  'python/ids.py': imported,
-  'python/rest.py': imported,
+  'python/publish.py': routeJourneys,
+  'python/service.py': routeJourneys,
   'reminder.test.mjs': ownEmulator,
   'setting.ts': imported,
   'settled.test.mjs': ownEmulator,

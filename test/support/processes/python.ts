@@ -8,14 +8,15 @@ export function needPython(): void {
   if (!hasPython) endNotRun('python3 is not installed');
 }
 
-/** Runs Python in the folder of the examples, and returns the lines that it printed. */
+/** Runs Python in a folder, and returns the lines that it printed. */
 export async function runPython(
+  cwd: URL,
   env: Readonly<Record<string, string>>,
   ...args: string[]
 ): Promise<string[]> {
   needPython();
   const { stdout } = await promisify(execFile)('python3', ['-B', ...args], {
-    cwd: new URL('../../../examples/python/', import.meta.url),
+    cwd,
     env: { ...process.env, ...env, PYTHONUTF8: '1', no_proxy: '*' },
   });
   return stdout.trim().split('\n');
