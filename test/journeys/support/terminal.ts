@@ -78,7 +78,15 @@ export async function openTerminal(...given: readonly TerminalPart[]) {
       killGroup(Number(child.pid));
       await ended;
     });
-    return { ended, output: () => readFileSync(log, 'utf8') };
+    return {
+      ended,
+      output: () => readFileSync(log, 'utf8'),
+      /** Signals every process of the script, as a terminal does, and waits for the script's end. */
+      stop(signal: 'SIGINT' | 'SIGKILL') {
+        process.kill(-Number(child.pid), signal);
+        return ended;
+      },
+    };
   }
 
   async function attempt(script: string, ...args: readonly string[]) {
