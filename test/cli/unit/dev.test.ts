@@ -1,0 +1,66 @@
+import { describe, expect, test } from 'vitest';
+import { finalTopicOf } from '../../../src/cli/dev/decide-deployment.ts';
+import { nameRoutes, parseRoutes, type Route } from '../../../src/cli/dev/decide-routes.ts';
+
+const parsed = (...values: string[]) => parseRoutes(values, { firestore: 8080 });
+
+describe('--route', () => {
+  test('is split at its first equals sign', () => {
+    expect(parsed('orders=http://[::1]:8000/a?b=c=d')).toEqual([
+      { topic: 'orders', url: 'http://[::1]:8000/a?b=c=d' },
+    ]);
+  });
+
+  test.each([
+    [[], '--route is required'],
+    [['http://localhost/?token=secret'], '"http://localhost/?token=…"; it must be TOPIC=URL'],
+    [['ab=http://localhost'], 'the topic must have 3 to 255'],
+    [['projects/p/topics/orders=http://localhost'], 'the topic must have'],
+    [['orders=localhost:8000'], 'start with http:// or https://'],
+    [['orders=http://me:secret@localhost'], '"…@localhost"; the URL must have no user name'],
+    [['orders=http://billing.example'], 'http:// is allowed only for localhost'],
+    [['orders=http://localhost:8080'], 'pass another --firestore-port'],
+    [['orders=http://localhost', 'orders=http://localhost/'], 'it is given twice'],
+  ])('%j is rejected with "%s"', (values, message) => {
+    expect(() => parsed(...values)).toThrow(message);
+  });
+});
+
+const routesOf = (topics: readonly string[]) =>
+  nameRoutes(parsed(...topics.map((topic, at) => `${topic}=http://localhost/${at}`)), []);
+const namesOf = (routes: readonly Route[]) =>
+  routes.flatMap(({ name, isActive }) => (isActive ? name.replace('ptk-route-', '') : []));
+
+test('similar topics get different names, and none is that of a dead-letter subscription', () => {
+  expect(namesOf(routesOf(['orders', 'orders', 'Orders.2', 'orders-dead-letter']))).toEqual([
+    'orders',
+    'orders-2',
+    'orders-2-2',
+    'orders-dead-letter-2',
+  ]);
+});
+
+test.each([
+  ['the flags are reordered', ['2/b 1/a'], ['orders-2', 'orders']],
+  ['a URL changes entirely', ['3/c 1/a'], ['orders-2', 'orders']],
+  ['both ports change', ['4/b 3/a'], ['orders-2', 'orders']],
+  ['both paths change', ['2/d 1/c'], ['orders-2', 'orders']],
+  ['a route is added in front', ['1/c 1/a 2/b'], ['orders-3', 'orders', 'orders-2']],
+  ['a route is removed and the other changes', ['2/b', '3/c'], ['orders-2']],
+  ['a removed route returns', ['2/b', '2/b 1/a'], ['orders-2', 'orders']],
+])('two routes of a topic keep their names when %s', (_, runs, names) => {
+  const flagsOf = (run: string) =>
+    parsed(...run.split(' ').map((end) => `orders=http://localhost:800${end}`));
+  const routes = ['1/a 2/b', ...runs].reduce<Route[]>(
+    (earlier, run) => nameRoutes(flagsOf(run), earlier),
+    [],
+  );
+  expect(namesOf(routes)).toEqual(names);
+});
+
+test.each([
+  [['ptk-delayed', 'orders', 'mails'], 'orders'],
+  [['orders', 'ptk-final'], 'ptk-final'],
+])('with routes on %j, a delayed message without a target goes to %s', (topics, target) => {
+  expect(finalTopicOf(routesOf(topics))).toBe(target);
+});
