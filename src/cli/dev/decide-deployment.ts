@@ -52,7 +52,6 @@ export const routeSettings = ({ name, url }: Route): Environment => ({
   SINK_CONCURRENCY: String(concurrency),
   TASK_QUEUES: retryQueueOf(name),
   DEDUP_TTL_SECONDS: String(retentionSeconds + longestRetentionSeconds + 86_400),
-  DEDUP_LEASE_MS: String(ackDeadlineSeconds * 1_000),
   // With the short back-off, the default would block a stream after a minute.
   FIFO_MAX_ATTEMPTS: String(maxAttempts),
   ERROR_DETAILS: 'on',

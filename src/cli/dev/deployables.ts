@@ -39,7 +39,7 @@ export async function hostDeployables({ env, log, isOpen, report }: HostParts) {
   });
   const closers: (() => Promise<unknown>)[] = [];
   const open = (deployable: Deployable, settings: Environment) =>
-    openRuntime(configOf(deployable, { ...env, ...settings }), { log });
+    openRuntime(configOf(deployable, { ...env, ...settings }, { isOnlyInstance: true }), { log });
 
   /** @returns the function's scheduled jobs */
   const mount = (kind: Deployable, name: string, service: PushService) => {

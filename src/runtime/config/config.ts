@@ -250,6 +250,7 @@ export type Overrides = {
   readonly relay?: boolean | undefined;
   readonly registers?: boolean | undefined;
   readonly cpu?: 'always' | 'requests' | undefined;
+  readonly isOnlyInstance?: boolean | undefined;
   readonly numbering?: 'outbox' | 'compact' | undefined;
 };
 
@@ -337,6 +338,11 @@ export function configOf(program: Program, environment: Environment, overrides: 
      */
     relays: preset.hasTimers && overrides.relay !== false,
     numbering,
+    /**
+     * Whether no other process can take its keys, as in `dev`. Its leases may then be shorter than
+     * the ack deadline, so that a restart continues sooner.
+     */
+    isOnlyInstance: overrides.isOnlyInstance === true,
     /** After how many idle days counters and cursors are deleted; by default never. */
     streamRetentionDays: overrides.streamRetentionDays,
     platform: platformOf(environment, overrides, takesShortcuts),

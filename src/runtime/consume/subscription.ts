@@ -424,8 +424,9 @@ function checkFits(
   const ofStreams = fifo?.early
     ? checkFifoSubscription(facts, { early: fifo.early, leaseMs: fifo.options?.leaseMs ?? 0 })
     : checkStreamAttempts(facts, { early: 'park', leaseMs: dedup.leaseMs });
+  const ofKeys = config.isOnlyInstance ? { ...facts, ackDeadlineSeconds: 0 } : facts;
   const findings = [
-    ...(mode === 'off' ? [] : checkSubscription(facts, dedup)),
+    ...(mode === 'off' ? [] : checkSubscription(ofKeys, dedup)),
     ...(fifo ? ofStreams : []),
   ];
   const refused = findings.flatMap(({ level, text }) => (level === 'refuse' ? [text] : []));
