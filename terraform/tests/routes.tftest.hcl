@@ -38,11 +38,11 @@ run "a_low_rate_limits_the_instances" {
   command = plan
 
   variables {
-    routes = { billing = { topic = "projects/other/topics/orders", url = "https://billing.example.com", concurrency = 100, rate_per_second = 0.02 } }
+    routes = { billing = { topic = "projects/other/topics/orders", url = "https://billing.example.com", concurrency = 100, rate_per_second = 0.025 } }
   }
 
   assert {
-    condition     = length(module.topic) == 0 && local.deployed.route-billing.max_instances == 2 && output.environment.route-billing.SINK_RATE_PER_SECOND == "0.01" && output.environment.route-billing.SINK_CONCURRENCY == "20"
+    condition     = length(module.topic) == 0 && local.deployed.route-billing.max_instances == 2 && output.environment.route-billing.SINK_RATE_PER_SECOND == "0.0125" && output.environment.route-billing.SINK_CONCURRENCY == "20"
     error_message = jsonencode(output.environment)
   }
 }
@@ -109,7 +109,8 @@ run "the_last_route_is_removed" {
   command = plan
 
   variables {
-    routes = {}
+    # Otherwise a first plan reads the accounts only after their API is enabled.
+    enable_apis = false
   }
 
   override_data {

@@ -1,6 +1,8 @@
 import { PubSub } from '@google-cloud/pubsub';
+import { openToolkit } from '../../../src/connect/open.ts';
 import { attribute } from '../../../src/shared/core/message.ts';
-import { until } from '../../support/time/until.ts';
+import { hangMs, until } from '../../support/time/until.ts';
+import { text } from '../provider/values.ts';
 import type { TrafficEnv } from './messages.ts';
 
 /**
@@ -40,4 +42,23 @@ export async function deadLetters({
   } finally {
     await pubsub.close();
   }
+}
+
+/** Discards the stored dead letters, and waits until scheduled calls have acked their copies. */
+export async function discardDeadLetters({ projectId, outputs, stage }: TrafficEnv): Promise<void> {
+  const jobs = stage.cloud.all('google_cloud_scheduler_job').map(({ values }) => text(values.name));
+  if (jobs.length === 0) return;
+  const database = stage.cloudSql?.postgres.database;
+  const environment = await stage.environment(outputs.connect_environment);
+  const ptk = await openToolkit({ relay: false, ...(database && { database }) }, environment);
+  await ptk.deadLetters.discard({ reason: 'malformed' }).finally(() => ptk.close());
+  const emptied = jobs.map((job) => {
+    const name = `projects/${projectId}/subscriptions/${job.replace(/\w+$/, 'dead-letter')}`;
+    const isEmpty = async () => {
+      await stage.fire(job);
+      return stage.emulator.pubsub.backlog(name) === 0;
+    };
+    return until(`${name} is empty`, isEmpty, hangMs, 1_000);
+  });
+  await Promise.all(emptied);
 }

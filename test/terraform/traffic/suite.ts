@@ -6,7 +6,7 @@ import { missingGrants, unusedGrants } from '../grants-used.ts';
 import { text } from '../provider/values.ts';
 import { violationsIn } from '../rules/all.ts';
 import { needTerraform } from '../terraform-needed.ts';
-import { deadLetters } from './dead-letters.ts';
+import { deadLetters, discardDeadLetters } from './dead-letters.ts';
 import { delayEdgeCases } from './delay-edge-cases.ts';
 import { traffic } from './messages.ts';
 import { storedRetries } from './stored-retries.ts';
@@ -31,6 +31,7 @@ export function testTraffic(
 
     expect(await traffic(deployed, messages)).toBe(messages);
     expect.soft(await deadLetters(deployed)).toEqual([]);
+    await discardDeadLetters(deployed);
     await delayEdgeCases(deployed);
     await storedRetries(deployed);
     await expectJobsAnswered(deployed);
