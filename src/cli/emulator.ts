@@ -1,4 +1,4 @@
-import { existsSync, writeFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { startEmulator } from '../console/emulator.ts';
 import { checkRules } from '../emulator/core/faults.ts';
@@ -9,15 +9,13 @@ import { modeVariables } from '../emulator/mode.ts';
 import type { Emulator, EmulatorOptions } from '../emulator/server.ts';
 import { type Environment, trimAndUnquote } from '../shared/core/options.ts';
 import { quoted } from '../shared/core/quoted.ts';
+import { addressFile, portsOf, saveVariables, whole } from './command-line/emulator-flags.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { readJsonArgument } from './command-line/json-argument.ts';
 import { returnMemoryWhenIdle } from './idle-memory.ts';
 
 type Variables = Readonly<Record<string, string>>;
-
-/** A file in the data folder with the addresses of the emulator that uses the folder. */
-const addressFile = 'env.json';
 
 /**
  * Runs the emulator until SIGTERM, SIGINT or `POST /shutdown`; prints how to reach it once it is
@@ -115,19 +113,6 @@ export async function runEmulator(
   process.exit(0);
 }
 
-/** @throws UsageError */
-export const portsOf = (
-  flags: Readonly<Record<`${'pubsub' | 'firestore' | 'tasks'}-port`, string>>,
-) => ({
-  pubsub: whole('--pubsub-port', flags['pubsub-port'], 65_535),
-  firestore: whole('--firestore-port', flags['firestore-port'], 65_535),
-  tasks: whole('--tasks-port', flags['tasks-port'], 65_535),
-});
-
-/** For `emulator env --data-dir`. */
-export const saveVariables = (dataDir: string, variables: Variables): void =>
-  writeFileSync(join(dataDir, addressFile), JSON.stringify(variables));
-
 function permissionsOf(emulator: Emulator, asJson: boolean): string {
   const lists = { used: emulator.permissionsUsed(), denied: emulator.permissionsDenied() };
   if (asJson) return JSON.stringify(lists);
@@ -180,13 +165,6 @@ function exportsOf(variables: Variables, environment: Environment): string {
 
 const assignmentsOf = (variables: Variables) =>
   Object.entries(variables).map(([name, value]) => `${name}=${quoted(value)}`);
-
-function whole(flag: string, text: string, most: number): number {
-  const number = Number(trimAndUnquote(text));
-  if (!/^\d+$/.test(trimAndUnquote(text)) || number > most)
-    throw new UsageError(`${flag} is "${text}"; it must be a whole number from 0 to ${most}`);
-  return number;
-}
 
 function oneOf<const Choice extends string>(
   flag: string,

@@ -90,7 +90,9 @@ test('dev runs without optional packages, and loses nothing to a late sink, a ki
   await post(`${topics}/ptk-delayed:publish`, JSON.stringify({ messages: [{ attributes }] }));
   const environment = { ...shell, ...dev.env };
   const ptk = await openToolkit({}, environment);
-  await ptk.publish('orders', { data: 'secret', key: 'reminder', delayMs: 3_000 }).finally(ptk.close);
+  await ptk
+    .publish('orders', { data: 'secret', key: 'reminder', delayMs: 3_000 })
+    .finally(ptk.close);
   await second.prints('"outcome":"failed","code":"HTTP_500","key":"later"');
   for (const key of ['later', 'reminder'])
     await second.prints(

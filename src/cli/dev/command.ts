@@ -4,9 +4,9 @@ import { startEmulator } from '../../emulator/server.ts';
 import { terminalLog } from '../../runtime/context/log.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import type { Log } from '../../shared/core/ports.ts';
+import { portsOf, saveVariables } from '../command-line/emulator-flags.ts';
 import type { Invocation } from '../command-line/invocation.ts';
 import { stderrLog } from '../command-line/log.ts';
-import { portsOf, saveVariables } from '../emulator.ts';
 import { project } from './decide-deployment.ts';
 import { clientVariables, isKept } from './decide-environment.ts';
 import { parseRoutes, shownUrl } from './decide-routes.ts';
@@ -39,7 +39,7 @@ export async function runDev(
     replaceEnvironment(env);
     const routes = continueRoutes(given, dataDir);
     if (dataDir !== undefined) saveVariables(dataDir, env);
-    const log = warningLog(json);
+    const log = warningLog(json, signalled);
     const report = (event: DevEvent) =>
       print(json ? JSON.stringify(event) : eventLine(event, new Date()));
     const stack = await deployStack({ emulator, pushLimits, env, routes, log, report });
@@ -64,15 +64,23 @@ function replaceEnvironment(env: Environment): void {
   Object.assign(process.env, env, { no_proxy: 'localhost,127.0.0.1,[::1]' });
 }
 
-/** The deployables' warnings and errors, except for failed sink calls, which have their own line. */
-function warningLog(isJson: boolean): Log {
+/**
+ * The deployables' warnings and errors. A failed sink call has its own line, and work that a stop
+ * interrupts is expected: the next run repeats it.
+ */
+function warningLog(isJson: boolean, stopping: Promise<unknown>): Log {
   const log = isJson
     ? stderrLog('warn')
     : terminalLog((text) => process.stderr.write(text), 'warn');
+  let isStopping = false;
+  void stopping.then(() => (isStopping = true));
   return {
     ...log,
+    error(fields, text) {
+      if (!isStopping) log.error(fields, text);
+    },
     warn(fields, text) {
-      if (text !== 'handler failed') log.warn(fields, text);
+      if (!isStopping && text !== 'handler failed') log.warn(fields, text);
     },
   };
 }

@@ -1,0 +1,27 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { type Environment, trimAndUnquote } from '../../shared/core/options.ts';
+import { UsageError } from './failure.ts';
+
+/** A file in the data folder with the addresses of the emulator that uses the folder. */
+export const addressFile = 'env.json';
+
+/** @throws UsageError */
+export const portsOf = (
+  flags: Readonly<Record<`${'pubsub' | 'firestore' | 'tasks'}-port`, string>>,
+) => ({
+  pubsub: whole('--pubsub-port', flags['pubsub-port'], 65_535),
+  firestore: whole('--firestore-port', flags['firestore-port'], 65_535),
+  tasks: whole('--tasks-port', flags['tasks-port'], 65_535),
+});
+
+/** For `emulator env --data-dir`. */
+export const saveVariables = (dataDir: string, variables: Environment): void =>
+  writeFileSync(join(dataDir, addressFile), JSON.stringify(variables));
+
+export function whole(flag: string, text: string, most: number): number {
+  const number = Number(trimAndUnquote(text));
+  if (!/^\d+$/.test(trimAndUnquote(text)) || number > most)
+    throw new UsageError(`${flag} is "${text}"; it must be a whole number from 0 to ${most}`);
+  return number;
+}
