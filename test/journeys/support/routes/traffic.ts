@@ -7,23 +7,14 @@ import { openLeftovers } from '../../../support/databases/leftovers.ts';
 import { searchSize } from '../../../support/runner/seed.ts';
 import { emptyFolder, type Terminal } from '../terminal.ts';
 import { type Body, planTraffic } from './plan.ts';
-
-/** A line that `sink.py` prints. */
-type Call = Body & {
-  readonly answer: Body['firstAnswer'] | 'hang';
-  readonly path: string;
-  readonly idempotencyKey: string;
-  readonly attempt: number;
-  readonly atMs: number;
-  readonly dueAtMs: number;
-};
+import { type Call, violationsIn } from './violations.ts';
 
 type Routes = {
   readonly terminal: Terminal;
   readonly sinkPort: number;
   /** The variables of the emulator, the project and the Firestore database. */
   readonly env: Readonly<Record<string, string>>;
-  readonly database?: Database | undefined;
+  readonly database?: Database<unknown> | undefined;
   killAndRestart(): Promise<unknown>;
 };
 
@@ -59,35 +50,10 @@ export async function expectGuaranteesUnderFaults(routes: Routes): Promise<void>
   // A duplicate that still waits could reach the sink after the checks.
   const leftovers = openLeftovers(routes.env, { database: routes.database });
   await expect
-    .poll(leftovers.read, { ...patiently, interval: 3_000 })
+    .poll(() => leftovers.read(), { ...patiently, interval: 3_000 })
     .toEqual([])
     .finally(leftovers.close);
   expect(violationsIn(calls, killedAtMs, restartedAtMs)).toEqual([]);
-}
-
-function violationsIn(calls: readonly Call[], killedAtMs: number, restartedAtMs: number) {
-  return [...Map.groupBy(calls, ({ group }) => group).values()].flatMap((group) =>
-    group.flatMap((call, index) => {
-      const earlier = group.slice(0, index);
-      const previous = earlier.findLast(({ id }) => id === call.id);
-      const spansKill = previous && previous.atMs < restartedAtMs && call.atMs > killedAtMs;
-      const violations = {
-        'repeated without a kill': previous?.answer === 204 && !spansKill,
-        'out of order': earlier.some(({ position }) => position > call.position),
-        early: call.atMs < call.dueAtMs,
-        'on the wrong route': (call.path === '/refunds') !== (call.route === 'refunds'),
-        'wrong Idempotency-Key': call.hasKey
-          ? call.idempotencyKey !== encodeURIComponent(call.id)
-          : earlier.some(
-              (other) => (other.id === call.id) !== (other.idempotencyKey === call.idempotencyKey),
-            ),
-        'wrong attempt number': !(call.attempt > (spansKill ? 0 : (previous?.attempt ?? 0))),
-      };
-      return Object.entries(violations).flatMap(([violation, isFound]) =>
-        isFound ? [{ violation, call, previous }] : [],
-      );
-    }),
-  );
 }
 
 async function startSink(port: number) {
