@@ -30,7 +30,7 @@ export async function loadSink(
     );
   const handle = await createSink(SINK, publisher, folder, SINK_IDEMPOTENCY_KEY, {
     audience: SINK_AUDIENCE,
-    isRoute: config.service.program === 'route',
+    isRoute: config.preset.isRoute,
     errorDetails: config.errorDetails,
     isOrdered: config.service.program !== 'dedup',
   });

@@ -149,8 +149,9 @@ function topicsOf({
         { subscription, reason: textOf(error) },
         'could not read the subscription, so it is unknown whether a message is already on its target topic',
       );
-      if (codeOf(error) !== grpcCode.permissionDenied)
-        againAtMs.set(subscription, clock.monotonicMs() + lookUpPauseMs.shortest);
+      // A grant may still be propagating.
+      const pause = codeOf(error) === grpcCode.permissionDenied ? 'longest' : 'shortest';
+      againAtMs.set(subscription, clock.monotonicMs() + lookUpPauseMs[pause]);
       return undefined;
     }
   };

@@ -87,7 +87,7 @@ async function sinkService<Transaction>(
       // A topic gets the due time with the message, and may be the delay function's input.
       deliverEarly: sinkTopicOf(runtime) !== undefined || SINK_DELIVER_EARLY === 'on',
       holdUntil: holdUnlessDelayInput(runtime, () =>
-        config.service.program === 'route' ? undefined : receiver.known?.topic,
+        config.preset.isRoute ? undefined : receiver.known?.topic,
       ),
       timeoutMs: sinkTimeoutMsOf(config),
       perSecond: Number(SINK_RATE_PER_SECOND) || undefined,
@@ -161,7 +161,7 @@ function consumerOf({ config, log }: Configured, { reconcile }: LoadedSink): Con
 }
 
 function streamRulesOf({
-  config: { settings, tuning, service },
+  config: { settings, tuning, preset },
   publisher,
 }: Configured): FifoConfig {
   const { FIFO_START_AT: startAt } = settings;
@@ -174,7 +174,7 @@ function streamRulesOf({
   return {
     options: readOptions(fifoOptions, {}, tuning),
     // A route always parks, as `receive` does, so its subscription may have ordering enabled.
-    ...(service.program !== 'route' && { early: settings.FIFO_EARLY }),
+    ...(!preset.isRoute && { early: settings.FIFO_EARLY }),
     onPoison: onPoison[settings.FIFO_ON_POISON],
     onNewEpoch: settings.FIFO_ON_NEW_EPOCH,
     ...(startAt !== '' && { startAt: startAt === 'first-seen' ? 'firstSeen' : Number(startAt) }),

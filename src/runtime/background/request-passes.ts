@@ -41,8 +41,8 @@ export function createRequestPasses<Transaction>(
       // Protection: a delivery is acked only after its retry has a wake-up.
       expect: wakes.at,
       // Protection: a message that is queued behind a retry gets a wake-up.
-      async offer(id) {
-        await slots.inRequest((scope) => run(id, scope));
+      async offer(id, heldMs) {
+        await slots.inRequest((scope) => run(id, scope), heldMs);
         const dueAtMs = await source.nextDueAtMs();
         if (dueAtMs !== undefined) await wakes.at(dueAtMs);
       },

@@ -35,6 +35,8 @@ const functionPreset = {
    * keeps the behaviour that existing deployments rely on.
    */
   isFunction: true,
+  /** Whether it is a route, which honours every key, order and delay without further settings. */
+  isRoute: false,
   /** Whether a store must respond when it is opened. */
   checksStores: true,
   /**
@@ -104,6 +106,7 @@ export const presets = {
     defaults: { FIFO_HOLD_MS: '5000' },
     ownsEnvironment: false,
     isFunction: false,
+    isRoute: false,
     checksStores: false,
     writesProbes: false,
     hasTimers: true,
@@ -159,7 +162,10 @@ export const programs: Readonly<
   dedup: { preset: presets.withStoredDeadLetters, variables: dedup },
   fifo: { preset: presets.withStoredDeadLetters, variables: fifo },
   // A route has one subscription, so it can skip the sequence numbers that its filter excludes.
-  route: { preset: { ...presets.withStoredDeadLetters, sharesEndpoint: false }, variables: fifo },
+  route: {
+    preset: { ...presets.withStoredDeadLetters, isRoute: true, sharesEndpoint: false },
+    variables: fifo,
+  },
   delay: {
     preset: presets.withStoredDeadLetters,
     variables: [

@@ -80,7 +80,7 @@ export function createDelivery(
     return reason === 'old' ? failures > 0 : isBrief(failures);
   };
 
-  const fromBroker: VerdictHandler = async (message, context) => {
+  const fromBroker: VerdictHandler = async (message, context: DeliveryContext) => {
     let verdict: Verdict;
     void directives.check();
     try {
@@ -111,6 +111,7 @@ export function createDelivery(
           message,
           verdict,
           place,
+          context.heldMs?.(),
         );
     } catch (error) {
       log.warn(

@@ -69,7 +69,7 @@ type RetryRules = Pick<Expiry, 'isExpiring' | 'mayExpire'> & {
 /** Is notified of each stored record. A rejection nacks the delivery. */
 export type RetryListener = {
   /** Called after a queued message was stored, because it may now be first in its queue. */
-  offer(id: string): unknown;
+  offer(id: string, heldMs?: number): unknown;
   expect(dueAtMs: number): unknown;
 };
 type Start = (parts: WaitParts) => RetryListener;
@@ -161,6 +161,7 @@ export function createRetries<Transaction>(
     message: Message,
     verdict: Verdict,
     place: QueuePosition | undefined,
+    heldMs?: number,
   ): Promise<Verdict> => {
     const parts = await open();
     if (!parts) return warnOfNoDatabase().then(() => verdict);
@@ -169,7 +170,7 @@ export function createRetries<Transaction>(
     meter.record('ptk.retries.stored', { consumer: owner.consumer, reason });
     log.debug({ ...logIdsOf(message), reason, dueAtMs }, 'stored until its retry is due');
     // The messages before it may have finished while it was being written.
-    await (place?.last ? listener?.offer(id) : listener?.expect(dueAtMs));
+    await (place?.last ? listener?.offer(id, heldMs) : listener?.expect(dueAtMs));
     return ack('scheduled');
   };
 
@@ -213,18 +214,22 @@ export function createRetries<Transaction>(
     },
     /**
      * Stores a nacked message that must wait, so that it can be acked.
+     * @param heldMs the age of the delivery, which limits the stored work that its request starts
      * @throws STORE_UNAVAILABLE
      */
     async keep(
       message: Message,
       verdict: Verdict,
       place: QueuePosition | undefined,
+      heldMs?: number,
     ): Promise<Verdict> {
       const leavesToPubSub = storesNothing || (rules.nacksOrderedMessages && hasQueue(message));
       if (leavesToPubSub && !(place?.last && rules.wasPaused())) return verdict;
       const lacksQueue = hasQueue(message) && !place;
       if (waitOf(verdict) || place?.last)
-        return lacksQueue ? warnOfNoDatabase().then(() => verdict) : store(message, verdict, place);
+        return lacksQueue
+          ? warnOfNoDatabase().then(() => verdict)
+          : store(message, verdict, place, heldMs);
       if (rules.storesDuplicates && isRunningDuplicate(verdict) && !lacksQueue)
         return store(message, verdict, place);
       // A message that is too large to park would block a predecessor behind it in its ordering key.

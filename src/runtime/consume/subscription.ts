@@ -295,6 +295,7 @@ export async function openSubscriptionConsumer<Transaction>(
       ignoresRetryDelay: ({ deliveryAttempt }) => storesNothing && deliveryAttempt !== undefined,
       // A function reports no counts of its own, and runs each copy at once.
       comparesInShadow: !isFunction,
+      hasStrictOrderingKeys: context.config.preset.isRoute,
     },
   );
   if (keyed.batches) controls.batches.add(keyed.batches);

@@ -57,7 +57,7 @@ export async function openPushDelivery<Transaction>(
     options: { holdMs: 0, ...consumer.fifo.options },
   };
   const { hasQueue } = context.config.wakeUps;
-  const { isFunction, hasTicks } = context.config.preset;
+  const { isFunction, isRoute, hasTicks } = context.config.preset;
   const facts = {
     isFunction,
     hasDatabase:
@@ -69,7 +69,8 @@ export async function openPushDelivery<Transaction>(
     hasEndpoint: parts.hasEndpoint(known),
     hasPolicy: known !== undefined || consumer.retry !== undefined,
   };
-  const policyTopic = consumer.retry ? undefined : known?.deadLetterTopic;
+  // A route must store delays even while its grant on that topic is still propagating.
+  const policyTopic = consumer.retry || isRoute ? undefined : known?.deadLetterTopic;
   // The permission costs a request, so it is checked only if nothing else is missing.
   const fix =
     missingForStoredRetries(facts) ??

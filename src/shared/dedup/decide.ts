@@ -125,6 +125,8 @@ export type Claim = Pick<
     /** The id of a run whose claim timed out and that never started. Its key can be taken. */
     readonly forsaken?: string;
     readonly scope?: ClaimScope;
+    /** Whether a duplicate of a dead letter stays a dead letter, instead of getting an attempt. */
+    readonly staysGivenUp?: boolean;
     /** Set if a row lock protects the handler; see `claimLeaseMs`. */
     readonly unlockedMs?: number | undefined;
     /**
@@ -153,6 +155,9 @@ export type ClaimDecision =
 export const isWithinTtl = ({ record, writtenAtMs, nowMs }: Stored<DedupRecord>): boolean =>
   nowMs < writtenAtMs + record.ttlMs;
 
+export const hasUsedAttempts = ({ maxAttempts }: Claim, attempts: number): boolean =>
+  maxAttempts > 0 && attempts >= maxAttempts;
+
 /**
  * Decides whether this delivery runs (protocol 1.2):
  * `decideClaim(await store.get(id), claim).kind === 'run'`.
@@ -179,7 +184,6 @@ export function decideClaim(current: Stored<DedupRecord> | undefined, claim: Cla
       kind: 'run',
       write: running(claim, { ...leftBy(record), supersedes: record.supersedes }, 1),
     };
-  const isUsedUp = (attempts: number) => claim.maxAttempts > 0 && attempts >= claim.maxAttempts;
   if (record.state === 'running') {
     if (record.runId === claim.forsaken)
       return { kind: 'run', write: running(claim, record, record.attempts) };
@@ -194,7 +198,7 @@ export function decideClaim(current: Stored<DedupRecord> | undefined, claim: Cla
       const attempts = counts ? record.attempts : Math.max(record.attempts - 1, 0);
       // Enforce the limit here, because a crashed process cannot record its own failure.
       // Protection: a crash counts as an attempt.
-      if (isUsedUp(attempts)) return { kind: 'exhausted', record };
+      if (hasUsedAttempts(claim, attempts)) return { kind: 'exhausted', record };
       const crashes = crashesAfterExpiry(record);
       return { kind: 'run', write: running(claim, record, attempts + 1, crashes) };
     }
@@ -205,7 +209,8 @@ export function decideClaim(current: Stored<DedupRecord> | undefined, claim: Cla
   // Protection: a finished key does not run again.
   if (record.state === 'done')
     return { kind: isSameContent(record, claim) ? 'duplicate' : 'conflict', record };
-  if (isUsedUp(record.attempts)) return { kind: 'exhausted', record };
+  const staysGivenUp = claim.staysGivenUp && isGivenUp && record.attempts > 0;
+  if (staysGivenUp || hasUsedAttempts(claim, record.attempts)) return { kind: 'exhausted', record };
   return waitingIn(current) ?? { kind: 'run', write: running(claim, record, record.attempts + 1) };
 }
 
@@ -216,7 +221,7 @@ export function decideClaimInStream(
   attempts: number,
 ): ClaimDecision {
   const decision = decideClaim(current, claim);
-  return decision.kind === 'run' && claim.maxAttempts > 0 && attempts >= claim.maxAttempts
+  return decision.kind === 'run' && hasUsedAttempts(claim, attempts)
     ? { kind: 'exhausted', record: { ...decision.write, attempts } }
     : decision;
 }

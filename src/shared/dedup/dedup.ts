@@ -139,6 +139,11 @@ export type KeyLayerOptions = {
   /** Replaces `retry` for a stored retry, which its subscription's policies no longer reach. */
   readonly storedRetry?: RetryPolicy | undefined;
   /**
+   * Treats an ordering key like a stream: the attempt limit of `storedRetry` lets no successor
+   * pass, and a duplicate of a dead letter does not run after its successors.
+   */
+  readonly hasStrictOrderingKeys?: boolean;
+  /**
    * Whether the delay that a failed attempt asks for is left out of its record. Each early
    * redelivery would use up a delivery attempt without a run.
    */
@@ -263,14 +268,21 @@ export function createKeyLayer(
   const needsRecords =
     shadow || replay || tombstones || parts.effects === 'external' || options.maxAttempts > 0;
 
+  const isInStrictOrder = ({ orderingKey }: Message, context: DeliveryContext) =>
+    more.hasStrictOrderingKeys === true &&
+    orderingKey !== '' &&
+    !isInStream(context) &&
+    !context.original;
+
   /** A stream counts attempts and stores retry delays itself. */
-  const retryOf = (context: Context) =>
-    isInStream(context)
-      ? undefined
-      : (context.failures !== undefined && more.storedRetry) || parts.retry;
+  const retryOf = (message: Message, context: DeliveryContext) => {
+    if (isInStream(context)) return undefined;
+    const isLimited = context.failures !== undefined && !isInStrictOrder(message, context);
+    return (isLimited && more.storedRetry) || parts.retry;
+  };
 
   const policyOf = (message: Message, context: DeliveryContext): Policy => {
-    const backOff = retryOf(context);
+    const backOff = retryOf(message, context);
     const onExhausted = backOff?.attempts ? 'deadLetter' : 'leaveToRedelivery';
     return (
       more.finalPolicyOf?.(message, context) ?? {
@@ -289,12 +301,20 @@ export function createKeyLayer(
   ): Begun => {
     const { documentId, keyHash, claim: base } = claimOf(work, context.round);
     // The record enforces the limit too: a run that crashes leaves no process to apply the policy.
-    const maxAttempts = turn?.runsOnce ? 1 : retryOf(context)?.attempts || base.maxAttempts;
+    const maxAttempts = turn?.runsOnce
+      ? 1
+      : retryOf(message, context)?.attempts || base.maxAttempts;
     const phase = context.checkOnly
       ? 'waiting'
       : executor.phaseOfClaim(maxAttempts === 1 || base.effects === 'external');
     const unlockedMs = strategy.rowLocks?.leaseMs();
-    const claim = Object.assign(base, { maxAttempts, unlockedMs, execution: { phase } });
+    const staysGivenUp = isInStrictOrder(message, context);
+    const claim = Object.assign(base, {
+      maxAttempts,
+      unlockedMs,
+      staysGivenUp,
+      execution: { phase },
+    });
     const delivery = {
       documentId,
       keyHash,

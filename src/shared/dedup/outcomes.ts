@@ -2,6 +2,7 @@ import {
   ack,
   type DeliveryContext,
   deadLetter,
+  deadLetterWith,
   nack,
   nackRunningDuplicate,
   nackWithWait,
@@ -18,7 +19,13 @@ import {
 } from '../core/message.ts';
 import { typeNameOf } from '../core/message-limits.ts';
 import { plainTypes } from '../core/publishing.ts';
-import { type Claim, type DedupRecord, duplicateKind, keptFingerprint } from './decide.ts';
+import {
+  type Claim,
+  type DedupRecord,
+  duplicateKind,
+  hasUsedAttempts,
+  keptFingerprint,
+} from './decide.ts';
 import type { DedupClaim, RunOutcome } from './run.ts';
 
 /**
@@ -130,13 +137,23 @@ export function verdictOfRefusal(
       parts.telemetry.count('ptk.dedup.conflicts');
       return deadLetter('conflict', evidence(parts, outcome.record, delivery), claim.key);
     case 'escalated':
-    case 'exhausted':
-      return deadLetter(
-        outcome.kind === 'escalated' ? 'abandoned' : 'attempts',
-        evidence(parts, outcome.record, delivery),
-        claim.key,
-      );
+      return deadLetter('abandoned', evidence(parts, outcome.record, delivery), claim.key);
+    case 'exhausted': {
+      const { record } = outcome;
+      return claim.staysGivenUp && !hasUsedAttempts(claim, record.attempts)
+        ? repeatedDeadLetter(record)
+        : deadLetter('attempts', evidence(parts, record, delivery), claim.key);
+    }
   }
+}
+
+/** The duplicate of a dead letter replaces that letter, so it repeats the stored failure. */
+function repeatedDeadLetter({ key, attempts, failure: stored }: DedupRecord): Verdict {
+  const detail = 'an earlier copy of the message was given up';
+  if (!stored) return deadLetter('refused', detail, key);
+  const { failedAtMs: _, ...failure } = stored;
+  const letter = { kind: 'deadLetter', reason: 'refused', detail } as const;
+  return deadLetterWith(letter, { key, attempts, failure });
 }
 
 /** What a duplicate needs to know of the run before it. */

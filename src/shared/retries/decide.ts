@@ -52,6 +52,8 @@ type Schedule = Pick<RetryRecord, 'dueAtMs' | 'failures' | 'deferrals' | 'agedFr
  * ends with that handler's lease. The minimum limits the cost of a short lease that is renewed.
  */
 function backOffLimitMs(verdict: Verdict): number {
+  // Nothing tells an early message that is too large to park when its turn has come.
+  if (verdict.reason === 'early') return 60_000;
   const waitsForOtherRun =
     verdict.kind === 'nack' &&
     verdict.reason === 'inProgress' &&

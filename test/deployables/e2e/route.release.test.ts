@@ -88,3 +88,28 @@ test('resuming a blocked stream does not restart the delay of its message', asyn
   expect(again?.message.attributes).not.toHaveProperty('ptk-delay-ms');
   expect(again?.message.attributes).toHaveProperty('ptk-deliver-at');
 });
+
+test("an ordering key waits beyond the dead-letter policy's attempts", async () => {
+  const answer: Answer = (key, earlier) => (key === 'first' && earlier < 5 ? 400 : 204);
+  const plan = { isOrdered: true, maxDeliveryAttempts: 5 };
+  const { publish, keys } = await deployed('route', answer, {}, plan);
+  for (const key of ['first', 'second']) await publish(key, {}, 'order');
+  await expect.poll(keys).toContain('second');
+  expect(keys()).toEqual([...Array(6).fill('first'), 'second']);
+});
+
+test('a duplicate of a refused message stays a dead letter until an operator retries it', async () => {
+  const { ptk, publish, keys, sweep } = await route((key, earlier) =>
+    key === 'refused' && earlier === 0 ? 422 : 204,
+  );
+  for (const key of ['refused', 'next', 'refused', 'last']) await publish(key, {}, 'order');
+  await expect.poll(keys).toContain('last');
+  expect(keys()).toEqual(['refused', 'next', 'last']);
+  expect(await Array.fromAsync(ptk.deadLetters.list())).toMatchObject([
+    { reason: 'refused', error: { code: 'HTTP_422' } },
+  ]);
+  expect(await ptk.deadLetters.retry({})).toBe(1);
+  await expect
+    .poll(async () => (await sweep()) && keys().at(-1), { interval: 200 })
+    .toBe('refused');
+});
