@@ -70,7 +70,7 @@ test('no quick test uses a browser', () => {
 
 test('.ci/run and the CI workflow run the same commands', () => {
   const commands = ['npm test', 'npm run check', 'npm run docs:build', 'npm run test:long'];
-  expect(textOf('.ci/run').match(/(?<=^run )npm (test|run \S+)/gm)).toEqual(commands);
+  expect(textOf('.ci/run').match(/(?<=^ *run )npm (test|run \S+)/gm)).toEqual(commands);
   expect(textOf('.github/workflows/ci.yml').match(/npm (test|run \S+)/g)).toEqual(commands);
   expect(scripts.check).toContain('npm run rules');
 });
