@@ -52,6 +52,8 @@ describe.each(tried)('installed beside the %s of Google’s clients that it allo
         types: ['node'],
         strict: true,
         noEmit: true,
+        // Each further checker would resolve the clients' types again.
+        checkers: 1,
         allowImportingTsExtensions: true,
         // The oldest clients have declarations that TypeScript 7 finds wrong.
         skipLibCheck: end === 'oldest',
