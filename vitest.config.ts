@@ -1,12 +1,13 @@
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { defineConfig } from 'vitest/config';
+import { defineConfig, type Plugin } from 'vitest/config';
 import {
   postgresTierOf,
   runsOnFirestore,
   runsOnPostgres,
 } from './test/support/runner/both-databases.ts';
 import { requirementTags } from './test/support/runner/requirements.ts';
+import { ShortFilesLast } from './test/support/runner/sequencer.ts';
 import {
   isSeeded,
   type Tier,
@@ -31,13 +32,12 @@ const redis = 'test/support/servers/redis-server.ts';
 /** These files patch globals of their process for good, so each gets a process of its own. */
 const alone = ['test/deployables/unit/function-http.test.ts'];
 
+/** Projects without Vite options share one Vite server, which resolves each module only once. */
 const project = (
   name: string,
   include: readonly string[],
   extra: Record<string, unknown> = {},
 ) => ({
-  resolve: { conditions: ['source'] },
-  ssr: { resolve: { conditions: ['source'] } },
   test: {
     name,
     include: [...include],
@@ -91,7 +91,7 @@ function exampleProjects(files: readonly string[], tier: Tier | undefined) {
       alias:
         clients === 'oldest'
           ? [{ find: /^@google-cloud\/(pubsub|firestore|tasks)$/, replacement: '$1-oldest' }]
-          : [],
+          : undefined,
     });
   return isSearch
     ? [
@@ -171,13 +171,26 @@ function projects(tier: Tier | undefined) {
  */
 const extraWorkers = (tier: Tier | undefined) => (tier === 'quick' ? 1 : 2);
 
+/**
+ * The mode only selects a tier, but it is part of the key under which Vitest caches a transformed
+ * module. Without this plugin, each tier would transform the whole source again.
+ */
+const sharedTransformCache: Plugin = {
+  name: 'shared-transform-cache',
+  configResolved: (config) => void Object.assign(config, { mode: 'test' }),
+};
+
 export default defineConfig(({ mode }) => {
   const tier = tiers.find((name) => name === mode);
   // Workers, and the programs that tests start, inherit the variable.
   if (tier) process.env.TEST_TIER = tier;
   return {
+    plugins: [sharedTransformCache],
+    resolve: { conditions: ['source'] },
+    ssr: { resolve: { conditions: ['source'] } },
     test: {
       maxWorkers: availableParallelism() + extraWorkers(tier),
+      sequence: { sequencer: ShortFilesLast },
       coverage: {
         include: ['src/**/*.ts'],
         reporter: ['text-summary', 'html', 'json'],
