@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { allCells, alternatingCells, type Cell, pairwiseCells } from './cells.ts';
+import { quickCellsOf } from './pairwise.ts';
 import { rows, rowsOf } from './rows.ts';
 
 function pairsOf(cell: Cell): string[] {
@@ -29,6 +30,15 @@ test('a stream crosses from each kind of database to the other in a selected cel
     ({ order, databases }) => order === 'stream' && databases === 'separate',
   );
   expect(crossing.map(({ store }) => store)).toEqual(['firestore', 'postgres']);
+});
+
+test('a quick row runs with every value of every axis that applies to the row', () => {
+  const valuesOf = (cells: readonly Cell[]) =>
+    new Set(cells.flatMap((cell) => Object.entries(cell).map(String)));
+  for (const row of rows.filter(({ tier }) => !tier))
+    expect(valuesOf(quickCellsOf(row)), row.title).toEqual(
+      valuesOf(pairwiseCells.filter((cell) => rowsOf(cell).includes(row))),
+    );
 });
 
 test('every row runs in a selected cell', () => {

@@ -8,10 +8,28 @@ import { testTable } from './table.ts';
  * the stores run in parallel.
  */
 export function testPairwiseCellsOf(store: Cell['store']): void {
-  testTable(
-    pairwiseCells.filter((cell) => cell.store === store),
-    ({ tier }) => tier === undefined,
-  );
+  for (const cell of pairwiseCells.filter((one) => one.store === store))
+    testTable([cell], (row) => quickCellsOf(row).includes(cell));
+}
+
+/**
+ * The cells of Firestore and Redis that have a transaction or a batch, but no stream. They cost
+ * twice as much as the cells of Postgres, and each of their values also occurs in another cell.
+ */
+const rotatingCells = pairwiseCells.filter(
+  ({ store, order, transaction, batch }) =>
+    store !== 'postgres' && order !== 'stream' && (transaction || batch),
+);
+
+/**
+ * The cells in which `npm test` runs a row. A row that applies to every cell runs in only one of
+ * the rotating cells, and a search adds the others.
+ */
+export function quickCellsOf(row: Row): Cell[] {
+  if (row.tier) return [];
+  if (row.where) return pairwiseCells.filter(row.where);
+  const selected = rotatingCells[rows.indexOf(row) % rotatingCells.length];
+  return pairwiseCells.filter((cell) => cell === selected || !rotatingCells.includes(cell));
 }
 
 /**
