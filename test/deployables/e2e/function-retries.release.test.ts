@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { storedIn } from '../../support/databases/stored-rows.ts';
 import { post, pushBody } from '../../support/processes/deployables.ts';
 import { type Answer, sinkFunctions } from '../support/sink-functions.ts';
 
@@ -20,11 +21,20 @@ describe.each(['dedup', 'fifo'] as const)('the %s function', (name) => {
     expect([...logged('not acked'), ...logged('permission not checked')]).toEqual([]);
   });
 
-  test('stores a message whose sink call times out, and runs it again', async () => {
-    const hang: Answer = () => new Promise(() => {});
-    const { ptk, calls, logged } = await deployed(name, hang, { SINK_TIMEOUT_MS: '1000' });
+  test('stores a message whose sink call times out, and completes the message in a later call', async () => {
+    const hangOnce: Answer = (_, earlier) => (earlier > 0 ? 200 : new Promise(() => {}));
+    const { ptk, calls, logged } = await deployed(name, hangOnce, {
+      SINK_TIMEOUT_MS: '1000',
+      LOG_LEVEL: 'debug',
+    });
     await ptk.publish('orders', { key: 'a', stream: 's', text: '' });
-    await expect.poll(() => calls.length).toBeGreaterThanOrEqual(2);
+    if (name === 'fifo')
+      await expect.poll(() => ptk.streams.status('billing', 's')).toMatchObject({ last: 1 });
+    else
+      await expect
+        .poll(storedIn(ptk, 'dedup').records)
+        .toContainEqual(expect.objectContaining({ key: 'a', state: 'done' }));
+    expect(calls.length).toBeGreaterThanOrEqual(2);
     expect(logged('not acked')).toEqual([]);
   });
 
