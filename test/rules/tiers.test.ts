@@ -70,7 +70,14 @@ test('no quick test uses a browser', () => {
 
 test('.ci/run and the CI workflow run the same commands', () => {
   const commands = ['npm test', 'npm run check', 'npm run docs:build', 'npm run test:long'];
-  expect(textOf('.ci/run').match(/(?<=^ *run )npm (test|run \S+)/gm)).toEqual(commands);
+  const steps = commands.flatMap((command) =>
+    command === 'npm run docs:build' ? String(scripts['docs:build']).split(' && ') : command,
+  );
+  expect(
+    textOf('.ci/run')
+      .match(/(?<=^ *run ).+/gm)
+      ?.sort(),
+  ).toEqual(steps.sort());
   expect(textOf('.github/workflows/ci.yml').match(/npm (test|run \S+)/g)).toEqual(commands);
   expect(scripts.check).toContain('npm run rules');
 });
