@@ -174,10 +174,10 @@ locals {
     # A topic that a route reads outlives the function for which it was created.
     {
       for key, topic in local.own_topics : key => topic
-      if topic.made || (contains(values(local.route_topics), "projects/${var.project_id}/topics/${topic.name}") && !contains([for given in compact(values(var.topics)) : basename(given)], topic.name))
+      if topic.made || contains(local.created_route_topics, topic.name) || (contains(values(local.route_topics), "projects/${var.project_id}/topics/${topic.name}") && !contains([for given in compact(values(var.topics)) : basename(given)], topic.name))
     },
     {
-      for topic in toset([for name, route in local.routes : route.topic if local.creates_topic[name]]) :
+      for topic in local.created_route_topics :
       "routes/${topic}" => { name = topic, retention_seconds = null } if !contains(values(local.own_topics)[*].name, topic)
     },
   )

@@ -8,6 +8,8 @@ locals {
   route_topics  = { for name, route in local.routes : name => startswith(route.topic, "projects/") ? route.topic : "projects/${var.project_id}/topics/${route.topic}" }
   creates_topic = { for name, route in local.routes : name => coalesce(route.create_topic, !startswith(route.topic, "projects/")) }
 
+  created_route_topics = toset([for name, route in local.routes : route.topic if local.creates_topic[name]])
+
   # Instances do not coordinate, so each instance gets a share of the route's limits. A single instance can use the whole rate.
   route_instances = {
     for name, route in local.routes : name => (

@@ -83,6 +83,21 @@ run "delayed_messages_without_a_target" {
   expect_failures = [check.untargeted_delays]
 }
 
+run "a_route_keeps_its_topic_when_topics_final_names_it" {
+  command = plan
+
+  variables {
+    features = { delay = true }
+    topics   = { final = "ptk-final" }
+    routes   = { billing = { topic = "ptk-final", url = "https://billing.example.com" } }
+  }
+
+  assert {
+    condition     = contains(keys(local.made_topics), "final")
+    error_message = "The route's topic is not created."
+  }
+}
+
 run "a_route_on_the_delayed_topic" {
   command = plan
 
