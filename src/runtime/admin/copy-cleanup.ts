@@ -9,7 +9,11 @@ import type {
 import { ackResolvedCopies } from '../../shared/dead-letters/resolved-copies.ts';
 import { deadLetterSubscription } from '../../shared/google/dead-letter-subscription.ts';
 import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
-import { subscriptionOfDeadLetterTopic } from '../../shared/services/decide-function.ts';
+import {
+  isTopicOfFunction,
+  subscriptionOfDeadLetterTopic,
+} from '../../shared/services/decide-function.ts';
+import type { RuntimeContext } from '../context/context.ts';
 import {
   type DeadLetterContext,
   letterStorePartsOf,
@@ -48,7 +52,10 @@ async function cleanUp(context: Context, topic: string, forMs: number): Promise<
 
 /** Retries or discards dead letters, and acks the copies of those that the command has closed. */
 export async function resolveDeadLetters(
-  runtime: Context & { readonly deadLetterCommands: ReturnType<typeof deadLetterCommandsOf> },
+  runtime: Context &
+    Pick<RuntimeContext, 'registry'> & {
+      readonly deadLetterCommands: ReturnType<typeof deadLetterCommandsOf>;
+    },
   verb: DeadLetterAction,
   work: DeadLetterCommandWork,
 ): Promise<number> {
@@ -61,9 +68,11 @@ export async function resolveDeadLetters(
       work.onResult?.(letter, result);
     },
   });
-  await Promise.all(
-    [...topics].filter(hasAlert).map((topic) => cleanUp(runtime, topic, Number.POSITIVE_INFINITY)),
-  );
+  const candidates = [...topics].filter(hasAlert);
+  // A service of the library can have a dead-letter topic with such a name too.
+  const registry = candidates.length > 0 && (await runtime.registry().catch(() => undefined));
+  const ofFunctions = candidates.filter((topic) => registry && isTopicOfFunction(topic, registry));
+  await Promise.all(ofFunctions.map((topic) => cleanUp(runtime, topic, Number.POSITIVE_INFINITY)));
   return count;
 }
 

@@ -14,7 +14,7 @@ import {
 import { changeDirective } from '../../shared/directives/store.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import { replayRefusalOf, replayWaitsOf, seekMarginMs } from '../../shared/replay/decide.ts';
-import { functionKindOf } from '../../shared/services/decide-function.ts';
+import { functionKindOf, kindOfName } from '../../shared/services/decide-function.ts';
 import type { RegisteredSubscription } from '../../shared/services/registry.ts';
 import { factsOf } from '../../shared/transports/subscription.ts';
 import { takesProductionPaths } from '../config/emulation.ts';
@@ -35,8 +35,8 @@ export type SubscriptionChange = {
 
 export type PauseChange = SubscriptionChange & {
   /**
-   * Which workers the pause stops. `unconfirmed`: a worker ignores pauses, or a push endpoint is not
-   * known to use this database. `later`: no worker of a pull subscription has registered yet.
+   * Which workers the pause stops. `unconfirmed`: a worker ignores pauses, or the subscription is
+   * named like a function that does. `later`: no worker has registered yet.
    */
   readonly reach: 'all' | 'unconfirmed' | 'later';
 };
@@ -174,7 +174,8 @@ export function createSubscriptionCommands<Transaction>(
       const refusal =
         push && pauseRefusalOf(functionKindOf(name, push.token?.account ?? '', registry));
       if (refusal) throw invalid(`${name} cannot be paused: ${refusal}`);
-      const isUnconfirmed = push !== undefined || registered.some(ignoresCommands);
+      const mayRefuse = push !== undefined && pauseRefusalOf(kindOfName(name)) !== undefined;
+      const isUnconfirmed = mayRefuse || registered.some(ignoresCommands);
       const reach = isUnconfirmed ? 'unconfirmed' : consumers.length > 0 ? 'all' : 'later';
       const isChanged = await change(name, (directive) => paused(directive, Math.floor(nowMs)));
       if (isChanged) log.info({ subscription: name }, 'subscription paused by an operator');

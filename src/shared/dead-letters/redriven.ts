@@ -1,6 +1,7 @@
 import { attribute } from '../core/message.ts';
 import { shortName } from '../core/names.ts';
 import { isReadable, settledGet } from '../core/records.ts';
+import { dedupIdOf } from '../dedup/run.ts';
 import { type DeadLetterInfo, isSubscription } from '../redrive/parse.ts';
 import type { StoredLetters } from '../redrive/redrive.ts';
 import type {
@@ -165,6 +166,10 @@ export function withStoredLetters(
           if (isResolved) closedIds.add(found.id);
         });
         return undefined;
+      },
+      dedupIdOf({ deadLetter: { messageId } }) {
+        const { record } = records.get(messageId) ?? {};
+        return record?.consumer && record.message?.orderingKey ? dedupIdOf(record) : undefined;
       },
       async end({ deadLetter: { messageId } }, isResolved) {
         const end = holds.get(messageId);

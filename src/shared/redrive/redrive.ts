@@ -23,7 +23,9 @@ export type StoredLetters = {
    * @returns the reason if locking fails
    */
   hold(info: DeadLetterInfo): Promise<string | undefined>;
-  /** Closes or frees that record. */
+  /** The id of the dedup record that keeps a route from delivering the dead letter again. */
+  dedupIdOf?(info: DeadLetterInfo): string | undefined;
+  /** Closes or frees the dead letter's record. */
   end(info: DeadLetterInfo, isResolved: boolean): Promise<void>;
 };
 
@@ -263,7 +265,7 @@ async function recordDecision(
   if (taken !== undefined) return left(taken);
   const { evidence } = info;
   const parts = { store, system, storeTimeoutMs };
-  const documentId = info.documentId ?? recordOf?.(info);
+  const documentId = info.documentId ?? recordOf?.(info) ?? stored?.dedupIdOf?.(info);
   if (documentId === undefined) return { kind: 'run' };
   try {
     for (;;) {

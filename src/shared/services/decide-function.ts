@@ -9,7 +9,7 @@ export const functionKinds = ['fifo', 'delay', 'route', 'dedup'] as const;
 export type FunctionKind = (typeof functionKinds)[number];
 
 /** The kind of `PREFIX-KIND` or `PREFIX-route-NAME`. A route may be named like another kind. */
-const kindOfName = (name: string): FunctionKind | undefined =>
+export const kindOfName = (name: string): FunctionKind | undefined =>
   /-route-./.test(name)
     ? 'route'
     : functionKinds.find((kind) => kind !== 'route' && name.endsWith(`-${kind}`));
@@ -19,6 +19,17 @@ export function subscriptionOfDeadLetterTopic(topic: string): string | undefined
   const [, name = ''] = /^(.+)-dead-letter$/.exec(shortName(topic)) ?? [];
   return kindOfName(name) && name;
 }
+
+/** Whether a registered function publishes its dead letters to this topic. */
+export const isTopicOfFunction = (
+  topic: string,
+  { services }: Pick<Registry, 'services'>,
+): boolean =>
+  services.some(
+    ({ program, deadLetterTopic }) =>
+      functionKinds.some((kind) => kind === program) &&
+      shortName(deadLetterTopic) === shortName(topic),
+  );
 
 /**
  * The function that a subscription pushes to; `undefined` for any other or unknown service.

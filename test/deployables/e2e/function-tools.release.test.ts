@@ -2,8 +2,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { type Answer, numbered, sinkFunctions } from '../support/sink-functions.ts';
 import { runInProcess } from '../../support/processes/command.ts';
+import { type Answer, numbered, sinkFunctions } from '../support/sink-functions.ts';
 
 const { deployed, environment, waitingKeys, backlog, connectedAnew } = sinkFunctions();
 const command = (...words: string[]) => runInProcess(words, environment());
@@ -68,11 +68,9 @@ test('only the copies of resolved dead letters leave the subscription that the a
   );
   const waiting = () => [...new Set(waitingKeys(letters))].sort();
   for (const key of ['repaired', 'broken', 'discarded']) await publish(key);
-  await ptk.pubsub
-    .topic(letters)
-    .publishMessage({
-      attributes: { 'ptk-key': 'forwarded', CloudPubSubDeadLetterSourceSubscription: 'billing' },
-    });
+  await ptk.pubsub.topic(letters).publishMessage({
+    attributes: { 'ptk-key': 'forwarded', CloudPubSubDeadLetterSourceSubscription: 'billing' },
+  });
   await expect.poll(waiting).toHaveLength(4);
   expect
     .soft((await command('dead-letters', 'groups'))[1])
@@ -87,6 +85,14 @@ test('only the copies of resolved dead letters leave the subscription that the a
     .toBe(0);
   await sweep();
   expect(waiting()).toEqual(['broken', 'forwarded']);
+});
+
+test('a redrive without --consumer delivers a refused message with an ordering key', async () => {
+  const { publish, keys } = await route((_, earlier) => (earlier === 0 ? 422 : 204));
+  await publish('refused', {}, 'order');
+  await expect.poll(() => backlog('billing')).toBe(0);
+  await command('redrive', '--subscription', letters, '--as', 'accept-new');
+  await expect.poll(keys).toEqual(['refused', 'refused']);
 });
 
 test('a pause fails for push endpoints that do not follow it, and doctor expects no keys of the delay function', async () => {
@@ -107,6 +113,11 @@ test('a pause fails for push endpoints that do not follow it, and doctor expects
   for (const name of ['ptk-delay', 'ptk-dedup'])
     await expect(command('subscriptions', 'pause', name)).rejects.toThrow('cannot be paused');
   expect(await command('subscriptions', 'pause', 'other')).toEqual([
+    0,
+    expect.stringContaining('stored for workers that start'),
+  ]);
+  await pubsub.createSubscription('orders', 'own-dedup', { pushEndpoint: 'http://127.0.0.1:1/' });
+  expect(await command('subscriptions', 'pause', 'own-dedup')).toEqual([
     1,
     expect.stringContaining('may keep delivering'),
   ]);

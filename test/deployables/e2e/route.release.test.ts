@@ -105,9 +105,9 @@ test('a duplicate of a refused message stays a dead letter until an operator ret
   for (const key of ['refused', 'next', 'refused', 'last']) await publish(key, {}, 'order');
   await expect.poll(keys).toContain('last');
   expect(keys()).toEqual(['refused', 'next', 'last']);
-  expect(await Array.fromAsync(ptk.deadLetters.list())).toMatchObject([
-    { reason: 'refused', error: { code: 'HTTP_422' } },
-  ]);
+  const letters = [];
+  for await (const letter of ptk.deadLetters.list()) letters.push(letter);
+  expect(letters).toMatchObject([{ reason: 'refused', error: { code: 'HTTP_422' } }]);
   expect(await ptk.deadLetters.retry({})).toBe(1);
   await expect
     .poll(async () => (await sweep()) && keys().at(-1), { interval: 200 })
