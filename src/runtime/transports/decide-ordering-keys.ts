@@ -4,15 +4,19 @@ type FunctionFacts = {
   /** Whether the subscription has ordering enabled; `undefined` if that is unknown. */
   readonly hasOrdering: boolean | undefined;
   readonly ordersStreams: boolean;
+  /** Whether the previous message of the ordering key had a stream; `undefined` if that is unknown. */
+  readonly wasInStream?: boolean | undefined;
 };
 
 /** The warning for an ordering key that a function cannot honour. */
 export function orderingWarningOf(
   { orderingKey, attributes }: Pick<Message, 'orderingKey' | 'attributes'>,
-  { hasOrdering, ordersStreams }: FunctionFacts,
+  { hasOrdering, ordersStreams, wasInStream }: FunctionFacts,
 ): string | undefined {
   if (orderingKey === '') return undefined;
   const stream = attributes[attribute.stream];
+  if (ordersStreams && hasOrdering && wasInStream === (stream === undefined))
+    return `ordering key not honoured: messages with and without ${attribute.stream} are ordered separately; number all messages of an ordering key, or none`;
   if (ordersStreams && stream !== undefined)
     return stream === orderingKey
       ? undefined

@@ -1,3 +1,4 @@
+import { BoundedCache } from '../../shared/core/bounded-cache.ts';
 import {
   isRunningDuplicate,
   lazyContext,
@@ -7,7 +8,7 @@ import {
 } from '../../shared/core/delivery.ts';
 import { isPermissionDenied } from '../../shared/core/denials.ts';
 import { errorCodeOf, textOf } from '../../shared/core/errors.ts';
-import type { Message } from '../../shared/core/message.ts';
+import { attribute, type Message } from '../../shared/core/message.ts';
 import { isFailure } from '../../shared/core/retry-policy.ts';
 import { warnOnce } from '../../shared/core/warn-once.ts';
 import { captureScope } from '../../shared/execution/executor.ts';
@@ -36,6 +37,8 @@ type PushDeliveryParts<Transaction> = SubscriptionConsumerParts<Transaction> &
     /** Called with the fix for each nack that a stored retry would have avoided. */
     readonly onAvoidableNack: (fix: string) => void;
   };
+
+const rememberedOrderingKeys = 1_000;
 
 /**
  * The layers of a receiver, based on its subscription's known settings.
@@ -101,11 +104,17 @@ export async function openPushDelivery<Transaction>(
   );
   const { deliver, deadLetters } = consuming;
   const ordering = { hasOrdering: known?.facts.ordering, ordersStreams: fifo !== undefined };
+  const inStream = new BoundedCache<string, boolean>(rememberedOrderingKeys);
+  const checkOrderingKey = (message: Message) => {
+    const wasInStream = inStream.get(message.orderingKey);
+    inStream.set(message.orderingKey, attribute.stream in message.attributes);
+    const warning = orderingWarningOf(message, { ...ordering, wasInStream });
+    if (warning) warnOnce(log, warning, { subscription: name });
+  };
 
   /** A delivery is acked only after a wake-up is scheduled for the work that it leaves. */
   const handle: VerdictHandler = async (message, given) => {
-    const warning = isFunction && orderingWarningOf(message, ordering);
-    if (warning) warnOnce(log, warning, { subscription: name });
+    if (isFunction) checkOrderingKey(message);
     const verdict = await deliver(message, given);
     const isAvoidable =
       isFailure(verdict) || isRunningDuplicate(verdict) || (config.holdUntil && waitOf(verdict));

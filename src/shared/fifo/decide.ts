@@ -141,10 +141,12 @@ export function arrivalOf(
  * @param existedMs a time at which the subscription existed, if it joins running streams
  */
 export function recentOf(
-  { sequence, key, originMs }: Arrival,
+  { sequence, key, originMs: stampedMs, isTombstone }: Arrival,
   publishedMs?: number,
   existedMs?: number,
 ): Recent | undefined {
+  // A publisher that numbers its own messages sets no origin time.
+  const originMs = stampedMs ?? (isTombstone ? undefined : publishedMs);
   if (key === '' || originMs === undefined) return undefined;
   const mayPredate = publishedMs !== undefined && existedMs !== undefined && originMs <= existedMs;
   return { seq: sequence, key, originMs, ...(mayPredate && { publishedMs }) };

@@ -113,3 +113,12 @@ test('a duplicate of a refused message stays a dead letter until an operator ret
     .poll(async () => (await sweep()) && keys().at(-1), { interval: 200 })
     .toBe('refused');
 });
+
+test("a publisher's reused number becomes a dead letter, and a partly numbered ordering key gets a warning", async () => {
+  const { publish, keys, logged } = await route(() => 204);
+  for (const key of ['first', 'first', 'rival']) await publish(key, numbered('s', 1), 's');
+  await publish('unnumbered', {}, 's');
+  await expect.poll(keys).toEqual(['first', 'unnumbered']);
+  expect(waitingKeys('dead')).toEqual(['rival']);
+  await expect.poll(() => logged('ordering key not honoured')).toHaveLength(1);
+});
