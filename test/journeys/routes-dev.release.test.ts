@@ -32,7 +32,7 @@ test("under dev, the guide's routes deliver once, in order and never early, thro
 
   // The shorter snippets continue publish.py, whose own messages are now duplicates.
   const snippets = [
-    `from publish import *; data = b"paid"; created_at_ms = ${Date.now()}`,
+    'from publish import *; data = b"paid"',
     readme.block('py'),
     guide('Number your own messages').block('py'),
     delayFunction.block('py'),

@@ -38,6 +38,7 @@ export function parseRoutes(
     if (topic === undefined) throw invalid(`it must be TOPIC=URL, such as ${example}`);
     if (!topicName.test(topic) || /^goog|\//.test(topic))
       throw invalid(`the topic must have ${idRule}, and must not start with goog`);
+    if (/^[^?]*,[^=]+=https?:/.test(address)) throw invalid('repeat --route for each route');
     const url = URL.parse(address);
     if (!url || !/^https?:$/.test(url.protocol))
       throw invalid('the URL must be valid, and start with http:// or https://');

@@ -76,7 +76,8 @@ export async function streamRulesOf<Transaction>(
     ...(policy && {
       backOffMs: (attempts) =>
         Math.max(
-          retryBackOffMs(attempts),
+          // A route never gives a stream up, so its attempts need not last for minutes.
+          config.preset.isRoute ? retryBackOffMs(1) : retryBackOffMs(attempts),
           exponentialBackOff(
             attempts - 1,
             policy.minimumSeconds * 1_000,

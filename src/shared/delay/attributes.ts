@@ -41,7 +41,7 @@ export function targetOf(message: Attributes, targets: Targets): string {
   if (allowed !== undefined) return allowed;
   const named = JSON.stringify(message.attributes[attribute.target]?.slice(0, 100));
   throw malformed(
-    `${attribute.target} is ${named}; it must be one of ${[targets.finalTopic, ...(targets.targets ?? [])].join(', ')}`,
+    `${attribute.target} is ${named}; it must be one of ${[...new Set([targets.finalTopic, ...(targets.targets ?? [])])].join(', ')}`,
   );
 }
 

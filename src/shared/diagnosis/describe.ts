@@ -132,8 +132,10 @@ const texts: Readonly<
   'retry-requested': ({ deadLetter, dueAtMs, isStalled }, subject) => {
     if (!deadLetter)
       return [
-        `${subject} waits${dueAtMs ? ` until ${instant(dueAtMs)}` : ''}, because it is delayed or its handler asked for a retry.`,
-        isStalled && stalled,
+        `${subject} waits${dueAtMs ? ` until ${instant(dueAtMs)}` : ''}, because it is delayed, it is behind another message of its ordering key, or its handler asked for a retry.`,
+        isStalled
+          ? stalled
+          : 'A retry or resume command does not shorten the delay in a message’s attributes.',
       ];
     return isStalled
       ? [

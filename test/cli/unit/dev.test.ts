@@ -14,6 +14,7 @@ describe('--route', () => {
   test.each([
     [[], '--route is required'],
     [['http://localhost/?token=secret'], '"http://localhost/?token=…"; it must be TOPIC=URL'],
+    [['orders=http://localhost/a,refunds=http://localhost/b'], 'repeat --route'],
     [['ab=http://localhost'], 'the topic must have 3 to 255'],
     [['projects/p/topics/orders=http://localhost'], 'the topic must have'],
     [['orders=localhost:8000'], 'start with http:// or https://'],
