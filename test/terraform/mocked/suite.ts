@@ -14,7 +14,7 @@ const allNames = readdirSync(join(treeOfRepository, 'tests'))
 const listed = {
   modules: ['modules'],
   changes: ['changes'],
-  root: ['environment', 'features', 'routes'],
+  root: ['environment', 'features'],
   variables: ['variables'],
   rules: ['rules'],
 };
