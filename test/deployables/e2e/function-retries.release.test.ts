@@ -40,7 +40,9 @@ describe.each(['dedup', 'fifo'] as const)('the %s function', (name) => {
 
   test('stores a failed message and a dead letter, and runs them again', async () => {
     const answer: Answer = (key, earlier) => (earlier > 0 ? 200 : key === 'fails' ? 503 : 422);
-    const { ptk, calls, keys, logged, sweep } = await deployed(name, answer, { LOG_LEVEL: 'debug' });
+    const { ptk, calls, keys, logged, sweep } = await deployed(name, answer, {
+      LOG_LEVEL: 'debug',
+    });
     await ptk.publish(
       'orders',
       ['fails', 'refused'].map((key) => ({ key, stream: key, text: key })),
