@@ -84,12 +84,12 @@ resource "terraform_data" "turned_off" {
   lifecycle {
     precondition {
       condition     = contains(var.drained, "features.${each.key}") || !contains(data.google_service_accounts.now.accounts[*].account_id, "${var.name_prefix}-${each.key}")
-      error_message = "features.${each.key} was true and is now false${var.features[each.key] == null ? ", which is its default beside routes (set features.dedup = true to keep the function)" : ""}: this would delete the function, its subscription${each.key == "delay" ? ", its queues" : ""} and its dead letters, including all pending messages. ${format(local.how_to_change, "features.${each.key}")}"
+      error_message = "features.${each.key} was true and is now false${var.features[each.key] ? ", which is its default beside routes (set features.keep_dedup = true to keep the function)" : ""}: this would delete the function, its subscription${each.key == "delay" ? ", its queues" : ""} and its dead letters, including all pending messages. ${format(local.how_to_change, "features.${each.key}")}"
     }
   }
 }
 
-# The id of a route's account may be shortened, but its display name has the whole name.
+# The display name tells a route's account from its invoker.
 locals {
   applied_routes = flatten([
     for account in data.google_service_accounts.now.accounts[*] : regexall("^Pub/Sub toolkit route-(.+): runs the function$", account.display_name)

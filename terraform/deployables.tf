@@ -1,18 +1,24 @@
 # --- accounts ---------------------------------------------------------------
 
-# An account id has at most 30 characters, so a hash replaces the end of a long route name.
+# The id of an invoker account has at most 30 characters, so a hash replaces the end of a long route name.
 locals {
   names       = { for key in setunion(local.functions, local.has_release ? ["release"] : []) : key => "${var.name_prefix}-${key}" }
-  account_ids = { for key, name in local.names : key => length(name) <= 30 ? name : "${substr(name, 0, 23)}-${substr(sha1(name), 0, 6)}" }
-  invoker_ids = { for key, name in local.names : key => length(name) <= 22 ? "${name}-invoker" : "${substr(name, 0, 15)}-${substr(sha1(name), 0, 6)}-invoker" }
+  short_names = { for key, name in local.names : key => length(name) <= 22 ? name : "${substr(name, 0, 15)}-${substr(sha1(name), 0, 6)}" }
 }
 
 resource "google_service_account" "deployable" {
-  for_each = local.account_ids
+  for_each = toset(keys(local.names))
 
   project      = var.project_id
-  account_id   = each.value
+  account_id   = "${var.name_prefix}-${each.key}"
   display_name = "Pub/Sub toolkit ${each.key}: ${each.key == "release" ? "publishes what is due" : "runs the function"}"
+
+  lifecycle {
+    precondition {
+      condition     = length(local.names[each.key]) <= 30
+      error_message = "The account ${local.names[each.key]} has more than 30 characters. With this name_prefix, a name in routes must have at most ${23 - length(var.name_prefix)} characters."
+    }
+  }
 
   depends_on = [module.services]
 }
@@ -20,14 +26,6 @@ resource "google_service_account" "deployable" {
 # --- functions and what is pushed to them -----------------------------------
 
 locals {
-  # An instance opens up to 6 connections, so six routes, the delay function and its release service fit into 100.
-  postgres_instances = 2
-  saves_connections  = local.uses_postgres && local.has_routes && !local.enabled.dedup && !local.enabled.fifo
-  # 400 messages at a time limit the cost of a backlog and the load on a sink.
-  max_instances = coalesce(var.functions.max_instances, local.saves_connections ? local.postgres_instances : 20)
-  # Ten instances release 100 messages at a time. That is the 500 a second of one queue, at 0.2 s for each.
-  app_engine_instances = coalesce(var.app_engine.max_instances, local.saves_connections ? local.postgres_instances : 10)
-
   sources = { dedup = local.topics.final, fifo = local.topics.fifo, delay = local.topics.delayed }
   # The settings that differ between functions and their subscriptions.
   deployed = merge(local.route_functions, {
@@ -38,7 +36,7 @@ locals {
       max_delivery_attempts = name == "fifo" ? var.fifo.max_delivery_attempts : var.subscription.max_delivery_attempts
       ack_deadline_seconds  = var.subscription.ack_deadline_seconds
       timeout_seconds       = var.functions.timeout_seconds
-      max_instances         = local.max_instances
+      max_instances         = var.functions.max_instances
     } if enabled
   })
 
@@ -97,8 +95,8 @@ module "function" {
 
   project_id      = var.project_id
   region          = var.region
-  name            = local.names[each.key]
-  invoker_id      = local.invoker_ids[each.key]
+  name            = local.short_names[each.key]
+  long_name       = local.names[each.key]
   entry_point     = local.deployed[each.key].entry_point
   runtime         = var.runtime
   account_email   = google_service_account.deployable[each.key].email
@@ -144,8 +142,8 @@ locals {
   releases_per_instance = 10
   release_concurrency   = min(var.functions.concurrency, local.releases_per_instance)
   release_capacity = {
-    app_engine = local.app_engine_instances * local.releases_per_instance
-    function   = local.max_instances * local.release_concurrency
+    app_engine = var.app_engine.max_instances * local.releases_per_instance
+    function   = var.functions.max_instances * local.release_concurrency
   }
   releases_per_queue = [for release in local.releases : max(1, floor(local.release_capacity[release] / (var.queues.count + var.queues.draining)))]
   dispatches         = min(var.queues.max_concurrent_dispatches, local.releases_per_queue...)
@@ -183,7 +181,7 @@ module "delay" {
     location       = local.app_engine_location
     service        = local.app_engine_service
     instance_class = var.app_engine.instance_class
-    max_instances  = local.app_engine_instances
+    max_instances  = var.app_engine.max_instances
     max_requests   = local.releases_per_instance
     runtime        = var.runtime
     vpc_connector  = local.postgres_connector
@@ -203,7 +201,6 @@ module "release_function" {
   project_id      = var.project_id
   region          = var.region
   name            = "${var.name_prefix}-release"
-  invoker_id      = "${var.name_prefix}-release-invoker"
   entry_point     = "release"
   runtime         = var.runtime
   account_email   = google_service_account.deployable["release"].email
@@ -212,7 +209,7 @@ module "release_function" {
   memory          = var.functions.memory
   cpu             = var.functions.cpu
   concurrency     = local.release_concurrency
-  max_instances   = local.max_instances
+  max_instances   = var.functions.max_instances
   ingress         = var.functions.ingress
   vpc_connector   = local.postgres_connector
   source_code     = local.function_code

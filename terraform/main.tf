@@ -6,9 +6,15 @@ locals {
   pubsub_agent = "serviceAccount:service-${data.google_project.this.number}@gcp-sa-pubsub.iam.gserviceaccount.com"
 
   # Routes deduplicate, so beside them the dedup function is deployed only if an input asks for it.
-  configures_dedup = var.sinks.dedup != null || var.dedup_backend != "firestore" || length(var.settings.dedup) > 0
+  configures_dedup = anytrue([
+    var.features.keep_dedup,
+    var.sinks.dedup != null,
+    var.dedup_backend != "firestore",
+    length(var.settings.dedup) > 0,
+    var.topics.final == null ? false : !contains([for topic in local.route_topics : basename(topic)], basename(var.topics.final)),
+  ])
   enabled = {
-    dedup = var.features.dedup != null ? var.features.dedup : !local.has_routes || local.configures_dedup
+    dedup = var.features.dedup && (!local.has_routes || local.configures_dedup)
     fifo  = var.features.fifo
     delay = var.features.delay
   }

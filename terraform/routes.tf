@@ -10,12 +10,15 @@ locals {
 
   created_route_topics = toset([for name, route in local.routes : route.topic if local.creates_topic[name]])
 
+  # An instance opens up to 6 connections, so several routes fit into 100.
+  postgres_instances = 2
+
   # Instances do not coordinate, so each instance gets a share of the route's limits. A single instance can use the whole rate.
   route_instances = {
     for name, route in local.routes : name => (
-      route.concurrency != null ? min(ceil(route.concurrency / var.functions.concurrency), coalesce(var.functions.max_instances, 1000)) :
+      route.concurrency != null ? min(ceil(route.concurrency / var.functions.concurrency), var.functions.max_instances) :
       route.rate_per_second != null ? 1 :
-      local.uses_postgres ? coalesce(var.functions.max_instances, local.postgres_instances) : local.max_instances
+      local.uses_postgres ? min(var.functions.max_instances, local.postgres_instances) : var.functions.max_instances
     )
   }
 

@@ -68,8 +68,8 @@ variable "routes" {
   nullable = false
 
   validation {
-    condition     = alltrue([for name, route in var.routes : (can(regex("^[a-z]([a-z0-9-]{0,25}[a-z0-9])?$", name)) && !can(regex("-(invoker|dead-letter)$", name)))])
-    error_message = "${join(", ", [for name, route in var.routes : "routes.${name}" if !(can(regex("^[a-z]([a-z0-9-]{0,25}[a-z0-9])?$", name)) && !can(regex("-(invoker|dead-letter)$", name)))])}: a name must have 1-27 lower-case letters, digits and hyphens, start with a letter, and not end with a hyphen, -invoker or -dead-letter."
+    condition     = alltrue([for name, route in var.routes : (can(regex("^[a-z]([a-z0-9-]{0,20}[a-z0-9])?$", name)) && !can(regex("-(invoker|dead-letter)$", name)))])
+    error_message = "${join(", ", [for name, route in var.routes : "routes.${name}" if !(can(regex("^[a-z]([a-z0-9-]{0,20}[a-z0-9])?$", name)) && !can(regex("-(invoker|dead-letter)$", name)))])}: a name must have 1-22 lower-case letters, digits and hyphens, start with a letter, and not end with a hyphen, -invoker or -dead-letter."
   }
 
   validation {
@@ -119,13 +119,14 @@ variable "routes" {
 }
 
 variable "features" {
-  description = "Features to deploy. The default is deduplication on Firestore, with alerts. Beside `routes`, `dedup` is on by default only if `sinks.dedup`, `settings.dedup` or `dedup_backend` configures it. `stored_retries` gives dedup and fifo a queue, so that they store failed messages instead of nacking them. It is on by default, except with enable_apis = false and no release service. A route always has a queue."
+  description = "Features to deploy. The default is deduplication on Firestore, with alerts. Beside `routes`, `dedup` also needs `keep_dedup`, unless [another input configures the function](#add-a-route-to-a-deployment). `stored_retries` gives dedup and fifo a queue, so that they store failed messages instead of nacking them. It is on by default, except with enable_apis = false and no release service. A route always has a queue."
   type = object({
-    dedup          = optional(bool)
+    dedup          = optional(bool, true)
     delay          = optional(bool, false)
     fifo           = optional(bool, false)
     observability  = optional(bool, true)
     stored_retries = optional(bool)
+    keep_dedup     = optional(bool, false)
   })
   default = {}
 }
@@ -403,14 +404,15 @@ variable "queues" {
 }
 
 variable "app_engine" {
-  description = "The App Engine release service. Set `create` to false and give its `location` if the application exists; it can never be moved or deleted. `service` defaults to `default` in a new application and `release` in an existing one. Allow 10 `max_instances` per queue; the default is 10, or 2 for [routes on Postgres](#limits-of-a-route). `grant_default_account` grants build roles to PROJECT@appspot.gserviceaccount.com. Disable it if that account was deleted, or if it already has the roles, which a destroy would revoke."
+  description = "The App Engine release service. Set `create` to false and give its `location` if the application exists; it can never be moved or deleted. `service` defaults to `default` in a new application and `release` in an existing one. Allow 10 `max_instances` per queue. `grant_default_account` grants build roles to PROJECT@appspot.gserviceaccount.com. Disable it if that account was deleted, or if it already has the roles, which a destroy would revoke."
   type = object({
     create   = optional(bool, true)
     location = optional(string)
     service  = optional(string)
     # Of its 384 MB ten releases of the largest messages take 262, the process included.
     instance_class = optional(string, "F1")
-    max_instances  = optional(number)
+    # Ten instances release 100 messages at a time. That is the 500 a second of one queue, at 0.2 s for each.
+    max_instances = optional(number, 10)
 
     grant_default_account = optional(bool, true)
   })
@@ -432,12 +434,12 @@ variable "app_engine" {
   }
 
   validation {
-    condition     = var.app_engine.max_instances == null ? true : var.app_engine.max_instances >= 1 && var.app_engine.max_instances <= 1000
+    condition     = var.app_engine.max_instances >= 1 && var.app_engine.max_instances <= 1000
     error_message = "app_engine.max_instances must be between 1 and 1000."
   }
 
   validation {
-    condition     = var.app_engine.max_instances == null ? true : floor(var.app_engine.max_instances) == var.app_engine.max_instances
+    condition     = floor(var.app_engine.max_instances) == var.app_engine.max_instances
     error_message = "app_engine.max_instances must be a whole number."
   }
 }
@@ -547,7 +549,7 @@ variable "runtime" {
 }
 
 variable "functions" {
-  description = "Resources and limits of each function. `timeout_seconds` must not exceed subscription.ack_deadline_seconds, and does not apply to routes. `concurrency` is per instance. `max_instances` defaults to 20, or 2 for [routes on Postgres](#limits-of-a-route). When all instances are full, a delivery is rejected and counts as an attempt."
+  description = "Resources and limits of each function. `timeout_seconds` must not exceed subscription.ack_deadline_seconds, and does not apply to routes. `concurrency` is per instance. A route may use [fewer instances](#limits-of-a-route). When all instances are full, a delivery is rejected and counts as an attempt."
   type = object({
     timeout_seconds = optional(number, 60)
     # A process takes 140 MB, and up to 500 with as many of the largest messages as it has in hand at a time: 1G leaves room.
@@ -555,8 +557,9 @@ variable "functions" {
     # Less than one takes one message at a time.
     cpu = optional(number, 1)
     # Handlers wait for stores and sinks most of their time. Of large messages most wait in their connections, whatever stands here.
-    concurrency   = optional(number, 20)
-    max_instances = optional(number)
+    concurrency = optional(number, 20)
+    # 400 messages at a time limit the cost of a backlog and the load on a sink.
+    max_instances = optional(number, 20)
     ingress       = optional(string, "ALLOW_INTERNAL_ONLY")
   })
   default = {}
@@ -572,7 +575,7 @@ variable "functions" {
   }
 
   validation {
-    condition     = var.functions.max_instances == null ? true : var.functions.max_instances >= 1 && var.functions.max_instances <= 1000
+    condition     = var.functions.max_instances >= 1 && var.functions.max_instances <= 1000
     error_message = "functions.max_instances must be between 1 and 1000."
   }
 
@@ -592,7 +595,7 @@ variable "functions" {
   }
 
   validation {
-    condition     = alltrue([for number in [var.functions.timeout_seconds, var.functions.concurrency, var.functions.max_instances] : floor(number) == number if number != null])
+    condition     = alltrue([for number in [var.functions.timeout_seconds, var.functions.concurrency, var.functions.max_instances] : floor(number) == number])
     error_message = "functions.timeout_seconds, concurrency and max_instances must be whole numbers."
   }
 

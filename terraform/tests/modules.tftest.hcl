@@ -205,7 +205,6 @@ run "a_function_name_too_long_for_its_invoker" {
     project_id      = "my-project-1"
     region          = "europe-west1"
     name            = "fifteen-letters-release"
-    invoker_id      = "fifteen-letters-release-invoker"
     entry_point     = "release"
     runtime         = "nodejs24"
     source_code     = { bucket = "b", object = "o", builder_id = "i", repository = "r" }
@@ -219,5 +218,5 @@ run "a_function_name_too_long_for_its_invoker" {
     ingress         = "ALLOW_INTERNAL_ONLY"
   }
 
-  expect_failures = [var.invoker_id]
+  expect_failures = [var.name]
 }

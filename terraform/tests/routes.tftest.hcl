@@ -98,6 +98,16 @@ run "a_route_keeps_its_topic_when_topics_final_names_it" {
   }
 }
 
+run "a_route_name_too_long_for_its_account" {
+  command = plan
+
+  variables {
+    routes = { customer-notification = { topic = "orders", url = "https://billing.example.com" } }
+  }
+
+  expect_failures = [google_service_account.deployable]
+}
+
 run "a_route_on_the_delayed_topic" {
   command = plan
 

@@ -146,8 +146,8 @@ export const usedProjectCase: Case = {
 };
 
 export const billingRoute = { topic: 'orders', url: 'https://billing.example.com/events' };
-/** Its name is too long for the id of an account. */
-export const longRouteName = 'customer-notifications-mail';
+/** Its name is too long for the id of an invoker account. */
+export const longRouteName = 'customer-reminders';
 /** Routes on a new and an existing topic, with the delay function. */
 export const routesCase: Case = {
   name: 'routes',

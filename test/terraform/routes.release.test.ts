@@ -37,8 +37,8 @@ test('routes on Postgres deploy no dedup function, and two instances by default'
   expect(Object.fromEntries(instances)).toEqual({
     'ptk-route-billing': 2,
     [longRoute]: 3,
-    'ptk-delay': 2,
-    default: 2,
+    'ptk-delay': 20,
+    default: 10,
   });
 });
 

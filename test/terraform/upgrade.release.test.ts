@@ -92,11 +92,11 @@ test('a deployment of 0.4.0 keeps its default dedup function when it gets a rout
   const { withInputs } = await upgraded({ name: '0.4.0', folder: '.', variables }, '0.4.0');
   const routes = { billing: { ...billingRoute, topic: 'ptk-final' } };
   expect(sentence(await withInputs({ routes }).plan())).toContain(
-    'set features.dedup = true to keep the function',
+    'set features.keep_dedup = true to keep the function',
   );
   const changes = await withInputs({
     routes,
-    features: { ...otherFeatures, dedup: true },
+    features: { ...otherFeatures, keep_dedup: true },
   }).changes();
   expect(changes).toContain(
     'module.subscription["route-billing"].google_pubsub_subscription.this: create',

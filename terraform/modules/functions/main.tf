@@ -1,7 +1,7 @@
 resource "google_cloudfunctions2_function" "this" {
   project  = var.project_id
   location = var.region
-  name     = var.name
+  name     = coalesce(var.long_name, var.name)
   labels   = var.labels
 
   build_config {
@@ -58,7 +58,7 @@ resource "google_cloudfunctions2_function" "this" {
 
 resource "google_service_account" "invoker" {
   project      = var.project_id
-  account_id   = var.invoker_id
+  account_id   = "${var.name}-invoker"
   display_name = "Pub/Sub toolkit ${var.entry_point}: invoker for its subscription and schedules"
 }
 
@@ -76,7 +76,7 @@ resource "google_cloud_scheduler_job" "this" {
 
   project          = var.project_id
   region           = var.region
-  name             = "${var.name}-${each.key}"
+  name             = "${coalesce(var.long_name, var.name)}-${each.key}"
   description      = "Pub/Sub toolkit: posts to ${each.value} of the ${var.entry_point} function"
   schedule         = "* * * * *"
   time_zone        = "Etc/UTC"

@@ -9,18 +9,19 @@ variable "region" {
 }
 
 variable "name" {
-  description = "Name of the function."
-  type        = string
-}
-
-variable "invoker_id" {
-  description = "Id of the service account that is created to call the function."
+  description = "Name of the function, and prefix of its invoker account."
   type        = string
 
   validation {
-    condition     = length(var.invoker_id) <= 30
-    error_message = "invoker_id is ${var.invoker_id}, but an account id is limited to 30 characters: with a release function, name_prefix must have 1-14 characters."
+    condition     = length(var.name) <= 22
+    error_message = "A function name is limited to 22 characters, because the account NAME-invoker is limited to 30: with a release function, name_prefix must have 1-14 characters."
   }
+}
+
+variable "long_name" {
+  description = "Replaces `name` for the function and its schedules, whose names may exceed 22 characters."
+  type        = string
+  default     = null
 }
 
 variable "entry_point" {

@@ -204,13 +204,13 @@ describe('the monthly estimate', () => {
 
   test('uses Terraform’s defaults', () => {
     const inputs = readFileSync('terraform/README.md', 'utf8');
-    expect(inputs).toContain(
-      `\`functions.concurrency\` | \`number\` | \`${deployed.concurrency}\``,
-    );
-    const source = readFileSync('terraform/deployables.tf', 'utf8');
-    const instances = { functions: deployed.instances, app_engine: deployed.releaseInstances };
-    for (const [input, count] of Object.entries(instances))
-      expect(source).toMatch(new RegExp(`var.${input}.max_instances, .* : ${count}\\)`));
+    const defaults = {
+      'functions.concurrency': deployed.concurrency,
+      'functions.max_instances': deployed.instances,
+      'app_engine.max_instances': deployed.releaseInstances,
+    };
+    for (const [name, value] of Object.entries(defaults))
+      expect(inputs).toContain(`| \`${name}\` | \`number\` | \`${value}\` |`);
   });
 });
 

@@ -42,8 +42,8 @@ export const sourceFaults: readonly Planted[] = [
     edits: [
       {
         file: functionModule,
-        from: '  account_id   = var.invoker_id',
-        to: '  email        = "me@example.com"\n  account_id   = var.invoker_id',
+        from: `  account_id   = "\${var.name}-invoker"`,
+        to: `  email        = "me@example.com"\n  account_id   = "\${var.name}-invoker"`,
       },
     ],
     foundBy: 'validate',
