@@ -18,7 +18,9 @@ export {
   /** @deprecated Internal; exported only for backward compatibility. */ storedOf,
 } from '../shared/backends/firestore/records.ts';
 export { firestoreSettings } from '../shared/backends/firestore/settings.ts';
-export { firestoreInbox } from '../shared/backends/firestore/transactions.ts';
+export {
+  /** @deprecated Use `ptk.subscribe` with `transaction: true`. */ firestoreInbox,
+} from '../shared/backends/firestore/transactions.ts';
 export {
   /** @deprecated Internal; exported only for backward compatibility. */ unchangedSince,
   /** @deprecated Internal; exported only for backward compatibility. */ versionOf,

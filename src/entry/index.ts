@@ -37,7 +37,9 @@ export {
   deadLetterTopic,
   rejectedDeadLetters,
 } from '../shared/backends/transports/dead-letters.ts';
-export { pullOptions } from '../shared/backends/transports/pull.ts';
+export {
+  /** @deprecated The options reference lists the defaults and ranges. */ pullOptions,
+} from '../shared/backends/transports/pull.ts';
 export {
   checkSubscription,
   type SubscriptionFacts,
@@ -52,7 +54,10 @@ export {
   type VerdictHandler,
 } from '../shared/core/delivery.ts';
 export type { Diagnosis } from '../shared/core/diagnosis.ts';
-export { dueOf, type When } from '../shared/core/due.ts';
+export {
+  /** @deprecated Use `ptk.subscribe` or `createDelay`, which read the due time. */ dueOf,
+  type When,
+} from '../shared/core/due.ts';
 export { type ErrorCode, errorCodeOf, errorCodes, ToolkitError } from '../shared/core/errors.ts';
 export {
   attribute,
@@ -70,7 +75,7 @@ export {
   createPublisher,
   type Draft,
   type Json,
-  stamped,
+  /** @deprecated Use `ptk.publish` or `createPublisher`. */ stamped,
   type WithBody,
 } from '../shared/core/publishing.ts';
 export { system } from '../shared/core/time.ts';
@@ -85,12 +90,15 @@ export {
   type IdempotentParts,
 } from '../shared/dedup/idempotent.ts';
 export {
-  createInbox,
+  /** @deprecated Use `ptk.subscribe` with `transaction: true`. */ createInbox,
   type InboxContext,
   type InboxParts,
   type InboxStore,
 } from '../shared/dedup/inbox.ts';
-export { dedupOptions, versionedOptions } from '../shared/dedup/options.ts';
+export {
+  /** @deprecated The options reference lists the defaults and ranges. */ dedupOptions,
+  /** @deprecated The options reference lists the defaults and ranges. */ versionedOptions,
+} from '../shared/dedup/options.ts';
 export type { Evidence, FirstResult, Replay } from '../shared/dedup/outcomes.ts';
 export {
   /** @deprecated Internal; exported only for backward compatibility. */ decideRedrive,
@@ -100,7 +108,9 @@ export { checkStore } from '../shared/dedup/store-check.ts';
 export type { DispatchedTask, Released, ReleaseParts } from '../shared/delay/dispatch.ts';
 export type { DelayLedger, DelayRecord, DelayState } from '../shared/delay/ledger.ts';
 export { createDelay, type DelayParts } from '../shared/delay/on-message.ts';
-export { delayOptions } from '../shared/delay/options.ts';
+export {
+  /** @deprecated The options reference lists the defaults and ranges. */ delayOptions,
+} from '../shared/delay/options.ts';
 export { createRelease } from '../shared/delay/release.ts';
 export { createRepair, type Repaired, type RepairParts } from '../shared/delay/repair.ts';
 export {
@@ -132,9 +142,15 @@ export {
 } from '../shared/fifo/decide.ts';
 export { createFifo, type FifoHandler } from '../shared/fifo/fifo.ts';
 export type { Gaps, Lane } from '../shared/fifo/options.ts';
-export { type FifoParts, fifoOptions } from '../shared/fifo/options.ts';
+export {
+  type FifoParts,
+  /** @deprecated The options reference lists the defaults and ranges. */ fifoOptions,
+} from '../shared/fifo/options.ts';
 export type { Sweep } from '../shared/fifo/parking/sweep.ts';
-export { createInboxFifo, type InboxFifoParts } from '../shared/fifo/run/inbox-fifo.ts';
+export {
+  /** @deprecated Use `ptk.subscribe` with `transaction: true`. */ createInboxFifo,
+  type InboxFifoParts,
+} from '../shared/fifo/run/inbox-fifo.ts';
 export type {
   CursorWrite,
   FifoStore,
@@ -146,7 +162,9 @@ export type {
 } from '../shared/fifo/store.ts';
 export type { Stats, SubscriptionStats } from '../shared/operations/overview/stats.ts';
 export type { Counter, Entry, RelayLease } from '../shared/outbox/decide.ts';
-export { outboxOptions } from '../shared/outbox/options.ts';
+export {
+  /** @deprecated The options reference lists the defaults and ranges. */ outboxOptions,
+} from '../shared/outbox/options.ts';
 export type { OutboxDraft, SequencedDraft } from '../shared/outbox/outbox.ts';
 export { createOutbox, type Outbox, type OutboxParts, type Sent } from '../shared/outbox/outbox.ts';
 export {

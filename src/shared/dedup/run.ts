@@ -36,6 +36,7 @@ export type Effects = {
  * can run it early.
  */
 export type RetryFacts = {
+  /** @deprecated Use `ptk.subscribe`, which sets this member itself. */
   readonly retryFacts?: Omit<ClaimScope, 'consumer'> & {
     /** Stores a copy of a message that is nacked. It never rejects. */
     readonly keepCopy?: ((message: Message) => Promise<PayloadRef | undefined>) | undefined;

@@ -145,20 +145,24 @@ export type FifoParts = LayerParts & {
   /**
    * Schedules a sweep of the stream for the end of a wait; must not reject, and may resolve to
    * `false` if it failed. Without it, the retry runs with the next periodic sweep.
+   * @deprecated Use `ptk.subscribe`, which sets this member itself.
    */
   readonly wake?: ((stream: string, wait: Wait) => Promise<unknown>) | undefined;
   /**
    * Set by `connect` for `settled`: receives a function that parks the early messages now, without
    * waiting for `holdMs`.
+   * @deprecated Use `ptk.subscribe`, which sets this member itself.
    */
   readonly onHolds?: ((end: () => void) => void) | undefined;
   /**
    * If several subscriptions share the consumer name, decides whether this layer's sweep may run a
    * parked message.
+   * @deprecated Use `ptk.subscribe`, which sets this member itself.
    */
   readonly owns?: ((place: StreamPosition, message: Message) => Promise<boolean>) | undefined;
   /**
    * Set by `connect`: the layer then skips sequence numbers that this subscription cannot receive.
+   * @deprecated Use `ptk.subscribe`, which sets this member itself.
    */
   readonly receives?: SubscriptionParts | undefined;
   readonly options?: Partial<Options<typeof fifoOptions>>;

@@ -70,6 +70,7 @@ export type PullParts = {
    * overrides the subscription's options to use one stream and hold about twice `concurrency`
    * messages, so that other workers get their share. Further streams open only while many messages
    * are waiting for their turn.
+   * @deprecated Use `ptk.subscribe`, which sets this member itself.
    */
   readonly extraStream?: () => PulledSubscription;
   /**
@@ -79,7 +80,10 @@ export type PullParts = {
   readonly handle: VerdictHandler & {
     sweep?(stream: undefined, slots: SweepPlaces): Promise<unknown>;
   };
-  /** Runs the first sweep immediately instead of after `sweepEveryMs`. Defaults to false. */
+  /**
+   * Runs the first sweep immediately instead of after `sweepEveryMs`. Defaults to false.
+   * @deprecated Use `ptk.subscribe`, which sets this member itself.
+   */
   readonly sweepsAtStart?: boolean;
   readonly deadLetters: DeadLetters;
   readonly system: System;
