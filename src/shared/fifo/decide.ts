@@ -273,10 +273,10 @@ export function deltaBehindRun(
  */
 export const canClaimWithCachedCursor = (
   { epoch, last, runId, attempts, blocked, wait, ousted, source: known }: Cursor,
-  { source, ...place }: Pick<Arrival, 'epoch' | 'sequence' | 'source'>,
+  { source, ...position }: Pick<Arrival, 'epoch' | 'sequence' | 'source'>,
 ): boolean =>
-  place.epoch === epoch &&
-  place.sequence === last + 1 &&
+  position.epoch === epoch &&
+  position.sequence === last + 1 &&
   (!source || (source.origin === known?.origin && source.previous === known.stamp)) &&
   runId === '' &&
   attempts === 0 &&
@@ -590,12 +590,12 @@ export const shortFingerprintOf = (fingerprint: string): string => fingerprint.s
  */
 export function compareWithRecent(
   { epoch, recent }: Cursor,
-  place: Pick<StreamPosition, 'epoch' | 'seq'>,
+  position: Pick<StreamPosition, 'epoch' | 'seq'>,
   content: Content,
 ): 'same' | 'different' | 'unknown' {
   if (content.fingerprint === anyContent) return 'same';
   const known =
-    place.epoch === epoch ? recent.find(({ seq }) => seq === place.seq)?.content : undefined;
+    position.epoch === epoch ? recent.find(({ seq }) => seq === position.seq)?.content : undefined;
   if (known === undefined) return 'unknown';
   const isKnown = (fingerprint: string) => fingerprint.startsWith(known);
   return isKnown(content.fingerprint) ||

@@ -1,12 +1,16 @@
 import { BoundedCache } from '../core/bounded-cache.ts';
-import type { Context, DeadLetter, Handler, Verdict, VerdictHandler } from '../core/delivery.ts';
 import {
   ack,
+  type Context,
+  type DeadLetter,
+  type Handler,
   nack,
   nackRunningDuplicate,
   nackWithWait,
   neverThrowing,
   telemetry,
+  type Verdict,
+  type VerdictHandler,
 } from '../core/delivery.ts';
 import { errorCodeOf } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
@@ -167,8 +171,8 @@ export function createFifoHandler(
     seq,
   });
 
-  const releaseFollowers = ({ place }: LocalDelivery): void => {
-    if (peers.exist()) deliveries.handOver(place.stream);
+  const releaseFollowers = ({ position }: LocalDelivery): void => {
+    if (peers.exist()) deliveries.handOver(position.stream);
   };
 
   /**
@@ -181,8 +185,8 @@ export function createFifoHandler(
     delivery: LocalDelivery,
     isStopped: () => boolean,
   ): Promise<TurnTaken | 'answered'> => {
-    const { place, message, context } = delivery;
-    const delta = peers.expectedDelta(place);
+    const { position, message, context } = delivery;
+    const delta = peers.expectedDelta(position);
     if (delta !== undefined && !delivery.staysLocal())
       return { kind: 'early', delta, isHeld: true };
     const sinceMs = clock.monotonicMs();
@@ -192,7 +196,7 @@ export function createFifoHandler(
     const leftMs = () => {
       if (delivery.isHoldOver || (peers.exist() && !delivery.staysLocal())) return 0;
       if (room()) {
-        const untilMs = Math.max(sinceMs, deliveries.movedAtMs(place.stream)) + holdMs;
+        const untilMs = Math.max(sinceMs, deliveries.movedAtMs(position.stream)) + holdMs;
         return Math.min(untilMs - clock.monotonicMs(), delivery.leftMs());
       }
       return mayWait(context) ? sinceMs + holdMs - clock.monotonicMs() : 0;
@@ -201,9 +205,10 @@ export function createFifoHandler(
       // Skip the cursor read if a local run is active or the predecessor is here: that run is
       // likely to take this delivery.
       const isBehind =
-        deliveries.isRunning(place) || deliveries.messageOf({ ...place, seq: place.seq - 1 });
+        deliveries.isRunning(position) ||
+        deliveries.messageOf({ ...position, seq: position.seq - 1 });
       const looks = isWoken || leftMs() <= 0 || !isBehind;
-      const taken = looks ? await take(place, message, place.seq) : undefined;
+      const taken = looks ? await take(position, message, position.seq) : undefined;
       const waitMs = taken ? waitFor(taken, leftMs(), context, isStopped()) : leftMs();
       if (taken && waitMs <= 0) return taken;
       const waiting = delivery.wait(waitMs, room());
@@ -248,12 +253,12 @@ export function createFifoHandler(
   };
 
   /** Whether a parked message is still early in a held stream, whose run will therefore find it. */
-  const isBehindRun = async ({ place, message }: LocalDelivery): Promise<boolean> => {
-    const progress = await store.getProgress?.(cursorKeyOf(consumer, place.stream));
-    const delta = progress && deltaBehindRun(progress, arrivalOf(message, place));
+  const isBehindRun = async ({ position, message }: LocalDelivery): Promise<boolean> => {
+    const progress = await store.getProgress?.(cursorKeyOf(consumer, position.stream));
+    const delta = progress && deltaBehindRun(progress, arrivalOf(message, position));
     if (delta === undefined) return false;
     peers.onCursor(progress);
-    peers.onBacklog(place, delta);
+    peers.onBacklog(position, delta);
     return true;
   };
 
@@ -272,11 +277,11 @@ export function createFifoHandler(
     reason: ParkReason,
     before: TurnTaken,
   ): Promise<TurnTaken | DeadLetter | 'parked' | 'passed'> => {
-    const { place, message } = delivery;
+    const { position, message } = delivery;
     // Protection: an early message is acked only after it is stored.
     const there = await park(layer, delivery, reason);
-    if (there && haveOtherSources(arrivalOf(there, place), arrivalOf(message, place))) {
-      const taken = await take(place, message, place.seq);
+    if (there && haveOtherSources(arrivalOf(there, position), arrivalOf(message, position))) {
+      const taken = await take(position, message, position.seq);
       // Protection: a message whose position is taken after a restore is not dropped.
       return reasonToPark(taken, message) ? { kind: 'aside' } : taken;
     }
@@ -287,11 +292,11 @@ export function createFifoHandler(
       watched.count('ptk.fifo.parked', { reason });
       return 'parked';
     }
-    const head = { ...place, seq: place.seq - delta + 1 };
+    const head = { ...position, seq: position.seq - delta + 1 };
     const { cursor, parked } = await lookAfterParking(head, isHeld);
-    const taken = await take(place, message, place.seq, { cursor, isParked: true });
-    if (taken.kind === 'early' && taken.isHeld) peers.onBacklog(place, taken.delta);
-    else peers.forgetBacklog(place.stream);
+    const taken = await take(position, message, position.seq, { cursor, isParked: true });
+    if (taken.kind === 'early' && taken.isHeld) peers.onBacklog(position, taken.delta);
+    else peers.forgetBacklog(position.stream);
     if (!reasonToPark(taken, message)) return taken;
     watched.count('ptk.fifo.parked', { reason });
     if (taken.kind === 'early' && taken.hasPassed) return 'passed';
@@ -302,7 +307,7 @@ export function createFifoHandler(
       streamLeaseRemainingMs(cursor) > 0
     )
       return 'parked';
-    const first = await take(head, parked, place.seq, { cursor, isParked: true });
+    const first = await take(head, parked, position.seq, { cursor, isParked: true });
     if (first.kind !== 'turn') return 'parked';
     delivery.verdict = ack('parked');
     return first;
@@ -343,7 +348,7 @@ export function createFifoHandler(
       return verdict;
     }
     // Protection: a closing worker sets the timer of a stream that it parks.
-    const hasTimer = isHandedOver && (await wakeNow(delivery.place.stream)) !== false;
+    const hasTimer = isHandedOver && (await wakeNow(delivery.position.stream)) !== false;
     return hasTimer || isExpiring ? ack('parked') : verdict;
   };
 
@@ -378,7 +383,11 @@ export function createFifoHandler(
       }
       // A back-off has no timer yet, and the process that recorded a wait may have died before it
       // set the timer.
-      if (taken === 'parked' && wait && (await parts.wake?.(delivery.place.stream, wait)) === false)
+      if (
+        taken === 'parked' &&
+        wait &&
+        (await parts.wake?.(delivery.position.stream, wait)) === false
+      )
         return nack('storeUnavailable');
       if (taken === 'parked') return ack('parked');
       const drained = (verdict: Verdict, turn?: Turn) => {
@@ -392,15 +401,15 @@ export function createFifoHandler(
         case 'turn':
           return await drained(delivery.verdict, taken.turn);
         case 'old': {
-          const { place, message } = delivery;
-          const conflict = await conflictWithPassed(layer, taken.cursor, place, message);
+          const { position, message } = delivery;
+          const conflict = await conflictWithPassed(layer, taken.cursor, position, message);
           // A process may have parked a duplicate and then crashed. If this cleanup fails, the
           // sweep removes the duplicate.
-          await clearPassed(layer, place).catch(() => {});
+          await clearPassed(layer, position).catch(() => {});
           return await drained(conflict ?? ack('old'));
         }
         case 'lost': {
-          if (isLateMessage(layer, taken.cursor, delivery.place))
+          if (isLateMessage(layer, taken.cursor, delivery.position))
             return await drained(
               await runLateMessage(layer, delivery, delivery.context, taken.cursor?.round),
             );
@@ -432,15 +441,15 @@ export function createFifoHandler(
      * @param isStored the message is parked under another name, which holds it until it is settled
      */
     const deliverAt = async (
-      place: StreamPosition,
+      position: StreamPosition,
       message: Message,
       context: Context,
       isStored: boolean,
     ): Promise<Verdict> => {
-      const delivery = deliveries.enter(place, message, context);
+      const delivery = deliveries.enter(position, message, context);
       delivery.isHoldOver = isStored;
-      peers.onMessage(place.seq);
-      layer.passOver?.onDelivery(place);
+      peers.onMessage(position.seq);
+      layer.passOver?.onDelivery(position);
       let displaced: Displaced;
       try {
         const isHandedOver = dedup.executor.isStopped() && handover?.applies(message);
@@ -453,10 +462,10 @@ export function createFifoHandler(
         releaseFollowers(delivery);
       }
       if (displaced.kind === 'aside')
-        return isStored ? nack('early') : setAside(layer, place, message);
+        return isStored ? nack('early') : setAside(layer, position, message);
       const { stream } = displaced;
       otherNames.set(otherNameKeyOf(message), { stream, atMs: clock.nowMs() });
-      return deliverAt({ ...place, stream }, message, context, isStored);
+      return deliverAt({ ...position, stream }, message, context, isStored);
     };
 
     const deliver = async (message: Message, context: Context): Promise<Verdict> => {

@@ -159,7 +159,7 @@ export type FifoParts = LayerParts & {
    * parked message.
    * @deprecated Use `ptk.subscribe`, which sets this member itself.
    */
-  readonly owns?: ((place: StreamPosition, message: Message) => Promise<boolean>) | undefined;
+  readonly owns?: ((position: StreamPosition, message: Message) => Promise<boolean>) | undefined;
   /**
    * Set by `connect`: the layer then skips sequence numbers that this subscription cannot receive.
    * @deprecated Use `ptk.subscribe`, which sets this member itself.
@@ -184,11 +184,11 @@ export type RuntimeFifoParts = FifoParts & {
 export type OwnDatabase = {
   /** Whether the stream is numbered in this database, so that the outbox is its publisher's. */
   numbers(
-    place: Pick<StreamPosition, 'stream' | 'epoch'>,
+    position: Pick<StreamPosition, 'stream' | 'epoch'>,
     origin: string | undefined,
   ): Promise<boolean>;
   /** The name of a further origin of the stream whose cursor is in this epoch. */
-  nameOfEpoch(place: Pick<StreamPosition, 'stream' | 'epoch'>): Promise<string | undefined>;
+  nameOfEpoch(position: Pick<StreamPosition, 'stream' | 'epoch'>): Promise<string | undefined>;
   /** Cursors that have been idle since this time may have been deleted; 0 if none was. */
   expiredUntilMs(): Promise<number>;
 };
@@ -238,7 +238,7 @@ export type SubscriptionParts = {
 
 export type PassOver = {
   /** Call it for each delivery. Reads nothing. */
-  onDelivery(place: StreamPosition): void;
+  onDelivery(position: StreamPosition): void;
   /**
    * Messages numbered by this instant may predate the subscription; `undefined` if it does not join
    * running streams. Reads nothing.
@@ -275,7 +275,7 @@ export type Gaps = {
    * or cancelled since.
    */
   readonly delayOf?: (
-    place: StreamPosition,
+    position: StreamPosition,
     entry: { readonly key: string; readonly dueAtMs: number },
   ) => Promise<GapDelayState | undefined>;
   /** Republishes a missing message if its outbox entry still holds the body. */

@@ -1,5 +1,5 @@
 import { documentId, hash, type Message } from '../core/message.ts';
-import type { RecordStore, Stored, System, Version } from '../core/ports.ts';
+import type { RecordStore, Stored, Version } from '../core/ports.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import type { LockRecords } from '../dedup/transactions.ts';
 import { type Cursor, cursorKeyOf } from './cursor.ts';
@@ -51,7 +51,7 @@ type CursorAndParked = {
 /** Stream cursors and parked messages. */
 export interface FifoStore extends RecordStore<Cursor> {
   /**
-   * Stores a message until its turn. A message that is already parked at the place is kept.
+   * Stores a message until its turn. A message that is already parked at the position is kept.
    * @returns the message that was already parked
    * @throws MESSAGE_TOO_LARGE, STORE_UNAVAILABLE
    */
@@ -60,21 +60,21 @@ export interface FifoStore extends RecordStore<Cursor> {
    * Removes a parked message, if there is one. With `seen`, only if it has not been written or
    * parked again since that version.
    */
-  unpark(place: StreamPosition, seen?: Version): Promise<void>;
+  unpark(position: StreamPosition, seen?: Version): Promise<void>;
   /**
-   * Reads the cursor and the message parked at the place in one snapshot, with the message's
+   * Reads the cursor and the message parked at the position in one snapshot, with the message's
    * version for `unpark`.
    */
-  look(cursorKey: string, place: StreamPosition): Promise<CursorAndParked>;
+  look(cursorKey: string, position: StreamPosition): Promise<CursorAndParked>;
   /** Like `get`, for a store in which these few fields are cheaper to read than the cursor. */
   getProgress?(cursorKey: string): Promise<Stored<CursorProgress> | undefined>;
   /**
    * Up to `limit` parked messages of one epoch with consecutive sequence numbers, starting at the
-   * place.
+   * position.
    * @param isFrequent many streams make such reads, so sharing a call matters more than the cost of
    * reading absent messages
    */
-  ahead(place: StreamPosition, limit: number, isFrequent?: boolean): Promise<readonly Message[]>;
+  ahead(position: StreamPosition, limit: number, isFrequent?: boolean): Promise<readonly Message[]>;
   /**
    * The cursor store, in which each `put` also applies these changes to the parked messages in the
    * same commit.
@@ -103,9 +103,9 @@ export interface FifoStore extends RecordStore<Cursor> {
    * The lowest parked position from this one on. Without it, sweeps look for duplicates only up to
    * the first gap.
    */
-  lowestFrom?(place: StreamPosition): Promise<StreamPosition | undefined>;
+  lowestFrom?(position: StreamPosition): Promise<StreamPosition | undefined>;
   /** Sets when a sweep next checks the parked message. */
-  postpone(place: StreamPosition, dueAtMs: number): Promise<void>;
+  postpone(position: StreamPosition, dueAtMs: number): Promise<void>;
   /** How many messages of a stream are parked. */
   waiting(consumer: string, stream: string): Promise<number>;
   /**
@@ -136,32 +136,19 @@ export interface FifoStore extends RecordStore<Cursor> {
 
 /** @param sweepAfterMs how long until a sweep checks whether the message was left behind */
 export const parkedFor = (
-  place: StreamPosition,
+  position: StreamPosition,
   message: Message,
   reason: ParkReason,
   nowMs: number,
   sweepAfterMs: number,
 ): Parked => ({
-  ...place,
+  ...position,
   v: 1,
   message,
   reason,
   parkedAtMs: nowMs,
   dueAtMs: nowMs + sweepAfterMs,
 });
-
-/** Sweeps leave a blocked stream alone for hours, so call this before a write that may unblock it. */
-export async function sweepSoon(
-  {
-    consumer,
-    store,
-    system,
-  }: { readonly consumer: string; readonly store: FifoStore; readonly system: System },
-  stream: string,
-): Promise<void> {
-  const lowest = await store.lowest(consumer, stream);
-  if (lowest) await store.postpone(lowest, system.clock.nowMs());
-}
 
 /** The last writes of a transaction: the new cursor, and the messages to unpark and to park. */
 export type CursorWrite = {
@@ -244,5 +231,5 @@ export const parkedId = ({ consumer, stream, epoch, seq }: StreamPosition): stri
   documentId(hash(cursorKeyOf(consumer, stream)), String(epoch), String(seq).padStart(16, '0'));
 
 /** The ids of `count` consecutive positions. */
-export const parkedIdsFrom = (place: StreamPosition, count: number): string[] =>
-  Array.from({ length: count }, (_, index) => parkedId({ ...place, seq: place.seq + index }));
+export const parkedIdsFrom = (position: StreamPosition, count: number): string[] =>
+  Array.from({ length: count }, (_, index) => parkedId({ ...position, seq: position.seq + index }));

@@ -53,7 +53,7 @@ function fillLine({ layer, group, start, onComplete }: LineParts): Line['close']
     }
     void earlier.then(onComplete);
   };
-  const unwatch = layer.deliveries.watch(group.guard.place.stream, () => wake());
+  const unwatch = layer.deliveries.watch(group.guard.position.stream, () => wake());
   const filled = fill().finally(unwatch);
   return () => {
     isOpen = false;
@@ -205,7 +205,8 @@ export const createLineRun =
     // The message that closes a gap shares its batch with those that this process has parked behind
     // it.
     const isParked =
-      turn.isParked || layer.deliveries.mayHaveParked({ ...turn.place, seq: turn.place.seq + 1 });
+      turn.isParked ||
+      layer.deliveries.mayHaveParked({ ...turn.position, seq: turn.position.seq + 1 });
     return createRunBy(layer, (group) => {
       const isAlone =
         followsSuspect ||
@@ -217,6 +218,6 @@ export const createLineRun =
       const ended = commitLine(layer, batches, { ...group, size }, () => {
         followsSuspect = true;
       });
-      return ended.finally(layer.deliveries.moving(turn.place.stream, longestBatchMs));
+      return ended.finally(layer.deliveries.moving(turn.position.stream, longestBatchMs));
     })({ ...turn, isParked }, guard);
   };

@@ -20,12 +20,13 @@ import {
   skippedNext,
   withLeaseReleased,
 } from '../cursor.ts';
+import { sweepSoon } from '../cursor-access.ts';
 import { resumeWarningOf, streamLeaseRemainingMs, triedMs } from '../decide.ts';
 import { streamRetryAtMs, streamState } from '../decide-state.ts';
 import { fifoOptions } from '../options.ts';
 import type { Sweep } from '../parking/sweep.ts';
 import { decideSkipAfterRestore } from '../restore/decide-restore.ts';
-import { type FifoStore, type StreamPosition, sweepSoon } from '../store.ts';
+import type { FifoStore, StreamPosition } from '../store.ts';
 import { asideNameOf, cursorNameOf, cursorNamesOf, isAsideName } from '../stream-names.ts';
 
 export type FifoCommandParts = {
@@ -239,7 +240,8 @@ function openCommands(parts: FifoCommandParts) {
 
   const readCursor = (stream: string) => settledGet(storeParts, cursorKeyOf(consumer, stream));
 
-  const lookAt = (place: StreamPosition) => store.look(cursorKeyOf(consumer, place.stream), place);
+  const lookAt = (position: StreamPosition) =>
+    store.look(cursorKeyOf(consumer, position.stream), position);
   const noCursor = (stream: string) => `stream ${stream} has no cursor for consumer ${consumer}`;
 
   const statusOf = async (
@@ -329,7 +331,7 @@ function openCommands(parts: FifoCommandParts) {
   };
 
   /**
-   * The place of a consumer's first message, if the stream has no cursor and later messages are
+   * The position of a consumer's first message, if the stream has no cursor and later messages are
    * parked. Only the diagnosis knows where a consumer starts.
    */
   const missingFirst = async (
@@ -472,9 +474,9 @@ function openCommands(parts: FifoCommandParts) {
   /** Skips the next sequence number. */
   const skipping = (stream: string, cursor: Cursor): Next => {
     const seq = cursor.last + 1;
-    const place = { consumer, stream, epoch: cursor.epoch, seq };
+    const position = { consumer, stream, epoch: cursor.epoch, seq };
     return async (claimed, writeId, unpark) => {
-      const { parked } = await lookAt(place);
+      const { parked } = await lookAt(position);
       // If the message is parked after this read, the sweep finds it under a skipped sequence
       // number.
       if (!parked) return skippedNext(claimed, writeId);
@@ -483,7 +485,7 @@ function openCommands(parts: FifoCommandParts) {
       const detail = `number ${seq} was skipped by an operator`;
       // Protection: a parked message that is skipped becomes a dead letter.
       await deadLetters.publish(parked, { kind: 'deadLetter', reason: 'skipped', detail });
-      unpark.push(place);
+      unpark.push(position);
       return skippedNext(claimed, writeId);
     };
   };

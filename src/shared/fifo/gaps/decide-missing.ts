@@ -289,7 +289,7 @@ export function isFilteredOut(
   if (!isOfTopic(entry, reach)) return false;
   const kept = keptAttributesOf(entry);
   const { key, stream, epoch, seq } = entry;
-  const place = {
+  const position = {
     [attribute.key]: key,
     [attribute.stream]: stream,
     [attribute.epoch]: String(epoch),
@@ -297,9 +297,9 @@ export function isFilteredOut(
   };
   // A delay removes its own attributes on the way.
   const isKnown = (name: string) =>
-    Object.hasOwn(place, name) ||
+    Object.hasOwn(position, name) ||
     (kept !== undefined && isKeptAttribute(name) && !name.startsWith('ptk-'));
   return reach.filters.every(
-    (filter) => filter({ values: { ...kept, ...place }, isKnown }) === false,
+    (filter) => filter({ values: { ...kept, ...position }, isKnown }) === false,
   );
 }

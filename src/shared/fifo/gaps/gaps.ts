@@ -97,25 +97,25 @@ export function createCloseGap(
 
   const lookUp = async (
     { ledger, publisher, onMissing, delayOf }: Gaps,
-    place: StreamPosition,
+    position: StreamPosition,
     waitingMs: number,
     { isOwn, source }: { readonly isOwn: boolean; readonly source: StreamSource | undefined },
   ): Promise<string | { readonly dueInMs: number }> => {
-    const stream = publishedNameOf(place.stream);
-    const entry = isOwn ? await ledger.find(stream, place.epoch, place.seq) : undefined;
-    const lateMs = entry ? 0 : lateUntilMs(source, place.seq) - layer.clock.nowMs();
+    const stream = publishedNameOf(position.stream);
+    const entry = isOwn ? await ledger.find(stream, position.epoch, position.seq) : undefined;
+    const lateMs = entry ? 0 : lateUntilMs(source, position.seq) - layer.clock.nowMs();
     if (lateMs > 0) return { dueInMs: lateMs };
-    if (!entry) return onMissing === 'skip' && (await skip(place)) ? 'skipped' : 'unknown';
+    if (!entry) return onMissing === 'skip' && (await skip(position)) ? 'skipped' : 'unknown';
     // The tombstone may never arrive, because a topic with a schema rejects tombstones too.
-    if (entry.state === 'dead') return (await skip(place)) ? 'skipped' : 'dead';
+    if (entry.state === 'dead') return (await skip(position)) ? 'skipped' : 'dead';
     if (entry.state !== 'published') return entry.state;
     const { key, dueAtMs } = entry;
     // A delayed message may have been cancelled or rescheduled since.
     const delay =
       dueAtMs === undefined || key === undefined
         ? undefined
-        : await delayOf?.({ ...place, stream }, { key, dueAtMs });
-    if (delay?.state === 'cancelled') return (await skip(place)) ? 'skipped' : 'cancelled';
+        : await delayOf?.({ ...position, stream }, { key, dueAtMs });
+    if (delay?.state === 'cancelled') return (await skip(position)) ? 'skipped' : 'cancelled';
     const dueInMs = (delay?.dueAtMs ?? dueAtMs ?? 0) - layer.clock.nowMs();
     if (dueInMs > 0) return { dueInMs };
     if (!entry.message || !isDueAgain(waitingMs, layer)) return 'published';

@@ -12,17 +12,17 @@ import { wasPassedAsFiltered } from './decide-filtered.ts';
 export const isLateMessage = (
   { dedup }: FifoLayer,
   cursor: Cursor | undefined,
-  place: StreamPosition,
+  position: StreamPosition,
 ): boolean =>
-  cursor !== undefined && dedup.store !== undefined && wasPassedAsFiltered(cursor, place);
+  cursor !== undefined && dedup.store !== undefined && wasPassedAsFiltered(cursor, position);
 
 /** Runs a late message like a message without a stream. Its key keeps it from running twice. */
 export async function runLateMessage(
   { dedup, log }: FifoLayer,
   {
-    place: { stream, seq },
+    position: { stream, seq },
     message,
-  }: { readonly place: StreamPosition; readonly message: Message },
+  }: { readonly position: StreamPosition; readonly message: Message },
   context: Context,
   round = 0,
 ): Promise<Verdict> {
@@ -44,15 +44,15 @@ export async function runLateMessage(
  */
 export async function runParkedLateMessage(
   layer: FifoLayer,
-  place: StreamPosition,
+  position: StreamPosition,
   context: Context,
 ): Promise<Verdict | undefined> {
   const { consumer, store, deadLetters } = layer;
-  const key = cursorKeyOf(consumer, place.stream);
-  const { cursor, parked: message, parkedVersion } = await store.look(key, place);
-  if (!message || !isLateMessage(layer, cursor?.record, place)) return undefined;
-  const verdict = await runLateMessage(layer, { place, message }, context, cursor?.record.round);
+  const key = cursorKeyOf(consumer, position.stream);
+  const { cursor, parked: message, parkedVersion } = await store.look(key, position);
+  if (!message || !isLateMessage(layer, cursor?.record, position)) return undefined;
+  const verdict = await runLateMessage(layer, { position, message }, context, cursor?.record.round);
   if (verdict.kind === 'deadLetter') await deadLetters.publish(message, verdict);
-  if (verdict.kind !== 'nack') await store.unpark(place, parkedVersion);
+  if (verdict.kind !== 'nack') await store.unpark(position, parkedVersion);
   return verdict;
 }

@@ -126,7 +126,7 @@ export function createPassOver(
   };
 
   const reachOf = async (
-    place: StreamPosition,
+    position: StreamPosition,
     cursor: Cursor,
     waitingMs: number,
     publisher: Publisher,
@@ -155,7 +155,7 @@ export function createPassOver(
     return {
       loss,
       ...(mayJoin(cursor, existedMs)
-        ? await evidenceOf(place, cursor, publisher)
+        ? await evidenceOf(position, cursor, publisher)
         : { joins: false, handledMs: undefined }),
       existedMs,
       quietMs: outsidePauseMs(quietMs, directive(), nowMs),
@@ -173,13 +173,17 @@ export function createPassOver(
     };
   };
 
-  const delayOf = (place: StreamPosition, { entry }: DatedEntry, reach: SubscriptionCoverage) => {
+  const delayOf = (
+    position: StreamPosition,
+    { entry }: DatedEntry,
+    reach: SubscriptionCoverage,
+  ) => {
     const { key, dueAtMs, seq } = entry;
     const needsLedger =
       dueAtMs !== undefined && (reach.joins || reach.loss) && !isFilteredOut(entry, reach);
-    const stream = publishedNameOf(place.stream);
+    const stream = publishedNameOf(position.stream);
     return needsLedger
-      ? layer.gaps?.delayOf?.({ ...place, stream, seq }, { key, dueAtMs })
+      ? layer.gaps?.delayOf?.({ ...position, stream, seq }, { key, dueAtMs })
       : undefined;
   };
 
@@ -236,19 +240,19 @@ export function createPassOver(
   const hasMisplaced = async (arrived: StreamPosition, from: number, origin: string) => {
     const stream = publishedNameOf(arrived.stream);
     if (stream === arrived.stream) return false;
-    const place = await store.lowestFrom?.({ ...arrived, stream, seq: from });
-    if (place?.epoch !== arrived.epoch || place.seq >= arrived.seq) return false;
-    const [message] = await store.ahead(place, 1);
+    const position = await store.lowestFrom?.({ ...arrived, stream, seq: from });
+    if (position?.epoch !== arrived.epoch || position.seq >= arrived.seq) return false;
+    const [message] = await store.ahead(position, 1);
     return message === undefined || streamSourceOf(message)?.origin === origin;
   };
 
   const pass = async (
-    place: StreamPosition,
+    position: StreamPosition,
     cursor: Cursor,
     current: Stored<Cursor> | undefined,
     waitingMs: number,
   ) => {
-    const { stream, epoch } = place;
+    const { stream, epoch } = position;
     const from = cursor.last + 1;
     const isDerived = isFilteredAndDerived(stream);
     // Never skip a message that has arrived. A parked duplicate of a completed message hides later
@@ -257,19 +261,19 @@ export function createPassOver(
       isDerived || mayJoinOrHaveLost(cursor) ? await store.lowest(consumer, stream) : undefined;
     if (parked && (parked.epoch < epoch || (parked.epoch === epoch && parked.seq <= from)))
       return 'expected';
-    const lowestHere = deliveries.lowestAfter({ ...place, seq: cursor.last });
+    const lowestHere = deliveries.lowestAfter({ ...position, seq: cursor.last });
     const seq = Math.min(
-      place.seq,
-      lowestHere ?? place.seq,
-      parked?.epoch === epoch ? parked.seq : place.seq,
+      position.seq,
+      lowestHere ?? position.seq,
+      parked?.epoch === epoch ? parked.seq : position.seq,
     );
     if (seq === from) return 'expected';
-    const publisher = await publisherOf({ ...place, seq });
+    const publisher = await publisherOf({ ...position, seq });
     if (!publisher) return 'expected';
     const origin = publisher.source?.origin;
     // A message of another origin may be parked under this name until a sweep moves it.
     if (origin !== undefined && (originOf(cursor) ?? origin) !== origin) return 'expected';
-    if (origin !== undefined && (await hasMisplaced({ ...place, seq }, from, origin)))
+    if (origin !== undefined && (await hasMisplaced({ ...position, seq }, from, origin)))
       return 'expected';
     const assumesFilter = isDerived && (hasOpaqueFilter || !publisher.isOwn);
     const skipTo = async (next: number, level: 'debug' | 'info' | 'warn') => {
@@ -285,9 +289,12 @@ export function createPassOver(
       deliveries.wake(stream, next);
       return 'changed' as const;
     };
-    if (assumesFilter && (await gapTimer.hasTimedOut(from, { ...place, seq }, parked?.parkedAtMs)))
+    if (
+      assumesFilter &&
+      (await gapTimer.hasTimedOut(from, { ...position, seq }, parked?.parkedAtMs))
+    )
       return skipTo(seq, 'debug');
-    const reach = await reachOf(place, cursor, waitingMs, publisher);
+    const reach = await reachOf(position, cursor, waitingMs, publisher);
     if (assumesFilter && !reach.joins && !reach.loss) return 'undecided';
     if (!reach.joins && !hasFilter && !reach.loss) return 'expected';
     // The margin covers the clock of the process that parked the message.
@@ -295,7 +302,7 @@ export function createPassOver(
     const keepsGap = subscription.keepsEarlierGaps && waitedBefore;
     if (keepsGap && !reach.loss) return 'expected';
     const searched = keepsGap ? { ...reach, joins: false } : reach;
-    const { next, fate } = await search({ ...place, seq }, from, searched, publisher);
+    const { next, fate } = await search({ ...position, seq }, from, searched, publisher);
     // The early message may be parked, and then looks no more.
     if (fate === 'undecided' && isJustCreated(reach))
       await layer.wake?.(stream, waitFor(creationWaitMs));
@@ -304,16 +311,16 @@ export function createPassOver(
   };
 
   return {
-    onDelivery(place) {
-      if (isFilteredAndDerived(place.stream)) gapTimer.onDelivery(place);
+    onDelivery(position) {
+      if (isFilteredAndDerived(position.stream)) gapTimer.onDelivery(position);
     },
     joinsUntilMs: () =>
       subscription.joins ? (membership.existedMs() ?? Number.POSITIVE_INFINITY) : undefined,
     isLikely: (cursor) =>
       hasFilter || hasLoss(cursor) || mayJoin(cursor, (membership.existedMs() ?? 0) - 1),
 
-    async attempt(place, current, waitingMs) {
-      const { stream, epoch } = place;
+    async attempt(position, current, waitingMs) {
+      const { stream, epoch } = position;
       const cursor = current
         ? cursorOf(current.record, `of stream ${stream}`)
         : freshCursor(epoch, Number(layer.startAt));
@@ -336,7 +343,7 @@ export function createPassOver(
         clock.monotonicMs() - before.atMs < everyMs
       )
         return await before.outcome;
-      const outcome = pass(place, cursor, current, waitingMs ?? 0).catch((error: unknown) => {
+      const outcome = pass(position, cursor, current, waitingMs ?? 0).catch((error: unknown) => {
         log.warn(
           { stream, seq: cursor.last + 1, reason: textOf(error) },
           'could not look up a missing sequence number',

@@ -115,28 +115,28 @@ export async function deadLetterOfLost(
 export async function conflictWithPassed(
   layer: FifoLayer,
   stored: Cursor | undefined,
-  place: StreamPosition,
+  position: StreamPosition,
   message: Message,
 ): Promise<DeadLetter | undefined> {
   const work = validWorkOf(message, layer.dedup.rules);
   if (!stored || !work) return undefined;
   const cursor = cursorOf(stored, 'of the stream');
-  const byCursor = compareWithRecent(cursor, place, work);
+  const byCursor = compareWithRecent(cursor, position, work);
   const { store, rules } = layer.dedup;
   const ttlMs = store ? readOptions(dedupOptions, rules.options).ttlSeconds * 1_000 : 0;
-  const needsRecord = needsDedupRecord(cursor, place, message, ttlMs, layer.clock.nowMs());
+  const needsRecord = needsDedupRecord(cursor, position, message, ttlMs, layer.clock.nowMs());
   if (byCursor === 'same' && !needsRecord) return undefined;
   const { key, record } = await readRecord(layer, cursor, message, work);
   if (!record && needsRecord)
     return deadLetter(
       'sequenceReused',
-      `number ${place.seq} is done, but this delayed message has no dedup record: it was cancelled before a restore, or it ran and its key has since changed or been lost`,
+      `number ${position.seq} is done, but this delayed message has no dedup record: it was cancelled before a restore, or it ran and its key has since changed or been lost`,
     ) as DeadLetter;
   if (byCursor === 'same' || !isConflictBehind(byCursor, record, work)) return undefined;
   if (record) return conflict(layer, { ...work, key }, record, cursor.round);
   return deadLetter(
     'conflict',
-    `sequence number ${place.seq} was handled with other data`,
+    `sequence number ${position.seq} was handled with other data`,
     key,
   ) as DeadLetter;
 }
@@ -145,12 +145,12 @@ export async function conflictWithPassed(
 export function conflictWithParked(
   layer: FifoLayer,
   parked: Message,
-  { place, message, work: known }: Pick<StreamItem, 'place' | 'message' | 'work'>,
+  { position, message, work: known }: Pick<StreamItem, 'position' | 'message' | 'work'>,
 ): DeadLetter | undefined {
-  if (isReused(arrivalOf(parked, place), arrivalOf(message, place)))
+  if (isReused(arrivalOf(parked, position), arrivalOf(message, position)))
     return deadLetter(
       'sequenceReused',
-      `another message waits under number ${place.seq}`,
+      `another message waits under number ${position.seq}`,
     ) as DeadLetter;
   const first = validWorkOf(parked, layer.dedup.rules);
   const work = known ?? validWorkOf(message, layer.dedup.rules);
@@ -162,21 +162,21 @@ export function conflictWithParked(
 export const differsFromParked = (
   layer: FifoLayer,
   parked: Message,
-  item: Pick<StreamItem, 'place' | 'message' | 'work'>,
+  item: Pick<StreamItem, 'position' | 'message' | 'work'>,
 ): boolean =>
-  haveOtherSources(arrivalOf(parked, item.place), arrivalOf(item.message, item.place)) ||
+  haveOtherSources(arrivalOf(parked, item.position), arrivalOf(item.message, item.position)) ||
   conflictWithParked(layer, parked, item) !== undefined;
 
 /** Whether parking a delivered message would replace another message. @throws STORE_UNAVAILABLE */
 export async function isPositionTaken(layer: FifoLayer, item: StreamItem): Promise<boolean> {
-  const [parked] = item.delivery ? await layer.store.ahead(item.place, 1) : [];
+  const [parked] = item.delivery ? await layer.store.ahead(item.position, 1) : [];
   return parked !== undefined && differsFromParked(layer, parked, item);
 }
 
 /** Whether a delivered message is parked too. False if the read fails. */
 export const hasParkedCopy = (layer: FifoLayer, item: StreamItem): Promise<boolean> =>
   layer.store
-    .ahead(item.place, 1)
+    .ahead(item.position, 1)
     .then(([parked]) => parked !== undefined && !differsFromParked(layer, parked, item))
     .catch(() => false);
 
@@ -192,5 +192,5 @@ export async function withoutConflicts(
   const mayDelete = async (item: StreamItem) =>
     !item.delivery || (mayRead ? hasParkedCopy(layer, item) : item.isParkedCopy);
   const allowed = await Promise.all(items.map(mayDelete));
-  return items.flatMap(({ place }, index) => (allowed[index] ? [place] : []));
+  return items.flatMap(({ position }, index) => (allowed[index] ? [position] : []));
 }

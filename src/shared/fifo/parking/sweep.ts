@@ -86,10 +86,10 @@ export function createSweep(
     dueAtMs > clock.nowMs() + blockedRetryMs(Number.POSITIVE_INFINITY) &&
     waitsForOperator(await store.get(cursorKeyOf(consumer, stream)));
 
-  const isForeign = async (place: StreamPosition): Promise<boolean> => {
+  const isForeign = async (position: StreamPosition): Promise<boolean> => {
     if (!owns) return false;
-    const { parked } = await store.look(cursorKeyOf(consumer, place.stream), place);
-    return parked !== undefined && !(await owns(place, parked));
+    const { parked } = await store.look(cursorKeyOf(consumer, position.stream), position);
+    return parked !== undefined && !(await owns(position, parked));
   };
 
   const limitDelay = limitImmediateRetries(log);
@@ -122,18 +122,18 @@ export function createSweep(
      * Runs without a guard delivery, since Pub/Sub will not redeliver a parked message. Resolves to
      * false if it has set the timer.
      */
-    const run = async (place: StreamPosition, turn?: Turn): Promise<boolean> => {
+    const run = async (position: StreamPosition, turn?: Turn): Promise<boolean> => {
       const answers: Verdict[] = [];
       const settle = (verdict: Verdict) => void answers.push(verdict);
       const count = await drain(
-        { ...bounds, place: { ...place, seq: 0 }, verdict: ack('parked'), settle },
+        { ...bounds, position: { ...position, seq: 0 }, verdict: ack('parked'), settle },
         turn,
       );
       found.run += count;
       const last = answers.at(-1);
       if (last?.kind !== 'nack' || !bounds.mayContinue()) return true;
       const askedMs = last.retryAfterMs ?? 0;
-      const waitMs = limitDelay(`${stream} ${place.seq}`, clock.monotonicMs(), askedMs);
+      const waitMs = limitDelay(`${stream} ${position.seq}`, clock.monotonicMs(), askedMs);
       await wakeIn(Math.max(waitMs, afterNackMs));
       return false;
     };
@@ -141,10 +141,10 @@ export function createSweep(
       const lowest = await store.lowest(consumer, stream);
       // Protection: a sweep runs parked messages that were left behind.
       if (!lowest) return;
-      const { parkedAtMs, ...place } = lowest;
-      const { cursor, parked } = await store.look(cursorKeyOf(consumer, stream), place);
+      const { parkedAtMs, ...position } = lowest;
+      const { cursor, parked } = await store.look(cursorKeyOf(consumer, stream), position);
       // A run has taken it since the first read.
-      if (!parked || (owns && !(await owns(place, parked)))) return;
+      if (!parked || (owns && !(await owns(position, parked)))) return;
       if (isAsideName(stream) && stream !== parked.attributes[attribute.stream]) {
         const { moved, unmoved } = await misplaced.fromAside(stream, bounds);
         found.run += moved;
@@ -162,8 +162,8 @@ export function createSweep(
         return;
       }
       // The cursor under the stream's own name may have expired while a further origin began.
-      if (!cursor && (await otherNameOf(layer, place, parked, undefined))) {
-        if (await misplaced.toOtherName(place, bounds)) continue;
+      if (!cursor && (await otherNameOf(layer, position, parked, undefined))) {
+        if (await misplaced.toOtherName(position, bounds)) continue;
         return;
       }
       const waitingMs = outsidePauseMs(
@@ -171,51 +171,51 @@ export function createSweep(
         layer.directive?.() ?? noDirective,
         clock.nowMs(),
       );
-      const extraMs = extraWaitMs(place, cursor);
+      const extraMs = extraWaitMs(position, cursor);
       if (extraMs > 0) return await wakeIn(extraMs);
-      const taken = await take(place, parked, 0, { cursor, isParked: true, waitingMs });
+      const taken = await take(position, parked, 0, { cursor, isParked: true, waitingMs });
       const sinceMs = Math.min(parkedAtMs, parked.publishTimeMs ?? parkedAtMs);
-      const isListed = listed?.epoch === place.epoch && listed.seq === place.seq;
+      const isListed = listed?.epoch === position.epoch && listed.seq === position.seq;
       const dueAtMs = isListed ? listed.dueAtMs : undefined;
       const takenAtMs = clock.monotonicMs();
       if (taken.kind !== 'turn' && duplicates.isDue(stream, sinceMs, parkedAtMs, dueAtMs))
-        await duplicates.run(place, cursor?.record.round, bounds.mayContinue);
+        await duplicates.run(position, cursor?.record.round, bounds.mayContinue);
       const checkMs = Math.floor(clock.monotonicMs() - takenAtMs);
       /** What is left of a wait that was read before the duplicate check. */
       const leftOf = (waitMs: number) => Math.max(waitMs - checkMs, 0);
       const checkAgainIn = async (waitMs: number): Promise<void> => {
         const inMs = Math.min(leftOf(waitMs), duplicates.nextInMs(stream, sinceMs));
-        if (inMs !== sweepAfterMs) await store.postpone(place, clock.nowMs() + inMs);
+        if (inMs !== sweepAfterMs) await store.postpone(position, clock.nowMs() + inMs);
       };
       const isStopped = ['early', 'blocked', 'newEpoch', 'waiting', 'backOff'].includes(taken.kind);
       // Protection: a stream that waits does not hold up another origin's messages.
-      if (isStopped && cursor?.record.source) await misplaced.fromLaterEpochs(place, bounds);
+      if (isStopped && cursor?.record.source) await misplaced.fromLaterEpochs(position, bounds);
       switch (taken.kind) {
         case 'elsewhere':
-          if (await misplaced.toOtherName(place, bounds)) continue;
+          if (await misplaced.toOtherName(position, bounds)) continue;
           return;
         case 'aside':
-          if (await misplaced.toAside(place)) continue;
+          if (await misplaced.toAside(position)) continue;
           return;
         case 'turn':
           // The last run has crashed, so this one may not live to report the stream.
           if (cursor?.record.runId) reportIfStuck(layer, stream, cursor);
-          if (await run(place, taken.turn)) continue;
+          if (await run(position, taken.turn)) continue;
           return;
         case 'old':
         case 'lost': {
-          if (isLateMessage(layer, taken.cursor, place)) {
-            const verdict = await runParkedLateMessage(layer, place, bounds.context);
+          if (isLateMessage(layer, taken.cursor, position)) {
+            const verdict = await runParkedLateMessage(layer, position, bounds.context);
             if (verdict?.kind !== 'nack') continue;
-            await run(place);
+            await run(position);
             return await wakeIn(Math.max(verdict.retryAfterMs ?? sweepAfterMs, afterNackMs));
           }
           // The cursor may have skipped thousands of parked messages, so the next message does not
           // wait for their cleanup.
-          const beside = run({ ...place, epoch: cursor?.record.epoch ?? place.epoch });
+          const beside = run({ ...position, epoch: cursor?.record.epoch ?? position.epoch });
           try {
             for (
-              let passed: StreamPosition | undefined = place;
+              let passed: StreamPosition | undefined = position;
               passed && bounds.mayContinue();
               passed = await store.lowest(consumer, stream)
             ) {
@@ -242,8 +242,8 @@ export function createSweep(
             );
           count('ptk.fifo.gaps');
           const gap = await closeGap(
-            { ...place, seq: place.seq - taken.delta + 1 },
-            place.seq,
+            { ...position, seq: position.seq - taken.delta + 1 },
+            position.seq,
             waitingMs,
             streamSourceOf(parked),
           );
@@ -273,7 +273,7 @@ export function createSweep(
           await checkAgainIn(Number.POSITIVE_INFINITY);
           // A command may have unblocked the stream since the cursor was read.
           if ((await store.get(cursorKeyOf(consumer, stream)))?.version !== cursor?.version)
-            await store.postpone(place, clock.nowMs());
+            await store.postpone(position, clock.nowMs());
           return;
         default:
           // The run that holds the stream may have crashed.
@@ -346,29 +346,29 @@ export function createSweep(
  * the cursor is removed.
  * @returns whether there was such a message
  */
-export async function clearPassed(layer: FifoLayer, place: StreamPosition): Promise<boolean> {
+export async function clearPassed(layer: FifoLayer, position: StreamPosition): Promise<boolean> {
   const { consumer, store, deadLetters, startAt } = layer;
   const { cursor, parked, parkedVersion } = await store.look(
-    cursorKeyOf(consumer, place.stream),
-    place,
+    cursorKeyOf(consumer, position.stream),
+    position,
   );
-  if (!parked || isLateMessage(layer, cursor?.record, place)) return false;
+  if (!parked || isLateMessage(layer, cursor?.record, position)) return false;
   const decision = decideSequence(
     cursor,
-    arrivalOf(parked, place),
+    arrivalOf(parked, position),
     { runId: '', leaseMs: 0, by: 0 },
     startAt,
   );
   if (decision.kind !== 'old' && decision.kind !== 'lost') return false;
   // An older epoch may be that of another origin.
-  if (await otherNameOf(layer, place, parked, cursor?.record)) return false;
+  if (await otherNameOf(layer, position, parked, cursor?.record)) return false;
   const letter =
     decision.kind === 'lost' && (await deadLetterOfLost(layer, decision, cursor?.record, parked));
   // Protection: a parked message that a reset passes becomes a dead letter.
   if (letter) await deadLetters.publish(parked, letter);
   const conflict =
-    decision.kind === 'old' && (await conflictWithPassed(layer, cursor?.record, place, parked));
+    decision.kind === 'old' && (await conflictWithPassed(layer, cursor?.record, position, parked));
   if (conflict) await deadLetters.publish(parked, conflict);
-  await store.unpark(place, parkedVersion);
+  await store.unpark(position, parkedVersion);
   return true;
 }

@@ -22,7 +22,7 @@ import type { FifoStore, StreamPosition } from '../store.ts';
  * so that after a crash its redelivery resumes the stream.
  */
 export type Guard = {
-  readonly place: StreamPosition;
+  readonly position: StreamPosition;
   readonly context: DeliveryContext;
   /** Whether each nack uses up one of the delivery attempts of a dead-letter policy. */
   readonly isCounted?: boolean;
@@ -38,7 +38,7 @@ export type Guard = {
 
 /** A message with its position, and its delivery if that is waiting in this process. */
 export type StreamItem = {
-  readonly place: StreamPosition;
+  readonly position: StreamPosition;
   readonly message: Message;
   readonly delivery: Guard | undefined;
   readonly arrival: Arrival;
@@ -161,17 +161,17 @@ export function createLocalDeliveries(
   const forget = (name: string, { deliveries, runs }: Stream) => {
     if (deliveries.size === 0 && runs === 0) streams.delete(name);
   };
-  const isLowest = ({ place }: Entered, { deliveries }: Stream): boolean => {
+  const isLowest = ({ position }: Entered, { deliveries }: Stream): boolean => {
     for (const other of deliveries)
-      if (other.state !== 'taken' && other.place.seq < place.seq) return false;
+      if (other.state !== 'taken' && other.position.seq < position.seq) return false;
     return true;
   };
 
   /** The lowest sequence number whose delivery runs the stream, or is about to try. */
   const lowestActive = ({ deliveries }: Stream): number => {
     let lowest = Number.POSITIVE_INFINITY;
-    for (const { state, isWoken, isHoldOver, place } of deliveries)
-      if (!isHoldOver && (state !== 'waiting' || isWoken)) lowest = Math.min(lowest, place.seq);
+    for (const { state, isWoken, isHoldOver, position } of deliveries)
+      if (!isHoldOver && (state !== 'waiting' || isWoken)) lowest = Math.min(lowest, position.seq);
     return lowest;
   };
   const endHold = (delivery: Entered): void => {
@@ -193,14 +193,14 @@ export function createLocalDeliveries(
 
   return {
     /** Called before the cursor is read, so that a change after the read wakes the delivery. */
-    enter(place: StreamPosition, message: Message, context: DeliveryContext): LocalDelivery {
-      const stream = streamOf(place.stream);
+    enter(position: StreamPosition, message: Message, context: DeliveryContext): LocalDelivery {
+      const stream = streamOf(position.stream);
       const { promise: answer, resolve } = Promise.withResolvers<Verdict>();
       const receivedAtMs = clock.monotonicMs() - (context.heldMs?.() ?? 0);
       const endsAtMs =
         receivedAtMs + (context.places === undefined ? requestRunMs : extensionMs / 2);
       const delivery: Entered = {
-        place,
+        position,
         message,
         context,
         isCounted: message.deliveryAttempt !== undefined,
@@ -226,7 +226,7 @@ export function createLocalDeliveries(
           if (!aside) waiting += 1;
           delivery.aside = aside;
           aside?.leave();
-          for (const watcher of watchers.get(place.stream) ?? []) watcher();
+          for (const watcher of watchers.get(position.stream) ?? []) watcher();
           try {
             for (;;) {
               const leftMs = untilMs - clock.monotonicMs();
@@ -250,17 +250,18 @@ export function createLocalDeliveries(
         },
         isInLine: () => stream.runs > 0 || !isLowest(delivery, stream),
         staysLocal: () =>
-          stream.runs > 0 || lowestActive(stream) < place.seq || !isParkable(message),
+          stream.runs > 0 || lowestActive(stream) < position.seq || !isParkable(message),
         leave() {
           stream.deliveries.delete(delivery);
-          const copies = stream.bySeq.get(place.seq)?.filter((other) => other !== delivery) ?? [];
-          if (copies.length > 0) stream.bySeq.set(place.seq, copies);
-          else stream.bySeq.delete(place.seq);
-          forget(place.stream, stream);
+          const copies =
+            stream.bySeq.get(position.seq)?.filter((other) => other !== delivery) ?? [];
+          if (copies.length > 0) stream.bySeq.set(position.seq, copies);
+          else stream.bySeq.delete(position.seq);
+          forget(position.stream, stream);
         },
       };
       stream.deliveries.add(delivery);
-      stream.bySeq.set(place.seq, [...(stream.bySeq.get(place.seq) ?? []), delivery]);
+      stream.bySeq.set(position.seq, [...(stream.bySeq.get(position.seq) ?? []), delivery]);
       return delivery;
     },
     /**
@@ -277,8 +278,8 @@ export function createLocalDeliveries(
     /** Takes the waiting delivery at this position, if any. The caller must settle it. */
     take({ stream, epoch, seq }: StreamPosition, accepts: Accepts): LocalDelivery | undefined {
       for (const delivery of streams.get(stream)?.bySeq.get(seq) ?? []) {
-        const { state, place, context } = delivery;
-        if (state !== 'waiting' || place.epoch !== epoch || context.signal.aborted) continue;
+        const { state, position, context } = delivery;
+        if (state !== 'waiting' || position.epoch !== epoch || context.signal.aborted) continue;
         if (!accepts(delivery.message)) continue;
         delivery.state = 'taken';
         delivery.aside?.inherit();
@@ -292,17 +293,17 @@ export function createLocalDeliveries(
       streams
         .get(stream)
         ?.bySeq.get(seq)
-        ?.find(({ place }) => place.epoch === epoch)?.message,
-    /** The lowest sequence number after the place whose delivery is here. */
+        ?.find(({ position }) => position.epoch === epoch)?.message,
+    /** The lowest sequence number after the position whose delivery is here. */
     lowestAfter({ stream, epoch, seq }: StreamPosition): number | undefined {
       let lowest: number | undefined;
-      for (const { place } of streams.get(stream)?.deliveries ?? [])
+      for (const { position } of streams.get(stream)?.deliveries ?? [])
         if (
-          place.epoch === epoch &&
-          place.seq > seq &&
-          place.seq < (lowest ?? Number.POSITIVE_INFINITY)
+          position.epoch === epoch &&
+          position.seq > seq &&
+          position.seq < (lowest ?? Number.POSITIVE_INFINITY)
         )
-          lowest = place.seq;
+          lowest = position.seq;
       return lowest;
     },
     /**
@@ -332,7 +333,7 @@ export function createLocalDeliveries(
     /** Makes the deliveries up to this sequence number reread the cursor. */
     wake(stream: string, upTo: number): void {
       for (const delivery of streams.get(stream)?.deliveries ?? []) {
-        if (delivery.place.seq > upTo || delivery.state === 'taken') continue;
+        if (delivery.position.seq > upTo || delivery.state === 'taken') continue;
         delivery.isWoken = true;
         delivery.wakeUp();
       }
@@ -355,7 +356,12 @@ export function createLocalDeliveries(
         if (stream?.runs !== 0) continue;
         const active = lowestActive(stream);
         for (const one of stream.deliveries)
-          if (!one.isHoldOver && one.place.seq <= active && !one.isWoken && isParkable(one.message))
+          if (
+            !one.isHoldOver &&
+            one.position.seq <= active &&
+            !one.isWoken &&
+            isParkable(one.message)
+          )
             endHold(one);
       }
     },
@@ -448,76 +454,76 @@ export function createPrefetcher(
   let reading: Promise<readonly Message[]> | undefined;
   let known: readonly Message[] = [];
   /** Other workers have probably parked the messages up to the next local delivery. */
-  const sizeAt = (place: StreamPosition): number => {
-    const local = peers.exist() ? deliveries.lowestAfter(place) : undefined;
+  const sizeAt = (position: StreamPosition): number => {
+    const local = peers.exist() ? deliveries.lowestAfter(position) : undefined;
     if (local === undefined) return wanted;
-    return Math.min(local - place.seq, Math.max(wanted, readFirst));
+    return Math.min(local - position.seq, Math.max(wanted, readFirst));
   };
-  const read = (place: StreamPosition): Promise<readonly Message[]> => {
-    if (reading && from === place.seq) return reading;
-    from = place.seq;
+  const read = (position: StreamPosition): Promise<readonly Message[]> => {
+    if (reading && from === position.seq) return reading;
+    from = position.seq;
     known = [];
-    reading = deliveries.readAhead(place.stream, sizeAt(place), (limit) =>
-      store.ahead(place, limit, peers.exist()),
+    reading = deliveries.readAhead(position.stream, sizeAt(position), (limit) =>
+      store.ahead(position, limit, peers.exist()),
     );
     // `next` awaits it, and logs the error.
     reading.catch(() => {});
     return reading;
   };
-  const parked = async (place: StreamPosition): Promise<Message | undefined> => {
-    const message = known[place.seq - from];
+  const parked = async (position: StreamPosition): Promise<Message | undefined> => {
+    const message = known[position.seq - from];
     if (message) return message;
     try {
-      known = await read(place);
+      known = await read(position);
     } catch (error) {
       log.warn(
-        { stream: place.stream, reason: textOf(error) },
+        { stream: position.stream, reason: textOf(error) },
         'could not prefetch parked messages',
       );
     }
     reading = undefined;
     wanted = Math.min(2 * known.length, readAtOnce);
-    if (known[0] && !deliveries.mayHaveParked(place)) peers.onForeignParked(known[0]);
+    if (known[0] && !deliveries.mayHaveParked(position)) peers.onForeignParked(known[0]);
     return known[0];
   };
   return {
     /** The message at this position, if it is already in memory. */
-    peek: (place: StreamPosition): Message | undefined =>
-      deliveries.messageOf(place) ?? known[place.seq - from],
-    prefetch(place: StreamPosition): void {
-      if (!known[place.seq - from] && !deliveries.messageOf(place) && sizeAt(place) > 0)
-        void read(place);
+    peek: (position: StreamPosition): Message | undefined =>
+      deliveries.messageOf(position) ?? known[position.seq - from],
+    prefetch(position: StreamPosition): void {
+      if (!known[position.seq - from] && !deliveries.messageOf(position) && sizeAt(position) > 0)
+        void read(position);
     },
     /** Like `prefetch`, but waits for the read, so that `next` needs none for `count` messages. */
-    async load(place: StreamPosition, count: number): Promise<void> {
-      if (wanted > 0 && !known[place.seq + count - 1 - from]) {
+    async load(position: StreamPosition, count: number): Promise<void> {
+      if (wanted > 0 && !known[position.seq + count - 1 - from]) {
         wanted = Math.max(wanted, count);
         known = [];
       }
-      if (!deliveries.messageOf(place) && sizeAt(place) > 0) await parked(place);
+      if (!deliveries.messageOf(position) && sizeAt(position) > 0) await parked(position);
     },
     /**
      * Takes the message from a waiting delivery, or from the parked messages if the guard may
      * continue; `undefined` if neither has it.
      */
     async next(
-      place: StreamPosition,
+      position: StreamPosition,
       guard: Guard,
       accepts: Accepts,
       mayRead = true,
     ): Promise<Omit<StreamItem, 'arrival'> | undefined> {
-      const delivery = deliveries.take(place, accepts);
+      const delivery = deliveries.take(position, accepts);
       if (delivery)
         return {
-          place,
+          position,
           message: delivery.message,
           delivery,
-          mayBeParked: known[place.seq - from] !== undefined,
+          mayBeParked: known[position.seq - from] !== undefined,
         };
-      if (sizeAt(place) === 0 || !guard.mayContinue()) return undefined;
-      const message = mayRead ? await parked(place) : known[place.seq - from];
+      if (sizeAt(position) === 0 || !guard.mayContinue()) return undefined;
+      const message = mayRead ? await parked(position) : known[position.seq - from];
       if (!message || !accepts(message)) return undefined;
-      return { place, message, delivery: undefined, mayBeParked: true };
+      return { position, message, delivery: undefined, mayBeParked: true };
     },
   };
 }

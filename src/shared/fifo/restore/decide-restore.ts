@@ -212,12 +212,12 @@ export function restoreOfOrigin(cursor: Cursor, source: StreamSource): CursorSou
  */
 export function needsDedupRecord(
   { round, recent }: Cursor,
-  place: { readonly seq: number },
+  position: { readonly seq: number },
   message: Message,
   ttlMs: number,
   nowMs: number,
 ): boolean {
-  if (ttlMs === 0 || round > 0 || recent.some(({ seq }) => seq === place.seq)) return false;
+  if (ttlMs === 0 || round > 0 || recent.some(({ seq }) => seq === position.seq)) return false;
   const isDelayed = streamSourceOf(message)?.dueAtMs !== undefined;
   return isDelayed && nowMs - (message.publishTimeMs ?? 0) < ttlMs / 2;
 }

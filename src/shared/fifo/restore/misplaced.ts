@@ -22,15 +22,17 @@ const maxUnmoved = 20;
 /** Parks a message beside its stream, whose own position for it may be needed. */
 export async function setAside(
   layer: FifoLayer,
-  position: StreamPosition,
+  own: StreamPosition,
   message: Message,
 ): Promise<Verdict> {
   const { store, clock, sweepAfterMs } = layer;
   if (layer.early !== 'park') return nack('early', firstAsideCheckMs);
-  const place = { ...position, stream: asideNameOf(position.stream) };
+  const position = { ...own, stream: asideNameOf(own.stream) };
   try {
-    const there = await store.park(parkedFor(place, message, 'early', clock.nowMs(), sweepAfterMs));
-    if (there && differsFromParked(layer, there, { place, message }))
+    const there = await store.park(
+      parkedFor(position, message, 'early', clock.nowMs(), sweepAfterMs),
+    );
+    if (there && differsFromParked(layer, there, { position, message }))
       return nack('early', firstAsideCheckMs);
   } catch (error) {
     if (errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') throw error;
@@ -38,7 +40,7 @@ export async function setAside(
   }
   layer.telemetry.count('ptk.fifo.parked', { reason: 'restore' });
   // Without the timer, the next periodic sweep finds it.
-  await layer.wake?.(place.stream, waitFor(firstAsideCheckMs));
+  await layer.wake?.(position.stream, waitFor(firstAsideCheckMs));
   return ack('parked');
 }
 
@@ -49,18 +51,19 @@ export type Redeliver = (message: Message, context: Context, name?: string) => P
 
 export function createMisplaced(layer: FifoLayer, redeliver: Redeliver) {
   const { consumer, store, owns } = layer;
-  const look = (place: StreamPosition) => store.look(cursorKeyOf(consumer, place.stream), place);
+  const look = (position: StreamPosition) =>
+    store.look(cursorKeyOf(consumer, position.stream), position);
 
   /** @returns whether the position is free now */
-  const move = async (place: StreamPosition, to: (message: Message) => Promise<Verdict>) => {
-    const { parked, parkedVersion } = await look(place);
+  const move = async (position: StreamPosition, to: (message: Message) => Promise<Verdict>) => {
+    const { parked, parkedVersion } = await look(position);
     if (!parked) return true;
-    if (owns && !(await owns(place, parked))) return false;
+    if (owns && !(await owns(position, parked))) return false;
     const verdict = await to(parked);
     if (verdict.kind === 'nack') return false;
     if (verdict.kind === 'deadLetter') await layer.deadLetters.publish(parked, verdict);
     // Protection: a misplaced message is removed only once it is stored elsewhere or done.
-    await store.unpark(place, parkedVersion);
+    await store.unpark(position, parkedVersion);
     return true;
   };
 
@@ -75,34 +78,34 @@ export function createMisplaced(layer: FifoLayer, redeliver: Redeliver) {
   };
 
   /** Moves a message that belongs to another origin. @returns whether the position is free now */
-  const toOtherName = async (place: StreamPosition, { context }: Bounds): Promise<boolean> => {
-    await unblock(place);
-    return move(place, async (message) => {
-      const { cursor } = await look(place);
-      const name = await otherNameOf(layer, place, message, cursor?.record);
+  const toOtherName = async (position: StreamPosition, { context }: Bounds): Promise<boolean> => {
+    await unblock(position);
+    return move(position, async (message) => {
+      const { cursor } = await look(position);
+      const name = await otherNameOf(layer, position, message, cursor?.record);
       if (name === undefined) return nack('early');
-      await keepWaiting(layer, { ...place, stream: name }, message);
+      await keepWaiting(layer, { ...position, stream: name }, message);
       return redeliver(message, context, name);
     });
   };
 
   return {
     toOtherName,
-    toAside: (place: StreamPosition): Promise<boolean> =>
-      move(place, (message) => setAside(layer, place, message)),
+    toAside: (position: StreamPosition): Promise<boolean> =>
+      move(position, (message) => setAside(layer, position, message)),
 
     /**
      * Moves the messages of other origins that are parked in later epochs than a message at which
      * the stream waits.
      */
     async fromLaterEpochs(waiting: StreamPosition, bounds: Bounds): Promise<void> {
-      let place = await store.lowestFrom?.({ ...waiting, epoch: waiting.epoch + 1, seq: 0 });
-      while (place && bounds.mayContinue()) {
-        const { cursor, parked } = await look(place);
-        const name = parked && (await otherNameOf(layer, place, parked, cursor?.record));
-        const isMoved = name !== undefined && (await toOtherName(place, bounds));
-        place = await store.lowestFrom?.(
-          isMoved ? place : { ...place, epoch: place.epoch + 1, seq: 0 },
+      let position = await store.lowestFrom?.({ ...waiting, epoch: waiting.epoch + 1, seq: 0 });
+      while (position && bounds.mayContinue()) {
+        const { cursor, parked } = await look(position);
+        const name = parked && (await otherNameOf(layer, position, parked, cursor?.record));
+        const isMoved = name !== undefined && (await toOtherName(position, bounds));
+        position = await store.lowestFrom?.(
+          isMoved ? position : { ...position, epoch: position.epoch + 1, seq: 0 },
         );
       }
     },
@@ -110,12 +113,12 @@ export function createMisplaced(layer: FifoLayer, redeliver: Redeliver) {
     /** Delivers the messages that were set aside. @returns how many are gone, and how many wait */
     async fromAside(name: string, { context, mayContinue }: Bounds) {
       const counts = { moved: 0, unmoved: 0 };
-      let place: StreamPosition | undefined = await store.lowest(consumer, name);
-      while (place && counts.unmoved < maxUnmoved && mayContinue()) {
-        const isMoved = await move(place, (message) => redeliver(message, context));
+      let position: StreamPosition | undefined = await store.lowest(consumer, name);
+      while (position && counts.unmoved < maxUnmoved && mayContinue()) {
+        const isMoved = await move(position, (message) => redeliver(message, context));
         counts[isMoved ? 'moved' : 'unmoved'] += 1;
-        const next: StreamPosition = { ...place, seq: place.seq + 1 };
-        place = await (store.lowestFrom?.(next) ??
+        const next: StreamPosition = { ...position, seq: position.seq + 1 };
+        position = await (store.lowestFrom?.(next) ??
           (isMoved ? store.lowest(consumer, name) : undefined));
       }
       return counts;

@@ -55,23 +55,23 @@ export async function cursorOfMessage(
  */
 export async function continueForgotten(
   layer: FifoLayer,
-  place: StreamPosition,
+  position: StreamPosition,
   message: Message,
 ): Promise<boolean> {
   const { consumer, store, database, clock } = layer;
-  const { stream, epoch, seq } = place;
+  const { stream, epoch, seq } = position;
   const source = streamSourceOf(message);
   if (!database || !source || !mayBeForgotten(source, clock.nowMs())) return false;
   // Protection: a stream continues after its cursor has expired.
   if (!isForgotten(source, await database.expiredUntilMs())) return false;
   // No cursor expires before the counter of its own database, so this stream never had a cursor.
-  if (await database.numbers(place, source.origin)) return false;
+  if (await database.numbers(position, source.origin)) return false;
   const lowest = await store.lowest(consumer, stream);
   if (lowest && (lowest.epoch - epoch || lowest.seq - seq) < 0) return false;
   // No cursor expires while a message is parked, so this stream never had one.
   // Protection: a stream that has waited for days for its first message is not taken as expired.
   if (lowest && !mayBeForgotten(source, lowest.parkedAtMs)) return false;
-  await createCursor(layer, place);
+  await createCursor(layer, position);
   return true;
 }
 
@@ -80,13 +80,13 @@ export async function continueForgotten(
  * days, it would look there as if it continued an expired stream, so the stream gets its cursor.
  * @throws STORE_UNAVAILABLE
  */
-export async function keepWaiting(layer: FifoLayer, place: StreamPosition, message: Message) {
+export async function keepWaiting(layer: FifoLayer, position: StreamPosition, message: Message) {
   const { clock, startAt } = layer;
   const source = streamSourceOf(message);
   if (!source?.previous || startAt === 'firstSeen' || !mayBeForgotten(source, clock.nowMs()))
     return;
   if (!mayBeForgotten(source, message.publishTimeMs ?? clock.nowMs()))
-    await createCursor(layer, { ...place, seq: startAt });
+    await createCursor(layer, { ...position, seq: startAt });
 }
 
 /** Creates a cursor whose next message is at this position, unless the stream has a cursor. */

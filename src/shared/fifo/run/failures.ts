@@ -73,7 +73,7 @@ export function createFailures(layer: FifoLayer, checkLease: () => Promise<void>
   const keyAttempts = dedup.rules.options?.maxAttempts ?? 0;
 
   const policyOf = (
-    { delivery, message, place }: StreamItem,
+    { delivery, message, position }: StreamItem,
     { kind, verdict }: Outcome,
     attempt: number,
     isRestore: boolean,
@@ -84,7 +84,7 @@ export function createFailures(layer: FifoLayer, checkLease: () => Promise<void>
     const attempts = isExpiring ? attempt : maxAttempts;
     if (kind === 'failed' && !hasExhaustedAttempts(attempt, attempts))
       return { attempts: keyAttempts, backOff, onExhausted: 'leaveToRedelivery' };
-    const detail = `${kind === 'failed' ? attempt : maxAttempts} runs of number ${place.seq} failed`;
+    const detail = `${kind === 'failed' ? attempt : maxAttempts} runs of number ${position.seq} failed`;
     return {
       attempts,
       backOff,
@@ -125,7 +125,7 @@ export function createFailures(layer: FifoLayer, checkLease: () => Promise<void>
    * @returns `undefined` if that failed
    */
   const handOver = async (
-    { message, place }: StreamItem,
+    { message, position }: StreamItem,
     blocked: Blocked | null,
     what: string,
     publish: () => Promise<unknown>,
@@ -136,7 +136,7 @@ export function createFailures(layer: FifoLayer, checkLease: () => Promise<void>
       return { kind: 'passes', verdict: ack('skipped'), blocked } satisfies SequenceDone;
     } catch (error) {
       log.error(
-        { ...logIdsOf(message), stream: place.stream, reason: textOf(error) },
+        { ...logIdsOf(message), stream: position.stream, reason: textOf(error) },
         `${what} not published`,
       );
       return undefined;
@@ -157,7 +157,7 @@ export function createFailures(layer: FifoLayer, checkLease: () => Promise<void>
     );
 
   const block = (item: StreamItem, { blocked }: HeadState, failure: Failure | undefined) => {
-    const { stream, epoch, seq } = item.place;
+    const { stream, epoch, seq } = item.position;
     const isRetry = blocked?.reason === 'attempts' && blocked.seq === seq;
     const sinceMs = isRetry ? blocked.sinceMs : clock.nowMs();
     const why = { sinceMs, ...(failure && { failure }) };
@@ -174,7 +174,7 @@ export function createFailures(layer: FifoLayer, checkLease: () => Promise<void>
   };
 
   const blockForRestore = (
-    { place: { stream, epoch, seq }, message }: StreamItem,
+    { position: { stream, epoch, seq }, message }: StreamItem,
     restore: CursorSource['restore'],
   ) => {
     count('ptk.fifo.blocked', { reason: 'restore' });
@@ -261,7 +261,7 @@ export function createFailures(layer: FifoLayer, checkLease: () => Promise<void>
           (await divert(item, blocked, onPoison.divert)) ?? stops(nack('failed'), withLeaseReleased)
         );
       log.error(
-        { stream: item.place.stream, lane: blocked.lane },
+        { stream: item.position.stream, lane: blocked.lane },
         'stream goes to a lane that this process does not have',
       );
       return stops(nack('blocked'), withLeaseReleased);

@@ -151,7 +151,7 @@ export function transactionalFifoWith<Transaction>(
     one: Performed,
     prefetch: number,
   ) => {
-    const { message, place } = one.item;
+    const { message, position } = one.item;
     const [context, turn] = group.begin(one.item);
     const work = turn.work ?? claimedBy(message, parts);
     const timed = <T>(read: T | Promise<T>) =>
@@ -166,13 +166,13 @@ export function transactionalFifoWith<Transaction>(
     };
     const { documentId, claim } = delivery;
     const idAt = (seq: number) => {
-      const next = group.peek({ ...place, seq });
+      const next = group.peek({ ...position, seq });
       const key = next && validWorkOf(next, parts)?.key;
       return key === undefined ? [] : dedupIdOf({ consumer, key, round: context.round });
     };
     const marker = await timed(
       step.marker(documentId, () =>
-        Array.from({ length: prefetch }, (_, n) => idAt(place.seq + 1 + n)).flat(),
+        Array.from({ length: prefetch }, (_, n) => idAt(position.seq + 1 + n)).flat(),
       ),
     );
     // Protection: a finished key does not run again in a stream's transaction.
@@ -290,7 +290,7 @@ export function transactionalFifoWith<Transaction>(
       working = running.catch(() => {});
       return running;
     };
-    const cursorKey = cursorKeyOf(consumer, group.guard.place.stream);
+    const cursorKey = cursorKeyOf(consumer, group.guard.position.stream);
     const transact = (opening?: StreamOpening) =>
       timedTransaction(
         system.clock,

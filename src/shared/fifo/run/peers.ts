@@ -53,8 +53,8 @@ export function createPeers(system: System, canPark: boolean, onFound: () => voi
     },
     forgetBacklog: (stream: string): void => void backlogs.delete(stream),
     /** How far ahead a message is, if it is so likely early that it can be parked without a read. */
-    expectedDelta: (place: StreamPosition): number | undefined =>
-      expectedDeltaOf(backlogs.get(place.stream), place, clock.monotonicMs()),
+    expectedDelta: (position: StreamPosition): number | undefined =>
+      expectedDeltaOf(backlogs.get(position.stream), position, clock.monotonicMs()),
     /** The first message of a stream has no predecessor, and so says nothing about other workers. */
     onMessage(seq: number): void {
       if (seq > 1) messagesLeft -= 1;

@@ -1,10 +1,11 @@
-import type { DeliveryContext, Verdict } from '../../core/delivery.ts';
 import {
   ack,
   anySignal,
+  type DeliveryContext,
   lazyContext,
   nack,
   nackWithWait,
+  type Verdict,
   verdictOfError,
 } from '../../core/delivery.ts';
 import { errorCodeOf, ToolkitError, textOf } from '../../core/errors.ts';
@@ -50,7 +51,7 @@ import {
 
 /** A stream that this process holds, and the message to run next. */
 export type Turn = {
-  readonly place: StreamPosition;
+  readonly position: StreamPosition;
   readonly message: Message;
   readonly lease: Lease<Cursor>;
   readonly cursor: Cursor;
@@ -93,7 +94,7 @@ export type Group = HeadState & {
    * second connection, which a pooler may never grant.
    */
   readAhead(): Promise<unknown>;
-  peek(place: StreamPosition): Message | undefined;
+  peek(position: StreamPosition): Message | undefined;
   /** The stream's lease, as the first message holds it. */
   readonly hold: Hold;
   /** Marks a message as started, and returns the arguments for `runInStream`. */
@@ -236,7 +237,7 @@ const asTombstone = ({ message, ...item }: StreamItem): StreamItem => ({
 });
 
 const mayHaveCopy = ({ deliveries }: FifoLayer, item: StreamItem): boolean =>
-  item.mayBeParked || deliveries.mayHaveParked(item.place);
+  item.mayBeParked || deliveries.mayHaveParked(item.position);
 
 const mayRead = ({ locksRows }: FifoLayer, isInTransaction: boolean): boolean =>
   !(isInTransaction && locksRows);
@@ -259,15 +260,15 @@ async function planCommit(
     const done = recentOf(arrival, message.publishTimeMs, existedMs);
     return done ? { ...done, ...(work && { content: shortFingerprintOf(work.fingerprint) }) } : [];
   });
-  const alone = last && group.isUnrecorded() && { unrecorded: last.item.place.seq };
+  const alone = last && group.isUnrecorded() && { unrecorded: last.item.position.seq };
   const phase = isHeld ? phaseOfNextRun(layer) : undefined;
   const change = (before: Cursor): Cursor => {
     const held = withClockRevision(layer, before);
     // A batch's transaction that seemed to fail has moved the cursor further.
-    if (next && held.last >= next.place.seq) return withLeaseReleased(held);
+    if (next && held.last >= next.position.seq) return withLeaseReleased(held);
     const advanced = last
       ? {
-          ...advancedTo(held, last.item.place.seq, recent),
+          ...advancedTo(held, last.item.position.seq, recent),
           ...alone,
           blocked: blockAfterHead(last.blocked),
         }
@@ -280,7 +281,7 @@ async function planCommit(
     return isHeld
       ? keptFor(
           withHeadSource(behind, next.arrival.source),
-          guard.place.seq,
+          guard.position.seq,
           clock.nowMs(),
           next.arrival.soleKey,
           phase,
@@ -290,7 +291,7 @@ async function planCommit(
   const park =
     stops?.parks && next
       ? parkedFor(
-          next.place,
+          next.position,
           next.message,
           stops.wait || stops.verdict.kind === 'nack' ? 'busy' : 'blocked',
           clock.nowMs(),
@@ -336,7 +337,7 @@ export async function planCursorMove(layer: FifoLayer, group: Group, passed: Per
   const lock = await group.lease.lock();
   if (!lock) return undefined;
   const cursor = change(lock.record);
-  const key = cursorKeyOf(layer.consumer, group.guard.place.stream);
+  const key = cursorKeyOf(layer.consumer, group.guard.position.stream);
   let written: Version | undefined;
   return {
     end,
@@ -408,8 +409,8 @@ function createCursorCompletions(
     unrecorded = { record };
   };
   return {
-    turnOf({ arrival, place }: StreamItem): CursorTurn | undefined {
-      const { seq } = place;
+    turnOf({ arrival, position }: StreamItem): CursorTurn | undefined {
+      const { seq } = position;
       // Protection: the cursor replaces the dedup record only for the first run.
       const isFirst = seq > begun;
       begun = Math.max(begun, seq);
@@ -480,15 +481,16 @@ export function createRunBy(layer: FifoLayer, commit: Commit): RunStream {
     let begun = 0;
     let hold: Hold;
     const following = createPrefetcher(layer, turn.isParked);
-    const mayBeParked = turn.isParked || turn.place.seq <= turn.touched;
+    const mayBeParked = turn.isParked || turn.position.seq <= turn.touched;
     const identified = (one: Omit<StreamItem, 'arrival'>): StreamItem => ({
       ...one,
-      arrival: arrivalOf(one.message, one.place),
+      arrival: arrivalOf(one.message, one.position),
       work: validWorkOf(one.message, layer.dedup.rules),
     });
     // After a restore, a guard at this position may be another message, which is a dead letter.
     // Protection: a rolled-back message keeps its dead letter when it guards its replacement.
-    const isOwnTurn = first.place.seq === turn.place.seq && first.verdict.kind !== 'deadLetter';
+    const isOwnTurn =
+      first.position.seq === turn.position.seq && first.verdict.kind !== 'deadLetter';
     /** The available, unfinished messages, starting at the head. */
     let items: StreamItem[] = [
       identified({
@@ -497,14 +499,17 @@ export function createRunBy(layer: FifoLayer, commit: Commit): RunStream {
         delivery: isOwnTurn ? first : undefined,
       }),
     ];
-    const after = ({ place }: StreamItem): StreamPosition => ({ ...place, seq: place.seq + 1 });
+    const after = ({ position }: StreamItem): StreamPosition => ({
+      ...position,
+      seq: position.seq + 1,
+    });
     const item: Group['item'] = async (index, isInTransaction = false) => {
       const last = items.at(-1);
       if (!last || items.length !== index) return items[index];
-      const place = after(last);
+      const position = after(last);
       // Protection: a run continues only with a message that names its predecessor.
-      const accepts = (message: Message) => follows(last.arrival, arrivalOf(message, place));
-      const next = await following.next(place, guard, accepts, mayRead(layer, isInTransaction));
+      const accepts = (message: Message) => follows(last.arrival, arrivalOf(message, position));
+      const next = await following.next(position, guard, accepts, mayRead(layer, isInTransaction));
       if (next) items.push(identified(next));
       return items[index];
     };
@@ -532,7 +537,7 @@ export function createRunBy(layer: FifoLayer, commit: Commit): RunStream {
       // The cursor counts only the crashes of its head. After an operator's command, that message
       // has a new attempt.
       const runsOnce =
-        maxAttempts === 1 && executor.isBatched && (cursor.commanded ?? 0) < one.place.seq;
+        maxAttempts === 1 && executor.isBatched && (cursor.commanded ?? 0) < one.position.seq;
       return [
         // Protection: a replay uses new dedup keys.
         lazyContext(() => anySignal(context.signal, lease.signal()), {
@@ -588,13 +593,13 @@ export function createRunBy(layer: FifoLayer, commit: Commit): RunStream {
         attempts = 0;
         const last = passed.at(-1);
         if (last) ({ blocked } = last);
-        const place = last?.item.place ?? turn.place;
-        if (last) deliveries.moved(place.stream);
-        if (last) deliveries.wake(place.stream, isHeld ? place.seq : place.seq + 1);
+        const position = last?.item.position ?? turn.position;
+        if (last) deliveries.moved(position.stream);
+        if (last) deliveries.wake(position.stream, isHeld ? position.seq : position.seq + 1);
         if (isHeld) continue;
         const [stopped, ...rest] = items;
         giveBack(rest, nack('inProgress'));
-        if (!stops || !stopped) return { last: place, guard, count, stop: undefined };
+        if (!stops || !stopped) return { last: position, guard, count, stop: undefined };
         // No delivery may come for a parked message that a pause or close has left.
         const wait =
           stops.wait ??
@@ -603,10 +608,10 @@ export function createRunBy(layer: FifoLayer, commit: Commit): RunStream {
             executor.isStopped() &&
             waitFor(0));
         // Protection: a timer ends the wait of a stream.
-        const isTimerSet = wait && (await layer.wake?.(place.stream, wait));
+        const isTimerSet = wait && (await layer.wake?.(position.stream, wait));
         // The redelivery sets the timer.
         if (wait && isTimerSet === false)
-          return { last: stopped.place, guard, count, stop: nack('storeUnavailable') };
+          return { last: stopped.position, guard, count, stop: nack('storeUnavailable') };
         // A guard whose own message is done is acked if the message that stopped the stream is
         // safely parked.
         let stop =
@@ -614,15 +619,15 @@ export function createRunBy(layer: FifoLayer, commit: Commit): RunStream {
             ? stops.verdict
             : guard.verdict;
         if (stop.kind === 'nack' && !stopped.delivery)
-          stop = await continueLater(layer, guard, place, stop, firstRetryMs);
-        return { last: stopped.place, guard, count, stop };
+          stop = await continueLater(layer, guard, position, stop, firstRetryMs);
+        return { last: stopped.position, guard, count, stop };
       }
     } catch (error) {
       const verdict = verdictOfError(error);
       const { reason } = verdict;
-      const place = items[0]?.place ?? turn.place;
+      const position = items[0]?.position ?? turn.position;
       telemetry.log.warn(
-        { stream: place.stream, seq: place.seq, reason: textOf(error) },
+        { stream: position.stream, seq: position.seq, reason: textOf(error) },
         'cursor not moved',
       );
       if (reason === 'leaseLost') telemetry.count('ptk.fifo.lease_lost');
@@ -635,7 +640,7 @@ export function createRunBy(layer: FifoLayer, commit: Commit): RunStream {
       else await free(reason === 'failed' ? failed : withLeaseReleased).catch(() => lease.drop());
       giveBack(items.slice(0, begun), verdict);
       giveBack(items.slice(begun), nack('inProgress'));
-      return { last: place, guard, count, stop: verdict };
+      return { last: position, guard, count, stop: verdict };
     }
   };
 }

@@ -19,6 +19,7 @@ import {
   resumed,
   withLeaseReleased,
 } from '../cursor.ts';
+import { sweepSoon } from '../cursor-access.ts';
 import {
   type Arrival,
   arrivalOf,
@@ -35,10 +36,16 @@ import { replayStepBeforeRun, withSearchEnded } from '../replay/decide-replay.ts
 import { confirmsRestore } from '../restore/decide-restore.ts';
 import { meetNewEpoch, unfinishedFormerNameOf, warnOfShortRetention } from '../restore/epochs.ts';
 import { continueForgotten, createCursor, otherNameOf } from '../restore/origins.ts';
-import { type ParkReason, parkedFor, type StreamPosition, sweepSoon } from '../store.ts';
+import { type ParkReason, parkedFor, type StreamPosition } from '../store.ts';
 import { asideNameOf } from '../stream-names.ts';
-import type { RunStream, Turn } from './run.ts';
-import { continueLater, crashLimitOf, phaseOfNextRun, withClockRevision } from './run.ts';
+import {
+  continueLater,
+  crashLimitOf,
+  phaseOfNextRun,
+  type RunStream,
+  type Turn,
+  withClockRevision,
+} from './run.ts';
 
 /** The leased stream, or the reason why the message cannot run now. */
 export type TurnTaken =
@@ -65,7 +72,7 @@ export type TurnTaken =
     };
 
 export type TakeTurn = (
-  place: StreamPosition,
+  position: StreamPosition,
   message: Message,
   /** The sequence number of the delivery on whose behalf the stream is held; 0 for none. */
   by: number,
@@ -80,11 +87,11 @@ export type TakeTurn = (
 /** @returns the message that was already parked at the position */
 export function park(
   { store, deliveries, clock, sweepAfterMs }: FifoLayer,
-  { place, message }: Pick<Turn, 'place' | 'message'>,
+  { position, message }: Pick<Turn, 'position' | 'message'>,
   reason: ParkReason,
 ) {
-  deliveries.parks(place);
-  return store.park(parkedFor(place, message, reason, clock.nowMs(), sweepAfterMs));
+  deliveries.parks(position);
+  return store.park(parkedFor(position, message, reason, clock.nowMs(), sweepAfterMs));
 }
 
 /**
@@ -107,20 +114,22 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
    * because messages may arrive out of order. Each message is parked first so that other deliveries
    * can see it.
    */
-  const start = async (place: StreamPosition, message: Message): Promise<void> => {
-    await park(layer, { place, message }, 'start').catch((error: unknown) => {
+  const start = async (position: StreamPosition, message: Message): Promise<void> => {
+    await park(layer, { position, message }, 'start').catch((error: unknown) => {
       // Other deliveries cannot see a message that is too large to park, but this delivery still
       // sees them.
       if (errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') throw error;
     });
     await pause(clock, layer.startSettleMs);
-    const parked = await store.lowest(consumer, place.stream);
+    const parked = await store.lowest(consumer, position.stream);
     const lowest =
-      parked && (parked.epoch - place.epoch || parked.seq - place.seq) < 0 ? parked : place;
+      parked && (parked.epoch - position.epoch || parked.seq - position.seq) < 0
+        ? parked
+        : position;
     // The first write wins.
     await createCursor(layer, lowest);
     log.info(
-      { stream: place.stream, epoch: lowest.epoch, seq: lowest.seq },
+      { stream: position.stream, epoch: lowest.epoch, seq: lowest.seq },
       'stream starts at the first sequence number seen',
     );
   };
@@ -148,8 +157,8 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
     await layer.wake?.(asideNameOf(stream), waitFor(0));
   };
 
-  return async (place, message, by, seen) => {
-    const key = cursorKeyOf(consumer, place.stream);
+  return async (position, message, by, seen) => {
+    const key = cursorKeyOf(consumer, position.stream);
     const taking = {
       runId: peers.newId(),
       leaseMs: claimLeaseMs(leaseMs, crashLimitOf(layer) === 1, layer.dedup.rowLocks?.leaseMs()),
@@ -159,10 +168,11 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
       maxAttempts: crashLimitOf(layer),
       retriesBlockedAfter: layer.onPoison === 'retry' ? layer.maxAttempts : undefined,
     };
-    const arrival = arrivalOf(message, place);
+    const arrival = arrivalOf(message, position);
     let current = seen
       ? seen.cursor
-      : (layer.deliveries.lastCursorFor(place.stream, arrival) ?? (await settledGet(layer, key)));
+      : (layer.deliveries.lastCursorFor(position.stream, arrival) ??
+        (await settledGet(layer, key)));
     let hasPassed = false;
     for (;;) {
       peers.onCursor(current);
@@ -171,10 +181,10 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
         current = { ...current, record: { ...current.record, runId: '' } };
       const stream =
         current && !isCursorOf(current.record, arrival)
-          ? await otherNameOf(layer, place, message, current.record)
+          ? await otherNameOf(layer, position, message, current.record)
           : undefined;
       if (stream !== undefined) return { kind: 'elsewhere', stream };
-      if (current?.record.blocked && (await resumeIfConfirmed(place.stream, current, arrival))) {
+      if (current?.record.blocked && (await resumeIfConfirmed(position.stream, current, arrival))) {
         current = await settledGet(layer, key);
         hasPassed = true;
         continue;
@@ -183,7 +193,7 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
       if (
         decision.kind === 'early' &&
         schemaAttribute in message.attributes &&
-        (await skipRefused(layer, place, current, arrival.source?.origin))
+        (await skipRefused(layer, position, current, arrival.source?.origin))
       ) {
         current = await settledGet(layer, key);
         continue;
@@ -198,7 +208,7 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
           if (step) {
             const put = await settledPut(layer, key, step.write, expected, 'forever');
             if (put.kind === 'lost') break;
-            const delta = place.seq - step.write.last;
+            const delta = position.seq - step.write.last;
             return { kind: 'early', delta, hasPassed: true, isHeld: false };
           }
           const { write } = decision;
@@ -224,7 +234,7 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
             continue;
           }
           const lease = new Lease(layer, log, { ...put, key, record: cursor, keepMs: 'forever' });
-          if (decision.isRewound) await reportRestore(place, current?.record);
+          if (decision.isRewound) await reportRestore(position, current?.record);
           const touched = Math.max(
             highestTouchedSequence(current?.record ?? {}),
             cursor.commanded ?? 0,
@@ -233,15 +243,15 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
           const isParked = seen?.isParked ?? false;
           return {
             kind: 'turn',
-            turn: { place, message, lease, cursor, touched, readAtMs, isParked },
+            turn: { position, message, lease, cursor, touched, readAtMs, isParked },
           };
         }
         case 'unstarted':
-          await start(place, message);
+          await start(position, message);
           break;
         case 'early': {
-          if (!current && (await continueForgotten(layer, place, message))) break;
-          const outcome = await layer.passOver?.attempt(place, current, seen?.waitingMs);
+          if (!current && (await continueForgotten(layer, position, message))) break;
+          const outcome = await layer.passOver?.attempt(position, current, seen?.waitingMs);
           const isHeld = streamLeaseRemainingMs(current) > 0;
           if (outcome !== 'changed')
             return { ...decision, hasPassed, isHeld, isUndecided: outcome === 'undecided' };
@@ -250,7 +260,7 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
         }
         case 'newEpoch':
           if (!current) return decision;
-          if ((await meetNewEpoch(layer, place, arrival, current, seen?.waitingMs)) === 'waits')
+          if ((await meetNewEpoch(layer, position, arrival, current, seen?.waitingMs)) === 'waits')
             return decision;
           break;
         case 'otherOrigin':
@@ -258,7 +268,7 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
           return { kind: 'elsewhere', stream: message.attributes[attribute.stream] ?? '' };
         case 'old':
         case 'lost': {
-          const retryAfterMs = by === place.seq ? guardedMs(current, place) : 0;
+          const retryAfterMs = by === position.seq ? guardedMs(current, position) : 0;
           if (retryAfterMs > 0) return { kind: 'own', retryAfterMs };
           return { ...decision, cursor: current?.record };
         }
@@ -312,20 +322,20 @@ export function createDrain(layer: FifoLayer, take: TakeTurn, run: RunStream): D
    */
   const next = async (after: StreamPosition, guard: Guard): Promise<Turn | Verdict> => {
     for (let seq = after.seq + 1; ; ) {
-      const place = { ...after, seq };
-      const { cursor, parked } = await store.look(cursorKeyOf(consumer, after.stream), place);
+      const position = { ...after, seq };
+      const { cursor, parked } = await store.look(cursorKeyOf(consumer, after.stream), position);
       if (cursor) refuseUnreadable(cursor.record, 'the cursor of the stream');
       peers.onCursor(cursor);
-      if (parked && !deliveries.mayHaveParked(place)) peers.onForeignParked(parked);
+      if (parked && !deliveries.mayHaveParked(position)) peers.onForeignParked(parked);
       if (!cursor || cursor.record.epoch !== after.epoch) return guard.verdict;
       if (cursor.record.last + 1 !== seq) {
         seq = cursor.record.last + 1;
         continue;
       }
-      const taking = { runId: system.randomId(), leaseMs, by: guard.place.seq, backOffMs };
+      const taking = { runId: system.randomId(), leaseMs, by: guard.position.seq, backOffMs };
       const decision = decideSequence(
         cursor,
-        arrivalOf(parked ?? { attributes: {} }, place),
+        arrivalOf(parked ?? { attributes: {} }, position),
         taking,
         1,
       );
@@ -333,16 +343,16 @@ export function createDrain(layer: FifoLayer, take: TakeTurn, run: RunStream): D
       if (parked && decision.kind === 'backOff') {
         // The guard's redelivery then runs the parked message, sooner than a sweep would.
         if (isShortBackOff(decision.retryAfterMs))
-          return continueLater(layer, guard, place, nack('inProgress', decision.retryAfterMs));
-        await store.postpone(place, system.clock.nowMs() + decision.retryAfterMs);
+          return continueLater(layer, guard, position, nack('inProgress', decision.retryAfterMs));
+        await store.postpone(position, system.clock.nowMs() + decision.retryAfterMs);
       }
-      if (!parked && decision.kind === 'process' && (await passTowardsParked(place, cursor)))
+      if (!parked && decision.kind === 'process' && (await passTowardsParked(position, cursor)))
         continue;
-      if (!parked && isSmall(cursor.record)) deliveries.rests(place.stream, cursor);
+      if (!parked && isSmall(cursor.record)) deliveries.rests(position.stream, cursor);
       if (!parked || decision.kind !== 'process') return guard.verdict;
       // A handler that began now might be stopped at once, which would count as its failure.
-      if (!guard.mayContinue()) return continueLater(layer, guard, place, nack('inProgress'));
-      const taken = await take(place, parked, guard.place.seq, { cursor, isParked: true });
+      if (!guard.mayContinue()) return continueLater(layer, guard, position, nack('inProgress'));
+      const taken = await take(position, parked, guard.position.seq, { cursor, isParked: true });
       if (taken.kind === 'turn') return taken.turn;
       if (taken.kind === 'renamed' || taken.kind === 'waiting') return guard.verdict;
     }
@@ -350,13 +360,13 @@ export function createDrain(layer: FifoLayer, take: TakeTurn, run: RunStream): D
 
   return async (first, begun) => {
     let guard = first;
-    let last = first.place;
+    let last = first.position;
     let count = 0;
     try {
       for (let turn = begun; ; ) {
         if (turn) {
           const held = turn;
-          const end = await deliveries.whileRunning(held.place, () => run(held, guard));
+          const end = await deliveries.whileRunning(held.position, () => run(held, guard));
           ({ guard, last } = end);
           count += end.count;
           if (end.stop) {
