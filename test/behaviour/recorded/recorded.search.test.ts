@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { openFirestore, openPostgres, type TestDatabase } from './databases.ts';
+import { lowLevelScenariosOf, rareCases } from './rare-scenarios.ts';
 import { modes, type Scenario, scenariosOf } from './scenarios.ts';
 import { openStage } from './stage.ts';
 import type { Mode } from './worker.ts';
@@ -26,22 +27,35 @@ async function record(database: TestDatabase, mode: Mode, scenario: Scenario) {
   }
 }
 
-for (const mode of modes) {
-  const name = `${mode.transport}-${mode.handler}${mode.hasStream ? '-stream' : ''}`;
+const nameOf = ({ transport, handler, hasStream }: Mode) =>
+  `${transport}-${handler}${hasStream ? '-stream' : ''}`;
+
+function testRecording(name: string, mode: Mode, scenarios: readonly Scenario[]): void {
   test(`${name} makes the recorded store calls and gives the recorded verdicts`, async () => {
     const lines: string[] = [];
-    for (const scenario of scenariosOf(mode)) {
+    for (const scenario of scenarios) {
       const onFirestore = await record(firestore, mode, scenario);
-      const onPostgres = await record(postgres, mode, scenario);
-      lines.push(
-        `## ${scenario.title}`,
-        `Firestore: ${onFirestore.totals}`,
-        onFirestore.events,
-        `Postgres: ${onPostgres.totals}`,
-        onPostgres.events === onFirestore.events ? 'the same events' : onPostgres.events,
-        '',
-      );
+      lines.push(`## ${scenario.title}`, `Firestore: ${onFirestore.totals}`, onFirestore.events);
+      // The package exports no low-level stores for Postgres.
+      if (mode.transport !== 'low-level') {
+        const { totals, events } = await record(postgres, mode, scenario);
+        lines.push(
+          `Postgres: ${totals}`,
+          events === onFirestore.events ? 'the same events' : events,
+        );
+      }
+      lines.push('');
     }
     await expect(lines.join('\n')).toMatchFileSnapshot(`recordings/${name}.txt`);
   });
+}
+
+for (const mode of modes) testRecording(nameOf(mode), mode, scenariosOf(mode));
+
+for (const { name, modes, scenarios } of rareCases)
+  for (const mode of modes) testRecording(`rare/${name}-${nameOf(mode)}`, mode, scenarios);
+
+for (const hasStream of [false, true]) {
+  const mode = { transport: 'low-level', handler: 'transaction', hasStream } as const;
+  testRecording(`rare/${nameOf(mode)}`, mode, lowLevelScenariosOf(mode));
 }

@@ -22,6 +22,7 @@ function formatArguments(path: string, args: readonly unknown[]): string {
   const [first, record, expected] = args;
   if (path.endsWith('.put'))
     return `${format(first)} ${format(record)}${expected === 'absent' ? ' if absent' : ''}`;
+  if (path === 'inbox.transact') return `${format(first)}${args[3] ? ' without a handler' : ''}`;
   if (path.endsWith('.transact')) {
     const lock = path.startsWith('cursor') ? args[2] : args[3];
     return `${format(first)}${lock ? ' with row locks' : ''}`;
@@ -61,8 +62,12 @@ export function recordingStore(
 
   async function transact(method: Method, [key, work, ...rest]: unknown[]) {
     let fault: CommitFault | undefined;
-    const recordedWork = async (first: Steps<unknown> | unknown[], ...others: unknown[]) => {
-      const given = 'begin' in first ? { begin: () => wrap(first.begin(), 'step.') } : first;
+    const recordedWork = async (
+      first: Steps<unknown> | unknown[] | undefined,
+      ...others: unknown[]
+    ) => {
+      const given =
+        first && 'begin' in first ? { begin: () => wrap(first.begin(), 'step.') } : first;
       const writes = await (work as Method)(given, ...others);
       add(`commit ${format(writes)}`);
       fault = takeFault();

@@ -1,5 +1,17 @@
 import { deadLetter, retry } from '../../../src/entry/index.ts';
-import type { Setup, Stage } from './stage.ts';
+import type { Setup } from './stage.ts';
+import {
+  addWorker,
+  burst,
+  deliver,
+  fail,
+  hang,
+  kill,
+  once,
+  type Step,
+  sweep,
+  wait,
+} from './steps.ts';
 import type { Mode } from './worker.ts';
 
 export type Scenario = Setup & {
@@ -8,24 +20,6 @@ export type Scenario = Setup & {
   readonly hasStream?: boolean;
   readonly steps: readonly Step[];
 };
-type Step = (stage: Stage) => unknown;
-
-const deliver =
-  (...message: Parameters<Stage['deliver']>): Step =>
-  (stage) =>
-    stage.deliver(...message);
-const wait =
-  (seconds: number): Step =>
-  (stage) =>
-    stage.advance(seconds * 1_000);
-const burst: Step = ({ send }) => [1, 2, 3, 4].map((number) => send(number));
-const addWorker: Step = (stage) => stage.addWorker();
-const kill: Step = (stage) => stage.killWorkers();
-const sweep: Step = (stage) => stage.sweep();
-
-const fail = () => Promise.reject(new Error('the handler has failed'));
-const once = (act: () => unknown) => (call: number) => (call === 1 ? act() : undefined);
-const hang = () => new Promise(() => {});
 
 const twoAttempts = { retry: { attempts: 2, minMs: 5_000 } };
 const lastAttempt = {

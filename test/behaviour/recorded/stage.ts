@@ -1,8 +1,10 @@
+import type { SentMessage, TransactionContext } from '../../../src/entry/index.ts';
 import type { OutgoingMessage } from '../../../src/shared/core/message.ts';
 import type { Task } from '../../../src/shared/core/ports.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { FakeSubscription } from '../../support/fakes/fake-subscription.ts';
 import type { TestDatabase } from './databases.ts';
+import { type Action, createProgram } from './program.ts';
 import { type CommitFault, recordingStore } from './recording-store.ts';
 import { createTimeline, type Process } from './timeline.ts';
 import { createTranscript, format } from './transcript.ts';
@@ -15,6 +17,10 @@ export type Setup = Settings & {
   readonly commit?: 'takes 3 s' | 'takes 11 s' | 'is contended' | 'loses its response';
   readonly hasDeadLetterPolicy?: boolean;
   readonly hasOrderingKey?: boolean;
+  /** What each handler call sends in its transaction. */
+  readonly sends?: readonly SentMessage[];
+  /** What another program has done before worker A starts. */
+  readonly history?: Action;
 };
 
 type Attributes = Record<string, string>;
@@ -67,10 +73,15 @@ export async function openStage(database: TestDatabase, mode: Mode, setup: Setup
     return taken;
   };
 
-  async function handle(worker: string, input: Sent | Sent[], { attempt }: { attempt: number }) {
+  async function handle(
+    worker: string,
+    input: Sent | Sent[],
+    { attempt, send }: TransactionContext,
+  ) {
     const names = [input].flat().map(({ attributes }) => attributes.name);
     transcript.count('handler calls');
     transcript.add(`${worker} HANDLER ${names.join(' ')} attempt=${attempt}`);
+    for (const message of setup.sends ?? []) await send(message);
     if (!names.includes('m1')) return;
     if (++counts.calls === 1 && setup.commit) fault = faults[setup.commit];
     const result = await setup.onFirstMessage?.(counts.calls);
@@ -182,6 +193,8 @@ export async function openStage(database: TestDatabase, mode: Mode, setup: Setup
     deliver(message, 1);
   }
 
+  const program = createProgram(database, connect, time, metadataOf(mode, setup));
+  if (setup.history) await program.run(setup.history);
   let newest = await newWorker();
   transcript.clear();
   return {
@@ -190,6 +203,17 @@ export async function openStage(database: TestDatabase, mode: Mode, setup: Setup
     async deliver(number: number, change?: Change) {
       send(number, change);
       await time.advance(1_000);
+    },
+    /** Delivers the message `mN` as the other program has published it, and lets one second pass. */
+    async deliverPublished(number: number) {
+      deliver(program.published(`m${number}`), 1);
+      await time.advance(1_000);
+    },
+    async runProgram(title: string, action: Action) {
+      transcript.add(`another program ${title}`);
+      const messages = (await program.run(action)).map(formatPublished).sort();
+      if (messages.length > 0)
+        transcript.add(`another program has published ${messages.join(', ')}`);
     },
     advance: time.advance,
     async addWorker() {

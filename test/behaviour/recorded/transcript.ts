@@ -4,7 +4,9 @@ import { startMs, type Timeline } from './timeline.ts';
 const shownFields =
   `state last seq epoch started attempts failures crashes deferrals phase name reason
   blocked wait forMs untilMs givenUp skipped isQueued isCopy leaseMs dueAtMs waitsUntilMs record records
-  cursor cursors parked park unpark conflict`.split(/\s+/);
+  cursor cursors parked park unpark conflict source restore isRestore isConfirmed round replay isFinal`.split(
+    /\s+/,
+  );
 const usualValues: Record<string, number> = { epoch: 1, leaseMs: 60_000 };
 
 const seconds = (ms: number): string => `${Math.round(ms) / 1_000}s`;
@@ -18,6 +20,8 @@ function formatObject(value: Record<string, unknown>): string {
   const fields = shownFields
     .filter((name) => !isEmpty(value[name]) && value[name] !== usualValues[name])
     .map((name) => `${name}=${format(value[name])}`);
+  if (value.consumer && value.stream && value.stream !== 's') fields.unshift(String(value.stream));
+  if (value.origin && value.stamp) fields.push(`stamp=${format(Number(value.stamp) / 1_000)}`);
   if (value.runId) fields.unshift('run');
   if (value.retrying) fields.push('retrying');
   return `{${fields.join(' ')}}`;

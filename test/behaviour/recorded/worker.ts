@@ -1,5 +1,12 @@
 import { configOfOptions, toolkitOf } from '../../../src/connect/toolkit.ts';
-import type { SubscribeOptions } from '../../../src/entry/index.ts';
+import {
+  createInbox,
+  createInboxFifo,
+  createOutbox,
+  deadLetterTopic,
+  type SubscribeOptions,
+} from '../../../src/entry/index.ts';
+import { startPull } from '../../../src/entry/pull.ts';
 import { configOf } from '../../../src/runtime/config/config.ts';
 import type { Ports } from '../../../src/runtime/context/ports.ts';
 import { createRuntime } from '../../../src/runtime/runtime.ts';
@@ -8,8 +15,11 @@ import { push } from '../../support/clients/pushes.ts';
 import type { TestDatabase } from './databases.ts';
 
 export type Mode = {
-  /** `function` is the deployed `fifo` function with a stream, and `dedup` without. */
-  readonly transport: 'pull' | 'push' | 'function';
+  /**
+   * `function` is the deployed `fifo` function with a stream, and `dedup` without. `low-level` is
+   * `startPull` around `createInboxFifo` with a stream, and around `createInbox` without.
+   */
+  readonly transport: 'pull' | 'push' | 'function' | 'low-level';
   readonly handler: 'plain' | 'transaction' | 'batch' | 'batch-transaction';
   readonly hasStream: boolean;
 };
@@ -31,6 +41,33 @@ export type Endpoint = {
 
 const queue = 'projects/shop/locations/here/queues/delays';
 
+export async function connectTo(database: TestDatabase, ports: Ports<unknown>) {
+  const config = configOfOptions(
+    { projectId: 'shop', queues: [queue], relay: false, ...database.options },
+    {},
+  );
+  const { toolkit, started } = toolkitOf(createRuntime(config, ports), {} as never);
+  await started;
+  return toolkit;
+}
+
+async function startInbox(
+  { hasStream }: Mode,
+  { shadow, dedup = {}, fifo = {} }: SubscribeOptions,
+  { store, broker, system, log }: Ports<unknown>,
+  handler: () => Promise<undefined>,
+): Promise<undefined> {
+  const { inbox, cursors, cursorTransactions: transactions, streams } = await store();
+  const deadLetters = deadLetterTopic(broker.publisher, 'dead');
+  const outbox = createOutbox({ streams, system });
+  const parts = { consumer: 'orders', system, log, deadLetters, outbox, shadow };
+  const layer = hasStream
+    ? createInboxFifo({ ...parts, store: cursors, transactions, inbox, dedup, options: fifo })
+    : createInbox({ ...parts, store: inbox, options: dedup });
+  const { subscription } = await broker.pull('orders');
+  startPull({ subscription, handle: layer(handler), deadLetters, system, log });
+}
+
 /** Starts the real runtime on the subscription `orders`, as a program or a function does. */
 export async function startWorker(
   mode: Mode,
@@ -39,6 +76,7 @@ export async function startWorker(
   ports: Ports<unknown>,
   handle: () => Promise<undefined>,
 ): Promise<Endpoint | undefined> {
+  if (mode.transport === 'low-level') return startInbox(mode, options ?? {}, ports, handle);
   const transaction = mode.handler.endsWith('transaction');
   if (mode.transport === 'function') {
     const config = configOf(mode.hasStream ? 'fifo' : 'dedup', {
@@ -60,12 +98,7 @@ export async function startWorker(
       sweep: () => service.commands?.['/sweep']?.(),
     };
   }
-  const config = configOfOptions(
-    { projectId: 'shop', queues: [queue], relay: false, ...database.options },
-    {},
-  );
-  const { toolkit, started } = toolkitOf(createRuntime(config, ports), {} as never);
-  await started;
+  const toolkit = await connectTo(database, ports);
   const divert = { publisher: ports.broker.publisher, topic: 'lane' };
   const all = {
     transaction,
