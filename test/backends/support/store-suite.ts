@@ -4,15 +4,12 @@ import { neverScheduled } from '../../../src/shared/delay/decide.ts';
 import { ledgerKeyOf } from '../../../src/shared/delay/ledger.ts';
 import type { ConsumerRecord } from '../../../src/shared/fifo/joining/consumers.ts';
 import { planNumbers, type RelayLease } from '../../../src/shared/outbox/decide.ts';
-import { batchTransactionsContract } from '../../../src/testing/contracts/batch-transactions.ts';
 import {
   type ContractHooks,
   downTests,
   type OpenStore,
 } from '../../../src/testing/contracts/contract.ts';
-import { deadLetterStoreContract } from '../../../src/testing/contracts/dead-letter-store.ts';
 import { delayLedgerContract } from '../../../src/testing/contracts/delay-ledger.ts';
-import { delayTransactionsContract } from '../../../src/testing/contracts/delay-transactions.ts';
 import { fifoStoreContract } from '../../../src/testing/contracts/fifo-store.ts';
 import { fifoTransactionsContract } from '../../../src/testing/contracts/fifo-transactions.ts';
 import { inboxStoreContract } from '../../../src/testing/contracts/inbox-store.ts';
@@ -24,6 +21,9 @@ import {
   recordTests,
 } from '../../../src/testing/contracts/record-store.ts';
 import { streamStoreContract } from '../../../src/testing/contracts/stream-store.ts';
+import { batchTransactionsContract } from '../../support/databases/contracts/batch-transactions.ts';
+import { deadLetterStoreContract } from '../../support/databases/contracts/dead-letter-store.ts';
+import { delayTransactionsContract } from '../../support/databases/contracts/delay-transactions.ts';
 
 /** An empty store, and a write of the user's own for its transactions. */
 export type StoreUnderTest<Transaction> = {

@@ -6,10 +6,10 @@ import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { hash } from '../../../src/shared/core/message.ts';
 import { readMessage } from '../../../src/shared/operations/diagnosis/read-message.ts';
 import { readStream } from '../../../src/shared/operations/diagnosis/read-stream.ts';
-import { deadLetterRecordOf } from '../../../src/testing/contracts/dead-letter-store.ts';
 import { fetchPage } from '../../support/clients/plain-page.ts';
 import { secret } from '../../support/data/secret.ts';
 import { newKeyPrefix } from '../../support/data/unique-names.ts';
+import { deadLetterRecordOf } from '../../support/databases/contracts/dead-letter-store.ts';
 import { onFirestore } from '../../support/databases/database-under-test.ts';
 import {
   consoleWorlds,

@@ -4,7 +4,7 @@ import type { DelayTransactions } from '../../../src/shared/delay/transactional.
 import {
   type DelayTransactionsUnderTest,
   delayTransactionsContract,
-} from '../../../src/testing/contracts/delay-transactions.ts';
+} from '../../support/databases/contracts/delay-transactions.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
 import { type Broken, findsBrokenStores } from '../../support/fakes/broken-stores.ts';
 import { patientSystem as system } from '../../support/time/patient-system.ts';

@@ -12,10 +12,10 @@ import {
 import { importDeadLetters } from '../../../src/shared/failures/dead-letters/import.ts';
 import type { DeadLetterRecord } from '../../../src/shared/failures/dead-letters/store.ts';
 import type { DeadLetterSubscription } from '../../../src/shared/failures/redrive/subscription.ts';
-import { deadLetterRecordOf } from '../../../src/testing/contracts/dead-letter-store.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { givenUp } from '../../support/data/given-up-messages.ts';
 import { secret } from '../../support/data/secret.ts';
+import { deadLetterRecordOf } from '../../support/databases/contracts/dead-letter-store.ts';
 import { databaseOptions } from '../../support/databases/database-under-test.ts';
 import { storedIn } from '../../support/databases/stored-rows.ts';
 import { connections } from '../../support/setups/connected.ts';

@@ -17,9 +17,9 @@ import {
   mayPrecedeRetry,
 } from '../../../src/shared/failures/dead-letters/decide.ts';
 import type { DeadLetterRecord } from '../../../src/shared/failures/dead-letters/store.ts';
-import { deadLetterRecordOf as recordOf } from '../../../src/testing/contracts/dead-letter-store.ts';
 import { dedupRecordOf } from '../../../src/testing/contracts/record-store.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
+import { deadLetterRecordOf as recordOf } from '../../support/databases/contracts/dead-letter-store.ts';
 
 const stored = (more: Partial<DeadLetterRecord>, ageMs = 0) => ({
   record: recordOf(more),

@@ -1,9 +1,13 @@
 import assert from 'node:assert/strict';
-import type { Store } from '../../shared/backends/store/store.ts';
-import { lazy } from '../../shared/core/lazy.ts';
-import { neverScheduled } from '../../shared/delay/decide.ts';
-import { ledgerKeyOf } from '../../shared/delay/ledger.ts';
-import { assertStored, type ContractHooks, type OpenStore } from './contract.ts';
+import type { Store } from '../../../../src/shared/backends/store/store.ts';
+import { lazy } from '../../../../src/shared/core/lazy.ts';
+import { neverScheduled } from '../../../../src/shared/delay/decide.ts';
+import { ledgerKeyOf } from '../../../../src/shared/delay/ledger.ts';
+import {
+  assertStored,
+  type ContractHooks,
+  type OpenStore,
+} from '../../../../src/testing/contracts/contract.ts';
 
 export type DelayTransactionsUnderTest<Transaction> = Pick<
   Store<Transaction>,

@@ -1,11 +1,15 @@
 import assert from 'node:assert/strict';
-import type { Store } from '../../shared/backends/store/store.ts';
-import { system } from '../../shared/core/time.ts';
-import type { BatchWrites } from '../../shared/fifo/batch/store.ts';
-import { cursorKeyOf } from '../../shared/fifo/cursor.ts';
-import { assertStored, type ContractHooks, type OpenStore } from './contract.ts';
-import { cursorOf, parkedAt } from './fifo-store.ts';
-import { dedupRecordOf, written } from './record-store.ts';
+import type { Store } from '../../../../src/shared/backends/store/store.ts';
+import { system } from '../../../../src/shared/core/time.ts';
+import type { BatchWrites } from '../../../../src/shared/fifo/batch/store.ts';
+import { cursorKeyOf } from '../../../../src/shared/fifo/cursor.ts';
+import {
+  assertStored,
+  type ContractHooks,
+  type OpenStore,
+} from '../../../../src/testing/contracts/contract.ts';
+import { cursorOf, parkedAt } from '../../../../src/testing/contracts/fifo-store.ts';
+import { dedupRecordOf, written } from '../../../../src/testing/contracts/record-store.ts';
 
 /** A store, and a write of the user's own for its transactions. */
 export type BatchTransactionsUnderTest<Transaction> = {

@@ -1,12 +1,16 @@
 import assert from 'node:assert/strict';
-import { lazy } from '../../shared/core/lazy.ts';
+import { lazy } from '../../../../src/shared/core/lazy.ts';
 import type {
   DeadLetterQuery,
   DeadLetterRecord,
   DeadLetterStore,
-} from '../../shared/failures/dead-letters/store.ts';
-import { assertStored, type ContractHooks, type OpenStore } from './contract.ts';
-import { recordTests } from './record-store.ts';
+} from '../../../../src/shared/failures/dead-letters/store.ts';
+import {
+  assertStored,
+  type ContractHooks,
+  type OpenStore,
+} from '../../../../src/testing/contracts/contract.ts';
+import { recordTests } from '../../../../src/testing/contracts/record-store.ts';
 
 const owner = { consumer: 'billing', subscription: 'orders' };
 const keepMs = 60_000;
