@@ -17,8 +17,7 @@ const internalTypes =
 
 /** The label of the list that names an export, or `undefined` if this page describes it. */
 function listOf(declaration: Declaration): string | undefined {
-  const { name, isDeprecated } = declaration;
-  if (isDeprecated) return 'Deprecated, and exported only for backward compatibility';
+  const { name } = declaration;
   if (internalTypes.includes(name))
     return 'Internal types (the [protocol](../internals/protocol.md) describes the stored records)';
   if (typesOnOptionsPage.includes(name)) return 'Described under [options](options.md)';
@@ -37,12 +36,9 @@ function withSupportingTypes(declaration: Declaration, shown: Set<string>): stri
 
 function exportSection(declaration: Declaration, shown: Set<string>): string {
   const { name, docs } = declaration;
-  const options = optionTables[name];
   return paragraphs(
     `### ${name}`,
-    options
-      ? numericOptionsTable(options)
-      : codeBlock('ts', withSupportingTypes(declaration, shown)),
+    codeBlock('ts', withSupportingTypes(declaration, shown)),
     ...docs.map(proseOf),
   );
 }
@@ -50,10 +46,20 @@ function exportSection(declaration: Declaration, shown: Set<string>): string {
 const namesOf = (declarations: readonly Declaration[]): string =>
   declarations.map(({ name }) => code(name)).join(', ');
 
+function deprecationsTable(): string {
+  const all = entries.flatMap(({ exported }) => exported);
+  const notes = [...new Set(all.flatMap(({ deprecation }) => deprecation ?? []))];
+  return table(
+    ['Exports', 'Replacement'],
+    notes.map((note) => [namesOf(all.filter(({ deprecation }) => deprecation === note)), note]),
+  );
+}
+
 /** `docs/reference/low-level-api.md`: every export that the main page leaves out. */
 export function renderLowLevelApi(): string {
   const shown = new Set<string>();
-  const all = entries.map(({ name, exported }) => {
+  const all = entries.map(({ name, exported: everything }) => {
+    const exported = everything.filter(({ deprecation }) => deprecation === undefined);
     const described = exported.filter((each) => listOf(each) === undefined);
     const labels = [...new Set(exported.flatMap((each) => listOf(each) ?? []))];
     const lists = labels.map(
@@ -84,6 +90,15 @@ export function renderLowLevelApi(): string {
       ...lists,
       ...[...values, ...types].map((each) => exportSection(each, shown)),
     ]),
+    '## Numeric options',
+    'A component takes these in its `options` member.',
+    ...Object.entries(optionTables).flatMap(([name, options]) => [
+      `### Options for ${name.replace(/Options$/, '')} components`,
+      numericOptionsTable(options),
+    ]),
+    '## Deprecated exports',
+    'These exports still work, and log no warning.',
+    deprecationsTable(),
   );
 }
 

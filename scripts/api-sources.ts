@@ -1,5 +1,6 @@
 import { posix } from 'node:path';
 import { nameOf, nodesOf, type SyntaxNode, textOf } from '../test/rules/source.ts';
+import { deprecationIn } from './api-docstrings.ts';
 
 /** Something that a file declares. */
 export type Declaration = {
@@ -11,7 +12,8 @@ export type Declaration = {
   readonly overloads: readonly SyntaxNode[];
   /** The docstring, or that of each overload, last first. */
   readonly docs: readonly string[];
-  readonly isDeprecated: boolean;
+  /** What to use instead, if it is deprecated. */
+  readonly deprecation: string | undefined;
 };
 
 type Place = { readonly file: string; readonly name: string };
@@ -19,7 +21,7 @@ type Source = {
   readonly declared: ReadonlyMap<string, Declaration>;
   /** The origin of each name that is imported, re-exported or renamed. */
   readonly places: ReadonlyMap<string, Place>;
-  readonly exported: ReadonlyMap<string, { readonly isDeprecated: boolean }>;
+  readonly exported: ReadonlyMap<string, Pick<Declaration, 'deprecation'>>;
   /** The files of `export *`. */
   readonly stars: readonly string[];
 };
@@ -72,7 +74,9 @@ function sourceOf(file: string): Source {
         places.set(name, { file: target ?? file, name: there });
       if (!isImport)
         exported.set(name, {
-          isDeprecated: text.slice(beforeSpecifier, startOf(specifier)).includes('@deprecated'),
+          deprecation: deprecationIn(
+            docstringEnding(text.slice(beforeSpecifier, startOf(specifier))),
+          ),
         });
       beforeSpecifier = endOf(specifier);
     }
@@ -81,7 +85,7 @@ function sourceOf(file: string): Source {
     for (const each of node.type === 'VariableDeclaration' ? listOf(node.declarations) : [node]) {
       const name = nameOf(each.id);
       if (name === '') continue;
-      const isDeprecated = doc.includes('@deprecated');
+      const deprecation = deprecationIn(doc);
       const earlier = declared.get(name);
       const overloads = [
         ...(earlier?.overloads ?? []),
@@ -93,9 +97,9 @@ function sourceOf(file: string): Source {
         node: each,
         overloads,
         docs: [doc, ...(earlier?.docs ?? [])],
-        isDeprecated,
+        deprecation,
       });
-      if (statement.type === 'ExportNamedDeclaration') exported.set(name, { isDeprecated });
+      if (statement.type === 'ExportNamedDeclaration') exported.set(name, { deprecation });
     }
   }
   const source = { declared, places, exported, stars };
@@ -122,9 +126,9 @@ export function declarationOf(file: string, name: string): Declaration | undefin
 /** Everything that a file exports, in its order. */
 export function exportsOf(file: string): readonly Declaration[] {
   const { exported, stars } = sourceOf(file);
-  const own = [...exported].flatMap(([name, { isDeprecated }]) => {
+  const own = [...exported].flatMap(([name, { deprecation }]) => {
     const found = declarationOf(file, name);
-    return found ? [{ ...found, isDeprecated: isDeprecated || found.isDeprecated }] : [];
+    return found ? [{ ...found, deprecation: deprecation ?? found.deprecation }] : [];
   });
   return [...own, ...stars.flatMap(exportsOf)];
 }

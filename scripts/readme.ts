@@ -49,7 +49,7 @@ type Option = (typeof options)[number];
 
 /** The functions that take the options that no deployable reads. */
 const takers: Readonly<Record<string, string>> = {
-  dedupOptions: '`createDedup`, `createInbox`, `createIdempotent`',
+  dedupOptions: '`createDedup`, `createIdempotent`',
   versionedOptions: '`createVersioned`',
   pullOptions: '`startPull`',
   outboxOptions: '`createSequencer`',

@@ -8,7 +8,7 @@ import type { OptionTable } from '../src/shared/core/options.ts';
 import { dedupOptions } from '../src/shared/dedup/options.ts';
 import { batchLimitsOf } from '../src/shared/fifo/batch/options.ts';
 import { fifoOptions } from '../src/shared/fifo/options.ts';
-import { defaultIn, summaryOf } from './api-docstrings.ts';
+import { defaultIn, deprecationIn, summaryOf } from './api-docstrings.ts';
 import { type Member, membersOfType, nestedMembersOf } from './api-members.ts';
 import { code, escaped, generatedPage, paragraphs, table } from './markdown.ts';
 
@@ -98,7 +98,6 @@ const calls: readonly Call[] = [
     },
     descriptions: {
       batch: 'Passes several messages to each handler call ([batches](../batches.md)).',
-      'pull.concurrency': 'The same setting as `concurrency`, which it overrides with a warning.',
       'rate.perSecond': 'The maximum number of handler calls that this process starts per second.',
       'fifo.startAt':
         "The sequence number at which the consumer starts a stream that it has not seen before, or `'firstSeen'`.",
@@ -196,9 +195,18 @@ function callSection(call: Call): string {
     const members = call.members.flatMap(({ name, file, node }) =>
       name === group ? nestedMembersOf(file, node) : [],
     );
+    const deprecated = members.filter(({ doc }) => deprecationIn(doc) !== undefined);
+    const descriptions = {
+      ...call.descriptions,
+      ...Object.fromEntries(
+        deprecated.map(({ name, doc }) => [`${group}.${name}`, summaryOf(doc)]),
+      ),
+    };
     const rows = [
-      ...members.map((member) => optionRow(call, member, `${group}.`)),
-      ...numericRows(numeric, `${group}.`, call),
+      ...members
+        .filter(({ name }) => !(name in numeric))
+        .map((member) => optionRow(call, member, `${group}.`)),
+      ...numericRows(numeric, `${group}.`, { ...call, descriptions }),
     ];
     return [`### ${group}`, table(head, rows)];
   });

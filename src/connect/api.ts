@@ -220,7 +220,7 @@ export type SubscribeOptions<Value = Parsed> = AdoptionOptions &
     /**
      * The longest time for one handler call, from 1 ms to 7 days. After it, the signal aborts, a
      * transaction is rolled back, the attempt fails and its slot is free (`docs/handlers.md`).
-     * @default no timeout other than `dedup.maxRunMs`
+     * @default no timeout, but a handler is aborted after one day
      */
     readonly timeoutMs?: number | undefined;
     /**
@@ -236,14 +236,32 @@ export type SubscribeOptions<Value = Parsed> = AdoptionOptions &
      */
     readonly deliverEarly?: boolean | undefined;
     /** Tunes deduplication: leases, key retention and timeouts. */
-    readonly dedup?: Partial<Options<typeof dedupOptions>> | undefined;
+    readonly dedup?:
+      | (Omit<Partial<Options<typeof dedupOptions>>, 'maxAttempts' | 'maxRunMs'> & {
+          /** @deprecated Use `retry.attempts` (`docs/upgrading.md`). */
+          readonly maxAttempts?: number;
+          /** @deprecated Use `timeoutMs` (`docs/upgrading.md`). */
+          readonly maxRunMs?: number;
+        })
+      | undefined;
     /** Tunes ordered delivery, and what happens when a stream cannot continue. */
     readonly fifo?:
-      | (Partial<Options<typeof fifoOptions>> &
-          Partial<Pick<FifoParts, 'onPoison' | 'onNewEpoch' | 'startAt'>>)
+      | (Omit<Partial<Options<typeof fifoOptions>>, 'maxAttempts'> &
+          Partial<Pick<FifoParts, 'onPoison' | 'onNewEpoch' | 'startAt'>> & {
+            /**
+             * @deprecated Use `retry.attempts`, with `fifo.onPoison: 'retry'` for unlimited attempts
+             * (`docs/upgrading.md`).
+             */
+            readonly maxAttempts?: number;
+          })
       | undefined;
     /** Tunes the streaming pull. Not available in `receive`. */
-    readonly pull?: Partial<Options<typeof pullOptions>> | undefined;
+    readonly pull?:
+      | (Omit<Partial<Options<typeof pullOptions>>, 'concurrency'> & {
+          /** @deprecated Use the top-level option `concurrency`. */
+          readonly concurrency?: number;
+        })
+      | undefined;
   };
 
 /** The options of `receive`: those of `subscribe` except `pull`, plus the push options. */

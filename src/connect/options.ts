@@ -182,6 +182,20 @@ export function checkedConnect<Transaction>(
   return options;
 }
 
+/** The deprecated options of `subscribe`, each with the option that messages suggest instead. */
+export const replacedOptions: Readonly<Record<string, string>> = {
+  'dedup.maxAttempts': 'retry.attempts',
+  'dedup.maxRunMs': 'timeoutMs',
+  'fifo.maxAttempts': 'retry.attempts',
+  'pull.concurrency': 'concurrency',
+};
+
+const replacementHints = Object.fromEntries(
+  Object.entries(replacedOptions).flatMap(([path, option]) =>
+    [path, path.replace(/^\w+\./, '')].map((name) => [name, `Use ${option}`]),
+  ),
+);
+
 export function checkedSubscribe(
   subscription: string,
   given: AnySubscribeOptions | undefined,
@@ -194,7 +208,7 @@ export function checkedSubscribe(
     ...adoptionHints,
     flowControl: 'Use concurrency',
     ...hint(['tx', 'trx', 'txn'], 'Did you mean transaction?'),
-    'retry.maxAttempts': 'Use retry.attempts',
+    ...replacementHints,
     ...hint(['token', 'endpoint'], 'It is an option of receive, which handles push subscriptions'),
     ...hint(['audience', 'account'], 'It belongs in the token option of receive'),
     pull: 'It is an option of subscribe; receive takes concurrency and closeTimeoutMs',
@@ -232,7 +246,7 @@ export function checkedSubscribe(
     );
   if (concurrency !== undefined && (pull?.concurrency ?? concurrency) !== concurrency)
     warn?.(
-      `subscribe: pull.concurrency (${pull?.concurrency}) overrides concurrency (${concurrency}); set only one of them`,
+      `subscribe: pull.concurrency (${pull?.concurrency}) overrides concurrency (${concurrency}); remove pull.concurrency`,
     );
   return options;
 }
@@ -243,9 +257,10 @@ export function checkedSubscribe(
  */
 export function ignoredVariables(
   environment: Environment,
-  { concurrency, ...options }: SubscribeOptions,
+  options: SubscribeOptions,
 ): Record<string, string> {
-  const given = { ...options, pull: { concurrency, ...options.pull } };
+  const isSet = (path: string) =>
+    path.split('.').reduce<unknown>((value, name) => Object(value)[name], options) !== undefined;
   const ignored: Record<string, string> = {};
   const mode = environment.DEDUP_MODE;
   const variables = {
@@ -260,9 +275,11 @@ export function ignoredVariables(
     if (option && environment[env] && options[option] === undefined) ignored[env] = option;
   const tables = { dedup: dedupOptions, fifo: fifoOptions, pull: pullOptions };
   for (const [group, table] of Object.entries(tables))
-    for (const [option, { env }] of Object.entries(table))
-      if (environment[env] && Reflect.get(given, group)?.[option] === undefined)
-        ignored[env] = `${group}.${option}`;
+    for (const [option, { env }] of Object.entries(table)) {
+      const path = `${group}.${option}`;
+      const suggested = replacedOptions[path] ?? path;
+      if (environment[env] && !isSet(path) && !isSet(suggested)) ignored[env] = suggested;
+    }
   return ignored;
 }
 

@@ -38,7 +38,7 @@ export {
   rejectedDeadLetters,
 } from '../shared/backends/transports/dead-letters.ts';
 export {
-  /** @deprecated The options reference lists the defaults and ranges. */ pullOptions,
+  /** @deprecated The low-level reference lists the defaults and ranges. */ pullOptions,
 } from '../shared/backends/transports/pull.ts';
 export {
   checkSubscription,
@@ -92,12 +92,12 @@ export {
 export {
   /** @deprecated Use `ptk.subscribe` with `transaction: true`. */ createInbox,
   type InboxContext,
-  type InboxParts,
+  /** @deprecated Use `ptk.subscribe` with `transaction: true`. */ type InboxParts,
   type InboxStore,
 } from '../shared/dedup/inbox.ts';
 export {
-  /** @deprecated The options reference lists the defaults and ranges. */ dedupOptions,
-  /** @deprecated The options reference lists the defaults and ranges. */ versionedOptions,
+  /** @deprecated The low-level reference lists the defaults and ranges. */ dedupOptions,
+  /** @deprecated The low-level reference lists the defaults and ranges. */ versionedOptions,
 } from '../shared/dedup/options.ts';
 export type { Evidence, FirstResult, Replay } from '../shared/dedup/outcomes.ts';
 export {
@@ -109,7 +109,7 @@ export type { DispatchedTask, Released, ReleaseParts } from '../shared/delay/dis
 export type { DelayLedger, DelayRecord, DelayState } from '../shared/delay/ledger.ts';
 export { createDelay, type DelayParts } from '../shared/delay/on-message.ts';
 export {
-  /** @deprecated The options reference lists the defaults and ranges. */ delayOptions,
+  /** @deprecated The low-level reference lists the defaults and ranges. */ delayOptions,
 } from '../shared/delay/options.ts';
 export { createRelease } from '../shared/delay/release.ts';
 export { createRepair, type Repaired, type RepairParts } from '../shared/delay/repair.ts';
@@ -144,12 +144,12 @@ export { createFifo, type FifoHandler } from '../shared/fifo/fifo.ts';
 export type { Gaps, Lane } from '../shared/fifo/options.ts';
 export {
   type FifoParts,
-  /** @deprecated The options reference lists the defaults and ranges. */ fifoOptions,
+  /** @deprecated The low-level reference lists the defaults and ranges. */ fifoOptions,
 } from '../shared/fifo/options.ts';
 export type { Sweep } from '../shared/fifo/parking/sweep.ts';
 export {
   /** @deprecated Use `ptk.subscribe` with `transaction: true`. */ createInboxFifo,
-  type InboxFifoParts,
+  /** @deprecated Use `ptk.subscribe` with `transaction: true`. */ type InboxFifoParts,
 } from '../shared/fifo/run/inbox-fifo.ts';
 export type {
   CursorWrite,
@@ -163,7 +163,7 @@ export type {
 export type { Stats, SubscriptionStats } from '../shared/operations/overview/stats.ts';
 export type { Counter, Entry, RelayLease } from '../shared/outbox/decide.ts';
 export {
-  /** @deprecated The options reference lists the defaults and ranges. */ outboxOptions,
+  /** @deprecated The low-level reference lists the defaults and ranges. */ outboxOptions,
 } from '../shared/outbox/options.ts';
 export type { OutboxDraft, SequencedDraft } from '../shared/outbox/outbox.ts';
 export { createOutbox, type Outbox, type OutboxParts, type Sent } from '../shared/outbox/outbox.ts';

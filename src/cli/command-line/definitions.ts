@@ -371,7 +371,7 @@ export const planFlags = {
     type: 'string',
     bare: 'outbox',
     value: 'HOW',
-    about: 'ordered delivery: outbox (the default), compact or direct',
+    about: 'ordered delivery: outbox (the default), compact or direct (deprecated)',
     choices: orders,
   },
   streams: {

@@ -50,7 +50,11 @@ export const metrics = {
     kind: 'counter',
     about: 'Attempts whose key was taken over by another attempt',
   },
-  'ptk.dedup.given_up': { kind: 'counter', about: 'Handlers that exceeded `maxRunMs`' },
+  'ptk.dedup.given_up': {
+    kind: 'counter',
+    about:
+      'Handlers that exceeded their maximum run time, by default one day (one hour in a deployed function)',
+  },
   'ptk.dedup.record_lost': {
     kind: 'counter',
     about: 'Records that the store lost while their handler was running',

@@ -17,7 +17,8 @@ export type Rule = {
 export type Shape<Given = Record<string, unknown>> = { readonly [Name in keyof Given]-?: Rule };
 /**
  * A sentence for each name or dotted path that is often tried here, but is spelled differently or
- * belongs to another call.
+ * belongs to another call. A nested option that exists and has a hint is deprecated, so it is not
+ * suggested for a misplaced name.
  */
 export type Hints = Readonly<Record<string, string>>;
 
@@ -93,7 +94,8 @@ export function checkedOptions<Given extends object>(
     if (path !== '' && Object.hasOwn(hints, path + name)) return `. ${hints[path + name]}`;
     const places = Object.hasOwn(shape, name) ? [`the top level, { ${name} }`] : [];
     for (const [outer, rule] of Object.entries(shape))
-      if (Object.hasOwn(rule.shape ?? {}, name)) places.push(`${outer}.${name}`);
+      if (Object.hasOwn(rule.shape ?? {}, name) && !Object.hasOwn(hints, `${outer}.${name}`))
+        places.push(`${outer}.${name}`);
     if (places.length > 0) return `. It belongs at ${places.join(' or ')}`;
     return Object.hasOwn(hints, name) ? `. ${hints[name]}` : didYouMean(name, candidates);
   };

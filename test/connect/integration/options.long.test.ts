@@ -56,7 +56,7 @@ describe('the toolkit refuses', () => {
     ptk.delays.reschedule('id', when as never);
   test.each<[string, (ptk: Toolkit) => Promise<unknown>]>([
     ['Did you mean topic?', subscribe({ topics: 'orders' })],
-    ['It belongs at dedup.maxAttempts or fifo.maxAttempts', subscribe({ maxAttempts: 3 })],
+    ['Use retry.attempts', subscribe({ maxAttempts: 3 })],
     ['Use retry.attempts', subscribe({ retry: { maxAttempts: 3 } })],
     [
       'The handler comes before the options',
@@ -285,7 +285,7 @@ test('subscribe warns of a variable that only the functions read, unless its opt
   await ptk.subscribe('billing', () => {}, { fifo: { maxAttempts: 2 } });
   await ptk.close();
   expect(log.warn.mock.calls.map(([, text]) => text)).toEqual([
-    'connect ignores DEDUP_MAX_ATTEMPTS; give subscribe the option dedup.maxAttempts',
+    'connect ignores DEDUP_MAX_ATTEMPTS; give subscribe the option retry.attempts',
   ]);
 });
 

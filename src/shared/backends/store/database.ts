@@ -20,7 +20,8 @@ export type DatabaseParts = {
 export type OpenedStore<Transaction> = Store<Transaction> & { close(): Promise<void> };
 
 /**
- * The type of the `database` option of `connect`. Several connections can share one.
+ * The type of the `database` option of `connect`. Several connections can share a database. Its
+ * members are internal.
  * @typeParam Transaction the transaction type that handlers receive
  */
 export type Database<Transaction> = {
