@@ -9,8 +9,6 @@ const renewEveryMs = 3_000;
 /** Runs that cannot be cleaned up are forgotten in the end. */
 const mostRuns = 20;
 
-export type Lock = ReturnType<typeof createLock>;
-
 /**
  * Lets one run at a time use the probe subscription. A run is listed in the lock before it creates
  * anything, so the next one cleans up after it.

@@ -26,8 +26,6 @@ const workersFirstMs = 1_000;
 /** The cancelled probe is never due while a run lasts. */
 const cancelledDelayMs = 3 * 3_600_000;
 
-export type Probes = ReturnType<typeof createProbes>;
-
 /**
  * The probes of one run. They use the runtime of `connect`, without its relay and without the
  * user's dead-letter topic.

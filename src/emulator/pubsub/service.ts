@@ -26,8 +26,6 @@ import { openStream, type PullStream, streamsEnded } from './streaming.ts';
 import { subscriberMethods } from './subscriber-methods.ts';
 import type { TopicSettings } from './topic-settings.ts';
 
-export type { BacklogMessage, HistoryEvent, SubscriptionSettings, TopicSettings };
-
 export type PubsubEmulator = {
   register(server: Registry): void;
   /** Handles REST requests under /v1. */

@@ -18,9 +18,6 @@ import { createSender } from './sender.ts';
 import { createTaskIds } from './task-ids.ts';
 import { createTaskMethods } from './task-methods.ts';
 
-export { type AppEngineFront, createAppEngineFront } from './app-engine-front.ts';
-export type { InspectedQueue, PendingTask } from './inspection.ts';
-
 export type TasksEmulator = Inspection & {
   register(server: Registry): void;
   /**
