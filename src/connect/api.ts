@@ -49,7 +49,7 @@ export type ConnectOptions<Transaction = FirestoreTransaction> = Hooks & {
   readonly projectId?: string | undefined;
   /**
    * `true` starts an emulator in this process and stops it on `close`. To share an emulator, pass
-   * the result of `startEmulator`. Under `useEmulator`, `true` uses the emulator of the test.
+   * the result of `startEmulator`. To use the emulator of `useEmulator`, omit this option.
    * @default `false`
    */
   readonly emulator?: boolean | Emulator | undefined;
@@ -729,7 +729,7 @@ export type Toolkit<Transaction = FirestoreTransaction> = {
    * process does not pull.
    * @throws INVALID_SETTINGS on Google Cloud and on Google's emulators; SERVICE_UNAVAILABLE after
    * `timeoutMs` (60 s by default), listing the unfinished work; the handler's own error if a message
-   * fails 10 times without a back-off or an attempt limit
+   * keeps failing without a back-off or an attempt limit
    */
   settled(options?: { readonly timeoutMs?: number | undefined }): Promise<void>;
   /**

@@ -8,7 +8,7 @@ import { invalid } from '../shared/core/errors.ts';
 import { checkedOptions, is, type Shape } from '../shared/core/option-checks.ts';
 import { warnOnce } from '../shared/core/warn-once.ts';
 import type { Applications } from './applications.ts';
-import { earlyConnectionWarning } from './decide.ts';
+import { earlyConnectionWarning, separateEmulatorWarning } from './decide.ts';
 
 /**
  * The hooks of a test runner: Vitest's `beforeAll`, `afterEach` and `afterAll`, or `before`,
@@ -62,7 +62,7 @@ export type EmulatorInUse<
  * after the last test. A test fails if it leaves behind a subscriber, listener or task that it
  * created directly.
  *
- * An application that calls `connect` itself uses this emulator and its time, even with
+ * An application that calls `connect` itself uses this emulator and its time, unless it passes
  * `emulator: true`. On Postgres, each test gets a temporary schema for the toolkit's tables; your
  * tables are not reset (`docs/testing.md`).
  *
@@ -133,9 +133,14 @@ export function useEmulator<T extends Time = Time, Transaction = FirestoreTransa
   };
   const suite: TestSuite = {
     state: 'new',
-    async connect(...call) {
+    async connect(own, open) {
+      // The options have not been validated yet.
+      if (Object(own).emulator === true) {
+        warnOnce(own.log, separateEmulatorWarning);
+        return open(own);
+      }
       starting ??= start();
-      return (await starting).connect(...call);
+      return (await starting).connect(own, open);
     },
   };
   const { suites, unmanaged } = testRegistry();

@@ -258,6 +258,7 @@ export function createConnectionGroup() {
         record(
           failure,
           busyHere().flatMap(({ id, isHandler }) => (isHandler ? id : [])),
+          runs(),
         );
     },
     /** Manual time calls each member, and the first member waits for all of them. */

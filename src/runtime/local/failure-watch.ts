@@ -10,38 +10,60 @@ export type HandlerFailure = {
   readonly hasLimit: boolean;
   /** Differs between two attempts if a back-off has passed, or an injected fault has occurred. */
   readonly circumstances: string;
+  readonly atMs: number;
   readonly log: Log;
 };
 
-/** As many attempts as `retry: {}` allows. */
-const maxFailures = 10;
+/** For failures between which nothing has changed: as many attempts as `retry: {}` allows. */
+const maxIdenticalFailures = 10;
+/** A change suggests progress, but may also be a random id in the error's text. */
+const maxFailures = 100;
+
+type Streak = {
+  readonly circumstances: string;
+  readonly count: number;
+  /** The time, the successes of other handlers and the error at the last failure. */
+  readonly details: string;
+  readonly identicalCount: number;
+};
 
 export type FailureWatch = ReturnType<typeof createFailureWatch>;
 
 /** Notices, during one call of `settled`, a message that would be retried forever. */
 export function createFailureWatch() {
-  const streaks = new Map<string, { readonly count: number; readonly circumstances: string }>();
+  const streaks = new Map<string, Streak>();
+  let failures = 0;
+  let successes = Number.NEGATIVE_INFINITY;
   let last: HandlerFailure | undefined;
-  let endless: HandlerFailure | undefined;
+  let endless: (HandlerFailure & { readonly count: number }) | undefined;
   return {
-    /** @param running the ids of the handlers that are running */
-    record(failure: HandlerFailure, running: readonly string[]): void {
+    /**
+     * @param running the ids of the handlers that are running
+     * @param endedRuns how many runs of all handlers have ended
+     */
+    record(failure: HandlerFailure, running: readonly string[], endedRuns: number): void {
+      failures += 1;
+      // A run ends before its failure is recorded, so the difference can fall again.
+      successes = Math.max(successes, endedRuns - failures);
+      const details = `${failure.atMs} ${successes} ${textOf(failure.error)}`;
       const { id, circumstances, hasLimit } = failure;
       const streak = streaks.get(id);
       // A handler that has not failed may be about to write what this message needs.
       const isRepeat =
         streak?.circumstances === circumstances && running.every((other) => streaks.has(other));
       const count = isRepeat ? streak.count + 1 : 1;
-      streaks.set(id, { count, circumstances });
+      const identicalCount = isRepeat && streak.details === details ? streak.identicalCount + 1 : 1;
+      streaks.set(id, { circumstances, count, details, identicalCount });
       last = failure;
-      if (count >= maxFailures && !hasLimit) endless ??= failure;
+      if (!hasLimit && (identicalCount >= maxIdenticalFailures || count >= maxFailures))
+        endless ??= { ...failure, count };
     },
     /** @throws the handler's own error */
     check(): void {
       if (!endless) return;
       endless.log.error(
         { subscription: endless.subscription },
-        `settled rejects with the handler's error, because a message failed ${maxFailures} times without a back-off or an attempt limit. To test retries, pass retry: {}`,
+        `settled rejects with the handler's error, because a message failed ${endless.count} times without a back-off or an attempt limit. To test retries, pass retry: {}`,
       );
       throw endless.error;
     },

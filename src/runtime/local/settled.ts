@@ -133,10 +133,12 @@ export function createSettling<Transaction>(
     onFailure({ messageId, isImmediate, ...failure }: RetriedFailure): void {
       if (!group) return;
       const faults = failingFaults.map((kind) => emulator?.faults?.counts()[kind]);
+      const atMs = system.clock.nowMs();
       group.onFailure({
         ...failure,
         id: handlerId(failure.subscription, messageId),
-        circumstances: `${isImmediate || system.clock.nowMs()} ${faults}`,
+        circumstances: `${isImmediate || atMs} ${faults}`,
+        atMs,
         log,
       });
     },

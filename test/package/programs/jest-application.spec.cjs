@@ -2,7 +2,7 @@ const { manualTime } = require('pubsub-toolkit/emulator');
 const { useEmulator } = require('pubsub-toolkit/testing');
 
 async function startApp(name) {
-  const ptk = await require('pubsub-toolkit').connect({ emulator: true });
+  const ptk = await require('pubsub-toolkit').connect();
   const handled = [];
   await ptk.subscribe(name, ({ key }) => handled.push(key), { topic: 'orders' });
   return { ptk, handled };

@@ -68,7 +68,7 @@ describe.each(['Firestore', 'Postgres'])('on %s, equal tests have equal results'
     const { emulator, hook, startApp, warnings } = await startedSuite();
     for (const closesLate of [true, false]) {
       const pool = new pg.Pool({ connectionString: inject('postgresUrl') });
-      const app = await startApp({ ...optionsOf(pool), emulator: closesLate });
+      const app = await startApp(optionsOf(pool));
       await app.expectCleanRun();
       if (closesLate) await hook('afterEach');
       await app.ptk.close();
@@ -83,7 +83,7 @@ describe.each(['Firestore', 'Postgres'])('on %s, equal tests have equal results'
     'if one application, which calls %s, starts before the first hook',
     async (call) => {
       const { hook, startApp, warnings } = suite();
-      const app = await startApp({ ...optionsOf(), emulator: true }, call);
+      const app = await startApp(optionsOf(), call);
       const { pubsub, settled } = app.ptk;
       await hook('beforeAll');
       for (const _ of [1, 2]) {
@@ -98,6 +98,20 @@ describe.each(['Firestore', 'Postgres'])('on %s, equal tests have equal results'
       expect([warnings, await schemasLike(schema)]).toEqual([[], 0]);
     },
   );
+});
+
+test('emulator: true starts a separate emulator, which keeps its data between tests', async () => {
+  const { emulator, hook, startApp, warnings } = await startedSuite();
+  const { ptk, handled } = await startApp({ emulator: true });
+  onTestFinished(() => ptk.close());
+  expect(emulator().pubsub.topics()).toEqual([]);
+  for (const _ of [1, 2]) {
+    await ptk.publish('orders', { key: 'a', json: 'a' });
+    await ptk.settled();
+    await hook('afterEach');
+  }
+  expect(handled).toEqual(['a']);
+  expect(warnings).toEqual([expect.stringContaining('separate emulator')]);
 });
 
 test('the connections of a test share a temporary schema, and the real schema is unchanged', async () => {
@@ -244,6 +258,23 @@ describe('settled, with a handler that fails in manual time,', () => {
     { options: { transaction: true, batch: { waitMs: 1 } } },
     { options: { fifo: { maxAttempts: 0 } }, stream: 's' },
   ])('rejects with the handler’s error: %j', (given) => expect(run(given)).rejects.toBe(bug));
+
+  test('waits beyond ten failures while another handler makes progress', async () => {
+    const { ptk } = (await startedSuite()).emulator();
+    let steps = 0;
+    let stepped = Promise.withResolvers<void>();
+    await ptk.subscribe('steps', () => stepped.resolve());
+    await ptk.subscribe('orders', async () => {
+      stepped = Promise.withResolvers();
+      await ptk.publish('steps', { key: `${++steps}`, json: {} });
+      await stepped.promise;
+      await new Promise(setImmediate);
+      if (steps < 13) throw bug;
+    });
+    await ptk.publish('orders', { key: 'a', json: {} });
+    await ptk.settled();
+    expect(steps).toBe(13);
+  });
 
   test.each<[number, Case]>([
     [10, { failures: 9 }],

@@ -26,12 +26,11 @@ test('a connection belongs to the suite that started last', async () => {
   expect(await findTestSuite(true)).toBe(inner);
 });
 
-test('after PUBSUB_EMULATOR_HOST has changed, only a connection with emulator: true joins', () => {
+test('after PUBSUB_EMULATOR_HOST has changed, a connection does not join', () => {
   const own = { env: { PUBSUB_EMULATOR_HOST: '127.0.0.1:1' } } as never;
   const changed = { PUBSUB_EMULATOR_HOST: '127.0.0.1:2' };
   expect(decideJoining({}, own, changed)).toEqual({
     joins: false,
     warning: expect.stringContaining('has changed'),
   });
-  expect(decideJoining({ emulator: true }, own, changed)).toEqual({ joins: true });
 });
