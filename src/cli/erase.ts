@@ -6,7 +6,7 @@ import type { EraseTarget } from '../shared/operations/erase/decide-selection.ts
 import { eraseMessages } from '../shared/operations/erase/erase.ts';
 import { type Place, places, type Removal, totalOf } from '../shared/operations/erase/pass.ts';
 import { removeConsumer } from '../shared/operations/erase/remove-consumer.ts';
-import type { DatabaseFlagValues } from './command-line/database-flags.ts';
+import type { DatabaseCall } from './command-line/decide-fallback.ts';
 import { withStoredData } from './command-line/empty-database.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
@@ -47,12 +47,12 @@ const notReached = {
 };
 
 const withParts = async <T>(
-  flags: DatabaseFlagValues,
+  call: DatabaseCall,
   { environment, say }: Context,
   run: (parts: Parts) => Promise<T>,
 ): Promise<T> =>
   withStoredData(
-    await commandConfig('eraseCommand', flags, environment),
+    await commandConfig('eraseCommand', call, environment),
     environment,
     async (runtime) =>
       run({
@@ -90,9 +90,10 @@ function targetOf({ key, stream }: Invocation<'erase'>['flags']): EraseTarget {
 }
 
 /** @returns the exit code: 1 if a record was left */
-export async function runErase({ flags }: Invocation<'erase'>, context: Context): Promise<number> {
+export async function runErase(call: Invocation<'erase'>, context: Context): Promise<number> {
+  const { flags } = call;
   const [target, isPreview] = [targetOf(flags), !flags.yes];
-  const erasure = await withParts(flags, context, (parts) =>
+  const erasure = await withParts(call, context, (parts) =>
     eraseMessages(parts, target, { isPreview }),
   );
   const what = 'key' in target ? `key ${quoted(target.key)}` : `stream ${quoted(target.stream)}`;
@@ -125,12 +126,11 @@ function obstacleText({ kind, subscription, consumer }: Obstacle): string {
 }
 
 /** @returns the exit code: 1 if the consumer is in use, or a record was left */
-export async function runConsumer(
-  { operands: [consumer = '', extra], flags }: Invocation<'consumer'>,
-  context: Context,
-): Promise<number> {
+export async function runConsumer(call: Invocation<'consumer'>, context: Context): Promise<number> {
+  const { flags, operands } = call;
+  const [consumer = '', extra] = operands;
   if (extra !== undefined) throw new UsageError('remove takes the name of one consumer');
-  const removal = await withParts(flags, context, (parts) =>
+  const removal = await withParts(call, context, (parts) =>
     removeConsumer(parts, consumer, { isPreview: !flags.yes, force: flags.force }),
   );
   const { isRefused, obstacles, left } = removal;

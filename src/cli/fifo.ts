@@ -50,7 +50,7 @@ export async function runFifo(
   const shown = (status: StreamStatus) => (flags.details ? status : statusWithoutDetails(status));
   return withShell(
     'fifoCommand',
-    flags,
+    invocation,
     { ...environment, DEAD_LETTER_TOPIC: topic },
     async (runtime, shell) => {
       if (bulkVerb) return runFifoBulk(runtime, bulkVerb, flags, { print, say });

@@ -15,10 +15,11 @@ import { withShell } from './doctor/session.ts';
  * @returns the exit code: 1 if nothing is stored under the key, or the retry was refused
  */
 export async function runMessage(
-  { flags, operands }: Invocation<'message'>,
+  call: Invocation<'message'>,
   environment: Environment,
   print: (line: string) => void,
 ) {
+  const { flags, operands } = call;
   const [key = ''] = operands;
   if (key === '') throw new UsageError('message needs the key of a message, or a delay id');
   if (flags.retry && flags.stream !== undefined)
@@ -29,7 +30,7 @@ export async function runMessage(
     for (const line of flags.json ? [JSON.stringify({ message: { key, ...answer } })] : lines)
       print(line);
   };
-  return withShell('statusCommand', flags, environment, async (runtime, shell) => {
+  return withShell('statusCommand', call, environment, async (runtime, shell) => {
     const { CONSUMER } = runtime.config.settings;
     const found = await readMessage(await sourcesOf(runtime), key, flags.stream);
     const lives = found.lives.filter(

@@ -11,12 +11,12 @@ import { commandConfig, withRuntime } from './command-line/with-runtime.ts';
  * @returns the exit code: 1 if `--once` left something that it could not publish
  */
 export async function runRelay(
-  { flags }: Invocation<'relay'>,
+  call: Invocation<'relay'>,
   environment: Environment,
   print: (line: string) => void,
 ): Promise<number> {
-  const { once, json } = flags;
-  const config = await commandConfig('relay', flags, environment);
+  const { once, json } = call.flags;
+  const config = await commandConfig('relay', call, environment);
   const report = (pass: BackgroundPass) =>
     print(json ? JSON.stringify({ relay: pass }) : lineOf(pass));
   return withRuntime(config, async ({ pubsub, relayOnce, runBackground, delays }) => {

@@ -30,13 +30,13 @@ type Repair = { readonly repaired?: Repaired; readonly why?: string; readonly ha
  * @returns the exit code: 1 if a stream was not resumed, a task was not recreated or a seek failed
  */
 export async function runRestored(
-  { flags }: Invocation<'restored'>,
+  call: Invocation<'restored'>,
   environment: Environment,
   print: (line: string) => void,
 ): Promise<number> {
+  const { flags } = call;
   const seekMs = flags.seek === undefined ? undefined : seekTimeOf(flags.seek);
-  const everyConsumer = { ...flags, consumer: undefined };
-  return withShell('restoredCommand', everyConsumer, environment, async (runtime, shell) => {
+  return withShell('restoredCommand', call, environment, async (runtime, shell) => {
     if (!runtime.config.postgres) rejectFallback(environment);
     const { id: origin, restoredAtMs = 0 } = await (await runtime.origin()).confirmRestore();
     const { resumed, refused } = await resumeAfterRestore(runtime);

@@ -27,11 +27,12 @@ const reads = 1_000;
  * @returns the exit code: 1 if there is a problem, 2 if the database holds no data of the toolkit
  */
 export function runStatus(
-  { flags }: Invocation<'status'>,
+  call: Invocation<'status'>,
   environment: Environment,
   print: (line: string) => void,
 ): Promise<number> {
-  return withShell('statusCommand', flags, environment, async (runtime, { location, ...shell }) => {
+  const { flags } = call;
+  return withShell('statusCommand', call, environment, async (runtime, { location, ...shell }) => {
     const { config } = runtime;
     const [sources, registry] = await Promise.all([sourcesOf(runtime), runtime.registry()]);
     const [attention, first] = await Promise.all([

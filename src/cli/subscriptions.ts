@@ -27,8 +27,7 @@ export async function runSubscriptions(
   if (!subscriptionName.test(name))
     throw new UsageError(`the subscription is "${name}"; a subscription name has ${idRule}`);
   const act = actOf(invocation, name);
-  const everyConsumer = { ...flags, consumer: undefined };
-  return withShell('subscriptionsCommand', everyConsumer, environment, async (runtime) => {
+  return withShell('subscriptionsCommand', invocation, environment, async (runtime) => {
     const [change, text, exitCode = 0] = await act(runtime.subscriptionCommands);
     const lines = flags.json
       ? [JSON.stringify({ subscriptions: change })]

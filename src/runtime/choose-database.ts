@@ -1,4 +1,3 @@
-import { sqlState, sqlStateOf } from '../shared/backends/postgres/decide.ts';
 import { invalid, ToolkitError, textOf } from '../shared/core/errors.ts';
 import type { Environment } from '../shared/core/options.ts';
 import type { Log } from '../shared/core/ports.ts';
@@ -26,7 +25,7 @@ export async function choosePostgres(
   environment: Environment,
   flags: DatabaseFlags | undefined,
   log: Log,
-  mayFallBack = true,
+  mayFallBack = async () => true,
 ) {
   const first = decideDatabase(environment, flags);
   const look =
@@ -73,7 +72,7 @@ async function lookInto(
   address: PostgresAddress,
   environment: Environment,
   log: Log,
-  mayFallBack: boolean,
+  mayFallBack: () => Promise<boolean>,
 ): Promise<DatabaseProbe> {
   const settings = probeSettings(environment);
   const database = await postgresOf(address).catch(() => undefined);
@@ -88,12 +87,10 @@ async function lookInto(
     );
     return health?.version === 0 ? 'no schema' : 'schema';
   } catch (error) {
-    const hasData = async () =>
-      isDataInFirestore(configOf('console', environment, { relay: false }), settings);
-    // A full server is running, and its workers would not see what a command wrote to Firestore.
-    const isFull = sqlStateOf(error) === sqlState.tooManyConnections;
-    if (mayFallBack && !isFull && (await hasData().catch(() => false)))
-      return 'unreachable, data in Firestore';
+    const fallsBack = async () =>
+      (await isDataInFirestore(configOf('console', environment, { relay: false }), settings)) &&
+      mayFallBack();
+    if (await fallsBack().catch(() => false)) return 'unreachable, data in Firestore';
     const fix =
       'If the toolkit keeps its data in Firestore, set STORE=firestore or unset DATABASE_URL';
     throw new ToolkitError(

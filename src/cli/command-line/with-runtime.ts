@@ -3,23 +3,17 @@ import { type Config, configOf } from '../../runtime/config/config.ts';
 import type { Program } from '../../runtime/config/settings.ts';
 import { type OpenRuntime, openRuntime } from '../../runtime/open.ts';
 import type { Environment } from '../../shared/core/options.ts';
-import { type DatabaseFlagValues, databaseFlagsOf } from './database-flags.ts';
+import { databaseFlagsOf } from './database-flags.ts';
+import { type DatabaseCall, needsSubject } from './decide-fallback.ts';
 import { stderrLog } from './log.ts';
 
 /** Warnings go to standard error, beside the command's own output. */
 export const commandLog = (projectId?: string) => stderrLog('warn', projectId);
 
-/**
- * The programs that may use Firestore while DATABASE_URL is unreachable. They only read, or they are
- * older than the support for Postgres, so a script may set that variable for its own data.
- */
-const programsWithFallback: readonly Program[] = [
-  'statusCommand',
-  'relay',
-  'redrive',
-  'fifoCommand',
-  'delayCommand',
-];
+const withoutProbes = (config: Config): Config => ({
+  ...config,
+  preset: { ...config.preset, writesProbes: false },
+});
 
 /**
  * The configuration of a command, on the database that its flags and variables choose. Its runtime
@@ -29,10 +23,16 @@ const programsWithFallback: readonly Program[] = [
  */
 export async function commandConfig(
   program: Program,
-  flags: DatabaseFlagValues & { readonly 'dry-run'?: boolean },
+  call: DatabaseCall,
   environment: Environment,
-  { mayFallBack = programsWithFallback.includes(program) } = {},
 ): Promise<Config> {
+  const { flags } = call;
+  const mayFallBack = async () => {
+    if (!needsSubject(call)) return true;
+    const { hasSubject } = await import('./subject.ts');
+    const onFirestore = withoutProbes(configOf(program, environment, { postgres: undefined }));
+    return withRuntime(onFirestore, (runtime) => hasSubject(runtime, call));
+  };
   const postgres = await choosePostgres(
     environment,
     databaseFlagsOf(flags),
@@ -44,9 +44,7 @@ export async function commandConfig(
     await withRegisteredProject(environment, postgres, commandLog()),
     { postgres },
   );
-  return flags['dry-run']
-    ? { ...config, preset: { ...config.preset, writesProbes: false } }
-    : config;
+  return 'dry-run' in flags && flags['dry-run'] ? withoutProbes(config) : config;
 }
 
 /** Runs a command on a runtime, and closes the runtime. */

@@ -60,9 +60,7 @@ export async function runDeadLetters(
   context: Output & { readonly environment: Environment },
 ): Promise<number> {
   const run = runners[call.verb](call, context);
-  const config = await commandConfig('redrive', call.flags, context.environment, {
-    mayFallBack: false,
-  });
+  const config = await commandConfig('redrive', call, context.environment);
   return withStoredData(config, context.environment, run);
 }
 

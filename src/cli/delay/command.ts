@@ -45,7 +45,7 @@ export async function runDelay(
     report(plan, linesOfPlan(plan));
     return plan.isEnough ? 0 : 1;
   }
-  const config = await commandConfig('delayCommand', invocation.flags, environment);
+  const config = await commandConfig('delayCommand', invocation, environment);
   return withStoredData(config, environment, async (runtime) => {
     const delays = await runtime.delays.commands();
     await checkSettings(command.verb, runtime);

@@ -1,24 +1,24 @@
 import type { Program } from '../../runtime/config/settings.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
 import type { Environment } from '../../shared/core/options.ts';
-import { type DatabaseFlagValues, databaseFlagsOf } from '../command-line/database-flags.ts';
+import { databaseFlagsOf } from '../command-line/database-flags.ts';
+import type { DatabaseCall } from '../command-line/decide-fallback.ts';
 import { withStoredData } from '../command-line/empty-database.ts';
 import { databaseWordsOf, type Location } from '../command-line/location.ts';
 import { commandConfig } from '../command-line/with-runtime.ts';
 import type { Shell } from './action-commands.ts';
 
-type Flags = DatabaseFlagValues & { readonly consumer: string | undefined };
-
 /** Runs a command that prints diagnoses. `--consumer` takes the place of CONSUMER. */
 export async function withShell<T>(
   program: Program,
-  flags: Flags,
+  call: DatabaseCall,
   environment: Environment,
   run: (runtime: OpenRuntime, shell: Shell & { readonly location: Location }) => Promise<T>,
 ): Promise<T> {
-  const config = await commandConfig(program, flags, {
+  const { flags } = call;
+  const config = await commandConfig(program, call, {
     ...environment,
-    ...(flags.consumer !== undefined && { CONSUMER: flags.consumer }),
+    ...('consumer' in flags && flags.consumer !== undefined && { CONSUMER: flags.consumer }),
   });
   const location = { flags: databaseWordsOf(config.postgres, databaseFlagsOf(flags)) };
   return withStoredData(config, environment, (runtime) =>

@@ -33,7 +33,7 @@ export async function runRedrive(
 ): Promise<number> {
   const command = redriveCommandOf(invocation);
   const { messageIds, limit, choice, as, topic, dryRun, json } = command;
-  const config = await commandConfig('redrive', invocation.flags, {
+  const config = await commandConfig('redrive', invocation, {
     ...environment,
     ...command.settings,
   });

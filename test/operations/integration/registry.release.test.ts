@@ -14,6 +14,7 @@ import { openRuntime } from '../../../src/runtime/open.ts';
 import { toolkitVersion } from '../../../src/shared/core/version.ts';
 import { readProblems } from '../../../src/shared/operations/diagnosis/read-problems.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
+import { invocationOf } from '../../support/data/invocation.ts';
 import { databaseOptions, onPostgres } from '../../support/databases/database-under-test.ts';
 import { connections, createSubscription, queueOf } from '../../support/setups/connected.ts';
 
@@ -23,7 +24,10 @@ const { connectedAnew, connected, withQueue, emulator, environment, tasks, waiti
 
 async function operator(variables: Record<string, string> = {}) {
   const runtime = openRuntime(
-    await commandConfig('fifoCommand', {} as never, { ...environment(), ...variables }),
+    await commandConfig('fifoCommand', invocationOf('fifo', ['blocked']), {
+      ...environment(),
+      ...variables,
+    }),
     {
       log: silentLog,
       emulator: emulator(),

@@ -4,6 +4,7 @@ import { runCli } from '../../../src/cli/program.ts';
 import type { Toolkit } from '../../../src/connect/api.ts';
 import { manualTime } from '../../../src/entry/emulator.ts';
 import { served } from '../../support/clients/pushes.ts';
+import { invocationOf } from '../../support/data/invocation.ts';
 import { post, pushBody } from '../../support/processes/deployables.ts';
 import { connections, createSubscription, recorder } from '../../support/setups/connected.ts';
 
@@ -20,7 +21,7 @@ const stateOf = async (ptk: Toolkit) => (await ptk.health()).subscriptions[0]?.s
 const keyed = (...keys: string[]) => keys.map((key) => ({ key, text: key }));
 
 async function registrations() {
-  const config = await commandConfig('statusCommand', {} as never, environment());
+  const config = await commandConfig('statusCommand', invocationOf('status', []), environment());
   return (await withRuntime(config, (runtime) => runtime.registry())).subscriptions;
 }
 

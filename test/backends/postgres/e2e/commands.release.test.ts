@@ -12,6 +12,7 @@ import { runCli } from '../../../../src/cli/program.ts';
 import { connect } from '../../../../src/connect/connect.ts';
 import { consoleHandler } from '../../../../src/console/console.ts';
 import { type Emulator, startEmulator } from '../../../../src/entry/emulator.ts';
+import { deadLetter } from '../../../../src/entry/index.ts';
 import { postgres } from '../../../../src/entry/postgres.ts';
 import { migrationScript } from '../../../../src/shared/backends/postgres/migrations/migration-sql.ts';
 import { latestVersion } from '../../../../src/shared/backends/postgres/migrations/migrations.ts';
@@ -92,6 +93,14 @@ async function silentUrl(): Promise<string> {
   onTestFinished(() => network.close());
   await network.cut();
   return `postgres://shop:s3cret@127.0.0.1:${network.port}/shop`;
+}
+
+/** The URL of a user for whom the server has no free connection. */
+async function fullUrl(): Promise<string> {
+  const username = `full_${crypto.randomUUID().replaceAll('-', '')}`;
+  await query(`create role ${username} login password 'x' connection limit 0`);
+  onTestFinished(async () => void (await query(`drop role ${username}`)));
+  return Object.assign(new URL(url), { username, password: 'x' }).href;
 }
 
 describe('migrate', () => {
@@ -228,7 +237,7 @@ describe('the choice of the database', () => {
     );
   });
 
-  test('an unreachable DATABASE_URL falls back to a Firestore that holds toolkit data, only for some commands and unless Postgres is requested', async () => {
+  test('an unreachable DATABASE_URL falls back to a Firestore that holds toolkit data, unless Postgres is requested', async () => {
     const { run, env, projectId, backlog } = project();
     const ptk = await connect({ projectId, emulator, log: silentLog, relay: false });
     onTestFinished(() => ptk.close());
@@ -241,13 +250,58 @@ describe('the choice of the database', () => {
     await expect(run(blocked, { ...down, COLLECTION_PREFIX: 'other-' })).rejects.toThrow(
       'cannot be reached',
     );
-    for (const line of [
-      'subscriptions pause calls',
-      'dead-letters import --subscription calls',
-      'erase --key a',
-    ])
-      await expect.soft(run(line.split(' '), down), line).rejects.toThrow('cannot be reached');
     expect([(await run(['relay', '--once'], down))[0], backlog()]).toEqual([0, 1]);
+  });
+
+  test('while Postgres is down or full, a command reads Firestore, and writes to a subject that Firestore has', async () => {
+    const { run, env, projectId } = project();
+    const ptk = await connect({ projectId, emulator, log: silentLog, relay: false });
+    onTestFinished(() => ptk.close());
+    for (const name of ['calls', 'letters', 'other']) await ptk.pubsub.createTopic(name);
+    for (const name of ['letters', 'other']) await ptk.pubsub.createSubscription(name, name);
+    await ptk.pubsub.createSubscription('calls', 'calls', {
+      deadLetterPolicy: { deadLetterTopic: `projects/${projectId}/topics/letters` },
+    });
+    await ptk.subscribe('calls', () => deadLetter('invalid'));
+    await ptk.publish(
+      'calls',
+      ['a', 'b', 'c'].map((key) => ({ key, text: key })),
+    );
+    await ptk.settled();
+    await ptk.close();
+    const refused = expect.stringContaining('cannot be reached');
+    const expectResults = async (DATABASE_URL: string, expected: Record<string, unknown>) => {
+      const results = Object.keys(expected).map(async (line) => [
+        line,
+        await run(line.split(' '), { ...env, DATABASE_URL }).then(([code]) => code, String),
+      ]);
+      expect.soft(Object.fromEntries(await Promise.all(results))).toEqual(expected);
+    };
+    await expectResults(await fullUrl(), {
+      'fifo blocked': 0,
+      'subscriptions pause other': refused,
+      'relay --once': 0,
+    });
+    const down = await silentUrl();
+    await expectResults(down, {
+      'dead-letters list --key other': 0,
+      'dead-letters discard --all --dry-run': 0,
+      'dead-letters discard --all --yes': refused,
+      'dead-letters discard --key a --yes': 0,
+      'dead-letters retry --key other': refused,
+      'dead-letters import --subscription other': refused,
+      'subscriptions pause other': refused,
+      'subscriptions pause calls': 0,
+      'erase --key other': 0,
+      'erase --key other --yes': refused,
+      'erase --key b --yes': 0,
+      'consumer remove other --yes': refused,
+      'delay cancel other': 0,
+      'message other --retry': 1,
+      restored: refused,
+    });
+    await expectResults(down, { 'dead-letters import --subscription letters': 0 });
+    await expectResults(down, { 'consumer remove calls --yes --force': 0 });
   });
 
   test('an unreachable database is an error without its password if Firestore holds no toolkit data', async () => {

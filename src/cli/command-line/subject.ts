@@ -1,0 +1,70 @@
+import { defaultDeadLetterSubscription } from '../../runtime/admin/dead-letter-topics.ts';
+import { removalPartsOf } from '../../runtime/admin/erase.ts';
+import type { OpenRuntime } from '../../runtime/open.ts';
+import { shortName } from '../../shared/core/names.ts';
+import { selectionOf } from '../../shared/failures/dead-letters/filter.ts';
+import { findGroup } from '../../shared/failures/dead-letters/groups.ts';
+import { eraseMessages } from '../../shared/operations/erase/erase.ts';
+import { type Removal, totalOf } from '../../shared/operations/erase/pass.ts';
+import { removeConsumer } from '../../shared/operations/erase/remove-consumer.ts';
+import type { DatabaseCall } from './decide-fallback.ts';
+import type { Invocation } from './invocation.ts';
+
+const preview = { isPreview: true };
+
+/** Whether a database has what a call would change. It only reads. */
+export async function hasSubject(runtime: OpenRuntime, call: DatabaseCall): Promise<boolean> {
+  const [operand = ''] = call.operands;
+  switch (call.name) {
+    case 'subscriptions':
+      return isRegistered(runtime, operand);
+    case 'erase': {
+      const [[key], [stream = '']] = [call.flags.key, call.flags.stream];
+      const target = key === undefined ? { stream } : { key };
+      return hasRecords(await eraseMessages(await removalPartsOf(runtime), target, preview));
+    }
+    case 'consumer':
+      return hasRecords(await removeConsumer(await removalPartsOf(runtime), operand, preview));
+    case 'dead-letters':
+      return call.verb === 'import'
+        ? knowsDeadLetterTopic(runtime, call.flags.subscription)
+        : hasDeadLetters(runtime, call);
+    default:
+      return false;
+  }
+}
+
+const hasRecords = (removal: Removal): boolean => totalOf(removal) > 0 || removal.left.length > 0;
+
+/** @param given the name of a subscription or a consumer */
+async function isRegistered(runtime: OpenRuntime, given: string | undefined): Promise<boolean> {
+  if (!given) return false;
+  const { subscriptions } = await runtime.registry();
+  return subscriptions.some(
+    ({ name, consumer }) => name === shortName(given) || consumer === given,
+  );
+}
+
+async function knowsDeadLetterTopic(runtime: OpenRuntime, subscription: string | undefined) {
+  const name = subscription ?? (await defaultDeadLetterSubscription(runtime));
+  const [{ topic }] = await runtime.broker.subscription(name).getMetadata();
+  return (await runtime.registry()).deadLetterTopics.includes(topic ?? '');
+}
+
+async function hasDeadLetters(
+  runtime: OpenRuntime,
+  { verb, operands: [id], flags }: Invocation<'dead-letters'>,
+): Promise<boolean> {
+  const { group, subscription, consumer, key, stream } = flags;
+  if (group !== undefined)
+    return (await findGroup((await runtime.store()).inspect.begin(), group)) !== undefined;
+  if (await isRegistered(runtime, subscription ?? consumer)) return true;
+  const names = { id, subscription, consumer, key, stream };
+  // Without a name, the dead letters of any other service would match, and a discard is final.
+  if (verb === 'discard' && Object.values(names).every((name) => name === undefined)) return false;
+  const selection = selectionOf('dead-letters', {
+    ...names,
+    state: flags.retrying ? 'retrying' : 'dead',
+  });
+  return (await (await runtime.deadLetterCommands()).count(selection)) > 0;
+}
