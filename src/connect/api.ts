@@ -24,7 +24,8 @@ import type { StoredDeadLetter } from '../shared/failures/dead-letters/commands.
 import type { DeadLetterFilter } from '../shared/failures/dead-letters/filter.ts';
 import type { RetryNowResult } from '../shared/failures/retries/decide-now.ts';
 import type { BatchOptions } from '../shared/fifo/batch/options.ts';
-import type { CommandOutcome, Forced, StreamStatus } from '../shared/fifo/commands/commands.ts';
+import type { CommandOutcome, Forced } from '../shared/fifo/commands/commands.ts';
+import type { StreamStatus } from '../shared/fifo/commands/status.ts';
 import type { FifoParts, fifoOptions } from '../shared/fifo/options.ts';
 import type { Stats } from '../shared/operations/overview/stats.ts';
 import type { AdoptionOptions } from './adoption.ts';

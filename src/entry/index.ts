@@ -132,10 +132,10 @@ export type { BatchOptions } from '../shared/fifo/batch/options.ts';
 export {
   type CommandOutcome,
   createFifoCommands,
-  type FifoCommandParts,
   type FifoCommands,
-  type StreamStatus,
 } from '../shared/fifo/commands/commands.ts';
+export type { FifoCommandParts } from '../shared/fifo/commands/context.ts';
+export type { StreamStatus } from '../shared/fifo/commands/status.ts';
 export type { Cursor } from '../shared/fifo/cursor.ts';
 export {
   /** @deprecated Internal; exported only for backward compatibility. */ decideSequence,

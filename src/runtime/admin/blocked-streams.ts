@@ -2,8 +2,13 @@ import { textOf } from '../../shared/core/errors.ts';
 import { memoized } from '../../shared/core/lazy.ts';
 import type { Message } from '../../shared/core/message.ts';
 import type { DeadLetters, Log } from '../../shared/core/ports.ts';
-import { type BulkCounts, type BulkOptions, runBulk } from '../../shared/fifo/commands/bulk.ts';
-import { createStreamChanges, type FifoCommandParts } from '../../shared/fifo/commands/commands.ts';
+import {
+  type BulkCounts,
+  type BulkOptions,
+  createStreamChanges,
+  runBulk,
+} from '../../shared/fifo/commands/bulk.ts';
+import type { FifoCommandParts } from '../../shared/fifo/commands/context.ts';
 import {
   type BlockedSelection,
   type BulkPlan,

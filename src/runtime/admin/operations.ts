@@ -7,11 +7,8 @@ import { shortName } from '../../shared/core/names.ts';
 import { readOptions } from '../../shared/core/options.ts';
 import type { DeadLetters } from '../../shared/core/ports.ts';
 import { withTimeout } from '../../shared/core/time.ts';
-import {
-  createFifoCommands,
-  type FifoCommandParts,
-  type FifoCommands,
-} from '../../shared/fifo/commands/commands.ts';
+import { createFifoCommands, type FifoCommands } from '../../shared/fifo/commands/commands.ts';
+import type { FifoCommandParts } from '../../shared/fifo/commands/context.ts';
 import type { StartAt } from '../../shared/fifo/decide.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import { diagnoseStream } from '../../shared/operations/diagnosis/read-stream.ts';

@@ -21,8 +21,9 @@ export const smallBytes = 100_000;
 /**
  * Admits requests in order, up to `mostBytes` in total. An oversized request is admitted once no
  * other large request is active.
+ * @param exemptBytes requests up to this size neither wait nor count
  */
-export function createByteLimiter(mostBytes: number): ByteLimiter {
+export function createByteLimiter(mostBytes: number, exemptBytes = smallBytes): ByteLimiter {
   const waiting = new Set<{ readonly bytes: number; start(): void }>();
   let takenBytes = 0;
   const admit = () => {
@@ -54,7 +55,7 @@ export function createByteLimiter(mostBytes: number): ByteLimiter {
           begin(leave);
         },
       };
-      if (bytes <= smallBytes) begin(leave);
+      if (bytes <= exemptBytes) begin(leave);
       else {
         waiting.add(waiter);
         admit();

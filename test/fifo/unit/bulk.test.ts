@@ -1,10 +1,12 @@
 import { describe, expect, test } from 'vitest';
 import { type Failure, ToolkitError } from '../../../src/shared/core/errors.ts';
-import { type BulkOptions, countsBefore, runBulk } from '../../../src/shared/fifo/commands/bulk.ts';
 import {
+  type BulkOptions,
+  countsBefore,
   createStreamChanges,
-  type FifoCommandParts,
-} from '../../../src/shared/fifo/commands/commands.ts';
+  runBulk,
+} from '../../../src/shared/fifo/commands/bulk.ts';
+import type { FifoCommandParts } from '../../../src/shared/fifo/commands/context.ts';
 import {
   type BlockedSelection,
   type BulkPlan,

@@ -1,31 +1,35 @@
+import { createByteLimiter } from '../../core/byte-limiter.ts';
 import { ToolkitError } from '../../core/errors.ts';
 import type { PayloadStore } from '../../core/ports.ts';
 
 /** Matches the flow control limit of the Pub/Sub client. */
 const maxBodyBytes = 104_857_600;
 
-type Waiter = { readonly bytes: number; resolve(): void; reject(error: Error): void };
-
 /**
  * Limits the bytes of the stored bodies that runs hold at once. Runs get room in the order in which
- * they ask; a single one always fits.
+ * they ask; a single body always fits.
  */
 export function createBodyLimit(payloads: PayloadStore, mostBytes = maxBodyBytes) {
-  const waiters = new Set<Waiter>();
-  let heldBytes = 0;
+  const limiter = createByteLimiter(mostBytes, 0);
+  /** For each run that waits for room, the function that rejects its wait. */
+  const refusals = new Set<() => void>();
   let isClosed = false;
 
-  const admit = () => {
-    for (const waiter of waiters) {
-      const fits = heldBytes === 0 || heldBytes + waiter.bytes <= mostBytes;
-      if (!fits && !isClosed) return;
-      waiters.delete(waiter);
-      if (fits) {
-        heldBytes += waiter.bytes;
-        waiter.resolve();
-      } else waiter.reject(new ToolkitError('SERVICE_UNAVAILABLE', 'the subscription is closing'));
-    }
-  };
+  /** @returns a function that frees the room */
+  const reserve = (bytes: number) =>
+    new Promise<() => void>((resolve, reject) => {
+      const refuse = () => {
+        if (!refusals.delete(refuse)) return;
+        reject(new ToolkitError('SERVICE_UNAVAILABLE', 'the subscription is closing'));
+        ticket.leave();
+      };
+      refusals.add(refuse);
+      const ticket = limiter.enter(bytes, (leave) => {
+        refusals.delete(refuse);
+        resolve(leave);
+      });
+      if (isClosed) refuse();
+    });
 
   return {
     /**
@@ -33,27 +37,17 @@ export function createBodyLimit(payloads: PayloadStore, mostBytes = maxBodyBytes
      * `release`.
      */
     share(): { readonly payloads: PayloadStore; release(): void } {
-      let ownBytes = 0;
+      let leave: (() => void) | undefined;
       const get: PayloadStore['get'] = async (ref) => {
-        if (ownBytes === 0) {
-          await new Promise<void>((resolve, reject) => {
-            waiters.add({ bytes: ref.bytes, resolve, reject });
-            admit();
-          });
-          ownBytes = ref.bytes;
-        }
+        leave ??= await reserve(ref.bytes);
         return payloads.get(ref);
       };
-      const release = () => {
-        heldBytes -= ownBytes;
-        admit();
-      };
-      return { payloads: { ...payloads, get }, release };
+      return { payloads: { ...payloads, get }, release: () => leave?.() };
     },
     /** From now on a `get` that would have to wait rejects. */
     close(): void {
       isClosed = true;
-      admit();
+      for (const refuse of refusals) refuse();
     },
   };
 }

@@ -1,10 +1,19 @@
 import { errorCodeOf, textOf } from '../../core/errors.ts';
-import type { Clock } from '../../core/ports.ts';
+import type { Clock, Stored } from '../../core/ports.ts';
 import { forEachConcurrently, pause } from '../../core/time.ts';
-import { cursorOf } from '../cursor.ts';
+import { type Cursor, cursorOf, resumed } from '../cursor.ts';
+import { readCursor } from '../cursor-access.ts';
 import { streamLeaseRemainingMs } from '../decide.ts';
-import { commandLeaseMs, type DivertedSequences, type StreamChanges } from './commands.ts';
-import { type BlockedStream, type BulkPlan, type Obstacle, obstacleOf } from './decide-bulk.ts';
+import { changeCursor, commandLeaseMs, skippingNext } from './change-cursor.ts';
+import { type DivertedSequences, divertedOf } from './commands.ts';
+import { commandContextOf, type FifoCommandParts } from './context.ts';
+import {
+  type BlockedStream,
+  type BulkPlan,
+  type BulkVerb,
+  type Obstacle,
+  obstacleOf,
+} from './decide-bulk.ts';
 
 /** What happened to one stream. After `failed`, it may have been changed. */
 export type BulkResult =
@@ -24,6 +33,21 @@ export type BulkOptions = {
   readonly signal?: AbortSignal | undefined;
   readonly onResult?: (stream: BlockedStream, result: BulkResult, counts: BulkCounts) => void;
 };
+
+type StreamChanges = ReturnType<typeof createStreamChanges>;
+
+/** `resume` and `skip` for a caller that checks the cursor itself, and needs no status afterwards. */
+export function createStreamChanges(parts: FifoCommandParts) {
+  const context = commandContextOf(parts);
+  return {
+    readCursor: (stream: string) => readCursor(context, stream),
+    /** @returns why the change is refused, if the cursor has been written since the check */
+    apply: (verb: BulkVerb, stream: string, checked: Stored<Cursor>) =>
+      changeCursor(context, stream, checked, () =>
+        verb === 'skip' ? skippingNext(context, stream) : resumed,
+      ),
+  };
+}
 
 export type BulkParts = {
   readonly clock: Clock;
@@ -72,9 +96,10 @@ export async function runBulk(
     const obstacle = obstacleOf({ verb, force }, listed, cursor, streamLeaseRemainingMs(current));
     if (obstacle) return { kind: obstacle };
     if (dryRun) return { kind: 'changed' };
-    const outcome = await changes[verb](stream, { ...current, record: cursor });
+    const refusal = await changes.apply(verb, stream, { ...current, record: cursor });
     // Another process has written the cursor, so the next round checks it again.
-    return outcome.kind === 'refused' ? { kind: 'held' } : { ...outcome, kind: 'changed' };
+    if (refusal) return { kind: 'held' };
+    return { kind: 'changed', ...(verb === 'resume' && { inLane: divertedOf(cursor) }) };
   };
 
   const attempt = async (listed: BlockedStream): Promise<BulkResult> => {

@@ -5,19 +5,19 @@ import type { RelayLease } from '../../outbox/decide.ts';
 export type Replay = {
   /** Messages from this time on are handled again. */
   readonly fromMs: number;
-  /** When it was requested, which also identifies it. */
+  /** When the replay was requested. This time also identifies the replay. */
   readonly atMs: number;
-  /** By then every worker knows of it. The seek comes later. */
+  /** By this time every worker knows of the replay. The seek comes later. */
   readonly untilMs: number;
 };
 
 /** What operators have ordered for all workers of a subscription (**wire**, protocol 11). */
 export type Directive = {
-  /** Set during a pause. */
+  /** When the current pause began; absent unless the subscription is paused. */
   readonly pausedMs?: number;
   /** When the latest pause ended. */
   readonly resumedMs?: number;
-  /** Messages that were published before this time, and have not arrived, are lost. */
+  /** Messages that were published before this time, and have not arrived, will never arrive. */
   readonly lostBeforeMs?: number;
   readonly replay?: Replay;
 };

@@ -36,10 +36,10 @@ export function followDirectives({ store, system: { clock }, log }: FollowParts)
   const listeners = new Set<() => void>();
   let record: DirectivesRecord | undefined;
   let directives = directivesIn(undefined);
-  /** Both clocks: one stops while a process is frozen, and the other can be set back. */
+  /** When the record was read, by both clocks: one stops in a freeze, the other can be set back. */
   let readAt: { readonly nowMs: number; readonly monotonicMs: number } | undefined;
   let reading: Promise<void> | undefined;
-  /** Of the latest reads in a row. */
+  /** How many reads in a row have failed. */
   let failures = 0;
   let changes = 0;
   let watchers = 0;
@@ -127,7 +127,7 @@ export function followDirectives({ store, system: { clock }, log }: FollowParts)
     /** Reads the record now. It never rejects. */
     read: (): Promise<void> => reading?.then(read) ?? read(),
     /**
-     * Call it for each delivery.
+     * Reads the record again if the copy is old. Each delivery must call this function.
      * @returns a read that the delivery must wait for. Directly after a failed read, no delivery waits.
      */
     check,

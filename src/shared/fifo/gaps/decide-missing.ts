@@ -10,7 +10,7 @@ import { markLagMs, outboxOptions } from '../../outbox/options.ts';
 import type { DatedEntry } from '../../outbox/store.ts';
 import type { Recent } from '../cursor.ts';
 import type { GapDelayState } from '../options.ts';
-import { isLostEntry, type Loss } from './decide-lost.ts';
+import { dueAtMsInAttributes, type Loss, predatesLoss } from './decide-loss.ts';
 import type { Filter } from './filter.ts';
 
 /**
@@ -21,9 +21,9 @@ export type MissingMessageOutlook = 'unreachable' | 'undecided' | 'expected';
 
 /** What a consumer's subscriptions can receive from one stream. All times use the store's clock. */
 export type SubscriptionCoverage = {
-  /** The full name; empty if it is not known. */
+  /** The topic's full name; empty if the topic is not known. */
   readonly topic: string;
-  /** One for each subscription. */
+  /** The filter of each subscription. */
   readonly filters: readonly Filter[];
   /** Whether every subscription has a filter. */
   readonly isFiltered: boolean;
@@ -37,7 +37,8 @@ export type SubscriptionCoverage = {
   /** The subscription existed at this instant. */
   readonly existedMs: number;
   /**
-   * Whether `subscribe` created it just before `existedMs`, so that it has no backlog from earlier.
+   * Whether `subscribe` created the subscription just before `existedMs`, so that there is no
+   * earlier backlog.
    */
   readonly isCreated: boolean;
   /**
@@ -45,7 +46,7 @@ export type SubscriptionCoverage = {
    * marked as published from this instant.
    */
   readonly handledMs: number | undefined;
-  /** `hasPromptMessage`, for a stream whose outbox is out of sight. */
+  /** `hasPromptMessage`, for a stream whose outbox is in another database. */
   readonly hasHandledPrompt?: boolean;
   readonly nowMs: number;
   readonly gapTimeoutMs: number;
@@ -55,11 +56,11 @@ export type SubscriptionCoverage = {
   readonly waitingMs: number;
   /** For how long messages have been delivered to this process. */
   readonly receivingMs: number;
-  /** Set if an operator has stated that messages were lost. */
+  /** Set if an operator has declared a loss of messages. */
   readonly loss?: Loss | undefined;
 };
 
-const outlookOfLost = ({ isCertain }: Loss): MissingMessageOutlook =>
+const outlookAfterLoss = ({ isCertain }: Loss): MissingMessageOutlook =>
   isCertain ? 'unreachable' : 'undecided';
 
 /**
@@ -101,77 +102,78 @@ export function handledMsOf(
 
 /**
  * Decides on a missing sequence number by its outbox entry (protocol 4.13).
- * @param delay its record in the delay ledger
+ * @param delay the message's record in the delay ledger
  */
 export function decideMissing(
   stored: DatedEntry,
   delay: GapDelayState | undefined,
-  reach: SubscriptionCoverage,
+  coverage: SubscriptionCoverage,
 ): MissingMessageOutlook {
   const isErased = isErasedEntry(stored.entry);
   const dated = isErased ? { ...stored, writtenAtMs: stored.createdAtMs } : stored;
   const { entry, createdAtMs, writtenAtMs } = dated;
   // Nothing tells any more whether the filter takes the message.
-  if (isErased && reach.isFiltered && isOfTopic(entry, reach)) return 'unreachable';
+  if (isErased && coverage.isFiltered && isOfTopic(entry, coverage)) return 'unreachable';
   // Protection: a message that the filter excludes is skipped.
-  if (isFilteredOut(entry, reach)) return 'unreachable';
-  if (reach.loss && isLostEntry(dated, delay, reach.loss)) return outlookOfLost(reach.loss);
-  if (!reach.joins || createdAtMs > reach.existedMs || entry.state === 'pending') return 'expected';
+  if (isFilteredOut(entry, coverage)) return 'unreachable';
+  if (coverage.loss && predatesLoss(dated, delay, coverage.loss))
+    return outlookAfterLoss(coverage.loss);
+  if (!coverage.joins || createdAtMs > coverage.existedMs || entry.state === 'pending')
+    return 'expected';
   if (entry.state === 'dead' || delay?.state === 'cancelled') return 'unreachable';
   if (entry.dueAtMs !== undefined) {
-    // Without a record it was replaced, at an unknown time.
-    if (!delay) return decideUndated(reach);
+    // Without a record, the delay was replaced, at an unknown time.
+    if (!delay) return decideUndated(coverage);
     // The ledger may record a release late, but a release is not earlier than its due time unless
     // an operator forced the task to run.
-    if (delay.state !== 'fired' || Math.min(delay.dueAtMs, delay.writtenAtMs) > reach.existedMs)
+    if (delay.state !== 'fired' || Math.min(delay.dueAtMs, delay.writtenAtMs) > coverage.existedMs)
       return 'expected';
     // The ledger's time is rounded down to the millisecond.
-    return decidePublished(delay.writtenAtMs, delay.writtenAtMs + 1, reach);
+    return decidePublished(delay.writtenAtMs, delay.writtenAtMs + 1, coverage);
   }
-  const attributes = keptAttributesOf(entry);
-  const { [attribute.deliverAt]: deliverAt, [attribute.delayMs]: delayMs } = attributes ?? {};
-  if (deliverAt !== undefined || delayMs !== undefined) {
-    const dueAtMs = deliverAt === undefined ? writtenAtMs + Number(delayMs) : Date.parse(deliverAt);
-    return dueAtMs + markLagMs < reach.existedMs ? decideUndated(reach) : 'expected';
-  }
+  const dueAtMs = dueAtMsInAttributes(dated);
+  if (dueAtMs !== undefined)
+    return dueAtMs + markLagMs < coverage.existedMs ? decideUndated(coverage) : 'expected';
   // The message passes through another service, which may take any time. Entries written by 0.2.0
   // do not record whether it is delayed.
-  if (!isOfTopic(entry, reach))
-    return attributes && writtenAtMs <= reach.existedMs + markLagMs
-      ? decideUndated(reach)
+  if (!isOfTopic(entry, coverage))
+    return keptAttributesOf(entry) && writtenAtMs <= coverage.existedMs + markLagMs
+      ? decideUndated(coverage)
       : 'expected';
   // A compact entry is written before its message is published, any other one after.
   return decidePublished(
     writtenAtMs,
     writtenAtMs + (entry.messageId === null ? markLagMs : 0),
-    reach,
+    coverage,
   );
 }
 
 /**
  * Decides on sequence numbers without an entry: their entries have expired, or their publisher
  * writes none.
- * @param hasLaterEntry whether a later number of the stream has one
+ * @param hasLaterEntry whether a later number of the stream has an entry
  * @param next the source of the message that directly follows those numbers, if it has arrived
  */
 export function decideWithoutEntry(
   epoch: number,
   hasLaterEntry: boolean,
-  reach: SubscriptionCoverage,
+  coverage: SubscriptionCoverage,
   next?: StreamSource,
 ): MissingMessageOutlook {
-  if (reach.loss?.coversGap) return outlookOfLost(reach.loss);
-  const expiredMs = reach.nowMs - entryKeepMs;
+  if (coverage.loss?.coversGap) return outlookAfterLoss(coverage.loss);
+  const expiredMs = coverage.nowMs - entryKeepMs;
   const hasExpired = hasLaterEntry && epoch < expiredMs;
-  const isBeyondRetention = hasExpired && expiredMs < reach.horizonMs;
-  // Its attributes are gone. A message that the filter takes would have been delivered in all that
-  // time, or before its successor.
-  if (hasExpired && reach.isFiltered)
-    return isBeyondRetention || reach.waitingMs >= reach.gapTimeoutMs ? 'unreachable' : 'undecided';
-  if (!reach.joins || epoch + 1 > reach.existedMs) return 'expected';
+  const isBeyondRetention = hasExpired && expiredMs < coverage.horizonMs;
+  // The attributes expired with the entry. A message that the filter takes would have been delivered
+  // in all that time, or before its successor.
+  if (hasExpired && coverage.isFiltered)
+    return isBeyondRetention || coverage.waitingMs >= coverage.gapTimeoutMs
+      ? 'unreachable'
+      : 'undecided';
+  if (!coverage.joins || epoch + 1 > coverage.existedMs) return 'expected';
   const earlierMs = next && earlierUntilMs(next);
-  if (earlierMs !== undefined) return decideBySource(earlierMs, reach);
-  return isBeyondRetention ? 'unreachable' : decideUndated(reach);
+  if (earlierMs !== undefined) return decideBySource(earlierMs, coverage);
+  return isBeyondRetention ? 'unreachable' : decideUndated(coverage);
 }
 
 /**
@@ -195,11 +197,11 @@ export const lateUntilMs = (later: StreamSource | undefined, seq: number): numbe
  * Decides on earlier messages without the publisher's outbox. When they were published is not
  * known, so they get `markLagMs` after they were numbered and due.
  */
-function decideBySource(earlierMs: number, reach: SubscriptionCoverage): MissingMessageOutlook {
-  const { existedMs, horizonMs, nowMs, quietMs, gapTimeoutMs, isCreated } = reach;
+function decideBySource(earlierMs: number, coverage: SubscriptionCoverage): MissingMessageOutlook {
+  const { existedMs, horizonMs, nowMs, quietMs, gapTimeoutMs, isCreated } = coverage;
   // Two databases' clocks may differ by this much.
   if (earlierMs > existedMs + creationLagMs) return 'expected';
-  if (reach.hasHandledPrompt && !(isCreated && earlierMs <= existedMs)) return 'expected';
+  if (coverage.hasHandledPrompt && !(isCreated && earlierMs <= existedMs)) return 'expected';
   if (earlierMs + markLagMs <= horizonMs) return 'unreachable';
   if (isCreated && earlierMs <= existedMs && nowMs - earlierMs >= markLagMs) return 'unreachable';
   return Math.min(quietMs, nowMs - earlierMs) >= gapTimeoutMs ? 'unreachable' : 'undecided';
@@ -232,7 +234,7 @@ export const isForgotten = (source: StreamSource, expiredUntilMs: number): boole
 function decidePublished(
   writtenAtMs: number,
   latestMs: number,
-  reach: SubscriptionCoverage,
+  coverage: SubscriptionCoverage,
 ): MissingMessageOutlook {
   const {
     handledMs = Number.POSITIVE_INFINITY,
@@ -241,9 +243,9 @@ function decidePublished(
     nowMs,
     quietMs,
     gapTimeoutMs,
-  } = reach;
+  } = coverage;
   if (writtenAtMs >= handledMs || writtenAtMs > existedMs + markLagMs) return 'expected';
-  if (latestMs <= horizonMs || isLostInCreation(writtenAtMs, reach)) return 'unreachable';
+  if (latestMs <= horizonMs || wasMissedAtCreation(writtenAtMs, coverage)) return 'unreachable';
   return Math.min(quietMs, nowMs - writtenAtMs) >= gapTimeoutMs ? 'unreachable' : 'undecided';
 }
 
@@ -251,12 +253,12 @@ function decidePublished(
  * Whether a message that was published around the creation of the subscription has had its time to
  * arrive.
  */
-function isLostInCreation(
+function wasMissedAtCreation(
   writtenAtMs: number,
   { isCreated, existedMs, handledMs, nowMs, receivingMs, waitingMs }: SubscriptionCoverage,
 ): boolean {
   if (!isCreated || writtenAtMs > existedMs + creationLagMs) return false;
-  // Its predecessor has arrived, so it is probably on its way.
+  // The predecessor has arrived, so the message is probably on its way.
   if (handledMs !== undefined && writtenAtMs > existedMs) return false;
   return (
     Math.max(receivingMs, waitingMs) >= creationWaitMs &&
@@ -284,9 +286,9 @@ const isOfTopic = (entry: Entry, { topic }: Pick<SubscriptionCoverage, 'topic'>)
 /** True only if every filter is certain to exclude the message. */
 export function isFilteredOut(
   entry: Entry,
-  reach: Pick<SubscriptionCoverage, 'topic' | 'filters'>,
+  coverage: Pick<SubscriptionCoverage, 'topic' | 'filters'>,
 ): boolean {
-  if (!isOfTopic(entry, reach)) return false;
+  if (!isOfTopic(entry, coverage)) return false;
   const kept = keptAttributesOf(entry);
   const { key, stream, epoch, seq } = entry;
   const position = {
@@ -299,7 +301,7 @@ export function isFilteredOut(
   const isKnown = (name: string) =>
     Object.hasOwn(position, name) ||
     (kept !== undefined && isKeptAttribute(name) && !name.startsWith('ptk-'));
-  return reach.filters.every(
+  return coverage.filters.every(
     (filter) => filter({ values: { ...kept, ...position }, isKnown }) === false,
   );
 }

@@ -1,8 +1,8 @@
 import { textOf } from '../../core/errors.ts';
 import type { StreamSource } from '../../core/message.ts';
-import type { Stored } from '../../core/ports.ts';
-import { settledGet, settledPut } from '../../core/records.ts';
-import { type Cursor, cursorKeyOf, cursorOf, isDiverted, skippedNext } from '../cursor.ts';
+import type { Log, Stored } from '../../core/ports.ts';
+import { type Cursor, cursorOf, isDiverted, skippedNext } from '../cursor.ts';
+import { readCursor, writeCursor } from '../cursor-access.ts';
 import {
   gapBackOffMs,
   isAwaitingRedelivery,
@@ -17,8 +17,9 @@ import { publishedNameOf } from '../stream-names.ts';
 import { lateUntilMs } from './decide-missing.ts';
 
 /**
- * How long the next message has been missing. This counts from when it became next, because parked
- * messages may have waited for earlier gaps. A skipped sequence number is part of the same gap.
+ * How long the next message has been missing. The time counts from when the message became next,
+ * because parked messages may have waited for earlier gaps. A skipped sequence number is part of
+ * the same gap.
  */
 export function missingMs(current: Stored<Cursor> | undefined, parkedForMs: number): number {
   if (!current || current.record.skipped?.at(-1) === current.record.last) return parkedForMs;
@@ -46,25 +47,81 @@ export function reportIfStuck(
 }
 
 /**
- * One sweep repairs at most this many sequence numbers of a gap. It stops at the first that it
- * cannot repair.
+ * One sweep repairs at most this many sequence numbers of a gap. The sweep stops at the first
+ * number that it cannot repair.
  */
 const numbersAtOnce = 100;
+
+export const warnOfFailedLookUp = (log: Log, stream: string, seq: number, error: unknown) =>
+  log.warn({ stream, seq, reason: textOf(error) }, 'could not look up a missing sequence number');
+
+/** Skips a sequence number if it is the next of a free stream. @returns whether the cursor moved */
+async function skipIfNext(layer: FifoLayer, { stream, epoch, seq }: StreamPosition) {
+  const current = await readCursor(layer, stream);
+  // Without a cursor the consumer's position is unknown, so an operator must decide.
+  if (!current) return false;
+  const cursor = cursorOf(current.record, `of stream ${stream}`);
+  if (
+    cursor.epoch !== epoch ||
+    cursor.last + 1 !== seq ||
+    (cursor.blocked && !isDiverted(cursor)) ||
+    streamLeaseRemainingMs(current) > 0
+  )
+    return false;
+  const write = skippedNext(cursor, layer.peers.newId());
+  return (await writeCursor(layer, stream, write, current)).kind === 'applied';
+}
+
+/** What is known about the publisher of a gap. */
+export type GapPublisher = {
+  /** The source of the message after the gap. */
+  readonly source: StreamSource | undefined;
+  /** Whether the consumer's own database has the publisher's outbox. */
+  readonly isOwn: boolean;
+};
+
+/**
+ * Republishes or skips a missing message, if its outbox entry allows that.
+ * @returns what was done or found, as the log names it; or when a delayed message is due
+ */
+async function repairMissing(
+  layer: FifoLayer,
+  { ledger, publisher, onMissing, delayOf }: Gaps,
+  position: StreamPosition,
+  waitingMs: number,
+  { isOwn, source }: GapPublisher,
+): Promise<string | { readonly dueInMs: number }> {
+  const stream = publishedNameOf(position.stream);
+  const entry = isOwn ? await ledger.find(stream, position.epoch, position.seq) : undefined;
+  const lateMs = entry ? 0 : lateUntilMs(source, position.seq) - layer.clock.nowMs();
+  if (lateMs > 0) return { dueInMs: lateMs };
+  if (!entry)
+    return onMissing === 'skip' && (await skipIfNext(layer, position)) ? 'skipped' : 'unknown';
+  // The tombstone may never arrive, because a topic with a schema rejects tombstones too.
+  if (entry.state === 'dead') return (await skipIfNext(layer, position)) ? 'skipped' : 'dead';
+  if (entry.state !== 'published') return entry.state;
+  const { key, dueAtMs } = entry;
+  // A delayed message may have been cancelled or rescheduled since.
+  const delay =
+    dueAtMs === undefined || key === undefined
+      ? undefined
+      : await delayOf?.({ ...position, stream }, { key, dueAtMs });
+  if (delay?.state === 'cancelled')
+    return (await skipIfNext(layer, position)) ? 'skipped' : 'cancelled';
+  const dueInMs = (delay?.dueAtMs ?? dueAtMs ?? 0) - layer.clock.nowMs();
+  if (dueInMs > 0) return { dueInMs };
+  if (!entry.message || !isDueAgain(waitingMs, layer)) return 'published';
+  await publisher.publish(entry.topic, [entry.message]);
+  return 'published again';
+}
 
 /**
  * Looks up missing sequence numbers, republishes messages if possible, and may skip those never
  * recorded (protocol 4.10).
  * @returns `closed` if the stream can continue, otherwise the time until the next check
  */
-export function createCloseGap(
-  layer: FifoLayer,
-): (
-  first: StreamPosition,
-  before: number,
-  waitingMs: number,
-  source: StreamSource | undefined,
-) => Promise<'closed' | number> {
-  const { consumer, telemetry, sweepAfterMs, database } = layer;
+export function createCloseGap(layer: FifoLayer) {
+  const { gaps, telemetry, sweepAfterMs, database } = layer;
   const { log, count } = telemetry;
   const filter = layer.receives?.filter;
   let hasReportedFilter = false;
@@ -78,55 +135,14 @@ export function createCloseGap(
     hasReportedFilter = true;
   };
 
-  const skip = async ({ stream, epoch, seq }: StreamPosition): Promise<boolean> => {
-    const key = cursorKeyOf(consumer, stream);
-    const current = await settledGet(layer, key);
-    // Without a cursor the consumer's position is unknown, so an operator must decide.
-    if (!current) return false;
-    const cursor = cursorOf(current.record, `of stream ${stream}`);
-    if (
-      cursor.epoch !== epoch ||
-      cursor.last + 1 !== seq ||
-      (cursor.blocked && !isDiverted(cursor)) ||
-      streamLeaseRemainingMs(current) > 0
-    )
-      return false;
-    const write = skippedNext(cursor, layer.peers.newId());
-    return (await settledPut(layer, key, write, current.version, 'forever')).kind === 'applied';
-  };
-
-  const lookUp = async (
-    { ledger, publisher, onMissing, delayOf }: Gaps,
-    position: StreamPosition,
+  return async (
+    first: StreamPosition,
+    before: number,
     waitingMs: number,
-    { isOwn, source }: { readonly isOwn: boolean; readonly source: StreamSource | undefined },
-  ): Promise<string | { readonly dueInMs: number }> => {
-    const stream = publishedNameOf(position.stream);
-    const entry = isOwn ? await ledger.find(stream, position.epoch, position.seq) : undefined;
-    const lateMs = entry ? 0 : lateUntilMs(source, position.seq) - layer.clock.nowMs();
-    if (lateMs > 0) return { dueInMs: lateMs };
-    if (!entry) return onMissing === 'skip' && (await skip(position)) ? 'skipped' : 'unknown';
-    // The tombstone may never arrive, because a topic with a schema rejects tombstones too.
-    if (entry.state === 'dead') return (await skip(position)) ? 'skipped' : 'dead';
-    if (entry.state !== 'published') return entry.state;
-    const { key, dueAtMs } = entry;
-    // A delayed message may have been cancelled or rescheduled since.
-    const delay =
-      dueAtMs === undefined || key === undefined
-        ? undefined
-        : await delayOf?.({ ...position, stream }, { key, dueAtMs });
-    if (delay?.state === 'cancelled') return (await skip(position)) ? 'skipped' : 'cancelled';
-    const dueInMs = (delay?.dueAtMs ?? dueAtMs ?? 0) - layer.clock.nowMs();
-    if (dueInMs > 0) return { dueInMs };
-    if (!entry.message || !isDueAgain(waitingMs, layer)) return 'published';
-    await publisher.publish(entry.topic, [entry.message]);
-    return 'published again';
-  };
-
-  return async (first, before, waitingMs, source) => {
+    source: StreamSource | undefined,
+  ): Promise<'closed' | number> => {
     const { stream, epoch } = first;
-    const { gaps } = layer;
-    const current = await settledGet(layer, cursorKeyOf(consumer, stream));
+    const current = await readCursor(layer, stream);
     if (
       current &&
       isAwaitingRedelivery(cursorOf(current.record, `of stream ${stream}`), waitingMs)
@@ -140,21 +156,21 @@ export function createCloseGap(
     let backOffMs = gapBackOffMs(waitingMs, layer);
     const to = Math.min(before, first.seq + numbersAtOnce);
     for (let seq = first.seq; gaps && seq < to; seq++) {
-      const fate = await lookUp(gaps, { ...first, seq }, waitingMs, { isOwn, source }).catch(
-        (error: unknown) => {
-          log.warn(
-            { stream, seq, reason: textOf(error) },
-            'could not look up a missing sequence number',
-          );
-          return 'not looked up';
-        },
-      );
-      const name = typeof fate === 'string' ? fate : 'delayed';
-      found[name] = (found[name] ?? 0) + 1;
-      if (typeof fate !== 'string')
-        backOffMs = Math.min(fate.dueInMs + sweepAfterMs, longestGapBackOffMs);
-      if (name === 'skipped' || name === 'not looked up') backOffMs = sweepAfterMs;
-      if (name !== 'skipped' && name !== 'published again') break;
+      const result = await repairMissing(layer, gaps, { ...first, seq }, waitingMs, {
+        isOwn,
+        source,
+      }).catch((error: unknown) => {
+        warnOfFailedLookUp(log, stream, seq, error);
+        return 'not looked up';
+      });
+      if (typeof result !== 'string') {
+        found.delayed = 1;
+        backOffMs = Math.min(result.dueInMs + sweepAfterMs, longestGapBackOffMs);
+        break;
+      }
+      found[result] = (found[result] ?? 0) + 1;
+      if (result === 'skipped' || result === 'not looked up') backOffMs = sweepAfterMs;
+      if (result !== 'skipped' && result !== 'published again') break;
     }
     const gap = { stream, epoch, seq: first.seq, missing: before - first.seq, waitingMs, ...found };
     if (found.delayed && !found['published again'])
@@ -162,6 +178,6 @@ export function createCloseGap(
     else if (filter && !isOwn) reportFilter(first);
     else log.error(gap, 'a stream waits for a number that has not come');
     if (found.skipped) count('ptk.fifo.skipped');
-    return found.skipped === before - first.seq ? 'closed' : backOffMs;
+    return found.skipped === gap.missing ? 'closed' : backOffMs;
   };
 }

@@ -1,25 +1,17 @@
 import { BoundedCache } from '../../core/bounded-cache.ts';
-import { textOf } from '../../core/errors.ts';
-import { type StreamSource, streamSourceOf } from '../../core/message.ts';
+import { streamSourceOf } from '../../core/message.ts';
 import type { Stored } from '../../core/ports.ts';
-import { settledPut } from '../../core/records.ts';
 import { waitFor } from '../../core/wait.ts';
 import type { DatedEntry } from '../../outbox/store.ts';
-import {
-  type Cursor,
-  cursorKeyOf,
-  cursorOf,
-  freshCursor,
-  originOf,
-  passedOver,
-} from '../cursor.ts';
+import { type Cursor, cursorOf, freshCursor, originOf, passedOver } from '../cursor.ts';
+import { writeCursor } from '../cursor-access.ts';
 import { streamLeaseRemainingMs } from '../decide.ts';
 import { noDirective, outsidePauseMs } from '../directives/decide.ts';
 import type { FifoLayer, PassOver, SubscriptionParts } from '../options.ts';
 import type { StreamPosition } from '../store.ts';
 import { isDerivedName, publishedNameOf } from '../stream-names.ts';
 import { passedAsFiltered } from './decide-filtered.ts';
-import { lossOf, mayHaveLost } from './decide-lost.ts';
+import { lossOf, mayAwaitMessageFrom } from './decide-loss.ts';
 import {
   creationLagMs,
   creationWaitMs,
@@ -36,6 +28,7 @@ import {
 } from './decide-missing.ts';
 import { parseFilter } from './filter.ts';
 import { createGapTimer } from './filtered-gaps.ts';
+import { type GapPublisher, warnOfFailedLookUp } from './gaps.ts';
 
 /**
  * Entries are read in pages of these sizes, so a stream that must wait costs few reads. After the
@@ -48,18 +41,26 @@ const pages = [2, 8, 32, 128, 500, 500, 500];
  */
 const lookUpEveryMs = 5_000;
 /**
- * The same in the first seconds of deliveries, so that a new subscription joins a stream before its
- * messages are parked.
+ * The interval in the first seconds of deliveries, so that a new subscription joins a stream before
+ * its messages are parked.
  */
 const firstLookUpsEveryMs = creationWaitMs / 3;
 const rememberedStreams = 2_000;
 
-/** The source of the lowest message that has arrived, and whether the outbox may be consulted. */
-type Publisher = { readonly source: StreamSource | undefined; readonly isOwn: boolean };
+/** The missing sequence numbers between a cursor and the lowest message that has arrived. */
+type Gap = GapPublisher & {
+  readonly from: number;
+  readonly arrived: StreamPosition;
+  /** When the stream's lowest parked message was parked, if that message was read. */
+  readonly parkedAtMs: number | undefined;
+};
+
+const skipLogLevelOf = ({ loss, joins }: SubscriptionCoverage) =>
+  loss ? 'warn' : joins ? 'info' : 'debug';
 
 /**
  * Skips the sequence numbers that a subscription can never receive: those that its filter excludes,
- * that predate it (protocol 4.13), or that an operator has declared lost (11.3).
+ * that predate it (protocol 4.13), or that belong to a loss that an operator declared (11.3).
  */
 export function createPassOver(
   layer: Omit<FifoLayer, 'passOver'>,
@@ -72,37 +73,38 @@ export function createPassOver(
     (hasFilter || hasOpaqueFilter) && isDerivedName(stream);
   const gapTimer = createGapTimer(layer, subscription.isPushed);
   const directive = () => layer.directive?.() ?? noDirective;
-  const history: SubscriptionParts['history'] = (range, limit) =>
-    subscription.history({ ...range, stream: publishedNameOf(range.stream) }, limit);
+  const history = ({ stream, epoch }: StreamPosition, from: number, to: number, limit: number) =>
+    subscription.history({ stream: publishedNameOf(stream), epoch, from, to }, limit);
   const lookUps = new BoundedCache<
     string,
     {
       readonly head: string;
       readonly atMs: number;
-      readonly outcome: ReturnType<PassOver['attempt']>;
+      readonly result: ReturnType<PassOver['attempt']>;
     }
   >(rememberedStreams);
 
   /**
-   * False, without a read, for a stream that began after the subscription or has moved beyond that,
-   * and where an operator has moved the cursor back.
+   * Whether the subscription may still have to join the stream. That is ruled out if the stream
+   * began after the subscription or has moved beyond that time, or an operator moved the cursor back.
    */
-  const mayJoin = (
-    { epoch, last, round, commanded = 0, tried, recent }: Cursor,
-    existedMs: number,
-  ): boolean =>
-    subscription.joins &&
-    !subscription.isUnread?.() &&
-    Math.max(epoch, recent.at(-1)?.originMs ?? 0) <= existedMs &&
-    round === 0 &&
-    // A resume does not move the cursor, but it clears the attempts of a message that has arrived.
-    commanded <= (tried?.seq === last + 1 ? last : last + 1);
+  const mayJoin = (cursor: Cursor, existedMs: number): boolean => {
+    const { last, round, commanded = 0, tried } = cursor;
+    return (
+      subscription.joins &&
+      !subscription.isUnread?.() &&
+      mayAwaitMessageFrom(cursor, existedMs) &&
+      round === 0 &&
+      // A resume does not move the cursor, but it clears the attempts of a message that has arrived.
+      commanded <= (tried?.seq === last + 1 ? last : last + 1)
+    );
+  };
 
   const hasLoss = (cursor: Cursor): boolean => {
     const { lostBeforeMs } = directive();
-    return lostBeforeMs !== undefined && mayHaveLost(cursor, lostBeforeMs);
+    return lostBeforeMs !== undefined && mayAwaitMessageFrom(cursor, lostBeforeMs);
   };
-  const mayJoinOrHaveLost = (cursor: Cursor) =>
+  const mayJoinOrHasLoss = (cursor: Cursor) =>
     hasLoss(cursor) || mayJoin(cursor, membership.existedMs() ?? Number.POSITIVE_INFINITY);
 
   /**
@@ -110,26 +112,24 @@ export function createPassOver(
    * it.
    */
   const evidenceOf = async (
-    { stream, epoch }: StreamPosition,
+    { arrived, source, isOwn }: Gap,
     { last, start, skipped, recent }: Cursor,
-    { source, isOwn }: Publisher,
   ): Promise<Pick<SubscriptionCoverage, 'joins' | 'handledMs' | 'hasHandledPrompt'>> => {
     const seq = skipped.reduceRight(
       (highest, one) => (one === highest ? highest - 1 : highest),
       last,
     );
     if (seq < start) return { joins: true, handledMs: undefined };
-    const [handled] = isOwn ? await history({ stream, epoch, from: seq, to: seq }, 1) : [];
+    const [handled] = isOwn ? await history(arrived, seq, seq, 1) : [];
     if (!handled && source?.previous !== undefined)
       return { joins: true, handledMs: undefined, hasHandledPrompt: hasPromptMessage(recent) };
     return { joins: handled !== undefined, handledMs: handled && handledMsOf(handled, recent) };
   };
 
-  const reachOf = async (
-    position: StreamPosition,
+  const readCoverage = async (
+    gap: Gap,
     cursor: Cursor,
     waitingMs: number,
-    publisher: Publisher,
   ): Promise<SubscriptionCoverage> => {
     const { subscriptions, quietMs, nowMs } = await membership.read();
     const earliest = (field: 'existedMs' | 'absentMs' | 'beganMs') =>
@@ -139,12 +139,11 @@ export function createPassOver(
     const areAllKnown =
       !subscription.mayHaveSiblings || nowMs - earliest('beganMs') >= gapTimeoutMs;
     const { lostBeforeMs: beforeMs } = directive();
-    const source = publisher.source && withLateFrom(publisher.source, cursor.last + 1);
     const loss =
-      beforeMs !== undefined && mayHaveLost(cursor, beforeMs)
+      beforeMs !== undefined && mayAwaitMessageFrom(cursor, beforeMs)
         ? lossOf({
             beforeMs,
-            earlierMs: source && earlierUntilMs(source),
+            earlierMs: gap.source && earlierUntilMs(gap.source),
             nowMs,
             retentionMs: subscription.retentionMs,
             gapTimeoutMs,
@@ -155,7 +154,7 @@ export function createPassOver(
     return {
       loss,
       ...(mayJoin(cursor, existedMs)
-        ? await evidenceOf(position, cursor, publisher)
+        ? await evidenceOf(gap, cursor)
         : { joins: false, handledMs: undefined }),
       existedMs,
       quietMs: outsidePauseMs(quietMs, directive(), nowMs),
@@ -176,11 +175,11 @@ export function createPassOver(
   const delayOf = (
     position: StreamPosition,
     { entry }: DatedEntry,
-    reach: SubscriptionCoverage,
+    coverage: SubscriptionCoverage,
   ) => {
     const { key, dueAtMs, seq } = entry;
     const needsLedger =
-      dueAtMs !== undefined && (reach.joins || reach.loss) && !isFilteredOut(entry, reach);
+      dueAtMs !== undefined && (coverage.joins || coverage.loss) && !isFilteredOut(entry, coverage);
     const stream = publishedNameOf(position.stream);
     return needsLedger
       ? layer.gaps?.delayOf?.({ ...position, stream, seq }, { key, dueAtMs })
@@ -188,49 +187,37 @@ export function createPassOver(
   };
 
   /**
-   * The first sequence number from `from` that cannot be skipped, at most `arrived.seq`, and why
+   * The first sequence number of a gap that cannot be skipped, at most `arrived.seq`, and why
    * the search stopped there.
    */
   const search = async (
-    arrived: StreamPosition,
-    from: number,
-    reach: SubscriptionCoverage,
-    publisher: Publisher,
-  ): Promise<{ readonly next: number; readonly fate: MissingMessageOutlook }> => {
-    const { stream, epoch, seq: to } = arrived;
-    const source = publisher.source && withLateFrom(publisher.source, from);
-    const { isOwn } = publisher;
+    { from, arrived, source, isOwn }: Gap,
+    coverage: SubscriptionCoverage,
+  ): Promise<{ readonly next: number; readonly outlook: MissingMessageOutlook }> => {
+    const { epoch, seq: to } = arrived;
     let next = from;
+    /** Decides on the sequence numbers from `next` to before an entry, which have no entries. */
+    const outlookBefore = ({ seq }: DatedEntry['entry']) =>
+      seq > next
+        ? decideWithoutEntry(epoch, true, coverage, seq === to ? source : undefined)
+        : 'unreachable';
     for (const limit of pages) {
-      const entries = isOwn ? await history({ stream, epoch, from: next, to }, limit) : [];
+      const entries = isOwn ? await history(arrived, next, to, limit) : [];
       for (const dated of entries) {
-        const following = dated.entry.seq === to ? source : undefined;
-        const before =
-          dated.entry.seq > next
-            ? decideWithoutEntry(epoch, true, reach, following)
-            : 'unreachable';
-        if (before !== 'unreachable') return { next, fate: before };
+        const before = outlookBefore(dated.entry);
+        if (before !== 'unreachable') return { next, outlook: before };
         next = dated.entry.seq;
         if (next === to) break;
-        const fate = decideMissing(dated, await delayOf(arrived, dated, reach), reach);
-        if (fate !== 'unreachable') return { next, fate };
+        const outlook = decideMissing(dated, await delayOf(arrived, dated, coverage), coverage);
+        if (outlook !== 'unreachable') return { next, outlook };
         next += 1;
       }
       if (next === to) break;
       if (entries.length === limit) continue;
-      const fate = decideWithoutEntry(epoch, false, reach, source);
-      return { next: fate === 'unreachable' ? to : next, fate };
+      const outlook = decideWithoutEntry(epoch, false, coverage, source);
+      return { next: outlook === 'unreachable' ? to : next, outlook };
     }
-    return { next, fate: 'expected' };
-  };
-
-  const publisherOf = async (arrived: StreamPosition): Promise<Publisher | undefined> => {
-    const message = deliveries.messageOf(arrived) ?? (await store.ahead(arrived, 1))[0];
-    if (!message) return undefined;
-    const source = streamSourceOf(message);
-    // Protection: a subscriber reads only its publisher's outbox.
-    const isOwn = !source || (await layer.database?.numbers(arrived, source.origin)) !== false;
-    return { source, isOwn };
+    return { next, outlook: 'expected' };
   };
 
   /**
@@ -246,41 +233,56 @@ export function createPassOver(
     return message === undefined || streamSourceOf(message)?.origin === origin;
   };
 
-  const pass = async (
-    position: StreamPosition,
-    cursor: Cursor,
-    current: Stored<Cursor> | undefined,
-    waitingMs: number,
-  ) => {
+  /** @returns `undefined` if the cursor's next message has arrived, or may have */
+  const findGap = async (position: StreamPosition, cursor: Cursor): Promise<Gap | undefined> => {
     const { stream, epoch } = position;
     const from = cursor.last + 1;
-    const isDerived = isFilteredAndDerived(stream);
     // Never skip a message that has arrived. A parked duplicate of a completed message hides later
     // ones until a sweep removes it.
     const parked =
-      isDerived || mayJoinOrHaveLost(cursor) ? await store.lowest(consumer, stream) : undefined;
+      isFilteredAndDerived(stream) || mayJoinOrHasLoss(cursor)
+        ? await store.lowest(consumer, stream)
+        : undefined;
     if (parked && (parked.epoch < epoch || (parked.epoch === epoch && parked.seq <= from)))
-      return 'expected';
+      return undefined;
     const lowestHere = deliveries.lowestAfter({ ...position, seq: cursor.last });
     const seq = Math.min(
       position.seq,
       lowestHere ?? position.seq,
       parked?.epoch === epoch ? parked.seq : position.seq,
     );
-    if (seq === from) return 'expected';
-    const publisher = await publisherOf({ ...position, seq });
-    if (!publisher) return 'expected';
-    const origin = publisher.source?.origin;
+    if (seq === from) return undefined;
+    const arrived = { ...position, seq };
+    const message = deliveries.messageOf(arrived) ?? (await store.ahead(arrived, 1))[0];
+    if (!message) return undefined;
+    const gap = { from, arrived, parkedAtMs: parked?.parkedAtMs };
+    const source = streamSourceOf(message);
+    if (!source) return { ...gap, source, isOwn: true };
+    const { origin } = source;
+    // Protection: a subscriber reads only its publisher's outbox.
+    const isOwn = (await layer.database?.numbers(arrived, origin)) !== false;
     // A message of another origin may be parked under this name until a sweep moves it.
-    if (origin !== undefined && (originOf(cursor) ?? origin) !== origin) return 'expected';
-    if (origin !== undefined && (await hasMisplaced({ ...position, seq }, from, origin)))
-      return 'expected';
-    const assumesFilter = isDerived && (hasOpaqueFilter || !publisher.isOwn);
+    if ((originOf(cursor) ?? origin) !== origin || (await hasMisplaced(arrived, from, origin)))
+      return undefined;
+    return { ...gap, source: withLateFrom(source, from), isOwn };
+  };
+
+  /** Moves the cursor over the part of its gap that cannot arrive. */
+  const pass = async (
+    position: StreamPosition,
+    cursor: Cursor,
+    current: Stored<Cursor> | undefined,
+    waitingMs: number,
+  ) => {
+    const gap = await findGap(position, cursor);
+    if (!gap) return 'expected';
+    const { stream, epoch } = position;
+    const { from, arrived, parkedAtMs } = gap;
+    const assumesFilter = isFilteredAndDerived(stream) && (hasOpaqueFilter || !gap.isOwn);
     const skipTo = async (next: number, level: 'debug' | 'info' | 'warn') => {
       const passed = assumesFilter ? passedAsFiltered : passedOver;
-      const write = passed(cursor, layer.peers.newId(), next - 1, origin);
-      const key = cursorKeyOf(consumer, stream);
-      const put = await settledPut(layer, key, write, current?.version ?? 'absent', 'forever');
+      const write = passed(cursor, layer.peers.newId(), next - 1, gap.source?.origin);
+      const put = await writeCursor(layer, stream, write, current);
       if (put.kind === 'applied')
         log[level](
           { stream, epoch, from, to: next - 1 },
@@ -289,25 +291,24 @@ export function createPassOver(
       deliveries.wake(stream, next);
       return 'changed' as const;
     };
-    if (
-      assumesFilter &&
-      (await gapTimer.hasTimedOut(from, { ...position, seq }, parked?.parkedAtMs))
-    )
-      return skipTo(seq, 'debug');
-    const reach = await reachOf(position, cursor, waitingMs, publisher);
-    if (assumesFilter && !reach.joins && !reach.loss) return 'undecided';
-    if (!reach.joins && !hasFilter && !reach.loss) return 'expected';
+    if (assumesFilter && (await gapTimer.hasTimedOut(from, arrived, parkedAtMs)))
+      return skipTo(arrived.seq, 'debug');
+    const coverage = await readCoverage(gap, cursor, waitingMs);
+    const { joins, loss, existedMs } = coverage;
+    const needsFilter = !joins && !loss;
+    if (needsFilter && assumesFilter) return 'undecided';
     // The margin covers the clock of the process that parked the message.
-    const waitedBefore = parked && parked.parkedAtMs < reach.existedMs - creationLagMs;
-    const keepsGap = subscription.keepsEarlierGaps && waitedBefore;
-    if (keepsGap && !reach.loss) return 'expected';
-    const searched = keepsGap ? { ...reach, joins: false } : reach;
-    const { next, fate } = await search({ ...position, seq }, from, searched, publisher);
-    // The early message may be parked, and then looks no more.
-    if (fate === 'undecided' && isJustCreated(reach))
+    const keepsGap =
+      subscription.keepsEarlierGaps &&
+      parkedAtMs !== undefined &&
+      parkedAtMs < existedMs - creationLagMs;
+    if ((needsFilter && !hasFilter) || (keepsGap && !loss)) return 'expected';
+    const { next, outlook } = await search(gap, { ...coverage, joins: joins && !keepsGap });
+    // The early message may be parked, and its delivery then makes no further attempt.
+    if (outlook === 'undecided' && isJustCreated(coverage))
       await layer.wake?.(stream, waitFor(creationWaitMs));
-    if (next === from) return fate === 'undecided' ? fate : 'expected';
-    return skipTo(next, reach.loss ? 'warn' : reach.joins ? 'info' : 'debug');
+    if (next === from) return outlook === 'undecided' ? outlook : 'expected';
+    return skipTo(next, skipLogLevelOf(coverage));
   };
 
   return {
@@ -325,10 +326,10 @@ export function createPassOver(
         ? cursorOf(current.record, `of stream ${stream}`)
         : freshCursor(epoch, Number(layer.startAt));
       const hasHeadArrived = cursor.attempts > 0 || cursor.started > cursor.last;
-      // A message that was nacked before the loss may be among the lost ones.
+      // A message that was nacked before the loss may be part of the loss.
       const mayBeGone = current && current.writtenAtMs < (directive().lostBeforeMs ?? 0);
       if ((hasHeadArrived && !mayBeGone) || streamLeaseRemainingMs(current) > 0) return 'expected';
-      if (!hasFilter && !isFilteredAndDerived(stream) && !mayJoinOrHaveLost(cursor))
+      if (!hasFilter && !isFilteredAndDerived(stream) && !mayJoinOrHasLoss(cursor))
         return 'expected';
       // Deliveries that see the same cursor share one look-up.
       const head = `${epoch} ${cursor.last} ${current?.version}`;
@@ -342,19 +343,16 @@ export function createPassOver(
         before?.head === head &&
         clock.monotonicMs() - before.atMs < everyMs
       )
-        return await before.outcome;
-      const outcome = pass(position, cursor, current, waitingMs ?? 0).catch((error: unknown) => {
-        log.warn(
-          { stream, seq: cursor.last + 1, reason: textOf(error) },
-          'could not look up a missing sequence number',
-        );
+        return await before.result;
+      const result = pass(position, cursor, current, waitingMs ?? 0).catch((error: unknown) => {
+        warnOfFailedLookUp(log, stream, cursor.last + 1, error);
         return 'expected' as const;
       });
-      lookUps.set(stream, { head, atMs: clock.monotonicMs(), outcome });
+      lookUps.set(stream, { head, atMs: clock.monotonicMs(), result });
       // A cursor that is deleted later looks the same as before, so a change is not remembered.
-      if ((await outcome) === 'changed' && lookUps.get(stream)?.outcome === outcome)
+      if ((await result) === 'changed' && lookUps.get(stream)?.result === result)
         lookUps.delete(stream);
-      return await outcome;
+      return await result;
     },
   };
 }

@@ -1,12 +1,12 @@
-import { textOf } from '../../core/errors.ts';
 import type { Stored } from '../../core/ports.ts';
-import { settledPut } from '../../core/records.ts';
 import { withTimeout } from '../../core/time.ts';
-import { type Cursor, cursorKeyOf, cursorOf, freshCursor, skippedNext } from '../cursor.ts';
+import { type Cursor, cursorOf, freshCursor, skippedNext } from '../cursor.ts';
+import { writeCursor } from '../cursor-access.ts';
 import { streamLeaseRemainingMs } from '../decide.ts';
 import type { FifoLayer } from '../options.ts';
 import type { StreamPosition } from '../store.ts';
 import { publishedNameOf } from '../stream-names.ts';
+import { warnOfFailedLookUp } from './gaps.ts';
 
 /** Pub/Sub adds this attribute to every message of a topic with a schema. */
 export const schemaAttribute = 'googclient_schemaname';
@@ -23,7 +23,7 @@ export async function skipRefused(
   current: Stored<Cursor> | undefined,
   origin: string | undefined,
 ): Promise<boolean> {
-  const { consumer, gaps, clock, storeTimeoutMs, telemetry } = layer;
+  const { gaps, clock, storeTimeoutMs, telemetry } = layer;
   const { stream, epoch } = early;
   const cursor = current
     ? cursorOf(current.record, `of stream ${stream}`)
@@ -37,22 +37,13 @@ export async function skipRefused(
     'the outbox',
     gaps.ledger.find(publishedNameOf(stream), epoch, seq),
   );
-  const entry = await lookUp.catch((error: unknown) => {
-    telemetry.log.warn(
-      { stream, seq, reason: textOf(error) },
-      'could not look up a missing sequence number',
-    );
-  });
+  const entry = await lookUp.catch((error: unknown) =>
+    warnOfFailedLookUp(telemetry.log, stream, seq, error),
+  );
   if (entry?.state !== 'dead') return false;
   if (origin && (await layer.database?.numbers(early, origin)) === false) return false;
   const write = skippedNext(cursor, layer.peers.newId());
-  const put = await settledPut(
-    layer,
-    cursorKeyOf(consumer, stream),
-    write,
-    current?.version ?? 'absent',
-    'forever',
-  );
+  const put = await writeCursor(layer, stream, write, current);
   if (put.kind === 'applied') {
     telemetry.count('ptk.fifo.skipped');
     telemetry.log.info(

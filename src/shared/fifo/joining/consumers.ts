@@ -6,7 +6,7 @@ import type { Revised } from '../../core/ports.ts';
  */
 export type ConsumerSubscription = {
   readonly name: string;
-  /** The full name; empty if the subscription may not be read. */
+  /** The topic's full name; empty if the subscription may not be read. */
   readonly topic: string;
   readonly filter: string;
   /**
@@ -19,7 +19,7 @@ export type ConsumerSubscription = {
    * delivered.
    */
   readonly existedMs: number;
-  /** When the consumer first subscribed to it. */
+  /** When the consumer first used the subscription. */
   readonly beganMs: number;
   /**
    * A push has reached a receiver. Until then every push may have failed, so a lack of deliveries
@@ -27,15 +27,15 @@ export type ConsumerSubscription = {
    */
   readonly isPushed?: true;
   /**
-   * The full names of deleted subscriptions of the same consumer and topic, latest last. It runs
-   * their stored work.
+   * The full names of deleted subscriptions of the same consumer and topic, latest last. This
+   * subscription runs their stored work.
    */
   readonly replaces?: readonly string[];
 };
 
 /**
- * The subscriptions of a consumer (**wire**). It is rewritten while their backlog from before
- * `beganMs` is being delivered.
+ * The subscriptions of a consumer (**wire**). The record is rewritten while their backlog from
+ * before `beganMs` is being delivered.
  */
 export type ConsumerRecord = Revised & {
   readonly v?: 1;

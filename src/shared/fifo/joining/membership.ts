@@ -181,17 +181,17 @@ export function createMembership(parts: MembershipParts) {
      */
     existedMs: (): number | undefined => own && Math.min(own.existedMs, earliestMs),
     /**
-     * The short names of the deleted subscriptions whose place this one has taken; empty until it is
-     * registered.
+     * The short names of the deleted subscriptions that this subscription replaces; empty until
+     * the registration.
      */
     replaces,
-    /** The same for the consumer's other subscriptions of this topic, as last read. */
+    /** The short names of the consumer's other subscriptions of this topic, as last read. */
     siblings: (): readonly string[] => siblingsIn(lastListed).map(({ name }) => shortName(name)),
     /** Whether the consumer also receives from other topics, as last read. */
     hasOtherTopics: (): boolean => lastListed.some(({ topic }) => topic !== subscription.topic),
     /**
-     * Whether this subscription runs the stored work of another one, by its short name. It takes the
-     * place of a sibling that has been deleted. After a failure it answers from what it knew.
+     * Whether this subscription runs the stored work of the subscription with this short name. A
+     * sibling that has been deleted is replaced first. If that fails, the last read decides.
      */
     async takesOver(name: string): Promise<boolean> {
       const last = checks.get(name);
@@ -226,7 +226,8 @@ export function createMembership(parts: MembershipParts) {
      */
     async read() {
       await register();
-      // Only a message that has arrived asks. The write begins the quiet time.
+      // Only a delivered message causes this read, so a push has arrived. The write begins the
+      // quiet time.
       if (pushAgainMs !== undefined && !own?.isPushed)
         await update(async (listed) =>
           listed.find(isOwn)?.isPushed

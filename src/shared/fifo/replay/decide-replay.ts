@@ -6,6 +6,8 @@ import type { Arrival, StartAt } from '../decide.ts';
 import { type Replay, rereadMs } from '../directives/decide.ts';
 import { mayBeForgotten } from '../gaps/decide-missing.ts';
 
+export type SourcedRef = SequenceRef & { readonly source: StreamSource };
+
 /**
  * Whether a message may be the first of its stream to arrive in a replay. A later message runs only
  * after its predecessor, which has rewound the stream.
@@ -19,7 +21,7 @@ export const mayRewind = ({ stamp, previous = 0 }: StreamSource, replay: Replay)
  * @returns `undefined` if the stream may start elsewhere
  */
 export function firstCursorOf(
-  { epoch, sequence, source }: SequenceRef & { readonly source: StreamSource },
+  { epoch, sequence, source }: SourcedRef,
   startAt: StartAt,
   nowMs: number,
 ): Cursor | undefined {
@@ -45,7 +47,7 @@ export function needsNoRewind({ replay, last }: Cursor, { atMs }: Replay): boole
  */
 export function rewoundForReplay(
   cursor: Cursor,
-  { sequence, source }: { readonly sequence: number; readonly source: StreamSource },
+  { sequence, source }: Pick<SourcedRef, 'sequence' | 'source'>,
   replay: Replay,
   writeId: string,
   first?: number,

@@ -3,7 +3,6 @@ import { nack, type Verdict } from '../../core/delivery.ts';
 import {
   type Message,
   type SequenceRef,
-  type StreamSource,
   streamSourceOf,
   validSequenceRefOf,
 } from '../../core/message.ts';
@@ -14,14 +13,20 @@ import { type KeyLayer, validWorkOf } from '../../dedup/dedup.ts';
 import { dedupIdOf } from '../../dedup/run.ts';
 import { readKeyOf } from '../../dedup/senders.ts';
 import { stampMs } from '../../outbox/decide-source.ts';
-import { cursorKeyOf, cursorOf, originOf } from '../cursor.ts';
-import type { StartAt } from '../decide.ts';
-import { streamLeaseRemainingMs } from '../decide.ts';
+import { cursorOf, originOf } from '../cursor.ts';
+import { readCursor, writeCursor } from '../cursor-access.ts';
+import { type StartAt, streamLeaseRemainingMs } from '../decide.ts';
 import type { Replay } from '../directives/decide.ts';
 import type { FifoStore } from '../store.ts';
 import { cursorNamesOf } from '../stream-names.ts';
 import { reopenedForReplay } from './decide.ts';
-import { firstCursorOf, mayRewind, needsNoRewind, rewoundForReplay } from './decide-replay.ts';
+import {
+  firstCursorOf,
+  mayRewind,
+  needsNoRewind,
+  rewoundForReplay,
+  type SourcedRef,
+} from './decide-replay.ts';
 
 type ReplayParts = {
   readonly consumer: string;
@@ -36,7 +41,7 @@ type ReplayParts = {
         cursors(): Promise<FifoStore>;
         /**
          * Set for a subscription with a filter, which may exclude the first replayed message.
-         * @returns when a sequence number was numbered; `unknown` if its outbox is out of sight
+         * @returns when a sequence number was numbered; `unknown` if another database numbered it
          */
         readonly numberedAtMs?: (ref: SequenceRef, origin: string) => Promise<number | 'unknown'>;
       }
@@ -82,34 +87,52 @@ export function createReplayPreparation(parts: ReplayParts) {
     return low;
   };
 
-  const rewind = async (
-    message: Message,
-    ref: SequenceRef & { readonly source: StreamSource },
+  /**
+   * Rewinds the cursor under one name, as far as the message requires.
+   * @returns `unrelated` for a cursor of another epoch or origin; `ready` if no further message of
+   * the replay can rewind the cursor
+   */
+  const rewindCursor = async (
+    store: FifoStore,
+    name: string,
+    ref: SourcedRef,
     replay: Replay,
-  ): Promise<Verdict | undefined> => {
+    startAt: StartAt,
+  ) => {
+    const { epoch, source } = ref;
+    const access = { ...parts, store };
+    let current = await readCursor(access, name);
+    while (!current || mayRewind(source, replay)) {
+      const cursor = current
+        ? cursorOf(current.record, `of stream ${name}`)
+        : firstCursorOf(ref, startAt, system.clock.nowMs());
+      if (!cursor) break;
+      if (cursor.epoch !== epoch || (originOf(cursor) ?? source.origin) !== source.origin)
+        return 'unrelated';
+      if (needsNoRewind(cursor, replay)) return 'ready';
+      // A replay does not rewind a stream that is held.
+      if (streamLeaseRemainingMs(current) > 0) return 'held';
+      const first = await firstInOutbox(ref, source.origin, cursor.start, replay.fromMs);
+      const write = rewoundForReplay(cursor, ref, replay, system.randomId(), first);
+      if (!write) break;
+      const put = await writeCursor(access, name, write, current);
+      if (put.kind === 'applied') break;
+      ({ current } = put);
+    }
+    return 'done';
+  };
+
+  /** Rewinds a message's stream, under whichever name the consumer keeps its cursor. */
+  const rewind = async (message: Message, ref: SourcedRef, replay: Replay) => {
     const { stream, epoch, source } = ref;
     const id = `${source.origin} ${epoch} ${stream}`;
     if (!streams || ready.get(id) === replay.atMs) return undefined;
-    const cursors = { store: await streams.cursors(), system, storeTimeoutMs };
+    const store = await streams.cursors();
     for (const name of cursorNamesOf(message, stream)) {
-      const key = cursorKeyOf(consumer, name);
-      for (let current = await settledGet(cursors, key); ; ) {
-        if (current && !mayRewind(source, replay)) return undefined;
-        const cursor = current
-          ? cursorOf(current.record, `of stream ${name}`)
-          : firstCursorOf(ref, streams.startAt, system.clock.nowMs());
-        if (!cursor) return undefined;
-        if (cursor.epoch !== epoch || (originOf(cursor) ?? source.origin) !== source.origin) break;
-        if (needsNoRewind(cursor, replay)) return void ready.set(id, replay.atMs);
-        // A replay does not rewind a stream that is held.
-        if (streamLeaseRemainingMs(current) > 0) return nack('inProgress', 1_000);
-        const first = await firstInOutbox(ref, source.origin, cursor.start, replay.fromMs);
-        const write = rewoundForReplay(cursor, ref, replay, system.randomId(), first);
-        if (!write) return undefined;
-        const put = await settledPut(cursors, key, write, current?.version ?? 'absent', 'forever');
-        if (put.kind === 'applied') return undefined;
-        ({ current } = put);
-      }
+      const result = await rewindCursor(store, name, ref, replay, streams.startAt);
+      if (result === 'held') return nack('inProgress', 1_000);
+      if (result === 'ready') ready.set(id, replay.atMs);
+      if (result !== 'unrelated') break;
     }
     return undefined;
   };

@@ -35,18 +35,29 @@ export type RestoreRelation = 'first' | 'later' | 'rolledBack';
  */
 const clockErrorStamps = 10_000_000;
 
-const latestOf = ({ stamp, latest = 0 }: CursorSource): number => Math.max(stamp, latest);
+/** The highest stamp that a cursor has passed; 0 if none is known. */
+const latestOf = (known: CursorSource | undefined): number =>
+  Math.max(known?.stamp ?? 0, known?.latest ?? 0);
+
+/** The stamp of the latest handled message that a restore has rolled back; 0 if there is none. */
+const rolledBackStampOf = (cursor: Cursor): number => sourceOf(cursor)?.restore?.stamp ?? 0;
+
+/** At the start of an epoch, 0 is the predecessor's stamp. Elsewhere 0 means unknown. */
+const hasStamp = ({ stamp, seq }: CursorSource): boolean => stamp > 0 || seq === 0;
+
+const isAtHead = ({ epoch, last }: Cursor, arrival: Stamped): boolean =>
+  arrival.epoch === epoch && arrival.sequence === last + 1;
 
 /** @returns `undefined` if nothing shows that a restore lies between the cursor and the message */
 export function relationToRestore(cursor: Cursor, arrival: Stamped): RestoreRelation | undefined {
   const known = sourceOf(cursor);
   const { origin, stamp, previous } = arrival.source;
   if (known?.origin !== origin) return undefined;
-  const isHead = arrival.epoch === cursor.epoch && arrival.sequence === cursor.last + 1;
-  // Its replacement may have taken effect without a commit.
+  const isHead = isAtHead(cursor, arrival);
+  // The message's replacement may have taken effect without a commit.
   // Protection: a rolled-back message does not run once its replacement has started.
   if (isHead && stamp < (startedStampOf(cursor) ?? 0)) return 'rolledBack';
-  const rolledBackStamp = known.restore?.stamp ?? 0;
+  const rolledBackStamp = rolledBackStampOf(cursor);
   const latest = Math.max(latestOf(known), rolledBackStamp);
   if (latest === 0) return undefined;
   const afterRestore = (previous ?? 0) <= latest ? 'first' : 'later';
@@ -59,10 +70,8 @@ export function relationToRestore(cursor: Cursor, arrival: Stamped): RestoreRela
   if (arrival.sequence <= known.seq) return isNewer ? afterRestore : undefined;
   if (arrival.sequence <= cursor.last || previous === undefined) return undefined;
   if (stamp <= rolledBackStamp || isCut(cursor, stamp)) return 'rolledBack';
-  // At the start of an epoch, 0 is the predecessor's stamp. Elsewhere it means unknown.
-  const hasStamp = known.stamp > 0 || known.seq === 0;
   // Protection: a cursor that an earlier version has moved does not show a restore.
-  const isNext = hasStamp && known.seq === cursor.last && isHead;
+  const isNext = hasStamp(known) && known.seq === cursor.last && isHead;
   if (isNext && previous === known.stamp) return undefined;
   const isBeforeRestore = known.restore !== undefined && stamp < known.stamp;
   // Protection: a rolled-back message does not take the place of a new message.
@@ -72,7 +81,7 @@ export function relationToRestore(cursor: Cursor, arrival: Stamped): RestoreRela
       : undefined;
   // Protection: a message from after a restore waits for its own predecessor.
   if (isNext) return afterRestore;
-  // Its predecessor is not ahead of the cursor, so it belongs to another backup.
+  // The predecessor is not ahead of the cursor, so the message belongs to another backup.
   return latest - previous > clockErrorStamps ? 'first' : undefined;
 }
 
@@ -80,8 +89,7 @@ export function relationToRestore(cursor: Cursor, arrival: Stamped): RestoreRela
 export function rewoundTo(cursor: Cursor, { epoch, sequence, source }: Stamped): Cursor {
   const last = sequence - 1;
   const isSameEpoch = epoch === cursor.epoch;
-  const known = sourceOf(cursor);
-  const latest = Math.max(known ? latestOf(known) : 0, known?.restore?.stamp ?? 0);
+  const latest = Math.max(latestOf(sourceOf(cursor)), rolledBackStampOf(cursor));
   return {
     ...cursor,
     ...withoutWait(cursor),
@@ -169,8 +177,7 @@ const isConfirmedSince = (source: StreamSource | undefined, stamp: number): bool
 
 /** Whether a message lifts the block that a restore has caused. */
 export const confirmsRestore = (cursor: Cursor, source: StreamSource | undefined): boolean =>
-  cursor.blocked?.isRestore === true &&
-  isConfirmedSince(source, sourceOf(cursor)?.restore?.stamp ?? 0);
+  cursor.blocked?.isRestore === true && isConfirmedSince(source, rolledBackStampOf(cursor));
 
 /**
  * Whether a conflict blocks the stream instead of becoming a dead letter. After a restore, a key
@@ -231,7 +238,7 @@ export const withRestore = (cursor: Cursor, restore: CursorSource['restore']): C
  */
 export function withReplacedHead(cursor: Cursor): Cursor {
   const stamp = startedStampOf(cursor) ?? 0;
-  return stamp > (sourceOf(cursor)?.restore?.stamp ?? 0) ? withRestore(cursor, { stamp }) : cursor;
+  return stamp > rolledBackStampOf(cursor) ? withRestore(cursor, { stamp }) : cursor;
 }
 
 export type NewEpochRules = {
@@ -247,17 +254,16 @@ export type NewEpochRules = {
 };
 
 /**
- * Decides on a newer epoch of the cursor's own origin: its counter has expired, or was lost in a
+ * Decides on a newer epoch of the cursor's own origin: its counter has expired, or was erased by a
  * restore or a wipe. The stream continues there once the old epoch can have no more messages.
- * @returns `later` if it will continue by itself; `undefined` if `onNewEpoch` decides
+ * @returns `later` if the stream will continue by itself; `undefined` if `onNewEpoch` decides
  */
 export function decideOwnNewEpoch(
   cursor: Cursor,
   { epoch, source }: Stamped,
   rules: NewEpochRules,
 ): { readonly write: (writeId: string) => Cursor } | 'later' | undefined {
-  const known = sourceOf(cursor);
-  const latest = known ? latestOf(known) : 0;
+  const latest = latestOf(sourceOf(cursor));
   const keptMs = keptMsOf(source);
   const hasExpired = epoch - stampMs(latest) >= keptMs;
   const isConfirmed = !hasExpired && isConfirmedSince(source, latest);

@@ -1,8 +1,9 @@
 import { attribute, type Message, streamSourceOf } from '../../core/message.ts';
 import type { Stored } from '../../core/ports.ts';
-import { type StoreParts, settledGet, settledPut } from '../../core/records.ts';
+import { type StoreParts, settledGet } from '../../core/records.ts';
 import { warnOnce } from '../../core/warn-once.ts';
-import { type Cursor, type CursorSource, cursorKeyOf, cursorOf, originOf } from '../cursor.ts';
+import { type Cursor, type CursorSource, cursorOf, originOf } from '../cursor.ts';
+import { readParked, sweepSoon, writeCursor } from '../cursor-access.ts';
 import { type Arrival, decideNewEpoch, streamLeaseRemainingMs } from '../decide.ts';
 import type { FifoLayer } from '../options.ts';
 import type { FifoStore, StreamPosition } from '../store.ts';
@@ -16,7 +17,7 @@ import {
 import { cursorOfMessage } from './origins.ts';
 
 const dayMs = 86_400_000;
-/** Assumed if the subscription is not known. */
+/** The message retention that is assumed if the subscription is not known. */
 const longestRetentionMs = 31 * dayMs;
 
 type ConsumerStream = Pick<StreamPosition, 'consumer' | 'stream'>;
@@ -78,9 +79,7 @@ export async function meetNewEpoch(
           untilMs,
         });
   if (!write) return 'waits';
-  const key = cursorKeyOf(consumer, stream);
-  if ((await settledPut(layer, key, write, current.version, 'forever')).kind === 'lost')
-    return 'changed';
+  if ((await writeCursor(layer, stream, write, current)).kind === 'lost') return 'changed';
   const fields = { stream, epoch, before: cursor.epoch, last: cursor.last };
   if (write.epoch === epoch) {
     const hasExpired = own !== undefined && !write.source?.restore;
@@ -108,10 +107,10 @@ export async function confirmNewEpoch(
   epoch: number,
 ): Promise<Message | 'later' | undefined> {
   const { store, system } = parts;
-  const key = cursorKeyOf(name.consumer, name.stream);
+  const access = { ...parts, consumer: name.consumer };
   const first = await store.lowestFrom?.({ ...name, epoch, seq: 1 });
   if (first?.epoch !== epoch) return undefined;
-  const { cursor: current, parked } = await store.look(key, first);
+  const { cursor: current, parked } = await readParked(parts, first);
   const source = parked && streamSourceOf(parked);
   if (!current || !source) return undefined;
   const cursor = cursorOf(current.record, `of stream ${name.stream}`);
@@ -120,11 +119,10 @@ export async function confirmNewEpoch(
   const write = decideConfirmedEpoch(cursor, arrival, parkedSeq, system.randomId());
   if (typeof write !== 'object') return write;
   if (streamLeaseRemainingMs(current) > 0) return 'later';
-  const put = await settledPut(parts, key, write, current.version, 'forever');
+  const put = await writeCursor(access, name.stream, write, current);
   if (put.kind === 'lost') return 'later';
   // A sweep finds a stream by its lowest message, which may have been postponed for the gap.
-  const lowest = await store.lowest(name.consumer, name.stream);
-  if (lowest) await store.postpone(lowest, system.clock.nowMs());
+  await sweepSoon(access, name.stream);
   return parked;
 }
 

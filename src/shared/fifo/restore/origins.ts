@@ -1,7 +1,7 @@
 import { attribute, type Message, streamSourceOf } from '../../core/message.ts';
 import type { RecordStore, Stored } from '../../core/ports.ts';
-import { settledGet, settledPut } from '../../core/records.ts';
 import { type Cursor, cursorKeyOf, freshCursor, originOf } from '../cursor.ts';
+import { readCursor, writeCursor } from '../cursor-access.ts';
 import { isForgotten, mayBeForgotten } from '../gaps/decide-missing.ts';
 import type { FifoLayer } from '../options.ts';
 import type { StreamPosition } from '../store.ts';
@@ -10,7 +10,7 @@ import { cursorNamesOf, nameOfOrigin } from '../stream-names.ts';
 /**
  * Finds the cursor of a message that does not match the cursor under its stream's own name
  * (protocol 4.14).
- * @returns the name of another cursor, or `undefined` if the message belongs to this one
+ * @returns the name of another cursor, or `undefined` if the message belongs to this cursor
  * @throws STORE_UNAVAILABLE
  */
 export async function otherNameOf(
@@ -21,7 +21,7 @@ export async function otherNameOf(
 ): Promise<string | undefined> {
   if (stream !== message.attributes[attribute.stream]) return undefined;
   const origin = streamSourceOf(message)?.origin;
-  // An earlier version may have numbered it, beside a publisher that names its origin.
+  // An earlier version may have numbered the message, beside a publisher that names its origin.
   if (origin === undefined)
     return cursor?.epoch === epoch ? undefined : layer.database?.nameOfEpoch({ stream, epoch });
   // After a reset to another epoch, the cursor still knows the origin of the epoch that it left.
@@ -31,7 +31,7 @@ export async function otherNameOf(
   const name = nameOfOrigin(stream, origin);
   // Protection: a further origin gets a cursor of its own.
   if (cursor && owner !== origin) return name;
-  return (await settledGet(layer, cursorKeyOf(layer.consumer, name))) && name;
+  return (await readCursor(layer, name)) && name;
 }
 
 /** The cursor that a received message has, under whichever name. @throws STORE_UNAVAILABLE */
@@ -92,5 +92,5 @@ export async function keepWaiting(layer: FifoLayer, position: StreamPosition, me
 /** Creates a cursor whose next message is at this position, unless the stream has a cursor. */
 export async function createCursor(layer: FifoLayer, { stream, epoch, seq }: StreamPosition) {
   const cursor = { ...freshCursor(epoch, seq), rev: 1, opId: layer.peers.newId() };
-  await settledPut(layer, cursorKeyOf(layer.consumer, stream), cursor, 'absent', 'forever');
+  await writeCursor(layer, stream, cursor, undefined);
 }

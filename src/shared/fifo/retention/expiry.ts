@@ -93,8 +93,8 @@ export function createStreamExpiry<Transaction>(store: ExpiryStore<Transaction>,
       count: (after ? count : 0) + page.length,
       untilMs: Math.max(beforeMs, untilMs),
     };
-    // Written first: it assigns the page to this process, and lets deleted streams continue. After
-    // a crash, the page waits for the next round.
+    // The progress is written first, which assigns the page to this process and lets deleted
+    // streams continue. After a crash, the page waits for the next round.
     const put = await settledPut(progress, key, record, current?.version ?? 'absent', 'forever');
     if (put.kind === 'lost') return false;
     const expire = async (listed: Listed<R>) => {

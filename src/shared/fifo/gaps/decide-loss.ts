@@ -5,19 +5,19 @@ import type { DatedEntry } from '../../outbox/store.ts';
 import type { Cursor } from '../cursor.ts';
 import type { GapDelayState } from '../options.ts';
 
-/** An operator's statement that a subscription has lost messages (protocol 11.3), for one gap. */
+/** An operator's statement of a loss of messages (protocol 11.3), applied to one gap. */
 export type Loss = {
-  /** Missing messages that were published before this time are lost. */
+  /** Missing messages that were published before this time will never arrive. */
   readonly beforeMs: number;
-  /** Whether the message after the gap says that all before it were numbered and due by then. */
+  /** Whether the message after the gap says that its predecessors were numbered and due by then. */
   readonly coversGap: boolean;
   /** False while such messages may still be in the backlog. */
   readonly isCertain: boolean;
 };
 
-/** Whether a stream may have a lost message ahead of its cursor. It needs no read. */
-export const mayHaveLost = ({ epoch, recent }: Cursor, lostBeforeMs: number): boolean =>
-  Math.max(epoch, recent.at(-1)?.originMs ?? 0) <= lostBeforeMs;
+/** Whether a message that was numbered by this time may still be ahead of the cursor. */
+export const mayAwaitMessageFrom = ({ epoch, recent }: Cursor, timeMs: number): boolean =>
+  Math.max(epoch, recent.at(-1)?.originMs ?? 0) <= timeMs;
 
 type LossFacts = {
   readonly beforeMs: number;
@@ -44,19 +44,25 @@ export function lossOf(facts: LossFacts): Loss {
 }
 
 /** Whether the message of an outbox entry was published before the loss. */
-export function isLostEntry(
-  { entry, writtenAtMs }: DatedEntry,
+export function predatesLoss(
+  dated: DatedEntry,
   delay: GapDelayState | undefined,
   { beforeMs, coversGap }: Loss,
 ): boolean {
+  const { entry, writtenAtMs } = dated;
   if (entry.state === 'pending' || writtenAtMs >= beforeMs) return false;
   if (entry.dueAtMs !== undefined)
     return delay
       ? (delay.state === 'fired' || delay.state === 'cancelled') && delay.writtenAtMs < beforeMs
       : coversGap;
+  const dueAtMs = dueAtMsInAttributes(dated);
+  return dueAtMs === undefined || dueAtMs + markLagMs < beforeMs;
+}
+
+/** When a message is due, if its attributes ask a delay service to hold the message back. */
+export function dueAtMsInAttributes({ entry, writtenAtMs }: DatedEntry): number | undefined {
   const { [attribute.deliverAt]: deliverAt, [attribute.delayMs]: delayMs } =
     keptAttributesOf(entry) ?? {};
-  if (deliverAt === undefined && delayMs === undefined) return true;
-  const dueAtMs = deliverAt === undefined ? writtenAtMs + Number(delayMs) : Date.parse(deliverAt);
-  return dueAtMs + markLagMs < beforeMs;
+  if (deliverAt !== undefined) return Date.parse(deliverAt);
+  return delayMs === undefined ? undefined : writtenAtMs + Number(delayMs);
 }
