@@ -2,7 +2,6 @@ import { attribute } from '../../core/message.ts';
 import { keptAttributesOf } from '../../outbox/decide.ts';
 import { markLagMs } from '../../outbox/options.ts';
 import type { DatedEntry } from '../../outbox/store.ts';
-import type { Cursor } from '../cursor.ts';
 import type { GapDelayState } from '../options.ts';
 
 /** An operator's statement of a loss of messages (protocol 11.3), applied to one gap. */
@@ -14,10 +13,6 @@ export type Loss = {
   /** False while such messages may still be in the backlog. */
   readonly isCertain: boolean;
 };
-
-/** Whether a message that was numbered by this time may still be ahead of the cursor. */
-export const mayAwaitMessageFrom = ({ epoch, recent }: Cursor, timeMs: number): boolean =>
-  Math.max(epoch, recent.at(-1)?.originMs ?? 0) <= timeMs;
 
 type LossFacts = {
   readonly beforeMs: number;

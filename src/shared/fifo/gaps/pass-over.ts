@@ -11,7 +11,7 @@ import type { FifoLayer, PassOver, SubscriptionParts } from '../options.ts';
 import type { StreamPosition } from '../store.ts';
 import { isDerivedName, publishedNameOf } from '../stream-names.ts';
 import { passedAsFiltered } from './decide-filtered.ts';
-import { lossOf, mayAwaitMessageFrom } from './decide-loss.ts';
+import { lossOf } from './decide-loss.ts';
 import {
   creationLagMs,
   creationWaitMs,
@@ -54,6 +54,10 @@ type Gap = GapPublisher & {
   /** When the stream's lowest parked message was parked, if that message was read. */
   readonly parkedAtMs: number | undefined;
 };
+
+/** Whether a message that was numbered by this time may still be ahead of the cursor. */
+const mayAwaitMessageFrom = ({ epoch, recent }: Cursor, timeMs: number): boolean =>
+  Math.max(epoch, recent.at(-1)?.originMs ?? 0) <= timeMs;
 
 const skipLogLevelOf = ({ loss, joins }: SubscriptionCoverage) =>
   loss ? 'warn' : joins ? 'info' : 'debug';
