@@ -129,6 +129,8 @@ export type Case = {
   readonly store: StoreName;
   readonly fault?: Fault;
   readonly mistake?: Mistake;
+  /** Delays each delivery or each ack in real time, as a slow machine does. */
+  readonly latency?: { readonly method: 'StreamingPull' | 'Acknowledge'; readonly ms: number };
 };
 
 /** A case with resources of its own, so that no other case can finish its work. */

@@ -14,8 +14,8 @@ const ownProcess = 'a program with a process of its own, whose clients read proc
 /** Files that may break a rule, each with its reason. */
 const exceptions: Partial<Record<Rule, Readonly<Record<string, string>>>> = {
   sleeps: {
-    'test/crash/driver/progress.ts':
-      'it polls for the ack of a large message before manual time moves',
+    'test/crash/worker/clients.ts':
+      'it adds the latency of a slow machine, to test the crash driver',
     'test/crash/worker/time.ts':
       'it runs the product’s shortest timers, and polls for the idleness that lets manual time move',
     'test/emulator/integration/manual-time.long.test.ts':

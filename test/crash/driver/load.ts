@@ -50,7 +50,7 @@ export async function runLoad(world: World, seed: number, laps: number): Promise
       await resume();
       await cluster.crash();
     } else {
-      const port = await cluster.failOver(() => resume().then(world.untilIdle));
+      const port = await cluster.failOver(() => resume().then(() => world.untilIdle()));
       for (const worker of workers) await worker.call('redirect', id, port);
     }
   }

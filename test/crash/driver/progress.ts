@@ -1,14 +1,10 @@
-import { setTimeout as sleep } from 'node:timers/promises';
-import type { Report, Trial } from './trial.ts';
+import { ackDeadlineSeconds, type Report, type Trial } from './trial.ts';
 import type { World } from './world.ts';
 
 /** Twice the slowest recovery, which is the poll of an idle relay. */
 const giveUpAfterMs = 30 * 60_000;
 /** Ends a wait in which something keeps happening, such as an effect that repeats for ever. */
 const mostTicks = 2_000;
-/** How often to look for the ack of a large message. A stopped worker never sends that ack. */
-const mostAckPolls = 150;
-const ackPollMs = 20;
 
 const progressOf = (trials: Iterable<Trial>): number =>
   [...trials].flatMap(({ journal }) =>
@@ -17,22 +13,13 @@ const progressOf = (trials: Iterable<Trial>): number =>
 
 /**
  * The longer nothing has happened, the further time moves at once. It moves slowly while a request
- * is blocked, because the server may only be slow.
+ * is blocked, because the server may only be slow. With a backlog, a tick is shorter than the ack
+ * deadline, because no worker could ack a delivery that begins and expires within one tick.
  */
-function tickMsOf(quietMs: number, hasBlockedRequests: boolean): number {
+function tickMsOf(quietMs: number, hasBlockedRequests: boolean, hasBacklog: boolean): number {
   const seconds = Math.max(Math.floor(quietMs / 2_000), 1);
-  return 1_000 * Math.min(seconds, hasBlockedRequests ? 5 : 120);
-}
-
-/**
- * Gives each delivery of a large message real time to be acked, once. Otherwise every ack deadline
- * could expire while the message is still in transit.
- */
-async function waitForLargeDeliveries(trials: readonly Trial[], overdue: Set<string>) {
-  const unacked = () =>
-    trials.flatMap((trial) => trial.largeDeliveries()).filter((ackId) => !overdue.has(ackId));
-  for (let poll = 0; poll < mostAckPolls && unacked().length > 0; poll++) await sleep(ackPollMs);
-  for (const ackId of unacked()) overdue.add(ackId);
+  const mostSeconds = hasBacklog ? ackDeadlineSeconds - 1 : 120;
+  return 1_000 * Math.min(seconds, hasBlockedRequests ? 5 : mostSeconds);
 }
 
 /**
@@ -45,10 +32,13 @@ export async function advanceUntil(
   isMet: (trial: Trial, elapsedMs: number) => boolean | Promise<boolean>,
 ): Promise<Set<Trial>> {
   const waiting = new Set(trials);
-  const overdueAckIds = new Set<string>();
+  let awaitedAckIds = new Set<string>();
+  const isReceiving = (trial: Trial) => trial.deliveries().some((id) => !awaitedAckIds.has(id));
   let [elapsedMs, quietMs, progress] = [0, 0, 0];
   for (let tick = 0; tick < mostTicks; tick++) {
-    const { hasBlockedRequests } = await world.untilIdle();
+    const receivingIds = trials.filter(isReceiving).map(({ id }) => id);
+    awaitedAckIds = new Set(trials.flatMap((trial) => trial.deliveries()));
+    const { hasBlockedRequests } = await world.untilIdle(receivingIds);
     await Promise.all(
       [...waiting].map(async (trial) => (await isMet(trial, elapsedMs)) && waiting.delete(trial)),
     );
@@ -56,8 +46,10 @@ export async function advanceUntil(
     progress = progressOf(trials);
     if (progress > before) quietMs = 0;
     if (waiting.size === 0 || quietMs > giveUpAfterMs) break;
-    await waitForLargeDeliveries(trials, overdueAckIds);
-    const tickMs = tickMsOf(quietMs, hasBlockedRequests);
+    // Time stands still until the workers have had the chance to ack each delivery.
+    if (trials.some(isReceiving)) continue;
+    const hasBacklog = [...waiting].some((trial) => trial.hasBacklog());
+    const tickMs = tickMsOf(quietMs, hasBlockedRequests, hasBacklog);
     await Promise.all(trials.map(({ store }) => store.advance?.(tickMs)));
     await world.advance(tickMs);
     elapsedMs += tickMs;

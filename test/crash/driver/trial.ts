@@ -14,13 +14,12 @@ export type Report = {
   readonly findings: readonly Finding[];
 };
 
+export const ackDeadlineSeconds = 10;
 const subscriptionOptions = {
-  ackDeadlineSeconds: 10,
+  ackDeadlineSeconds,
   retainAckedMessages: true,
   retryPolicy: { minimumBackoff: { seconds: 1 }, maximumBackoff: { seconds: 10 } },
 };
-/** A larger message needs several round trips, during which its worker seems idle. */
-const http2WindowBytes = 65_535;
 let trials = 0;
 
 /** One run of one case, in a project of its own. */
@@ -90,11 +89,11 @@ export async function openTrial(world: World, given: Case) {
       (await unfinished()).length === 0 &&
       !check(await history()).some(({ kind }) => kind === 'lost' || kind === 'dead letter'),
     lacksEffects: async () => check(await history()).some(({ kind }) => kind === 'lost'),
-    /** The ack ids of the large messages that are delivered and not yet acked. */
-    largeDeliveries: (): string[] =>
+    hasBacklog: () => subscriptions.some((name) => emulator.pubsub.backlog(name) > 0),
+    /** The ack ids of the messages that are delivered and not yet acked. */
+    deliveries: (): string[] =>
       subscriptions
         .flatMap((name) => emulator.pubsub.messages(name))
-        .filter(({ message }) => message.data.length > http2WindowBytes)
         .flatMap(({ lease }) => lease?.ackId ?? []),
     /** Delivers every acked message once more. */
     async redeliver(): Promise<void> {

@@ -58,10 +58,15 @@ export async function openWorld(stack: AsyncDisposableStack, seed: number, keeps
       worker.thaw();
       await worker.call('setTime', time.nowMs());
     },
-    /** Waits until the workers can do nothing more at the current time. */
-    async untilIdle(): Promise<{ readonly hasBlockedRequests: boolean }> {
+    /**
+     * Waits until the workers can do nothing more at the current time.
+     * @param receivingIds the trials whose deliveries may still be in transit
+     */
+    async untilIdle(
+      receivingIds: readonly string[] = [],
+    ): Promise<{ readonly hasBlockedRequests: boolean }> {
       await time.settled();
-      const blocked = await inRunningWorkers((worker) => worker.call('untilIdle'));
+      const blocked = await inRunningWorkers((worker) => worker.call('untilIdle', receivingIds));
       return { hasBlockedRequests: blocked.includes(true) };
     },
     /** Every clock shows the new time before a worker's timer fires. */

@@ -1,10 +1,8 @@
-import { PubSub } from '@google-cloud/pubsub';
 import { type ConnectOptions, connect, type Toolkit } from '../../../src/entry/index.ts';
-import { pubsubSettings } from '../../../src/shared/backends/google/broker.ts';
 import type { Deployment } from '../case.ts';
 import { openJournal } from '../journal.ts';
-import { grpcWithSteps } from './clients.ts';
 import { openDatabase } from './databases.ts';
+import { openPubSub } from './pubsub.ts';
 import { createSteps } from './steps.ts';
 import { clock } from './time.ts';
 
@@ -16,10 +14,7 @@ export async function openApplication(deployment: Deployment, worker: string, po
   const journal = openJournal(deployment.journalPath);
   const steps = createSteps(journal, worker);
   const database = await openDatabase({ ...deployment, worker, steps, journal, poolSize });
-  const pubsub = new PubSub({
-    ...pubsubSettings(projectId, process.env.PUBSUB_EMULATOR_HOST),
-    ...grpcWithSteps(steps),
-  });
+  const { pubsub, expectDeliveries } = openPubSub(deployment, steps);
   const log = (fields: object, text: string) =>
     journal.write({
       is: 'log',
@@ -52,6 +47,7 @@ export async function openApplication(deployment: Deployment, worker: string, po
     journal,
     steps,
     log,
+    expectDeliveries,
     closing: closing.signal,
     close,
   };

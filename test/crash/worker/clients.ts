@@ -1,7 +1,9 @@
 import type { Socket } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { type CallProperties, InterceptingCall, type Interceptor } from '@grpc/grpc-js';
 import pg from 'pg';
 import type { RedisClient } from '../../../src/shared/backends/redis/client.ts';
+import type { Case } from '../case.ts';
 import type { PostgresProxy } from './proxy.ts';
 import type { Steps } from './steps.ts';
 import { beginRequest } from './time.ts';
@@ -25,9 +27,14 @@ function nameOfCall({ methodDefinition: { path }, argument }: CallProperties<unk
 }
 
 /** Settings for the clients of Pub/Sub and Firestore. */
-export function grpcWithSteps({ pass }: Steps): object {
+export function grpcWithSteps(
+  { pass }: Steps,
+  latency?: Case['latency'],
+  outerInterceptorsOf: (call: CallProperties<unknown, unknown>) => Interceptor[] = () => [],
+): object {
   const transform = (call: CallProperties<unknown, unknown>) => {
     const name = nameOfCall(call);
+    const isSlow = latency && call.methodDefinition.path.endsWith(latency.method);
     let hasEnded = false;
     let isCancelled = false;
     let endRequest = () => {};
@@ -36,7 +43,9 @@ export function grpcWithSteps({ pass }: Steps): object {
         start: (metadata, _, start) =>
           start(metadata, {
             async onReceiveMessage(message, next) {
-              if (message?.receivedMessages?.length > 0) await pass('after delivery');
+              const isDelivery = message?.receivedMessages?.length > 0;
+              if (isDelivery && isSlow) await sleep(latency.ms);
+              if (isDelivery) await pass('after delivery');
               else if (name) await pass(`after ${name}`);
               // The client replaces a silent stream, and crashes if the old stream then delivers.
               if (!(isCancelled && call.methodDefinition.requestStream)) next(message);
@@ -55,11 +64,13 @@ export function grpcWithSteps({ pass }: Steps): object {
           if (!call.methodDefinition.requestStream) {
             await pass(name && `before ${name}`);
             if (!hasEnded) endRequest = beginRequest();
+            if (isSlow) await sleep(latency.ms);
           }
           next(message);
         },
       });
-    return { ...call, callOptions: { ...call.callOptions, interceptors: [interceptor] } };
+    const interceptors = [...outerInterceptorsOf(call), interceptor];
+    return { ...call, callOptions: { ...call.callOptions, interceptors } };
   };
   return { 'grpc.callInvocationTransformer': transform };
 }

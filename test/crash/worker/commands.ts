@@ -16,7 +16,11 @@ export function createCommands(worker: string) {
   return {
     setTime,
     runTimers,
-    untilIdle,
+    /** @param receivingIds the cases whose deliveries may still be in transit */
+    untilIdle(receivingIds: readonly string[]): Promise<boolean> {
+      for (const id of receivingIds) applications.get(id)?.expectDeliveries();
+      return untilIdle();
+    },
     /** Connects and subscribes. */
     async open(deployment: Deployment, poolSize = 3): Promise<void> {
       const application = await openApplication(deployment, worker, poolSize);

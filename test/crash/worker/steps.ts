@@ -49,6 +49,7 @@ export function createSteps(journal: Journal, worker: string) {
       hasBegun = true;
     },
     hasBegun: () => hasBegun,
+    isStopped: () => stop !== undefined,
     arm: (fault: Fault) => void armed.add({ fault, left: fault.count }),
     /** Also cancels a stop that the case has not reached. */
     resume(): void {

@@ -16,6 +16,7 @@ const mostPolls = 50;
 
 const timers = timerHeap<() => void>();
 const requests = new Set<{ isBlocked: boolean }>();
+const transfers = new Set<{ isSuspended(): boolean }>();
 let nowMs = 0;
 let events = 0;
 
@@ -52,6 +53,19 @@ export function beginRequest(): () => void {
 }
 
 /**
+ * Like `beginRequest`, for a request that never waits for a lock or for time. Unless the transfer is
+ * suspended, the worker stays busy however long the transfer takes.
+ */
+export function beginTransfer(isSuspended: () => boolean): () => void {
+  const transfer = { isSuspended };
+  transfers.add(transfer);
+  return () => {
+    transfers.delete(transfer);
+    events += 1;
+  };
+}
+
+/**
  * Waits until every open request is blocked. A loop that retries until a deadline never becomes
  * idle while time stands still, so the wait also ends after `mostPolls`.
  * @returns whether work is still under way
@@ -59,7 +73,8 @@ export function beginRequest(): () => void {
 export async function untilIdle(): Promise<boolean> {
   for (let poll = 0, quietMs = 0; poll < mostPolls; poll++) {
     const before = events;
-    await sleep(pollMs);
+    do await sleep(pollMs);
+    while ([...transfers].some(({ isSuspended }) => !isSuspended()));
     quietMs = events === before ? quietMs + pollMs : 0;
     if (quietMs > 0 && requests.size === 0) return false;
     if (quietMs >= blockedAfterMs) for (const request of requests) request.isBlocked = true;
