@@ -47,6 +47,16 @@ const committed = async () =>
     .map((row) => row.order_id)
     .sort();
 
+/** The open transactions that have written invoices, with the event that each waits for. */
+const openWriters = async () =>
+  (
+    await testPool().query(
+      `select wait_event from pg_locks join pg_stat_activity using (pid)
+       where datname = current_database() and relation = '${schema}.invoices'::regclass
+         and mode = 'RowExclusiveLock'`,
+    )
+  ).rows;
+
 /** The error of a call as text, with its causes, because ORMs wrap errors. */
 const errorOf = (call: () => unknown) =>
   Promise.resolve()
@@ -121,6 +131,10 @@ describe.each(Object.entries(ways))('in a handler, the models of %s', (name, { o
 
   test('roll back at a timeout, and reject later statements', async () => {
     const ptk = await start();
+    // The limit outlasts the test, which finds the limit's timer by this duration and fires the timer.
+    const timeoutMs = 543_210;
+    const timers = vi.spyOn(globalThis, 'setTimeout');
+    onTestFinished(() => timers.mockRestore());
     const first = Promise.withResolvers<Models>();
     const retry = Promise.withResolvers<void>();
     await ptk.subscribe(
@@ -131,10 +145,16 @@ describe.each(Object.entries(ways))('in a handler, the models of %s', (name, { o
         await on(transaction).insert('timed out');
         await on(transaction).raw('select pg_sleep(600)');
       },
-      { ...retried, timeoutMs: 200 },
+      { ...retried, timeoutMs },
     );
     await ptk.publish('jobs', job);
-    const [late] = await Promise.all([first.promise, retry.promise]);
+    const late = await first.promise;
+    await expect.poll(openWriters).toEqual([{ wait_event: 'PgSleep' }]);
+    const limits = timers.mock.calls.filter(([, delayMs]) => delayMs === timeoutMs);
+    expect(limits).toHaveLength(1);
+    for (const [expire] of limits) expire();
+    await retry.promise;
+    await expect.poll(openWriters).toEqual([]);
     expect(await errorOf(() => late.insert('late'))).toContain('the transaction has ended');
     expect(await errorOf(() => late.nested(decline))).toContain('the transaction has ended');
     expect(await committed()).toEqual([]);
