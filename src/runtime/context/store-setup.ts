@@ -36,7 +36,7 @@ export function createStoreSetup(
   let stopsRelay: readonly SetupFault[] = [];
   const inTime = <T>(work: Promise<T>) =>
     probe(config.settings, system.clock, 'the database', work);
-  const look = async () => {
+  const findFaults = async () => {
     const faults = (await (await store()).checkSetup?.(config.projectId)) ?? [];
     stopsRelay = faults.filter((fault) => fault.stopsRelay);
     return faults;
@@ -47,7 +47,7 @@ export function createStoreSetup(
       return undefined;
     });
     try {
-      const faults = await look();
+      const faults = await findFaults();
       if (faults.length > 0)
         log.warn(
           {},
@@ -96,7 +96,7 @@ export function createStoreSetup(
      * @throws NOT_FOUND if no relay could publish an outbox entry
      */
     async requireRelay(): Promise<void> {
-      if (stopsRelay.length > 0) await inTime(look());
+      if (stopsRelay.length > 0) await inTime(findFaults());
       if (stopsRelay.length > 0)
         throw new ToolkitError(
           'NOT_FOUND',

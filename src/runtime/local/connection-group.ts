@@ -142,7 +142,7 @@ export function createConnectionGroup() {
     mustRunJobs: boolean,
   ): AsyncGenerator<readonly UnfinishedWork[]> {
     const counted = (busy: readonly UnfinishedWork[]) => busy.filter(({ id }) => !skipped.has(id));
-    const look = async (): Promise<readonly UnfinishedWork[]> => {
+    const findUnfinished = async (): Promise<readonly UnfinishedWork[]> => {
       const before = counted(busyHere());
       const unfinished = (
         await Promise.all([...members].map((member) => member.unfinished()))
@@ -152,7 +152,7 @@ export function createConnectionGroup() {
     let needsJobs = mustRunJobs;
     for (;;) {
       if (caller) await caller.runTimers();
-      const busy = await look();
+      const busy = await findUnfinished();
       if (busy.length > 0) yield busy;
       else if (!needsJobs && (runs() === cleanAtRuns || (!caller && writes() === cleanAtWrites)))
         return;
@@ -168,7 +168,7 @@ export function createConnectionGroup() {
         needsJobs = left.length > 0;
         [cleanAtRuns, cleanAtWrites] = [atRuns, atWrites];
         // A handler that is skipped may fail and run again indefinitely.
-        if (!needsJobs && skipped.size > 0 && (await look()).length === 0) return;
+        if (!needsJobs && skipped.size > 0 && (await findUnfinished()).length === 0) return;
         if (needsJobs) yield left;
       }
     }

@@ -175,12 +175,12 @@ export function createPublishing<Transaction>(
     for (const one of messages) orderingKeys.check(one, false);
     const calledAtMs = clock.monotonicMs();
     const checked = resources.topic(topic);
-    const outcomes = new Map<Prepared, Outcome | undefined>();
+    const outcomes = new Map<Prepared, PublishOutcome | undefined>();
     // Before the first await: each step is queued behind the steps of earlier calls.
     const steps = publishStepsOf(messages).map(async ({ route, group, ...place }) => {
       const ready = checked.then(() => routes[route](group, calledAtMs));
       const settled = await inOrder(ready, place).catch((reason: unknown) =>
-        group.map((): Outcome => ({ status: 'rejected', reason })),
+        group.map((): PublishOutcome => ({ status: 'rejected', reason })),
       );
       group.forEach((one, index) => void outcomes.set(one, settled[index]));
     });
@@ -240,12 +240,12 @@ export function createPublishing<Transaction>(
   };
 }
 
-type Outcome = PromiseSettledResult<Published>;
+type PublishOutcome = PromiseSettledResult<Published>;
 
-const isRetryable = (outcome: Outcome | undefined): boolean =>
+const isRetryable = (outcome: PublishOutcome | undefined): boolean =>
   outcome?.status === 'rejected' && !isPermanentPublishError(outcome.reason);
 
-function publishedOf(outcome: Outcome | undefined): Published {
+function publishedOf(outcome: PublishOutcome | undefined): Published {
   if (outcome?.status !== 'fulfilled') throw outcome?.reason;
   return outcome.value;
 }

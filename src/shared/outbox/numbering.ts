@@ -93,7 +93,7 @@ export function createNumbering(parts: NumberingParts) {
   const remember = (stream: string, state: CounterState) =>
     void counters.set(stream, withoutBodies(state));
 
-  const look = async (stream: string, group: readonly Unnumbered[]) => {
+  const readStream = async (stream: string, group: readonly Unnumbered[]) => {
     const seen = await streams.look(stream, isDirect ? [] : group);
     // Only a publisher with a cached counter detects this. Checking the entries would need an
     // index, and a query at every startup.
@@ -118,12 +118,12 @@ export function createNumbering(parts: NumberingParts) {
     isRace: boolean,
   ) => {
     if (isRace && before && rest.length > 1) {
-      const seen = await look(stream, rest.slice(0, 1));
+      const seen = await readStream(stream, rest.slice(0, 1));
       const hasMoved =
         'version' in seen.state && !('version' in before && before.version === seen.state.version);
       if (hasMoved && !seen.entries[0]) return { ...seen, entries: rest.map(() => undefined) };
     }
-    return await look(stream, rest);
+    return await readStream(stream, rest);
   };
 
   const contended = (stream: string) =>
@@ -136,7 +136,7 @@ export function createNumbering(parts: NumberingParts) {
   const drop = async (stream: string, published: readonly Entry[]): Promise<void> => {
     let state: CounterState | undefined = counters.get(stream);
     for (let tries = 1; tries <= commitTries; tries++, state = undefined) {
-      state ??= (await look(stream, [])).state;
+      state ??= (await readStream(stream, [])).state;
       if (!('counter' in state && carries(state, published))) return;
       const counter = { ...state.counter, rev: state.counter.rev + 1, carried: null };
       const written = await streams.append(stream, {

@@ -322,7 +322,7 @@ export function collectedIn<Transaction>(
   const foundPending: Entry[] = [];
   const rekeyed = new Map<Unnumbered, Unnumbered>();
 
-  const look = async (
+  const readAndCollect = async (
     stream: string,
     group: readonly Unnumbered[],
     seen?: Awaited<ReturnType<StreamStore['look']>>,
@@ -345,7 +345,7 @@ export function collectedIn<Transaction>(
       if (origin && isForOtherTopic(state, [firstFresh], unnumbered)) {
         const moved = inStreamOfTopic(unnumbered);
         rekeyed.set(unnumbered, moved);
-        await look(moved.stream, [moved]);
+        await readAndCollect(moved.stream, [moved]);
         continue;
       }
       const id = collectedIdOf(unnumbered);
@@ -355,7 +355,7 @@ export function collectedIn<Transaction>(
       if (isDerivedKeyTaken(first, unnumbered)) {
         const keyed = keyedBy(sender, unnumbered);
         rekeyed.set(unnumbered, keyed);
-        await look(stream, [keyed]);
+        await readAndCollect(stream, [keyed]);
         continue;
       }
       const refusal = refusalOf(entry) ?? keyConflictOf(first, unnumbered);
@@ -380,13 +380,13 @@ export function collectedIn<Transaction>(
     });
 
   /** Numbers a group on the counter that the store expects, and reads only if that was wrong. */
-  const guessOrLook = async (stream: string, group: readonly Unnumbered[]): Promise<void> => {
+  const guessOrRead = async (stream: string, group: readonly Unnumbered[]): Promise<void> => {
     const guess = streams.guessCounter?.(stream);
-    if (!guess || !isNumberedAsGiven(guess, group)) return look(stream, group);
+    if (!guess || !isNumberedAsGiven(guess, group)) return readAndCollect(stream, group);
     const state = (await origin?.checked(stream, guess, transaction)) ?? guess;
     const numbering = plan(state, group, await origin?.get('withCounter', transaction));
     const result = await streams.tryAppendWithin?.(transaction, stream, numbering);
-    if (result !== 'written') return look(stream, group, result);
+    if (result !== 'written') return readAndCollect(stream, group, result);
     for (const entry of numbering.entries) entries.set(collectedIdOf(entry), entry);
     writes.set(stream, (writes.get(stream) ?? 0) + 1);
   };
@@ -406,7 +406,8 @@ export function collectedIn<Transaction>(
     async add(group: readonly Unnumbered[], isAll = false): Promise<void> {
       const looking: Promise<void>[] = [];
       const groups = Map.groupBy(group, ({ stream }) => stream);
-      const begin = isAll && groups.size === 1 && streams.guessCounter ? guessOrLook : look;
+      const begin =
+        isAll && groups.size === 1 && streams.guessCounter ? guessOrRead : readAndCollect;
       for (const [stream, ones] of groups) {
         if (stream !== '') looking.push(begin(stream, ones));
         else
@@ -439,7 +440,7 @@ export function collectedIn<Transaction>(
         if ((writes.get(stream) ?? 0) === writesBefore) continue;
         // Another call has written to the stream since `add` read it.
         byStream.delete(stream);
-        await look(stream, [...fresh.values()]);
+        await readAndCollect(stream, [...fresh.values()]);
       }
       const changed = [...byStream].filter(([, { fresh }]) => fresh.size > 0);
       for (const [, { state, fresh }] of changed) {

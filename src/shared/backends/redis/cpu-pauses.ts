@@ -6,20 +6,20 @@ const beatMs = 1_000;
 export function watchCpuPauses(clock: Clock, leastMs: number) {
   let beatAtMs = clock.monotonicMs();
   let wokeAtMs = Number.NEGATIVE_INFINITY;
-  const look = () => {
+  const detectPause = () => {
     const nowMs = clock.monotonicMs();
     if (nowMs - beatAtMs >= leastMs) wokeAtMs = nowMs;
     beatAtMs = nowMs;
   };
   const beat = () => {
-    look();
+    detectPause();
     cancel = clock.after(beatMs, beat);
   };
   let cancel = clock.after(beatMs, beat);
   return {
     /** Whether the process has just resumed after a freeze of at least `leastMs`. */
     hasJustEnded(): boolean {
-      look();
+      detectPause();
       return beatAtMs - wokeAtMs <= beatMs;
     },
     stop: () => cancel(),

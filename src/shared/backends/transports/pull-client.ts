@@ -46,8 +46,8 @@ export type DeliveryParts = {
   readonly clock: Clock;
   readonly maxExtensionMs: number;
   /** How many deliveries are handled at once. */
-  readonly places: number;
-  asideOf(delivery: PulledDelivery): ReleasableSlot;
+  readonly concurrency: number;
+  releasableSlotOf(delivery: PulledDelivery): ReleasableSlot;
   /**
    * Called at most once, before the delivery is settled, if the maximum extension is reached or
    * Pub/Sub rejects an extension.
@@ -67,7 +67,7 @@ export type DeliveryParts = {
  * delivery (`docs/internals/facts.md` A.7).
  */
 export function pulledDelivery(received: PubsubMessage, parts: DeliveryParts): PulledDelivery {
-  const { clock, maxExtensionMs, places } = parts;
+  const { clock, maxExtensionMs, concurrency: places } = parts;
   let abort: AbortController | undefined;
   let stopped: Error | undefined;
 
@@ -116,7 +116,7 @@ export function pulledDelivery(received: PubsubMessage, parts: DeliveryParts): P
       {
         places,
         heldMs: () => clock.monotonicMs() - receivedAtMs,
-        aside: () => parts.asideOf(delivery),
+        aside: () => parts.releasableSlotOf(delivery),
       },
     ),
     isSettled: false,

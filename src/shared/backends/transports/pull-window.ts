@@ -29,8 +29,8 @@ export type Load = {
   /**
    * Deliveries that wait without a slot, for their turn in a stream or ordering key, or for a nack.
    */
-  readonly aside: number;
-  /** `aside` plus the deliveries whose handlers are running. */
+  readonly withoutSlot: number;
+  /** `withoutSlot` plus the deliveries whose handlers are running. */
   readonly busy: number;
   readonly all: number;
   /** Whether the rate would let a handler start now, and no delivery is there for it. */
@@ -132,8 +132,8 @@ export function createWindow(parts: WindowParts) {
   const first = perSecond ? Math.min(pacedWindowOf(perSecond, maxExtensionMs), narrow) : narrow;
   const streams = createStreams(parts, first);
   const double = () => streams.widen(Math.min(streams.limit(), messages - streams.limit()));
-  const followWaiting = ({ aside }: Load) => {
-    const needed = aside + concurrency;
+  const followWaiting = ({ withoutSlot }: Load) => {
+    const needed = withoutSlot + concurrency;
     if (needed < narrow || needed < streams.limit() - streams.newestLimit())
       return streams.narrowLater();
     streams.keepWide();

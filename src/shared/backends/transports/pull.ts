@@ -231,7 +231,7 @@ export function startSharedPull(
   let wasConnected = false;
   /** Closed streams that still extend deliveries and send their acks. */
   const draining = new Set<ClosingClient>();
-  const asides = createReleasedSlots(outstanding, () => fillSlots());
+  const releasedSlots = createReleasedSlots(outstanding, () => fillSlots());
   const admission = pace && createPullGate(pace, clock, () => fillSlots());
   /** Delayed nacks. They use no concurrency slot. */
   const held = new Set<() => void>();
@@ -247,7 +247,7 @@ export function startSharedPull(
   /** Resolves when the pull is closing and nothing runs any more. */
   const idle = Promise.withResolvers<void>();
 
-  const taken = () => running.size - asides.waiting.size + sweepSlots;
+  const taken = () => running.size - releasedSlots.waiting.size + sweepSlots;
   /** While the pull is closing, work gets a slot only to be skipped. */
   const mayBegin = () => isClosing || (!isPaused && (admission?.admits(taken()) ?? true));
   /**
@@ -255,8 +255,8 @@ export function startSharedPull(
    * the other.
    */
   const nextToStart = () => {
-    if (!mayBegin()) return asides.returning.shift();
-    const toResume = () => asides.returning.shift() ?? toSweep.shift();
+    if (!mayBegin()) return releasedSlots.returning.shift();
+    const toResume = () => releasedSlots.returning.shift() ?? toSweep.shift();
     return isSweepsTurn ? (toResume() ?? waiting.shift()) : (waiting.shift() ?? toResume());
   };
   const fillSlots = () => {
@@ -267,10 +267,15 @@ export function startSharedPull(
       if (typeof next === 'function') next();
       else if (!next.isSettled) void run(next);
     }
-    const aside = asides.waiting.size + held.size + keyQueues.waiting.size;
+    const withoutSlot = releasedSlots.waiting.size + held.size + keyQueues.waiting.size;
     const isRateUnused =
       waiting.length === 0 && admission !== undefined && admission.isUnused(taken());
-    intake?.adjust({ aside, busy: aside + (pace?.running() ?? 0), all: unsettled, isRateUnused });
+    intake?.adjust({
+      withoutSlot,
+      busy: withoutSlot + (pace?.running() ?? 0),
+      all: unsettled,
+      isRateUnused,
+    });
     admission?.watch(!isClosing && !isPaused && unsettled + toSweep.length > 0);
     if (isClosing && !ending && running.size + sweepSlots === 0 && !isSweeping) idle.resolve();
   };
@@ -323,8 +328,8 @@ export function startSharedPull(
   const deliveryParts: DeliveryParts = {
     subscription,
     clock,
-    places: Math.min(concurrency, outstanding.messages, admission?.ahead ?? concurrency),
-    asideOf: asides.of,
+    concurrency: Math.min(concurrency, outstanding.messages, admission?.ahead ?? concurrency),
+    releasableSlotOf: releasedSlots.of,
     maxExtensionMs,
     onSettled(delivery, isAcked) {
       unsettled -= 1;
@@ -349,7 +354,7 @@ export function startSharedPull(
   };
   const leave = (delivery: PulledDelivery) => {
     running.delete(delivery);
-    asides.forget(delivery);
+    releasedSlots.forget(delivery);
     log.error(
       logIdsOf(delivery.message),
       'handler abandoned: still running after its delivery was lost; slot released',
@@ -413,7 +418,7 @@ export function startSharedPull(
     void closing?.closed.then(() => draining.delete(closing));
     for (const delivery of waiting.splice(0)) decline(delivery);
     for (const release of held) release();
-    asides.close(new ShutdownError(why));
+    releasedSlots.close(new ShutdownError(why));
     fillSlots();
   };
   /** Without streams nothing else may keep the process alive. */
@@ -441,7 +446,7 @@ export function startSharedPull(
     if (!intake) {
       // A client that is still closing would drop the deliveries of its next stream.
       const next = extraStream?.() ?? subscription;
-      asides.reopen();
+      releasedSlots.reopen();
       intake = createIntake(next, intakeParts, wasConnected);
       intake.open();
     }

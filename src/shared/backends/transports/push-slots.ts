@@ -23,7 +23,7 @@ export function createPushSlots(
   pace?: Pace,
   during = <T>(request: Promise<T>) => request,
 ) {
-  const waiting = new Set<(hasPlace: boolean) => void>();
+  const waiting = new Set<(hasSlot: boolean) => void>();
   const requests = new Map<Promise<unknown>, OpenRequest>();
   let taken = 0;
   let isPaused = false;
@@ -49,10 +49,10 @@ export function createPushSlots(
   /** @returns whether the caller got a slot */
   const enter = (waitMs: number): Promise<boolean> =>
     new Promise((resolve) => {
-      const admit = (hasPlace: boolean) => {
+      const admit = (hasSlot: boolean) => {
         waiting.delete(admit);
         cancel();
-        resolve(hasPlace);
+        resolve(hasSlot);
       };
       const cancel = clock.after(waitMs, () => admit(false));
       waiting.add(admit);

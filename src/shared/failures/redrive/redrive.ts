@@ -70,7 +70,9 @@ export type RedriveCounts = {
 
 type Left = { readonly kind: 'left'; readonly why: string };
 /** `run`: the message is to run again. `note`: extra information for the operator. */
-type Outcome = { readonly kind: 'run' | 'settled'; readonly note?: string | undefined } | Left;
+type RedriveOutcome =
+  | { readonly kind: 'run' | 'settled'; readonly note?: string | undefined }
+  | Left;
 
 const storeTimeoutMs = 10_000;
 const left = (why: string): Left => ({ kind: 'left', why });
@@ -104,14 +106,14 @@ export async function redrive(parts: RedriveParts): Promise<RedriveCounts> {
 /** Every attempt failed, so there is no earlier result to keep under the key. */
 const isUnhandled = ({ reason }: DeadLetterInfo): boolean => reason === 'attempts';
 
-function formatOutcome(outcome: Outcome, { as, dryRun }: RedriveParts): string {
+function formatOutcome(outcome: RedriveOutcome, { as, dryRun }: RedriveParts): string {
   if (outcome.kind === 'left') return `left: ${outcome.why}`;
   const word = as === 'accept-new' ? 'accepted' : 'dropped';
   const note = outcome.note === undefined ? '' : `, ${outcome.note}`;
   return dryRun ? `would be ${word}` : word + note;
 }
 
-type Decide = (pulled: Pulled) => Promise<Outcome>;
+type Decide = (pulled: Pulled) => Promise<RedriveOutcome>;
 
 const keepOld =
   (parts: RedriveParts): Decide =>
@@ -192,7 +194,7 @@ async function republish(
   info: DeadLetterInfo,
   topic: string,
   topicOf: TopicOf,
-): Promise<Outcome> {
+): Promise<RedriveOutcome> {
   const { publisher, sendNext } = parts;
   const message =
     info.reason === 'tooOld' ? await withAcceptedAt(parts, info) : restoreMessage(info);
@@ -260,7 +262,7 @@ async function withAcceptedAt(
 async function recordDecision(
   { store, system, as, dryRun, recordOf, stored }: AcceptParts,
   info: DeadLetterInfo,
-): Promise<Outcome> {
+): Promise<RedriveOutcome> {
   const taken = dryRun ? undefined : await stored?.hold(info);
   if (taken !== undefined) return left(taken);
   const { evidence } = info;
@@ -286,7 +288,7 @@ async function recordDecision(
         case 'unreadable':
           return left(`its dedup record is unreadable: ${decision.found}`);
       }
-      const verdict: Outcome = { kind: decision.runs ? 'run' : 'settled' };
+      const verdict: RedriveOutcome = { kind: decision.runs ? 'run' : 'settled' };
       if (dryRun) return verdict;
       const { write } = decision;
       const expected = current?.version ?? 'absent';

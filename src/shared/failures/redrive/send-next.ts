@@ -47,13 +47,13 @@ const pendingLimit = 100;
  */
 export function createSendNext({ streams, publisher, system, log }: SendNextParts): SendNext {
   /** Never creates a counter: that would start a new epoch, which stops every consumer. */
-  const look: StreamStore['look'] = async (stream, group) => {
+  const readExisting: StreamStore['look'] = async (stream, group) => {
     const seen = await streams.look(stream, group);
     if ('counter' in seen.state) return seen;
     throw new ToolkitError('LEDGER_MISSING', `stream ${stream} has no counter here`);
   };
   const { number } = createNumbering({
-    streams: { ...streams, look },
+    streams: { ...streams, look: readExisting },
     system,
     handoffMs: outboxOptions.handoffMs.default,
     storeTimeoutMs: outboxOptions.storeTimeoutMs.default,
@@ -90,7 +90,7 @@ export function createSendNext({ streams, publisher, system, log }: SendNextPart
   return async ({ message, stream, deadLetterId, topic }) => {
     try {
       refuseTooLarge(message);
-      const { state } = await look(stream, []);
+      const { state } = await readExisting(stream, []);
       // Only a stream's publishers may choose the topic of its first message. Delayed messages take
       // another route.
       if (

@@ -30,7 +30,7 @@ test('the flow control window doubles when full, and shrinks 30 s after the load
   };
   const window = createWindow({ ...parts, subscription: extraStream() });
   const openAfter = async (waiting: number, ms: number) => {
-    window.adjust({ aside: waiting, busy: waiting, all: waiting, isRateUnused: false });
+    window.adjust({ withoutSlot: waiting, busy: waiting, all: waiting, isRateUnused: false });
     await time.advance(ms);
     return streams.filter((stream) => stream.listenerCount('message') > 0).length;
   };

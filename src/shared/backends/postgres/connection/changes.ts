@@ -16,7 +16,12 @@ const causes = {
   followUp: { isTimed: true, mayHaveChanged: false },
 } satisfies Record<string, ReadCause>;
 
-type Poll = { readonly table: string; look(cause: ReadCause): void; notify(): void; stop(): void };
+type Poll = {
+  readonly table: string;
+  refresh(cause: ReadCause): void;
+  notify(): void;
+  stop(): void;
+};
 
 type Watcher<T> = {
   readonly key: string;
@@ -55,10 +60,10 @@ export function createChanges(
   const pollsOf = (table: string | undefined) =>
     [...polls].filter((poll) => table === undefined || poll.table === table);
   const wake = (table: string | undefined) => {
-    for (const poll of pollsOf(table)) poll.look(causes.change);
+    for (const poll of pollsOf(table)) poll.refresh(causes.change);
   };
   const pollAll = () => {
-    for (const poll of [...polls]) poll.look(causes.poll);
+    for (const poll of [...polls]) poll.refresh(causes.poll);
   };
   const onNotification = (table: string | undefined) => {
     for (const poll of pollsOf(table)) poll.notify();
@@ -111,14 +116,15 @@ export function createChanges(
       const isOutdated = state === 'outdated';
       state = 'resting';
       if (watchers.size === 0) return;
-      if (isOutdated) return look(waiting);
+      if (isOutdated) return refresh(waiting);
       const soonMs = followUpMs?.();
-      if (soonMs !== undefined) cancel = clock.after(soonMs, () => look(causes.followUp));
-      else if (longestPollMs < pollMs) cancel = clock.after(longestPollMs, () => look(causes.poll));
+      if (soonMs !== undefined) cancel = clock.after(soonMs, () => refresh(causes.followUp));
+      else if (longestPollMs < pollMs)
+        cancel = clock.after(longestPollMs, () => refresh(causes.poll));
       // Tables are polled at the same moment, so that their reads can share a statement.
       else cancel = clock.after(pollMs, pollAll);
     };
-    const look = ({ isTimed, mayHaveChanged }: ReadCause): void => {
+    const refresh = ({ isTimed, mayHaveChanged }: ReadCause): void => {
       const cause = {
         isTimed: isTimed || waiting.isTimed,
         mayHaveChanged: mayHaveChanged || waiting.mayHaveChanged,
@@ -148,7 +154,7 @@ export function createChanges(
     };
     const notify = (): void => {
       if (gap) gap.isNotified = true;
-      else look(causes.change);
+      else refresh(causes.change);
       if (notifyGapMs > 0) gap ??= { isNotified: false, cancel: clock.after(notifyGapMs, endGap) };
     };
     const stop = () => {
@@ -158,7 +164,7 @@ export function createChanges(
       gap?.cancel();
       gap = undefined;
     };
-    const poll: Poll = { table, look, notify, stop };
+    const poll: Poll = { table, refresh, notify, stop };
 
     return (key: string, onNext: (value: T) => void, onError: (error: unknown) => void) => {
       const watcher = { key, onNext, onError };
@@ -166,7 +172,7 @@ export function createChanges(
       polls.add(poll);
       if (listen && !isListening) driver.listen(schema, onNotification);
       isListening = true;
-      look(causes.first);
+      refresh(causes.first);
       return () => {
         if (watchers.delete(watcher) && watchers.size === 0) stop();
       };

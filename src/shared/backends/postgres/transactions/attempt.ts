@@ -49,7 +49,7 @@ export type PostgresAttempt<Client> = Pick<TransactionScope, 'run'> &
   };
 
 /** `state` is the SQLSTATE of the commit, or of the statement that failed last. */
-export type Outcome<T> =
+export type AttemptResult<T> =
   | { readonly result: T }
   | { readonly error: unknown; readonly state: string | undefined };
 
@@ -82,7 +82,7 @@ export async function attempt<Client extends Queryable, T>(
   { owner, ...beginning }: BeginOptions,
   work: (attempt: PostgresAttempt<Client>) => Promise<T>,
   awaitsHooks = false,
-): Promise<Outcome<T>> {
+): Promise<AttemptResult<T>> {
   server.checkOpen();
   const tables = new Set<string>();
   const hooks: (() => Promise<void>)[] = [];

@@ -44,10 +44,10 @@ export function createCommitWatch(
   const schedule = () => {
     cancel?.();
     const delayMs = exponentialBackOff(polls, firstPollMs, pollMs);
-    cancel = open.size > 0 ? system.clock.after(delayMs, look) : undefined;
+    cancel = open.size > 0 ? system.clock.after(delayMs, pollCommits) : undefined;
   };
 
-  const look = (): void => {
+  const pollCommits = (): void => {
     if (open.size === 0) return;
     const isResting = state === 'resting';
     state = isResting ? 'reading' : 'outdated';
@@ -62,7 +62,7 @@ export function createCommitWatch(
       .then(() => {
         const isOutdated = state === 'outdated';
         state = 'resting';
-        if (isOutdated && open.size > 0) look();
+        if (isOutdated && open.size > 0) pollCommits();
         else schedule();
       });
   };
@@ -73,7 +73,7 @@ export function createCommitWatch(
     const onDrain = () => {
       if (client.getTransactionStatus?.() !== 'I') return;
       listeners.get(id)?.();
-      look();
+      pollCommits();
     };
     client.on('drain', onDrain);
     listeners.set(id, () => {
