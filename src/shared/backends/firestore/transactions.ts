@@ -4,7 +4,7 @@ import type { Clock } from '../../core/ports.ts';
 import type { DedupRecord } from '../../dedup/decide.ts';
 import type { InboxStore } from '../../dedup/inbox.ts';
 import type { BatchTransactions } from '../../fifo/batch/store.ts';
-import { type FifoTransactions, parkedId, type Step } from '../../fifo/store.ts';
+import { type CursorWrite, type FifoTransactions, parkedId, type Step } from '../../fifo/store.ts';
 import { codeOf, grpcCode } from '../google/grpc.ts';
 import { attemptKey, createAttempt, type FirestoreAttempt, writeTo } from './attempts.ts';
 import { changedFields } from './decide.ts';
@@ -125,6 +125,29 @@ export function firestoreInbox(
  */
 const idleLimitMs = 60_000;
 
+/** The collections that the transactions of batches and streams write. */
+function collectionsOf(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix: string) {
+  withWorkarounds(db);
+  const park = db.collection(`${prefix}ptk-parked`);
+  const cursors = db.collection(`${prefix}ptk-cursors`);
+  const dedup = db.collection(`${prefix}ptk-dedup`);
+  function writeCursor(
+    transaction: Transaction,
+    key: string,
+    { cursor, stored, expected, unpark }: CursorWrite,
+  ): void {
+    // A precondition instead of a read: after a crash, a read would keep the cursor locked until
+    // Firestore ends the transaction a minute later.
+    transaction.update(
+      cursors.doc(key),
+      fieldsOf(changedFields(cursor, stored), clock, 'forever'),
+      unchangedSince(db, expected),
+    );
+    for (const place of unpark) transaction.delete(park.doc(parkedId(place)));
+  }
+  return { park, dedup, writeCursor };
+}
+
 /**
  * One transaction for a handler call, with the dedup records of its messages and the cursors of
  * their streams.
@@ -134,9 +157,7 @@ export function firestoreBatchTransactions(
   clock: Pick<Clock, 'nowMs'>,
   prefix = '',
 ): BatchTransactions<Transaction> {
-  withWorkarounds(db);
-  const documentIn = (collection: string, id: string) =>
-    db.collection(`${prefix}${collection}`).doc(id);
+  const { dedup, writeCursor } = collectionsOf(db, clock, prefix);
   return {
     allowsRenewals: true,
     async transact(documentIds, work, _keepMs, _lock, series) {
@@ -145,9 +166,7 @@ export function firestoreBatchTransactions(
         const sinceMs = clock.nowMs();
         const ids = [...new Set(documentIds)];
         const found =
-          ids.length > 0
-            ? await transaction.getAll(...ids.map((id) => documentIn('ptk-dedup', id)))
-            : [];
+          ids.length > 0 ? await transaction.getAll(...ids.map((id) => dedup.doc(id))) : [];
         const markers = new Map(
           found.map((snapshot) => [snapshot.id, storedOf<DedupRecord>(snapshot)]),
         );
@@ -160,19 +179,12 @@ export function firestoreBatchTransactions(
           throw new Error(`the transaction has expired: it was idle for over ${idleLimitMs} ms`);
         for (const one of published) writeTo(transaction, one);
         for (const { documentId, record, keepMs, expected } of writes.records) {
-          const ref = documentIn('ptk-dedup', documentId);
+          const ref = dedup.doc(documentId);
           const fields = fieldsOf(record, clock, keepMs);
           if (expected === undefined) transaction.set(ref, fields);
           else transaction.update(ref, fields, unchangedSince(db, expected));
         }
-        for (const { key, cursor, expected, stored, unpark } of writes.cursors) {
-          transaction.update(
-            documentIn('ptk-cursors', key),
-            fieldsOf(changedFields(cursor, stored), clock, 'forever'),
-            unchangedSince(db, expected),
-          );
-          for (const place of unpark) transaction.delete(documentIn('ptk-parked', parkedId(place)));
-        }
+        for (const write of writes.cursors) writeCursor(transaction, write.key, write);
         isWorking = false;
       };
       return transactOnce(db, series, once, (error) => failCommit(error, isWorking));
@@ -196,13 +208,9 @@ export function firestoreFifoTransactions(
   clock: Pick<Clock, 'nowMs'>,
   prefix = '',
 ): FifoTransactions<Transaction> {
-  withWorkarounds(db);
-  const park = db.collection(`${prefix}ptk-parked`);
-  const cursors = db.collection(`${prefix}ptk-cursors`);
-  const dedup = db.collection(`${prefix}ptk-dedup`);
+  const { park, dedup, writeCursor } = collectionsOf(db, clock, prefix);
   return {
     async transact(cursorKey, work, _opening, series) {
-      const cursorRef = cursors.doc(cursorKey);
       let isWorking = false;
       const once = async (transaction: Transaction, reads: Reads) => {
         const kept: Write[] = [];
@@ -219,14 +227,7 @@ export function firestoreFifoTransactions(
         for (const one of attempt.end()) writeTo(transaction, one);
         const parked = write.park && parkedFields(write.park, clock);
         isWorking = false;
-        // A precondition instead of a read: after a crash, a read would keep the cursor locked
-        // until Firestore ends the transaction a minute later.
-        transaction.update(
-          cursorRef,
-          fieldsOf(changedFields(write.cursor, write.stored), clock, 'forever'),
-          unchangedSince(db, write.expected),
-        );
-        for (const place of write.unpark) transaction.delete(park.doc(parkedId(place)));
+        writeCursor(transaction, cursorKey, write);
         if (write.park && parked) transaction.set(park.doc(parkedId(write.park)), parked);
       };
       const outcome = await transactOnce(db, series, once, (error) => failCommit(error, isWorking));

@@ -1,4 +1,4 @@
-import { joined, raw, type Sql, sql } from '../sql.ts';
+import { joined, type RunStatement, raw, type Sql, sql } from '../sql.ts';
 import type { Row } from './driver.ts';
 
 /**
@@ -6,7 +6,7 @@ import type { Row } from './driver.ts';
  * @param now the database's time in ms, which is returned with the values
  * @returns a function that evaluates expressions of type text
  */
-export function sharePolls(run: (statement: Sql) => Promise<readonly Row[]>, now: () => Sql) {
+export function sharePolls(run: RunStatement, now: () => Sql) {
   let open: { readonly columns: Sql[]; readonly rows: Promise<readonly Row[]> } | undefined;
   const begin = () => {
     const columns: Sql[] = [];

@@ -1,7 +1,7 @@
 import type { Clock } from '../../../core/ports.ts';
 import { type SharedCallParts, shareCalls } from '../../../core/shared-calls.ts';
 import { isDueToRow, nameIn, storedName } from '../decide.ts';
-import { joined, list, prepared, raw, type Sql, sql } from '../sql.ts';
+import { joined, list, prepared, type RunStatement, raw, type Sql, sql } from '../sql.ts';
 import type { Row } from './driver.ts';
 
 const limits = { items: 100, bytes: 2 * 1024 * 1024 };
@@ -38,10 +38,7 @@ export type Snapshot = {
  * Reads by id, from any tables. A row is decoded by its caller, so an unreadable row fails no other
  * request.
  */
-export function shareReads(
-  clock: Clock,
-  run: (statement: Sql) => Promise<readonly Row[]>,
-): (lookup: Lookup) => Promise<Snapshot> {
+export function shareReads(clock: Clock, run: RunStatement): (lookup: Lookup) => Promise<Snapshot> {
   const read = async (lookup: Lookup): Promise<Snapshot> => {
     const byTable = [...Map.groupBy(lookup, ([table]) => table)].sort(([one], [other]) =>
       one.tableName.localeCompare(other.tableName),

@@ -2,8 +2,7 @@ import type { EventEmitter } from 'node:events';
 import { exponentialBackOff } from '../../../core/back-off.ts';
 import type { System } from '../../../core/ports.ts';
 import { pause } from '../../../core/time.ts';
-import type { Row } from '../connection/driver.ts';
-import { list, type Sql, sql } from '../sql.ts';
+import { list, type RunStatement, sql } from '../sql.ts';
 
 const firstPollMs = 10;
 
@@ -13,11 +12,7 @@ type StatusClient = EventEmitter & { getTransactionStatus?(): unknown };
  * Observes the commits of transactions that the user has begun. It polls their status with
  * back-off, and reads it at once when a `pg` client reports the end of its transaction.
  */
-export function createCommitWatch(
-  run: (statement: Sql) => Promise<readonly Row[]>,
-  system: System,
-  pollMs: number,
-) {
+export function createCommitWatch(run: RunStatement, system: System, pollMs: number) {
   /** By transaction id, what to call after its commit. */
   const open = new Map<string, (() => void)[]>();
   /** By transaction id, what stops listening to its client. */
