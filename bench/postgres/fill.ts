@@ -1,5 +1,5 @@
 import type pg from 'pg';
-import { ownerOf } from '../../src/shared/backends/postgres/tables.ts';
+import { ownerIdOf } from '../../src/shared/failures/dead-letters/store.ts';
 import { consumers } from './traffic.ts';
 
 export type Filling = {
@@ -68,7 +68,7 @@ export async function fill(
   });
   await insert('delays', 'pending', backlog, pending);
   await insert('retries', 'waiting', backlog, {
-    owner: oneOf(owners.map(ownerOf)),
+    owner: oneOf(owners.map(ownerIdOf)),
     due_at: dueAt,
     position: '0',
   });

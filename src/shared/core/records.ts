@@ -260,3 +260,11 @@ export function meteredStore<R extends Revised>(
       ),
   };
 }
+
+/** Whether a run holds a record. A write would take its lease, and the message would run twice. */
+export const isLeased = ({
+  record,
+  writtenAtMs,
+  nowMs,
+}: Stored<{ readonly runId: string; readonly leaseMs: number }>): boolean =>
+  record.runId !== '' && nowMs < writtenAtMs + record.leaseMs;

@@ -9,7 +9,7 @@ import type { ReadTask, Released, ReleaseParts } from './dispatch.ts';
 import { getEntry, putEntry } from './entries.ts';
 import type { DelayRecord } from './ledger.ts';
 import { unpack } from './payloads.ts';
-import { createNextHopTask, isTaskId, type LedgerRef } from './tasks.ts';
+import { createNextHopTask, instructionsOf, isTaskId, type LedgerRef } from './tasks.ts';
 
 type StoredParts = ReleaseParts & { readonly storeTimeoutMs: number };
 
@@ -158,15 +158,7 @@ function letterOf(
   message: OutgoingMessage | undefined,
 ): Message {
   const { orderingKey = '', ...outgoing } = message ?? { data: Buffer.from(text), attributes: {} };
-  // Releasing removed these attributes. A redrive needs them to know the target, and that the
-  // message is not due yet.
-  const instructions = message &&
-    body && {
-      ...(body.target !== undefined && { [attribute.target]: body.target }),
-      ...(body.scheduledForMs < body.dueAtMs && {
-        [attribute.deliverAt]: new Date(body.dueAtMs).toISOString(),
-      }),
-    };
+  const instructions = message && body && instructionsOf(body);
   return {
     ...outgoing,
     attributes: { ...outgoing.attributes, ...instructions },

@@ -1,6 +1,6 @@
 import { errorCodeOf, malformed, ToolkitError } from '../core/errors.ts';
 import { tryParseJson } from '../core/json.ts';
-import { documentId, hash, type OutgoingMessage } from '../core/message.ts';
+import { attribute, documentId, hash, type OutgoingMessage } from '../core/message.ts';
 import type { Scheduler, Task } from '../core/ports.ts';
 import { consumerScope } from '../dedup/run.ts';
 import { delayCountOf } from './attributes.ts';
@@ -209,3 +209,12 @@ function decodeMessage(encoded: unknown): OutgoingMessage {
 export type ReleaseTarget =
   | { readonly service?: string | undefined }
   | { readonly url: string; readonly account: string };
+
+/**
+ * The attributes that releasing removes from a task's message. A redrive needs them to know the
+ * target, and that the message is not due yet.
+ */
+export const instructionsOf = ({ target, scheduledForMs, dueAtMs }: TaskBody) => ({
+  ...(target !== undefined && { [attribute.target]: target }),
+  ...(scheduledForMs < dueAtMs && { [attribute.deliverAt]: new Date(dueAtMs).toISOString() }),
+});

@@ -1,9 +1,12 @@
 import type { Query, QueryDocumentSnapshot, QuerySnapshot } from '@google-cloud/firestore';
-import { hash } from '../../core/message.ts';
 import type { RecordStore, Revised, Stored } from '../../core/ports.ts';
 import type { SharingClock } from '../../core/shared-calls.ts';
 import type { DueWork } from '../../execution/scheduling/timer-driver.ts';
-import type { DeadLetterStore, RetryOwner } from '../../failures/dead-letters/store.ts';
+import {
+  ownerIdOf,
+  type RetryOwner,
+  type RetryWatches,
+} from '../../failures/dead-letters/store.ts';
 import { shareListeners } from './shared-listeners.ts';
 import type { storeClock } from './store-clock.ts';
 
@@ -14,14 +17,9 @@ import type { storeClock } from './store-clock.ts';
 export const orderOf = (scope: string, number: number): string =>
   `${scope}~${String(Math.floor(number)).padStart(16, '0')}`;
 
-// Protection: a dead letter is retried only by its own consumer.
-// Protection: a stored retry runs only in its own subscription.
-const scopeOf = ({ consumer, subscription }: RetryOwner): string =>
-  hash(JSON.stringify([consumer, subscription])).slice(0, 32);
-
 /** The field `retryOrder`: owner and due time. */
 export const retryOrderOf = (owner: RetryOwner, dueAtMs: number): string =>
-  orderOf(scopeOf(owner), dueAtMs);
+  orderOf(ownerIdOf(owner), dueAtMs);
 
 const inRetryOrder = (all: Query, first: string, last: string): Query =>
   all.where('retryOrder', '>=', first).where('retryOrder', '<=', last).orderBy('retryOrder');
@@ -49,7 +47,7 @@ export function watchingOwners(
   all: Query,
   clock: SharingClock,
   asked?: ReturnType<typeof storeClock>['asked'],
-): Pick<DeadLetterStore, 'watch' | 'pollsWatches'> {
+): RetryWatches {
   const { watch, pollsWatches } = shareListeners(
     {
       between: (first, last) =>
@@ -63,7 +61,7 @@ export function watchingOwners(
   );
   return {
     pollsWatches,
-    watch: (owner, onNext, onError) => watch(scopeOf(owner), onNext, onError),
+    watch: (owner, onNext, onError) => watch(ownerIdOf(owner), onNext, onError),
   };
 }
 

@@ -10,11 +10,11 @@ import {
   withOrders,
   withoutOrders,
 } from './due-order.ts';
-import { unlessConflict, withStoreErrors } from './errors.ts';
+import { withStoreErrors } from './errors.ts';
+import { listedRecords } from './listed-records.ts';
 import { runQuery } from './queries.ts';
 import { firestoreRecordStore, recordsIn } from './records.ts';
 import { storeClock } from './store-clock.ts';
-import { unchangedSince } from './versions.ts';
 
 /**
  * Waiting messages in `ptk-retries`. Every query uses single-field indexes only, so it also works
@@ -35,9 +35,7 @@ export function firestoreRetryStore(
       retryOrder: retryOrderOf(record, record.dueAtMs),
       ...(record.queue !== '' && { queueOrder: orderOf(record.queue, record.position) }),
     })),
-    remove: async (id, version) =>
-      (await unlessConflict(() => collection.doc(id).delete(unchangedSince(db, version)))) !==
-      undefined,
+    remove: listedRecords(collection).remove,
     async due(owner, limit, fromMs) {
       const { docs } = await asked(() =>
         runQuery(dueBy(collection, owner, nowMs(), fromMs).limit(limit).select()),

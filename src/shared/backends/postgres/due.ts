@@ -1,11 +1,10 @@
 import { memoized } from '../../core/lazy.ts';
-import type { RetryOwner } from '../../failures/dead-letters/store.ts';
+import { ownerIdOf, type RetryOwner } from '../../failures/dead-letters/store.ts';
 import type { ReadCause } from './connection/changes.ts';
 import { nameIn, storedName } from './decide.ts';
 import { createDueWindow, type DueWindow, everything } from './due-window.ts';
 import type { Server } from './server.ts';
 import { always, instant, list, millis, raw, type Sql, sql } from './sql.ts';
-import { ownerOf } from './tables.ts';
 
 /** A table with a column `due_at`. */
 type DueTable = { readonly tableName: string; readonly name: Sql };
@@ -58,19 +57,19 @@ export function dueByOwner(server: Server, table: DueTable) {
 
   return {
     nextDueAtMs: async (owner: RetryOwner) =>
-      (await readNext([{ owner: ownerOf(owner), ...everything }])).get(ownerOf(owner)),
+      (await readNext([{ owner: ownerIdOf(owner), ...everything }])).get(ownerIdOf(owner)),
     async due(owner: RetryOwner, until: Sql, limit: number, fromMs = everything.fromMs) {
       // Due times are reported rounded up.
-      const due = sql`owner = ${ownerOf(owner)} AND due_at BETWEEN ${instant(fromMs - 1)} AND ${until}`;
+      const due = sql`owner = ${ownerIdOf(owner)} AND due_at BETWEEN ${instant(fromMs - 1)} AND ${until}`;
       return (
         await run(sql`SELECT id FROM ${table.name} WHERE ${due} ORDER BY due_at LIMIT ${limit}`)
       ).map(({ id }) => nameIn(id));
     },
     watch: (owner: RetryOwner, onNext: OnNext, onError: OnError) =>
-      watch(ownerOf(owner), onNext, onError),
+      watch(ownerIdOf(owner), onNext, onError),
     /** Call this before writing a row that the watch must report. */
     expect: (row: RetryOwner & { readonly dueAtMs: number }) =>
-      windowOf(ownerOf(row)).expect(row.dueAtMs),
+      windowOf(ownerIdOf(row)).expect(row.dueAtMs),
   };
 }
 

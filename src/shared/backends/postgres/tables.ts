@@ -1,10 +1,10 @@
-import { hash, keyHashOf } from '../../core/message.ts';
+import { keyHashOf } from '../../core/message.ts';
 import type { LongRun } from '../../dedup/long-runs.ts';
 import { isGivenUp, redeliveryMs, retryingShards } from '../../dedup/retrying.ts';
 import type { DelayRecord } from '../../delay/ledger.ts';
 import type { ReleaseRecord } from '../../delay/release-record.ts';
 import type { TaskMark } from '../../delay/transactional.ts';
-import type { DeadLetterRecord, RetryOwner } from '../../failures/dead-letters/store.ts';
+import { type DeadLetterRecord, ownerIdOf } from '../../failures/dead-letters/store.ts';
 import type { RetryRecord } from '../../failures/retries/store.ts';
 import type { Cursor } from '../../fifo/cursor.ts';
 import type { ConsumerRecord } from '../../fifo/joining/consumers.ts';
@@ -22,10 +22,6 @@ type StoredPayload = {
   readonly message: { readonly data: Uint8Array };
 };
 export type HourlyCounts = { readonly v: 1; readonly hourAtMs: number; readonly counts: unknown };
-
-/** Consumer and subscription in one short column (**wire**). */
-export const ownerOf = ({ consumer, subscription }: RetryOwner): string =>
-  hash(JSON.stringify([consumer, subscription])).slice(0, 32);
 
 /** A record written before the `retrying` field existed is classified by its failure. */
 function retryingIn(
@@ -129,11 +125,11 @@ export function createTables(server: Server) {
       error_name: ['text', ({ failure }) => failure?.name ?? null],
       error_code: ['text', ({ failure }) => failure?.code ?? null],
       batch: ['text', ({ batch }) => batch || null],
-      owner: ['text', ownerOf],
+      owner: ['text', ownerIdOf],
       due_at: ['time', ({ state, dueAtMs }) => (state === 'retrying' ? dueAtMs : null)],
     }),
     retries: table<RetryRecord>('retries', {
-      owner: ['text', ownerOf],
+      owner: ['text', ownerIdOf],
       due_at: ['time', ({ dueAtMs }) => dueAtMs],
       queue: ['text', ({ queue }) => queue || null],
       position: ['bigint', ({ position }) => position],

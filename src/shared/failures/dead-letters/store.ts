@@ -1,4 +1,5 @@
 import type { Failure } from '../../core/errors.ts';
+import { hash } from '../../core/message.ts';
 import type { PayloadRef, RecordStore, Stored } from '../../core/ports.ts';
 import type { Reason } from '../redrive/reasons.ts';
 
@@ -84,12 +85,18 @@ export type DeadLetterQuery = Pick<DeadLetterRecord, 'state'> &
 /** Who may run a retry. */
 export type RetryOwner = Pick<DeadLetterRecord, 'consumer' | 'subscription'>;
 
+/** Consumer and subscription in one short string (**wire**). */
+// Protection: a dead letter is retried only by its own consumer.
+// Protection: a stored retry runs only in its own subscription.
+export const ownerIdOf = ({ consumer, subscription }: RetryOwner): string =>
+  hash(JSON.stringify([consumer, subscription])).slice(0, 32);
+
 export type ListedDeadLetter = Stored<DeadLetterRecord> & { readonly id: string };
 
 /**
  * Stores dead letters by id. Every call throws STORE_UNAVAILABLE if the database does not respond.
  */
-export interface DeadLetterStore extends RecordStore<DeadLetterRecord> {
+export interface DeadLetterStore extends RecordStore<DeadLetterRecord>, RetryWatches {
   /** Up to `limit` matching records, ordered by id, starting after the id `after`. */
   page(query: DeadLetterQuery, limit: number, after?: string): Promise<readonly ListedDeadLetter[]>;
   count(query: DeadLetterQuery): Promise<number>;
@@ -99,8 +106,12 @@ export interface DeadLetterStore extends RecordStore<DeadLetterRecord> {
    * @param fromMs a hint: the store may skip records that were due earlier
    */
   due(owner: RetryOwner, nowMs: number, limit: number, fromMs?: number): Promise<readonly string[]>;
+}
+
+/** Watches stored retries, or dead letters that are `retrying`. */
+export interface RetryWatches {
   /**
-   * Reports when the owner's earliest `retrying` record is due, immediately and on each change.
+   * Reports when the owner's earliest retry is due, immediately and on each change.
    * @returns a function that stops watching
    */
   watch(

@@ -1,10 +1,9 @@
 import { type ErrorCode, errorCodeOf, textOf } from '../../core/errors.ts';
 import { tryParseJson } from '../../core/json.ts';
-import { attribute } from '../../core/message.ts';
 import type { PayloadStore } from '../../core/ports.ts';
 import { messageToRelease } from '../../delay/attributes.ts';
 import { unpack } from '../../delay/payloads.ts';
-import { decodeTask, type TaskBody } from '../../delay/tasks.ts';
+import { decodeTask, instructionsOf, type TaskBody } from '../../delay/tasks.ts';
 import { type DeadLetterInfo, parseDeadLetter } from './parse.ts';
 
 /** INVALID_SETTINGS means that the payload store cannot be reached from this process. */
@@ -50,10 +49,7 @@ export async function withTaskMessage(
     const attributes = {
       ...message.attributes,
       ...Object.fromEntries(deadAttributes),
-      ...(task.target !== undefined && { [attribute.target]: task.target }),
-      ...(task.scheduledForMs < task.dueAtMs && {
-        [attribute.deliverAt]: new Date(task.dueAtMs).toISOString(),
-      }),
+      ...instructionsOf(task),
     };
     return {
       ...parseDeadLetter({ ...deadLetter, message: { ...message, attributes } }),

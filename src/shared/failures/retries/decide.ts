@@ -1,6 +1,5 @@
 import { isRunningDuplicate, type Verdict, waitOf } from '../../core/delivery.ts';
 import { hash, type Message } from '../../core/message.ts';
-import type { Stored } from '../../core/ports.ts';
 import { backOffAfter, defaultBackOff, isFailure } from '../../core/retry-policy.ts';
 import { endOfWait } from '../../core/wait.ts';
 import { dedupOptions } from '../../dedup/options.ts';
@@ -26,9 +25,6 @@ export const timerIdOf = (owner: RetryOwner, stream: string): string =>
 /** Names the stored messages of one ordering key (**wire**). */
 export const orderingQueueOf = (owner: RetryOwner, orderingKey: string): string =>
   digestOf(owner, 'queue', orderingKey);
-
-export const isHeld = ({ record, writtenAtMs, nowMs }: Stored<RetryRecord>): boolean =>
-  record.runId !== '' && nowMs < writtenAtMs + record.leaseMs;
 
 /**
  * By then Pub/Sub has redelivered the original. A later run could follow a discard, or the expiry

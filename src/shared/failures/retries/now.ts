@@ -1,11 +1,11 @@
 import type { RecordStore, Stored } from '../../core/ports.ts';
-import { refuseUnreadable, settledGet, settledPut } from '../../core/records.ts';
+import { isLeased, refuseUnreadable, settledGet, settledPut } from '../../core/records.ts';
 import type { DedupRecord } from '../../dedup/decide.ts';
 import { retryAtOf } from '../../dedup/retrying.ts';
 import { dedupIdOf } from '../../dedup/run.ts';
 import type { RetryOwner } from '../dead-letters/store.ts';
 import { loadCopy } from './copies.ts';
-import { isHeld, retryIdOf } from './decide.ts';
+import { retryIdOf } from './decide.ts';
 import {
   type RetryNowRefusal,
   type RetryNowRequest,
@@ -66,7 +66,7 @@ async function makeDue(parts: WaitParts, id: string, first: Stored<RetryRecord>)
   for (let current: Stored<RetryRecord> | undefined = first; current; ) {
     const record: RetryRecord = current.record;
     refuseUnreadable(record, `the retry ${id}`);
-    if (isHeld(current)) return false;
+    if (isLeased(current)) return false;
     const nowMs = Math.floor(current.nowMs);
     const put = await updateRetry(parts, id, current, {
       dueAtMs: nowMs,

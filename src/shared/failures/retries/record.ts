@@ -3,6 +3,7 @@ import type { Message } from '../../core/message.ts';
 import type { Stored, Version } from '../../core/ports.ts';
 import {
   firstRev,
+  isLeased,
   isReadable,
   refuseUnreadable,
   type Settled,
@@ -12,7 +13,6 @@ import { endOfWait, type Wait } from '../../core/wait.ts';
 import { storeMessage } from '../dead-letters/messages.ts';
 import {
   copyIdOf,
-  isHeld,
   isStaleCopy,
   queuedSlackMs,
   rescheduledRetry,
@@ -144,7 +144,7 @@ export async function recordOnce(
 export async function removeWait({ owner, store }: WaitParts, message: Message): Promise<void> {
   const id = retryIdOf(owner, message);
   const current = await store.get(id);
-  if (current && isReadable(current.record) && !isHeld(current) && current.record.queue === '')
+  if (current && isReadable(current.record) && !isLeased(current) && current.record.queue === '')
     await store.remove(id, current.version);
 }
 

@@ -11,7 +11,13 @@ import { textOf } from '../../core/errors.ts';
 import type { Lease } from '../../core/lease.ts';
 import { logIdsOf, type Message } from '../../core/message.ts';
 import type { DeadLetters, Stored } from '../../core/ports.ts';
-import { isReadable, refuseUnreadable, settledGet, settledPut } from '../../core/records.ts';
+import {
+  isLeased,
+  isReadable,
+  refuseUnreadable,
+  settledGet,
+  settledPut,
+} from '../../core/records.ts';
 import { withStoreClock } from '../../core/time.ts';
 import type { Scope } from '../../execution/scheduling/due-source.ts';
 import {
@@ -24,7 +30,6 @@ import {
 } from '../../execution/scheduling/leased-runner.ts';
 import { extendBody, loadMessage } from '../dead-letters/messages.ts';
 import {
-  isHeld,
   isStaleCopy,
   queuedDueAtMs,
   queuedSlackMs,
@@ -60,7 +65,7 @@ export function storedRetries(given: WaitParts & RetryHandlers): LeasedRecords {
     claim: (id, run) => claim({ ...parts, ...run }, id),
     async handOver(id) {
       const current = await settledGet(parts, id);
-      if (current && isReadable(current.record) && current.record.isQueued && !isHeld(current))
+      if (current && isReadable(current.record) && current.record.isQueued && !isLeased(current))
         await setDue(parts, id, current, { isQueued: true, dueAtMs: Math.floor(current.nowMs) });
     },
   };
@@ -76,7 +81,7 @@ async function claim(parts: RunParts, id: string): Promise<Claimed> {
     const { record, version, nowMs } = current;
     refuseUnreadable(record, `the retry ${id}`);
     const isDue = record.dueAtMs <= nowMs;
-    if (isHeld(current) || !(isDue || record.isQueued)) return false;
+    if (isLeased(current) || !(isDue || record.isQueued)) return false;
     if (isStaleCopy(record, nowMs)) return store.remove(id, version).then(() => true);
     const first = record.queue === '' ? undefined : await store.endOf(record.queue, 'first');
     // Protection: the stored messages of an ordering key run in order.

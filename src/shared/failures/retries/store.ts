@@ -1,5 +1,5 @@
 import type { RecordStore, Stored, Version } from '../../core/ports.ts';
-import type { RetryOwner, StoredMessage } from '../dead-letters/store.ts';
+import type { RetryOwner, RetryWatches, StoredMessage } from '../dead-letters/store.ts';
 
 /**
  * An acked message that waits for its next attempt, or the timer of a stream whose parked message
@@ -51,7 +51,7 @@ type ListedRetry = Stored<RetryRecord> & { readonly id: string };
  * Stores waiting messages by id. They never expire. Every call throws STORE_UNAVAILABLE if the
  * database does not respond.
  */
-export interface RetryStore extends RecordStore<RetryRecord> {
+export interface RetryStore extends RecordStore<RetryRecord>, RetryWatches {
   /** The store's clock, as far as its responses have shown it. It sends no request. */
   nowMs(): number;
   /** Deletes a record if it still has this version. @returns whether this call deleted it */
@@ -64,20 +64,6 @@ export interface RetryStore extends RecordStore<RetryRecord> {
   due(owner: RetryOwner, limit: number, fromMs?: number): Promise<readonly string[]>;
   /** When the owner's earliest record is due. */
   nextDueAtMs(owner: RetryOwner): Promise<number | undefined>;
-  /**
-   * Reports `nextDueAtMs`, immediately and on each change.
-   * @returns a function that stops watching
-   */
-  watch(
-    owner: RetryOwner,
-    onNext: (dueAtMs: number | undefined) => void,
-    onError: (error: unknown) => void,
-  ): () => void;
-  /**
-   * Whether the store itself polls for changes that `watch` has missed. Otherwise each idle
-   * subscription queries it every hour.
-   */
-  readonly pollsWatches?: boolean | undefined;
   /** The record with the lowest or highest position of a queue. */
   endOf(queue: string, end: 'first' | 'last'): Promise<ListedRetry | undefined>;
 }

@@ -1,7 +1,7 @@
 import { textOf } from '../../core/errors.ts';
 import { attribute, consumerIn, decodeName, encodeName } from '../../core/message.ts';
 import { shortName } from '../../core/names.ts';
-import { isReadable, settledGet, settledPut } from '../../core/records.ts';
+import { isLeased, isReadable, settledGet, settledPut } from '../../core/records.ts';
 import { waitFor } from '../../core/wait.ts';
 import type { RetryOwner } from '../../failures/dead-letters/store.ts';
 import type { WaitParts } from '../../failures/retries/parts.ts';
@@ -9,7 +9,7 @@ import { recordTimer, updateRetry } from '../../failures/retries/record.ts';
 import { type Cursor, cursorOf } from '../../fifo/cursor.ts';
 import { afterIds, type Listed } from '../../fifo/retention/stream-records.ts';
 import { originPrefixOf, publishedNameOf } from '../../fifo/stream-names.ts';
-import { erasedCursor, isLeased } from './decide.ts';
+import { erasedCursor } from './decide.ts';
 import type { Selection } from './decide-selection.ts';
 import {
   callTimeoutMs,

@@ -4,6 +4,7 @@ import { userAttributesOf } from '../../core/forwarded-messages.ts';
 import { tryParseJson } from '../../core/json.ts';
 import { attribute, type Message, type OutgoingMessage } from '../../core/message.ts';
 import type { Stored } from '../../core/ports.ts';
+import { isLeased } from '../../core/records.ts';
 import type { DedupRecord } from '../../dedup/decide.ts';
 import { cancelled, freed } from '../../delay/decide.ts';
 import type { DelayRecord, PendingTombstone } from '../../delay/ledger.ts';
@@ -19,14 +20,6 @@ type Attributes = Message['attributes'];
 
 /** The value of `ptk-tombstone`. */
 export const erasedReason = 'erased';
-
-/** Whether a run holds a record. A write would take its lease, and the message would run twice. */
-export const isLeased = ({
-  record,
-  writtenAtMs,
-  nowMs,
-}: Stored<{ readonly runId: string; readonly leaseMs: number }>): boolean =>
-  record.runId !== '' && nowMs < writtenAtMs + record.leaseMs;
 
 const hasUserAttributes = (attributes: Attributes | undefined): boolean =>
   Object.keys(userAttributesOf(attributes ?? {})).length > 0;

@@ -11,7 +11,7 @@ import {
 } from '../../core/message.ts';
 import { isNotFound } from '../../core/not-found.ts';
 import type { Publisher } from '../../core/ports.ts';
-import { settledGet } from '../../core/records.ts';
+import { isLeased, settledGet } from '../../core/records.ts';
 import { withTimeout } from '../../core/time.ts';
 import { getEntry, putEntry } from '../../delay/entries.ts';
 import { type DelayRecord, type PendingTombstone, packedOf } from '../../delay/ledger.ts';
@@ -30,7 +30,6 @@ import {
   erasedDelay,
   erasedEntry,
   erasedReason,
-  isLeased,
   isWaiting,
   routingAttributesOf,
 } from './decide.ts';

@@ -8,7 +8,7 @@ import {
   type Message,
 } from '../../core/message.ts';
 import { shortName } from '../../core/names.ts';
-import { isReadable, settledGet, settledPut } from '../../core/records.ts';
+import { isLeased, isReadable, settledGet, settledPut } from '../../core/records.ts';
 import type { DedupRecord } from '../../dedup/decide.ts';
 import { releaseConsumer } from '../../delay/tasks.ts';
 import { closed } from '../../failures/dead-letters/decide.ts';
@@ -28,7 +28,7 @@ import {
   type Unparked,
   waitPartsOf,
 } from './continue.ts';
-import { erasedParked, erasedRetry, erasedRun, isLeased, isRunning } from './decide.ts';
+import { erasedParked, erasedRetry, erasedRun, isRunning } from './decide.ts';
 import { createSelection, type EraseTarget } from './decide-selection.ts';
 import { createPublisherErasure, type PublisherParts } from './erase-published.ts';
 import {

@@ -62,16 +62,16 @@ test('an idle process sends at most twice as many statements for 145 subscriptio
 
 test('owners that share a statement each get their own due time', async () => {
   const { retries } = (await emptyStore()).store;
-  const ownerOf = (subscription: string) => ({ consumer: 'c', subscription });
+  const ownerIdOf = (subscription: string) => ({ consumer: 'c', subscription });
   const reports: Record<string, unknown> = {};
   for (const name of ['a', 'b', 'none'])
     retries.watch(
-      ownerOf(name),
+      ownerIdOf(name),
       (dueAtMs) => (reports[name] = dueAtMs),
       expect.unreachable as never,
     );
   for (const [dueAtMs, name] of ['other', 'a', 'a', 'b'].entries()) {
-    const record = { ...ownerOf(name), rev: 1, runId: '', dueAtMs } as RetryRecord;
+    const record = { ...ownerIdOf(name), rev: 1, runId: '', dueAtMs } as RetryRecord;
     await retries.put(`id-${dueAtMs}`, record, 'absent', 'forever');
   }
   await expect.poll(() => reports).toStrictEqual({ a: 1, b: 3, none: undefined });

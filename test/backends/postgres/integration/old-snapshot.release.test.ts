@@ -11,8 +11,8 @@ import { type Emulator, startEmulator } from '../../../../src/entry/emulator.ts'
 import { retry } from '../../../../src/entry/index.ts';
 import { postgres } from '../../../../src/entry/postgres.ts';
 import { expiryBatch } from '../../../../src/shared/backends/postgres/expiry.ts';
-import { ownerOf } from '../../../../src/shared/backends/postgres/tables.ts';
 import type { System } from '../../../../src/shared/core/ports.ts';
+import { ownerIdOf } from '../../../../src/shared/failures/dead-letters/store.ts';
 import type { RetryRecord } from '../../../../src/shared/failures/retries/store.ts';
 import { type Entry, orderingStreamOf } from '../../../../src/shared/outbox/decide.ts';
 import { silentLog } from '../../../../src/testing/doubles.ts';
@@ -117,8 +117,8 @@ async function finishWork(schema: string) {
     ['outbox', { ...entry, stream: `''` }],
     ['outbox', { ...entry, stream: `'same'` }],
     ['task_marks', {}],
-    ['retries', { owner: `'${ownerOf({ consumer: 'orders', subscription: 'orders' })}'` }],
-    ['retries', { owner: `'${ownerOf({ consumer: 'ptk-release', subscription: '' })}'` }],
+    ['retries', { owner: `'${ownerIdOf({ consumer: 'orders', subscription: 'orders' })}'` }],
+    ['retries', { owner: `'${ownerIdOf({ consumer: 'ptk-release', subscription: '' })}'` }],
   ] as const;
   for (const [table, columns] of queues) {
     await insertRows(`${schema}.${table}`, 10_000, { ...columns, due_at: dueAt });

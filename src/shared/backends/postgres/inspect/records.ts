@@ -1,3 +1,4 @@
+import { ownerIdOf } from '../../../failures/dead-letters/store.ts';
 import type { CountQueries, RecordQueries } from '../../store/inspection.ts';
 import {
   failedRowOf,
@@ -9,7 +10,7 @@ import {
 import { storedName } from '../decide.ts';
 import { always, instant, raw, sql } from '../sql.ts';
 import { hasId, storedOfRow } from '../table.ts';
-import { ownerOf, type Tables } from '../tables.ts';
+import type { Tables } from '../tables.ts';
 import { isLongRun } from './list-counts.ts';
 import type { Reader } from './reader.ts';
 
@@ -44,12 +45,16 @@ export function recordQueries(
     countRetrying: async (limit, of) => count(dedup, await retrying(of?.consumer), limit),
     countStoredRetries(owner, limit, dueByMs) {
       const isDue = dueByMs === undefined ? always : sql`t.due_at <= ${instant(dueByMs)}`;
-      return count(retries, sql`t.owner = ${ownerOf(owner)} AND ${isDue} ORDER BY t.due_at`, limit);
+      return count(
+        retries,
+        sql`t.owner = ${ownerIdOf(owner)} AND ${isDue} ORDER BY t.due_at`,
+        limit,
+      );
     },
     storedRetries: (limit, after) =>
       first(
         retries,
-        sql`t.owner > ${after ? ownerOf(after) : ''} ORDER BY t.owner, t.due_at`,
+        sql`t.owner > ${after ? ownerIdOf(after) : ''} ORDER BY t.owner, t.due_at`,
         limit,
         storedRetryRowOf,
       ),
