@@ -1,22 +1,15 @@
-import type { Query } from '@google-cloud/firestore';
-import { afterNames } from '../../core/names.ts';
 import { longestNoteLeaseMs } from '../../dedup/open-runs.ts';
 import type { ListCounts } from '../store/inspection.ts';
-import { cursorPrefixOf } from '../store/rows.ts';
-import type { Reader } from './inspect-reader.ts';
+import { ownedBy, type Reader } from './inspect-reader.ts';
 import { idField } from './records.ts';
 
 export const listCounts = ({ collection, countIfIndexed, fetchNowMs }: Reader): ListCounts => ({
   async countLongRuns(afterMs, limit, of) {
-    const prefix = of && cursorPrefixOf(of.consumer, '');
-    // Every index ends with the id, which begins with the consumer.
-    const own = (all: Query) =>
-      prefix ? all.where(idField, '>=', prefix).where(idField, '<', `${prefix}${afterNames}`) : all;
     const count = (state: string, fromMs: number) => {
       const renewed = collection('ptk-dedup')
         .where('state', '==', state)
         .where('renewedAt', '>', new Date(fromMs));
-      return countIfIndexed(own(renewed).orderBy('renewedAt').orderBy(idField), limit);
+      return countIfIndexed(ownedBy(renewed, of).orderBy('renewedAt').orderBy(idField), limit);
     };
     const notesAfterMs = Math.max(afterMs, (await fetchNowMs()) - longestNoteLeaseMs);
     const [claims, notes] = await Promise.all([

@@ -12,8 +12,8 @@ import { consumerIn, encodeName } from '../../core/message.ts';
 import { afterNames } from '../../core/names.ts';
 import type { Clock } from '../../core/ports.ts';
 import { codeOf, grpcCode } from '../google/grpc.ts';
-import type { Count, ReadSummary, RowPage } from '../store/inspection.ts';
-import type { Listed } from '../store/rows.ts';
+import type { Count, OfConsumer, ReadSummary, RowPage } from '../store/inspection.ts';
+import { countUpTo, cursorPrefixOf, type Listed } from '../store/rows.ts';
 import { storeError, withStoreErrors } from './errors.ts';
 import { runQuery } from './queries.ts';
 import { idField, storedOf } from './records.ts';
@@ -125,9 +125,7 @@ export function createReader(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix:
           .get(),
       (found) => Math.ceil(found.data().count / countedPerRead),
     );
-    if (!counted) return undefined;
-    const { count } = counted.data();
-    return { count: Math.min(count, limit), isMore: count > limit };
+    return counted && countUpTo(limit, counted.data().count);
   }
 
   const count = async (query: Query, limit: number): Promise<Count> =>
@@ -225,4 +223,11 @@ function decodePageCursor(db: Firestore, after: string, length: number): unknown
   return parts.map((part) =>
     Array.isArray(part) ? unchangedSince(db, part[0]).lastUpdateTime : part,
   );
+}
+
+/** Needs no composite index: every index ends with the id, which begins with the consumer. */
+export function ownedBy(all: Query, of?: OfConsumer): Query {
+  if (!of) return all;
+  const prefix = cursorPrefixOf(of.consumer, '');
+  return all.where(idField, '>=', prefix).where(idField, '<', `${prefix}${afterNames}`);
 }

@@ -5,6 +5,7 @@ import { redeliveryMs, retryingShards } from '../../dedup/retrying.ts';
 import type {
   CountQueries,
   DuplicatesRow,
+  OfConsumer,
   RecordQueries,
   RetryingRow,
 } from '../store/inspection.ts';
@@ -71,7 +72,7 @@ export function recordQueries(
       .where('renewedAt', '>', new Date(afterMs))
       .orderBy('renewedAt');
 
-  const retryingOf = async (all: Query, of?: { readonly consumer: string }) => {
+  const retryingOf = async (all: Query, of?: OfConsumer) => {
     const own = of ? all.where('retrying.consumer', '==', of.consumer) : all;
     return retryingIn(own, Object.values(retryingShards).flat(), await fetchNowMs());
   };

@@ -16,7 +16,7 @@ import {
   parkedRowOf,
 } from '../store/rows.ts';
 import { parkedQueries } from './fifo.ts';
-import { type Reader, rowsOf } from './inspect-reader.ts';
+import { ownedBy, type Reader, rowsOf } from './inspect-reader.ts';
 import { idField, storedOf } from './records.ts';
 
 const counterFields = ['next', 'epoch', 'topic', 'source'];
@@ -151,12 +151,7 @@ export function streamQueries(
     firstParkedAtMs: async (consumer) => (await parkedRows(byDueTime(consumer), 1))[0]?.parkedAtMs,
     async countBlocked(limit, of) {
       const all = cursors.where('blocked.since', '>=', new Date(0));
-      const begin = of && cursorPrefixOf(of.consumer, '');
-      // The index of `blocked.since` also holds the id, so no composite index is needed.
-      const own = begin
-        ? all.where(idField, '>=', begin).where(idField, '<', `${begin}${afterNames}`)
-        : all;
-      const ordered = own.orderBy('blocked.since').orderBy(idField);
+      const ordered = ownedBy(all, of).orderBy('blocked.since').orderBy(idField);
       const counted = await countIfIndexed(ordered, limit);
       const [oldest] = counted?.count
         ? await first(ordered.select('v', 'blocked'), 1, blockedRowOf)

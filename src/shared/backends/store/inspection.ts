@@ -104,11 +104,7 @@ export interface ListCounts {
    * The rows of `longRuns` that were renewed after `afterMs`. A consumer's count costs as much as
    * that of the whole store.
    */
-  countLongRuns(
-    afterMs: number,
-    limit: number,
-    of?: { readonly consumer: string },
-  ): Promise<Count | undefined>;
+  countLongRuns(afterMs: number, limit: number, of?: OfConsumer): Promise<Count | undefined>;
   /** The rows of `dueEntries`, without those of compact streams. */
   countDueEntries(dueByMs: number, limit: number): Promise<Count | undefined>;
 }
@@ -119,6 +115,8 @@ export type Written = { readonly createdAtMs: number; readonly writtenAtMs: numb
 /** An opaque name for `Queries.message`. */
 type HasBody = { readonly body: string };
 
+/** Limits a count to one consumer. */
+export type OfConsumer = { readonly consumer: string };
 export type ConsumerStream = Pick<StreamPosition, 'consumer' | 'stream'>;
 /** The publisher's side of a stream. */
 export type CounterRow = {
@@ -345,8 +343,8 @@ export type Waiting = Count & { readonly sinceMs: number | undefined };
  */
 export interface CountQueries {
   /** The rows of `retryingRuns`, without those of version 0.2.0. */
-  countRetrying(limit: number, of?: { readonly consumer: string }): Promise<Count | undefined>;
-  countAllParked(limit: number, of?: { readonly consumer: string }): Promise<Count | undefined>;
+  countRetrying(limit: number, of?: OfConsumer): Promise<Count | undefined>;
+  countAllParked(limit: number, of?: OfConsumer): Promise<Count | undefined>;
   /**
    * `pending` and `releasing`.
    * @param of every name by which a publisher may have called the topic
@@ -361,7 +359,7 @@ export interface CountQueries {
    */
   firstParkedAtMs(consumer: string): Promise<number | undefined>;
   /** A consumer's count costs as much as that of the whole store. */
-  countBlocked(limit: number, of?: { readonly consumer: string }): Promise<Waiting | undefined>;
+  countBlocked(limit: number, of?: OfConsumer): Promise<Waiting | undefined>;
   /** The rows of `storedRetries` that one subscription has; with `dueByMs` only those due by then. */
   countStoredRetries(
     owner: RetryOwner,

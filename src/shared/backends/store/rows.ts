@@ -15,6 +15,7 @@ import type { Parked } from '../../fifo/store.ts';
 import type { Counter, Entry } from '../../outbox/decide.ts';
 import type {
   BlockedRow,
+  Count,
   DelayRow,
   EntryRow,
   LimitedRows,
@@ -133,3 +134,8 @@ export const readableDelayRowOf = (found: Listed<DelayRecord>) =>
 
 export const histogramOf = ({ record }: Stored<Formatted & { readonly counts: unknown }>) =>
   isReadable(record) ? readHistogram(record.counts) : undefined;
+
+export const countUpTo = (limit: number, count: number): Count => ({
+  count: Math.min(count, limit),
+  isMore: count > limit,
+});

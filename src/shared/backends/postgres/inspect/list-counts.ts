@@ -1,9 +1,8 @@
 import { noteIdOf } from '../../../dedup/open-runs.ts';
 import type { ListCounts } from '../../store/inspection.ts';
-import { cursorPrefixOf } from '../../store/rows.ts';
-import { always, instant, type Sql, sql } from '../sql.ts';
+import { instant, type Sql, sql } from '../sql.ts';
 import type { Tables } from '../tables.ts';
-import type { Reader } from './reader.ts';
+import { ownedBy, type Reader } from './reader.ts';
 
 /** The note of an open transaction expires with its lease, and stands for its locked record. */
 export function isLongRun({ name }: Tables['dedup'], nowMs: number): Sql {
@@ -17,12 +16,10 @@ export const listCounts = (
   { dedup, outbox }: Tables,
 ): ListCounts => ({
   async countLongRuns(afterMs, limit, of) {
-    // Not a range of ids, for which the planner might read all of the consumer's records.
-    const own = of ? sql`strpos(t.id, ${cursorPrefixOf(of.consumer, '')}) = 1` : always;
     const isLong = isLongRun(dedup, await fetchNowMs());
     return count(
       dedup,
-      sql`${isLong} AND t.renewed_at > ${instant(afterMs)} AND ${own} ORDER BY t.renewed_at`,
+      sql`${isLong} AND t.renewed_at > ${instant(afterMs)} AND ${ownedBy(of)} ORDER BY t.renewed_at`,
       limit,
     );
   },

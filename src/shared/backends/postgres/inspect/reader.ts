@@ -2,7 +2,8 @@ import { errorCodeOf, malformed } from '../../../core/errors.ts';
 import { tryParseJson } from '../../../core/json.ts';
 import { consumerIn, encodeName } from '../../../core/message.ts';
 import { afterNames } from '../../../core/names.ts';
-import type { Count, ReadSummary, RowPage, Waiting } from '../../store/inspection.ts';
+import type { Count, OfConsumer, ReadSummary, RowPage, Waiting } from '../../store/inspection.ts';
+import { countUpTo, cursorPrefixOf } from '../../store/rows.ts';
 import type { Row } from '../connection/driver.ts';
 import { nameIn } from '../decide.ts';
 import type { Server } from '../server.ts';
@@ -118,8 +119,7 @@ export function createReader(server: Server) {
     const [row] = await run(
       sql`SELECT count(*)::text AS count FROM (SELECT FROM ${name} t WHERE ${rest} LIMIT ${limit + 1}) counted`,
     );
-    const counted = Number(row?.count);
-    return { count: Math.min(counted, limit), isMore: counted > limit };
+    return countUpTo(limit, Number(row?.count));
   }
 
   /** Like `count`, with the earliest value of a time column among the counted rows. */
@@ -135,7 +135,7 @@ export function createReader(server: Server) {
     );
     const counted = Number(row?.count);
     const sinceMs = counted > 0 ? Math.floor(Number(row?.since_ms)) : undefined;
-    return { count: Math.min(counted, limit), isMore: counted > limit, sinceMs };
+    return { ...countUpTo(limit, counted), sinceMs };
   }
 
   /** Ids begin with the consumer, so this jumps from one consumer to the next. */
@@ -185,3 +185,7 @@ function decodePageCursor(after: string, keys: [string, KeyType][]): Sql[] {
     return typeof part === 'string' && pattern.test(part) ? value(part) : refuse();
   });
 }
+
+/** Not a range of ids, for which the planner might read all of the consumer's rows. */
+export const ownedBy = (of?: OfConsumer): Sql =>
+  of ? sql`strpos(t.id, ${cursorPrefixOf(of.consumer, '')}) = 1` : always;

@@ -14,15 +14,21 @@ import {
 } from '../../store/rows.ts';
 import { nameIn, storedName } from '../decide.ts';
 import { inStream } from '../fifo.ts';
-import { always, millis, raw, type Sql, sql } from '../sql.ts';
+import { millis, raw, type Sql, sql } from '../sql.ts';
 import { type Found, storedOfRow, type Table } from '../table.ts';
 import type { Tables } from '../tables.ts';
-import type { Reader } from './reader.ts';
+import { ownedBy, type Reader } from './reader.ts';
 
 const cursorIdOf = ({ consumer, stream }: ConsumerStream): string => cursorKeyOf(consumer, stream);
 const byDueTime = (consumer: string) =>
   sql`t.consumer = ${storedName(consumer)} AND t.due_at IS NOT NULL ORDER BY t.due_at`;
 const byPlace = raw('ORDER BY t.stream, t.epoch, t.seq');
+
+/** The records whose ids begin with `begin`, in order. */
+function idRange(begin: string, afterId: string | undefined): Sql {
+  const from = afterId === undefined ? sql`t.id >= ${begin}` : sql`t.id > ${afterId}`;
+  return sql`${from} AND t.id < ${`${begin}${afterNames}`} AND t.record IS NOT NULL ORDER BY t.id`;
+}
 
 const withDueTime = <R>(table: Table<R>, dueMs: Sql): Table<R> => ({
   ...table,
@@ -39,18 +45,15 @@ export function streamQueries(
   return {
     async counters(prefix, limit, after) {
       const begin = prefix === '' ? '' : encodeName(prefix, 'the prefix');
-      const from =
-        after === undefined
-          ? sql`t.id >= ${begin}`
-          : sql`t.id > ${encodeName(after, 'the stream')}`;
-      const range = sql`${from} AND t.id < ${`${begin}${afterNames}`} AND t.record IS NOT NULL ORDER BY t.id`;
+      const range = idRange(
+        begin,
+        after === undefined ? undefined : encodeName(after, 'the stream'),
+      );
       return counterPageOf(await some(streams, range, limit, (found) => found));
     },
     async cursors(consumer, prefix, limit, after) {
       const begin = cursorPrefixOf(consumer, prefix);
-      const from =
-        after === undefined ? sql`t.id >= ${begin}` : sql`t.id > ${cursorKeyOf(consumer, after)}`;
-      const range = sql`${from} AND t.id < ${`${begin}${afterNames}`} AND t.record IS NOT NULL ORDER BY t.id`;
+      const range = idRange(begin, after === undefined ? undefined : cursorKeyOf(consumer, after));
       return cursorPageOf(await some(cursors, range, limit, (found) => found));
     },
     cursorConsumers: (limit, after) => consumers(cursors, limit, after),
@@ -119,9 +122,7 @@ export function streamQueries(
     firstParkedAtMs: async (consumer) =>
       (await first(parked, byDueTime(consumer), 1, parkedRowOf))[0]?.parkedAtMs,
     countBlocked(limit, of) {
-      // Not a range of ids, for which the planner might read all of the consumer's cursors.
-      const own = of ? sql`strpos(t.id, ${cursorPrefixOf(of.consumer, '')}) = 1` : always;
-      const rest = sql`t.blocked_at IS NOT NULL AND ${own} ORDER BY t.blocked_at`;
+      const rest = sql`t.blocked_at IS NOT NULL AND ${ownedBy(of)} ORDER BY t.blocked_at`;
       return waiting(cursors, raw('t.blocked_at'), rest, limit);
     },
     countParked: ({ consumer, stream }, limit) =>
