@@ -2,6 +2,7 @@ import { verdictOfError } from './delivery.ts';
 import { textOf } from './errors.ts';
 import {
   attribute,
+  filterAttributes,
   fittingKey,
   keyOrIdOf,
   type Message,
@@ -81,7 +82,7 @@ export function forwardedInOrder(message: Message, key: string): OutgoingMessage
 
 /** The attributes that a publisher gave a message, without those of the toolkit and of Google. */
 export const userAttributesOf = (attributes: Message['attributes']): Message['attributes'] =>
-  Object.fromEntries(Object.entries(attributes).filter(([name]) => !/^(ptk-|goog)/i.test(name)));
+  filterAttributes(attributes, (name) => !/^(ptk-|goog)/i.test(name));
 
 /**
  * A tombstone copies its message's attributes to pass the same filters, unless they would exceed
@@ -106,9 +107,7 @@ function withUserAttributes(
  */
 export function tombstoneOf(message: Message, key: string, reason: string): OutgoingMessage {
   const { attributes, ...rest } = forwarded(message, key, { [attribute.tombstone]: reason });
-  const ours = Object.fromEntries(
-    Object.entries(attributes).filter(([name]) => name.startsWith('ptk-')),
-  );
+  const ours = filterAttributes(attributes, (name) => name.startsWith('ptk-'));
   return { ...rest, data: new Uint8Array(), attributes: withUserAttributes(ours, attributes) };
 }
 

@@ -307,10 +307,7 @@ export function fingerprintOf({ data, attributes }: Pick<Message, 'data' | 'attr
 
 /** A character for each byte. */
 const latin1 = (data: Uint8Array): string =>
-  (Buffer.isBuffer(data)
-    ? data
-    : Buffer.from(data.buffer, data.byteOffset, data.byteLength)
-  ).toString('latin1');
+  (Buffer.isBuffer(data) ? data : asBuffer(data)).toString('latin1');
 
 /**
  * Parses RFC 3339 to ms since the Unix epoch. Returns `undefined` for invalid input and for zero,
@@ -416,3 +413,13 @@ export const logIdsOf = (message: Pick<Message, 'messageId' | 'attributes'>) => 
   messageId: message.messageId,
   traceId: traceIdOf(message),
 });
+
+export const filterAttributes = (
+  attributes: Message['attributes'],
+  isKept: (name: string) => boolean,
+): Record<string, string> =>
+  Object.fromEntries(Object.entries(attributes).filter(([name]) => isKept(name)));
+
+/** A view of the same bytes, without a copy. */
+export const asBuffer = (data: Uint8Array): Buffer =>
+  Buffer.from(data.buffer, data.byteOffset, data.byteLength);

@@ -1,6 +1,7 @@
 import { malformed } from '../core/errors.ts';
 import {
   attribute,
+  filterAttributes,
   fingerprintOf,
   hash,
   type Message,
@@ -59,9 +60,7 @@ const instructions: readonly string[] = [
 
 export const withoutInstructions = (message: OutgoingMessage): OutgoingMessage => ({
   ...message,
-  attributes: Object.fromEntries(
-    Object.entries(message.attributes).filter(([name]) => !instructions.includes(name)),
-  ),
+  attributes: filterAttributes(message.attributes, (name) => !instructions.includes(name)),
 });
 
 /**

@@ -3,6 +3,7 @@ import { ToolkitError } from '../core/errors.ts';
 import {
   attribute,
   encodeName,
+  filterAttributes,
   fittingKey,
   formatStreamSource,
   hash,
@@ -107,11 +108,7 @@ export const keptAttributesOf = ({
   message,
   attributes,
 }: Pick<Entry, 'message' | 'attributes'>): Entry['attributes'] =>
-  message?.attributes
-    ? Object.fromEntries(
-        Object.entries(message.attributes).filter(([name]) => isKeptAttribute(name)),
-      )
-    : attributes;
+  message?.attributes ? filterAttributes(message.attributes, isKeptAttribute) : attributes;
 
 /**
  * Whether an operator has erased the message. The entry then has no attributes, and was written

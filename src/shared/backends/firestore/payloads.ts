@@ -1,5 +1,6 @@
 import type { DocumentSnapshot, Firestore } from '@google-cloud/firestore';
 import { ToolkitError } from '../../core/errors.ts';
+import { asBuffer } from '../../core/message.ts';
 import type { Clock, PayloadRef, PayloadStore } from '../../core/ports.ts';
 import { isReadable, refuseUnreadable } from '../../core/records.ts';
 import { chunkBytes, chunkId, chunksAtOnce, chunksOf, isPayload } from '../../delay/payloads.ts';
@@ -63,7 +64,7 @@ export function firestorePayloadStore(
     // The client accepts bytes only as a Buffer. This view avoids a copy.
     const chunk: Chunk = {
       v: 1,
-      bytes: Buffer.from(part.buffer, part.byteOffset, part.length),
+      bytes: asBuffer(part),
       sha256: ref.sha256,
       of,
     };

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { ToolkitError } from '../../core/errors.ts';
 import { tryParseJson } from '../../core/json.ts';
+import { asBuffer } from '../../core/message.ts';
 import type { Stored, Version } from '../../core/ports.ts';
 import type { Written } from '../store/inspection.ts';
 import type { Row } from './connection/driver.ts';
@@ -254,7 +255,7 @@ function encode(record: unknown): { readonly json: string; readonly body: string
   const { message } = Object(record);
   if (!ArrayBuffer.isView(message?.data)) return { json: JSON.stringify(record), body: null };
   const { data, ...rest } = message;
-  const body = Buffer.from(data.buffer, data.byteOffset, data.byteLength).toString('base64');
+  const body = asBuffer(data).toString('base64');
   return { json: JSON.stringify({ ...Object(record), message: rest }), body };
 }
 

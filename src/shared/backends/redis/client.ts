@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { exponentialBackOff } from '../../core/back-off.ts';
 import { invalid, ToolkitError, textOf } from '../../core/errors.ts';
 import { describeType } from '../../core/guards.ts';
+import { asBuffer } from '../../core/message.ts';
 import type { Clock } from '../../core/ports.ts';
 import { pause, system, withTimeout } from '../../core/time.ts';
 
@@ -280,8 +281,7 @@ function endCommand(connection: Connection, nowMs: number): void {
 
 function textOfReply(reply: unknown): string {
   if (typeof reply === 'string') return reply;
-  if (reply instanceof Uint8Array)
-    return Buffer.from(reply.buffer, reply.byteOffset, reply.byteLength).toString();
+  if (reply instanceof Uint8Array) return asBuffer(reply).toString();
   throw unexpectedReplyError(reply === null ? 'null' : typeof reply);
 }
 

@@ -6,6 +6,7 @@ import {
   attribute,
   deadAttempts,
   deadRecord,
+  filterAttributes,
   keyOrIdOf,
   type Message,
   traceIdOf,
@@ -76,9 +77,7 @@ export function deadLetterCopies(
         if (errorCodeOf(error) !== 'REFUSED') throw error;
         // Pub/Sub may reject attribute names or keys for other reasons. Drop them, or the message
         // would be redelivered forever.
-        const attributes = Object.fromEntries(
-          Object.entries(fits.attributes).filter(([name]) => isOurs(name)),
-        );
+        const attributes = filterAttributes(fits.attributes, isOurs);
         await publish(
           { ...fits, attributes, orderingKey: '' },
           verdict,
@@ -157,8 +156,9 @@ function withinSize(message: Message, attributes: Record<string, string>): Recor
   const fits = (some: Record<string, string>) =>
     sizeOf({ ...message, attributes: some }) <= maxMessageBytes;
   if (fits(attributes)) return attributes;
-  let kept: Record<string, string> = Object.fromEntries(
-    Object.entries(message.attributes).filter(([name]) => name in attributes),
+  let kept: Record<string, string> = filterAttributes(
+    message.attributes,
+    (name) => name in attributes,
   );
   for (const name of added) {
     const value = attributes[name];

@@ -9,7 +9,7 @@ import {
 import { errorCodeOf, failureOf, invalid, malformed, textOf } from '../../core/errors.ts';
 import { checkHandler, checkParts } from '../../core/guards.ts';
 import { tryParseJson } from '../../core/json.ts';
-import { instantMsOf, logIdsOf, type Message } from '../../core/message.ts';
+import { asBuffer, instantMsOf, logIdsOf, type Message } from '../../core/message.ts';
 import { withGuardedObservers } from '../../core/observers.ts';
 import type { DeadLetters, Log, System } from '../../core/ports.ts';
 import { isWithoutMetadata, type PushHeaders, unwrappedMessage } from './push-unwrapped.ts';
@@ -300,7 +300,7 @@ const headersOf = ({ headers }: PushRequest): PushHeaders =>
 /** The raw body, or `undefined` if a parser consumed it. */
 function bytesOf(request: PushRequest): Buffer | undefined {
   const { body, rawBody: sent = body } = request;
-  if (sent instanceof Uint8Array) return Buffer.from(sent.buffer, sent.byteOffset, sent.length);
+  if (sent instanceof Uint8Array) return asBuffer(sent);
   if (sent instanceof ArrayBuffer) return Buffer.from(sent);
   if (typeof sent === 'string') return Buffer.from(sent);
   const headers = headersOf(request);

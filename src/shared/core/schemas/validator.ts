@@ -1,6 +1,7 @@
 // What a publisher loads to check messages itself. The emulator rejects a message whose validity is
 // in doubt; a publisher must accept it, because the topic may.
 
+import { asBuffer } from '../message.ts';
 import { avro } from './avro.ts';
 import { checkMessage, type Language, Misfit, Uncertain } from './language.ts';
 import { protocolBuffers } from './protobuf.ts';
@@ -23,7 +24,7 @@ function validatorIn<Parsed>(language: Language<Parsed>, definition: string): Va
   return (encoding, data) => {
     if (encoding !== 'JSON' && encoding !== 'BINARY') return undefined;
     try {
-      const bytes = Buffer.from(data.buffer, data.byteOffset, data.byteLength);
+      const bytes = asBuffer(data);
       checkMessage(language, parsed, encoding, bytes);
       return undefined;
     } catch (error) {

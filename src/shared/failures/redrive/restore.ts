@@ -1,6 +1,6 @@
 import { withAbsoluteDueTime } from '../../core/due.ts';
 import { forwardedAttributes } from '../../core/forwarded-messages.ts';
-import { attribute, type OutgoingMessage } from '../../core/message.ts';
+import { attribute, filterAttributes, type OutgoingMessage } from '../../core/message.ts';
 import { type DeadLetterInfo, deadLetterPolicyAttributes, ownTopicOf } from './parse.ts';
 
 /**
@@ -22,11 +22,12 @@ const sequenceAttributes: readonly string[] = [
 export function restoreMessage(info: DeadLetterInfo): OutgoingMessage {
   const { deadLetter, key, originId, firstPublishedMs } = info;
   const goesToTarget = ownTopicOf(info) !== undefined;
-  const own = Object.entries(forwardedAttributes(deadLetter.message.attributes)).filter(
-    ([name]) => !deadLetterAttributes.test(name) && !(goesToTarget && name === attribute.target),
+  const own = filterAttributes(
+    forwardedAttributes(deadLetter.message.attributes),
+    (name) => !deadLetterAttributes.test(name) && !(goesToTarget && name === attribute.target),
   );
   const known = {
-    ...Object.fromEntries(own),
+    ...own,
     ...(key !== '' && { [attribute.key]: key }),
     [attribute.originId]: originId,
     ...(firstPublishedMs !== undefined && {
@@ -90,9 +91,7 @@ export function withFormerSequence(
 
 export const withoutSequence = (message: OutgoingMessage): OutgoingMessage => ({
   ...message,
-  attributes: Object.fromEntries(
-    Object.entries(message.attributes).filter(([name]) => !sequenceAttributes.includes(name)),
-  ),
+  attributes: filterAttributes(message.attributes, (name) => !sequenceAttributes.includes(name)),
 });
 
 /** Why the dead letter holds no message that can be republished, if so. */

@@ -1,5 +1,6 @@
 import { type ErrorCode, errorCodeOf, textOf } from '../../core/errors.ts';
 import { tryParseJson } from '../../core/json.ts';
+import { filterAttributes } from '../../core/message.ts';
 import type { PayloadStore } from '../../core/ports.ts';
 import { messageToRelease } from '../../delay/attributes.ts';
 import { unpack } from '../../delay/payloads.ts';
@@ -43,12 +44,9 @@ export async function withTaskMessage(
   const { deadLetter } = info;
   try {
     const message = messageToRelease(await unpack(await openPayloads?.(), task));
-    const deadAttributes = Object.entries(deadLetter.message.attributes).filter(([name]) =>
-      name.startsWith('ptk-dead-'),
-    );
     const attributes = {
       ...message.attributes,
-      ...Object.fromEntries(deadAttributes),
+      ...filterAttributes(deadLetter.message.attributes, (name) => name.startsWith('ptk-dead-')),
       ...instructionsOf(task),
     };
     return {

@@ -2,7 +2,12 @@ import type { StoredEntry } from '../../backends/store/rows.ts';
 import type { Failure } from '../../core/errors.ts';
 import { userAttributesOf } from '../../core/forwarded-messages.ts';
 import { tryParseJson } from '../../core/json.ts';
-import { attribute, type Message, type OutgoingMessage } from '../../core/message.ts';
+import {
+  attribute,
+  filterAttributes,
+  type Message,
+  type OutgoingMessage,
+} from '../../core/message.ts';
 import type { Stored } from '../../core/ports.ts';
 import { isLeased } from '../../core/records.ts';
 import type { DedupRecord } from '../../dedup/decide.ts';
@@ -27,9 +32,6 @@ const hasUserAttributes = (attributes: Attributes | undefined): boolean =>
 const isBareTombstone = (attributes: Attributes | undefined): boolean =>
   attributes?.[attribute.tombstone] !== undefined && !hasUserAttributes(attributes);
 
-const only = (attributes: Attributes, isKept: (name: string) => boolean): Attributes =>
-  Object.fromEntries(Object.entries(attributes).filter(([name]) => isKept(name)));
-
 const ofPosition: readonly string[] = [
   attribute.key,
   attribute.stream,
@@ -43,7 +45,7 @@ const ofPosition: readonly string[] = [
 export const bareTombstoneOf = (attributes: Attributes): OutgoingMessage => ({
   data: new Uint8Array(),
   attributes: {
-    ...only(attributes, (name) => ofPosition.includes(name)),
+    ...filterAttributes(attributes, (name) => ofPosition.includes(name)),
     [attribute.tombstone]: erasedReason,
   },
 });
@@ -56,7 +58,7 @@ export const routingAttributesOf = (
   attributes: Attributes,
   filters: readonly string[] | undefined,
 ): Attributes =>
-  only(
+  filterAttributes(
     userAttributesOf(attributes),
     (name) =>
       filters?.some((filter) => {
@@ -113,7 +115,7 @@ export const erasedEntry = (entry: StoredEntry): StoredEntry => ({
   message: null,
   keepBody: false,
   messageId: '',
-  attributes: only(
+  attributes: filterAttributes(
     { ...entry.message?.attributes, ...entry.attributes },
     (name) => name === attribute.deliverAt || name === attribute.delayMs,
   ),
