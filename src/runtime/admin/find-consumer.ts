@@ -1,4 +1,5 @@
 import { invalid } from '../../shared/core/errors.ts';
+import { quotedConsumer } from '../../shared/core/quoted.ts';
 import type { RuntimeContext } from '../context/context.ts';
 
 type Parts = Pick<RuntimeContext, 'config' | 'store' | 'resolvedSettings'>;
@@ -44,9 +45,7 @@ export async function findConsumer(parts: Parts, stream: string): Promise<string
   const found = all.filter((_, index) => have[index]);
   if (found[0] !== undefined && found.length === 1) return found[0];
   const candidates = found.length > 0 ? found : all;
-  const names = candidates
-    .slice(0, maxNamed)
-    .map((name) => JSON.stringify(name).replace(/[\p{C}\p{Zl}\p{Zp}]/gu, '?'));
+  const names = candidates.slice(0, maxNamed).map(quotedConsumer);
   const list = `${names.join(', ')}${candidates.length > maxNamed ? ', …' : ''}`;
   if (found.length > 0) throw invalid(`several consumers have this stream (${list}): ${fix}`);
   throw invalid(

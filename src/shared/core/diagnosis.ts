@@ -174,3 +174,7 @@ export const missingCauses: readonly Cause[] = [
   'never-published',
   'publisher-unseen',
 ];
+
+/** To the second. A manually edited timestamp may not be a valid date. */
+export const formatInstant = (atMs = Number.NaN): string =>
+  new Date(atMs).toJSON()?.replace(/\.\d+Z$/, 'Z') ?? 'an unknown time';

@@ -12,3 +12,7 @@ export function quoted(word: string): string {
 }
 
 const hex = (byte: number): string => `\\x${byte.toString(16).padStart(2, '0')}`;
+
+/** A consumer name is an arbitrary user string. */
+export const quotedConsumer = (name: string): string =>
+  JSON.stringify(name).replace(/[\p{C}\p{Zl}\p{Zp}]/gu, '?');

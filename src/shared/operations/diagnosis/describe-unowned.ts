@@ -1,8 +1,6 @@
 import { gcloudIn } from '../../core/gcloud.ts';
+import { quotedConsumer } from '../../core/quoted.ts';
 import type { UnownedWork } from './decide-unowned.ts';
-
-/** A consumer name is an arbitrary user string. */
-const shown = (name: string): string => JSON.stringify(name).replace(/[\p{C}\p{Zl}\p{Zp}]/gu, '?');
 
 /** A stored name may be empty or malformed. */
 const word = (name: string, placeholder: string): string =>
@@ -15,20 +13,20 @@ export function describeUnowned(work: UnownedWork): {
   readonly command?: string;
 } {
   const { consumer, subscription, project, topic, kinds, newConsumer, successor } = work;
-  const lost = `nothing runs what it stored for the consumer ${shown(consumer)}: ${kinds.join(', ')}.`;
-  const subscribe = `subscribe to ${shown(subscription)} with { consumer: ${shown(consumer)} }`;
+  const lost = `nothing runs what it stored for the consumer ${quotedConsumer(consumer)}: ${kinds.join(', ')}.`;
+  const subscribe = `subscribe to ${quotedConsumer(subscription)} with { consumer: ${quotedConsumer(consumer)} }`;
   if (newConsumer !== undefined)
     return {
-      summary: `The subscription ${shown(subscription)} now has the consumer ${shown(newConsumer)}, so ${lost}`,
+      summary: `The subscription ${quotedConsumer(subscription)} now has the consumer ${quotedConsumer(newConsumer)}, so ${lost}`,
       advice: `Stop its publishers, and ${subscribe} again until this work is done.`,
     };
   if (successor !== undefined)
     return {
-      summary: `The subscription ${shown(subscription)} was deleted and ${shown(successor)} has not taken over, so ${lost}`,
-      advice: `Check that the service of ${shown(successor)} is running, and grant its account roles/pubsub.viewer on the project, so that it can see the deletion.`,
+      summary: `The subscription ${quotedConsumer(subscription)} was deleted and ${quotedConsumer(successor)} has not taken over, so ${lost}`,
+      advice: `Check that the service of ${quotedConsumer(successor)} is running, and grant its account roles/pubsub.viewer on the project, so that it can see the deletion.`,
     };
   return {
-    summary: `The subscription ${shown(subscription)} was deleted, so ${lost}`,
+    summary: `The subscription ${quotedConsumer(subscription)} was deleted, so ${lost}`,
     advice: `Create it again with a filter that matches nothing, and ${subscribe} until this work is done. Then delete it.`,
     command: gcloudIn(word(project, 'PROJECT')).createSubscription(
       word(subscription, 'NAME'),

@@ -1,4 +1,4 @@
-import { type Cause, type Diagnosis, stateOfCause } from '../../core/diagnosis.ts';
+import { type Cause, type Diagnosis, formatInstant, stateOfCause } from '../../core/diagnosis.ts';
 import { shortName } from '../../core/names.ts';
 import { sinkAdviceOf } from './sink-advice.ts';
 
@@ -62,9 +62,6 @@ export function described(finding: Finding): Diagnosis {
 
 const printable = (text: string): string => text.replace(/[\p{C}\p{Zl}\p{Zp}]/gu, '\ufffd');
 const times = (count = 0): string => (count === 1 ? 'once' : `${count} times`);
-/** A manually edited timestamp may not be a valid date. */
-const instant = (atMs = Number.NaN): string =>
-  new Date(atMs).toJSON()?.replace(/\.\d+Z$/, 'Z') ?? 'an unknown time';
 
 const afterRestore =
   'Messages of a newer epoch also wait. If the publisher’s database was restored, the missing message may be erased: run pubsub-toolkit restored on this database.';
@@ -132,7 +129,7 @@ const texts: Readonly<
   'retry-requested': ({ deadLetter, dueAtMs, isStalled }, subject) => {
     if (!deadLetter)
       return [
-        `${subject} waits${dueAtMs ? ` until ${instant(dueAtMs)}` : ''}, because it is delayed, it is behind another message of its ordering key, or its handler asked for a retry.`,
+        `${subject} waits${dueAtMs ? ` until ${formatInstant(dueAtMs)}` : ''}, because it is delayed, it is behind another message of its ordering key, or its handler asked for a retry.`,
         isStalled
           ? stalled
           : 'A retry or resume command does not shorten the delay in a message’s attributes.',
@@ -167,7 +164,7 @@ const texts: Readonly<
       ? 'It should have continued by now. Check that the service is running, and that its version and its onNewEpoch option have not changed. Reset the stream only once the subscription has no backlog.'
       : dueAtMs === undefined
         ? 'They may be parked under the stream’s former name, which differs by @ and the name of the topic. It continues with the first sweep after they are done.'
-        : `It continues by itself after ${instant(dueAtMs)}. A reset before then would make those messages dead letters.`,
+        : `It continues by itself after ${formatInstant(dueAtMs)}. A reset before then would make those messages dead letters.`,
   ],
   'publisher-restored': (_, subject) => [
     `${subject} blocks the stream: its publisher’s database was restored, and its key was handled before with other data.`,
@@ -179,7 +176,7 @@ const texts: Readonly<
       ? 'No sweep has checked them: check that the service is running.'
       : level === 'problem' &&
         'Check that the stream itself is not blocked, and look for that message in the publisher’s outbox and delayed messages, and in the backlog of the subscription.',
-    dueAtMs !== undefined && `That message may be delayed until ${instant(dueAtMs)}.`,
+    dueAtMs !== undefined && `That message may be delayed until ${formatInstant(dueAtMs)}.`,
     'They then run in order by themselves.',
     level === 'problem' &&
       !isStalled &&
@@ -188,12 +185,12 @@ const texts: Readonly<
       `Only if the publisher confirms that all its new messages before them are lost, skip sequence number ${aside.seq - 1} of stream ${aside.stream}.`,
   ],
   'announced-delay': ({ dueAtMs }, subject) => [
-    `${subject} may be delayed until ${instant(dueAtMs)}, as a later message reports.`,
+    `${subject} may be delayed until ${formatInstant(dueAtMs)}, as a later message reports.`,
     `${outOfSight}. The stream continues when the message arrives.`,
   ],
-  'not-due': ({ dueAtMs }, subject) => [`${subject} is delayed until ${instant(dueAtMs)}.`],
+  'not-due': ({ dueAtMs }, subject) => [`${subject} is delayed until ${formatInstant(dueAtMs)}.`],
   releasing: ({ dueAtMs }, subject) => [
-    `${subject} is being released. Its due time is ${instant(dueAtMs)}.`,
+    `${subject} is being released. Its due time is ${formatInstant(dueAtMs)}.`,
   ],
   overdue: ({ action }, subject) => [
     `${subject} is delayed and overdue.`,

@@ -1,3 +1,4 @@
+import { formatInstant } from '../../core/diagnosis.ts';
 import type { RegisteredSubscription } from './registry.ts';
 
 /** A subscription that receives no messages because somebody has paused it. */
@@ -24,9 +25,6 @@ export type PauseVerdict = Pause & {
   readonly advice: readonly string[];
 };
 
-const instant = (atMs: number): string =>
-  new Date(atMs).toJSON()?.replace(/\.\d+Z$/, 'Z') ?? 'an unknown time';
-
 /**
  * A pause becomes an error at half of the retention, which also leaves time for a backlog that is
  * older than the pause.
@@ -47,20 +45,20 @@ export function decidePause(
     stoppedAtMs === undefined
       ? []
       : [
-          `Pub/Sub ${nowMs < stoppedAtMs + keptMs ? 'starts to delete' : 'has been deleting'} its backlog ${nowMs < stoppedAtMs + keptMs ? 'by' : 'since'} ${instant(stoppedAtMs + keptMs)}${assumed}.`,
+          `Pub/Sub ${nowMs < stoppedAtMs + keptMs ? 'starts to delete' : 'has been deleting'} its backlog ${nowMs < stoppedAtMs + keptMs ? 'by' : 'since'} ${formatInstant(stoppedAtMs + keptMs)}${assumed}.`,
         ];
   const level = isUrgent ? 'error' : 'warning';
   if (pause.sinceMs === undefined)
     return {
       ...pause,
       level,
-      summary: `a worker has paused it with subscription.pause()${isUrgent ? `, and no worker has handled a message since ${instant(stoppedAtMs)}` : ''}`,
+      summary: `a worker has paused it with subscription.pause()${isUrgent ? `, and no worker has handled a message since ${formatInstant(stoppedAtMs)}` : ''}`,
       advice: [
         ...(isUrgent ? expiry : []),
         'Call subscription.resume() in that worker, or restart it. Other workers are not affected.',
       ],
     };
-  const paused = `it has been paused since ${instant(pause.sinceMs)}`;
+  const paused = `it has been paused since ${formatInstant(pause.sinceMs)}`;
   if (activity === undefined && status !== 'down')
     return {
       ...pause,
