@@ -1,6 +1,8 @@
+import { expect } from 'vitest';
 import type { Store } from '../../../src/shared/backends/store/store.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { Steps } from '../../../src/shared/fifo/store.ts';
+import type { Process, Timeline } from './timeline.ts';
 import { format, type Transcript } from './transcript.ts';
 
 export type CommitFault = {
@@ -16,6 +18,11 @@ type Method = (...args: unknown[]) => unknown;
 /** The registry, startup checks and the deletion of expired rows are not part of a message's path. */
 const unrecorded = /^(services|expire|waitForConnection|checkSchema|handlerSlots)$/;
 const returnsPort = /^(transactionsFor|cursors\.beside)$/;
+const returnsList = /^(cursors\.due|streams\.due(Streams|Counters))$/;
+const changesStep = /^step\.(mark|keep|discard)$/;
+/** These calls cannot wait for a turn. They are recorded only if they return a promise. */
+const mayBeSynchronous =
+  /\b(isStale|isBusy|afterCommit|writeCount|callsIn|guessCounter|searchFromMs|nowMs|leaseMs|(append|set|payloads)Within)$/;
 const writesResult = /^(records|cursors)\b.*\.put$/;
 
 function formatArguments(path: string, args: readonly unknown[]): string {
@@ -36,17 +43,20 @@ function formatArguments(path: string, args: readonly unknown[]): string {
 }
 
 /**
- * Records each asynchronous call of a store, in the order of the calls.
+ * Records each asynchronous call of a store. A call starts in its own turn and returns in another,
+ * even if the store sends several calls in one request.
  * @param takeFault is asked before each write of a dedup record or cursor, and before each commit
  */
 export function recordingStore(
   store: Store<unknown>,
   { add, count }: Pick<Transcript, 'add' | 'count'>,
+  { ownTurn, atEndOfTurn }: Pick<Process & Timeline, 'ownTurn' | 'atEndOfTurn'>,
   takeFault: () => CommitFault | undefined,
 ): Store<unknown> {
-  const addCall = (path: string, args: readonly unknown[]) => {
+  let calls = 0;
+  const addCall = (text: string) => {
     count('store calls');
-    return add(`${path} ${formatArguments(path, args)}`.trim());
+    return add(text);
   };
 
   const respond = (result: unknown, fault: CommitFault | undefined) => {
@@ -69,7 +79,9 @@ export function recordingStore(
       const given =
         first && 'begin' in first ? { begin: () => wrap(first.begin(), 'step.') } : first;
       const writes = await (work as Method)(given, ...others);
-      add(`commit ${format(writes)}`);
+      const text = `commit ${format(writes)}`;
+      await ownTurn(text);
+      add(text);
       fault = takeFault();
       await fault?.before?.();
       if (fault?.isContended) throw new Error('another transaction has won');
@@ -84,28 +96,53 @@ export function recordingStore(
     }
   }
 
-  async function* listed(items: AsyncIterable<unknown>, append: (text: string) => void) {
-    for await (const item of items) {
+  async function* listed(text: string, list: () => unknown) {
+    await ownTurn(text);
+    const append = addCall(text);
+    for await (const item of list() as AsyncIterable<unknown>) {
+      await ownTurn(text);
       append(` -> ${format(item)}`);
       yield item;
+      await ownTurn(text);
     }
+    await ownTurn(text);
+  }
+
+  async function requested(text: string, send: () => unknown) {
+    await ownTurn(text);
+    const append = addCall(text);
+    // Calls that share a response return in the order in which they have started.
+    const response = `response ${String(++calls).padStart(6, '0')}`;
+    const result = send();
+    if (!(result instanceof Promise))
+      expect.soft(result, `the result of ${text}`).toBeInstanceOf(Promise);
+    const outcome = await Promise.resolve(result).then(
+      format,
+      (error) => `throws ${error instanceof ToolkitError ? error.code : 'an error'}`,
+    );
+    await ownTurn(response);
+    append(` -> ${outcome}`);
+    return result;
   }
 
   function call(path: string, method: Method, args: unknown[]): unknown {
     if (returnsPort.test(path))
       return wrap(Object(method(...args)), path.includes('.') ? `${path}${format(args[0])}.` : '');
+    const text = `${path} ${formatArguments(path, args)}`.trim();
+    if (changesStep.test(path) || path.includes('watch')) {
+      // The changes of a step share a label, because their order matters.
+      atEndOfTurn(changesStep.test(path) ? 'step' : text, () => addCall(text));
+      return method(...args);
+    }
+    if (mayBeSynchronous.test(path)) {
+      const result = method(...args);
+      if (!(result instanceof Promise)) return result;
+      result.catch(() => {});
+      return requested(text, () => result);
+    }
+    if (returnsList.test(path)) return listed(text, () => method(...args));
     const send = path.endsWith('.transact') ? transact : writesResult.test(path) && put;
-    const result = send ? send(method, args) : method(...args);
-    if (/watch|^step\.(mark|keep|discard)$/.test(path)) addCall(path, args);
-    else if (result instanceof Promise) {
-      const append = addCall(path, args);
-      result.then(
-        (value) => append(` -> ${format(value)}`),
-        (error) => append(` -> throws ${error instanceof ToolkitError ? error.code : 'an error'}`),
-      );
-    } else if (Symbol.asyncIterator in Object(result))
-      return listed(result as AsyncIterable<unknown>, addCall(path, args));
-    return result;
+    return requested(text, () => (send ? send(method, args) : method(...args)));
   }
 
   function wrap<Port extends object>(port: Port, prefix: string): Port {

@@ -1,5 +1,5 @@
 import type { SentMessage, TransactionContext } from '../../../src/entry/index.ts';
-import type { OutgoingMessage } from '../../../src/shared/core/message.ts';
+import { hash, type OutgoingMessage } from '../../../src/shared/core/message.ts';
 import type { Task } from '../../../src/shared/core/ports.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { FakeSubscription } from '../../support/fakes/fake-subscription.ts';
@@ -32,6 +32,11 @@ export type Stage = Awaited<ReturnType<typeof openStage>>;
 const subscription = 'projects/shop/subscriptions/orders';
 const backOff = { seconds: 10 };
 const deadLetterPolicy = { deadLetterTopic: 'projects/shop/topics/dead', maxDeliveryAttempts: 5 };
+
+const keysByHash = new Map(['m1', 'm2', 'm3', 'm4'].map((key) => [hash(key), key]));
+
+/** Orders the calls of a burst by key instead of by hash, so that `m1` is in the first batch. */
+const withKeys = (label: string) => label.replace(/[\w-]{32,}/g, (id) => keysByHash.get(id) ?? id);
 
 const metadataOf = ({ transport }: Mode, { hasDeadLetterPolicy, hasOrderingKey }: Setup) => ({
   topic: 'projects/shop/topics/orders',
@@ -74,13 +79,13 @@ export async function openStage(database: TestDatabase, mode: Mode, setup: Setup
   };
 
   async function handle(
-    worker: string,
+    announce: (text: string) => Promise<unknown>,
     input: Sent | Sent[],
     { attempt, send }: TransactionContext,
   ) {
     const names = [input].flat().map(({ attributes }) => attributes.name);
     transcript.count('handler calls');
-    transcript.add(`${worker} HANDLER ${names.join(' ')} attempt=${attempt}`);
+    await announce(`HANDLER ${names.join(' ')} attempt=${attempt}`);
     for (const message of setup.sends ?? []) await send(message);
     if (!names.includes('m1')) return;
     if (++counts.calls === 1 && setup.commit) fault = faults[setup.commit];
@@ -97,13 +102,13 @@ export async function openStage(database: TestDatabase, mode: Mode, setup: Setup
       const append = transcript.add(`${newest.name} WAKE-UP`);
       void newest.endpoint
         ?.post(Buffer.from(body).toString(), { 'x-cloudtasks-taskname': id })
-        .then((status) => append(` -> ${status}`));
+        .then((status) => time.atEndOfTurn('', () => append(` -> ${status}`)));
     });
   }
 
   async function newWorker() {
     const name = String.fromCharCode(65 + kills.length);
-    const { clock, request, kill } = time.newProcess();
+    const { clock, request, ownTurn, kill } = time.newProcess();
     const system = { clock, randomId: () => `id-${++counts.ids}`, random: () => 0.5 };
     const countedRequest: Process['request'] = (send) => {
       transcript.count('database requests');
@@ -116,19 +121,28 @@ export async function openStage(database: TestDatabase, mode: Mode, setup: Setup
     });
     const add = (text: string) => transcript.add(`${name}   ${text}`);
     const pull = Object.assign(new FakeSubscription(time.nowMs), { name: subscription } as object);
-    const publish = (topic: string, messages: readonly OutgoingMessage[]) => {
-      transcript.add(`${name} PUBLISH ${topic} ${messages.map(formatPublished).join(', ')}`);
-      return request(() => messages.map(() => `p${++counts.messages}`));
+    const announce = async (text: string) => {
+      await ownTurn(text);
+      return transcript.add(`${name} ${text}`);
     };
+    const callService = async <T>(text: string, send: () => T) => {
+      const append = await announce(text);
+      const result = await request(send);
+      append('');
+      return result;
+    };
+    const publish = (topic: string, messages: readonly OutgoingMessage[]) =>
+      callService(`PUBLISH ${topic} ${messages.map(formatPublished).join(', ')}`, () =>
+        messages.map(() => `p${++counts.messages}`),
+      );
     const scheduler = {
-      schedule(task: Task) {
-        transcript.add(`${name} TASK ${format(task.scheduledForMs)}`);
-        return request(() => schedule(task));
-      },
+      schedule: (task: Task) =>
+        callService(`TASK ${format(task.scheduledForMs)}`, () => schedule(task)),
     };
+    const turns = { ...time, ownTurn: (label: string) => ownTurn(withKeys(label)) };
     const exists = async () => ({});
     const ports = {
-      store: async () => recordingStore(store, { ...transcript, add }, takeFault),
+      store: async () => recordingStore(store, { ...transcript, add }, turns, takeFault),
       broker: {
         publisher: { publish },
         getTopic: exists,
@@ -143,7 +157,7 @@ export async function openStage(database: TestDatabase, mode: Mode, setup: Setup
       log: silentLog,
     };
     const [endpoint] = await Promise.all([
-      startWorker(mode, setup, database, ports, handle.bind(undefined, name) as never),
+      startWorker(mode, setup, database, ports, handle.bind(undefined, announce) as never),
       time.advance(1_000),
     ]);
     return { name, pull, endpoint };
@@ -154,11 +168,14 @@ export async function openStage(database: TestDatabase, mode: Mode, setup: Setup
     const label = message.attributes.name;
     const settle = (isAck: boolean, status = '') => {
       transcript.count(isAck ? 'acks' : 'nacks');
-      transcript.add(`${name} ${isAck ? 'ACK' : 'NACK'} ${label} ${status}`.trim());
+      const verdict = `${name} ${isAck ? 'ACK' : 'NACK'} ${label} ${status}`.trim();
+      // A verdict does not wait for its own turn, so no pending response can overtake the verdict.
+      const add = (text: string) => time.atEndOfTurn(verdict, () => transcript.add(text));
+      add(verdict);
       if (isAck) return;
       if (setup.hasDeadLetterPolicy && attempt === deadLetterPolicy.maxDeliveryAttempts)
-        transcript.add(`the dead-letter policy takes ${label}`);
-      else time.after(backOff.seconds * 1_000, () => deliver(message, attempt + 1));
+        add(`the dead-letter policy takes ${label}`);
+      else time.after(backOff.seconds * 1_000, () => deliver(message, attempt + 1), verdict);
     };
     transcript.add(`${name} DELIVER ${label}`);
     const counted = setup.hasDeadLetterPolicy && { deliveryAttempt: attempt };
@@ -190,7 +207,7 @@ export async function openStage(database: TestDatabase, mode: Mode, setup: Setup
       attributes: { name, 'ptk-key': name, ...(mode.hasStream && position), ...attributes },
       publishTime: new Date(time.nowMs()),
     };
-    deliver(message, 1);
+    time.after(0, () => deliver(message, 1));
   }
 
   const program = createProgram(database, connect, time, metadataOf(mode, setup));

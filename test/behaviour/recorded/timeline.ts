@@ -1,9 +1,9 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { timerHeap } from '../../../src/emulator/core/timer-heap.ts';
+import { type Timer, timerHeap } from '../../../src/emulator/core/timer-heap.ts';
 import type { Clock } from '../../../src/shared/core/ports.ts';
 
 export const startMs = Date.UTC(2026, 0, 1);
-const maxEvents = 20_000;
+const maxEvents = 60_000;
 
 export type Timeline = ReturnType<typeof createTimeline>;
 export type Process = ReturnType<Timeline['newProcess']>;
@@ -11,27 +11,47 @@ export type Process = ReturnType<Timeline['newProcess']>;
 /**
  * Manual time in which timers and requests run strictly one after another. A request to a real
  * server takes no time, and the next event waits for its response, so load cannot change the order.
+ * A turn is one event and all of its microtasks. Whatever a turn starts is ordered by label, so the
+ * number of `await`s on a path cannot change the order either. Equal labels keep their order.
  */
 export function createTimeline() {
   const events = timerHeap<() => unknown>();
   let nowMs = startMs;
   let count = 0;
-  const after = (delayMs: number, run: () => unknown) => {
-    const event = events.add(nowMs + Math.max(delayMs, 0), run);
-    return () => events.cancel(event);
-  };
+  const started: { readonly label: string; run(): void }[] = [];
+  const atEndOfTurn = (label: string, run: () => void) => void started.push({ label, run });
+
+  async function endTurn(): Promise<void> {
+    await nextTurn();
+    started.sort((a, b) => Number(a.label > b.label) - Number(a.label < b.label));
+    for (const { run } of started.splice(0)) run();
+  }
+
+  function after(delayMs: number, run: () => unknown, label = '') {
+    let isCancelled = false;
+    let event: Timer<() => unknown> | undefined;
+    atEndOfTurn(label, () => {
+      if (!isCancelled) event = events.add(nowMs + Math.max(delayMs, 0), run);
+    });
+    return () => {
+      isCancelled = true;
+      if (event) events.cancel(event);
+    };
+  }
+
   return {
     nowMs: () => nowMs,
     after,
+    atEndOfTurn,
     pause: (ms: number) => new Promise<void>((resolve) => void after(ms, resolve)),
     async advance(ms: number): Promise<void> {
       const untilMs = nowMs + ms;
-      await nextTurn();
+      await endTurn();
       for (let event = events.take(untilMs); event; event = events.take(untilMs)) {
         if (++count > maxEvents) throw new Error(`the scenario has over ${maxEvents} events`);
         nowMs = event.dueAtMs;
         await event.value();
-        await nextTurn();
+        await endTurn();
       }
       nowMs = untilMs;
     },
@@ -46,9 +66,16 @@ export function createTimeline() {
       };
       return {
         clock,
+        /** Resolves in a turn in which nothing else continues. */
+        ownTurn: (label: string) =>
+          new Promise<void>((resolve) => void after(0, () => isAlive && resolve(), label)),
         request: <T>(send: () => T | PromiseLike<T>) =>
           new Promise<T>((resolve, reject) => {
-            after(0, () => isAlive && Promise.resolve().then(send).then(resolve, reject));
+            after(
+              0,
+              () => isAlive && Promise.resolve().then(send).then(resolve, reject),
+              'request',
+            );
           }),
         kill() {
           isAlive = false;
