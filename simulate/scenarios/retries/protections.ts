@@ -8,7 +8,7 @@ export const retriesProtections: readonly Protection[] = [
   { name: 'a duplicate waits for the retry of its message', bug: setValue('0') },
   { name: 'a parked message waits for its retry', bug: remove },
   { name: 'the back-off doubles', bug: force(true) },
-  { name: 'a subscription without a policy gets a back-off', bug: force(false) },
+  { name: 'a subscription without a policy gets a back-off', bug: setValue('false') },
   {
     name: 'a message is acked only if its wait is stored',
     bug: rewrite("$_('storeUnavailable', $_)", "{ kind: 'ack', reason: 'scheduled' }"),
@@ -20,9 +20,8 @@ export const retriesProtections: readonly Protection[] = [
   { name: 'a timer ends the wait of a stream', bug: setValue('true') },
   {
     name: 'a stream stops at a message that waits',
-    bug: rewrite(
-      '$_($verdict, $_, $_)',
-      "$verdict.wait ? { kind: 'passes', verdict: { kind: 'ack', reason: 'parked' }, blocked: null } : $0",
+    bug: setValue(
+      "action.verdict.wait ? { kind: 'passes', verdict: { kind: 'ack', reason: 'parked' }, blocked: null } : $0",
     ),
   },
   {

@@ -1,7 +1,5 @@
-import type { SubscriptionFacts } from '../../shared/backends/transports/subscription.ts';
 import {
   type DeliveryContext,
-  deadLetter,
   extendContext,
   nack,
   type Verdict,
@@ -10,25 +8,28 @@ import {
 } from '../../shared/core/delivery.ts';
 import { ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { hasDueTime, logIdsOf, type Message } from '../../shared/core/message.ts';
-import { isFailure, type RetryPolicy } from '../../shared/core/retry-policy.ts';
-import type { KeyLayerOptions } from '../../shared/dedup/dedup.ts';
-import { deadLetterRetryPolicy } from '../../shared/failures/dead-letters/decide.ts';
-import type { Directive } from '../../shared/fifo/directives/decide.ts';
+import { isFailure } from '../../shared/core/retry-policy.ts';
+import { decideAction } from '../../shared/execution/decide-action.ts';
+import { finish } from '../../shared/execution/finish.ts';
+import type { RetryPlan } from '../../shared/execution/retry-plan.ts';
+import { type Directive, wasPaused } from '../../shared/fifo/directives/decide.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { type DeadLetterRoute, noTopic } from '../context/dead-letters.ts';
 import { waitUntilDue } from './early-messages.ts';
-import type { IsExpiring } from './retention.ts';
-import { backOffOf, type createRetries } from './retries.ts';
+import type { Expiry } from './retention.ts';
+import type { createRetries } from './retries.ts';
 
-type DeliveryParts = {
+type DeliveryParts = Pick<Expiry, 'isExpiring' | 'mayExpire'> & {
+  readonly plan: RetryPlan;
   readonly layers: VerdictHandler;
-  readonly retries: Pick<ReturnType<typeof createRetries>, 'placeOf' | 'keep' | 'hold'>;
+  readonly retries: Pick<ReturnType<typeof createRetries>, 'queueOf' | 'store'>;
   /** Lets a replayed message run again. @returns a nack if it must be redelivered first */
   readonly prepareReplay: (message: Message) => Promise<Verdict | undefined> | undefined;
   readonly directive: () => Directive;
   readonly mustHold: (message: Message) => boolean;
   readonly deadLetters: DeadLetterRoute;
-  readonly isExpiring: IsExpiring;
+  /** Whether the transport hands over the messages of an ordering key one at a time. */
+  readonly isOrdered: () => boolean;
   readonly isInStream: (message: Message) => boolean;
   /** Whether a message that is not due is rejected, unless a short wait is enough. */
   readonly rejectsEarly: boolean;
@@ -43,26 +44,13 @@ const keptMs = 60_000;
 /** Messages wait only for so many failed reads, because a worker may be unable to read directives. */
 const isBrief = (failedReads: number): boolean => failedReads > 0 && failedReads <= 2;
 
-const nearExpiry = (reason: string) =>
-  `it was not handled (${reason}), and the retention of its subscription is about to end`;
-
-/**
- * Takes a subscription's messages to its layers, and decides where those wait that are not done.
- */
+/** Takes a subscription's messages to its layers, and finishes the deliveries that are not done. */
 export function createDelivery(
   { system, log, directives }: Pick<RuntimeContext, 'system' | 'log' | 'directives'>,
-  {
-    layers,
-    retries,
-    prepareReplay,
-    directive,
-    mustHold,
-    deadLetters,
-    isExpiring,
-    isInStream,
-    rejectsEarly,
-  }: DeliveryParts,
+  parts: DeliveryParts,
 ) {
+  const { plan, layers, retries, prepareReplay, directive, deadLetters } = parts;
+
   const unlessUndeliverable = async (message: Message, verdict: Verdict): Promise<Verdict> => {
     if (verdict.kind !== 'deadLetter' || !(await deadLetters.refuses())) return verdict;
     const { reason, detail } = verdict;
@@ -80,56 +68,68 @@ export function createDelivery(
     return reason === 'old' ? failures > 0 : isBrief(failures);
   };
 
+  /** @throws STORE_UNAVAILABLE */
+  const runLayers: VerdictHandler = async (message, context) => {
+    // A worker that may have missed a replay does not move a stream.
+    if (directives.hasFailed() && parts.isInStream(message) && isBrief(await directives.confirm()))
+      throw new ToolkitError('STORE_UNAVAILABLE', 'could not check for a replay');
+    const known = directive();
+    const preparing = prepareReplay(message);
+    const refusal =
+      (preparing && (await preparing)) ??
+      (parts.rejectsEarly && hasDueTime(message)
+        ? await waitUntilDue(system.clock, message, context)
+        : undefined);
+    const verdict = refusal ?? (await layers(message, context));
+    const hasNotRun =
+      verdict.kind === 'ack' && ['old', 'duplicate', 'parked'].includes(verdict.reason);
+    // Protection: a worker that may have missed a replay does not ack a finished message.
+    if (hasNotRun && (await mayMissReplay(verdict, known))) return nack('storeUnavailable', 1_000);
+    return verdict;
+  };
+
   const fromBroker: VerdictHandler = async (message, context: DeliveryContext) => {
-    let verdict: Verdict;
     void directives.check();
+    const isInStream = parts.isInStream(message);
+    const isKeyOrdered = context.ordering === 'key' && parts.isOrdered();
+    let verdict: Verdict;
     try {
-      const place = message.orderingKey === '' ? undefined : await retries.placeOf(message);
+      const queue =
+        isKeyOrdered && !isInStream
+          ? await retries.queueOf(message, wasPaused(directive()))
+          : undefined;
       // Protection: no delivery overtakes a stored message of its ordering key.
-      const checkOnly = place?.last !== undefined;
-      // A worker that may have missed a replay does not move a stream.
-      if (directives.hasFailed() && isInStream(message) && isBrief(await directives.confirm()))
-        throw new ToolkitError('STORE_UNAVAILABLE', 'could not check for a replay');
-      const known = directive();
-      const preparing = prepareReplay(message);
-      const refusal =
-        (preparing && (await preparing)) ??
-        (rejectsEarly && hasDueTime(message)
-          ? await waitUntilDue(system.clock, message, context)
-          : undefined);
-      verdict =
-        refusal ??
-        (await layers(message, checkOnly ? extendContext(context, { checkOnly }) : context));
-      const hasNotRun =
-        verdict.kind === 'ack' && ['old', 'duplicate', 'parked'].includes(verdict.reason);
-      // Protection: a worker that may have missed a replay does not ack a finished message.
-      if (hasNotRun && (await mayMissReplay(verdict, known)))
-        verdict = nack('storeUnavailable', 1_000);
-      if (verdict.kind === 'nack')
-        // Protection: a pause uses no delivery attempts.
-        verdict = await (mustHold(message) && !isFailure(verdict) ? retries.hold : retries.keep)(
-          message,
-          verdict,
-          place,
-          context.heldMs?.(),
-        );
+      const checkOnly = queue?.last !== undefined;
+      verdict = await runLayers(
+        message,
+        checkOnly ? extendContext(context, { checkOnly }) : context,
+      );
+      if (verdict.kind === 'ack') return verdict;
+      const action = decideAction(plan, verdict, {
+        isInStream,
+        isKeyOrdered,
+        queue,
+        isPushed: context.source === 'push',
+        // A stream applies `onPoison` to its own failures, and may nack a message for the failure of
+        // another message.
+        isExpiring: parts.isExpiring(message, isFailure(verdict) && !isInStream),
+        mayExpire: parts.mayExpire(message),
+        mustHold: parts.mustHold(message),
+        wasPaused: wasPaused(directive()),
+      });
+      verdict = await finish(action, {
+        store: () => retries.store(message, action, queue, context.heldMs?.()),
+      });
     } catch (error) {
       log.warn(
         { ...logIdsOf(message), reason: textOf(error) },
         'retry not stored, or its wake-up not created; the message is nacked',
       );
+      const isExpiring = parts.isExpiring(message, false);
       // Protection: a message is acked only if its wait is stored.
-      verdict = nack('storeUnavailable', 1_000);
+      ({ verdict } = decideAction(plan, nack('storeUnavailable', 1_000), { isExpiring }));
     }
-    // A stream applies `onPoison` to its own failures, and may nack a message for the failure of
-    // another one.
-    const isLost =
-      verdict.kind === 'nack' &&
-      isExpiring(message, verdict.reason === 'failed' && !isInStream(message));
-    return unlessUndeliverable(
-      message,
-      isLost ? deadLetter('attempts', nearExpiry(verdict.reason)) : verdict,
-    );
+    return unlessUndeliverable(message, verdict);
   };
 
   const fromStore: VerdictHandler = async (message, context) => {
@@ -140,46 +140,4 @@ export function createDelivery(
     );
   };
   return { fromBroker, fromStore };
-}
-
-/**
- * The attempt limits that come from a subscription, and from the source of a delivery.
- * @param retry the option
- * @param keyAttempts `dedup.maxAttempts`
- */
-export function limitsOf(
-  facts: SubscriptionFacts | undefined,
-  retry: RetryPolicy | undefined,
-  keyAttempts: number,
-  isExpiring: IsExpiring,
-  directive: () => Directive,
-): Pick<KeyLayerOptions, 'storedRetry' | 'finalPolicyOf'> {
-  const attempts = facts?.maxDeliveryAttempts;
-  const givesUp = (detail: string) => ({ attempts: 1, onExhausted: 'deadLetter', detail }) as const;
-  return {
-    storedRetry:
-      retry || attempts === undefined
-        ? undefined
-        : { ...backOffOf(facts), attempts: Math.min(attempts, keyAttempts || attempts) },
-    finalPolicyOf(message: Message, { original, agedFromMs }: DeliveryContext) {
-      if (original) return deadLetterRetryPolicy;
-      if (retry) return undefined;
-      // A stored message does not age during a pause.
-      const sinceMs =
-        agedFromMs === undefined
-          ? message.publishTimeMs
-          : Math.max(agedFromMs, directive().resumedMs ?? 0);
-      if (isExpiring({ ...message, publishTimeMs: sinceMs }, true))
-        return givesUp(
-          agedFromMs === undefined
-            ? nearExpiry('failed')
-            : 'it has failed for as long as its subscription retains messages',
-        );
-      const isLastDelivery =
-        agedFromMs === undefined &&
-        attempts !== undefined &&
-        (message.deliveryAttempt ?? 0) >= attempts;
-      return isLastDelivery ? { attempts: 1, onExhausted: 'leaveToBroker' } : undefined;
-    },
-  };
 }

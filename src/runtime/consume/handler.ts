@@ -3,7 +3,6 @@ import { readOptions } from '../../shared/core/options.ts';
 import { runLimitOf } from '../../shared/dedup/dedup.ts';
 import { outboxSender } from '../../shared/dedup/inbox.ts';
 import { dedupOptions } from '../../shared/dedup/options.ts';
-import { createAdmission } from '../../shared/execution/admission.ts';
 import {
   createExecutor,
   type Executor,
@@ -34,9 +33,9 @@ export type Send<Transaction> = (
 /** The executor of a consumer, with the preset's `send` and error rules. */
 export async function executorOf<Transaction>(
   context: RuntimeContext<Transaction>,
-  { name: consumer, mode, dedup, retry, errorDetails }: ConsumerConfig,
+  { name: consumer, mode, dedup, errorDetails }: ConsumerConfig,
   { handler, write }: { readonly handler: UserHandler; readonly write: Send<Transaction> },
-  options?: ExecutorOptions,
+  options: ExecutorOptions,
 ): Promise<Executor> {
   const { config, system, log, userMeter: meter } = context;
   const store = mode === 'inbox' ? await context.store() : undefined;
@@ -46,7 +45,6 @@ export async function executorOf<Transaction>(
       write(transaction, consumer, () => sentMessage(draft, consumer, source)),
   });
   const all: ExecutorOptions = {
-    admission: createAdmission(system.clock, undefined, context.isolation),
     limit: runLimitOf({ consumer }, readOptions(dedupOptions, dedup, config.tuning)),
     pool: store?.handlerSlots,
     senderOf:
@@ -55,7 +53,6 @@ export async function executorOf<Transaction>(
         ? byPublish
         : outboxSender({ consumer, outbox: createOutbox({ streams: store.streams, system }) })),
     trustsErrorCodes: config.preset.trustsErrorCodes,
-    countsNacks: retry !== undefined,
     errorDetails: errorDetails ?? config.errorDetails,
     ...options,
   };
@@ -84,11 +81,12 @@ export function inputBy(
 ): NonNullable<ExecutorOptions['prepare']> {
   const inputOf = ({ message, key, context }: Job) => {
     onRun?.(message);
+    const isDeadLetter = context.source === 'deadLetter';
     // A sink may forward a retried dead letter, and the next consumer has passed its sequence number.
-    const isUnnumbered = config.preset.isFunction && context.original !== undefined;
+    const isUnnumbered = config.preset.isFunction && isDeadLetter;
     const { attributes } = isUnnumbered ? withoutSequence(message) : message;
     const deliveryAttempt =
-      message.deliveryAttempt ?? (followsPolicy && !context.original ? context.attempt : undefined);
+      message.deliveryAttempt ?? (followsPolicy && !isDeadLetter ? context.attempt : undefined);
     const input = toDelivered(copyOf({ ...message, attributes, deliveryAttempt }), key);
     return schema ? withValue(schema, input) : input;
   };

@@ -16,44 +16,20 @@ import { dedupOptions } from '../../shared/dedup/options.ts';
 import type { RetryFacts } from '../../shared/dedup/run.ts';
 import { withoutDedup } from '../../shared/dedup/without-dedup.ts';
 import type { Executor } from '../../shared/execution/executor.ts';
+import type { RetryPlan } from '../../shared/execution/retry-plan.ts';
 import { createBatches } from '../../shared/fifo/batch/batches.ts';
 import { createLineRun } from '../../shared/fifo/batch/line.ts';
 import type { BatchLimits } from '../../shared/fifo/batch/options.ts';
-import { retryBackOffMs } from '../../shared/fifo/decide.ts';
 import { createFifoHandler, type FifoHandler } from '../../shared/fifo/fifo.ts';
 import { fifoOptions, type Gaps, type RuntimeFifoParts } from '../../shared/fifo/options.ts';
 import { transactionalFifoWith } from '../../shared/fifo/run/inbox-fifo.ts';
 import { createRun } from '../../shared/fifo/run/run.ts';
 import type { RuntimeContext } from '../context/context.ts';
-import {
-  type DeadLetterRoute,
-  deadLettersOf,
-  loggingDeadLetters,
-} from '../context/dead-letters.ts';
+import { type DeadLetterRoute, loggingDeadLetters } from '../context/dead-letters.ts';
 import { gapsOf } from './gaps.ts';
 import { ownDatabaseOf } from './own-database.ts';
 
-export type FifoConfig = Partial<
-  Pick<
-    RuntimeFifoParts,
-    | 'isExpiring'
-    | 'early'
-    | 'onPoison'
-    | 'onNewEpoch'
-    | 'startAt'
-    | 'backOffMs'
-    | 'owns'
-    | 'parksBackOffs'
-    | 'directive'
-    | 'receives'
-    | 'wake'
-    | 'onHolds'
-    | 'handover'
-    | 'extensionMs'
-    | 'options'
-  > &
-    Pick<Gaps, 'onMissing'>
->;
+export type FifoConfig = Partial<RuntimeFifoParts & Pick<Gaps, 'onMissing'>>;
 
 /** Built from the options of `subscribe` or from a function's environment variables. */
 export type ConsumerConfig = {
@@ -77,8 +53,6 @@ export type ConsumerConfig = {
   readonly fifo?: FifoConfig | undefined;
   /** Overrides the runtime's setting. */
   readonly errorDetails?: boolean | undefined;
-  /** Set if its subscription runs stored retries. */
-  readonly retryNow?: Pick<NonNullable<RetryFacts['retryFacts']>, 'subscription' | 'keepCopy'>;
 };
 
 /** The user's handler. In mode `inbox` its context also has `transaction` and `send`. */
@@ -88,7 +62,10 @@ export type Sink = Handler;
 export type Consumer = VerdictHandler & Partial<Pick<FifoHandler, 'sweep'>>;
 
 type LayerOptions = Omit<KeyLayerOptions, 'strategy'> & {
+  readonly plan: RetryPlan;
   readonly batch?: BatchLimits | undefined;
+  /** What tools need to run a failed message early. */
+  readonly retryNow: NonNullable<RetryFacts['retryFacts']>;
 };
 
 /** @throws INVALID_SETTINGS */
@@ -107,26 +84,16 @@ function transactionsOf<Transaction>(
 /** Puts the commit strategy of a consumer in front of its executor. @throws INVALID_SETTINGS */
 export async function keyLayerOf<Transaction>(
   context: RuntimeContext<Transaction>,
-  {
-    name: consumer,
-    mode,
-    keys,
-    lease,
-    fifo,
-    dedup,
-    retry,
-    retryNow,
-    transactionSettings,
-  }: ConsumerConfig,
+  { name: consumer, mode, keys, lease, dedup, transactionSettings }: ConsumerConfig,
   executor: Executor,
-  { batch, ...more }: LayerOptions = {},
+  { batch, retryNow, ...more }: LayerOptions,
 ) {
   const { config, system, log, meter } = context;
-  const streamAttempts = fifo && readOptions(fifoOptions, fifo.options, config.tuning).maxAttempts;
+  const { plan } = more;
   const retryFacts = {
     ...retryNow,
-    streamAttempts,
-    streamBackOffMs: retry?.attempts ? retry.maxMs : 0,
+    streamAttempts: plan.streamAttempts,
+    streamBackOffMs: plan.backOff?.attempts ? plan.backOff.maxMs : 0,
   };
   const parts = {
     consumer,
@@ -135,16 +102,10 @@ export async function keyLayerOf<Transaction>(
     meter,
     retryFacts,
     ...keys,
-    retry,
+    plan,
     options: readOptions(dedupOptions, dedup, config.tuning),
   };
-  if (mode === 'off')
-    return {
-      parts,
-      keys: withoutDedup(consumer, executor),
-      batches: undefined,
-      inStream: undefined,
-    };
+  if (mode === 'off') return { parts, keys: withoutDedup(consumer, executor) };
   const store = mode === 'inbox' ? await context.store() : undefined;
   const transactions = store && transactionsOf(store, transactionSettings);
   const watch =
@@ -181,9 +142,9 @@ export async function keyLayerOf<Transaction>(
 /** Adds the ordering layer, if the consumer has one. @throws INVALID_SETTINGS */
 export async function createConsumer<Transaction>(
   context: RuntimeContext<Transaction>,
-  { name, mode, lease, fifo, retry }: ConsumerConfig,
+  { name, lease, fifo }: ConsumerConfig,
   { parts, keys, batches, inStream }: Awaited<ReturnType<typeof keyLayerOf<Transaction>>>,
-  deadLetters: DeadLetterRoute = deadLettersOf(context, { consumer: name, mode }),
+  deadLetters: DeadLetterRoute,
 ): Promise<Consumer> {
   if (!fifo) return keys.deliver;
   const { config, publisher, log } = context;
@@ -192,7 +153,6 @@ export async function createConsumer<Transaction>(
   const { onMissing, ...rules } = fifo;
   const fifoParts: RuntimeFifoParts = {
     ...parts,
-    backOffMs: retry?.attempts ? undefined : retryBackOffMs,
     ...rules,
     deadLetters: loggingDeadLetters(deadLetters, log),
     store: cursors,

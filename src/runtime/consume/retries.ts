@@ -1,21 +1,14 @@
-import type { SubscriptionFacts } from '../../shared/backends/transports/subscription.ts';
-import {
-  ack,
-  isRunningDuplicate,
-  nackWithWait,
-  type Verdict,
-  waitOf,
-} from '../../shared/core/delivery.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import { logIdsOf, type Message } from '../../shared/core/message.ts';
 import { type Options, readOptions, storeTimeout } from '../../shared/core/options.ts';
 import type { DeadLetters } from '../../shared/core/ports.ts';
-import { defaultBackOff, isFailure, type RetryPolicy } from '../../shared/core/retry-policy.ts';
 import { withStoreTimeouts } from '../../shared/core/time.ts';
-import { type Wait, waitFor } from '../../shared/core/wait.ts';
+import type { Wait } from '../../shared/core/wait.ts';
 import { dedupOptions } from '../../shared/dedup/options.ts';
 import { timedPayloads } from '../../shared/delay/payloads.ts';
+import type { Action } from '../../shared/execution/decide-action.ts';
+import type { RetryPlan } from '../../shared/execution/retry-plan.ts';
 import type { Alarm } from '../../shared/execution/scheduling/leased-runner.ts';
 import type { RetryOwner } from '../../shared/failures/dead-letters/store.ts';
 import { createCopies } from '../../shared/failures/retries/copies.ts';
@@ -30,38 +23,13 @@ import {
 } from '../../shared/failures/retries/record.ts';
 import { takesProductionPaths } from '../config/emulation.ts';
 import type { RuntimeContext } from '../context/context.ts';
-import type { KnownSubscription } from '../context/resources.ts';
 import type { Expiry } from './retention.ts';
-import { retriesAtOnce } from './subscription-streams.ts';
 
-type RetryRules = Pick<Expiry, 'isExpiring' | 'mayExpire'> & {
+type RetryRules = Pick<Expiry, 'mayExpire'> & {
   readonly owner: RetryOwner;
-  /**
-   * The subscription delivers the messages of an ordering key in order, and the transport hands
-   * them over one at a time.
-   */
-  readonly isOrdered: () => boolean;
-  /** Whether the consumer's own ordering layer takes a message. */
-  readonly isInStream: (message: Message) => boolean;
-  /**
-   * Whether Pub/Sub keeps the order of an ordering key, because its messages must also run while
-   * the store is down.
-   */
-  readonly nacksOrderedMessages: boolean;
-  /** Whether the option `retry` is set. */
-  readonly hasAttemptLimit: boolean;
-  /**
-   * A consumer with transactions has a database, even if other consumers of its program use only
-   * Redis.
-   */
-  readonly isTransactional: boolean;
-  readonly isPushed: boolean;
-  /** Whether a duplicate of a running message is stored instead of nacked. */
-  readonly storesDuplicates: boolean;
-  /** Whether every retry is left to Pub/Sub. What is stored already still runs. */
-  readonly storesNothing: boolean;
-  /** Whether a pause for all workers may have left stored messages, whatever the other rules say. */
-  readonly wasPaused: () => boolean;
+  readonly plan: RetryPlan;
+  /** With transactions this is true, even if other consumers of the program use only Redis. */
+  readonly hasDatabase: boolean;
   /** The subscription's own options; others come from the environment or are defaults. */
   readonly dedup?: Partial<Options<typeof dedupOptions>>;
 };
@@ -73,28 +41,6 @@ export type RetryListener = {
   expect(dueAtMs: number): unknown;
 };
 type Start = (parts: WaitParts) => RetryListener;
-
-/**
- * Without the option `retry`: the subscription's own policies apply; if it has none, Pub/Sub would
- * redeliver a failed message at once. An unknown subscription gets no default, because a stored
- * retry could run before the subscription's own back-off ends.
- */
-export function defaultPolicyOf(
-  context: Pick<RuntimeContext, 'emulator'>,
-  known: KnownSubscription | undefined,
-): RetryPolicy | undefined {
-  const hasNoPolicy =
-    known !== undefined && !known.facts.retryPolicy && known.deadLetterTopic === undefined;
-  // Protection: a subscription without a policy gets a back-off.
-  return hasNoPolicy && !retriesAtOnce(context, known) ? defaultBackOff : undefined;
-}
-
-/** The subscription's own back-off, for a message that is stored and so no longer follows it. */
-export function backOffOf(facts: SubscriptionFacts | undefined): RetryPolicy {
-  if (!facts?.retryPolicy) return defaultBackOff;
-  const { minimumSeconds, maximumSeconds } = facts.retryPolicy;
-  return { attempts: 0, minMs: minimumSeconds * 1_000, maxMs: maximumSeconds * 1_000 };
-}
 
 const timeouts = { storeTimeoutMs: storeTimeout('STORE_TIMEOUT_MS') };
 
@@ -125,16 +71,16 @@ export function createRetries<Transaction>(
   context: RuntimeContext<Transaction>,
   rules: RetryRules,
 ) {
-  const { owner, isOrdered, isPushed, isExpiring, mayExpire, dedup, storesNothing, isInStream } =
-    rules;
+  const { owner, plan, mayExpire, dedup } = rules;
   const { config, system, log, meter, storeSetup } = context;
-  let hasDatabase = config.hasDatabase || rules.isTransactional;
+  let { hasDatabase } = rules;
   // An instance that stores nothing, because it cannot read its subscription, may have peers that do.
-  const mayBeStored = !storesNothing || (config.wakeUps.hasQueue && owner.subscription !== '');
+  const mayBeStored =
+    plan.stores !== 'nothing' || (config.wakeUps.hasQueue && owner.subscription !== '');
   // A queue costs each ordered message a read. A program with Redis alone must not come to depend
   // on the database for that, unless it asks for retries.
   const storesQueues =
-    mayBeStored && !rules.nacksOrderedMessages && (hasDatabase || rules.hasAttemptLimit);
+    mayBeStored && plan.keyOrderKeptBy === 'store' && (hasDatabase || !plan.followsSubscription);
   let start: Start | undefined;
   let listener: RetryListener | undefined;
 
@@ -157,31 +103,6 @@ export function createRetries<Transaction>(
     ),
   );
 
-  const store = async (
-    message: Message,
-    verdict: Verdict,
-    place: QueuePosition | undefined,
-    heldMs?: number,
-  ): Promise<Verdict> => {
-    const parts = await open();
-    if (!parts) return warnOfNoDatabase().then(() => verdict);
-    const { id, dueAtMs } = await recordWait(parts, message, verdict, place);
-    const reason = place?.last ? 'queued' : verdict.reason;
-    meter.record('ptk.retries.stored', { consumer: owner.consumer, reason });
-    log.debug({ ...logIdsOf(message), reason, dueAtMs }, 'stored until its retry is due');
-    // The messages before it may have finished while it was being written.
-    await (place?.last ? listener?.offer(id, heldMs) : listener?.expect(dueAtMs));
-    return ack('scheduled');
-  };
-
-  const hasQueue = (message: Message) =>
-    message.orderingKey !== '' && isOrdered() && !isInStream(message);
-  const blocksOrderingKey = (message: Message, { reason }: Verdict) =>
-    ['early', 'blocked'].includes(reason) &&
-    message.orderingKey !== '' &&
-    isOrdered() &&
-    isInStream(message);
-
   return {
     keepCopy: createCopies({
       owner,
@@ -197,59 +118,46 @@ export function createRetries<Transaction>(
       ...route,
       async publish(message, verdict) {
         await route.publish(message, verdict);
-        const parts = !storesNothing && mayExpire(message) && (await open());
+        const parts = plan.stores !== 'nothing' && mayExpire(message) && (await open());
         if (parts) await removeWait(parts, message);
       },
     }),
     /**
-     * The position of a message in the stored queue of its ordering key; `undefined` if it has
-     * none.
+     * The end of an ordering key's stored queue; `undefined` if this consumer stores no queues.
+     * @param wasPaused a pause for all workers may have stored messages, whatever the plan says
      * @throws STORE_UNAVAILABLE
      */
-    async placeOf(message: Message): Promise<QueuePosition | undefined> {
-      if (!hasQueue(message) || !(storesQueues || rules.wasPaused())) return undefined;
-      const queue = orderingQueueOf(owner, message.orderingKey);
+    async queueOf(
+      { orderingKey }: Message,
+      wasPaused: boolean,
+    ): Promise<QueuePosition | undefined> {
+      if (!storesQueues && !wasPaused) return undefined;
+      const queue = orderingQueueOf(owner, orderingKey);
       const parts = await open();
       return parts && { queue, last: (await parts.store.endOf(queue, 'last'))?.record };
     },
     /**
-     * Stores a nacked message that must wait, so that it can be acked.
+     * Stores a message until its retry is due.
      * @param heldMs the age of the delivery, which limits the stored work that its request starts
+     * @returns false if there is no database
      * @throws STORE_UNAVAILABLE
      */
-    async keep(
+    async store(
       message: Message,
-      verdict: Verdict,
-      place: QueuePosition | undefined,
+      { retry, isCopy }: Action,
+      queue?: QueuePosition,
       heldMs?: number,
-    ): Promise<Verdict> {
-      const leavesToPubSub = storesNothing || (rules.nacksOrderedMessages && hasQueue(message));
-      if (leavesToPubSub && !(place?.last && rules.wasPaused())) return verdict;
-      const lacksQueue = hasQueue(message) && !place;
-      if (waitOf(verdict) || place?.last)
-        return lacksQueue
-          ? warnOfNoDatabase().then(() => verdict)
-          : store(message, verdict, place, heldMs);
-      if (rules.storesDuplicates && isRunningDuplicate(verdict) && !lacksQueue)
-        return store(message, verdict, place);
-      // A message that is too large to park would block a predecessor behind it in its ordering key.
-      if (isPushed && blocksOrderingKey(message, verdict))
-        return store(message, verdict, undefined);
-      // A failed message is also stored if Pub/Sub might delete it instead of redelivering it.
-      if (!isFailure(verdict) || !mayExpire(message) || isExpiring(message, !isInStream(message)))
-        return verdict;
-      // The nack stays if the stored retry may wait for a tick, or if only Pub/Sub keeps the
-      // message in order.
-      if (!isPushed && !isInStream(message) && !lacksQueue) return store(message, verdict, place);
-      await store(message, verdict, undefined);
-      return verdict;
+    ): Promise<boolean> {
+      const parts = retry && (await open());
+      if (!parts) return warnOfNoDatabase().then(() => false);
+      const { id, dueAtMs } = await recordWait(parts, message, retry, isCopy ? undefined : queue);
+      const reason = queue?.last ? 'queued' : retry.reason;
+      meter.record('ptk.retries.stored', { consumer: owner.consumer, reason });
+      log.debug({ ...logIdsOf(message), reason, dueAtMs }, 'stored until its retry is due');
+      // The messages before this message may have finished while it was being written.
+      await (queue?.last ? listener?.offer(id, heldMs) : listener?.expect(dueAtMs));
+      return true;
     },
-    /**
-     * Stores a message that a pause keeps from running. It is due at once, or after its own wait.
-     * @throws STORE_UNAVAILABLE
-     */
-    hold: (message: Message, verdict: Verdict, place: QueuePosition | undefined) =>
-      store(message, waitOf(verdict) ? verdict : nackWithWait(waitFor(0)), place),
     /**
      * Sets the timer of a stream, also during a pause or close.
      * @returns whether the timer is stored

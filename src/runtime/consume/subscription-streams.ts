@@ -1,10 +1,8 @@
-import { exponentialBackOff } from '../../shared/core/back-off.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { fullSubscriptionName, fullTopicName } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { readOptions } from '../../shared/core/options.ts';
 import { withStoreTimeouts } from '../../shared/core/time.ts';
-import { retryBackOffMs } from '../../shared/fifo/decide.ts';
 import { parseFilter } from '../../shared/fifo/gaps/filter.ts';
 import { createMembership, type MembershipParts } from '../../shared/fifo/joining/membership.ts';
 import { fifoOptions, type SubscriptionParts } from '../../shared/fifo/options.ts';
@@ -40,15 +38,6 @@ export async function storeTimeOf<Transaction>({
 }
 
 /**
- * In manual time a default back-off would not end by itself. A test that sets a retry policy
- * advances the time anyway.
- */
-export const retriesAtOnce = (
-  { emulator }: Pick<RuntimeContext, 'emulator'>,
-  known: KnownSubscription | undefined,
-): boolean => emulator !== undefined && 'advance' in emulator.time && !known?.facts.retryPolicy;
-
-/**
  * A consumer's rules for streams, with those that depend on the subscription that is pulled.
  * @throws INVALID_SETTINGS
  */
@@ -56,12 +45,11 @@ export async function streamRulesOf<Transaction>(
   context: RuntimeContext<Transaction>,
   name: string,
   known: KnownSubscription | undefined,
-  { name: consumer, fifo, mode, retry }: ConsumerConfig,
+  { name: consumer, fifo, mode }: ConsumerConfig,
   reception: Reception = {},
 ): Promise<FifoConfig | undefined> {
   if (!fifo || name === '') return fifo;
   const { config, resources } = context;
-  const policy = retry?.attempts ? undefined : known?.facts.retryPolicy;
   const receives = await subscriptionPartsOf(
     context,
     name,
@@ -71,23 +59,7 @@ export async function streamRulesOf<Transaction>(
     reception,
   );
   const { membership } = receives;
-  const rules: FifoConfig = {
-    ...fifo,
-    ...(policy && {
-      backOffMs: (attempts) =>
-        Math.max(
-          // A route never gives a stream up, so its attempts need not last for minutes.
-          config.preset.isRoute ? retryBackOffMs(1) : retryBackOffMs(attempts),
-          exponentialBackOff(
-            attempts - 1,
-            policy.minimumSeconds * 1_000,
-            policy.maximumSeconds * 1_000,
-          ),
-        ),
-    }),
-    ...(retriesAtOnce(context, known) && { backOffMs: undefined }),
-    receives,
-  };
+  const rules = { ...fifo, receives };
   // One sink handles the messages of every subscription that pushes to a function.
   if (config.preset.sharesEndpoint) return rules;
   return {
@@ -189,7 +161,6 @@ async function subscriptionPartsOf<Transaction>(
     hasOpaqueFilter: Boolean(known?.filter) && (filter === '' || !parseFilter(filter)),
     topic,
     filter,
-    hasKnownBackOff: known !== undefined,
     mayHaveSiblings: !fullName.endsWith(`/${consumer}`),
     retentionMs,
     membership,

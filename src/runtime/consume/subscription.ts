@@ -13,7 +13,6 @@ import { attribute, fullSubscriptionName, type Message } from '../../shared/core
 import { shortName } from '../../shared/core/names.ts';
 import { type Options, readOptions } from '../../shared/core/options.ts';
 import type { SweepPlaces } from '../../shared/core/ports.ts';
-import type { RetryPolicy } from '../../shared/core/retry-policy.ts';
 import { waitFor } from '../../shared/core/wait.ts';
 import { keyingDeadLetters } from '../../shared/dedup/keys/key-rules.ts';
 import { dedupOptions } from '../../shared/dedup/options.ts';
@@ -25,8 +24,7 @@ import {
   likelyRetentionOfFunction,
 } from '../../shared/failures/dead-letters/decide.ts';
 import type { BatchLimits } from '../../shared/fifo/batch/options.ts';
-import { wasPaused } from '../../shared/fifo/directives/decide.ts';
-import { fifoOptions, type Handover } from '../../shared/fifo/options.ts';
+import type { Handover } from '../../shared/fifo/options.ts';
 import type { Sweep } from '../../shared/fifo/parking/sweep.ts';
 import type { WorkerActivity } from '../../shared/operations/services/activity.ts';
 import type { RuntimeContext } from '../context/context.ts';
@@ -34,7 +32,8 @@ import { deadLettersOf, retryPartsOf } from '../context/dead-letters.ts';
 import { mayBeOfTrigger } from '../context/decide-look-ups.ts';
 import type { KnownSubscription } from '../context/resources.ts';
 import type { Controls, createControls } from './controls.ts';
-import { createDelivery, limitsOf } from './delivery.ts';
+import { decideRetryPlan, type RetryTransport } from './decide-retry-plan.ts';
+import { createDelivery } from './delivery.ts';
 import { executorOf, type InputRules, inputBy, type Send } from './handler.ts';
 import { type Hooks, hooksOf } from './hooks.ts';
 import { warnIfKeyStoreChanged } from './key-store-check.ts';
@@ -138,24 +137,13 @@ export type SubscriptionConsumerParts<Transaction> = {
   readonly isUnread?: () => boolean;
 };
 
-type TransportRules = {
-  readonly known: KnownSubscription | undefined;
+type TransportRules = RetryTransport & {
   readonly controls: ReturnType<typeof createControls>;
   /**
    * Whether the transport hands over the messages of an ordering key one at a time. First called
    * with the first message.
    */
   readonly isOrdered: () => boolean;
-  /** Applies without the option `retry`. */
-  readonly defaultPolicy: RetryPolicy | undefined;
-  readonly isPushed?: boolean;
-  /**
-   * Whether failed messages and duplicates of running messages are stored and acked, because a nack
-   * would slow the whole subscription.
-   */
-  readonly storesInsteadOfNack?: boolean;
-  /** Nothing would run a stored retry or a stream's timer, so every retry is left to Pub/Sub. */
-  readonly storesNothing?: boolean;
   /** Whether the transport has stopped, and leaves its streams to other workers. */
   isHandingOver(): boolean;
   /** Set if other workers do not watch the stored timers. @returns whether a worker will be called */
@@ -177,7 +165,7 @@ export async function openSubscriptionConsumer<Transaction>(
 ) {
   const { resources } = context;
   const { name, consumer, batch, timeoutMs } = config;
-  const { known, controls, storesInsteadOfNack = false, storesNothing = false } = given;
+  const { known, controls } = given;
   const { opensOnDemand, sharesEndpoint, isFunction } = context.config.preset;
   if (known)
     context.forwarding.subscribed(
@@ -186,15 +174,15 @@ export async function openSubscriptionConsumer<Transaction>(
     );
   const isInStream = ({ attributes }: Message) =>
     consumer.fifo !== undefined && attribute.stream in attributes;
-  const policyLimit = consumer.retry ? undefined : known?.facts.maxDeliveryAttempts;
+  const plan = decideRetryPlan(context, consumer, given);
+  const hasStoredWork = plan.stores !== 'nothing';
+  const hasDatabase = context.config.hasDatabase || consumer.mode === 'inbox';
   // Protection: a function publishes its dead letters to the configured topic.
   const route = deadLettersOf(context, {
     consumer: consumer.name,
     policyTopic: known?.deadLetterTopic,
     mode: consumer.mode,
-    keepsPolicyTopic: (message) =>
-      storesInsteadOfNack && consumer.retry === undefined && !isInStream(message),
-    policyLimitOf: (message) => (isInStream(message) ? undefined : policyLimit),
+    planOf: (message) => (isInStream(message) ? undefined : plan),
   });
   if (route.topic !== undefined && !opensOnDemand) await resources.topic(route.topic);
   const dedup = { ...lifetimesFor(known), ...consumer.dedup };
@@ -211,23 +199,7 @@ export async function openSubscriptionConsumer<Transaction>(
     isUnread: parts.isUnread,
   });
   const owner = { consumer: consumer.name, subscription: shortName(name) };
-  const retry = consumer.retry ?? given.defaultPolicy;
-  const waits = createRetries(context, {
-    owner,
-    isOrdered: given.isOrdered,
-    isExpiring,
-    mayExpire,
-    isPushed: given.isPushed ?? false,
-    storesDuplicates: storesInsteadOfNack,
-    storesNothing,
-    wasPaused: () => wasPaused(controls.directive()),
-    isInStream,
-    nacksOrderedMessages:
-      isFunction && (consumer.lease?.onOutage === 'open' || consumer.lease?.shadow === true),
-    isTransactional: consumer.mode === 'inbox',
-    hasAttemptLimit: consumer.retry !== undefined,
-    dedup,
-  });
+  const waits = createRetries(context, { owner, plan, mayExpire, hasDatabase, dedup });
   const hooks = hooksOf(context, controls, config.hooks ?? [], parts.waitForHook);
   const publish: typeof route.publish = (...letter) =>
     route.publish(...letter).then(() => hooks.onDeadLetter(...letter));
@@ -236,16 +208,13 @@ export async function openSubscriptionConsumer<Transaction>(
   );
   const holdEnds: (() => void)[] = [];
   const onHolds = (end: () => void) => void holdEnds.push(end);
-  // A pull without a retry policy gets a nacked message again at once.
-  const isBackedOff = !known || known.facts.retryPolicy !== undefined || given.isPushed;
-  const avoidsNacks =
-    rules && rules.early !== 'nack' && (isBackedOff || known.deadLetterTopic !== undefined);
   const handover: Handover = {
     isInKeyOrder: (message) => queueKeyOf(message) !== '' && given.isOrdered(),
     applies: (message) =>
       given.isHandingOver() &&
-      avoidsNacks === true &&
-      attribute.stream in message.attributes &&
+      plan.redelivery !== 'immediate' &&
+      rules?.early !== 'nack' &&
+      isInStream(message) &&
       !handover.isInKeyOrder(message),
     wakeOthers: async (stream) =>
       (await waits.wake(stream, waitFor(0))) && ((await given.wakeOthers?.()) ?? true),
@@ -254,8 +223,7 @@ export async function openSubscriptionConsumer<Transaction>(
   const fifo = rules && {
     ...rules,
     extensionMs: maxExtensionMs,
-    wake: storesNothing ? undefined : waits.wake,
-    parksBackOffs: storesInsteadOfNack,
+    wake: hasStoredWork ? waits.wake : undefined,
     directive: controls.directive,
     onHolds,
     handover,
@@ -263,38 +231,29 @@ export async function openSubscriptionConsumer<Transaction>(
   };
   const onDatabase = async () =>
     void (await Promise.all([parts.startBackground(), waits.useDatabase()]));
-  // In shadow mode the redelivery would run again after its copy.
-  const keepsCopies = isBackedOff && context.config.deadLetters.records && !consumer.lease?.shadow;
-  const retryNow = {
-    subscription: owner.subscription,
-    keepCopy: keepsCopies ? waits.keepCopy : undefined,
-  };
   const shadow = consumer.lease?.shadow ? createShadow(context, consumer) : undefined;
   const resolved = {
     ...consumer,
     dedup,
     fifo,
-    retry,
-    ...(!storesNothing && { retryNow }),
     ...(shadow && { keys: shadow.keys }),
   };
 
   const executor = await executorOf(context, resolved, parts, {
     ...hooks,
+    countsNacks: plan.backOff !== undefined,
     onError(error, jobs, next) {
       hooks.onError(error, jobs, next);
       // A batch that is split has used no attempt.
       if (next !== 'retry' || jobs.length > 1) return;
       const [{ message }] = jobs;
-      const limit = isInStream(message)
-        ? (fifo?.options?.maxAttempts ?? fifoOptions.maxAttempts.default)
-        : policyLimit;
+      const limit = isInStream(message) ? plan.streamAttempts : plan.deliveryAttempts;
       parts.onFailure({
         subscription: name,
         messageId: message.messageId,
         error,
-        hasLimit: Boolean(retry?.attempts || maxAttempts || limit),
-        isImmediate: !retry && known?.facts.retryPolicy?.maximumSeconds === 0,
+        hasLimit: Boolean(plan.backOff?.attempts || plan.keyAttempts || limit),
+        isImmediate: !plan.backOff && known?.facts.retryPolicy?.maximumSeconds === 0,
       });
     },
     subscription: controls.subscription,
@@ -303,30 +262,34 @@ export async function openSubscriptionConsumer<Transaction>(
     count: controls.activity.count,
     isBatched: batch !== undefined,
     ...(timeoutMs !== undefined && { limit: { ms: timeoutMs, graceMs: 0, option: 'timeoutMs' } }),
-    prepare: inputBy(context, config, policyLimit !== undefined, shadow?.checkKeys),
+    prepare: inputBy(context, config, plan.deliveryAttempts !== undefined, shadow?.checkKeys),
     trace: context.tracing.processing(name, batch !== undefined),
     track: context.forwarding.handling,
   });
-  const { leaseMs, maxAttempts } = readOptions(dedupOptions, dedup, context.config.tuning);
-  const limits = limitsOf(
-    known?.facts,
-    consumer.retry,
-    maxAttempts,
-    isExpiring,
-    controls.directive,
-  );
+  const { leaseMs } = readOptions(dedupOptions, dedup, context.config.tuning);
+  // A copy lets an operator cut Pub/Sub's back-off short. In shadow mode the redelivery would run
+  // again after its copy.
+  const mayBeDelayed = plan.redelivery === 'delayed' || plan.redelivery === 'unknown';
+  const keepCopy =
+    mayBeDelayed && context.config.deadLetters.records && !shadow ? waits.keepCopy : undefined;
   const keyed = await keyLayerOf(
     { ...context, meter: shadow?.meter ?? context.meter },
     resolved,
     executor,
     {
-      ...limits,
+      plan,
       batch,
-      // Deliveries are counted only under a dead-letter policy.
-      ignoresRetryDelay: ({ deliveryAttempt }) => storesNothing && deliveryAttempt !== undefined,
+      retryNow: hasStoredWork ? { subscription: owner.subscription, keepCopy } : {},
+      isExpiring(message, { agedFromMs }) {
+        // A stored message does not age during a pause.
+        const publishTimeMs =
+          agedFromMs === undefined
+            ? message.publishTimeMs
+            : Math.max(agedFromMs, controls.directive().resumedMs ?? 0);
+        return isExpiring({ ...message, publishTimeMs }, true);
+      },
       // A function reports no counts of its own, and runs each copy at once.
       comparesInShadow: !isFunction,
-      hasStrictOrderingKeys: context.config.preset.isRoute,
     },
   );
   if (keyed.batches) controls.batches.add(keyed.batches);
@@ -335,7 +298,6 @@ export async function openSubscriptionConsumer<Transaction>(
     if (!opensOnDemand) await onDatabase();
     return opened;
   };
-  const hasDatabase = context.config.hasDatabase || consumer.mode === 'inbox';
   const layers =
     hasDatabase || !fifo
       ? await openStreams()
@@ -347,7 +309,7 @@ export async function openSubscriptionConsumer<Transaction>(
     if (name === '') return false;
     const isLastDelivery =
       deliveryAttempt >= (known?.facts.maxDeliveryAttempts ?? fewestDeliveryAttempts);
-    if (!controls.isPausedForAll()) return isLastDelivery && controls.isClosing() && !storesNothing;
+    if (!controls.isPausedForAll()) return isLastDelivery && controls.isClosing() && hasStoredWork;
     // A pull gets a message once as a pause begins, but pushes continue throughout.
     return given.isPushed
       ? deliveryAttempt > 0 || known?.deadLetterTopic !== undefined
@@ -364,7 +326,10 @@ export async function openSubscriptionConsumer<Transaction>(
     layers,
     retries: waits,
     deadLetters,
+    plan,
     isExpiring,
+    mayExpire,
+    isOrdered: given.isOrdered,
     isInStream,
     rejectsEarly: !config.deliverEarly && !config.holdUntil,
   });

@@ -23,6 +23,7 @@ import { markingGivenUp } from '../../shared/dedup/given-up.ts';
 import { dedupIdOf } from '../../shared/dedup/run.ts';
 import { readKeyOf } from '../../shared/dedup/senders.ts';
 import { timedPayloads } from '../../shared/delay/payloads.ts';
+import type { RetryPlan } from '../../shared/execution/retry-plan.ts';
 import { copyMarkOf } from '../../shared/failures/dead-letters/copies.ts';
 import { deadLetterIdOf } from '../../shared/failures/dead-letters/decide.ts';
 import type {
@@ -65,13 +66,8 @@ type DeadLetterSource = {
   readonly consumer?: string;
   /** The topic of the subscription's dead-letter policy. */
   readonly policyTopic?: string | undefined;
-  /**
-   * Whether the toolkit applies that policy to a message in Pub/Sub's place. After its last
-   * attempt it then goes to the policy's topic, even if another topic is configured.
-   */
-  readonly keepsPolicyTopic?: (message: Message) => boolean;
-  /** The attempt limit of that policy, unless a stream or the option `retry` replaces it. */
-  readonly policyLimitOf?: (message: Message) => number | undefined;
+  /** The retry plan of a message, unless a stream counts its attempts. */
+  readonly planOf?: (message: Message) => RetryPlan | undefined;
   /** How the consumer deduplicates; absent for an operator's command. */
   readonly mode?: 'lease' | 'inbox' | 'off';
   /** Whether the program may run with an account that can only read the database. */
@@ -102,14 +98,7 @@ export type DeadLetterContext = Pick<
  */
 export function deadLettersOf(
   context: DeadLetterContext,
-  {
-    consumer = '',
-    policyTopic,
-    keepsPolicyTopic,
-    policyLimitOf,
-    mode,
-    mayBeReadOnly,
-  }: DeadLetterSource = {},
+  { consumer = '', policyTopic, planOf, mode, mayBeReadOnly }: DeadLetterSource = {},
 ): DeadLetterRoute {
   const { config, publisher, log, meter } = context;
   const { clock } = context.system;
@@ -135,8 +124,14 @@ export function deadLettersOf(
   });
   const markOf = (message: Message) =>
     copyMarkOf(deadLetterIdOf(ownerOf(message), message), message.subscription);
-  const targetOf = (message: Message, { reason }: DeadLetter) =>
-    reason === 'attempts' && keepsPolicyTopic?.(message) ? (policyTopic ?? target) : target;
+  /**
+   * If all retries are stored, the toolkit applies the dead-letter policy instead of Pub/Sub. After
+   * its last attempt a message then goes to the policy's topic, even if another topic is configured.
+   */
+  const targetOf = (plan: RetryPlan | undefined, { reason }: DeadLetter) =>
+    reason === 'attempts' && plan?.stores === 'all' && plan.followsSubscription
+      ? (policyTopic ?? target)
+      : target;
   // The topic and subscriptions of a dead-letter policy are assumed to exist.
   const toCreate =
     config.mayCreate && (target === config.deadLetterTopic || topic === undefined)
@@ -148,7 +143,8 @@ export function deadLettersOf(
   const route: DeadLetters = {
     async publish(message, verdict) {
       const count = () => meter.record('ptk.dead_letters', { consumer, reason: verdict.reason });
-      const to = targetOf(message, verdict);
+      const plan = planOf?.(message);
+      const to = targetOf(plan, verdict);
       const kept = { keepMs, topic: to === undefined ? '' : fullTopicName(to, config.projectId) };
       let isStored = await stores();
       try {
@@ -168,7 +164,7 @@ export function deadLettersOf(
         );
       try {
         await create();
-        const ofPolicy = policyAttributesOf(message, verdict, policyLimitOf?.(message));
+        const ofPolicy = policyAttributesOf(message, verdict, plan?.deliveryAttempts);
         const copyTo = (name: string) =>
           deadLetterCopies(publisher, name, isStored ? markOf : undefined, ofPolicy).publish(
             message,

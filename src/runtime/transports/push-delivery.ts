@@ -4,6 +4,7 @@ import {
   isRunningDuplicate,
   lazyContext,
   nack,
+  orderingOf,
   type VerdictHandler,
   waitOf,
 } from '../../shared/core/delivery.ts';
@@ -16,13 +17,11 @@ import { needsCheck } from '../../shared/delay/decide-wake-ups.ts';
 import { captureScope } from '../../shared/execution/executor.ts';
 import { createRequestPasses, type PassParts } from '../background/request-passes.ts';
 import type { createControls } from '../consume/controls.ts';
-import { backOffOf, defaultPolicyOf } from '../consume/retries.ts';
 import {
   openSubscriptionConsumer,
   type SubscriptionConfig,
   type SubscriptionConsumerParts,
 } from '../consume/subscription.ts';
-import { retriesAtOnce } from '../consume/subscription-streams.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { deniedTopicOf } from '../context/dead-letters.ts';
 import type { KnownSubscription } from '../context/resources.ts';
@@ -78,7 +77,6 @@ export async function openPushDelivery<Transaction>(
   const fix =
     missingForStoredRetries(facts) ??
     missingForStoredRetries({ ...facts, deniedTopic: await deniedTopicOf(context, policyTopic) });
-  const storesInsteadOfNack = fix === undefined && !retriesAtOnce(context, known);
   const consuming = await openSubscriptionConsumer(
     context,
     { ...config, consumer: { ...consumer, fifo } },
@@ -92,14 +90,7 @@ export async function openPushDelivery<Transaction>(
       wakeOthers: wakes.anyInstance,
       // Pub/Sub pushes one message of an ordering key at a time.
       isOrdered: () => known?.facts.ordering ?? true,
-      // Without a queue, Pub/Sub's own back-off is more punctual than a stored retry.
-      defaultPolicy: storesInsteadOfNack
-        ? backOffOf(known?.facts)
-        : hasQueue && hasTicks
-          ? defaultPolicyOf(context, known)
-          : undefined,
-      storesInsteadOfNack,
-      storesNothing: !hasTicks && !storesInsteadOfNack,
+      runsStoredRetries: fix === undefined,
     },
   );
   const { deliver, deadLetters } = consuming;
@@ -151,7 +142,12 @@ export async function openPushDelivery<Transaction>(
       answerPush(
         { handle, deadLetters, log },
         message,
-        lazyContext(() => signal, { scope: captureScope(), heldMs }),
+        lazyContext(() => signal, {
+          source: 'push',
+          ordering: orderingOf(message),
+          scope: captureScope(),
+          heldMs,
+        }),
       ),
   };
 }

@@ -8,7 +8,7 @@ import type { DueSource } from '../../shared/execution/scheduling/due-source.ts'
 import { settleSources } from '../../shared/execution/scheduling/request-driver.ts';
 import { startSubscriptionSources } from '../background/subscription-sources.ts';
 import { createControls, noControls } from '../consume/controls.ts';
-import { alarmOf, defaultPolicyOf } from '../consume/retries.ts';
+import { alarmOf } from '../consume/retries.ts';
 import {
   openSubscriptionConsumer,
   type RunningSubscription,
@@ -49,7 +49,6 @@ export async function subscribe<Transaction>(
         controls,
         isOrdered: (): boolean => pull.isOrdered(),
         isHandingOver: () => controls.isPaused() || controls.isClosing(),
-        defaultPolicy: defaultPolicyOf(context, known),
       },
     );
   let consuming = await open(found === 'unavailable' ? undefined : found);

@@ -38,11 +38,13 @@ export type Context = {
   /**
    * The transport's concurrency, if known. Layers that make deliveries wait use it to leave slots
    * free for other messages.
+   * @deprecated Internal. Use the value of your `concurrency` option.
    */
   readonly places?: number;
   /**
    * Lets a layer release the delivery's concurrency slot while it waits, if the transport supports
    * that.
+   * @deprecated Internal. To wait without a slot, return `retry({ delayMs })`.
    */
   readonly aside?: () => ReleasableSlot;
   /** Increases each time an operator replays the stream. Dedup keys are scoped to one round. */
@@ -52,7 +54,10 @@ export type Context = {
    * the handler does not.
    */
   readonly attempt?: number;
-  /** Used by the layers: the number of known failures of a stored message. */
+  /**
+   * The number of known failures of a stored message.
+   * @deprecated Internal. Use `attempt`.
+   */
   readonly failures?: number;
 };
 
@@ -147,7 +152,7 @@ const nackAtOnce = each<NackReason>((reason) => branded({ kind: 'nack', reason }
  */
 export const nack = (reason: NackReason, retryAfterMs?: number): Verdict =>
   retryAfterMs === undefined ? nackAtOnce(reason) : branded({ kind: 'nack', reason, retryAfterMs });
-/** The nack of a delivery whose key, or place in its stream, another run holds. */
+/** The nack of a delivery whose key, or position in its stream, another run holds. */
 export const nackRunningDuplicate = (retryAfterMs?: number): Verdict =>
   branded(
     Object.defineProperty({ ...nack('inProgress', retryAfterMs) }, 'isDuplicate', { value: true }),
@@ -283,6 +288,10 @@ export const neverThrowing =
 
 /** What the source of a delivery tells the layers. Handlers do not see these fields. */
 export type DeliveryContext = Context & {
+  /** Absent for a message that a sweep or a stream's run has taken. */
+  readonly source?: 'pull' | 'push' | 'storedRetry' | 'deadLetter';
+  /** With `stream`, a run holds the stream, which counts the attempts and stores retry delays. */
+  readonly ordering?: 'none' | 'key' | 'stream';
   /** Only find out whether the message is a duplicate. A message that would run is nacked. */
   readonly checkOnly?: boolean;
   /**
@@ -300,6 +309,9 @@ export type DeliveryContext = Context & {
   /** The async context of the request or caller that brought this message. */
   readonly scope?: AsyncResource;
 };
+
+/** The ordering of a delivery that no stream's run has taken. */
+export const orderingOf = ({ orderingKey }: Message) => (orderingKey === '' ? 'none' : 'key');
 
 type Known = {
   readonly [Name in Exclude<keyof DeliveryContext, 'signal'>]?: DeliveryContext[Name] | undefined;
@@ -353,6 +365,8 @@ export const extendContext = (
 
 const internalFields = [
   'signal',
+  'source',
+  'ordering',
   'checkOnly',
   'agedFromMs',
   'original',

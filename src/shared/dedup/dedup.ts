@@ -1,26 +1,22 @@
-import type {
-  Context,
-  DeliveryContext,
-  Handler,
-  LayerParts,
-  VerdictHandler,
-} from '../core/delivery.ts';
 import {
   ack,
   anySignal,
+  type DeliveryContext,
   deadLetterWith,
   extendContext,
+  type Handler,
+  type LayerParts,
   nack,
   nackRunningDuplicate,
   nackWithWait,
   notHandled,
   telemetry,
+  type VerdictHandler,
   waitOf,
 } from '../core/delivery.ts';
 import { errorCodeOf, malformed, textOf } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
 import { hasLostLease } from '../core/lease.ts';
-import type { KeyOf, Message } from '../core/message.ts';
 import {
   attribute,
   callUserFunction,
@@ -29,8 +25,10 @@ import {
   fingerprintOf,
   hash,
   isTombstone,
+  type KeyOf,
   keyOrIdOf,
   logIdsOf,
+  type Message,
   originIdOf,
   senderOf,
   sequenceRefOf,
@@ -43,14 +41,22 @@ import type { RetryPolicy } from '../core/retry-policy.ts';
 import { withTimeout } from '../core/time.ts';
 import { waitFor } from '../core/wait.ts';
 import { holdOn } from '../execution/admission.ts';
-import { decideNext, inPhase, notStarted, outcomeOf, type Policy } from '../execution/decide.ts';
-import { createExecutor, type Executor, inCallersScope } from '../execution/executor.ts';
+import { inPhase, notStarted, outcomeOf } from '../execution/decide.ts';
+import {
+  decideNext,
+  isInStrictOrder,
+  keyBackOffOf,
+  policyOf,
+  recordsDelay,
+} from '../execution/decide-retry.ts';
+import { asPublicLayer, createExecutor, type Executor } from '../execution/executor.ts';
 import type { Outcome } from '../execution/job.ts';
+import { basicRetryPlan, type RetryPlan } from '../execution/retry-plan.ts';
 import { type DedupRecord, decideClaim, type Retrying } from './decide.ts';
 import { joinRun, waitForRun } from './join.ts';
 import { dedupOptions } from './options.ts';
-import type { DedupDelivery } from './outcomes.ts';
 import {
+  type DedupDelivery,
   encodeResult,
   type OutcomeParts,
   type Replay,
@@ -58,17 +64,19 @@ import {
   verdictOfRefusal,
 } from './outcomes.ts';
 import { type DedupRunEnd, retryingAfter } from './retrying.ts';
-import type {
-  Effects,
-  HeldKey,
-  KeyedWork,
-  Reconcile,
-  RecordCompletionInCursor,
-  RetryFacts,
-  RunOutcome,
-  WorkEnd,
+import {
+  consumerScope,
+  createClaims,
+  createRunner,
+  type Effects,
+  type HeldKey,
+  type KeyedWork,
+  type Reconcile,
+  type RecordCompletionInCursor,
+  type RetryFacts,
+  type RunOutcome,
+  type WorkEnd,
 } from './run.ts';
-import { consumerScope, createClaims, createRunner } from './run.ts';
 import { createSenderKeys } from './senders.ts';
 import { isCaught, reportShadowed, shadowKeyOf } from './shadow.ts';
 import type { KeyJob, Strategy, StreamTurn } from './strategy.ts';
@@ -136,22 +144,10 @@ export type KeyLayerOptions = {
   readonly comparesInShadow?: boolean;
   /** Receives the durations of store calls. */
   readonly storeMeter?: Meter | undefined;
-  /** Replaces `retry` for a stored retry, which its subscription's policies no longer reach. */
-  readonly storedRetry?: RetryPolicy | undefined;
-  /**
-   * Treats an ordering key like a stream: the attempt limit of `storedRetry` lets no successor
-   * pass, and a duplicate of a dead letter does not run after its successors.
-   */
-  readonly hasStrictOrderingKeys?: boolean;
-  /**
-   * Whether the delay that a failed attempt asks for is left out of its record. Each early
-   * redelivery would use up a delivery attempt without a run.
-   */
-  readonly ignoresRetryDelay?: ((message: Message) => boolean) | undefined;
-  /** Returns a policy if the source of a failed message allows no further attempt. */
-  readonly finalPolicyOf?:
-    | ((message: Message, context: DeliveryContext) => Policy | undefined)
-    | undefined;
+  /** By default, the plan follows `retry` and `maxAttempts`. */
+  readonly plan?: RetryPlan;
+  /** Whether the subscription's retention ends before a failed message can run again. */
+  readonly isExpiring?: (message: Message, context: DeliveryContext) => boolean;
 };
 
 type Begun = DedupDelivery & {
@@ -217,7 +213,7 @@ export function createDedup(parts: DedupParts): (handle: Handler) => VerdictHand
     const layer = createKeyLayer(parts, createExecutor(parts, handle, { limit }), {
       storeMeter: parts.meter,
     });
-    const handler = inCallersScope(layer.deliver);
+    const handler = asPublicLayer(layer.deliver);
     keyLayers.set(handler, layer);
     return handler;
   };
@@ -268,30 +264,8 @@ export function createKeyLayer(
   const needsRecords =
     shadow || replay || tombstones || parts.effects === 'external' || options.maxAttempts > 0;
 
-  const isInStrictOrder = ({ orderingKey }: Message, context: DeliveryContext) =>
-    more.hasStrictOrderingKeys === true &&
-    orderingKey !== '' &&
-    !isInStream(context) &&
-    !context.original;
-
-  /** A stream counts attempts and stores retry delays itself. */
-  const retryOf = (message: Message, context: DeliveryContext) => {
-    if (isInStream(context)) return undefined;
-    const isLimited = context.failures !== undefined && !isInStrictOrder(message, context);
-    return (isLimited && more.storedRetry) || parts.retry;
-  };
-
-  const policyOf = (message: Message, context: DeliveryContext): Policy => {
-    const backOff = retryOf(message, context);
-    const onExhausted = backOff?.attempts ? 'deadLetter' : 'leaveToRedelivery';
-    return (
-      more.finalPolicyOf?.(message, context) ?? {
-        attempts: backOff?.attempts || options.maxAttempts,
-        backOff,
-        onExhausted,
-      }
-    );
-  };
+  const { plan = { ...basicRetryPlan, backOff: parts.retry, keyAttempts: options.maxAttempts } } =
+    more;
 
   const deliveryOf = (
     work: KeyedWork,
@@ -303,12 +277,12 @@ export function createKeyLayer(
     // The record enforces the limit too: a run that crashes leaves no process to apply the policy.
     const maxAttempts = turn?.runsOnce
       ? 1
-      : retryOf(message, context)?.attempts || base.maxAttempts;
+      : keyBackOffOf(plan, context)?.attempts || base.maxAttempts;
     const phase = context.checkOnly
       ? 'waiting'
       : executor.phaseOfClaim(maxAttempts === 1 || base.effects === 'external');
     const unlockedMs = strategy.rowLocks?.leaseMs();
-    const staysGivenUp = isInStrictOrder(message, context);
+    const staysGivenUp = isInStrictOrder(plan, context);
     const claim = Object.assign(base, {
       maxAttempts,
       unlockedMs,
@@ -371,35 +345,47 @@ export function createKeyLayer(
     lease: HeldKey | undefined,
     idempotencyKey: string | undefined,
   ): Promise<WorkEnd<Outcome>> => {
-    const { message, context, claim, turn } = delivery;
+    const { message, context, turn } = delivery;
     delivery.onClaimed?.();
     if (context.checkOnly) return { value: outcomeOf(nack('early')), state: 'released' };
     // The lease of an enclosing stream may have expired while the key was being claimed.
-    if (isInStream(context) && !turn && hasLostLease(context.signal))
+    if (context.ordering === 'stream' && !turn && hasLostLease(context.signal))
       return { value: notStarted, state: 'released' };
     const job = jobOf(delivery, lease, idempotencyKey);
     delivery.job = job;
-    let outcome = await strategy
+    const outcome = await strategy
       .run(job)
       .catch((error: unknown) => outcomeOf(notHandled(log, message, error)));
-    if (outcome.kind === 'done') {
-      executor.report(outcome, 'ack');
-      return strategy.commitsRecord
-        ? { value: outcome, state: 'dropped' }
-        : { value: outcome, state: 'done', result: job.resultOf(outcome) };
-    }
+    if (outcome.kind !== 'done') return endUnsuccessful(delivery, job, outcome);
+    executor.report(outcome, 'ack');
+    return strategy.commitsRecord
+      ? { value: outcome, state: 'dropped' }
+      : { value: outcome, state: 'done', result: job.resultOf(outcome) };
+  };
 
-    const number = job.context.attempt ?? 1;
+  /** Applies the retry plan unless the message's stream does, and says what the key's record keeps. */
+  const endUnsuccessful = async (
+    delivery: Begun,
+    { lease, context: { attempt = 1 } }: KeyJob,
+    outcome: Outcome,
+  ): Promise<WorkEnd<Outcome>> => {
+    const { message, context, claim, turn } = delivery;
+    const { source, ordering } = context;
     // The key stays claimed, so that the next claim decides, as after a crash.
     const isUnknown = outcome.hasUnknownEffects;
-    if (isUnknown && outcome.isInterrupted && lease)
-      outcome = await leaveToReconcile(outcome, lease, message);
-    if (isUnknown && !parts.reconcile) outcome = { ...outcome, isGivenUp: true };
-    const policy = turn
+    if (isUnknown && lease)
+      outcome = {
+        ...(await leaveToReconcile(outcome, lease, message)),
+        isGivenUp: !parts.reconcile,
+      };
+    const isExpiring = more.isExpiring?.(message, context);
+    const policy = {
+      ...policyOf(plan, { outcome, message, source, ordering, isExpiring }),
+      ...(isUnknown && { attempts: 0 }),
+    };
+    const next = turn
       ? undefined
-      : { ...policyOf(message, context), ...(isUnknown && { attempts: 0 }) };
-    const next =
-      policy && decideNext(outcome, number, policy, policy.backOff ? system.random() : 0);
+      : decideNext(outcome, attempt, policy, policy.backOff ? system.random() : 0);
     if (next) executor.report(outcome, next.kind);
     const { verdict } = next ?? outcome;
     const value = {
@@ -410,14 +396,13 @@ export function createKeyLayer(
           : verdict,
     };
     const { failure } = outcome.thrown ?? {};
-    const isIgnored = outcome.kind === 'failed' && more.ignoresRetryDelay?.(message);
-    const wait = isInStream(context) || isIgnored ? undefined : waitOf(verdict);
+    const wait = recordsDelay(plan, { outcome, message, ordering }) ? waitOf(verdict) : undefined;
     if (!lease || isUnknown || (delivery.isOptimistic && !failure && !wait))
       return { value, state: 'dropped' };
-    const givenUp = next?.kind === 'deadLetter' && policy?.onExhausted === 'leaveToBroker' && !wait;
+    const givenUp = next?.kind === 'deadLetter' && policy.onExhausted === 'leaveToBroker' && !wait;
     const retrying = await nextAttemptOf(parts, delivery, {
       verdict,
-      attempt: number,
+      attempt,
       hasFailed: failure !== undefined,
     });
     return { value, state: 'released', failure, wait, retrying, givenUp };
@@ -599,14 +584,13 @@ export function createKeyLayer(
  * policy, the message also waits for that expiry, which could outlast its delivery attempts.
  */
 async function leaveToReconcile(outcome: Outcome, lease: HeldKey, { deliveryAttempt }: Message) {
+  if (!outcome.isInterrupted) return outcome;
   await lease.amend((record) => inPhase(record, 'interrupted'));
   const { verdict, thrown } = outcome;
   if (deliveryAttempt === undefined || verdict.kind !== 'nack' || verdict.wait) return outcome;
   const wait = waitFor(lease.record().leaseMs);
   return { ...outcome, verdict: nackWithWait(wait, verdict.reason, thrown?.failure) };
 }
-
-const isInStream = (context: Context): boolean => context.attempt !== undefined;
 
 /**
  * The next-attempt information to record after an unsuccessful run. A message that is nacked to
@@ -620,12 +604,9 @@ export async function nextAttemptOf(
 ): Promise<Retrying | null | undefined> {
   const isNacked = end.verdict.kind === 'nack' && !waitOf(end.verdict);
   if (isNacked && !end.hasFailed) return undefined;
-  const copy = isNacked && !isInStream(context) ? await retryFacts?.keepCopy?.(message) : undefined;
-  return retryingAfter(
-    claim,
-    { ...end, isInStream: isInStream(context), copy },
-    system.clock.nowMs(),
-  );
+  const isInStream = context.ordering === 'stream';
+  const copy = isNacked && !isInStream ? await retryFacts?.keepCopy?.(message) : undefined;
+  return retryingAfter(claim, { ...end, isInStream, copy }, system.clock.nowMs());
 }
 
 /**

@@ -6,7 +6,7 @@ import type { Options } from '../core/options.ts';
 import type { RecordStore, Stored } from '../core/ports.ts';
 import type { WithBody } from '../core/publishing.ts';
 import type { RetryPolicy } from '../core/retry-policy.ts';
-import { createExecutor, inCallersScope, type UserHandler } from '../execution/executor.ts';
+import { asPublicLayer, createExecutor, type UserHandler } from '../execution/executor.ts';
 import type { Sender } from '../execution/sends.ts';
 import { derivedBy, type Outbox, type OutboxDraft, type Sent } from '../outbox/outbox.ts';
 import { createTransactionalRun, strategyOf } from './commit.ts';
@@ -105,7 +105,7 @@ export function createInbox<Transaction>(
   checkParts('createInbox', parts, { store: 'inbox', system: 'system', log: 'log' });
   parts = withGuardedObservers(parts);
   runLimitOf(parts, parts.options);
-  return (handle) => inCallersScope(createInboxLayer(parts, handle).deliver);
+  return (handle) => asPublicLayer(createInboxLayer(parts, handle).deliver);
 }
 
 /** The key layer on an inbox store. */

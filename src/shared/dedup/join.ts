@@ -1,4 +1,4 @@
-import { type Context, nackRunningDuplicate } from '../core/delivery.ts';
+import { type DeliveryContext, nackRunningDuplicate } from '../core/delivery.ts';
 import type { Clock } from '../core/ports.ts';
 import { notStarted, outcomeOf } from '../execution/decide.ts';
 import type { Outcome } from '../execution/job.ts';
@@ -16,13 +16,13 @@ const pushWaitMs = 5_000;
  */
 export const waitForRun = <T>(
   clock: Clock,
-  { signal, places }: Context,
+  { signal, source }: DeliveryContext,
   run: Promise<T>,
 ): Promise<T | undefined> =>
   new Promise((resolve, reject) => {
     const leave = () => resolve(undefined);
     if (signal.aborted) return leave();
-    const cancel = places === undefined ? clock.after(pushWaitMs, leave) : undefined;
+    const cancel = source === 'pull' ? undefined : clock.after(pushWaitMs, leave);
     signal.addEventListener('abort', leave, { once: true });
     const cleanUp = () => {
       cancel?.();
@@ -51,7 +51,7 @@ export async function joinRun(
   if (!ended) return outcomeOf(nackRunningDuplicate());
   const { verdict } = ended;
   // The stream counted the first run as an attempt when this delivery took over.
-  if (verdict.reason === 'failed' && delivery.context.attempt !== undefined) return notStarted;
+  if (verdict.reason === 'failed' && delivery.context.ordering === 'stream') return notStarted;
   // Protection: a duplicate is not acked if the run that it joined failed.
   if (verdict.kind !== 'ack') return outcomeOf(verdict);
   // Only the record has the result to replay.

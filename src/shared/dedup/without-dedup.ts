@@ -1,7 +1,9 @@
 import type { DeliveryContext } from '../core/delivery.ts';
 import type { Message } from '../core/message.ts';
-import { decideNext, notStarted } from '../execution/decide.ts';
+import { notStarted } from '../execution/decide.ts';
+import { decideNext, policyOf } from '../execution/decide-retry.ts';
 import type { Executor } from '../execution/executor.ts';
+import { basicRetryPlan } from '../execution/retry-plan.ts';
 import type { KeyLayer } from './dedup.ts';
 import type { StreamTurn } from './strategy.ts';
 
@@ -21,7 +23,7 @@ export function withoutDedup(consumer: string, executor: Executor): KeyLayer {
       const { kind, verdict } = decideNext(
         outcome,
         1,
-        { attempts: 0, onExhausted: 'leaveToBroker' },
+        policyOf(basicRetryPlan, { outcome, message }),
         0,
       );
       executor.report(outcome, kind);

@@ -1,18 +1,13 @@
 import {
-  type DeadLetter,
-  deadLetterWith,
-  failureOfVerdict,
   nack,
   nackWithWait,
   type Verdict,
   verdictOf,
   verdictOfError,
   verdictOfFailure,
-  waitOf,
 } from '../core/delivery.ts';
 import { isToolkitError, keptFailureOf } from '../core/errors.ts';
 import type { Revised } from '../core/ports.ts';
-import { backOffAfter, type RetryPolicy } from '../core/retry-policy.ts';
 import { longestWaitMs, waitFor } from '../core/wait.ts';
 import type { Hold, Job, Outcome, Phase, Phased } from './job.ts';
 
@@ -141,66 +136,6 @@ export function decideAfterAbort(outcome: Outcome, job: Job, cause: AbortCause):
     verdict: kind === 'failed' ? verdict : verdictOfFailure(thrown?.failure),
     ...(thrown && { thrown }),
     ...facts,
-  };
-}
-
-export type Policy = {
-  /** 0 means no limit. */
-  readonly attempts: number;
-  /** Without it, the transport decides when the next attempt runs. */
-  readonly backOff?: RetryPolicy | undefined;
-  /**
-   * With the last two, the message is nacked. Pub/Sub's dead-letter policy, or the next delivery,
-   * then makes the dead letter.
-   */
-  readonly onExhausted: 'deadLetter' | 'block' | 'leaveToBroker' | 'leaveToRedelivery';
-  /** The detail of the dead letter after the last attempt. */
-  readonly detail?: string;
-  /** For a stream without a destination for dead letters. */
-  readonly blocksOnDeadLetter?: boolean | undefined;
-};
-
-export type Next = {
-  readonly kind: 'ack' | 'retry' | 'deadLetter' | 'block';
-  readonly verdict: Verdict;
-};
-
-/**
- * Decides what follows an attempt, in every mode.
- * @param random from 0 to 1, for jitter
- */
-export function decideNext(
-  { kind, verdict, job, isGivenUp }: Outcome,
-  attempt: number,
-  policy: Policy,
-  random: number,
-): Next {
-  if (kind === 'done') return { kind: 'ack', verdict };
-  if (kind === 'deferred') return { kind: 'retry', verdict };
-  const attempts = job || kind === 'failed' ? attempt : attempt - 1;
-  if (kind === 'rejected' && !policy.blocksOnDeadLetter)
-    return { kind: 'deadLetter', verdict: deadLetterWith(verdict as DeadLetter, { attempts }) };
-
-  const failure = failureOfVerdict(verdict);
-  // A longer delay that the handler asked for stays.
-  const waitMs =
-    policy.backOff &&
-    Math.max(backOffAfter(policy.backOff, attempt, random), waitOf(verdict)?.forMs ?? 0);
-  const retry = waitMs === undefined ? verdict : nackWithWait(waitFor(waitMs), 'failed', failure);
-  // Protection: a message gets all of its attempts.
-  const isLast = policy.attempts > 0 && attempt >= policy.attempts;
-  if (kind === 'failed' && !isLast)
-    return { kind: isGivenUp ? 'deadLetter' : 'retry', verdict: retry };
-
-  if (policy.onExhausted === 'block') return { kind: 'block', verdict };
-  if (policy.onExhausted !== 'deadLetter') return { kind: 'deadLetter', verdict: retry };
-  const detail = policy.detail ?? `${attempts} attempts failed`;
-  return {
-    kind: 'deadLetter',
-    verdict: deadLetterWith(
-      { kind: 'deadLetter', reason: 'attempts', detail },
-      { attempts, failure },
-    ),
   };
 }
 

@@ -6,6 +6,7 @@ import {
   handlerContextOf,
   type LayerParts,
   lazyContext,
+  orderingOf,
   ShutdownError,
   type Verdict,
   type VerdictHandler,
@@ -24,11 +25,11 @@ import {
   classify,
   decideAfterAbort,
   isSuspectAfter,
-  type Next,
   notStarted,
   outcomeOf,
   type ResultRules,
 } from './decide.ts';
+import type { Next } from './decide-retry.ts';
 import { callThrough, type FailedCall, type HandlerCall, type Middleware } from './hooks.ts';
 import type { Hold, Job, Outcome } from './job.ts';
 import type { Semaphore } from './semaphore.ts';
@@ -406,12 +407,21 @@ const maxAbandoned = 10_000;
 export const captureScope = (): AsyncResource => new AsyncResource('pubsub-toolkit');
 
 /**
- * For layers that a caller gives one message at a time: that message's handler keeps the caller's
- * async context.
+ * The entry to a layer of the low-level API. The handler keeps the caller's async context. A public
+ * context has no `source` or `ordering`, but only a pull sets `places`, and only an enclosing layer
+ * sets `attempt`.
  */
-export const inCallersScope = <Layers extends VerdictHandler>(layers: Layers): Layers =>
+export const asPublicLayer = <Layers extends VerdictHandler>(layers: Layers): Layers =>
   Object.assign<VerdictHandler, Layers>(
-    (message, context) => layers(message, extendContext(context, { scope: captureScope() })),
+    (message, context) =>
+      layers(
+        message,
+        extendContext(context, {
+          scope: captureScope(),
+          source: context.places === undefined ? 'push' : 'pull',
+          ordering: context.attempt === undefined ? orderingOf(message) : 'stream',
+        }),
+      ),
     layers,
   );
 

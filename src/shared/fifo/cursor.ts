@@ -397,10 +397,8 @@ export const failed = (cursor: Cursor, failure?: Failure): Cursor => ({
 });
 
 /** Schedules a retry of the head message after a wait. */
-export const waitingFor = (cursor: Cursor, wait: Wait): Cursor => ({
-  ...cursor,
-  wait: { ...wait, seq: cursor.last + 1 },
-});
+export const waitingFor = (cursor: Cursor, wait: Wait | undefined): Cursor =>
+  wait ? { ...cursor, wait: { ...wait, seq: cursor.last + 1 } } : cursor;
 
 /** A put keeps omitted fields, so they must be cleared explicitly. */
 export const withoutWait = ({ wait }: Cursor): Pick<Cursor, 'wait'> => (wait ? { wait: null } : {});

@@ -25,6 +25,7 @@ import {
   phaseOfRun,
   withPhase,
 } from '../execution/decide.ts';
+import type { BackOff } from '../execution/retry-plan.ts';
 import {
   type Cursor,
   cursorOf,
@@ -56,9 +57,6 @@ type LeaseRequest = Pick<Cursor, 'runId' | 'leaseMs' | 'by'> & {
   /** Set if a blocked stream retries its head: the attempts after which a message blocks. */
   readonly retriesBlockedAfter?: number | undefined;
 };
-
-/** Returns the back-off in milliseconds after the given number of failed attempts. */
-export type BackOff = (attempts: number) => number;
 
 /**
  * An incoming sequence number, with the fields that distinguish its message from another with the
@@ -170,13 +168,6 @@ export function isRedrivenForOther(
     return Number(epoch) === cursor.prevEpoch && sequence <= cursor.prevLast;
   return sequence >= cursor.start && sequence <= cursor.last && !cursor.skipped.includes(sequence);
 }
-
-/**
- * Whether a message has exhausted its attempts through failures or crashes. A `maxAttempts` of 0
- * means no limit.
- */
-export const hasExhaustedAttempts = (attempts: number, maxAttempts: number): boolean =>
-  maxAttempts > 0 && attempts >= maxAttempts;
 
 /** 1 s, doubled after each failure, 10 min at most: ten attempts take 511 s. */
 export const retryBackOffMs: BackOff = (attempts) =>

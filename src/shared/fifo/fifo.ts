@@ -31,7 +31,8 @@ import { withStoreTimeouts } from '../core/time.ts';
 import { waitFor as waitOfMs } from '../core/wait.ts';
 import { type KeyLayer, keyLayers } from '../dedup/dedup.ts';
 import { withoutDedup } from '../dedup/without-dedup.ts';
-import { createExecutor, inCallersScope } from '../execution/executor.ts';
+import { asPublicLayer, createExecutor } from '../execution/executor.ts';
+import { basicRetryPlan } from '../execution/retry-plan.ts';
 import { cursorKeyOf } from './cursor.ts';
 import {
   arrivalOf,
@@ -104,7 +105,7 @@ export function createFifo(parts: FifoParts): (handle: Handler) => FifoHandler {
   const withRun = createFifoHandler(parts);
   return (handle) => {
     checkHandler('fifo', handle);
-    return inCallersScope(
+    return asPublicLayer(
       withRun(
         createRun,
         keyLayers.get(handle) ?? withoutDedup(parts.consumer, createExecutor(parts, handle)),
@@ -143,7 +144,7 @@ export function createFifoHandler(
   const peers = createPeers(system, early === 'park', deliveries.handOver);
   const watched = telemetry(parts);
   const store = withStoreTimeouts(parts.store, clock, options.storeTimeoutMs);
-  const base: Omit<FifoLayer, 'dedup'> = {
+  const base: Omit<FifoLayer, 'dedup' | 'plan'> = {
     ...parts,
     ...options,
     store,
@@ -353,11 +354,21 @@ export function createFifoHandler(
   };
 
   return (runOf, dedup) => {
+    const plan = parts.plan ?? {
+      ...basicRetryPlan,
+      backOff: parts.retry,
+      keyAttempts: dedup.rules.options?.maxAttempts ?? 0,
+      streamAttempts: options.maxAttempts,
+      streamBackOffMs: parts.backOffMs,
+      stores: parts.wake ? 'delays' : 'nothing',
+      redelivery: receives?.hasKnownBackOff ? 'delayed' : 'unknown',
+    };
     const layer: FifoLayer = {
       ...base,
+      plan,
       dedup,
       locksRows: dedup.rowLocks !== undefined,
-      passOver: receives && createPassOver({ ...base, dedup }, receives),
+      passOver: receives && createPassOver({ ...base, plan, dedup }, receives),
     };
     const take = createTakeTurn(layer);
     const drain = createDrain(layer, take, runOf(layer));

@@ -6,10 +6,11 @@ import type { RetryPolicy } from '../core/retry-policy.ts';
 import type { Wait } from '../core/wait.ts';
 import type { KeyLayer } from '../dedup/dedup.ts';
 import type { DelayRecord } from '../delay/ledger.ts';
+import type { BackOff, RetryPlan } from '../execution/retry-plan.ts';
 import type { Entry } from '../outbox/decide.ts';
 import type { StreamStore } from '../outbox/store.ts';
 import type { Cursor } from './cursor.ts';
-import type { BackOff, StartAt } from './decide.ts';
+import type { StartAt } from './decide.ts';
 import type { Directive } from './directives/decide.ts';
 import type { Membership } from './joining/membership.ts';
 import type { LocalDeliveries } from './parking/waiting.ts';
@@ -172,8 +173,8 @@ export type FifoParts = LayerParts & {
 export type RuntimeFifoParts = FifoParts & {
   readonly handover?: Handover | undefined;
   readonly database?: OwnDatabase | undefined;
-  /** Whether a failed message is acked and parked for its back-off, instead of being nacked. */
-  readonly parksBackOffs?: boolean | undefined;
+  /** By default, the plan follows `retry`, `backOffMs`, `wake` and the attempt limits. */
+  readonly plan?: RetryPlan;
   /** What operators have ordered for the subscription. */
   readonly directive?: (() => Directive) | undefined;
   /** The pull's `maxExtensionMs`. */
@@ -304,30 +305,8 @@ export type Lane = { readonly publisher: Publisher; readonly topic: string };
  * every store call.
  */
 export type FifoLayer = Options<typeof fifoOptions> &
-  Pick<
-    FifoParts,
-    | 'consumer'
-    | 'store'
-    | 'system'
-    | 'log'
-    | 'deadLetters'
-    | 'blocksOnDeadLetter'
-    | 'isExpiring'
-    | 'onNewEpoch'
-    | 'gaps'
-  > &
-  Pick<
-    RuntimeFifoParts,
-    | 'backOffMs'
-    | 'database'
-    | 'directive'
-    | 'owns'
-    | 'parksBackOffs'
-    | 'receives'
-    | 'retry'
-    | 'wake'
-  > &
-  Required<Pick<FifoParts, 'early' | 'onPoison' | 'startAt'>> & {
+  Omit<RuntimeFifoParts, 'backOffMs' | 'retry' | 'options'> &
+  Required<Pick<RuntimeFifoParts, 'plan' | 'early' | 'onPoison' | 'startAt'>> & {
     readonly clock: Clock;
     readonly telemetry: Telemetry;
     readonly dedup: KeyLayer;

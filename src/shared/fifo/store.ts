@@ -1,3 +1,4 @@
+import { errorCodeOf } from '../core/errors.ts';
 import { documentId, hash, type Message } from '../core/message.ts';
 import type { RecordStore, Stored, Version } from '../core/ports.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
@@ -149,6 +150,12 @@ export const parkedFor = (
   parkedAtMs: nowMs,
   dueAtMs: nowMs + sweepAfterMs,
 });
+
+/** Catches the error for a message that is too large to park, and rethrows any other. */
+export function unlessTooLarge(error: unknown): 'tooLarge' {
+  if (errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') throw error;
+  return 'tooLarge';
+}
 
 /** The last writes of a transaction: the new cursor, and the messages to unpark and to park. */
 export type CursorWrite = {

@@ -1,12 +1,8 @@
 import { expect, test } from 'vitest';
 import { ack, deadLetter, nack, waitOf } from '../../../src/shared/core/delivery.ts';
 import { defaultBackOff } from '../../../src/shared/core/retry-policy.ts';
-import {
-  crashCounts,
-  decideNext,
-  outcomeOf,
-  phaseOfRun,
-} from '../../../src/shared/execution/decide.ts';
+import { crashCounts, outcomeOf, phaseOfRun } from '../../../src/shared/execution/decide.ts';
+import { decideNext } from '../../../src/shared/execution/decide-retry.ts';
 
 const failed = nack('failed');
 

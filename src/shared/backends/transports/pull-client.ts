@@ -1,5 +1,5 @@
 import type { Message as PubsubMessage } from '@google-cloud/pubsub';
-import { type Context, lazyContext, type ReleasableSlot } from '../../core/delivery.ts';
+import { type Context, lazyContext, orderingOf, type ReleasableSlot } from '../../core/delivery.ts';
 import { invalid, textOf } from '../../core/errors.ts';
 import type { Message } from '../../core/message.ts';
 import type { Clock, Log } from '../../core/ports.ts';
@@ -105,8 +105,9 @@ export function pulledDelivery(received: PubsubMessage, parts: DeliveryParts): P
     const answer = await received.ackWithResponse();
     if (answer !== 'SUCCESS') throw new Error(`the client answered ${answer}`);
   };
+  const message = messageOf(received, parts.subscription.name);
   const delivery: PulledDelivery = {
-    message: messageOf(received, parts.subscription.name),
+    message,
     context: lazyContext(
       () => {
         abort ??= new AbortController();
@@ -114,6 +115,8 @@ export function pulledDelivery(received: PubsubMessage, parts: DeliveryParts): P
         return abort.signal;
       },
       {
+        source: 'pull',
+        ordering: orderingOf(message),
         places,
         heldMs: () => clock.monotonicMs() - receivedAtMs,
         aside: () => parts.releasableSlotOf(delivery),

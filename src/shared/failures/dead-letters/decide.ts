@@ -7,7 +7,8 @@ import type { Stored } from '../../core/ports.ts';
 import { firstRev } from '../../core/records.ts';
 import { endOfWait } from '../../core/wait.ts';
 import { type DedupRecord, isWithinTtl } from '../../dedup/decide.ts';
-import { decideNext, outcomeOf, type Policy } from '../../execution/decide.ts';
+import { outcomeOf } from '../../execution/decide.ts';
+import { deadLetterRetryPolicy, decideNext } from '../../execution/decide-retry.ts';
 import { consumesSequence, isKnownReason, type Reason } from '../redrive/reasons.ts';
 import type { DeadLetterQuery, DeadLetterRecord, RetryOwner } from './store.ts';
 
@@ -272,12 +273,6 @@ const deadAgain = (
   }) satisfies DeadLetterRecord;
 
 const firstBackOffMs = 1_000;
-
-export const deadLetterRetryPolicy: Policy = {
-  attempts: 1,
-  onExhausted: 'deadLetter',
-  detail: 'its retry failed',
-};
 
 /** The record after a retry has ended. A retry that could not run is postponed. */
 export function afterRetry(

@@ -181,7 +181,12 @@ async function verdictOfRetry(
   const handle = () =>
     parts.handle(
       unnumbered,
-      lazyContext(signal, { original: message, ...(record.round > 0 && { round: record.round }) }),
+      lazyContext(signal, {
+        source: 'deadLetter',
+        ordering: 'none',
+        original: message,
+        ...(record.round > 0 && { round: record.round }),
+      }),
     );
   // A reset would hide a crash from the attempt limit and from the isolation of suspects.
   if (record.starts > 1) {

@@ -5,6 +5,7 @@ import {
   deadLetter,
   lazyContext,
   nack,
+  orderingOf,
   type Verdict,
 } from '../../core/delivery.ts';
 import { textOf } from '../../core/errors.ts';
@@ -230,8 +231,15 @@ async function verdictOfRun(
   if (!record.message) throw new Error('the retry has no message');
   const { message, isWhole } = await loadMessage(parts.payloads, record.message);
   const { failures, agedFromMs } = record;
+  const context = lazyContext(signal, {
+    source: 'storedRetry',
+    ordering: orderingOf(message),
+    failures,
+    agedFromMs,
+    checkOnly,
+  });
   const verdict = isWhole
-    ? await parts.handle(message, lazyContext(signal, { failures, agedFromMs, checkOnly }))
+    ? await parts.handle(message, context)
     : deadLetter('payloadMissing', 'its body is no longer stored');
   // Only the original becomes a dead letter, which also takes it off its subscription.
   if (verdict.kind !== 'deadLetter' || record.isCopy) return verdict;

@@ -1,4 +1,4 @@
-import { type Context, extendContext, type Verdict } from '../../core/delivery.ts';
+import { type Context, extendContext, orderingOf, type Verdict } from '../../core/delivery.ts';
 import type { Message } from '../../core/message.ts';
 import { type Cursor, cursorKeyOf } from '../cursor.ts';
 import type { FifoLayer } from '../options.ts';
@@ -28,7 +28,7 @@ export async function runLateMessage(
 ): Promise<Verdict> {
   const verdict = await dedup.deliver(
     message,
-    round > 0 ? extendContext(context, { round }) : context,
+    extendContext(context, { ordering: orderingOf(message), ...(round > 0 && { round }) }),
   );
   if (verdict.reason === 'processed')
     log.warn(

@@ -197,8 +197,7 @@ export function createLocalDeliveries(
       const stream = streamOf(position.stream);
       const { promise: answer, resolve } = Promise.withResolvers<Verdict>();
       const receivedAtMs = clock.monotonicMs() - (context.heldMs?.() ?? 0);
-      const endsAtMs =
-        receivedAtMs + (context.places === undefined ? requestRunMs : extensionMs / 2);
+      const endsAtMs = receivedAtMs + (context.source === 'pull' ? extensionMs / 2 : requestRunMs);
       const delivery: Entered = {
         position,
         message,

@@ -1,29 +1,29 @@
+import type { DeadLetter } from '../../core/dead-letter.ts';
 import {
   ack,
-  type DeadLetter,
   failureOfVerdict,
   nack,
+  nackWithWait,
   type Verdict,
   verdictOfFailure,
-  waitOf,
 } from '../../core/delivery.ts';
-import { errorCodeOf, type Failure, textOf } from '../../core/errors.ts';
+import { errorCodeOf, type Failure, ToolkitError, textOf } from '../../core/errors.ts';
 import { forwardedInOrder } from '../../core/forwarded-messages.ts';
+import { Lease } from '../../core/lease.ts';
 import { keyOrIdOf, logIdsOf } from '../../core/message.ts';
 import { backOffAfter } from '../../core/retry-policy.ts';
-import { type Wait, waitFor } from '../../core/wait.ts';
-import { decideNext, type Policy } from '../../execution/decide.ts';
+import { waitFor } from '../../core/wait.ts';
+import { type Action, decideAction } from '../../execution/decide-action.ts';
+import { decideNext, policyOf } from '../../execution/decide-retry.ts';
+import { finish } from '../../execution/finish.ts';
 import type { Outcome } from '../../execution/job.ts';
 import {
   type Blocked,
   type Cursor,
   type CursorSource,
   failed,
-  waitingFor,
-  withLeaseReleased,
   withStreamBlocked,
 } from '../cursor.ts';
-import { hasExhaustedAttempts } from '../decide.ts';
 import type { FifoLayer, Lane } from '../options.ts';
 import { isRecordedAsDone, restoreInStreamOfKey } from '../parking/conflicts.ts';
 import type { StreamItem } from '../parking/waiting.ts';
@@ -40,231 +40,215 @@ export type SequenceDone = {
   readonly blocked: Blocked | null;
 };
 
-/**
- * A sequence number that is not done, so the run stops there. `parks`: the message is parked in the
- * commit that stops the stream.
- */
+/** A sequence number at which the run stops. The cursor's commit performs the action. */
 export type SequenceStopped = {
   readonly kind: 'stops';
-  readonly verdict: Verdict;
-  readonly change: (cursor: Cursor) => Cursor;
-  readonly parks: boolean;
-  /** The parked message is retried after this. */
-  readonly wait?: Wait;
+  readonly action: Action;
+  readonly change?: (cursor: Cursor) => Cursor;
 };
 
+export type SequenceEnd = SequenceDone | SequenceStopped;
+
+/** The next message of a stream that this process holds. */
+export type Head = StreamItem & HeadState & { readonly lease: Lease<Cursor> };
+
+export const streamLostError = () => new ToolkitError('LEASE_LOST', 'another run took the stream');
+
 /**
- * Carries out what `decideNext` says about a stream's message that is not done.
- * @param checkLease rejects if another run has taken the stream
+ * A process that was frozen may have lost its stream. This check precedes the effects that the
+ * cursor's conditional write cannot undo: a handler call, a dead letter and a diverted message.
  */
-export function createFailures(layer: FifoLayer, checkLease: () => Promise<void>) {
-  const {
-    clock,
-    system,
-    telemetry,
-    deadLetters,
-    blocksOnDeadLetter,
-    maxAttempts,
-    onPoison,
-    dedup,
-  } = layer;
-  const { log, count } = telemetry;
-  const backOff = layer.retry?.attempts ? layer.retry : undefined;
-  const keyAttempts = dedup.rules.options?.maxAttempts ?? 0;
+export async function checkLease(lease: Lease<Cursor>): Promise<void> {
+  try {
+    if (lease.isLost() && !(await lease.regain())) throw streamLostError();
+  } catch (error) {
+    await lease.drop();
+    throw error;
+  }
+}
 
-  const policyOf = (
-    { delivery, message, position }: StreamItem,
-    { kind, verdict }: Outcome,
-    attempt: number,
-    isRestore: boolean,
-  ): Policy => {
-    // A parked message no longer depends on its subscription.
-    const isExpiring =
-      kind === 'failed' && delivery && !backOff && !waitOf(verdict) && layer.isExpiring?.(message);
-    const attempts = isExpiring ? attempt : maxAttempts;
-    if (kind === 'failed' && !hasExhaustedAttempts(attempt, attempts))
-      return { attempts: keyAttempts, backOff, onExhausted: 'leaveToRedelivery' };
-    const detail = `${kind === 'failed' ? attempt : maxAttempts} runs of number ${position.seq} failed`;
-    return {
-      attempts,
-      backOff,
-      detail,
-      blocksOnDeadLetter: blocksOnDeadLetter || isRestore,
-      onExhausted: onPoison === 'deadLetter' ? onPoison : 'block',
-    };
-  };
+const stopWithNack = (verdict: Verdict): SequenceStopped => ({
+  kind: 'stops',
+  action: { kind: 'nack', verdict },
+});
 
-  /**
-   * A failed message is parked even if Pub/Sub redelivers it, so that an operator can run it at
-   * once. Sweeps must then keep its back-off.
-   */
-  const parksFailures = layer.wake !== undefined && layer.receives?.hasKnownBackOff === true;
-
-  const stops = (
-    verdict: Verdict,
-    change: (cursor: Cursor) => Cursor,
-    wait = waitOf(verdict),
-  ): SequenceStopped =>
-    wait
-      ? {
-          kind: 'stops',
-          verdict: ack('parked'),
-          change: (cursor) => waitingFor(change(cursor), wait),
-          parks: true,
-          wait,
-        }
-      : {
-          kind: 'stops',
-          verdict,
-          change,
-          parks: verdict.kind === 'ack' || (parksFailures && change !== withLeaseReleased),
-        };
-
-  /**
-   * The sequence number is done once its message is published elsewhere.
-   * @returns `undefined` if that failed
-   */
-  const handOver = async (
-    { message, position }: StreamItem,
-    blocked: Blocked | null,
-    what: string,
-    publish: () => Promise<unknown>,
-  ) => {
-    try {
-      // Protection: a dead letter is saved before the cursor passes it.
-      await publish();
-      return { kind: 'passes', verdict: ack('skipped'), blocked } satisfies SequenceDone;
-    } catch (error) {
-      log.error(
-        { ...logIdsOf(message), stream: position.stream, reason: textOf(error) },
-        `${what} not published`,
-      );
-      return undefined;
-    }
-  };
-  const divert = (item: StreamItem, blocked: Blocked | null, { publisher, topic }: Lane) =>
-    handOver(item, blocked, 'lane', () =>
-      publisher
-        .publish(topic, [forwardedInOrder(item.message, keyOrIdOf(item.message))])
-        .catch((error: unknown) => {
-          if (errorCodeOf(error) !== 'REFUSED') throw error;
-          return deadLetters.publish(item.message, {
-            kind: 'deadLetter',
-            reason: 'refused',
-            detail: `${topic}: ${textOf(error)}`,
-          });
-        }),
-    );
-
-  const block = (item: StreamItem, { blocked }: HeadState, failure: Failure | undefined) => {
-    const { stream, epoch, seq } = item.position;
-    const isRetry = blocked?.reason === 'attempts' && blocked.seq === seq;
-    const sinceMs = isRetry ? blocked.sinceMs : clock.nowMs();
-    const why = { sinceMs, ...(failure && { failure }) };
-    if (isRetry) return stops(ack('parked'), (cursor) => withStreamBlocked(cursor, why));
-    count('ptk.fifo.blocked', { reason: 'attempts' });
-    const fields = { stream, epoch, seq, ...logIdsOf(item.message), attempts: maxAttempts };
-    if (typeof onPoison !== 'object') {
-      log.error(fields, 'stream blocked');
-      return stops(ack('parked'), (cursor) => withStreamBlocked(cursor, why));
-    }
-    const { divert: lane } = onPoison;
-    log.error({ ...fields, lane: lane.topic }, 'stream diverted');
-    return divert(item, { seq, reason: 'attempts', ...why, lane: lane.topic }, lane);
-  };
-
-  const blockForRestore = (
-    { position: { stream, epoch, seq }, message }: StreamItem,
-    restore: CursorSource['restore'],
-  ) => {
-    count('ptk.fifo.blocked', { reason: 'restore' });
-    log.error(
-      { stream, epoch, seq, ...logIdsOf(message) },
-      "stream blocked: after a restore of the publisher's database, a key recurs with other data; run pubsub-toolkit restored",
-    );
-    const why = { sinceMs: clock.nowMs(), isRestore: true } as const;
-    return stops(ack('parked'), (cursor) => withStreamBlocked(withRestore(cursor, restore), why));
-  };
-
-  const afterRun = async (
-    item: StreamItem,
-    head: HeadState,
-    outcome: Outcome,
-    cursor: Cursor,
-  ): Promise<SequenceDone | SequenceStopped> => {
-    const mayBlock =
-      outcome.verdict.reason === 'conflict' && (onPoison === 'block' || onPoison === 'retry');
-    const restore =
-      mayBlock && !cursor.source?.restore
-        ? ((await restoreUnderFormerName(layer, item.arrival, item.message)) ??
-          (await restoreInStreamOfKey(layer, cursor, item)))
-        : undefined;
-    // Protection: a key that recurs after a restore blocks its stream.
-    const isRestore =
-      mayBlock && blocksOnConflict(withRestore(cursor, restore), item.arrival.source);
-    const attempt = head.attempts + 1;
-    const random = backOff ? system.random() : 0;
-    const { kind, verdict } = decideNext(
-      outcome,
+/** Applies the retry plan to a stream's message that is not done. */
+export async function endUnsuccessful(
+  layer: FifoLayer,
+  head: Head,
+  outcome: Outcome,
+): Promise<SequenceEnd> {
+  const { plan, system, onPoison } = layer;
+  const { message, position } = head;
+  const restore =
+    outcome.verdict.reason === 'conflict' ? await restoreBehindConflict(layer, head) : undefined;
+  const attempt = head.attempts + 1;
+  const policy = policyOf(plan, {
+    outcome,
+    message,
+    isExpiring: head.delivery && layer.isExpiring?.(message),
+    stream: {
+      seq: position.seq,
       attempt,
-      policyOf(item, outcome, attempt, isRestore),
-      random,
-    );
-    dedup.executor.report(outcome, kind);
-    const failure = failureOfVerdict(verdict);
-    // Protection: a requested wait is not an attempt in a stream.
-    const change =
-      outcome.kind === 'failed' ? (held: Cursor) => failed(held, failure) : withLeaseReleased;
-    const parkedMs =
-      outcome.kind === 'failed' && layer.parksBackOffs ? layer.backOffMs?.(attempt) : undefined;
-    const wait = waitOf(verdict) ?? (parkedMs === undefined ? undefined : waitFor(parkedMs));
-    // Protection: a stream stops at a message that waits.
-    if (kind !== 'block' && verdict.kind === 'nack') return stops(verdict, change, wait);
-    // A run that has taken over decides the outcome, because this run may have been interrupted.
-    await checkLease();
-    if (isRestore) return blockForRestore(item, restore);
-    const bury = () => deadLetters.publish(item.message, verdict as DeadLetter);
-    const end = await (kind === 'block'
-      ? block(item, head, failure)
-      : handOver(item, head.blocked, 'dead letter', bury));
-    if (end || outcome.kind === 'rejected') return end ?? stops(nack('failed'), withLeaseReleased);
-    // The last attempt counts, so the next turn only repeats the publish.
-    return stops(
-      nack('failed'),
-      change,
-      backOff && waitFor(Math.max(backOffAfter(backOff, attempt, random), 1_000)),
-    );
-  };
-
-  return {
-    afterRun,
-    /**
-     * Called instead of the handler if the stream is diverted, or if the message has no attempt
-     * left.
-     */
-    async inPlaceOfRun(
-      item: StreamItem,
-      head: HeadState,
-      cursor: Cursor,
-    ): Promise<SequenceDone | SequenceStopped> {
-      const { blocked } = head;
-      if (blocked?.lane === undefined) {
-        // Its process may have crashed after the handler, or an operator may have retried its
-        // stored dead letter.
-        if (await isRecordedAsDone(layer, cursor, item))
-          return { kind: 'passes', verdict: ack('duplicate'), blocked };
-        const verdict = verdictOfFailure(cursor.tried?.failure);
-        return afterRun(item, head, { kind: 'exhausted', verdict }, cursor);
-      }
-      if (typeof onPoison === 'object')
-        return (
-          (await divert(item, blocked, onPoison.divert)) ?? stops(nack('failed'), withLeaseReleased)
-        );
-      log.error(
-        { stream: item.position.stream, lane: blocked.lane },
-        'stream goes to a lane that this process does not have',
-      );
-      return stops(nack('blocked'), withLeaseReleased);
+      onExhausted: onPoison === 'deadLetter' ? onPoison : 'block',
+      blocksOnDeadLetter: layer.blocksOnDeadLetter || restore !== undefined,
     },
+  });
+  const random = policy.backOff ? system.random() : 0;
+  const { kind, verdict } = decideNext(outcome, attempt, policy, random);
+  layer.dedup.executor.report(outcome, kind);
+
+  const hasFailed = outcome.kind === 'failed';
+  const failure = failureOfVerdict(verdict);
+  // Protection: a requested wait is not an attempt in a stream.
+  const change = (cursor: Cursor) => (hasFailed ? failed(cursor, failure) : cursor);
+  const backOffMs = plan.streamBackOffMs?.(attempt);
+  const action = decideAction(plan, verdict, { hasFailed, blocks: kind === 'block', backOffMs });
+  if (action.kind === 'nack' || action.kind === 'park')
+    // Protection: a stream stops at a message that waits.
+    return { kind: 'stops', action, change };
+
+  // A run that has taken over decides the outcome, because this run may have been interrupted.
+  await checkLease(head.lease);
+  if (restore) return { kind: 'stops', action, change: blockForRestore(layer, head, restore) };
+  const end = await (action.kind === 'block'
+    ? blockOrDivert(layer, head, action, failure)
+    : passAfterPublishing(layer, head, 'dead letter', () =>
+        layer.deadLetters.publish(message, verdict as DeadLetter),
+      ));
+  if (end || outcome.kind === 'rejected') return end ?? stopWithNack(nack('failed'));
+  // The last attempt counts, so the next turn only repeats the publish.
+  const retry = policy.backOff
+    ? nackWithWait(waitFor(Math.max(backOffAfter(policy.backOff, attempt, random), 1_000)))
+    : nack('failed');
+  return { kind: 'stops', action: decideAction(plan, retry, { hasFailed }), change };
+}
+
+/** Replaces the handler if the stream is diverted, or if the message has no attempt left. */
+export async function endWithoutHandler(layer: FifoLayer, head: Head): Promise<SequenceEnd> {
+  const { blocked, position } = head;
+  const cursor = head.lease.record();
+  if (blocked?.lane === undefined) {
+    // The process may have crashed after the handler, or an operator may have retried the message's
+    // stored dead letter.
+    if (await isRecordedAsDone(layer, cursor, head))
+      return { kind: 'passes', verdict: ack('duplicate'), blocked };
+    const verdict = verdictOfFailure(cursor.tried?.failure);
+    return endUnsuccessful(layer, head, { kind: 'exhausted', verdict });
+  }
+  if (typeof layer.onPoison === 'object')
+    return (await divert(layer, head, layer.onPoison.divert)) ?? stopWithNack(nack('failed'));
+  layer.log.error(
+    { stream: position.stream, lane: blocked.lane },
+    'stream goes to a lane that this process does not have',
+  );
+  return stopWithNack(nack('blocked'));
+}
+
+/**
+ * A sequence number is done once its message is published to a dead-letter or diversion topic.
+ * @returns `undefined` if the publish failed
+ */
+async function passAfterPublishing(
+  { log }: FifoLayer,
+  { message, position, blocked }: Head,
+  what: string,
+  publish: () => Promise<unknown>,
+): Promise<SequenceDone | undefined> {
+  const deadLetter = async () => {
+    // Protection: a dead letter is saved before the cursor passes it.
+    await publish();
+    return true;
   };
+  try {
+    const verdict = await finish({ kind: 'deadLetter', verdict: nack('failed') }, { deadLetter });
+    return { kind: 'passes', verdict, blocked };
+  } catch (error) {
+    log.error(
+      { ...logIdsOf(message), stream: position.stream, reason: textOf(error) },
+      `${what} not published`,
+    );
+    return undefined;
+  }
+}
+
+const divert = (layer: FifoLayer, head: Head, { publisher, topic }: Lane) =>
+  passAfterPublishing(layer, head, 'lane', () =>
+    publisher
+      .publish(topic, [forwardedInOrder(head.message, keyOrIdOf(head.message))])
+      .catch((error: unknown) => {
+        if (errorCodeOf(error) !== 'REFUSED') throw error;
+        const detail = `${topic}: ${textOf(error)}`;
+        return layer.deadLetters.publish(head.message, {
+          kind: 'deadLetter',
+          reason: 'refused',
+          detail,
+        });
+      }),
+  );
+
+const logFieldsOf = ({ position: { stream, epoch, seq }, message }: Head) => ({
+  stream,
+  epoch,
+  seq,
+  ...logIdsOf(message),
+});
+
+function blockOrDivert(layer: FifoLayer, head: Head, action: Action, failure: Failure | undefined) {
+  const { onPoison, log } = layer;
+  const {
+    blocked,
+    position: { seq },
+  } = head;
+  const wasBlocked = blocked?.reason === 'attempts' && blocked.seq === seq;
+  const why = {
+    sinceMs: wasBlocked ? blocked.sinceMs : layer.clock.nowMs(),
+    ...(failure && { failure }),
+  };
+  const stop: SequenceStopped = {
+    kind: 'stops',
+    action,
+    change: (cursor) => withStreamBlocked(cursor, why),
+  };
+  if (wasBlocked) return stop;
+  layer.telemetry.count('ptk.fifo.blocked', { reason: 'attempts' });
+  const fields = { ...logFieldsOf(head), attempts: layer.maxAttempts };
+  if (typeof onPoison !== 'object') {
+    log.error(fields, 'stream blocked');
+    return stop;
+  }
+  const lane = onPoison.divert.topic;
+  log.error({ ...fields, lane }, 'stream diverted');
+  return divert(
+    layer,
+    { ...head, blocked: { seq, reason: 'attempts', ...why, lane } },
+    onPoison.divert,
+  );
+}
+
+/** The restore that explains why a key recurs with other data, if that blocks the stream. */
+async function restoreBehindConflict(layer: FifoLayer, head: Head) {
+  if (layer.onPoison !== 'block' && layer.onPoison !== 'retry') return undefined;
+  const cursor = head.lease.record();
+  const restore =
+    cursor.source?.restore ??
+    (await restoreUnderFormerName(layer, head.arrival, head.message)) ??
+    (await restoreInStreamOfKey(layer, cursor, head));
+  // Protection: a key that recurs after a restore blocks its stream.
+  const blocks = blocksOnConflict(withRestore(cursor, restore), head.arrival.source);
+  return blocks ? restore : undefined;
+}
+
+function blockForRestore(
+  { log, telemetry, clock }: FifoLayer,
+  head: Head,
+  restore: CursorSource['restore'],
+) {
+  telemetry.count('ptk.fifo.blocked', { reason: 'restore' });
+  log.error(
+    logFieldsOf(head),
+    "stream blocked: after a restore of the publisher's database, a key recurs with other data; run pubsub-toolkit restored",
+  );
+  const why = { sinceMs: clock.nowMs(), isRestore: true } as const;
+  return (cursor: Cursor) => withStreamBlocked(withRestore(cursor, restore), why);
 }

@@ -43,7 +43,7 @@ import { createSenderKeys } from '../../dedup/senders.ts';
 import { isCaught, reportShadowed, shadowKeyOf } from '../../dedup/shadow.ts';
 import type { Slot } from '../../execution/admission.ts';
 import { notStarted, outcomeOf } from '../../execution/decide.ts';
-import { inCallersScope } from '../../execution/executor.ts';
+import { asPublicLayer } from '../../execution/executor.ts';
 import type { Job, Outcome } from '../../execution/job.ts';
 import type { Outbox } from '../../outbox/outbox.ts';
 import { cursorKeyOf } from '../cursor.ts';
@@ -51,6 +51,7 @@ import { createFifoHandler, type FifoHandler, requiredFifoParts } from '../fifo.
 import type { FifoLayer, FifoParts } from '../options.ts';
 import type { StreamItem } from '../parking/waiting.ts';
 import type { FifoTransactions, Step, Steps, StreamOpening } from '../store.ts';
+import { streamLostError } from './failures.ts';
 import {
   commitCursor,
   createRunBy,
@@ -59,7 +60,6 @@ import {
   mayRun,
   performGroup,
   planCursorMove,
-  streamLostError,
 } from './run.ts';
 
 export type InboxFifoParts<Transaction> = FifoParts &
@@ -96,7 +96,7 @@ export function createInboxFifo<Transaction>(
   runLimitOf(parts, parts.dedup);
   const withKeys = transactionalFifoWith({ ...parts, records: recordsOf(parts.inbox) });
   return (handle) =>
-    inCallersScope(
+    asPublicLayer(
       withKeys(
         createInboxLayer({ ...parts, store: parts.inbox, options: parts.dedup ?? {} }, handle),
       ),

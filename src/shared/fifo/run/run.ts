@@ -4,20 +4,22 @@ import {
   type DeliveryContext,
   lazyContext,
   nack,
-  nackWithWait,
   type Verdict,
   verdictOfError,
+  waitOf,
 } from '../../core/delivery.ts';
-import { errorCodeOf, ToolkitError, textOf } from '../../core/errors.ts';
+import { textOf } from '../../core/errors.ts';
 import type { Lease } from '../../core/lease.ts';
 import { attribute, type Message } from '../../core/message.ts';
 import type { Version } from '../../core/ports.ts';
 import { firstRev, isWrite, retryFailedWrite } from '../../core/records.ts';
-import { waitFor } from '../../core/wait.ts';
+import { type Wait, waitFor } from '../../core/wait.ts';
 import { validWorkOf } from '../../dedup/dedup.ts';
 import type { CursorTurn, StreamTurn } from '../../dedup/strategy.ts';
 import { holdOn } from '../../execution/admission.ts';
-import { crashesOf } from '../../execution/decide.ts';
+import { crashesOf, outcomeOf } from '../../execution/decide.ts';
+import { hasExhaustedAttempts } from '../../execution/decide-retry.ts';
+import { finish } from '../../execution/finish.ts';
 import type { Hold, Outcome } from '../../execution/job.ts';
 import {
   advancedTo,
@@ -26,27 +28,31 @@ import {
   cursorKeyOf,
   failed,
   keptFor,
+  waitingFor,
   withHeadSource,
   withLeaseReleased,
   withPassedSource,
 } from '../cursor.ts';
-import {
-  arrivalOf,
-  follows,
-  hasExhaustedAttempts,
-  isRedrivenForOther,
-  recentOf,
-  shortFingerprintOf,
-} from '../decide.ts';
+import { arrivalOf, follows, isRedrivenForOther, recentOf, shortFingerprintOf } from '../decide.ts';
 import type { FifoLayer } from '../options.ts';
 import { hasParkedCopy, isPositionTaken, withoutConflicts } from '../parking/conflicts.ts';
 import { createPrefetcher, type Guard, type StreamItem } from '../parking/waiting.ts';
-import { type Parked, parkedFor, type StreamPosition } from '../store.ts';
 import {
-  createFailures,
+  type Parked,
+  type ParkReason,
+  parkedFor,
+  type StreamPosition,
+  unlessTooLarge,
+} from '../store.ts';
+import {
+  checkLease,
+  endUnsuccessful,
+  endWithoutHandler,
   type HeadState,
   type SequenceDone,
+  type SequenceEnd,
   type SequenceStopped,
+  streamLostError,
 } from './failures.ts';
 
 /** A stream that this process holds, and the message to run next. */
@@ -105,14 +111,16 @@ export type Group = HeadState & {
 
 export type Performed = {
   readonly passed: readonly (SequenceDone & { readonly item: StreamItem })[];
-  readonly stops: SequenceStopped | undefined;
+  readonly stops?: SequenceStopped | undefined;
 };
 
-/**
- * `isHeld`: the lease is kept because the next message is available. Otherwise the lease has been
- * released.
- */
-export type GroupEnd = Performed & { readonly guard: Guard; readonly isHeld: boolean };
+export type GroupEnd = Pick<Performed, 'passed'> & {
+  readonly guard: Guard;
+  /** Whether the lease is kept, because the next message is available. */
+  readonly isHeld: boolean;
+  /** The verdict on the message that stopped the stream, and the delay before its retry. */
+  readonly stops?: { readonly verdict: Verdict; readonly wait: Wait | undefined } | undefined;
+};
 
 /**
  * Runs a group's handlers and advances the cursor past the completed messages.
@@ -120,8 +128,6 @@ export type GroupEnd = Performed & { readonly guard: Guard; readonly isHeld: boo
  * @throws LEASE_LOST, IN_PROGRESS, STORE_UNAVAILABLE, or the error of a rejected write
  */
 export type Commit = (group: Group) => Promise<GroupEnd | undefined>;
-
-export const streamLostError = () => new ToolkitError('LEASE_LOST', 'another run took the stream');
 
 /** When a sweep first looks at a parked message that has failed. It then follows the back-off. */
 const firstRetryMs = 1_000;
@@ -141,25 +147,12 @@ export async function continueLater(
   return (await wake(stream, waitFor(inMs))) === false ? nacked : guard.verdict;
 }
 
-/**
- * A process that was frozen may have lost its stream. This check precedes the effects that the
- * cursor's conditional write cannot undo: a handler call, a dead letter and a diverted message.
- */
-async function checkLease(lease: Lease<Cursor>): Promise<void> {
-  try {
-    if (lease.isLost() && !(await lease.regain())) throw streamLostError();
-  } catch (error) {
-    await lease.drop();
-    throw error;
-  }
-}
-
 export const phaseOfNextRun = (layer: FifoLayer) =>
   layer.dedup.executor.phaseOfClaim(crashLimitOf(layer) === 1);
 
 /** Without claims on keys, the cursor counts crashes towards `dedup.maxAttempts` too. */
-export function crashLimitOf({ fencesByCursor, maxAttempts, dedup }: FifoLayer): number {
-  const ofKey = (fencesByCursor && dedup.rules.options?.maxAttempts) || maxAttempts;
+export function crashLimitOf({ fencesByCursor, maxAttempts, plan }: FifoLayer): number {
+  const ofKey = (fencesByCursor && plan.keyAttempts) || maxAttempts;
   return Math.min(ofKey, maxAttempts || ofKey);
 }
 
@@ -191,25 +184,16 @@ export async function performGroup(
   layer: FifoLayer,
   group: Group,
   run: (item: StreamItem) => Promise<Outcome | undefined>,
-  onEnd?: (item: StreamItem, end: SequenceDone | SequenceStopped) => void,
+  onEnd?: (item: StreamItem, end: SequenceEnd) => void,
 ): Promise<Performed> {
-  const failures = () => createFailures(layer, () => checkLease(group.lease));
-  const perform = async (
-    item: StreamItem,
-    head: HeadState,
-  ): Promise<SequenceDone | SequenceStopped | undefined> => {
+  const perform = async (item: StreamItem, state: HeadState): Promise<SequenceEnd | undefined> => {
     const isEmpty = isPlaceholder(group, item);
-    if (!mayRun(layer, head))
-      return failures().inPlaceOfRun(
-        isEmpty ? asTombstone(item) : item,
-        head,
-        group.lease.record(),
-      );
-    if (isEmpty) return { kind: 'passes', verdict: ack('tombstone'), blocked: head.blocked };
-    const outcome = await run(item);
-    if (outcome?.kind === 'done')
-      return { kind: 'passes', verdict: outcome.verdict, blocked: head.blocked };
-    return outcome && failures().afterRun(item, head, outcome, group.lease.record());
+    const head = { ...(isEmpty ? asTombstone(item) : item), ...state, lease: group.lease };
+    if (!mayRun(layer, state)) return endWithoutHandler(layer, head);
+    const outcome = isEmpty ? outcomeOf(ack('tombstone')) : await run(item);
+    return outcome?.kind === 'done'
+      ? { kind: 'passes', verdict: outcome.verdict, blocked: state.blocked }
+      : outcome && endUnsuccessful(layer, head, outcome);
   };
   const passed: Performed['passed'][number][] = [];
   let { attempts, blocked } = group;
@@ -225,7 +209,7 @@ export async function performGroup(
     attempts = 0;
     if (passed.length < group.size && group.lease.signal().aborted) break;
   }
-  return { passed, stops: undefined };
+  return { passed };
 }
 
 const asTombstone = ({ message, ...item }: StreamItem): StreamItem => ({
@@ -242,14 +226,14 @@ const mayHaveCopy = ({ deliveries }: FifoLayer, item: StreamItem): boolean =>
 const mayRead = ({ locksRows }: FifoLayer, isInTransaction: boolean): boolean =>
   !(isInTransaction && locksRows);
 
-/** Plans a group's commit: the new cursor, the messages to unpark and the message to park. */
+/** Plans a group's commit: the new cursor, and the messages to unpark. */
 async function planCommit(
   layer: FifoLayer,
   group: Group,
   { passed, stops }: Performed,
   isInTransaction = false,
 ) {
-  const { clock, sweepAfterMs, deliveries, passOver } = layer;
+  const { clock, passOver } = layer;
   const next = await group.item(passed.length, isInTransaction);
   const guard =
     next?.delivery ?? passed.findLast(({ item }) => item.delivery)?.item.delivery ?? group.guard;
@@ -261,6 +245,7 @@ async function planCommit(
     return done ? { ...done, ...(work && { content: shortFingerprintOf(work.fingerprint) }) } : [];
   });
   const alone = last && group.isUnrecorded() && { unrecorded: last.item.position.seq };
+  const wait = stops && waitOf(stops.action.verdict);
   const phase = isHeld ? phaseOfNextRun(layer) : undefined;
   const change = (before: Cursor): Cursor => {
     const held = withClockRevision(layer, before);
@@ -286,41 +271,15 @@ async function planCommit(
           next.arrival.soleKey,
           phase,
         )
-      : withLeaseReleased(stops ? stops.change(behind) : behind);
+      : withLeaseReleased(waitingFor(stops?.change?.(behind) ?? behind, wait));
   };
-  const park =
-    stops?.parks && next
-      ? parkedFor(
-          next.position,
-          next.message,
-          stops.wait || stops.verdict.kind === 'nack' ? 'busy' : 'blocked',
-          clock.nowMs(),
-          sweepAfterMs,
-        )
-      : undefined;
-  if (park) deliveries.parks(park);
-  const end: GroupEnd = { passed, stops, guard, isHeld };
+  const end: GroupEnd = { passed, guard, isHeld };
   // The sweep removes parked copies that are unknown to this run.
   const parked = passed.flatMap(({ item }) => (mayHaveCopy(layer, item) ? [item] : []));
   const unpark =
     parked.length > 0 ? await withoutConflicts(layer, parked, mayRead(layer, isInTransaction)) : [];
-  return { end, change, unpark, park, next };
+  return { end, change, unpark, next, wait };
 }
-
-/**
- * The result if the message that stopped the group cannot be parked, because it is too large or its
- * position is taken: it is nacked and redelivered.
- */
-const notParked = (end: GroupEnd): GroupEnd =>
-  end.stops?.verdict.kind === 'ack'
-    ? {
-        ...end,
-        stops: {
-          ...end.stops,
-          verdict: end.stops.wait ? nackWithWait(end.stops.wait) : nack('blocked'),
-        },
-      }
-    : end;
 
 /**
  * Plans the cursor's write for a handler's transaction. The lease is not renewed until it is
@@ -328,12 +287,7 @@ const notParked = (end: GroupEnd): GroupEnd =>
  * @returns `undefined` if the lease is lost
  */
 export async function planCursorMove(layer: FifoLayer, group: Group, passed: Performed['passed']) {
-  const { end, change, unpark } = await planCommit(
-    layer,
-    group,
-    { passed, stops: undefined },
-    true,
-  );
+  const { end, change, unpark } = await planCommit(layer, group, { passed }, true);
   const lock = await group.lease.lock();
   if (!lock) return undefined;
   const cursor = change(lock.record);
@@ -372,28 +326,42 @@ export async function commitCursor(
   group: Group,
   performed: Performed,
 ): Promise<GroupEnd> {
-  const { end, change, unpark, park, next } = await planCommit(layer, group, performed);
-  const write = async (parked?: Parked) => {
-    const store = layer.store.beside({ unpark, ...(parked && { park: parked }) });
+  const { end, change, unpark, next, wait } = await planCommit(layer, group, performed);
+  let isWritten = false;
+  const write = async (park?: Parked) => {
+    const store = layer.store.beside({ unpark, ...(park && { park }) });
     const written = end.isHeld
       ? group.lease.write(change, store)
       : group.lease.end(change, 'forever', store);
     if ((await written) === 'lost') throw streamLostError();
+    isWritten = true;
   };
-  // If the read fails, the message is not parked, so that its attempt still counts.
-  const mayBeTaken = (item: StreamItem) => isPositionTaken(layer, item).catch(() => true);
-  try {
+  const parkInCommit = (item: StreamItem, reason: ParkReason) => async () => {
+    const parked = parkedFor(
+      item.position,
+      item.message,
+      reason,
+      layer.clock.nowMs(),
+      layer.sweepAfterMs,
+    );
+    layer.deliveries.parks(item.position);
+    // If the read fails, the message is not parked, so that its attempt still counts.
     // Protection: parking a failed message does not replace another parked message.
-    if (!park || !next || !(await mayBeTaken(next))) {
-      await write(park);
-      return end;
-    }
-  } catch (error) {
-    if (errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') throw error;
-  }
-  layer.telemetry.count('ptk.fifo.not_parked');
-  await write();
-  return notParked(end);
+    if (!(await isPositionTaken(layer, item).catch(() => true)))
+      await write(parked).catch(unlessTooLarge);
+    if (!isWritten) layer.telemetry.count('ptk.fifo.not_parked');
+    return isWritten;
+  };
+  const action = performed.stops?.action;
+  const verdict =
+    action &&
+    next &&
+    (await finish(action, {
+      park: parkInCommit(next, 'busy'),
+      block: parkInCommit(next, 'blocked'),
+    }));
+  if (!isWritten) await write();
+  return { ...end, stops: verdict && { verdict, wait } };
 }
 
 /**
@@ -466,7 +434,7 @@ export function createRunBy(layer: FifoLayer, commit: Commit): RunStream {
   const { deliveries, telemetry, maxAttempts } = layer;
   const { executor } = layer.dedup;
   // A write for each message that waits for a connection would slow down every busy stream.
-  const recordsStart = executor.isBatched && Boolean(layer.retry?.attempts);
+  const recordsStart = executor.isBatched && Boolean(layer.plan.backOff?.attempts);
   const writeLater = (write: () => Promise<unknown>) =>
     executor.trackWrite(retryFailedWrite(layer.system, layer.leaseMs, write));
   return async (turn, first) => {
@@ -542,6 +510,7 @@ export function createRunBy(layer: FifoLayer, commit: Commit): RunStream {
         // Protection: a replay uses new dedup keys.
         lazyContext(() => anySignal(context.signal, lease.signal()), {
           ...known,
+          ordering: 'stream',
           ...(round > 0 && { round }),
         }),
         {

@@ -164,7 +164,7 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
       leaseMs: claimLeaseMs(leaseMs, crashLimitOf(layer) === 1, layer.dedup.rowLocks?.leaseMs()),
       by,
       nowMs: clock.nowMs(),
-      backOffMs: layer.backOffMs,
+      backOffMs: layer.plan.streamBackOffMs,
       maxAttempts: crashLimitOf(layer),
       retriesBlockedAfter: layer.onPoison === 'retry' ? layer.maxAttempts : undefined,
     };
@@ -297,7 +297,7 @@ export type Drain = (guard: Guard, turn?: Turn) => Promise<number>;
  * guard is redelivered and checks again.
  */
 export function createDrain(layer: FifoLayer, take: TakeTurn, run: RunStream): Drain {
-  const { consumer, store, system, leaseMs, backOffMs, passOver, log, deliveries, peers } = layer;
+  const { consumer, store, system, leaseMs, plan, passOver, log, deliveries, peers } = layer;
 
   /**
    * While the stream was held, a message could not skip the unreachable sequence numbers before it,
@@ -332,7 +332,12 @@ export function createDrain(layer: FifoLayer, take: TakeTurn, run: RunStream): D
         seq = cursor.record.last + 1;
         continue;
       }
-      const taking = { runId: system.randomId(), leaseMs, by: guard.position.seq, backOffMs };
+      const taking = {
+        runId: system.randomId(),
+        leaseMs,
+        by: guard.position.seq,
+        backOffMs: plan.streamBackOffMs,
+      };
       const decision = decideSequence(
         cursor,
         arrivalOf(parked ?? { attributes: {} }, position),

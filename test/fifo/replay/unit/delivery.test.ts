@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { createDelivery } from '../../../../src/runtime/consume/delivery.ts';
 import { ack, nack } from '../../../../src/shared/core/delivery.ts';
+import { basicRetryPlan } from '../../../../src/shared/execution/retry-plan.ts';
 import { noDirective, withReplay } from '../../../../src/shared/fifo/directives/decide.ts';
 import { followDirectives } from '../../../../src/shared/fifo/directives/follow.ts';
 import { silentLog } from '../../../../src/testing/doubles.ts';
@@ -21,6 +22,9 @@ test('a worker that has failed to check for a replay moves no stream until a che
         runs += 1;
         return ack('processed');
       },
+      plan: basicRetryPlan,
+      isOrdered: () => false,
+      mayExpire: () => false,
       retries: {} as never,
       deadLetters: {} as never,
       prepareReplay: () => undefined,

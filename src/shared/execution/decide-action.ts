@@ -1,0 +1,120 @@
+import {
+  deadLetter,
+  isRunningDuplicate,
+  nack,
+  nackWithWait,
+  type Verdict,
+  waitOf,
+} from '../core/delivery.ts';
+import { isFailure } from '../core/retry-policy.ts';
+import { waitFor } from '../core/wait.ts';
+import { nearExpiryDetail } from './decide-retry.ts';
+import type { RetryPlan } from './retry-plan.ts';
+
+/**
+ * What happens to a message. `finish` performs the action.
+ *
+ * | Kind         | The message is then                                    |
+ * |--------------|--------------------------------------------------------|
+ * | `ack`        | done                                                   |
+ * | `nack`       | redelivered by Pub/Sub                                 |
+ * | `store`      | a stored retry, until it is due                        |
+ * | `park`       | parked in its stream, until its turn or retry          |
+ * | `block`      | parked in its stream, which waits for an operator      |
+ * | `deadLetter` | a dead letter                                          |
+ */
+export type Action = {
+  readonly kind: 'ack' | 'nack' | 'store' | 'park' | 'block' | 'deadLetter';
+  /** The verdict of the delivery, unless the message is saved elsewhere. */
+  readonly verdict: Verdict;
+  /** Only a copy is saved, so the verdict applies anyway. */
+  readonly isCopy?: boolean;
+  /** The nack that a stored retry records; absent if there is no database for its ordering key. */
+  readonly retry?: Verdict;
+};
+
+/** The next message of a stream, as the run that holds the stream sees it. */
+type StreamHead = {
+  readonly hasFailed: boolean;
+  readonly blocks?: boolean;
+  /** The stream's back-off after this failure. */
+  readonly backOffMs?: number | undefined;
+};
+
+/** A delivery that is about to go back to Pub/Sub. */
+type BrokerDelivery = {
+  /** Whether the subscription deletes the message before its next delivery. */
+  readonly isExpiring: boolean;
+  /** The same might happen, because the retention is unknown. */
+  readonly mayExpire?: boolean;
+  readonly isPushed?: boolean;
+  readonly isInStream?: boolean;
+  /** Whether Pub/Sub withholds later messages of its ordering key. */
+  readonly isKeyOrdered?: boolean;
+  /** The stored queue of its ordering key. `last` is set if messages are waiting there. */
+  readonly queue?: { readonly last?: unknown } | undefined;
+  /** Whether a nack during this pause or close could let the dead-letter policy take the message. */
+  readonly mustHold?: boolean;
+  /** Whether a pause for all workers may have left stored messages, whatever the plan says. */
+  readonly wasPaused?: boolean;
+};
+
+/** Decides the final action for a verdict, in every mode. */
+export function decideAction(
+  plan: RetryPlan,
+  verdict: Verdict,
+  message: StreamHead | BrokerDelivery,
+): Action {
+  const isHead = 'hasFailed' in message;
+  if (isHead && message.blocks) return { kind: 'block', verdict: nack('blocked') };
+  if (verdict.kind !== 'nack') return { kind: verdict.kind, verdict };
+  if (isHead) return decideParking(plan, verdict, message);
+
+  const unsaved = message.isExpiring
+    ? deadLetter('attempts', nearExpiryDetail(verdict.reason))
+    : verdict;
+  const storage = decideStorage(plan, verdict, message);
+  return { kind: storage ? 'store' : unsaved.kind, verdict: unsaved, ...storage };
+}
+
+function decideParking(
+  plan: RetryPlan,
+  verdict: Verdict,
+  { hasFailed, backOffMs }: StreamHead,
+): Action {
+  const storesBackOff = hasFailed && plan.stores === 'all' && backOffMs !== undefined;
+  const wait = waitOf(verdict) ?? (storesBackOff && waitFor(backOffMs));
+  if (wait) return { kind: 'park', verdict: nackWithWait(wait) };
+  // With a parked copy, an operator can run a failed message at once. Sweeps must then keep its
+  // back-off, which takes a timer and the subscription's retry policy.
+  const isCopy = hasFailed && plan.stores !== 'nothing' && plan.redelivery !== 'unknown';
+  return { kind: isCopy ? 'park' : 'nack', verdict, isCopy };
+}
+
+/** @returns `undefined` if the nacked message is left to Pub/Sub */
+function decideStorage(
+  plan: RetryPlan,
+  retry: Verdict,
+  delivery: BrokerDelivery,
+): Pick<Action, 'retry' | 'isCopy'> | undefined {
+  const { isPushed, isInStream, isKeyOrdered, queue } = delivery;
+  // Protection: a pause uses no delivery attempts.
+  if (delivery.mustHold && !isFailure(retry))
+    return { retry: waitOf(retry) ? retry : nackWithWait(waitFor(0)) };
+
+  const needsQueue = isKeyOrdered && !isInStream;
+  const isLeftToPubSub =
+    plan.stores === 'nothing' || (needsQueue && plan.keyOrderKeptBy === 'pubsub');
+  if (isLeftToPubSub && !(queue?.last && delivery.wasPaused)) return undefined;
+
+  const lacksQueue = needsQueue && !queue;
+  if (waitOf(retry) || queue?.last) return lacksQueue ? {} : { retry };
+  if (plan.stores === 'all' && isRunningDuplicate(retry) && !lacksQueue) return { retry };
+  // A message that is too large to park would block a predecessor behind it in its ordering key.
+  if (isPushed && isKeyOrdered && isInStream && ['early', 'blocked'].includes(retry.reason))
+    return { retry };
+  // A failed message is also stored if Pub/Sub might delete it instead of redelivering it.
+  if (!isFailure(retry) || !delivery.mayExpire || delivery.isExpiring) return undefined;
+  // The nack stays if the stored retry may wait for a tick, or if only Pub/Sub keeps the order.
+  return { retry, isCopy: Boolean(isPushed || isInStream || lacksQueue) };
+}
