@@ -1,7 +1,6 @@
 import { type LayerParts, nack } from '../core/delivery.ts';
-import type { LeaseLock } from '../core/lease.ts';
 import { readOptions } from '../core/options.ts';
-import { timedTransaction } from '../core/timed-transaction.ts';
+import type { Stored, Version } from '../core/ports.ts';
 import type { Slot } from '../execution/admission.ts';
 import { notStarted, outcomeOf } from '../execution/decide.ts';
 import { type Executor, holdsOf, type Jobs } from '../execution/executor.ts';
@@ -9,9 +8,9 @@ import type { Job, Outcome } from '../execution/job.ts';
 import type { DedupRecord } from './decide.ts';
 import type { DedupParts } from './dedup.ts';
 import { dedupOptions } from './options.ts';
-import { areStillHeld, withRowLocks } from './row-locks.ts';
 import type { KeyJob, Strategy } from './strategy.ts';
-import type { CursorMove, HandlerTransactions, HandlerWork, LockRecords } from './transactions.ts';
+import { driveTransaction, type Transact } from './transaction-driver.ts';
+import type { HandlerTransactions, HandlerWork, PendingWrite } from './transactions.ts';
 
 /**
  * Makes one handler call for jobs whose keys are claimed.
@@ -46,44 +45,23 @@ export function createTransactionalRun<Transaction>(
    * @param renews whether the leases stay valid while the handler runs, through renewals or row
    * locks; otherwise the transaction reads their records
    */
-  const transactOnce = async (
+  const tryOnce = async (
+    transact: Transact,
     jobs: Jobs<KeyJob>,
     slot: Slot,
     renews: boolean,
-  ): Promise<Outcome[] | 'contended' | 'lost'> => {
-    const locks = new Map<KeyJob, LeaseLock<DedupRecord>>();
-    const sent = new Map<KeyJob, DedupRecord>();
-    const moves: CursorMove[] = [];
-    let outcomes: Outcome[] | undefined;
-    let hasStarted = false;
-    let isSent = false;
-    let working: Promise<unknown> | undefined;
+  ): Promise<Outcome[] | 'contended' | 'leaseLost'> => {
+    const pending: PendingWrite[] = [];
+    const keys = createKeyWrites(jobs, pending);
     const streams = [
       ...new Map(jobs.map(({ turn }) => [turn?.batch?.line, turn])).values(),
     ].flatMap((turn) => (turn?.batch ? { gate: turn.batch, lease: turn.hold.lease } : []));
-    const leases = {
-      records: jobs.flatMap(({ lease }) => lease ?? []),
-      cursors: streams.map(({ lease }) => lease),
-    };
+    let outcomes: Outcome[] = [];
+    let hasStarted = false;
+    const unsuccessful = () => outcomes.find(({ kind }) => kind !== 'done');
 
-    const lockAll = async (): Promise<boolean> => {
-      for (const job of jobs) {
-        const lock = await job.lease?.lock();
-        if (lock) locks.set(job, lock);
-        else if (job.lease) return false;
-      }
-      return true;
-    };
-
-    const work: HandlerWork<Transaction> = async (markers, transaction) => {
-      for (const [index, job] of renews ? [] : jobs.entries()) {
-        const [marker, lock] = [markers[index], locks.get(job)];
-        const isOwnClaim =
-          marker?.record.state === 'running' && marker.record.runId === lock?.record.runId;
-        if (!lock || isOwnClaim || (marker?.version ?? 'absent') === lock.version) continue;
-        job.found = marker;
-        return undefined;
-      }
+    const run: HandlerWork<Transaction> = async (markers, transaction) => {
+      if (!renews && !keys.match(markers)) return undefined;
       hasStarted = true;
       const watched = rowLocks && watch ? jobs.map(watch) : [];
       try {
@@ -91,115 +69,108 @@ export function createTransactionalRun<Transaction>(
       } finally {
         for (const unwatch of watched) unwatch();
       }
-      if (outcomes.some(({ kind }) => kind !== 'done') || (renews && !(await lockAll())))
-        return undefined;
+      if (unsuccessful() || (renews && !(await keys.lock()))) return undefined;
+      const cursors = [];
       for (const { gate } of streams) {
         const move = await gate.moveCursor();
         if (!move) return undefined;
-        moves.push(move);
+        pending.push(move);
+        cursors.push(move.write);
       }
       // Protection: a batch commits with its dedup records.
-      const records = jobs.flatMap((job, index) => {
-        const [lock, outcome] = [locks.get(job), outcomes?.[index]];
-        if (!lock || !outcome) return [];
-        const record: DedupRecord = {
-          ...lock.record,
-          state: 'done',
-          result: job.resultOf(outcome),
-        };
-        sent.set(job, record);
-        // Protection: a transaction commits only if it still holds its key.
-        return {
-          documentId: job.documentId,
-          record,
-          keepMs,
-          ...(renews && { expected: lock.version }),
-        };
-      });
-      isSent = true;
-      return { records, cursors: moves.map(({ write }) => write) };
+      const records = keys.complete(outcomes, keepMs, renews);
+      return { records, cursors };
     };
 
-    const ids = renews ? [] : jobs.map(({ documentId }) => documentId);
-    const tracked: HandlerWork<Transaction> = (...given) => {
-      const running = work(...given);
-      working = running.catch(() => {});
-      return running;
-    };
-    const transact = (lock?: LockRecords) =>
-      timedTransaction(
-        system.clock,
-        storeTimeoutMs,
-        (timed: HandlerWork<Transaction>) => transactions.transact(ids, timed, keepMs, lock, slot),
-        tracked,
-        transactions,
-      ).catch((error: unknown) => ({ error }));
     if (rowLocks && streams.length > 0)
       await Promise.all(streams.map(({ gate }) => gate.readAhead()));
-    const answer = rowLocks
-      ? await withRowLocks(leases, transact)
-      : renews || (await lockAll())
-        ? await transact()
-        : 'nothing';
-    if (rowLocks && answer === 'contended' && !hasStarted)
-      return (await areStillHeld(leases)) ? answer : 'lost';
-    const timedOut = outcomes?.[0]?.isAbandoned ? outcomes : undefined;
-    // The database may end a transaction while its handler runs.
-    if (typeof answer === 'object')
-      slot.abandon?.(new Error('the transaction has ended', { cause: answer.error }));
-    await working;
-
-    const isCommitted = answer === 'committed';
-    if (isCommitted) slot.release();
-    const readsOnRetry = answer === 'contended' && !renews && moves.length === 0;
-    // During an outage the read also holds the delivery back, which would otherwise be redelivered
-    // at once.
-    const readsBack = (isSent && !readsOnRetry) || typeof answer === 'object';
-    if (!readsBack) for (const one of [...locks.values(), ...moves]) one.release();
-    const settling = readsBack
-      ? [
-          ...[...locks].map(([job, lock]) =>
-            lock.settle(sent.get(job) ?? lock.record, isCommitted),
-          ),
-          ...moves.map((move) => move.settle(isCommitted)),
-        ]
-      : [];
-    const settled = await Promise.allSettled(settling);
-    const states = settled.flatMap((one) => (one.status === 'fulfilled' ? one.value : []));
-    if (outcomes && (isCommitted || states.includes('applied'))) return outcomes;
-    for (const one of settled) if (one.status === 'rejected') throw one.reason;
-    if (timedOut) return timedOut;
-    if (states.includes('lost')) return 'lost';
-    // A late renewal fails the commit, through no fault of the handler.
-    if (answer === 'contended' || states.includes('changed')) return 'contended';
-    if (typeof answer !== 'object')
-      return outcomes?.some(({ kind }) => kind !== 'done') ? outcomes : 'lost';
-    if (!hasStarted) throw answer.error;
-    return executor.commitFailed(jobs, answer.error);
+    const isHeld = renews || (await keys.lock());
+    const ids = renews ? [] : jobs.map(({ documentId }) => documentId);
+    const { kind, error } = await transact({
+      rowLocked: rowLocks && {
+        records: jobs.flatMap(({ lease }) => lease ?? []),
+        cursors: streams.map(({ lease }) => lease),
+      },
+      run,
+      open: async (timed, lock) =>
+        isHeld ? transactions.transact(ids, timed, keepMs, lock, slot) : 'nothing',
+      pending,
+      unsuccessful,
+      rereads: () => !renews && streams.length === 0,
+    });
+    if (kind === 'contended' || kind === 'outdated') return 'contended';
+    if (kind !== 'failed')
+      return (kind === 'committed' && hasStarted) || (kind === 'rolledBack' && unsuccessful())
+        ? outcomes
+        : 'leaseLost';
+    if (!hasStarted) throw error;
+    return executor.commitFailed(jobs, error);
   };
 
+  const driver = { executor, clock: system.clock, timeoutMs: storeTimeoutMs, store: transactions };
   const run = async (jobs: Jobs<KeyJob>) => {
     const slot = await executor.acquire(holdsOf(jobs), jobs.length === 1);
     if ('kind' in slot) return jobs.map(() => slot);
-    const unfinished = (reason: 'inProgress' | 'leaseLost') =>
-      jobs.map(() => ({ ...outcomeOf(nack(reason, 1_000)), needsSplit: jobs.length > 1 }));
-    try {
-      let renews = transactions.allowsRenewals === true;
-      const result = await executor.repeatOnConflict(slot, async () => {
-        const before = jobs.map(({ lease }) => lease?.record());
-        const result = await transactOnce(jobs, slot, renews);
-        // The renewal itself may be the conflict.
-        if (result === 'contended' && !rowLocks)
-          renews &&= jobs.every(({ lease }, index) => lease?.record() === before[index]);
-        return result;
-      });
-      if (result === 'lost') jobs[0].isOutdated = true;
-      if (result !== 'contended') return result === 'lost' ? unfinished('leaseLost') : result;
-      meter?.record('ptk.dedup.in_progress', { consumer });
-      return unfinished('inProgress');
-    } finally {
-      slot.release();
-    }
+    let renews = transactions.allowsRenewals === true;
+    const result = await driveTransaction(driver, slot, async (transact) => {
+      const before = jobs.map(({ lease }) => lease?.record());
+      const result = await tryOnce(transact, jobs, slot, renews);
+      // The renewal itself may be the conflict.
+      if (result === 'contended' && !rowLocks)
+        renews &&= jobs.every(({ lease }, index) => lease?.record() === before[index]);
+      return result;
+    });
+    if (Array.isArray(result)) return result;
+    if (result === 'leaseLost') jobs[0].isOutdated = true;
+    else meter?.record('ptk.dedup.in_progress', { consumer });
+    const verdict = nack(result === 'leaseLost' ? result : 'inProgress', 1_000);
+    return jobs.map(() => ({ ...outcomeOf(verdict), needsSplit: jobs.length > 1 }));
   };
   return Object.assign(run, { rowLocks });
+}
+
+/** The dedup records of one try of a transaction. */
+function createKeyWrites(jobs: Jobs<KeyJob>, pending: PendingWrite[]) {
+  const writes = new Map<KeyJob, { record: DedupRecord; readonly version: Version }>();
+  return {
+    /** Pauses the renewals. @returns false if another run has taken a key */
+    async lock(): Promise<boolean> {
+      for (const job of jobs) {
+        if (!job.lease) continue;
+        const lock = await job.lease.lock();
+        if (!lock) return false;
+        const write = {
+          ...lock,
+          settle: (isCommitted: boolean) => lock.settle(write.record, isCommitted),
+        };
+        writes.set(job, write);
+        pending.push(write);
+      }
+      return true;
+    },
+    /** Whether the transaction has read the records that the leases expect. */
+    match: (markers: readonly (Stored<DedupRecord> | undefined)[]): boolean =>
+      jobs.every((job, index) => {
+        const [marker, write] = [markers[index], writes.get(job)];
+        const isOwnClaim =
+          marker?.record.state === 'running' && marker.record.runId === write?.record.runId;
+        if (!write || isOwnClaim || (marker?.version ?? 'absent') === write.version) return true;
+        job.found = marker;
+        return false;
+      }),
+    /** @param isConditional the transaction has not read the records */
+    complete: (outcomes: readonly Outcome[], keepMs: number, isConditional: boolean) =>
+      jobs.flatMap((job, index) => {
+        const [write, outcome] = [writes.get(job), outcomes[index]];
+        if (!write || !outcome) return [];
+        write.record = { ...write.record, state: 'done', result: job.resultOf(outcome) };
+        // Protection: a transaction commits only if it still holds its key.
+        return {
+          documentId: job.documentId,
+          record: write.record,
+          keepMs,
+          ...(isConditional && { expected: write.version }),
+        };
+      }),
+  };
 }

@@ -16,14 +16,12 @@ import type { dedupOptions } from './options.ts';
 import type { Replay } from './outcomes.ts';
 import type { RetryFacts } from './run.ts';
 import { senderNameOf, sentKeyOf } from './senders.ts';
-import type { HandlerTransactions } from './transactions.ts';
+import type { HandlerTransactions, Transacted } from './transactions.ts';
 
 type Work<Transaction> = (
   marker: Stored<DedupRecord> | undefined,
   transaction: Transaction,
 ) => Promise<DedupRecord | undefined>;
-type Transacted = 'committed' | 'nothing' | 'contended';
-
 /** Commits a dedup record and the handler's writes in one transaction. */
 export interface InboxStore<Transaction> {
   /**

@@ -2,6 +2,8 @@ import type { LeaseLock } from '../core/lease.ts';
 import type { Stored, Version } from '../core/ports.ts';
 import type { DedupRecord } from './decide.ts';
 
+export type Transacted = 'committed' | 'nothing' | 'contended';
+
 /** What a transaction writes after its handler. */
 export type HandlerWrites<CursorWrite> = {
   /**
@@ -64,7 +66,7 @@ export interface HandlerTransactions<Transaction, CursorWrite = unknown> {
     keepMs?: number,
     lock?: LockRecords,
     series?: object,
-  ): Promise<'committed' | 'nothing' | 'contended'>;
+  ): Promise<Transacted>;
   /** Set if `transact` accepts `lock`. */
   readonly rowLocks?: RowLocks | undefined;
   /**
@@ -76,9 +78,10 @@ export interface HandlerTransactions<Transaction, CursorWrite = unknown> {
   isBusy?(): boolean;
 }
 
-/** A cursor write that is part of a transaction. See `LeaseLock`. */
-export type CursorMove = {
-  readonly write: unknown;
+/** The write of a leased record that is part of a transaction. See `LeaseLock`. */
+export type PendingWrite = {
   release(): void;
   settle(isCommitted: boolean): ReturnType<LeaseLock<unknown>['settle']>;
 };
+
+export type CursorMove = PendingWrite & { readonly write: unknown };

@@ -13,7 +13,6 @@ import { type Options, readOptions } from '../../core/options.ts';
 import type { RecordStore } from '../../core/ports.ts';
 import { settledPut } from '../../core/records.ts';
 import { withTimeout } from '../../core/time.ts';
-import { timedTransaction } from '../../core/timed-transaction.ts';
 import {
   type DedupRecord,
   decideClaimInStream,
@@ -37,10 +36,11 @@ import {
 } from '../../dedup/inbox.ts';
 import { dedupOptions } from '../../dedup/options.ts';
 import { verdictOfRefusal } from '../../dedup/outcomes.ts';
-import { areStillHeld, withRowLocks } from '../../dedup/row-locks.ts';
 import { createClaims, dedupIdOf, type RetryFacts, unreadableRecord } from '../../dedup/run.ts';
 import { createSenderKeys } from '../../dedup/senders.ts';
 import { isCaught, reportShadowed, shadowKeyOf } from '../../dedup/shadow.ts';
+import { driveTransaction, rollback, type Transact } from '../../dedup/transaction-driver.ts';
+import type { LockRecords, PendingWrite } from '../../dedup/transactions.ts';
 import type { Slot } from '../../execution/admission.ts';
 import { notStarted, outcomeOf } from '../../execution/decide.ts';
 import { asPublicLayer } from '../../execution/executor.ts';
@@ -50,7 +50,7 @@ import { cursorKeyOf } from '../cursor.ts';
 import { createFifoHandler, type FifoHandler, requiredFifoParts } from '../fifo.ts';
 import type { FifoLayer, FifoParts } from '../options.ts';
 import type { StreamItem } from '../parking/waiting.ts';
-import type { FifoTransactions, Step, Steps, StreamOpening } from '../store.ts';
+import type { FifoTransactions, Step, Steps } from '../store.ts';
 import { streamLostError } from './failures.ts';
 import {
   commitCursor,
@@ -117,9 +117,6 @@ type Performed = {
   /** Writes an unsuccessful attempt into the dedup record, once the transaction has ended. */
   record?(outcome: Outcome): Promise<unknown>;
 };
-
-/** Thrown to roll a transaction back. */
-const rollback = new Error('rolled back: nothing to commit');
 
 /**
  * Commits each group in one transaction: the handlers' writes, their dedup records and the cursor.
@@ -238,27 +235,21 @@ export function transactionalFifoWith<Transaction>(
     };
   };
 
-  const recordIdOfHead = async (group: Group) => {
-    const key = (await group.item(0))?.work?.key;
-    const { round } = group.lease.record();
-    return key === undefined ? undefined : dedupIdOf({ consumer, key, round });
-  };
-
   /**
    * @returns `undefined` if nothing is committed, because a message was unsuccessful or the
    * messages must run one at a time
    */
-  const transactOnce = async (
+  const tryOnce = async (
+    transact: Transact,
     layer: FifoLayer,
     group: Group,
     slot: Slot,
   ): Promise<GroupEnd | 'contended' | undefined> => {
     const { executor } = layer.dedup;
     const performed: Performed[] = [];
-    let move: Awaited<ReturnType<typeof planCursorMove>>;
-    let working: Promise<unknown> | undefined;
+    const pending: (PendingWrite & { readonly end: GroupEnd })[] = [];
 
-    const work = async (steps: Steps<Transaction>) => {
+    const run = async (steps: Steps<Transaction>) => {
       const inside: Group = { ...group, item: (index) => group.item(index, true) };
       const { passed } = await performGroup(layer, inside, async (item) => {
         const [one, step]: [Performed, Step<Transaction>] = [{ item }, steps.begin()];
@@ -281,60 +272,40 @@ export function transactionalFifoWith<Transaction>(
         return one.outcome?.kind === 'done' ? outcome : undefined;
       });
       if (passed.length === 0 && performed[0]?.outcome) throw rollback;
-      move = await planCursorMove(layer, group, passed);
+      const move = await planCursorMove(layer, group, passed);
       if (!move) throw streamLostError();
+      pending.push(move);
       return move.write;
     };
-    const tracked = (steps: Steps<Transaction>) => {
-      const running = work(steps);
-      working = running.catch(() => {});
-      return running;
+    const open = async (timed: typeof run, lock?: LockRecords) => {
+      const key = lock && (await group.item(0))?.work?.key;
+      const documentId = key && dedupIdOf({ consumer, key, round: group.lease.record().round });
+      const cursorKey = cursorKeyOf(consumer, group.guard.position.stream);
+      return transactions.transact(cursorKey, timed, lock && { lock, documentId }, slot);
     };
-    const cursorKey = cursorKeyOf(consumer, group.guard.position.stream);
-    const transact = (opening?: StreamOpening) =>
-      timedTransaction(
-        system.clock,
-        timeoutMsOf(layer),
-        (timed: typeof tracked) => transactions.transact(cursorKey, timed, opening, slot),
-        tracked,
-      ).catch((error: unknown) => ({ error }));
-    const leases = { records: [], cursors: [group.lease] };
-    const answer = layer.locksRows
-      ? await withRowLocks(leases, async (lock) =>
-          transact({ lock, documentId: await recordIdOfHead(group) }),
-        )
-      : await transact();
-    const hasOtherVersion = layer.locksRows && answer === 'contended' && !working;
-    if (hasOtherVersion && !(await areStillHeld(leases))) throw streamLostError();
-    const last = performed.at(-1);
-    const unsuccessful = last?.outcome?.kind === 'done' ? undefined : last?.outcome;
-    // The database may end a transaction while its handler runs.
-    if (typeof answer === 'object')
-      slot.abandon?.(new Error('the transaction has ended', { cause: answer.error }));
-    await working;
-    // The connection is free, so another stream may use it while the cursor is read back.
-    if (answer === 'committed') slot.release();
-
-    const state = await move?.settle(answer === 'committed');
-    if (state === 'lost') throw streamLostError();
-    const isRolledBack =
-      unsuccessful?.isAbandoned || (typeof answer === 'object' && answer.error === rollback);
+    const { kind, error, unsuccessful, readBacks } = await transact({
+      rowLocked: layer.dedup.rowLocks && { records: [], cursors: [group.lease] },
+      run,
+      open,
+      pending,
+      unsuccessful: () => performed.find(({ outcome }) => outcome?.kind !== 'done')?.outcome,
+    });
+    // A run that continues needs its lease after the commit too.
+    if (kind === 'leaseLost' || (await readBacks?.[0]) === 'lost') throw streamLostError();
     // After a conflict, a handler may have failed because it read outdated data.
-    if (last && unsuccessful && (state === 'applied' || state === 'changed' || isRolledBack))
-      keepUnsuccessful(last, unsuccessful);
-    if (state === 'applied') {
+    if (kind === 'contended' || (kind === 'outdated' && !unsuccessful)) return 'contended';
+    const last = performed.at(-1);
+    if (kind !== 'failed') {
+      if (last && unsuccessful) keepUnsuccessful(last, unsuccessful);
+      if (kind !== 'committed') return undefined;
       for (const { outcome } of performed)
         if (outcome?.kind === 'done') executor.report(outcome, 'ack');
-      return move?.end;
+      return pending[0]?.end;
     }
-    if (isRolledBack || (state === 'changed' && unsuccessful)) return undefined;
-    // If the version has changed, a late lease renewal failed the commit, and no handler is at
-    // fault.
-    if (typeof answer !== 'object' || state === 'changed') return 'contended';
     const writers = unsuccessful ? performed.slice(0, -1) : performed;
     const [first = last, second] = writers.filter(({ job }) => job);
-    if (!first?.job) throw answer.error;
-    const [failure = notStarted] = executor.commitFailed([first.job], answer.error);
+    if (!first?.job) throw error;
+    const [failure = notStarted] = executor.commitFailed([first.job], error);
     // The database does not say whose write it rejected.
     if (!second) keepUnsuccessful(first, failure);
     if (last && unsuccessful?.kind === 'failed') keepUnsuccessful(last, unsuccessful);
@@ -353,19 +324,20 @@ export function transactionalFifoWith<Transaction>(
     if (layer.locksRows) await group.readAhead();
     const slot = await layer.dedup.executor.acquire([group.hold]);
     if ('kind' in slot) return withoutTransaction(async () => slot);
-    const transact = async () => {
-      const once = () => transactOnce(layer, group, slot);
-      const end = await layer.dedup.executor.repeatOnConflict(slot, once);
-      if (end !== 'contended') return end;
+    const driver = {
+      executor: layer.dedup.executor,
+      clock: system.clock,
+      timeoutMs: timeoutMsOf(layer),
+    };
+    const end = await driveTransaction(driver, slot, (transact) =>
+      tryOnce(transact, layer, group, slot),
+    );
+    if (end === 'contended')
       throw new ToolkitError(
         'IN_PROGRESS',
         'every attempt to commit conflicted with another transaction',
       );
-    };
-    return (
-      (await transact().finally(slot.release)) ??
-      (head?.unsuccessful && withoutTransaction(head.unsuccessful))
-    );
+    return end ?? (head?.unsuccessful && withoutTransaction(head.unsuccessful));
   };
 
   return (keys) => {
