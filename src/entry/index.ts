@@ -139,18 +139,18 @@ export type { StreamStatus } from '../shared/fifo/commands/status.ts';
 export type { Cursor } from '../shared/fifo/cursor.ts';
 export {
   /** @deprecated Internal; exported only for backward compatibility. */ decideSequence,
-} from '../shared/fifo/decide.ts';
+} from '../shared/fifo/decide-sequence.ts';
 export { createFifo, type FifoHandler } from '../shared/fifo/fifo.ts';
+export {
+  /** @deprecated Use `ptk.subscribe` with `transaction: true`. */ createInboxFifo,
+} from '../shared/fifo/inbox-fifo.ts';
 export type { Gaps, Lane } from '../shared/fifo/options.ts';
 export {
   type FifoParts,
   /** @deprecated The low-level reference lists the defaults and ranges. */ fifoOptions,
 } from '../shared/fifo/options.ts';
-export type { Sweep } from '../shared/fifo/parking/sweep.ts';
-export {
-  /** @deprecated Use `ptk.subscribe` with `transaction: true`. */ createInboxFifo,
-  /** @deprecated Use `ptk.subscribe` with `transaction: true`. */ type InboxFifoParts,
-} from '../shared/fifo/run/inbox-fifo.ts';
+export type { Sweep } from '../shared/fifo/parking/sweep-stream.ts';
+export type { InboxFifoParts } from '../shared/fifo/run/transactional.ts';
 export type {
   CursorWrite,
   FifoStore,

@@ -3,7 +3,7 @@ import type { Protection } from '../../planting/protection.ts';
 
 /** The protections of the commands for a whole subscription, and of blocked streams. */
 export const outageProtections: readonly Protection[] = [
-  { name: 'a blocked stream retries slowly', bug: remove },
+  { name: 'a blocked stream retries slowly', bug: setValue('undefined') },
   { name: 'a stream that a command unblocks is swept even if the command dies', bug: remove },
   { name: 'a rejected entry keeps its body until its dead letter is stored', bug: skipAwait },
   // Pause

@@ -6,7 +6,7 @@ import type { Protection } from '../../planting/protection.ts';
  */
 export const retriesProtections: readonly Protection[] = [
   { name: 'a duplicate waits for the retry of its message', bug: setValue('0') },
-  { name: 'a parked message waits for its retry', bug: remove },
+  { name: 'a parked message waits for its retry', bug: setValue('undefined') },
   { name: 'the back-off doubles', bug: force(true) },
   { name: 'a subscription without a policy gets a back-off', bug: setValue('false') },
   {

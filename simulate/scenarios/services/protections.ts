@@ -37,7 +37,7 @@ export const servicesProtections: readonly Protection[] = [
   { name: 'a key that recurs after a restore blocks its stream', bug: setValue('false') },
   {
     name: 'a message whose position is taken after a restore is not dropped',
-    bug: setValue("'parked'"),
+    bug: setValue('parked'),
   },
   {
     name: 'a misplaced message is removed only once it is stored elsewhere or done',
@@ -54,7 +54,10 @@ export const servicesProtections: readonly Protection[] = [
   },
   { name: 'a rolled-back message does not run once its replacement has started', bug: remove },
   // Expiry
-  { name: 'a stream that changes its name waits for its earlier messages', bug: remove },
+  {
+    name: 'a stream that changes its name waits for its earlier messages',
+    bug: setValue('undefined'),
+  },
   {
     name: 'a message that is published days late reports its late predecessors',
     bug: setValue('undefined'),

@@ -9,7 +9,7 @@ import type { DeadLetters } from '../../shared/core/ports.ts';
 import { withTimeout } from '../../shared/core/time.ts';
 import { createFifoCommands, type FifoCommands } from '../../shared/fifo/commands/commands.ts';
 import type { FifoCommandParts } from '../../shared/fifo/commands/context.ts';
-import type { StartAt } from '../../shared/fifo/decide.ts';
+import type { StartAt } from '../../shared/fifo/cursor.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import { diagnoseStream } from '../../shared/operations/diagnosis/read-stream.ts';
 import type { RunningSubscription } from '../consume/subscription.ts';

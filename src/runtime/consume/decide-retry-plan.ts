@@ -3,7 +3,7 @@ import { readOptions } from '../../shared/core/options.ts';
 import { defaultBackOff, type RetryPolicy } from '../../shared/core/retry-policy.ts';
 import { dedupOptions } from '../../shared/dedup/options.ts';
 import type { BackOff, RetryPlan } from '../../shared/execution/retry-plan.ts';
-import { retryBackOffMs } from '../../shared/fifo/decide.ts';
+import { retryBackOffMs } from '../../shared/fifo/decide-state.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { KnownSubscription } from '../context/resources.ts';

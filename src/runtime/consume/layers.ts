@@ -4,12 +4,7 @@ import { invalid } from '../../shared/core/errors.ts';
 import { type Options, readOptions } from '../../shared/core/options.ts';
 import type { RetryPolicy } from '../../shared/core/retry-policy.ts';
 import { createTransactionalRun, strategyOf } from '../../shared/dedup/commit.ts';
-import {
-  createKeyLayer,
-  type DedupParts,
-  type KeyLayerOptions,
-  type KeyRules,
-} from '../../shared/dedup/dedup.ts';
+import { createKeyLayer, type DedupParts, type KeyLayerOptions, type KeyRules } from '../../shared/dedup/dedup.ts';
 import { notingLongRuns } from '../../shared/dedup/long-runs.ts';
 import { notingOpenRuns } from '../../shared/dedup/open-runs.ts';
 import { dedupOptions } from '../../shared/dedup/options.ts';
@@ -18,12 +13,12 @@ import { withoutDedup } from '../../shared/dedup/without-dedup.ts';
 import type { Executor } from '../../shared/execution/executor.ts';
 import type { RetryPlan } from '../../shared/execution/retry-plan.ts';
 import { createBatches } from '../../shared/fifo/batch/batches.ts';
-import { createLineRun } from '../../shared/fifo/batch/line.ts';
+import { runInBatches } from '../../shared/fifo/batch/line.ts';
 import type { BatchLimits } from '../../shared/fifo/batch/options.ts';
 import { createFifoHandler, type FifoHandler } from '../../shared/fifo/fifo.ts';
 import { fifoOptions, type Gaps, type RuntimeFifoParts } from '../../shared/fifo/options.ts';
-import { transactionalFifoWith } from '../../shared/fifo/run/inbox-fifo.ts';
-import { createRun } from '../../shared/fifo/run/run.ts';
+import { runWithoutTransaction } from '../../shared/fifo/run/run.ts';
+import { transactionalFifoWith } from '../../shared/fifo/run/transactional.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { type DeadLetterRoute, loggingDeadLetters } from '../context/dead-letters.ts';
 import { gapsOf } from './gaps.ts';
@@ -102,7 +97,7 @@ export async function keyLayerOf<Transaction>(
     meter,
     retryFacts,
     ...keys,
-    plan,
+    retryPlan: plan,
     options: readOptions(dedupOptions, dedup, config.tuning),
   };
   if (mode === 'off') return { parts, keys: withoutDedup(consumer, executor) };
@@ -162,8 +157,8 @@ export async function createConsumer<Transaction>(
     bursts: fifo.options?.holdMessages === undefined ? config.preset.bursts : 'park',
     options: readOptions(fifoOptions, fifo.options, config.tuning),
   };
-  if (batches) return createFifoHandler(fifoParts)((layer) => createLineRun(layer, batches), keys);
-  if (!inStream) return createFifoHandler(fifoParts)(createRun, keys);
+  if (batches) return createFifoHandler(fifoParts)(runInBatches(batches), keys);
+  if (!inStream) return createFifoHandler(fifoParts)(runWithoutTransaction, keys);
   return transactionalFifoWith({
     ...fifoParts,
     shadow: lease?.shadow,

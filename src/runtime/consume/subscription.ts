@@ -1,12 +1,7 @@
 import { longestRetentionSeconds } from '../../shared/backends/google/safe-resources.ts';
 import { pullOptions } from '../../shared/backends/transports/pull.ts';
 import { queueKeyOf } from '../../shared/backends/transports/pull-ordering.ts';
-import {
-  checkFifoSubscription,
-  checkStreamAttempts,
-  checkSubscription,
-  type SubscriptionFacts,
-} from '../../shared/backends/transports/subscription.ts';
+import { checkFifoSubscription, checkStreamAttempts, checkSubscription, type SubscriptionFacts } from '../../shared/backends/transports/subscription.ts';
 import { invalid } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import { attribute, fullSubscriptionName, type Message } from '../../shared/core/message.ts';
@@ -19,13 +14,10 @@ import { dedupOptions } from '../../shared/dedup/options.ts';
 import type { Admission } from '../../shared/execution/admission.ts';
 import type { UserHandler } from '../../shared/execution/executor.ts';
 import type { Pass } from '../../shared/execution/scheduling/request-driver.ts';
-import {
-  likelyRetention,
-  likelyRetentionOfFunction,
-} from '../../shared/failures/dead-letters/decide.ts';
+import { likelyRetention, likelyRetentionOfFunction } from '../../shared/failures/dead-letters/decide.ts';
 import type { BatchLimits } from '../../shared/fifo/batch/options.ts';
 import type { Handover } from '../../shared/fifo/options.ts';
-import type { Sweep } from '../../shared/fifo/parking/sweep.ts';
+import type { Sweep } from '../../shared/fifo/parking/sweep-stream.ts';
 import type { WorkerActivity } from '../../shared/operations/services/activity.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { deadLettersOf, retryPartsOf } from '../context/dead-letters.ts';

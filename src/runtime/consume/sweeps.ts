@@ -4,7 +4,7 @@ import { recheckTimeOf } from '../../shared/delay/decide-wake-ups.ts';
 import type { DueSource } from '../../shared/execution/scheduling/due-source.ts';
 import type { Driver } from '../../shared/execution/scheduling/leased-runner.ts';
 import type { FifoHandler } from '../../shared/fifo/fifo.ts';
-import type { Sweep } from '../../shared/fifo/parking/sweep.ts';
+import type { Sweep } from '../../shared/fifo/parking/sweep-stream.ts';
 import type { RuntimeContext } from '../context/context.ts';
 
 /** While nothing is parked, a sweep only covers a listener that has stopped responding. */

@@ -177,6 +177,9 @@ const maxRecent = 20;
 /** Whether a process may keep many such cursors in memory. */
 export const isSmall = ({ skipped }: Partial<Cursor>): boolean => (skipped?.length ?? 0) <= 100;
 
+/** Where a consumer starts in a stream that it has not seen. */
+export type StartAt = number | 'firstSeen';
+
 /** A consumer's position before its first message. */
 export const freshCursor = (epoch: number, start: number): Cursor => ({
   v: 1,
@@ -414,7 +417,7 @@ export const withStreamBlocked = (
 
 /** What remains of a block once the head is done: a diversion, or the wait of a newer epoch. */
 export const blockAfterHead = (blocked: Blocked | null): Blocked | null =>
-  blocked?.reason === 'attempts' && blocked.lane === undefined ? null : blocked;
+  isBlockedAtHead({ blocked }) ? null : blocked;
 
 /** Blocks messages of a newer epoch until an operator decides how to end the current epoch. */
 export const heldByEpoch = (
@@ -475,6 +478,10 @@ export function passedOver(cursor: Cursor, writeId: string, last: number, origin
   };
   return hasHandledNone ? { ...placed, start: last + 1, skipped: [] } : placed;
 }
+
+/** Whether the next message has used up its attempts, and no message may pass it. */
+export const isBlockedAtHead = ({ blocked }: Pick<Cursor, 'blocked'>): boolean =>
+  blocked?.reason === 'attempts' && blocked.lane === undefined;
 
 /** Whether the stream's messages go to a diversion topic. */
 export const isDiverted = ({ blocked }: Pick<Cursor, 'blocked'>): boolean =>

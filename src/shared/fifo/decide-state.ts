@@ -1,9 +1,15 @@
+import { exponentialBackOff } from '../core/back-off.ts';
 import type { Stored } from '../core/ports.ts';
-import type { Cursor } from './cursor.ts';
-import { restOfWaitMs, retryBackOffMs, streamLeaseRemainingMs } from './decide.ts';
+import type { BackOff } from '../execution/retry-plan.ts';
+import { type Cursor, isDiverted } from './cursor.ts';
+import { restOfWaitMs, streamLeaseRemainingMs } from './decide.ts';
 import type { StreamPosition } from './store.ts';
 
 export type StreamState = 'idle' | 'held' | 'blocked' | 'diverted' | 'waiting';
+
+/** 1 s, doubled after each failure, 10 min at most: ten attempts take 511 s. */
+export const retryBackOffMs: BackOff = (attempts) =>
+  exponentialBackOff(attempts - 1, 1_000, 600_000);
 
 /**
  * When the next message of a stream is retried, by the store's clock; `undefined` if it has neither
@@ -32,4 +38,42 @@ export function streamState(
   if (streamLeaseRemainingMs(current) > 0) return 'held';
   const hasGap = lowest !== undefined && (lowest.epoch !== epoch || lowest.seq > last + 1);
   return hasGap || streamRetryAtMs(current) !== undefined ? 'waiting' : 'idle';
+}
+
+/**
+ * Pub/Sub redelivers a nacked message within 600 s. A message whose handler has started counts as
+ * missing only long after that.
+ */
+const longestRetryMs = 1_800_000;
+
+/** Whether the next message has arrived and failed, so a redelivery is expected. */
+export const isAwaitingRedelivery = (
+  { attempts, started, last }: Cursor,
+  waitingMs: number,
+): boolean => (attempts > 0 || started > last) && waitingMs < longestRetryMs;
+
+/**
+ * Why `resume` cannot run the next message, given that it is not parked.
+ * @param hasParked whether other messages of the stream are
+ */
+export function resumeWarningOf(
+  { record: cursor, writtenAtMs, nowMs }: Stored<Cursor>,
+  hasParked: boolean,
+): string | undefined {
+  const next = cursor.last + 1;
+  if (isDiverted(cursor)) return undefined;
+  if (isAwaitingRedelivery(cursor, nowMs - writtenAtMs))
+    return `Sequence number ${next} did not run, because only Pub/Sub has it. Pub/Sub redelivers it within 10 minutes of its failure; its attempts now count from 0.`;
+  const isAwaited = isAwaitingRedelivery(cursor, 0) || (hasParked && !cursor.blocked);
+  return isAwaited
+    ? `Sequence number ${next} did not run, because it is missing. The status of the stream says why.`
+    : undefined;
+}
+
+/** How long the head message has been running or failing. A stored wait does not count. */
+export function triedMs(current: Stored<Cursor>): number {
+  const { record, nowMs } = current;
+  const restMs = restOfWaitMs(current);
+  if (restMs !== undefined) return Math.max(-restMs, 0);
+  return record.tried?.seq === record.last + 1 ? Math.max(nowMs - record.tried.sinceMs, 0) : 0;
 }

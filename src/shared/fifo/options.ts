@@ -3,18 +3,18 @@ import type { Message } from '../core/message.ts';
 import { type Options, type OptionTable, storeTimeout } from '../core/options.ts';
 import type { Clock, DeadLetters, Publisher, Stored } from '../core/ports.ts';
 import type { RetryPolicy } from '../core/retry-policy.ts';
+import { createTimedOutClaims } from '../core/timed-out-claims.ts';
 import type { Wait } from '../core/wait.ts';
 import type { KeyLayer } from '../dedup/dedup.ts';
 import type { DelayRecord } from '../delay/ledger.ts';
 import type { BackOff, RetryPlan } from '../execution/retry-plan.ts';
 import type { Entry } from '../outbox/decide.ts';
 import type { StreamStore } from '../outbox/store.ts';
-import type { Cursor } from './cursor.ts';
-import type { StartAt } from './decide.ts';
+import type { Cursor, StartAt } from './cursor.ts';
 import type { Directive } from './directives/decide.ts';
 import type { Membership } from './joining/membership.ts';
-import type { LocalDeliveries } from './parking/waiting.ts';
-import type { Peers } from './run/peers.ts';
+import type { LocalDeliveries } from './parking/local-deliveries.ts';
+import type { Peers } from './parking/peers.ts';
 import type { FifoStore, StreamPosition } from './store.ts';
 
 export const fifoOptions = {
@@ -174,7 +174,7 @@ export type RuntimeFifoParts = FifoParts & {
   readonly handover?: Handover | undefined;
   readonly database?: OwnDatabase | undefined;
   /** By default, the plan follows `retry`, `backOffMs`, `wake` and the attempt limits. */
-  readonly plan?: RetryPlan;
+  readonly retryPlan?: RetryPlan;
   /** What operators have ordered for the subscription. */
   readonly directive?: (() => Directive) | undefined;
   /** The pull's `maxExtensionMs`. */
@@ -306,7 +306,9 @@ export type Lane = { readonly publisher: Publisher; readonly topic: string };
  */
 export type FifoLayer = Options<typeof fifoOptions> &
   Omit<RuntimeFifoParts, 'backOffMs' | 'retry' | 'options'> &
-  Required<Pick<RuntimeFifoParts, 'plan' | 'early' | 'onPoison' | 'startAt'>> & {
+  Required<Pick<FifoParts, 'early' | 'onPoison' | 'startAt'>> & {
+    readonly plan: RetryPlan;
+    readonly timedOutClaims: ReturnType<typeof createTimedOutClaims<Cursor>>;
     readonly clock: Clock;
     readonly telemetry: Telemetry;
     readonly dedup: KeyLayer;

@@ -14,7 +14,8 @@ import {
 import type { Handler } from '../../../src/shared/core/delivery.ts';
 import type { System } from '../../../src/shared/core/ports.ts';
 import type { InboxContext } from '../../../src/shared/dedup/inbox.ts';
-import { createInboxFifo, type InboxFifoParts } from '../../../src/shared/fifo/run/inbox-fifo.ts';
+import { createInboxFifo } from '../../../src/shared/fifo/inbox-fifo.ts';
+import type { InboxFifoParts } from '../../../src/shared/fifo/run/transactional.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import type { Databases } from '../../support/databases/firestore-databases.ts';
 import { sequencing } from '../../support/setups/emulator-sequencing.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test, vi } from 'vitest';
-import { retryBackOffMs } from '../../../src/shared/fifo/decide.ts';
+import { retryBackOffMs } from '../../../src/shared/fifo/decide-state.ts';
 import type { GapEntry } from '../../../src/shared/fifo/options.ts';
 import { recordingPublisher } from '../../support/fakes/recording-publisher.ts';
 import {

@@ -1,26 +1,23 @@
 import { describe, expect, test } from 'vitest';
-import type { Cursor } from '../../../src/shared/fifo/cursor.ts';
+import { type Arrival, arrivalOf } from '../../../src/shared/fifo/arrival.ts';
 import {
   advancedTo,
+  type Cursor,
   failed,
   freshCursor,
   inEpoch,
   keptFor,
   placedAt,
   replayedFrom,
+  type StartAt,
   skippedNext,
   withLeaseReleased,
   withStreamBlocked,
 } from '../../../src/shared/fifo/cursor.ts';
-import {
-  type Arrival,
-  arrivalOf,
-  decideNewEpoch,
-  decideSequence,
-  earlyRetryMs,
-  resumeWarningOf,
-  type StartAt,
-} from '../../../src/shared/fifo/decide.ts';
+import { decideSequence } from '../../../src/shared/fifo/decide-sequence.ts';
+import { resumeWarningOf } from '../../../src/shared/fifo/decide-state.ts';
+import { earlyRetryMs } from '../../../src/shared/fifo/parking/decide-wait.ts';
+import { decideNewEpoch } from '../../../src/shared/fifo/reconcile/decide.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 
 const cursor = (changes: Partial<Cursor> = {}): Cursor => ({

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { deltaBehindRun } from '../../../src/shared/fifo/decide.ts';
+import { deltaBehindRun } from '../../../src/shared/fifo/parking/decide-peers.ts';
 
 const held = { rev: 1, epoch: 5, last: 3, runId: 'a', opId: '', leaseMs: 9, blocked: null };
 const source = { origin: 'aaaaaaaaaaaa', stamp: 900, previous: 800 };

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Message } from '../../../src/shared/core/message.ts';
-import { createLocalDeliveries } from '../../../src/shared/fifo/parking/waiting.ts';
+import { createLocalDeliveries } from '../../../src/shared/fifo/parking/local-deliveries.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { gate, manualSystem } from '../../support/time/manual-system.ts';
 

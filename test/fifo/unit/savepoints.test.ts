@@ -3,8 +3,8 @@ import { deadLetter, type Handler, nack } from '../../../src/shared/core/deliver
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import type { InboxContext } from '../../../src/shared/dedup/inbox.ts';
+import { createInboxFifo } from '../../../src/shared/fifo/inbox-fifo.ts';
 import type { FifoParts } from '../../../src/shared/fifo/options.ts';
-import { createInboxFifo } from '../../../src/shared/fifo/run/inbox-fifo.ts';
 import { parkedFor } from '../../../src/shared/fifo/store.ts';
 import type { Entry } from '../../../src/shared/outbox/decide.ts';
 import { createOutbox } from '../../../src/shared/outbox/outbox.ts';

@@ -4,19 +4,11 @@ import type { BatchOrderGate, Line } from '../../dedup/strategy.ts';
 import { notStarted, outcomeOf } from '../../execution/decide.ts';
 import type { Outcome } from '../../execution/job.ts';
 import type { FifoLayer } from '../options.ts';
-import type { StreamItem } from '../parking/waiting.ts';
+import { commitCursor, planCursorMove } from '../run/commit.ts';
 import type { SequenceDone } from '../run/failures.ts';
-import {
-  commitCursor,
-  createRunBy,
-  type Group,
-  type GroupEnd,
-  isPlaceholder,
-  mayRun,
-  performGroup,
-  planCursorMove,
-  type RunStream,
-} from '../run/run.ts';
+import { type Group, type GroupEnd, isPlaceholder, mayRun, performGroup } from '../run/group.ts';
+import { type RunStream, runStream } from '../run/run.ts';
+import type { StreamItem } from '../stream-item.ts';
 import type { Batches } from './batches.ts';
 
 type LineParts = {
@@ -196,9 +188,9 @@ const longestBatchMs = 60_000;
  * Runs a stream in groups of up to the batch size. A message that has failed or is a suspect is a
  * group of its own, and the groups after it double.
  */
-export const createLineRun =
-  (layer: FifoLayer, batches: Batches): RunStream =>
-  (turn, guard) => {
+export const runInBatches =
+  (batches: Batches): RunStream =>
+  (layer, turn, guard) => {
     let size = batches.size;
     /** The next message may have been in the same crash. */
     let followsSuspect = false;
@@ -207,7 +199,7 @@ export const createLineRun =
     const isParked =
       turn.isParked ||
       layer.deliveries.mayHaveParked({ ...turn.position, seq: turn.position.seq + 1 });
-    return createRunBy(layer, (group) => {
+    return runStream(layer, { ...turn, isParked }, guard, (group) => {
       const isAlone =
         followsSuspect ||
         group.hold.phase === 'suspect' ||
@@ -219,5 +211,5 @@ export const createLineRun =
         followsSuspect = true;
       });
       return ended.finally(layer.deliveries.moving(turn.position.stream, longestBatchMs));
-    })({ ...turn, isParked }, guard);
+    });
   };

@@ -2,28 +2,13 @@ import type { Diagnosis } from '../../core/diagnosis.ts';
 import { attribute, streamSourceOf } from '../../core/message.ts';
 import { withGuardedObservers } from '../../core/observers.ts';
 import type { Stored } from '../../core/ports.ts';
-import {
-  type Cursor,
-  cursorOf,
-  freshCursor,
-  inEpoch,
-  placedAt,
-  replayedFrom,
-  resumed,
-  skippedNext,
-} from '../cursor.ts';
+import { type Cursor, cursorOf, freshCursor, inEpoch, placedAt, replayedFrom, resumed, skippedNext } from '../cursor.ts';
 import { readCursor, readParked } from '../cursor-access.ts';
-import { resumeWarningOf } from '../decide.ts';
+import { resumeWarningOf } from '../decide-state.ts';
 import { decideSkipAfterRestore } from '../restore/decide-restore.ts';
 import type { StreamPosition } from '../store.ts';
 import { asideNameOf, cursorNameOf, cursorNamesOf } from '../stream-names.ts';
-import {
-  type CommandPlan,
-  changeCursor,
-  holdsAsideMessages,
-  skippingNext,
-  wakeStream,
-} from './change-cursor.ts';
+import { type CommandPlan, changeCursor, holdsAsideMessages, skippingNext, wakeStream } from './change-cursor.ts';
 import { commandContextOf, type FifoCommandParts } from './context.ts';
 import { createStatusReader, type StreamStatus } from './status.ts';
 

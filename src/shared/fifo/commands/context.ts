@@ -4,7 +4,7 @@ import { type Options, readOptions } from '../../core/options.ts';
 import type { DeadLetters, Log, System } from '../../core/ports.ts';
 import { withStoreTimeouts } from '../../core/time.ts';
 import { fifoOptions } from '../options.ts';
-import type { Sweep } from '../parking/sweep.ts';
+import type { Sweep } from '../parking/sweep-stream.ts';
 import type { FifoStore } from '../store.ts';
 
 export type FifoCommandParts = {

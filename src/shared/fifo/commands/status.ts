@@ -4,8 +4,8 @@ import { isReadable } from '../../core/records.ts';
 import { forEachConcurrently } from '../../core/time.ts';
 import { type Blocked, type Cursor, cursorOf, freshCursor } from '../cursor.ts';
 import { readCursor } from '../cursor-access.ts';
-import { streamLeaseRemainingMs, triedMs } from '../decide.ts';
-import { streamRetryAtMs, streamState } from '../decide-state.ts';
+import { streamLeaseRemainingMs } from '../decide.ts';
+import { triedMs, streamRetryAtMs, streamState } from '../decide-state.ts';
 import type { StreamPosition } from '../store.ts';
 import type { CommandContext } from './context.ts';
 

@@ -3,14 +3,9 @@ import type { StreamSource } from '../../core/message.ts';
 import type { Log, Stored } from '../../core/ports.ts';
 import { type Cursor, cursorOf, isDiverted, skippedNext } from '../cursor.ts';
 import { readCursor, writeCursor } from '../cursor-access.ts';
-import {
-  gapBackOffMs,
-  isAwaitingRedelivery,
-  isDueAgain,
-  longestGapBackOffMs,
-  streamLeaseRemainingMs,
-  triedMs,
-} from '../decide.ts';
+import { gapBackOffMs, isDueAgain, longestGapBackOffMs } from './decide-back-off.ts';
+import { isAwaitingRedelivery, triedMs } from '../decide-state.ts';
+import { streamLeaseRemainingMs } from '../decide.ts';
 import type { FifoLayer, Gaps } from '../options.ts';
 import type { StreamPosition } from '../store.ts';
 import { publishedNameOf } from '../stream-names.ts';

@@ -1,8 +1,9 @@
 import { type Context, extendContext, orderingOf, type Verdict } from '../../core/delivery.ts';
-import type { Message } from '../../core/message.ts';
-import { type Cursor, cursorKeyOf } from '../cursor.ts';
+import type { Cursor } from '../cursor.ts';
+import { readParked } from '../cursor-access.ts';
 import type { FifoLayer } from '../options.ts';
 import type { StreamPosition } from '../store.ts';
+import type { Positioned } from '../stream-item.ts';
 import { wasPassedAsFiltered } from './decide-filtered.ts';
 
 /**
@@ -19,10 +20,7 @@ export const isLateMessage = (
 /** Runs a late message like a message without a stream. Its key keeps it from running twice. */
 export async function runLateMessage(
   { dedup, log }: FifoLayer,
-  {
-    position: { stream, seq },
-    message,
-  }: { readonly position: StreamPosition; readonly message: Message },
+  { position: { stream, seq }, message }: Positioned,
   context: Context,
   round = 0,
 ): Promise<Verdict> {
@@ -47,9 +45,8 @@ export async function runParkedLateMessage(
   position: StreamPosition,
   context: Context,
 ): Promise<Verdict | undefined> {
-  const { consumer, store, deadLetters } = layer;
-  const key = cursorKeyOf(consumer, position.stream);
-  const { cursor, parked: message, parkedVersion } = await store.look(key, position);
+  const { store, deadLetters } = layer;
+  const { cursor, parked: message, parkedVersion } = await readParked(layer, position);
   if (!message || !isLateMessage(layer, cursor?.record, position)) return undefined;
   const verdict = await runLateMessage(layer, { position, message }, context, cursor?.record.round);
   if (verdict.kind === 'deadLetter') await deadLetters.publish(message, verdict);

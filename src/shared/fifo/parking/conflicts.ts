@@ -8,20 +8,15 @@ import { dedupOptions } from '../../dedup/options.ts';
 import type { Evidence } from '../../dedup/outcomes.ts';
 import { dedupIdOf, type KeyedWork } from '../../dedup/run.ts';
 import { readKeyOf } from '../../dedup/senders.ts';
+import { arrivalOf, haveOtherSources, isReused } from '../arrival.ts';
 import { type Cursor, type CursorSource, cursorOf } from '../cursor.ts';
-import {
-  arrivalOf,
-  compareWithRecent,
-  type FifoDecision,
-  haveOtherSources,
-  isConflictBehind,
-  isReused,
-} from '../decide.ts';
 import type { FifoLayer } from '../options.ts';
+import type { Passed } from '../reconcile/decide.ts';
 import { needsDedupRecord, restoreOfOrigin } from '../restore/decide-restore.ts';
 import { cursorOfMessage } from '../restore/origins.ts';
 import type { StreamPosition } from '../store.ts';
-import type { StreamItem } from './waiting.ts';
+import type { Positioned, StreamItem } from '../stream-item.ts';
+import { compareWithRecent, isConflictBehind } from './decide-conflicts.ts';
 
 // A publisher whose database was restored assigns sequence numbers again, possibly with the same
 // keys. Such a message must not pass as a duplicate, even if it has no source that shows this.
@@ -89,38 +84,27 @@ export async function restoreInStreamOfKey(
 }
 
 /**
- * The dead letter for a message that has lost its position. A restore also takes the position of
- * messages that were handled before it, and their duplicates are only acked.
+ * The dead letter for a message behind the cursor, unless the message is a duplicate.
  * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE
  */
-export async function deadLetterOfLost(
+export async function deadLetterOfPassed(
   layer: FifoLayer,
-  { reason, detail }: Extract<FifoDecision, { kind: 'lost' }>,
+  { position, message }: Positioned,
+  { letter }: Passed,
   stored: Cursor | undefined,
-  message: Message,
 ): Promise<DeadLetter | undefined> {
   const work = validWorkOf(message, layer.dedup.rules);
-  const isRolledBack = reason === 'sequenceReused' || reason === 'oldEpoch';
-  const cursor =
-    stored && isRolledBack && streamSourceOf(message) && cursorOf(stored, 'of the stream');
-  if (cursor && (await isRecordedAsDone(layer, cursor, { message, work }))) return undefined;
-  return deadLetter(reason, detail) as DeadLetter;
-}
-
-/**
- * The dead letter for a message behind the cursor that differs from the message which had its
- * sequence number. The dedup record is read only if the cursor cannot confirm a duplicate.
- * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE
- */
-export async function conflictWithPassed(
-  layer: FifoLayer,
-  stored: Cursor | undefined,
-  position: StreamPosition,
-  message: Message,
-): Promise<DeadLetter | undefined> {
-  const work = validWorkOf(message, layer.dedup.rules);
-  if (!stored || !work) return undefined;
+  if (!stored || !work) return letter;
   const cursor = cursorOf(stored, 'of the stream');
+  if (letter) {
+    // A restore also rolls back messages that were handled, and their duplicates are only acked.
+    const isRolledBack =
+      ['sequenceReused', 'oldEpoch'].includes(letter.reason) && streamSourceOf(message);
+    return isRolledBack && (await isRecordedAsDone(layer, cursor, { message, work }))
+      ? undefined
+      : letter;
+  }
+  // The dedup record is read only if the cursor cannot confirm a duplicate.
   const byCursor = compareWithRecent(cursor, position, work);
   const { store, rules } = layer.dedup;
   const ttlMs = store ? readOptions(dedupOptions, rules.options).ttlSeconds * 1_000 : 0;

@@ -10,12 +10,16 @@ import { dedupOptions } from '../../dedup/options.ts';
 import { recordIdsOf } from '../../dedup/senders.ts';
 import type { FifoLayer } from '../options.ts';
 import type { StreamPosition } from '../store.ts';
+import type { Listed, Lowest, WorkLimit } from '../stream-item.ts';
 
 const checksPerTtl = 16;
 /** A record may have been written under a shorter TTL than the current one. */
 const longestIntervalMs = 12 * 3_600_000;
 const pageSize = 20;
 const rememberedStreams = 100_000;
+
+/** How long a check took, and the longest time until the stream's next sweep. */
+export type DuplicateCheck = { readonly tookMs: number; nextInMs(): number };
 
 /**
  * A parked message may repeat the key of a finished message, and wait for longer than that key is
@@ -45,45 +49,56 @@ export function createDuplicateCheck(layer: FifoLayer) {
     }
   };
 
-  const periodStartMs = (sinceMs: number) =>
-    sinceMs + Math.floor(Math.max(clock.nowMs() - sinceMs, 0) / everyMs) * everyMs;
-
-  return {
-    /**
-     * @param sinceMs when the stream began to wait
-     * @param dueAtMs when the lowest message was due for this sweep, if known. Every sweep moves
-     * it, so it shows whether another process has swept the stream in this period.
-     */
-    isDue(stream: string, sinceMs: number, parkedAtMs: number, dueAtMs = 0): boolean {
-      const { atMs = 0, next } = checks.get(stream) ?? {};
-      const fromMs = periodStartMs(sinceMs);
-      const sweptAtMs = parkedAtMs < fromMs ? dueAtMs - sweepAfterMs : 0;
-      return Boolean(records && (next || Math.max(sinceMs, atMs, sweptAtMs) < fromMs));
-    },
-    /** The longest time until the stream's next sweep. */
-    nextInMs: (stream: string, sinceMs: number): number =>
-      checks.get(stream)?.next ? sweepAfterMs : periodStartMs(sinceMs) + everyMs - clock.nowMs(),
-    async run(lowest: StreamPosition, round: number | undefined, mayContinue: () => boolean) {
-      const { stream } = lowest;
-      if (!store.lowestFrom)
-        warnOnce(
-          log,
-          'a duplicate that is parked behind a gap may outlast its dedup record and run again: implement lowestFrom in the FifoStore',
+  const extendAll = async ({ position: lowest, cursor }: Lowest, { mayContinue }: WorkLimit) => {
+    const { stream } = lowest;
+    if (!store.lowestFrom)
+      warnOnce(
+        log,
+        'a duplicate that is parked behind a gap may outlast its dedup record and run again: implement lowestFrom in the FifoStore',
+      );
+    let next: StreamPosition | undefined = checks.get(stream)?.next ?? lowest;
+    const atMs = clock.nowMs();
+    try {
+      while (next && mayContinue()) {
+        const page = await store.ahead(next, pageSize);
+        await Promise.all(
+          page.map((message) => extend(message, cursor?.record.round).catch(skipUnreadable)),
         );
-      let next: StreamPosition | undefined = checks.get(stream)?.next ?? lowest;
-      const atMs = clock.nowMs();
-      try {
-        while (next && mayContinue()) {
-          const page = await store.ahead(next, pageSize);
-          await Promise.all(page.map((message) => extend(message, round).catch(skipUnreadable)));
-          const end: StreamPosition = { ...next, seq: next.seq + Math.max(page.length, 1) };
-          next = page.length === pageSize ? end : await store.lowestFrom?.(end);
-        }
-      } catch (error) {
-        log.warn({ stream, reason: textOf(error) }, 'parked messages not checked for duplicates');
+        const end: StreamPosition = { ...next, seq: next.seq + Math.max(page.length, 1) };
+        next = page.length === pageSize ? end : await store.lowestFrom?.(end);
       }
-      checks.set(stream, { atMs, next });
-    },
+    } catch (error) {
+      log.warn({ stream, reason: textOf(error) }, 'parked messages not checked for duplicates');
+    }
+    checks.set(stream, { atMs, next });
+  };
+
+  return async (
+    lowest: Lowest,
+    sweep: WorkLimit & { readonly listed?: Listed },
+  ): Promise<DuplicateCheck> => {
+    const {
+      position: { stream, epoch, seq },
+      message,
+      parkedAtMs,
+    } = lowest;
+    const { listed } = sweep;
+    const sinceMs = Math.min(parkedAtMs, message.publishTimeMs ?? parkedAtMs);
+    const periodStartMs = () =>
+      sinceMs + Math.floor(Math.max(clock.nowMs() - sinceMs, 0) / everyMs) * everyMs;
+    const { atMs = 0, next } = checks.get(stream) ?? {};
+    const fromMs = periodStartMs();
+    // Every sweep moves the due time, which so shows whether another process has swept this period.
+    const isListed = listed?.epoch === epoch && listed.seq === seq;
+    const sweptAtMs = isListed && parkedAtMs < fromMs ? listed.dueAtMs - sweepAfterMs : 0;
+    const startedAtMs = clock.monotonicMs();
+    if (records && (next || Math.max(sinceMs, atMs, sweptAtMs) < fromMs))
+      await extendAll(lowest, sweep);
+    return {
+      tookMs: Math.floor(clock.monotonicMs() - startedAtMs),
+      nextInMs: () =>
+        checks.get(stream)?.next ? sweepAfterMs : periodStartMs() + everyMs - clock.nowMs(),
+    };
   };
 }
 

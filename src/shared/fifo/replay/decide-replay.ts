@@ -1,8 +1,8 @@
 import type { SequenceRef, StreamSource } from '../../core/message.ts';
 import type { Stored } from '../../core/ports.ts';
 import { stampMs } from '../../outbox/decide-source.ts';
-import { type Cursor, freshCursor, replayedFrom, sourceOf } from '../cursor.ts';
-import type { Arrival, StartAt } from '../decide.ts';
+import type { Arrival } from '../arrival.ts';
+import { type Cursor, freshCursor, replayedFrom, type StartAt, sourceOf } from '../cursor.ts';
 import { type Replay, rereadMs } from '../directives/decide.ts';
 import { mayBeForgotten } from '../gaps/decide-missing.ts';
 

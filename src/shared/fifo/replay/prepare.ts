@@ -1,11 +1,6 @@
 import { BoundedCache } from '../../core/bounded-cache.ts';
 import { nack, type Verdict } from '../../core/delivery.ts';
-import {
-  type Message,
-  type SequenceRef,
-  streamSourceOf,
-  validSequenceRefOf,
-} from '../../core/message.ts';
+import { type Message, type SequenceRef, streamSourceOf, validSequenceRefOf } from '../../core/message.ts';
 import type { Log, System } from '../../core/ports.ts';
 import { settledGet, settledPut } from '../../core/records.ts';
 import { warnOnce } from '../../core/warn-once.ts';
@@ -13,20 +8,14 @@ import { type KeyLayer, validWorkOf } from '../../dedup/dedup.ts';
 import { dedupIdOf } from '../../dedup/run.ts';
 import { readKeyOf } from '../../dedup/senders.ts';
 import { stampMs } from '../../outbox/decide-source.ts';
-import { cursorOf, originOf } from '../cursor.ts';
+import { cursorOf, originOf, type StartAt } from '../cursor.ts';
 import { readCursor, writeCursor } from '../cursor-access.ts';
-import { type StartAt, streamLeaseRemainingMs } from '../decide.ts';
+import { streamLeaseRemainingMs } from '../decide.ts';
 import type { Replay } from '../directives/decide.ts';
 import type { FifoStore } from '../store.ts';
 import { cursorNamesOf } from '../stream-names.ts';
 import { reopenedForReplay } from './decide.ts';
-import {
-  firstCursorOf,
-  mayRewind,
-  needsNoRewind,
-  rewoundForReplay,
-  type SourcedRef,
-} from './decide-replay.ts';
+import { firstCursorOf, mayRewind, needsNoRewind, rewoundForReplay, type SourcedRef } from './decide-replay.ts';
 
 type ReplayParts = {
   readonly consumer: string;

@@ -4,16 +4,13 @@ import { type StoreParts, settledGet } from '../../core/records.ts';
 import { warnOnce } from '../../core/warn-once.ts';
 import { type Cursor, type CursorSource, cursorOf, originOf } from '../cursor.ts';
 import { readParked, sweepSoon, writeCursor } from '../cursor-access.ts';
-import { type Arrival, decideNewEpoch, streamLeaseRemainingMs } from '../decide.ts';
+import type { Arrival } from '../arrival.ts';
+import { decideNewEpoch } from '../reconcile/decide.ts';
+import { streamLeaseRemainingMs } from '../decide.ts';
 import type { FifoLayer } from '../options.ts';
 import type { FifoStore, StreamPosition } from '../store.ts';
 import { alternateNameOf, cursorNamesOf } from '../stream-names.ts';
-import {
-  decideConfirmedEpoch,
-  decideOwnNewEpoch,
-  isBeforeExpiry,
-  restoreSince,
-} from './decide-restore.ts';
+import { decideConfirmedEpoch, decideOwnNewEpoch, isBeforeExpiry, restoreSince } from './decide-restore.ts';
 import { cursorOfMessage } from './origins.ts';
 
 const dayMs = 86_400_000;

@@ -1,13 +1,13 @@
 import { ack, type Context, nack, type Verdict } from '../../core/delivery.ts';
-import { errorCodeOf } from '../../core/errors.ts';
 import type { Message } from '../../core/message.ts';
-import { settledGet, settledPut } from '../../core/records.ts';
 import { waitFor } from '../../core/wait.ts';
-import { cursorKeyOf, cursorOf } from '../cursor.ts';
+import { cursorOf } from '../cursor.ts';
+import { readCursor, readParked, writeCursor } from '../cursor-access.ts';
 import { streamLeaseRemainingMs } from '../decide.ts';
 import type { FifoLayer } from '../options.ts';
-import { differsFromParked } from '../parking/conflicts.ts';
-import { parkedFor, type StreamPosition } from '../store.ts';
+import { failsToPark } from '../parking/park.ts';
+import type { StreamPosition } from '../store.ts';
+import type { WorkLimit } from '../stream-item.ts';
 import { asideNameOf } from '../stream-names.ts';
 import { firstAsideCheckMs } from './decide-restore.ts';
 import { keepWaiting, otherNameOf } from './origins.ts';
@@ -25,38 +25,37 @@ export async function setAside(
   own: StreamPosition,
   message: Message,
 ): Promise<Verdict> {
-  const { store, clock, sweepAfterMs } = layer;
-  if (layer.early !== 'park') return nack('early', firstAsideCheckMs);
   const position = { ...own, stream: asideNameOf(own.stream) };
-  try {
-    const there = await store.park(
-      parkedFor(position, message, 'early', clock.nowMs(), sweepAfterMs),
-    );
-    if (there && differsFromParked(layer, there, { position, message }))
-      return nack('early', firstAsideCheckMs);
-  } catch (error) {
-    if (errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') throw error;
+  if (layer.early !== 'park' || (await failsToPark(layer, { position, message }, 'early')))
     return nack('early', firstAsideCheckMs);
-  }
   layer.telemetry.count('ptk.fifo.parked', { reason: 'restore' });
-  // Without the timer, the next periodic sweep finds it.
+  // Without the timer, the next periodic sweep finds the message.
   await layer.wake?.(position.stream, waitFor(firstAsideCheckMs));
   return ack('parked');
 }
 
-type Bounds = { readonly context: Context; mayContinue(): boolean };
+/** Logs the first message after a restore, and wakes the messages that were set aside for it. */
+export async function announceRestore(
+  { log, wake }: FifoLayer,
+  { stream, epoch, seq }: StreamPosition,
+  last?: number,
+) {
+  log.warn(
+    { stream, epoch, seq, last },
+    "the publisher's database was restored; the stream continues with the first message after the restore",
+  );
+  await wake?.(asideNameOf(stream), waitFor(0));
+}
 
 /** Delivers a parked message again, under the given name or else its stream's own. */
 export type Redeliver = (message: Message, context: Context, name?: string) => Promise<Verdict>;
 
 export function createMisplaced(layer: FifoLayer, redeliver: Redeliver) {
   const { consumer, store, owns } = layer;
-  const look = (position: StreamPosition) =>
-    store.look(cursorKeyOf(consumer, position.stream), position);
 
   /** @returns whether the position is free now */
   const move = async (position: StreamPosition, to: (message: Message) => Promise<Verdict>) => {
-    const { parked, parkedVersion } = await look(position);
+    const { parked, parkedVersion } = await readParked(layer, position);
     if (!parked) return true;
     if (owns && !(await owns(position, parked))) return false;
     const verdict = await to(parked);
@@ -69,19 +68,21 @@ export function createMisplaced(layer: FifoLayer, redeliver: Redeliver) {
 
   /** An earlier version blocks a stream for the epoch of another origin. */
   const unblock = async ({ stream, epoch }: StreamPosition) => {
-    const key = cursorKeyOf(consumer, stream);
-    const current = await settledGet(layer, key);
+    const current = await readCursor(layer, stream);
     const cursor = current && cursorOf(current.record, `of stream ${stream}`);
     if (!current || cursor?.blocked?.epoch !== epoch || streamLeaseRemainingMs(current) > 0) return;
     const write = { ...cursor, rev: cursor.rev + 1, opId: layer.peers.newId(), blocked: null };
-    await settledPut(layer, key, write, current.version, 'forever');
+    await writeCursor(layer, stream, write, current);
   };
 
   /** Moves a message that belongs to another origin. @returns whether the position is free now */
-  const toOtherName = async (position: StreamPosition, { context }: Bounds): Promise<boolean> => {
+  const toOtherName = async (
+    position: StreamPosition,
+    { context }: WorkLimit,
+  ): Promise<boolean> => {
     await unblock(position);
     return move(position, async (message) => {
-      const { cursor } = await look(position);
+      const { cursor } = await readParked(layer, position);
       const name = await otherNameOf(layer, position, message, cursor?.record);
       if (name === undefined) return nack('early');
       await keepWaiting(layer, { ...position, stream: name }, message);
@@ -98,12 +99,12 @@ export function createMisplaced(layer: FifoLayer, redeliver: Redeliver) {
      * Moves the messages of other origins that are parked in later epochs than a message at which
      * the stream waits.
      */
-    async fromLaterEpochs(waiting: StreamPosition, bounds: Bounds): Promise<void> {
+    async fromLaterEpochs(waiting: StreamPosition, limit: WorkLimit): Promise<void> {
       let position = await store.lowestFrom?.({ ...waiting, epoch: waiting.epoch + 1, seq: 0 });
-      while (position && bounds.mayContinue()) {
-        const { cursor, parked } = await look(position);
+      while (position && limit.mayContinue()) {
+        const { cursor, parked } = await readParked(layer, position);
         const name = parked && (await otherNameOf(layer, position, parked, cursor?.record));
-        const isMoved = name !== undefined && (await toOtherName(position, bounds));
+        const isMoved = name !== undefined && (await toOtherName(position, limit));
         position = await store.lowestFrom?.(
           isMoved ? position : { ...position, epoch: position.epoch + 1, seq: 0 },
         );
@@ -111,7 +112,7 @@ export function createMisplaced(layer: FifoLayer, redeliver: Redeliver) {
     },
 
     /** Delivers the messages that were set aside. @returns how many are gone, and how many wait */
-    async fromAside(name: string, { context, mayContinue }: Bounds) {
+    async fromAside(name: string, { context, mayContinue }: WorkLimit) {
       const counts = { moved: 0, unmoved: 0 };
       let position: StreamPosition | undefined = await store.lowest(consumer, name);
       while (position && counts.unmoved < maxUnmoved && mayContinue()) {

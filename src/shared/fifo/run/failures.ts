@@ -1,12 +1,5 @@
 import type { DeadLetter } from '../../core/dead-letter.ts';
-import {
-  ack,
-  failureOfVerdict,
-  nack,
-  nackWithWait,
-  type Verdict,
-  verdictOfFailure,
-} from '../../core/delivery.ts';
+import { ack, failureOfVerdict, nack, nackWithWait, type Verdict, verdictOfFailure } from '../../core/delivery.ts';
 import { errorCodeOf, type Failure, ToolkitError, textOf } from '../../core/errors.ts';
 import { forwardedInOrder } from '../../core/forwarded-messages.ts';
 import { Lease } from '../../core/lease.ts';
@@ -17,18 +10,12 @@ import { type Action, decideAction } from '../../execution/decide-action.ts';
 import { decideNext, policyOf } from '../../execution/decide-retry.ts';
 import { finish } from '../../execution/finish.ts';
 import type { Outcome } from '../../execution/job.ts';
-import {
-  type Blocked,
-  type Cursor,
-  type CursorSource,
-  failed,
-  withStreamBlocked,
-} from '../cursor.ts';
+import { type Blocked, type Cursor, type CursorSource, failed, withStreamBlocked } from '../cursor.ts';
 import type { FifoLayer, Lane } from '../options.ts';
 import { isRecordedAsDone, restoreInStreamOfKey } from '../parking/conflicts.ts';
-import type { StreamItem } from '../parking/waiting.ts';
 import { blocksOnConflict, withRestore } from '../restore/decide-restore.ts';
 import { restoreUnderFormerName } from '../restore/epochs.ts';
+import type { StreamItem } from '../stream-item.ts';
 
 /** How often the message at the head has failed, and whether its stream is diverted. */
 export type HeadState = { readonly attempts: number; readonly blocked: Blocked | null };

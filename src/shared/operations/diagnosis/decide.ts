@@ -10,28 +10,15 @@ import { becameDeadLetter } from '../../delay/decide.ts';
 import { retryNowRefusalOf } from '../../failures/retries/decide-now.ts';
 import { isStoredQueue } from '../../failures/retries/stored-tasks.ts';
 import { type Blocked, type Cursor, originOf } from '../../fifo/cursor.ts';
-import {
-  isAwaitingRedelivery,
-  restOfWaitMs,
-  streamLeaseRemainingMs,
-  triedMs,
-} from '../../fifo/decide.ts';
-import { streamRetryAtMs } from '../../fifo/decide-state.ts';
+import { restOfWaitMs, streamLeaseRemainingMs } from '../../fifo/decide.ts';
+import { isAwaitingRedelivery, streamRetryAtMs, triedMs } from '../../fifo/decide-state.ts';
 import { lateUntilMs } from '../../fifo/gaps/decide-missing.ts';
 import { missingMs } from '../../fifo/gaps/gaps.ts';
 import type { Parked } from '../../fifo/store.ts';
 import { isCounterOf } from '../../outbox/decide.ts';
 import { withPauses } from './decide-paused.ts';
 import { described, type Finding, parkedUnread } from './describe.ts';
-import type {
-  DelayFacts,
-  EntryFacts,
-  Facts,
-  LetterFacts,
-  MessageFacts,
-  ParkedFacts,
-  StreamFacts,
-} from './facts.ts';
+import type { DelayFacts, EntryFacts, Facts, LetterFacts, MessageFacts, ParkedFacts, StreamFacts } from './facts.ts';
 
 /** How long a message may be past its due time, or a lease expired, before that is a problem. */
 export const graceMs = 60_000;

@@ -1,8 +1,8 @@
 import { BoundedCache } from '../../core/bounded-cache.ts';
 import { hash, type Message } from '../../core/message.ts';
 import type { Stored, System } from '../../core/ports.ts';
-import { type Backlog, expectedDeltaOf, isWrittenByPeer } from '../decide.ts';
 import type { CursorProgress, StreamPosition } from '../store.ts';
+import { type Backlog, expectedDeltaOf, isWrittenByPeer } from './decide-peers.ts';
 
 /** After this many messages without a sign of another worker, a worker counts as alone again. */
 const aloneAfterMessages = 1_000;

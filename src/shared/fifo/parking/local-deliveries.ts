@@ -1,84 +1,36 @@
 import { BoundedCache } from '../../core/bounded-cache.ts';
-import {
-  type DeliveryContext,
-  nack,
-  type ReleasableSlot,
-  type Verdict,
-} from '../../core/delivery.ts';
-import { textOf } from '../../core/errors.ts';
+import type { DeliveryContext, ReleasableSlot, Verdict } from '../../core/delivery.ts';
 import type { Message } from '../../core/message.ts';
 import { sizeOf } from '../../core/message-limits.ts';
-import type { Clock, Log, Stored } from '../../core/ports.ts';
+import type { Clock, Stored } from '../../core/ports.ts';
 import { requestRunMs } from '../../core/time.ts';
-import type { KeyedWork } from '../../dedup/run.ts';
-import type { Outcome } from '../../execution/job.ts';
+import type { Arrival } from '../arrival.ts';
 import type { Cursor } from '../cursor.ts';
-import { type Arrival, canClaimWithCachedCursor } from '../decide.ts';
-import type { Peers } from '../run/peers.ts';
-import type { FifoStore, StreamPosition } from '../store.ts';
-
-/**
- * The delivery on whose behalf a stream runs. It stays unacked until the stream has no work left,
- * so that after a crash its redelivery resumes the stream.
- */
-export type Guard = {
-  readonly position: StreamPosition;
-  readonly context: DeliveryContext;
-  /** Whether each nack uses up one of the delivery attempts of a dead-letter policy. */
-  readonly isCounted?: boolean;
-  /**
-   * Whether another parked message may start. Work that outlasts a push request may be frozen, and
-   * a handler is aborted once its pulled delivery is no longer extended.
-   */
-  mayContinue(): boolean;
-  /** The delivery's verdict, unless the run that it guards fails. */
-  verdict: Verdict;
-  settle(verdict: Verdict): void;
-};
-
-/** A message with its position, and its delivery if that is waiting in this process. */
-export type StreamItem = {
-  readonly position: StreamPosition;
-  readonly message: Message;
-  readonly delivery: Guard | undefined;
-  readonly arrival: Arrival;
-  /**
-   * Whether the message or a duplicate may be parked. This avoids needless deletes, which Firestore
-   * bills even for missing documents.
-   */
-  readonly mayBeParked: boolean;
-  /** Computed before the handler runs, which may change its message. */
-  readonly work?: KeyedWork | undefined;
-  /**
-   * Set if its handler has already run without success, in the transaction of earlier messages.
-   * Records and returns that outcome.
-   */
-  unsuccessful?: (() => Promise<Outcome>) | undefined;
-  /** Whether this very message is parked at its position, if that was read ahead. */
-  isParkedCopy?: boolean;
-};
+import { canClaimWithCachedCursor } from '../run/decide-claim.ts';
+import type { StreamPosition } from '../store.ts';
+import type { PendingDelivery } from '../stream-item.ts';
 
 /** A delivery of a numbered message, from its arrival until it has its verdict. */
-export type LocalDelivery = Guard & {
+export type LocalDelivery = PendingDelivery & {
   readonly message: Message;
   readonly answer: Promise<Verdict>;
   /**
-   * Waits for the delivery's turn. `answered`: a local run took the delivery and will settle it.
-   * `again`: the caller must reread the cursor. `over`: the wait timed out or was aborted.
-   * @param aside lets the delivery wait without occupying a concurrency slot
+   * Waits for the delivery's turn. `taken`: a local run took the delivery and will settle it.
+   * `reread`: the cursor may have noteProgress. `over`: the wait timed out or was aborted.
+   * @param slot is released during the wait
    */
-  wait(waitMs: number, aside?: ReleasableSlot): Promise<'answered' | 'again' | 'over'>;
+  wait(waitMs: number, slot?: ReleasableSlot): Promise<'taken' | 'reread' | 'over'>;
   /**
-   * Whether it waits for a run or a lower delivery of this process, and so does not read the cursor
+   * Whether the delivery waits for a run or a lower delivery of this process, and so does not read the cursor
    * meanwhile.
    */
   isInLine(): boolean;
   /**
-   * Whether it may wait although there are other workers: a run of this process is active or about
+   * Whether the delivery may wait although there are other workers: a run of this process is active or about
    * to start, or the message's size or ordering key is a reason not to park it.
    */
   staysLocal(): boolean;
-  /** For how much longer it may wait or guard a run. */
+  /** For how much longer the delivery may wait or guard a run. */
   leftMs(): number;
   /** Set once the delivery is to be parked instead of waiting longer. */
   isHoldOver: boolean;
@@ -96,13 +48,13 @@ const pollMs = 250;
 const firstPollsMs = [10, 20, 40, 80];
 
 type Entered = LocalDelivery & {
-  state: 'looking' | 'waiting' | 'taken';
+  state: 'deciding' | 'waiting' | 'taken';
   isWoken: boolean;
   wakeUp: () => void;
-  aside?: ReleasableSlot | undefined;
+  slot?: ReleasableSlot | undefined;
 };
 /** Whether a run may continue with a message. */
-type Accepts = (message: Message) => boolean;
+export type Accepts = (message: Message) => boolean;
 type Stream = {
   readonly deliveries: Set<Entered>;
   readonly bySeq: Map<number, readonly Entered[]>;
@@ -191,6 +143,37 @@ export function createLocalDeliveries(
       };
     });
 
+  const sleep = async (delivery: Entered, untilMs: number) => {
+    for (;;) {
+      const leftMs = untilMs - clock.monotonicMs();
+      if (delivery.context.signal.aborted || leftMs <= 0) return 'over';
+      if (delivery.isWoken) return 'reread';
+      const isEarly = earlyPollsMs.length > 0 && !delivery.isInLine();
+      const inMs = (isEarly && earlyPollsMs.shift()) || pollMs;
+      const isDue = !(await woken(delivery, Math.min(leftMs, inMs)));
+      if (delivery.state === 'taken' || (isDue && !delivery.isInLine())) return 'reread';
+    }
+  };
+
+  /** Offers a delivery to this process's runs while it sleeps. */
+  const wait = async (delivery: Entered, waitMs: number, slot?: ReleasableSlot) => {
+    const { signal } = delivery.context;
+    const stop = () => delivery.wakeUp();
+    signal.addEventListener('abort', stop, { once: true });
+    Object.assign(delivery, { state: 'waiting', slot });
+    if (slot) slot.leave();
+    else waiting += 1;
+    for (const watcher of watchers.get(delivery.position.stream) ?? []) watcher();
+    const end = await sleep(delivery, clock.monotonicMs() + waitMs);
+    if (!slot) waiting -= 1;
+    delivery.isWoken = false;
+    signal.removeEventListener('abort', stop);
+    if (delivery.state === 'taken') return 'taken';
+    delivery.state = 'deciding';
+    if (slot) await slot.back();
+    return end;
+  };
+
   return {
     /** Called before the cursor is read, so that a change after the read wakes the delivery. */
     enter(position: StreamPosition, message: Message, context: DeliveryContext): LocalDelivery {
@@ -205,9 +188,8 @@ export function createLocalDeliveries(
         isCounted: message.deliveryAttempt !== undefined,
         leftMs: () => endsAtMs - clock.monotonicMs(),
         mayContinue: () => clock.monotonicMs() < endsAtMs && !context.signal.aborted,
-        verdict: nack('inProgress'),
         answer,
-        state: 'looking',
+        state: 'deciding',
         isWoken: false,
         isHoldOver: false,
         wakeUp: () => {},
@@ -216,37 +198,7 @@ export function createLocalDeliveries(
           delivery.state = 'taken';
           delivery.wakeUp();
         },
-        async wait(waitMs, aside) {
-          const untilMs = clock.monotonicMs() + waitMs;
-          const { signal } = context;
-          const stop = () => delivery.wakeUp();
-          signal.addEventListener('abort', stop, { once: true });
-          delivery.state = 'waiting';
-          if (!aside) waiting += 1;
-          delivery.aside = aside;
-          aside?.leave();
-          for (const watcher of watchers.get(position.stream) ?? []) watcher();
-          try {
-            for (;;) {
-              const leftMs = untilMs - clock.monotonicMs();
-              if (signal.aborted || leftMs <= 0) return 'over';
-              if (delivery.isWoken) return 'again';
-              const isEarly = earlyPollsMs.length > 0 && !delivery.isInLine();
-              const inMs = (isEarly && earlyPollsMs.shift()) || pollMs;
-              const isDue = !(await woken(delivery, Math.min(leftMs, inMs)));
-              if ((delivery.state as Entered['state']) === 'taken') return 'answered';
-              if (isDue && !delivery.isInLine()) return 'again';
-            }
-          } finally {
-            if (!aside) waiting -= 1;
-            delivery.isWoken = false;
-            signal.removeEventListener('abort', stop);
-            if ((delivery.state as Entered['state']) === 'waiting') {
-              delivery.state = 'looking';
-              if (aside) await aside.back();
-            }
-          }
-        },
+        wait: (waitMs, slot) => wait(delivery, waitMs, slot),
         isInLine: () => stream.runs > 0 || !isLowest(delivery, stream),
         staysLocal: () =>
           stream.runs > 0 || lowestActive(stream) < position.seq || !isParkable(message),
@@ -281,7 +233,7 @@ export function createLocalDeliveries(
         if (state !== 'waiting' || position.epoch !== epoch || context.signal.aborted) continue;
         if (!accepts(delivery.message)) continue;
         delivery.state = 'taken';
-        delivery.aside?.inherit();
+        delivery.slot?.inherit();
         delivery.wakeUp();
         return delivery;
       }
@@ -365,25 +317,25 @@ export function createLocalDeliveries(
       }
     },
     /** Called before this process parks a message. */
-    parks({ stream, seq }: StreamPosition): void {
+    noteParked({ stream, seq }: StreamPosition): void {
       parkedHere.set(`${seq} ${stream}`, true);
     },
     mayHaveParked: ({ stream, seq }: StreamPosition): boolean => parkedHere.has(`${seq} ${stream}`),
     /** Remembers the cursor that this process has read after its run of a stream. */
-    rests(stream: string, cursor: Stored<Cursor>): void {
+    cacheCursor(stream: string, cursor: Stored<Cursor>): void {
       lastCursors.set(stream, cursor);
     },
     /**
      * Takes the cached cursor, if the message can claim the stream with it and needs no new read.
      */
-    lastCursorFor(stream: string, arrival: Arrival): Stored<Cursor> | undefined {
+    takeCachedCursor(stream: string, arrival: Arrival): Stored<Cursor> | undefined {
       const last = lastCursors.get(stream);
       return last && canClaimWithCachedCursor(last.record, arrival) && lastCursors.delete(stream)
         ? last
         : undefined;
     },
     /** Called by a run, after each commit. */
-    moved(stream: string): void {
+    noteProgress(stream: string): void {
       streamOf(stream).movedAtMs = clock.monotonicMs();
     },
     /**
@@ -420,109 +372,5 @@ export function createLocalDeliveries(
       }
     },
     waiting: (): number => waiting,
-  };
-}
-
-/**
- * Prefetching starts small, then asks for up to twice as many messages as the last read found. This
- * limits wasted reads.
- */
-const readFirst = 4;
-const readAtOnce = 50;
-
-type FollowingParts = {
-  readonly store: FifoStore;
-  readonly deliveries: LocalDeliveries;
-  readonly peers: Peers;
-  readonly log: Log;
-};
-
-/**
- * Supplies the messages after the running one, prefetching parked messages while handlers run.
- * @param mayBeParked parked messages are read only if this is set or other workers have received
- * the next messages, and only up to the first gap. A stream that never waits therefore costs no
- * query. The check after the run finds anything that was missed
- */
-export function createPrefetcher(
-  { store, deliveries, peers, log }: FollowingParts,
-  mayBeParked: boolean,
-) {
-  /** The size of the next read; 0 once a read has found nothing. */
-  let wanted = mayBeParked ? (peers.exist() ? 1 : readFirst) : 0;
-  let from = 0;
-  let reading: Promise<readonly Message[]> | undefined;
-  let known: readonly Message[] = [];
-  /** Other workers have probably parked the messages up to the next local delivery. */
-  const sizeAt = (position: StreamPosition): number => {
-    const local = peers.exist() ? deliveries.lowestAfter(position) : undefined;
-    if (local === undefined) return wanted;
-    return Math.min(local - position.seq, Math.max(wanted, readFirst));
-  };
-  const read = (position: StreamPosition): Promise<readonly Message[]> => {
-    if (reading && from === position.seq) return reading;
-    from = position.seq;
-    known = [];
-    reading = deliveries.readAhead(position.stream, sizeAt(position), (limit) =>
-      store.ahead(position, limit, peers.exist()),
-    );
-    // `next` awaits it, and logs the error.
-    reading.catch(() => {});
-    return reading;
-  };
-  const parked = async (position: StreamPosition): Promise<Message | undefined> => {
-    const message = known[position.seq - from];
-    if (message) return message;
-    try {
-      known = await read(position);
-    } catch (error) {
-      log.warn(
-        { stream: position.stream, reason: textOf(error) },
-        'could not prefetch parked messages',
-      );
-    }
-    reading = undefined;
-    wanted = Math.min(2 * known.length, readAtOnce);
-    if (known[0] && !deliveries.mayHaveParked(position)) peers.onForeignParked(known[0]);
-    return known[0];
-  };
-  return {
-    /** The message at this position, if it is already in memory. */
-    peek: (position: StreamPosition): Message | undefined =>
-      deliveries.messageOf(position) ?? known[position.seq - from],
-    prefetch(position: StreamPosition): void {
-      if (!known[position.seq - from] && !deliveries.messageOf(position) && sizeAt(position) > 0)
-        void read(position);
-    },
-    /** Like `prefetch`, but waits for the read, so that `next` needs none for `count` messages. */
-    async load(position: StreamPosition, count: number): Promise<void> {
-      if (wanted > 0 && !known[position.seq + count - 1 - from]) {
-        wanted = Math.max(wanted, count);
-        known = [];
-      }
-      if (!deliveries.messageOf(position) && sizeAt(position) > 0) await parked(position);
-    },
-    /**
-     * Takes the message from a waiting delivery, or from the parked messages if the guard may
-     * continue; `undefined` if neither has it.
-     */
-    async next(
-      position: StreamPosition,
-      guard: Guard,
-      accepts: Accepts,
-      mayRead = true,
-    ): Promise<Omit<StreamItem, 'arrival'> | undefined> {
-      const delivery = deliveries.take(position, accepts);
-      if (delivery)
-        return {
-          position,
-          message: delivery.message,
-          delivery,
-          mayBeParked: known[position.seq - from] !== undefined,
-        };
-      if (sizeAt(position) === 0 || !guard.mayContinue()) return undefined;
-      const message = mayRead ? await parked(position) : known[position.seq - from];
-      if (!message || !accepts(message)) return undefined;
-      return { position, message, delivery: undefined, mayBeParked: true };
-    },
   };
 }

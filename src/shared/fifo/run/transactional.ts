@@ -1,39 +1,13 @@
-import {
-  extendContext,
-  type Handler,
-  neverThrowing,
-  notHandled,
-  type VerdictHandler,
-} from '../../core/delivery.ts';
+import { extendContext, neverThrowing, notHandled, type VerdictHandler } from '../../core/delivery.ts';
 import { ToolkitError, textOf } from '../../core/errors.ts';
-import { checkParts } from '../../core/guards.ts';
 import { attribute, type Message } from '../../core/message.ts';
-import { withGuardedObservers } from '../../core/observers.ts';
 import { type Options, readOptions } from '../../core/options.ts';
 import type { RecordStore } from '../../core/ports.ts';
 import { settledPut } from '../../core/records.ts';
 import { withTimeout } from '../../core/time.ts';
-import {
-  type DedupRecord,
-  decideClaimInStream,
-  effectKeyOf,
-  releasedRecord,
-} from '../../dedup/decide.ts';
-import {
-  claimedBy,
-  isNumberedOnce,
-  type KeyLayer,
-  type KeyRules,
-  nextAttemptOf,
-  runLimitOf,
-  validWorkOf,
-} from '../../dedup/dedup.ts';
-import {
-  createInboxLayer,
-  type InboxContext,
-  type InboxStore,
-  recordsOf,
-} from '../../dedup/inbox.ts';
+import { type DedupRecord, decideClaimInStream, effectKeyOf, releasedRecord } from '../../dedup/decide.ts';
+import { claimedBy, isNumberedOnce, type KeyLayer, type KeyRules, nextAttemptOf, validWorkOf } from '../../dedup/dedup.ts';
+import type { InboxStore } from '../../dedup/inbox.ts';
 import { dedupOptions } from '../../dedup/options.ts';
 import { verdictOfRefusal } from '../../dedup/outcomes.ts';
 import { createClaims, dedupIdOf, type RetryFacts, unreadableRecord } from '../../dedup/run.ts';
@@ -43,24 +17,17 @@ import { driveTransaction, rollback, type Transact } from '../../dedup/transacti
 import type { LockRecords, PendingWrite } from '../../dedup/transactions.ts';
 import type { Slot } from '../../execution/admission.ts';
 import { notStarted, outcomeOf } from '../../execution/decide.ts';
-import { asPublicLayer } from '../../execution/executor.ts';
 import type { Job, Outcome } from '../../execution/job.ts';
 import type { Outbox } from '../../outbox/outbox.ts';
 import { cursorKeyOf } from '../cursor.ts';
-import { createFifoHandler, type FifoHandler, requiredFifoParts } from '../fifo.ts';
+import { createFifoHandler, type FifoHandler } from '../fifo.ts';
 import type { FifoLayer, FifoParts } from '../options.ts';
-import type { StreamItem } from '../parking/waiting.ts';
 import type { FifoTransactions, Step, Steps } from '../store.ts';
+import type { StreamItem } from '../stream-item.ts';
+import { commitCursor, planCursorMove } from './commit.ts';
 import { streamLostError } from './failures.ts';
-import {
-  commitCursor,
-  createRunBy,
-  type Group,
-  type GroupEnd,
-  mayRun,
-  performGroup,
-  planCursorMove,
-} from './run.ts';
+import { type Group, type GroupEnd, mayRun, performGroup } from './group.ts';
+import { runStream } from './run.ts';
 
 export type InboxFifoParts<Transaction> = FifoParts &
   RetryFacts &
@@ -75,34 +42,6 @@ export type InboxFifoParts<Transaction> = FifoParts &
     readonly dedup?: Partial<Options<typeof dedupOptions>>;
   };
 
-/**
- * Ordered, exactly-once effects: a handler's writes, the message's dedup record and the stream's
- * cursor commit together, for up to `commitEvery` consecutive messages. A crash leaves all of it or
- * nothing; the handler's code may run more than once. Handlers read before they write, as in
- * `createInbox`, which also handles messages without a stream.
- *
- * ```ts
- * const transactions = firestoreFifoTransactions(db, system.clock);
- * const fifo = createInboxFifo({ consumer: 'billing', store, transactions, inbox, system, log, deadLetters });
- * ```
- *
- * @throws INVALID_SETTINGS
- */
-export function createInboxFifo<Transaction>(
-  parts: InboxFifoParts<Transaction>,
-): (handle: Handler<InboxContext<Transaction>>) => FifoHandler {
-  checkParts('createInboxFifo', parts, { ...requiredFifoParts, inbox: 'inbox' });
-  parts = withGuardedObservers(parts);
-  runLimitOf(parts, parts.dedup);
-  const withKeys = transactionalFifoWith({ ...parts, records: recordsOf(parts.inbox) });
-  return (handle) =>
-    asPublicLayer(
-      withKeys(
-        createInboxLayer({ ...parts, store: parts.inbox, options: parts.dedup ?? {} }, handle),
-      ),
-    );
-}
-
 type TransactionalFifoParts<Transaction> = Omit<InboxFifoParts<Transaction>, 'inbox'> & {
   readonly records: RecordStore<DedupRecord>;
   /** Called when a handler starts. @returns a function that is called when it has ended */
@@ -110,7 +49,7 @@ type TransactionalFifoParts<Transaction> = Omit<InboxFifoParts<Transaction>, 'in
 };
 
 /** One message of a transaction. */
-type Performed = {
+type StepRun = {
   readonly item: StreamItem;
   job?: Job;
   outcome?: Outcome;
@@ -145,7 +84,7 @@ export function transactionalFifoWith<Transaction>(
     group: Group,
     slot: Slot,
     step: Step<Transaction>,
-    one: Performed,
+    one: StepRun,
     prefetch: number,
   ) => {
     const { message, position } = one.item;
@@ -223,7 +162,7 @@ export function transactionalFifoWith<Transaction>(
   };
 
   /** Keeps an outcome until its message is at the head of the stream. */
-  const keepUnsuccessful = ({ item, record }: Performed, outcome: Outcome): void => {
+  const keepUnsuccessful = ({ item, record }: StepRun, outcome: Outcome): void => {
     item.unsuccessful = async () => {
       await record?.(outcome).catch((error: unknown) =>
         log.warn(
@@ -246,13 +185,13 @@ export function transactionalFifoWith<Transaction>(
     slot: Slot,
   ): Promise<GroupEnd | 'contended' | undefined> => {
     const { executor } = layer.dedup;
-    const performed: Performed[] = [];
+    const performed: StepRun[] = [];
     const pending: (PendingWrite & { readonly end: GroupEnd })[] = [];
 
     const run = async (steps: Steps<Transaction>) => {
       const inside: Group = { ...group, item: (index) => group.item(index, true) };
       const { passed } = await performGroup(layer, inside, async (item) => {
-        const [one, step]: [Performed, Step<Transaction>] = [{ item }, steps.begin()];
+        const [one, step]: [StepRun, Step<Transaction>] = [{ item }, steps.begin()];
         // Prefetch four records for each message run so far. If handlers read each other's writes,
         // groups end early and few reads are wasted.
         const prefetch = Math.min(4 * performed.length, group.size - performed.push(one));
@@ -341,7 +280,10 @@ export function transactionalFifoWith<Transaction>(
   };
 
   return (keys) => {
-    const fifo = withRun((layer) => createRunBy(layer, (group) => commit(layer, group)), keys);
+    const fifo = withRun(
+      (layer, turn, guard) => runStream(layer, turn, guard, (group) => commit(layer, group)),
+      keys,
+    );
     // The owner of a derived key must be stored even if the stream's transaction rolls back.
     const deliverSent = neverThrowing(log, async (message, context) => {
       const work = validWorkOf(message, parts);

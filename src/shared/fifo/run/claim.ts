@@ -1,0 +1,87 @@
+import { errorCodeOf } from '../../core/errors.ts';
+import { Lease } from '../../core/lease.ts';
+import type { Stored } from '../../core/ports.ts';
+import { firstRev } from '../../core/records.ts';
+import type { FreeClaim } from '../../core/timed-out-claims.ts';
+import { claimLeaseMs } from '../../dedup/decide.ts';
+import { inPhase, phaseOfRun } from '../../execution/decide.ts';
+import { type Cursor, cursorKeyOf, withLeaseReleased } from '../cursor.ts';
+import { writeCursor } from '../cursor-access.ts';
+import type { Process } from '../decide.ts';
+import type { FifoLayer } from '../options.ts';
+import { withSearchEnded } from '../replay/decide-replay.ts';
+import type { Positioned } from '../stream-item.ts';
+import type { LeaseRequest } from './decide-claim.ts';
+
+/** A stream that this process has leased, and the message to run first. */
+export type Turn = Process &
+  Positioned & {
+    readonly lease: Lease<Cursor>;
+    /** The message was parked, so later messages may be parked too. */
+    readonly isParked: boolean;
+    /** The cursor as it was read before the lease. */
+    readonly before: Stored<Cursor> | undefined;
+  };
+
+export const leaseRequestOf = (layer: FifoLayer, by: number): LeaseRequest => ({
+  runId: layer.peers.newId(),
+  leaseMs: claimLeaseMs(layer.leaseMs, crashLimitOf(layer) === 1, layer.dedup.rowLocks?.leaseMs()),
+  by,
+  nowMs: layer.clock.nowMs(),
+  backOffMs: layer.plan.streamBackOffMs,
+  maxAttempts: crashLimitOf(layer),
+  retriesBlockedAfter: layer.onPoison === 'retry' ? layer.maxAttempts : undefined,
+});
+
+/** @returns the stream's lease, or the cursor of the writer that came first */
+export async function claimStream(
+  layer: FifoLayer,
+  stream: string,
+  claimed: Cursor,
+  current: Stored<Cursor> | undefined,
+) {
+  const key = cursorKeyOf(layer.consumer, stream);
+  const record = withClockRevision(layer, {
+    ...inPhase(claimed, phaseOfRun(claimed) ?? phaseOfNextRun(layer)),
+    ...withSearchEnded(claimed),
+  });
+  const put = await writeCursor(layer, stream, record, current).catch((error: unknown) => {
+    if (errorCodeOf(error) === 'STORE_UNAVAILABLE')
+      layer.timedOutClaims.releaseIfApplied(key, record, current?.version ?? 'absent');
+    throw error;
+  });
+  return put.kind === 'applied'
+    ? new Lease(layer, layer.log, { ...put, key, record, keepMs: 'forever' })
+    : put.current;
+}
+
+export const releaseTimedOutClaim: FreeClaim<Cursor> = (cursor, runId) =>
+  cursor.runId === ''
+    ? undefined
+    : { record: withLeaseReleased({ ...cursor, runId, rev: cursor.rev + 1 }), keepMs: 'forever' };
+
+/** A run whose claim timed out never started, so it holds no lease and has used no attempt. */
+export const withoutTimedOutClaim = (
+  { consumer, timedOutClaims }: FifoLayer,
+  stream: string,
+  current: Stored<Cursor> | undefined,
+) =>
+  current?.record.runId && timedOutClaims.has(cursorKeyOf(consumer, stream), current.record.runId)
+    ? { ...current, record: { ...current.record, runId: '' } }
+    : current;
+
+export const phaseOfNextRun = (layer: FifoLayer) =>
+  layer.dedup.executor.phaseOfClaim(crashLimitOf(layer) === 1);
+
+/** Without claims on keys, the cursor counts crashes towards `dedup.maxAttempts` too. */
+export function crashLimitOf({ fencesByCursor, maxAttempts, plan }: FifoLayer): number {
+  const ofKey = (fencesByCursor && plan.keyAttempts) || maxAttempts;
+  return Math.min(ofKey, maxAttempts || ofKey);
+}
+
+/**
+ * A cursor that provides fences keeps up with the clock, from which the fences of dedup records
+ * start.
+ */
+export const withClockRevision = ({ fencesByCursor, clock }: FifoLayer, cursor: Cursor): Cursor =>
+  fencesByCursor ? { ...cursor, rev: Math.max(cursor.rev, firstRev(clock.nowMs())) } : cursor;

@@ -1,0 +1,125 @@
+import { type Verdict, verdictOfError } from '../../core/delivery.ts';
+import { textOf } from '../../core/errors.ts';
+import type { Message } from '../../core/message.ts';
+import type { Stored } from '../../core/ports.ts';
+import { refuseUnreadable } from '../../core/records.ts';
+import { arrivalOf } from '../arrival.ts';
+import { type Cursor, cursorOf, isSmall } from '../cursor.ts';
+import { readParked } from '../cursor-access.ts';
+import type { FifoLayer } from '../options.ts';
+import { isShortBackOff, nackOf } from '../parking/decide-wait.ts';
+import { releaseFollowers } from '../parking/wait.ts';
+import { decideTurn } from '../reconcile/decide.ts';
+import type { StreamPosition } from '../store.ts';
+import { takeTurn } from '../turn.ts';
+import type { Turn } from './claim.ts';
+import { continueLater, type Guard, notRun } from './guard.ts';
+import type { RunStream } from './run.ts';
+
+/** A fifo layer with its way to run a stream. */
+export type StreamEngine = FifoLayer & { readonly run: RunStream };
+
+/**
+ * Runs a stream until no runnable message is left, and then settles the guard. After a run, the next
+ * message may be parked with no delivery to run it. The guard therefore stays unacked until a read
+ * shows that this is not so. If the process crashes first, the guard is redelivered and checks again.
+ * @returns the number of completed messages
+ */
+export async function drain(engine: StreamEngine, guard: Guard, first?: Turn): Promise<number> {
+  const { deliveries } = engine;
+  let last = guard.delivery.position;
+  let count = 0;
+  try {
+    let next = first ?? (await nextTurn(engine, last, guard));
+    while (next.kind === 'process') {
+      const turn = next;
+      const end = await deliveries.whileRunning(turn.position, () =>
+        engine.run(engine, turn, guard),
+      );
+      ({ guard, last } = end);
+      count += end.count;
+      next = end.stop ?? (await nextTurn(engine, last, guard));
+    }
+    guard.delivery.settle(next);
+  } catch (error) {
+    engine.log.warn(
+      { stream: last.stream, reason: textOf(error) },
+      'could not check for remaining parked messages',
+    );
+    guard.delivery.settle(verdictOfError(error));
+  }
+  // If sequence numbers can be skipped, the next delivery may not have the next sequence number.
+  deliveries.wake(last.stream, (engine.passOver && deliveries.lowestAfter(last)) ?? last.seq + 1);
+  releaseFollowers(engine, last);
+  return count;
+}
+
+/** @returns the turn of the stream's parked head, or else the guard's verdict */
+async function nextTurn(
+  layer: FifoLayer,
+  last: StreamPosition,
+  guard: Guard,
+): Promise<Turn | Verdict> {
+  for (let position = { ...last, seq: last.seq + 1 }; ; ) {
+    const { cursor, parked } = await readParked(layer, position);
+    if (cursor) refuseUnreadable(cursor.record, 'the cursor of the stream');
+    layer.peers.onCursor(cursor);
+    if (parked && !layer.deliveries.mayHaveParked(position)) layer.peers.onForeignParked(parked);
+    if (cursor?.record.epoch !== last.epoch) return guard.verdict;
+    const seq = cursor.record.last + 1;
+    const next = seq === position.seq && (await takeHead(layer, guard, position, cursor, parked));
+    if (next) return next;
+    position = { ...last, seq };
+  }
+}
+
+/** @returns `undefined` if the cursor must be read again */
+async function takeHead(
+  layer: FifoLayer,
+  guard: Guard,
+  position: StreamPosition,
+  cursor: Stored<Cursor>,
+  message: Message | undefined,
+): Promise<Turn | Verdict | undefined> {
+  const by = guard.delivery.position.seq;
+  const arrival = arrivalOf(message ?? { attributes: {} }, position);
+  const decision = decideTurn(cursor, arrival, { by, backOffMs: layer.plan.streamBackOffMs });
+  if (decision.reason === 'duplicate') return nackOf(decision);
+  if (!message) {
+    if (decision.kind === 'process' && (await passTowardsParked(layer, position, cursor)))
+      return undefined;
+    if (isSmall(cursor.record)) layer.deliveries.cacheCursor(position.stream, cursor);
+    return guard.verdict;
+  }
+  if (decision.reason === 'backOff') {
+    const { retryAfterMs } = decision;
+    // The guard's redelivery then runs the parked message, sooner than a sweep would.
+    if (isShortBackOff(retryAfterMs))
+      return continueLater(layer, guard, nackOf(decision), retryAfterMs);
+    await layer.store.postpone(position, layer.clock.nowMs() + retryAfterMs);
+  }
+  if (decision.kind !== 'process') return guard.verdict;
+  // A handler that began now might be stopped at once, which would count as its failure.
+  if (!guard.delivery.mayContinue()) return continueLater(layer, guard, notRun);
+  const result = await takeTurn(layer, { position, message }, by, { cursor });
+  if (result.kind === 'process') return result;
+  return result.reason === 'renamed' || result.reason === 'retry' ? guard.verdict : undefined;
+}
+
+/**
+ * While the stream was held, a message could not skip the unreachable sequence numbers before it,
+ * and was parked. @returns whether the cursor has changed
+ */
+async function passTowardsParked(
+  { store, passOver }: FifoLayer,
+  head: StreamPosition,
+  cursor: Stored<Cursor>,
+): Promise<boolean> {
+  if (!passOver?.isLikely(cursorOf(cursor.record, `of stream ${head.stream}`))) return false;
+  const lowest = await store.lowest(head.consumer, head.stream);
+  return (
+    lowest?.epoch === head.epoch &&
+    lowest.seq > head.seq &&
+    (await passOver.attempt({ ...head, seq: lowest.seq }, cursor)) === 'changed'
+  );
+}

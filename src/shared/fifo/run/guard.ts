@@ -1,0 +1,40 @@
+import { nack, type Verdict } from '../../core/delivery.ts';
+import { waitFor } from '../../core/wait.ts';
+import type { FifoLayer } from '../options.ts';
+import type { PendingDelivery } from '../stream-item.ts';
+import type { GroupEnd } from './group.ts';
+
+/**
+ * The delivery on whose behalf a stream runs. Parked messages are acked, so only the guard's
+ * redelivery resumes the stream after a crash. The guard stays unacked until no work is left.
+ */
+export type Guard = {
+  readonly delivery: PendingDelivery;
+  /** The verdict on the guard's own message. */
+  readonly verdict: Verdict;
+};
+
+/** The verdict on a delivery whose message has not run. */
+export const notRun = nack('inProgress');
+
+/** After a commit, settles the former guard and the completed deliveries, except the new guard. */
+export function passGuard(former: Guard, { passed, guard: delivery }: GroupEnd): Guard {
+  const verdicts = new Map([[former.delivery, former.verdict]]);
+  for (const { item, verdict } of passed) if (item.delivery) verdicts.set(item.delivery, verdict);
+  for (const [done, verdict] of verdicts) if (done !== delivery) done.settle(verdict);
+  return { delivery, verdict: verdicts.get(delivery) ?? notRun };
+}
+
+/**
+ * The verdict of a guard whose stream must continue later at a parked message. The guard's redelivery
+ * does that, unless nacks would make Pub/Sub dead-letter the guard: then the stream's timer does.
+ */
+export async function continueLater(
+  { wake }: FifoLayer,
+  { delivery, verdict }: Guard,
+  nacked: Verdict,
+  inMs = 0,
+): Promise<Verdict> {
+  if (!delivery.isCounted || !wake) return nacked;
+  return (await wake(delivery.position.stream, waitFor(inMs))) === false ? nacked : verdict;
+}

@@ -1,0 +1,63 @@
+import type { Message } from '../../core/message.ts';
+import { validWorkOf } from '../../dedup/dedup.ts';
+import { arrivalOf } from '../arrival.ts';
+import type { FifoLayer } from '../options.ts';
+import { hasParkedCopy } from '../parking/conflicts.ts';
+import { continuesRun } from '../reconcile/decide.ts';
+import type { StreamPosition } from '../store.ts';
+import type { StreamItem, WorkLimit } from '../stream-item.ts';
+import type { Turn } from './claim.ts';
+import { mayHaveCopy, mayRead } from './commit.ts';
+import { createPrefetcher } from './prefetch.ts';
+
+const after = ({ position }: StreamItem): StreamPosition => ({
+  ...position,
+  seq: position.seq + 1,
+});
+
+/** The unfinished messages that a run has taken, starting at the head of its stream. */
+export function createUpcoming(
+  layer: FifoLayer,
+  turn: Turn,
+  head: Pick<StreamItem, 'delivery' | 'mayBeParked'>,
+) {
+  const { isBatched } = layer.dedup.executor;
+  const prefetcher = createPrefetcher(layer, turn.isParked);
+  const identified = (item: Omit<StreamItem, 'arrival'>): StreamItem => ({
+    ...item,
+    arrival: arrivalOf(item.message, item.position),
+    work: validWorkOf(item.message, layer.dedup.rules),
+  });
+  const items = [identified({ ...turn, ...head })];
+  return {
+    items,
+    peek: prefetcher.peek,
+    /** See `Group.item`. A run ends, and frees its stream, when this offers no next message. */
+    async take(index: number, guard: WorkLimit, isInTransaction = false) {
+      const last = items.at(-1);
+      if (!last || items.length !== index) return items[index];
+      const position = after(last);
+      // Protection: a run continues only with a message that names its predecessor.
+      const accepts = (message: Message) =>
+        continuesRun(turn.lease.record(), last.arrival, arrivalOf(message, position));
+      const next = await prefetcher.next(position, guard, accepts, mayRead(layer, isInTransaction));
+      if (next) items.push(identified(next));
+      return items[index];
+    },
+    prefetchAfter(item: StreamItem): void {
+      if (isBatched || mayRead(layer, true)) prefetcher.prefetch(after(item));
+    },
+    /** See `Group.readAhead`. */
+    readAhead(size: number) {
+      const last = items.at(-1);
+      const readCopy = async (item: StreamItem) => {
+        if (item.delivery && mayHaveCopy(layer, item))
+          item.isParkedCopy ??= await hasParkedCopy(layer, item);
+      };
+      return Promise.all([
+        last && prefetcher.load(after(last), isBatched ? 1 : size),
+        ...items.map(readCopy),
+      ]);
+    },
+  };
+}

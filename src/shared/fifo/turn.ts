@@ -1,0 +1,98 @@
+import { Lease } from '../core/lease.ts';
+import type { Stored } from '../core/ports.ts';
+import { arrivalOf } from './arrival.ts';
+import type { Cursor } from './cursor.ts';
+import { readCursor } from './cursor-access.ts';
+import { streamLeaseRemainingMs, waitBecause } from './decide.ts';
+import type { FifoLayer } from './options.ts';
+import { decideTurn, type Move, type Passed, type TurnDecision } from './reconcile/decide.ts';
+import { reconcile, type TurnWait } from './reconcile/reconcile.ts';
+import { announceRestore } from './restore/misplaced.ts';
+import { claimStream, leaseRequestOf, type Turn, withoutTimedOutClaim } from './run/claim.ts';
+import { claimedCursor, guardedMs } from './run/decide-claim.ts';
+import type { Positioned } from './stream-item.ts';
+
+// Deliveries, drains and sweeps take each message through the same four stages:
+//
+// 1. Reconcile the rare cases (`reconcile/`).
+// 2. Decide by delta (`decide.ts`).
+// 3. Run the stream under a lease (`run/`).
+// 4. Or wait (`parking/`).
+
+export type TurnResult =
+  | Turn
+  | (Passed & { readonly cursor: Cursor | undefined })
+  | TurnWait
+  | Move;
+
+/**
+ * Takes a message through the first two stages, and leases its stream if the message is to run.
+ * @param by the sequence number of the delivery that will guard the run; 0 for a sweep
+ * @param parked set for a parked message, with the cursor that was read after it was parked
+ * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE
+ */
+export async function takeTurn(
+  layer: FifoLayer,
+  { position, message }: Positioned,
+  by: number,
+  parked?: { readonly cursor: Stored<Cursor> | undefined; readonly waitingMs?: number },
+): Promise<TurnResult> {
+  const { stream } = position;
+  const request = leaseRequestOf(layer, by);
+  const arrival = arrivalOf(message, position);
+  let read = parked
+    ? parked.cursor
+    : (layer.deliveries.takeCachedCursor(stream, arrival) ?? (await readCursor(layer, stream)));
+  let hasMovedCursor = false;
+  for (;;) {
+    layer.peers.onCursor(read);
+    const current = withoutTimedOutClaim(layer, stream, read);
+    let decided: TurnDecision | undefined;
+    const decide = () => (decided ??= decideTurn(current, arrival, request, layer.startAt));
+
+    const rareCase = await reconcile(layer, {
+      position,
+      message,
+      arrival,
+      current,
+      decide,
+      runId: request.runId,
+      waitingMs: parked?.waitingMs,
+    });
+    if (typeof rareCase === 'string') {
+      hasMovedCursor ||= rareCase === 'moved';
+      read = await readCursor(layer, stream);
+      continue;
+    }
+
+    const decision = rareCase ?? decide();
+    if (decision.kind === 'ack') {
+      // A finished message may still guard a run, and acking its duplicate would ack the guard.
+      const runMs = by === position.seq ? guardedMs(current, position) : 0;
+      return runMs > 0 ? waitBecause('duplicate', runMs) : { ...decision, cursor: current?.record };
+    }
+    if (decision.reason === 'early')
+      return { hasMovedCursor, isHeld: streamLeaseRemainingMs(current) > 0, ...decision };
+    if (decision.kind !== 'process') return decision;
+
+    const claim = await claimStream(
+      layer,
+      stream,
+      claimedCursor(decision.cursor, arrival, request),
+      current,
+    );
+    if (claim instanceof Lease) {
+      if (decision.isRewound) await announceRestore(layer, position, current?.record.last);
+      return {
+        kind: 'process',
+        position,
+        message,
+        lease: claim,
+        before: current,
+        isParked: parked !== undefined,
+      };
+    }
+    // Another writer came first, so its cursor decides.
+    read = claim;
+  }
+}
