@@ -83,7 +83,7 @@ export {
   type DedupRecord,
   /** @deprecated Internal; exported only for backward compatibility. */ decideClaim,
 } from '../shared/dedup/decide.ts';
-export { createDedup, type DedupParts } from '../shared/dedup/dedup.ts';
+export { createDedup } from '../shared/dedup/dedup.ts';
 export {
   createIdempotent,
   type Idempotent,
@@ -95,6 +95,7 @@ export {
   /** @deprecated Use `ptk.subscribe` with `transaction: true`. */ type InboxParts,
   type InboxStore,
 } from '../shared/dedup/inbox.ts';
+export type { DedupParts } from '../shared/dedup/key-layer.ts';
 export {
   /** @deprecated The low-level reference lists the defaults and ranges. */ dedupOptions,
   /** @deprecated The low-level reference lists the defaults and ranges. */ versionedOptions,

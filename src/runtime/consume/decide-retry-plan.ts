@@ -1,13 +1,12 @@
 import { exponentialBackOff } from '../../shared/core/back-off.ts';
 import { readOptions } from '../../shared/core/options.ts';
 import { defaultBackOff, type RetryPolicy } from '../../shared/core/retry-policy.ts';
-import { dedupOptions } from '../../shared/dedup/options.ts';
 import type { BackOff, RetryPlan } from '../../shared/execution/retry-plan.ts';
 import { retryBackOffMs } from '../../shared/fifo/decide-state.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { KnownSubscription } from '../context/resources.ts';
-import type { ConsumerConfig } from './layers.ts';
+import type { ResolvedConsumer } from './layers.ts';
 
 export type RetryTransport = {
   readonly known: KnownSubscription | undefined;
@@ -19,7 +18,7 @@ export type RetryTransport = {
 /** Resolves a consumer's options, its subscription and the preset into a retry plan. */
 export function decideRetryPlan(
   { config, emulator }: Pick<RuntimeContext, 'config' | 'emulator'>,
-  { retry, mode, dedup, fifo, lease }: ConsumerConfig,
+  { retry, mode, dedup, fifo, lease }: ResolvedConsumer,
   transport: RetryTransport,
 ): RetryPlan {
   const { known, isPushed, runsStoredRetries } = transport;
@@ -41,8 +40,7 @@ export function decideRetryPlan(
   const lacksPolicy = known && !policy && known.deadLetterTopic === undefined && !retriesAtOnce;
   // Without a queue, Pub/Sub's own back-off of pushes is more punctual than a stored retry.
   const isPunctual = !isPushed || (config.wakeUps.hasQueue && hasTicks);
-  const keyAttempts =
-    mode === 'off' ? 0 : readOptions(dedupOptions, dedup, config.tuning).maxAttempts;
+  const keyAttempts = mode === 'off' ? 0 : dedup.maxAttempts;
   const deliveryAttempts = retry ? undefined : known?.facts.maxDeliveryAttempts;
   return {
     followsSubscription: !retry,

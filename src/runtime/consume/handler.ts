@@ -1,8 +1,6 @@
 import { hasDueTime, type Message } from '../../shared/core/message.ts';
-import { readOptions } from '../../shared/core/options.ts';
 import { runLimitOf } from '../../shared/dedup/dedup.ts';
 import { outboxSender } from '../../shared/dedup/inbox.ts';
-import { dedupOptions } from '../../shared/dedup/options.ts';
 import {
   createExecutor,
   type Executor,
@@ -18,7 +16,7 @@ import { copyOf, type Published, toDelivered } from '../context/message.ts';
 import type { Prepared } from '../context/prepare.ts';
 import { createSentMessages, type SentMessage } from '../publish/send.ts';
 import { type HoldUntil, refusalIfEarly, retryIfEarly } from './early-messages.ts';
-import type { ConsumerConfig } from './layers.ts';
+import type { ResolvedConsumer } from './layers.ts';
 import type { StandardSchema } from './standard-schema.ts';
 import { timedExecutor } from './timing.ts';
 import { withValue } from './validation.ts';
@@ -33,7 +31,7 @@ export type Send<Transaction> = (
 /** The executor of a consumer, with the preset's `send` and error rules. */
 export async function executorOf<Transaction>(
   context: RuntimeContext<Transaction>,
-  { name: consumer, mode, dedup, errorDetails }: ConsumerConfig,
+  { name: consumer, mode, dedup, errorDetails }: ResolvedConsumer,
   { handler, write }: { readonly handler: UserHandler; readonly write: Send<Transaction> },
   options: ExecutorOptions,
 ): Promise<Executor> {
@@ -45,7 +43,7 @@ export async function executorOf<Transaction>(
       write(transaction, consumer, () => sentMessage(draft, consumer, source)),
   });
   const all: ExecutorOptions = {
-    limit: runLimitOf({ consumer }, readOptions(dedupOptions, dedup, config.tuning)),
+    limit: runLimitOf({ consumer }, dedup),
     pool: store?.handlerSlots,
     senderOf:
       store &&

@@ -4,10 +4,15 @@ import { invalid } from '../../shared/core/errors.ts';
 import { type Options, readOptions } from '../../shared/core/options.ts';
 import type { RetryPolicy } from '../../shared/core/retry-policy.ts';
 import { createTransactionalRun, strategyOf } from '../../shared/dedup/commit.ts';
-import { createKeyLayer, type DedupParts, type KeyLayerOptions, type KeyRules } from '../../shared/dedup/dedup.ts';
+import type { KeyRules } from '../../shared/dedup/identity.ts';
+import {
+  createKeyLayer,
+  type DedupParts,
+  type KeyLayerOptions,
+} from '../../shared/dedup/key-layer.ts';
 import { notingLongRuns } from '../../shared/dedup/long-runs.ts';
 import { notingOpenRuns } from '../../shared/dedup/open-runs.ts';
-import { dedupOptions } from '../../shared/dedup/options.ts';
+import type { dedupOptions } from '../../shared/dedup/options.ts';
 import type { RetryFacts } from '../../shared/dedup/run.ts';
 import { withoutDedup } from '../../shared/dedup/without-dedup.ts';
 import type { Executor } from '../../shared/execution/executor.ts';
@@ -42,13 +47,16 @@ export type ConsumerConfig = {
     DedupParts,
     'shadow' | 'onMissingKey' | 'onOutage' | 'effects' | 'reconcile' | 'tombstones'
   >;
-  /** With an attempt limit it also governs streams; without one, only messages without a stream. */
+  /** The option `retry`. */
   readonly retry?: RetryPolicy | undefined;
   /** Absent if sequence numbers are ignored. */
   readonly fifo?: FifoConfig | undefined;
   /** Overrides the runtime's setting. */
   readonly errorDetails?: boolean | undefined;
 };
+
+/** A consumer whose options include the subscription's lifetimes and the environment. */
+export type ResolvedConsumer = ConsumerConfig & { readonly dedup: Options<typeof dedupOptions> };
 
 /** The user's handler. In mode `inbox` its context also has `transaction` and `send`. */
 export type Sink = Handler;
@@ -79,11 +87,11 @@ function transactionsOf<Transaction>(
 /** Puts the commit strategy of a consumer in front of its executor. @throws INVALID_SETTINGS */
 export async function keyLayerOf<Transaction>(
   context: RuntimeContext<Transaction>,
-  { name: consumer, mode, keys, lease, dedup, transactionSettings }: ConsumerConfig,
+  { name: consumer, mode, keys, lease, dedup, transactionSettings }: ResolvedConsumer,
   executor: Executor,
   { batch, retryNow, ...more }: LayerOptions,
 ) {
-  const { config, system, log, meter } = context;
+  const { system, log, meter } = context;
   const { plan } = more;
   const retryFacts = {
     ...retryNow,
@@ -98,7 +106,7 @@ export async function keyLayerOf<Transaction>(
     retryFacts,
     ...keys,
     retryPlan: plan,
-    options: readOptions(dedupOptions, dedup, config.tuning),
+    options: dedup,
   };
   if (mode === 'off') return { parts, keys: withoutDedup(consumer, executor) };
   const store = mode === 'inbox' ? await context.store() : undefined;
@@ -107,7 +115,7 @@ export async function keyLayerOf<Transaction>(
     store &&
     notingOpenRuns({
       ...parts,
-      ...parts.options,
+      ...dedup,
       process: context.processName,
       store: async () => store.records,
     });
@@ -157,8 +165,11 @@ export async function createConsumer<Transaction>(
     bursts: fifo.options?.holdMessages === undefined ? config.preset.bursts : 'park',
     options: readOptions(fifoOptions, fifo.options, config.tuning),
   };
-  if (batches) return createFifoHandler(fifoParts)(runInBatches(batches), keys);
-  if (!inStream) return createFifoHandler(fifoParts)(runWithoutTransaction, keys);
+  if (batches || !inStream)
+    return createFifoHandler(fifoParts)(
+      batches ? runInBatches(batches) : runWithoutTransaction,
+      keys,
+    );
   return transactionalFifoWith({
     ...fifoParts,
     shadow: lease?.shadow,

@@ -1,5 +1,5 @@
 import { withStoreTimeouts } from '../../shared/core/time.ts';
-import type { KeyLayer } from '../../shared/dedup/dedup.ts';
+import type { KeyLayer } from '../../shared/dedup/key-layer.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import { createReplayPreparation } from '../../shared/fifo/replay/prepare.ts';
 import type { RuntimeContext } from '../context/context.ts';

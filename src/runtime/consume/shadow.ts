@@ -1,6 +1,6 @@
 import { textOf } from '../../shared/core/errors.ts';
 import { logIdsOf, type Message } from '../../shared/core/message.ts';
-import { claimedBy } from '../../shared/dedup/dedup.ts';
+import { claimedBy } from '../../shared/dedup/identity.ts';
 import { lenient } from '../../shared/dedup/keys/key-rules.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { ShadowCounts } from './health.ts';

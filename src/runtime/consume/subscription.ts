@@ -1,8 +1,5 @@
-import { longestRetentionSeconds } from '../../shared/backends/google/safe-resources.ts';
 import { pullOptions } from '../../shared/backends/transports/pull.ts';
 import { queueKeyOf } from '../../shared/backends/transports/pull-ordering.ts';
-import { checkFifoSubscription, checkStreamAttempts, checkSubscription, type SubscriptionFacts } from '../../shared/backends/transports/subscription.ts';
-import { invalid } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import { attribute, fullSubscriptionName, type Message } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
@@ -14,7 +11,10 @@ import { dedupOptions } from '../../shared/dedup/options.ts';
 import type { Admission } from '../../shared/execution/admission.ts';
 import type { UserHandler } from '../../shared/execution/executor.ts';
 import type { Pass } from '../../shared/execution/scheduling/request-driver.ts';
-import { likelyRetention, likelyRetentionOfFunction } from '../../shared/failures/dead-letters/decide.ts';
+import {
+  likelyRetention,
+  likelyRetentionOfFunction,
+} from '../../shared/failures/dead-letters/decide.ts';
 import type { BatchLimits } from '../../shared/fifo/batch/options.ts';
 import type { Handover } from '../../shared/fifo/options.ts';
 import type { Sweep } from '../../shared/fifo/parking/sweep-stream.ts';
@@ -35,6 +35,7 @@ import { replayPreparationOf } from './replay.ts';
 import { messageExpiryOf, noExpiry } from './retention.ts';
 import { createRetries } from './retries.ts';
 import { createShadow } from './shadow.ts';
+import { checkFits, lifetimesFor } from './subscription-checks.ts';
 import { streamRulesOf } from './subscription-streams.ts';
 
 /** The interface that `settled` needs from a running subscription. */
@@ -156,8 +157,15 @@ export async function openSubscriptionConsumer<Transaction>(
   given: TransportRules,
 ) {
   const { resources } = context;
-  const { name, consumer, batch, timeoutMs } = config;
+  const { name, batch, timeoutMs } = config;
   const { known, controls } = given;
+  const dedup = readOptions(
+    dedupOptions,
+    { ...lifetimesFor(known), ...config.consumer.dedup },
+    context.config.tuning,
+  );
+  const { leaseMs } = dedup;
+  const consumer = { ...config.consumer, dedup };
   const { opensOnDemand, sharesEndpoint, isFunction } = context.config.preset;
   if (known)
     context.forwarding.subscribed(
@@ -177,8 +185,7 @@ export async function openSubscriptionConsumer<Transaction>(
     planOf: (message) => (isInStream(message) ? undefined : plan),
   });
   if (route.topic !== undefined && !opensOnDemand) await resources.topic(route.topic);
-  const dedup = { ...lifetimesFor(known), ...consumer.dedup };
-  if (known) checkFits(context, name, known.facts, { ...consumer, dedup });
+  if (known) checkFits(context, name, known.facts, consumer);
   const { isExpiring, mayExpire, forgetRetention } = route.drops
     ? noExpiry
     : messageExpiryOf(known?.facts, context.system.clock, (ageMs, { subscription }) =>
@@ -226,7 +233,6 @@ export async function openSubscriptionConsumer<Transaction>(
   const shadow = consumer.lease?.shadow ? createShadow(context, consumer) : undefined;
   const resolved = {
     ...consumer,
-    dedup,
     fifo,
     ...(shadow && { keys: shadow.keys }),
   };
@@ -258,7 +264,6 @@ export async function openSubscriptionConsumer<Transaction>(
     trace: context.tracing.processing(name, batch !== undefined),
     track: context.forwarding.handling,
   });
-  const { leaseMs } = readOptions(dedupOptions, dedup, context.config.tuning);
   // A copy lets an operator cut Pub/Sub's back-off short. In shadow mode the redelivery would run
   // again after its copy.
   const mayBeDelayed = plan.redelivery === 'delayed' || plan.redelivery === 'unknown';
@@ -378,50 +383,3 @@ export async function openSubscriptionConsumer<Transaction>(
 
 /** The lowest limit that Pub/Sub accepts for a dead-letter policy. */
 const fewestDeliveryAttempts = 5;
-
-const defaults = {
-  leaseMs: dedupOptions.leaseMs.default,
-  ttlSeconds: dedupOptions.ttlSeconds.default,
-};
-
-/** The lease covers the ack deadline, and a record outlives every delivery of its message. */
-function lifetimesFor(known: KnownSubscription | undefined): typeof defaults {
-  if (!known) return { ...defaults, ttlSeconds: longestRetentionSeconds };
-  const { ackDeadlineSeconds, retentionSeconds, topicRetentionSeconds = 0 } = known.facts;
-  const withDeadLetters =
-    known.deadLetterTopic === undefined ? 0 : retentionSeconds + longestRetentionSeconds;
-  const ttlSeconds = Math.max(
-    defaults.ttlSeconds,
-    retentionSeconds,
-    topicRetentionSeconds,
-    withDeadLetters,
-  );
-  return {
-    leaseMs: Math.max(defaults.leaseMs, ackDeadlineSeconds * 1_000),
-    ttlSeconds: Math.min(Math.ceil(ttlSeconds), dedupOptions.ttlSeconds.max),
-  };
-}
-
-/** @throws INVALID_SETTINGS with every reason why messages would be lost, duplicated or stuck */
-function checkFits(
-  { log, config }: Pick<RuntimeContext, 'log' | 'config'>,
-  name: string,
-  facts: SubscriptionFacts,
-  { mode, dedup, fifo }: ConsumerConfig & { readonly dedup: typeof defaults },
-): void {
-  // Only the fifo function sets `early`, and without stored retries it relies on the subscription.
-  const ofStreams = fifo?.early
-    ? checkFifoSubscription(facts, { early: fifo.early, leaseMs: fifo.options?.leaseMs ?? 0 })
-    : checkStreamAttempts(facts, { early: 'park', leaseMs: dedup.leaseMs });
-  const ofKeys = config.isOnlyInstance ? { ...facts, ackDeadlineSeconds: 0 } : facts;
-  const findings = [
-    ...(mode === 'off' ? [] : checkSubscription(ofKeys, dedup)),
-    ...(fifo ? ofStreams : []),
-  ];
-  const refused = findings.flatMap(({ level, text }) => (level === 'refuse' ? [text] : []));
-  if (refused.length > 0)
-    throw invalid(`subscription ${name} has incompatible settings: ${refused.join('; and ')}`);
-  if (!config.isLocal)
-    for (const { text } of findings)
-      log.warn({ subscription: name, reason: text }, 'subscription has incompatible settings');
-}

@@ -8,13 +8,22 @@ import { lazy } from '../../shared/core/lazy.ts';
 import { fullSubscriptionName, type Message } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { requestRunMs } from '../../shared/core/time.ts';
-import { isFullPassDue, recheckTimeOf, type WakeUp, wakeUpOf } from '../../shared/delay/decide-wake-ups.ts';
+import {
+  isFullPassDue,
+  recheckTimeOf,
+  type WakeUp,
+  wakeUpOf,
+} from '../../shared/delay/decide-wake-ups.ts';
 import type { Sweep } from '../../shared/fifo/parking/sweep-stream.ts';
 import type { SharedWork } from '../background/request-passes.ts';
 import { needsWakeTimers, startWakeTimers } from '../background/wake-timers.ts';
 import { createWakeUps } from '../background/wake-ups.ts';
 import { createControls } from '../consume/controls.ts';
-import type { RunningSubscription, SubscriptionConfig, SubscriptionConsumerParts } from '../consume/subscription.ts';
+import type {
+  RunningSubscription,
+  SubscriptionConfig,
+  SubscriptionConsumerParts,
+} from '../consume/subscription.ts';
 import { noSweep } from '../consume/sweeps.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { type HttpCall, type HttpHandler, type HttpReply, httpHandlerOf } from '../context/http.ts';

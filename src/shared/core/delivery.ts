@@ -386,21 +386,21 @@ const { throwIfAborted } = AbortSignal.prototype;
  * pending I/O before its timers, so a signal that depends only on a timer would let the handler
  * continue.
  */
-export const recheckOnRead = (signal: AbortSignal, look: () => void): AbortSignal =>
+export const recheckOnRead = (signal: AbortSignal, recheck: () => void): AbortSignal =>
   Object.defineProperties(signal, {
-    aborted: asking(look, aborted?.get),
-    reason: asking(look, reason?.get),
+    aborted: asking(recheck, aborted?.get),
+    reason: asking(recheck, reason?.get),
     throwIfAborted: {
       value(this: AbortSignal) {
-        look();
+        recheck();
         throwIfAborted.call(this);
       },
     },
   });
 
-const asking = (look: () => void, answer: (() => unknown) | undefined): PropertyDescriptor => ({
+const asking = (recheck: () => void, answer: (() => unknown) | undefined): PropertyDescriptor => ({
   get(this: AbortSignal) {
-    look();
+    recheck();
     return answer?.call(this);
   },
 });

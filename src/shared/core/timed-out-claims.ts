@@ -41,7 +41,7 @@ export function createTimedOutClaims<R extends Leased>(
   const timedOut = new BoundedCache<string, TimedOutClaim>(maxKeys);
 
   /** Returns false once no further check is needed. */
-  const look = async (key: string, { claims }: TimedOutClaim): Promise<boolean> => {
+  const checkClaims = async (key: string, { claims }: TimedOutClaim): Promise<boolean> => {
     const current = await settledGet(parts, key);
     const version = current?.version ?? 'absent';
     const freed =
@@ -62,7 +62,7 @@ export function createTimedOutClaims<R extends Leased>(
         Math.min(jittered(parts.system, pauseMs), given.untilMs - clock.monotonicMs()),
       );
       try {
-        if (!(await look(key, given))) return void timedOut.delete(key);
+        if (!(await checkClaims(key, given))) return void timedOut.delete(key);
       } catch (error) {
         given.untilMs = Math.max(given.untilMs, Math.min(clock.monotonicMs() + pauseMs, latestMs));
         log.debug(

@@ -7,13 +7,13 @@ import type { Clock } from './ports.ts';
  * is busy with other handlers.
  * @throws STORE_UNAVAILABLE, in which case the commit may have been applied
  */
-export function timedTransaction<Given extends readonly unknown[], Writes, Outcome>(
+export function timedTransaction<Given extends readonly unknown[], Writes, Result>(
   clock: Clock,
   timeoutMs: number,
-  transact: (work: (...given: Given) => Promise<Writes>) => Promise<Outcome>,
+  transact: (work: (...given: Given) => Promise<Writes>) => Promise<Result>,
   work: (...given: Given) => Promise<Writes>,
   store?: { isBusy?(): boolean },
-): Promise<Outcome> {
+): Promise<Result> {
   return new Promise((resolve, reject) => {
     let timeout: ToolkitError | undefined;
     let hasBegun = false;

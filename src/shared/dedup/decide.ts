@@ -123,7 +123,7 @@ export type Claim = Pick<
     /** The worker's local time. Used for display and for a record's first revision. */
     readonly seenAtMs: number;
     /** The id of a run whose claim timed out and that never started. Its key can be taken. */
-    readonly forsaken?: string;
+    readonly timedOutRunId?: string;
     readonly scope?: ClaimScope;
     /** Whether a duplicate of a dead letter stays a dead letter, instead of getting an attempt. */
     readonly staysGivenUp?: boolean;
@@ -166,7 +166,7 @@ export const hasUsedAttempts = ({ maxAttempts }: Claim, attempts: number): boole
  */
 export function decideClaim(current: Stored<DedupRecord> | undefined, claim: Claim): ClaimDecision {
   if (!current) return { kind: 'run', write: running(claim, undefined, 1) };
-  const { record, version, writtenAtMs, nowMs } = current;
+  const { record } = current;
   const found = formatFault(record);
   if (found !== undefined) return { kind: 'unreadable', found };
   // Protection: a record is valid until its TTL expires.
@@ -184,34 +184,40 @@ export function decideClaim(current: Stored<DedupRecord> | undefined, claim: Cla
       kind: 'run',
       write: running(claim, { ...leftBy(record), supersedes: record.supersedes }, 1),
     };
-  if (record.state === 'running') {
-    if (record.runId === claim.forsaken)
-      return { kind: 'run', write: running(claim, record, record.attempts) };
-    const leaseEndsAtMs = writtenAtMs + record.leaseMs;
-    // Protection: a key is held until its lease expires.
-    if (nowMs >= leaseEndsAtMs) {
-      const phase = phaseOfRun(record);
-      if (claim.effects === 'external' && mayHaveStarted(phase))
-        return { kind: 'abandoned', record };
-      const counts =
-        !claim.execution || isGivenUp || crashCounts(phase, record.attempts, claim.maxAttempts);
-      const attempts = counts ? record.attempts : Math.max(record.attempts - 1, 0);
-      // Enforce the limit here, because a crashed process cannot record its own failure.
-      // Protection: a crash counts as an attempt.
-      if (hasUsedAttempts(claim, attempts)) return { kind: 'exhausted', record };
-      const crashes = crashesAfterExpiry(record);
-      return { kind: 'run', write: running(claim, record, attempts + 1, crashes) };
-    }
-    return record.runId === claim.runId
-      ? { kind: 'claimed', record, version }
-      : { kind: 'busy', retryAfterMs: leaseEndsAtMs - nowMs };
-  }
+  if (record.state === 'running') return decideTakeover(current, claim, Boolean(isGivenUp));
   // Protection: a finished key does not run again.
   if (record.state === 'done')
     return { kind: isSameContent(record, claim) ? 'duplicate' : 'conflict', record };
   const staysGivenUp = claim.staysGivenUp && isGivenUp && record.attempts > 0;
   if (staysGivenUp || hasUsedAttempts(claim, record.attempts)) return { kind: 'exhausted', record };
   return waitingIn(current) ?? { kind: 'run', write: running(claim, record, record.attempts + 1) };
+}
+
+/** Decides on a key that a run has claimed, and has neither completed nor released. */
+function decideTakeover(
+  { record, version, writtenAtMs, nowMs }: Stored<DedupRecord>,
+  claim: Claim,
+  isGivenUp: boolean,
+): ClaimDecision {
+  if (record.runId === claim.timedOutRunId)
+    return { kind: 'run', write: running(claim, record, record.attempts) };
+  const leaseEndsAtMs = writtenAtMs + record.leaseMs;
+  // Protection: a key is held until its lease expires.
+  if (nowMs >= leaseEndsAtMs) {
+    const phase = phaseOfRun(record);
+    if (claim.effects === 'external' && mayHaveStarted(phase)) return { kind: 'abandoned', record };
+    const counts =
+      !claim.execution || isGivenUp || crashCounts(phase, record.attempts, claim.maxAttempts);
+    const attempts = counts ? record.attempts : Math.max(record.attempts - 1, 0);
+    // Enforce the limit here, because a crashed process cannot record its own failure.
+    // Protection: a crash counts as an attempt.
+    if (hasUsedAttempts(claim, attempts)) return { kind: 'exhausted', record };
+    const crashes = crashesAfterExpiry(record);
+    return { kind: 'run', write: running(claim, record, attempts + 1, crashes) };
+  }
+  return record.runId === claim.runId
+    ? { kind: 'claimed', record, version }
+    : { kind: 'busy', retryAfterMs: leaseEndsAtMs - nowMs };
 }
 
 /** `decideClaim` for a run that writes no claim, whose crashes only its stream has counted. */

@@ -124,7 +124,7 @@ export function createIdempotent(parts: IdempotentParts): Idempotent {
         );
       case 'leaseLost':
         throw new ToolkitError('LEASE_LOST', 'another run took the key while this one went on');
-      case 'escalated':
+      case 'abandoned':
         throw new ToolkitError(
           'OUTCOME_UNKNOWN',
           'a run of this key crashed, and it is unknown whether its side effects happened',

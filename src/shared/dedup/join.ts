@@ -2,7 +2,7 @@ import { type DeliveryContext, nackRunningDuplicate } from '../core/delivery.ts'
 import type { Clock } from '../core/ports.ts';
 import { notStarted, outcomeOf } from '../execution/decide.ts';
 import type { Outcome } from '../execution/job.ts';
-import { type DedupDelivery, duplicateOf, isSameNumber, type OutcomeParts } from './outcomes.ts';
+import { type DedupDelivery, type DuplicateParts, duplicateOf, isSameNumber } from './outcomes.ts';
 
 /**
  * Half of the shortest ack deadline. Pub/Sub pushes a hung message again after each deadline, and
@@ -36,7 +36,7 @@ export const waitForRun = <T>(
  * @returns `undefined` if the store must decide
  */
 export async function joinRun(
-  parts: OutcomeParts,
+  parts: DuplicateParts,
   clock: Clock,
   first: { readonly delivery: DedupDelivery; readonly outcome: Promise<Outcome> },
   delivery: DedupDelivery,

@@ -26,7 +26,7 @@ import {
   hasUsedAttempts,
   keptFingerprint,
 } from './decide.ts';
-import type { DedupClaim, RunOutcome } from './run.ts';
+import type { DedupClaim, KeyRunEnd } from './run.ts';
 
 /**
  * The first run's return value. `isKept` is false if it exceeded `maxResultBytes` or was not
@@ -50,7 +50,7 @@ export type DedupDelivery = DedupClaim & {
   readonly context: DeliveryContext;
 };
 
-export type OutcomeParts = {
+export type DuplicateParts = {
   readonly consumer: string;
   readonly telemetry: Telemetry;
   readonly maxResultBytes: number;
@@ -68,7 +68,10 @@ export type OutcomeParts = {
  * reference, BigInt, function or error).
  */
 export function encodeResult(
-  { maxResultBytes, telemetry: { log, count } }: Pick<OutcomeParts, 'maxResultBytes' | 'telemetry'>,
+  {
+    maxResultBytes,
+    telemetry: { log, count },
+  }: Pick<DuplicateParts, 'maxResultBytes' | 'telemetry'>,
   value: unknown,
   { key }: Pick<Claim, 'key'>,
 ): string | null {
@@ -114,11 +117,11 @@ export function decodeResult(text: string | null): Pick<FirstResult, 'isKept' | 
 }
 
 /** Why a delivery did not get, or did not keep, its key. */
-export type Refusal = Exclude<RunOutcome<never>, { kind: 'ended' | 'threw' }>;
+export type Refusal = Exclude<KeyRunEnd<never>, { kind: 'ended' | 'threw' }>;
 
 /** The verdict on such a delivery, synchronously if possible. */
 export function verdictOfRefusal(
-  parts: OutcomeParts,
+  parts: DuplicateParts,
   outcome: Refusal,
   delivery: DedupDelivery,
 ): Verdict | Promise<Verdict> {
@@ -136,7 +139,7 @@ export function verdictOfRefusal(
     case 'conflict':
       parts.telemetry.count('ptk.dedup.conflicts');
       return deadLetter('conflict', evidence(parts, outcome.record, delivery), claim.key);
-    case 'escalated':
+    case 'abandoned':
       return deadLetter('abandoned', evidence(parts, outcome.record, delivery), claim.key);
     case 'exhausted': {
       const { record } = outcome;
@@ -164,7 +167,7 @@ type FirstRun = Pick<DedupRecord, 'messageId' | 'originId' | 'seqRef' | 'result'
  * sends a tombstone. Then acks.
  */
 export function duplicateOf(
-  parts: OutcomeParts,
+  parts: DuplicateParts,
   first: FirstRun,
   delivery: DedupDelivery,
 ): Verdict | Promise<Verdict> {
@@ -177,7 +180,7 @@ export function duplicateOf(
 }
 
 async function afterPassingOn(
-  parts: OutcomeParts,
+  parts: DuplicateParts,
   first: FirstRun,
   delivery: DedupDelivery,
 ): Promise<Verdict> {
@@ -226,7 +229,7 @@ export type Evidence = {
 };
 
 function evidence(
-  { consumer }: OutcomeParts,
+  { consumer }: DuplicateParts,
   record: DedupRecord,
   { keyHash, claim, context }: DedupDelivery,
 ): string {

@@ -150,14 +150,13 @@ export type WorkEnd<T> = { readonly value: T } & (
   | { readonly state: 'dropped' }
 );
 
-export type RunOutcome<T> =
+export type KeyRunEnd<T> =
   /** `isOutlived`: it did not succeed, and another run has taken its key, or may have. */
   | { readonly kind: 'ended'; readonly ended: WorkEnd<T>; readonly isOutlived?: boolean }
   | { readonly kind: 'threw'; readonly error: unknown }
   | { readonly kind: 'leaseLost' }
-  /** It is unknown whether the previous run's side effects happened. */
-  | { readonly kind: 'escalated'; readonly record: DedupRecord }
-  | Exclude<ClaimDecision, { kind: 'run' | 'claimed' | 'abandoned' | 'unreadable' }>;
+  /** With `abandoned`, it is unknown whether the previous run's side effects happened. */
+  | Exclude<ClaimDecision, { kind: 'run' | 'claimed' | 'unreadable' }>;
 
 /**
  * Checks a crashed run's external side effects. Return `done` if they happened, `runAgain` if they
@@ -201,12 +200,14 @@ export function createRunner<
       readonly locksRows?: boolean;
     },
   work: (asked: Asked, held: HeldKey, effectKey: string) => Promise<WorkEnd<T>>,
-): (asked: Asked, seen?: Stored<DedupRecord>) => Promise<RunOutcome<T>> {
+): (asked: Asked, seen?: Stored<DedupRecord>) => Promise<KeyRunEnd<T>> {
   const { log, count } = parts.telemetry;
   const { trackWrite = () => {} } = parts;
   const timedOutClaims = createTimedOutClaims(parts, log, freedClaim);
 
-  const reconciled = async (record: DedupRecord) => {
+  /** `decideClaim`, after `reconcile` has said what became of a crashed run's external effects. */
+  const decideAfterCrash = async (current: Stored<DedupRecord>, claim: Claim) => {
+    const { record } = current;
     log.warn(
       { key: record.key, messageId: record.messageId, attempts: record.attempts },
       'a run with effects outside died',
@@ -218,7 +219,12 @@ export function createRunner<
         `reconcile returned ${JSON.stringify(answer)}; it must be done, runAgain or escalate`,
       );
     count('ptk.dedup.abandoned', { decision });
-    return answer;
+    if (answer === 'escalate') return { kind: 'abandoned', record } as const;
+    if (answer === 'runAgain') return decideClaim(current, { ...claim, effects: 'internal' });
+    return {
+      kind: 'run',
+      write: { ...record, rev: record.rev + 1, runId: claim.runId, state: 'done' },
+    } as const;
   };
 
   /**
@@ -252,10 +258,7 @@ export function createRunner<
     }
   };
 
-  const held = async (
-    asked: Asked,
-    claimed: ClaimedRecord<DedupRecord>,
-  ): Promise<RunOutcome<T>> => {
+  const held = async (asked: Asked, claimed: ClaimedRecord<DedupRecord>): Promise<KeyRunEnd<T>> => {
     const { claim } = asked;
     const lease = new Lease(parts, log, claimed);
     // Protection: a process that was frozen renews its lease before it runs the handler.
@@ -327,39 +330,18 @@ export function createRunner<
     const { documentId: key, claim } = asked;
     const keepMs = claim.ttlMs + claim.leaseMs;
     let current = seen;
-    let asking: Claim = claim;
     let sentAtMs = 0;
     for (;;) {
-      if (current && timedOutClaims.has(key, current.record.runId))
-        asking = { ...asking, forsaken: current.record.runId };
-      const decision = decideClaim(current, asking);
-      let record: DedupRecord;
-      switch (decision.kind) {
-        case 'run':
-          record = decision.write;
-          break;
-        case 'claimed':
-          return await held(asked, { ...decision, key, sentAtMs, keepMs });
-        case 'unreadable':
-          throw unreadableRecord(key, decision.found);
-        case 'abandoned': {
-          const answer = await reconciled(decision.record);
-          if (answer === 'escalate') return { kind: 'escalated', record: decision.record };
-          if (answer === 'runAgain') {
-            asking = { ...claim, effects: 'internal' };
-            continue;
-          }
-          record = {
-            ...decision.record,
-            rev: decision.record.rev + 1,
-            runId: claim.runId,
-            state: 'done',
-          };
-          break;
-        }
-        default:
-          return decision;
-      }
+      const timedOutRunId =
+        current && timedOutClaims.has(key, current.record.runId) && current.record.runId;
+      const first = decideClaim(current, timedOutRunId ? { ...claim, timedOutRunId } : claim);
+      const decision =
+        current && first.kind === 'abandoned' ? await decideAfterCrash(current, claim) : first;
+      if (decision.kind === 'claimed')
+        return await held(asked, { ...decision, key, sentAtMs, keepMs });
+      if (decision.kind === 'unreadable') throw unreadableRecord(key, decision.found);
+      if (decision.kind !== 'run') return decision;
+      const record = decision.write;
       const expected = current?.version ?? 'absent';
       // The first renewal, or a failure, creates the record.
       if (asked.recordInCursor || asked.isOptimistic) {
@@ -379,7 +361,6 @@ export function createRunner<
         return await held(asked, { key, record, version: put.version, sentAtMs, keepMs });
       }
       current = put.current;
-      asking = claim;
     }
   };
 }

@@ -4,7 +4,8 @@ import { notStarted } from '../execution/decide.ts';
 import { decideNext, policyOf } from '../execution/decide-retry.ts';
 import type { Executor } from '../execution/executor.ts';
 import { basicRetryPlan } from '../execution/retry-plan.ts';
-import type { KeyLayer } from './dedup.ts';
+import type { KeyLayer } from './key-layer.ts';
+import { dedupOptions } from './options.ts';
 import type { StreamTurn } from './strategy.ts';
 
 /** Replaces the key layer where every delivery runs. */
@@ -16,6 +17,7 @@ export function withoutDedup(consumer: string, executor: Executor): KeyLayer {
   };
   return {
     rules: { consumer },
+    ttlMs: dedupOptions.ttlSeconds.default * 1_000,
     executor,
     runInStream: run,
     async deliver(message, context) {

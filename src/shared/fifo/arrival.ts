@@ -1,4 +1,11 @@
-import { attribute, keyHashOf, type Message, type SequenceRef, type StreamSource, streamSourceOf } from '../core/message.ts';
+import {
+  attribute,
+  keyHashOf,
+  type Message,
+  type SequenceRef,
+  type StreamSource,
+  streamSourceOf,
+} from '../core/message.ts';
 import type { Recent } from './cursor.ts';
 import type { StreamPosition } from './store.ts';
 

@@ -1,5 +1,6 @@
 import { type Failure, ToolkitError } from '../core/errors.ts';
 import { attribute, documentId, encodeName, type StreamSource } from '../core/message.ts';
+import type { Stored } from '../core/ports.ts';
 import { refuseUnreadable } from '../core/records.ts';
 import type { Wait } from '../core/wait.ts';
 import { withoutCrashes, withPhase } from '../execution/decide.ts';
@@ -219,7 +220,7 @@ const numbers = [
  * Validates a stored cursor, and fills in the fields that earlier versions did not write.
  * @throws RECORD_UNREADABLE if a later version wrote the cursor, or it is corrupt
  */
-export function cursorOf(record: Partial<Cursor>, key: string): Cursor {
+export function cursorOf(record: Partial<Cursor>, key = 'of the stream'): Cursor {
   refuseUnreadable(record, `the cursor ${key}`);
   const cursor = { ...freshCursor(Number.NaN, Number.NaN), start: 1, ...record };
   const unfit = numbers.find((name) => !Number.isSafeInteger(cursor[name]) || cursor[name] < 0);
@@ -237,6 +238,10 @@ export function cursorOf(record: Partial<Cursor>, key: string): Cursor {
     `the cursor ${key} has ${unfit === undefined ? 'fields of other forms' : `${unfit} ${cursor[unfit]}`}`,
   );
 }
+
+/** `cursorOf`, with an error that names the stream. */
+export const cursorIn = ({ record }: Stored<Cursor>, stream: string) =>
+  cursorOf(record, `of stream ${stream}`);
 
 /**
  * Releases the stream. `writeId` distinguishes concurrent releases of the same version, such as by

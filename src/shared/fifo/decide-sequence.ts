@@ -55,8 +55,7 @@ export function decideSequence(
   if (kind === 'ack')
     return { ...decision.letter, kind: decision.letter ? 'lost' : 'old' } as FifoDecision;
   if (reason === 'early') return { kind: reason, delta: decision.delta };
-  if (reason === 'epoch')
-    return { kind: 'newEpoch', cursor: cursorOf({ ...current?.record }, 'of the stream') };
+  if (reason === 'epoch') return { kind: 'newEpoch', cursor: cursorOf({ ...current?.record }) };
   const retryAfterMs = kind === 'wait' && decision.retryAfterMs;
   return {
     kind: releasedKinds[reason] ?? reason,

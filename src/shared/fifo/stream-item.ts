@@ -52,8 +52,6 @@ export type StreamItem = Positioned & {
 export type Lowest = Positioned & {
   readonly cursor: Stored<Cursor> | undefined;
   readonly parkedAtMs: number;
-  /** For how long its predecessor has been missing, not counting a pause. */
-  readonly waitingMs: number;
 };
 
 /** The lowest parked message of a stream that is due. */

@@ -5,7 +5,8 @@ import { redisRecordStore } from '../../../src/shared/backends/redis/records.ts'
 import { ack } from '../../../src/shared/core/delivery.ts';
 import type { RecordStore } from '../../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import { createDedup, type DedupParts } from '../../../src/shared/dedup/dedup.ts';
+import { createDedup } from '../../../src/shared/dedup/dedup.ts';
+import type { DedupParts } from '../../../src/shared/dedup/key-layer.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { newKeyPrefix } from '../../support/data/unique-names.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { fingerprintOf, type Message } from '../../../src/shared/core/message.ts';
-import type { KeyRules } from '../../../src/shared/dedup/dedup.ts';
+import type { KeyRules } from '../../../src/shared/dedup/identity.ts';
 import { readingOfSettings } from '../../../src/shared/dedup/keys/keys.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { context, counting, dedupWorkers } from '../../support/setups/memory-dedup-workers.ts';

@@ -130,13 +130,17 @@ describe('decideClaim', () => {
     for (const effects of ['internal', 'external'] as const)
       for (const ageMs of [0, 500])
         expect(
-          decideClaim(stored({ runId: 'late' }, ageMs), { ...claim, effects, forsaken: 'late' }),
+          decideClaim(stored({ runId: 'late' }, ageMs), {
+            ...claim,
+            effects,
+            timedOutRunId: 'late',
+          }),
         ).toMatchObject({
           kind: 'run',
           write: { runId: 'mine', attempts: 2, rev: 5 },
         });
     expect(
-      decideClaim(stored({ runId: 'other' }, 0), { ...claim, forsaken: 'late' }),
+      decideClaim(stored({ runId: 'other' }, 0), { ...claim, timedOutRunId: 'late' }),
     ).toMatchObject({ kind: 'busy' });
   });
 

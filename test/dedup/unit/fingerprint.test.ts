@@ -7,7 +7,7 @@ import {
   isSameContent,
   keptFingerprint,
 } from '../../../src/shared/dedup/decide.ts';
-import { claimedBy, type KeyRules } from '../../../src/shared/dedup/dedup.ts';
+import { claimedBy, type KeyRules } from '../../../src/shared/dedup/identity.ts';
 import { createClaims } from '../../../src/shared/dedup/run.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { storedRecord } from '../../support/data/dedup-records.ts';

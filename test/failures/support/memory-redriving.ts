@@ -12,7 +12,8 @@ import {
 } from '../../../src/shared/core/message.ts';
 import type { RecordStore } from '../../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import { createDedup, type DedupParts } from '../../../src/shared/dedup/dedup.ts';
+import { createDedup } from '../../../src/shared/dedup/dedup.ts';
+import type { DedupParts } from '../../../src/shared/dedup/key-layer.ts';
 import type { Redrive } from '../../../src/shared/dedup/redrive.ts';
 import { type RedriveParts, redrive } from '../../../src/shared/failures/redrive/redrive.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';

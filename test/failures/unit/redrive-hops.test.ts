@@ -3,7 +3,7 @@ import { createSink } from '../../../functions/sink.ts';
 import { deadLetterTopic } from '../../../src/shared/backends/transports/dead-letters.ts';
 import type { VerdictHandler } from '../../../src/shared/core/delivery.ts';
 import type { OutgoingMessage } from '../../../src/shared/core/message.ts';
-import type { KeyRules } from '../../../src/shared/dedup/dedup.ts';
+import type { KeyRules } from '../../../src/shared/dedup/identity.ts';
 import { attributeKey } from '../../../src/shared/dedup/keys/keys.ts';
 import { redrive } from '../../../src/shared/failures/redrive/redrive.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';

@@ -1,6 +1,7 @@
 import { expect, test, vi } from 'vitest';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import { createDedup, type DedupParts } from '../../../src/shared/dedup/dedup.ts';
+import { createDedup } from '../../../src/shared/dedup/dedup.ts';
+import type { DedupParts } from '../../../src/shared/dedup/key-layer.ts';
 import { createFifo } from '../../../src/shared/fifo/fifo.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import { memoryFifoStore, memoryRecordStore } from '../../../src/testing/memory.ts';

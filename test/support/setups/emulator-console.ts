@@ -18,7 +18,8 @@ import { redisRecordStore } from '../../../src/shared/backends/redis/records.ts'
 import type { Handler } from '../../../src/shared/core/delivery.ts';
 import type { Message, OutgoingMessage } from '../../../src/shared/core/message.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import { createDedup, type DedupParts } from '../../../src/shared/dedup/dedup.ts';
+import { createDedup } from '../../../src/shared/dedup/dedup.ts';
+import type { DedupParts } from '../../../src/shared/dedup/key-layer.ts';
 import { createDelays, type Delays } from '../../../src/shared/delay/client.ts';
 import { createFifoCommands } from '../../../src/shared/fifo/commands/commands.ts';
 import { createFifo } from '../../../src/shared/fifo/fifo.ts';

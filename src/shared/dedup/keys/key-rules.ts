@@ -9,7 +9,7 @@ import {
   type Message,
 } from '../../core/message.ts';
 import type { DeadLetters } from '../../core/ports.ts';
-import type { KeyRules } from '../dedup.ts';
+import type { KeyRules } from '../identity.ts';
 
 type Fingerprint = (message: Message) => string;
 

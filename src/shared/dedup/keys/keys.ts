@@ -8,7 +8,7 @@ import {
   type Message,
 } from '../../core/message.ts';
 import { anyContent } from '../decide.ts';
-import type { KeyRules } from '../dedup.ts';
+import type { KeyRules } from '../identity.ts';
 import { withDefaultFingerprint } from './key-rules.ts';
 import {
   canonical,

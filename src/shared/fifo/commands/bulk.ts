@@ -1,7 +1,7 @@
 import { errorCodeOf, textOf } from '../../core/errors.ts';
 import type { Clock, Stored } from '../../core/ports.ts';
 import { forEachConcurrently, pause } from '../../core/time.ts';
-import { type Cursor, cursorOf, resumed } from '../cursor.ts';
+import { type Cursor, cursorIn, resumed } from '../cursor.ts';
 import { readCursor } from '../cursor-access.ts';
 import { streamLeaseRemainingMs } from '../decide.ts';
 import { changeCursor, commandLeaseMs, skippingNext } from './change-cursor.ts';
@@ -92,7 +92,7 @@ export async function runBulk(
     const changes = changesOf(consumer);
     const current = await changes.readCursor(stream);
     if (!current) return { kind: 'moved' };
-    const cursor = cursorOf(current.record, `of stream ${stream}`);
+    const cursor = cursorIn(current, stream);
     const obstacle = obstacleOf({ verb, force }, listed, cursor, streamLeaseRemainingMs(current));
     if (obstacle) return { kind: obstacle };
     if (dryRun) return { kind: 'changed' };

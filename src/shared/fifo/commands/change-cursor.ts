@@ -5,8 +5,8 @@ import { settledPut } from '../../core/records.ts';
 import {
   type Cursor,
   commandedAt,
+  cursorIn,
   cursorKeyOf,
-  cursorOf,
   freshCursor,
   skippedNext,
   withLeaseReleased,
@@ -84,7 +84,7 @@ export async function changeCursor(
   const key = cursorKeyOf(consumer, stream);
   if (!current && (await holdsAsideMessages(context, stream)))
     return `${stream} holds messages that were set aside after a restore, and has no cursor; they run by themselves in stream ${cursorNameOf(stream)}`;
-  const before = current && cursorOf(current.record, `of stream ${stream}`);
+  const before = current && cursorIn(current, stream);
   const heldMs = streamLeaseRemainingMs(current);
   // Protection: a command does not change a stream that is held.
   if (heldMs > 0 && !force)

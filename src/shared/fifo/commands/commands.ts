@@ -2,13 +2,28 @@ import type { Diagnosis } from '../../core/diagnosis.ts';
 import { attribute, streamSourceOf } from '../../core/message.ts';
 import { withGuardedObservers } from '../../core/observers.ts';
 import type { Stored } from '../../core/ports.ts';
-import { type Cursor, cursorOf, freshCursor, inEpoch, placedAt, replayedFrom, resumed, skippedNext } from '../cursor.ts';
+import {
+  type Cursor,
+  cursorIn,
+  freshCursor,
+  inEpoch,
+  placedAt,
+  replayedFrom,
+  resumed,
+  skippedNext,
+} from '../cursor.ts';
 import { readCursor, readParked } from '../cursor-access.ts';
 import { resumeWarningOf } from '../decide-state.ts';
 import { decideSkipAfterRestore } from '../restore/decide-restore.ts';
 import type { StreamPosition } from '../store.ts';
 import { asideNameOf, cursorNameOf, cursorNamesOf } from '../stream-names.ts';
-import { type CommandPlan, changeCursor, holdsAsideMessages, skippingNext, wakeStream } from './change-cursor.ts';
+import {
+  type CommandPlan,
+  changeCursor,
+  holdsAsideMessages,
+  skippingNext,
+  wakeStream,
+} from './change-cursor.ts';
 import { commandContextOf, type FifoCommandParts } from './context.ts';
 import { createStatusReader, type StreamStatus } from './status.ts';
 
@@ -121,7 +136,7 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
   const unparkedNext = async (stream: string): Promise<Stored<Cursor> | undefined> => {
     const current = await readCursor(context, stream);
     if (!current) return undefined;
-    const record = cursorOf(current.record, `of stream ${stream}`);
+    const record = cursorIn(current, stream);
     const { parked } = await readParked(context, {
       consumer,
       stream,

@@ -2,10 +2,10 @@ import type { Diagnosis } from '../../core/diagnosis.ts';
 import type { Stored } from '../../core/ports.ts';
 import { isReadable } from '../../core/records.ts';
 import { forEachConcurrently } from '../../core/time.ts';
-import { type Blocked, type Cursor, cursorOf, freshCursor } from '../cursor.ts';
+import { type Blocked, type Cursor, cursorIn, freshCursor } from '../cursor.ts';
 import { readCursor } from '../cursor-access.ts';
 import { streamLeaseRemainingMs } from '../decide.ts';
-import { triedMs, streamRetryAtMs, streamState } from '../decide-state.ts';
+import { streamRetryAtMs, streamState, triedMs } from '../decide-state.ts';
 import type { StreamPosition } from '../store.ts';
 import type { CommandContext } from './context.ts';
 
@@ -77,7 +77,7 @@ export function createStatusReader(context: CommandContext) {
       store.waiting(consumer, stream),
       store.lowest(consumer, stream),
     ]);
-    const cursor = current ? cursorOf(current.record, `of stream ${stream}`) : freshCursor(0, 1);
+    const cursor = current ? cursorIn(current, stream) : freshCursor(0, 1);
     const { last, epoch, round, attempts, blocked } = cursor;
     const retryAtMs = current && streamRetryAtMs(current);
     const lowestParked = lowest

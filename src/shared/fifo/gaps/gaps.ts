@@ -1,14 +1,14 @@
 import { textOf } from '../../core/errors.ts';
 import type { StreamSource } from '../../core/message.ts';
 import type { Log, Stored } from '../../core/ports.ts';
-import { type Cursor, cursorOf, isDiverted, skippedNext } from '../cursor.ts';
+import { type Cursor, cursorIn, isDiverted, skippedNext } from '../cursor.ts';
 import { readCursor, writeCursor } from '../cursor-access.ts';
-import { gapBackOffMs, isDueAgain, longestGapBackOffMs } from './decide-back-off.ts';
-import { isAwaitingRedelivery, triedMs } from '../decide-state.ts';
 import { streamLeaseRemainingMs } from '../decide.ts';
+import { isAwaitingRedelivery, triedMs } from '../decide-state.ts';
 import type { FifoLayer, Gaps } from '../options.ts';
 import type { StreamPosition } from '../store.ts';
 import { publishedNameOf } from '../stream-names.ts';
+import { gapBackOffMs, isDueAgain, longestGapBackOffMs } from './decide-back-off.ts';
 import { lateUntilMs } from './decide-missing.ts';
 
 /**
@@ -55,7 +55,7 @@ async function skipIfNext(layer: FifoLayer, { stream, epoch, seq }: StreamPositi
   const current = await readCursor(layer, stream);
   // Without a cursor the consumer's position is unknown, so an operator must decide.
   if (!current) return false;
-  const cursor = cursorOf(current.record, `of stream ${stream}`);
+  const cursor = cursorIn(current, stream);
   if (
     cursor.epoch !== epoch ||
     cursor.last + 1 !== seq ||
@@ -138,10 +138,7 @@ export function createCloseGap(layer: FifoLayer) {
   ): Promise<'closed' | number> => {
     const { stream, epoch } = first;
     const current = await readCursor(layer, stream);
-    if (
-      current &&
-      isAwaitingRedelivery(cursorOf(current.record, `of stream ${stream}`), waitingMs)
-    ) {
+    if (current && isAwaitingRedelivery(cursorIn(current, stream), waitingMs)) {
       reportIfStuck(layer, stream, current);
       return sweepAfterMs;
     }

@@ -3,7 +3,7 @@ import { streamSourceOf } from '../../core/message.ts';
 import type { Stored } from '../../core/ports.ts';
 import { waitFor } from '../../core/wait.ts';
 import type { DatedEntry } from '../../outbox/store.ts';
-import { type Cursor, cursorOf, freshCursor, originOf, passedOver } from '../cursor.ts';
+import { type Cursor, cursorIn, freshCursor, originOf, passedOver } from '../cursor.ts';
 import { writeCursor } from '../cursor-access.ts';
 import { streamLeaseRemainingMs } from '../decide.ts';
 import { noDirective, outsidePauseMs } from '../directives/decide.ts';
@@ -327,7 +327,7 @@ export function createPassOver(
     async attempt(position, current, waitingMs) {
       const { stream, epoch } = position;
       const cursor = current
-        ? cursorOf(current.record, `of stream ${stream}`)
+        ? cursorIn(current, stream)
         : freshCursor(epoch, Number(layer.startAt));
       const hasHeadArrived = cursor.attempts > 0 || cursor.started > cursor.last;
       // A message that was nacked before the loss may be part of the loss.

@@ -1,6 +1,6 @@
 import type { Stored } from '../../core/ports.ts';
 import { withTimeout } from '../../core/time.ts';
-import { type Cursor, cursorOf, freshCursor, skippedNext } from '../cursor.ts';
+import { type Cursor, cursorIn, freshCursor, skippedNext } from '../cursor.ts';
 import { writeCursor } from '../cursor-access.ts';
 import { streamLeaseRemainingMs } from '../decide.ts';
 import type { FifoLayer } from '../options.ts';
@@ -25,9 +25,7 @@ export async function skipRefused(
 ): Promise<boolean> {
   const { gaps, clock, storeTimeoutMs, telemetry } = layer;
   const { stream, epoch } = early;
-  const cursor = current
-    ? cursorOf(current.record, `of stream ${stream}`)
-    : freshCursor(epoch, Number(layer.startAt));
+  const cursor = current ? cursorIn(current, stream) : freshCursor(epoch, Number(layer.startAt));
   const seq = cursor.last + 1;
   const hasArrived = cursor.attempts > 0 || cursor.started >= seq;
   if (!gaps || hasArrived || streamLeaseRemainingMs(current) > 0) return false;

@@ -1,15 +1,13 @@
 import { type DeadLetter, deadLetter } from '../../core/delivery.ts';
 import { hash, type Message, streamSourceOf } from '../../core/message.ts';
-import { readOptions } from '../../core/options.ts';
 import { refuseUnreadable, settledGet } from '../../core/records.ts';
 import { isSameContent } from '../../dedup/decide.ts';
-import { validWorkOf } from '../../dedup/dedup.ts';
-import { dedupOptions } from '../../dedup/options.ts';
+import { validWorkOf } from '../../dedup/identity.ts';
 import type { Evidence } from '../../dedup/outcomes.ts';
 import { dedupIdOf, type KeyedWork } from '../../dedup/run.ts';
 import { readKeyOf } from '../../dedup/senders.ts';
 import { arrivalOf, haveOtherSources, isReused } from '../arrival.ts';
-import { type Cursor, type CursorSource, cursorOf } from '../cursor.ts';
+import { type Cursor, type CursorSource, cursorIn, cursorOf } from '../cursor.ts';
 import type { FifoLayer } from '../options.ts';
 import type { Passed } from '../reconcile/decide.ts';
 import { needsDedupRecord, restoreOfOrigin } from '../restore/decide-restore.ts';
@@ -21,6 +19,7 @@ import { compareWithRecent, isConflictBehind } from './decide-conflicts.ts';
 // A publisher whose database was restored assigns sequence numbers again, possibly with the same
 // keys. Such a message must not pass as a duplicate, even if it has no source that shows this.
 
+type Compared = Positioned & Pick<StreamItem, 'work'>;
 type First = { readonly fingerprint: string; readonly firstSeenAtMs: number | undefined };
 
 function conflict(
@@ -80,7 +79,7 @@ export async function restoreInStreamOfKey(
     stream,
     message,
   );
-  return first && restoreOfOrigin(cursorOf(first.record, `of stream ${stream}`), source);
+  return first && restoreOfOrigin(cursorIn(first, stream), source);
 }
 
 /**
@@ -95,7 +94,7 @@ export async function deadLetterOfPassed(
 ): Promise<DeadLetter | undefined> {
   const work = validWorkOf(message, layer.dedup.rules);
   if (!stored || !work) return letter;
-  const cursor = cursorOf(stored, 'of the stream');
+  const cursor = cursorOf(stored);
   if (letter) {
     // A restore also rolls back messages that were handled, and their duplicates are only acked.
     const isRolledBack =
@@ -106,8 +105,7 @@ export async function deadLetterOfPassed(
   }
   // The dedup record is read only if the cursor cannot confirm a duplicate.
   const byCursor = compareWithRecent(cursor, position, work);
-  const { store, rules } = layer.dedup;
-  const ttlMs = store ? readOptions(dedupOptions, rules.options).ttlSeconds * 1_000 : 0;
+  const ttlMs = layer.dedup.store ? layer.dedup.ttlMs : 0;
   const needsRecord = needsDedupRecord(cursor, position, message, ttlMs, layer.clock.nowMs());
   if (byCursor === 'same' && !needsRecord) return undefined;
   const { key, record } = await readRecord(layer, cursor, message, work);
@@ -129,7 +127,7 @@ export async function deadLetterOfPassed(
 export function conflictWithParked(
   layer: FifoLayer,
   parked: Message,
-  { position, message, work: known }: Pick<StreamItem, 'position' | 'message' | 'work'>,
+  { position, message, work: known }: Compared,
 ): DeadLetter | undefined {
   if (isReused(arrivalOf(parked, position), arrivalOf(message, position)))
     return deadLetter(
@@ -143,11 +141,7 @@ export function conflictWithParked(
 }
 
 /** Whether a different message is parked at a message's position. */
-export const differsFromParked = (
-  layer: FifoLayer,
-  parked: Message,
-  item: Pick<StreamItem, 'position' | 'message' | 'work'>,
-): boolean =>
+export const differsFromParked = (layer: FifoLayer, parked: Message, item: Compared): boolean =>
   haveOtherSources(arrivalOf(parked, item.position), arrivalOf(item.message, item.position)) ||
   conflictWithParked(layer, parked, item) !== undefined;
 

@@ -1,4 +1,10 @@
-import { anyContent, type Content, type DedupRecord, isReplaced, isSameContent } from '../../dedup/decide.ts';
+import {
+  anyContent,
+  type Content,
+  type DedupRecord,
+  isReplaced,
+  isSameContent,
+} from '../../dedup/decide.ts';
 import { isSameNumber } from '../../dedup/outcomes.ts';
 import type { Cursor } from '../cursor.ts';
 import type { StreamPosition } from '../store.ts';

@@ -1,12 +1,10 @@
 import { BoundedCache } from '../../core/bounded-cache.ts';
 import { errorCodeOf, textOf } from '../../core/errors.ts';
 import type { Message } from '../../core/message.ts';
-import { readOptions } from '../../core/options.ts';
 import { settledGet, settledPut } from '../../core/records.ts';
 import { warnOnce } from '../../core/warn-once.ts';
 import { decideExtension } from '../../dedup/decide.ts';
-import { validWorkOf } from '../../dedup/dedup.ts';
-import { dedupOptions } from '../../dedup/options.ts';
+import { validWorkOf } from '../../dedup/identity.ts';
 import { recordIdsOf } from '../../dedup/senders.ts';
 import type { FifoLayer } from '../options.ts';
 import type { StreamPosition } from '../store.ts';
@@ -28,9 +26,8 @@ export type DuplicateCheck = { readonly tookMs: number; nextInMs(): number };
  */
 export function createDuplicateCheck(layer: FifoLayer) {
   const { store, clock, log, dedup, sweepAfterMs } = layer;
-  const ttlMs = readOptions(dedupOptions, dedup.rules.options).ttlSeconds * 1_000;
   const everyMs = Math.max(
-    Math.min(Math.ceil(ttlMs / checksPerTtl), longestIntervalMs),
+    Math.min(Math.ceil(dedup.ttlMs / checksPerTtl), longestIntervalMs),
     sweepAfterMs,
   );
   const records = dedup.store && { ...layer, store: dedup.store };

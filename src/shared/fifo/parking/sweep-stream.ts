@@ -49,6 +49,9 @@ type StreamSweep = WorkLimit & {
   readonly listed?: Listed;
 };
 
+/** `waitingMs`: for how long the stream has not moved, not counting a pause. */
+type SweptWait = TurnWait & { readonly waitingMs: number };
+
 /** Resolves to true if the sweep continues with the message that is then the lowest. */
 type Continues = Promise<boolean | undefined>;
 
@@ -76,13 +79,7 @@ export function createStreamSweep(engine: StreamEngine, redeliver: Redeliver) {
     const { cursor, parked: message } = await readParked(engine, position);
     // A run may have taken the message since the first read.
     if (!message || (owns && !(await owns(position, message)))) return;
-    const nowMs = clock.nowMs();
-    const waitingMs = outsidePauseMs(
-      missingMs(cursor, nowMs - parkedAtMs),
-      engine.directive?.() ?? noDirective,
-      nowMs,
-    );
-    return { position, message, cursor, parkedAtMs, waitingMs };
+    return { position, message, cursor, parkedAtMs };
   };
 
   const sweepLowest = async (sweep: StreamSweep, lowest: Lowest): Continues => {
@@ -96,7 +93,13 @@ export function createStreamSweep(engine: StreamEngine, redeliver: Redeliver) {
     const extraMs = extraWaitMs(lowest);
     if (extraMs > 0) return wakeIn(sweep, extraMs);
 
-    const result = await takeTurn(engine, lowest, 0, lowest);
+    const nowMs = clock.nowMs();
+    const waitingMs = outsidePauseMs(
+      missingMs(cursor, nowMs - lowest.parkedAtMs),
+      engine.directive?.() ?? noDirective,
+      nowMs,
+    );
+    const result = await takeTurn(engine, lowest, 0, { cursor, waitingMs });
     if (result.kind === 'process') {
       // The last run has crashed, so this run may not live to report the stream.
       if (cursor?.record.runId) reportIfStuck(engine, stream, cursor);
@@ -104,7 +107,7 @@ export function createStreamSweep(engine: StreamEngine, redeliver: Redeliver) {
     }
     const check = await checkDuplicates(lowest, sweep);
     if (result.kind === 'ack') return sweepPassed(sweep, lowest, result.cursor);
-    if (result.kind === 'wait') return sweepWaiting(sweep, lowest, result, check);
+    if (result.kind === 'wait') return sweepWaiting(sweep, lowest, { ...result, waitingMs }, check);
     return result.reason === 'origin'
       ? misplaced.toOtherName(position, sweep)
       : misplaced.toAside(position);
@@ -186,7 +189,7 @@ export function createStreamSweep(engine: StreamEngine, redeliver: Redeliver) {
   const sweepWaiting = async (
     sweep: StreamSweep,
     lowest: Lowest,
-    wait: TurnWait,
+    wait: SweptWait,
     check: DuplicateCheck,
   ): Continues => {
     const { stream, counts } = sweep;
@@ -242,9 +245,10 @@ export function createStreamSweep(engine: StreamEngine, redeliver: Redeliver) {
   /** @returns `closed`, or the time until the next check if that is not the usual interval */
   const checkGap = async (
     { stream, counts }: StreamSweep,
-    { position, message, cursor, waitingMs }: Lowest,
-    wait: TurnWait,
+    { position, message, cursor }: Lowest,
+    wait: SweptWait,
   ) => {
+    const { waitingMs } = wait;
     // The message at the head is too large to be parked, and waits elsewhere.
     const restMs = restOfWaitMs(cursor) ?? 0;
     if (restMs > 0) return restMs;

@@ -1,12 +1,33 @@
-import { type Ack, type Process, type StreamWait, type DeltaRules, waitBecause, streamLeaseRemainingMs, decideByDelta } from '../decide.ts';
 import type { DeadLetter, DeadLetterReason } from '../../core/dead-letter.ts';
-import { type Cursor, type StartAt, cursorOf, freshCursor, originOf, isBlockedAtHead, isCut, startedStampOf, sourceOf, blockAfterHead, inEpoch, heldByEpoch } from '../cursor.ts';
-import type { Stored } from '../../core/ports.ts';
-import type { CursorProgress } from '../store.ts';
-import type { Arrival } from '../arrival.ts';
-import { relationToRestore, rewoundTo } from '../restore/decide-restore.ts';
 import { deadLetter } from '../../core/delivery.ts';
-import { type Message, attribute } from '../../core/message.ts';
+import { attribute, type Message } from '../../core/message.ts';
+import type { Stored } from '../../core/ports.ts';
+import type { Arrival } from '../arrival.ts';
+import {
+  blockAfterHead,
+  type Cursor,
+  cursorOf,
+  freshCursor,
+  heldByEpoch,
+  inEpoch,
+  isBlockedAtHead,
+  isCut,
+  originOf,
+  type StartAt,
+  sourceOf,
+  startedStampOf,
+} from '../cursor.ts';
+import {
+  type Ack,
+  type DeltaRules,
+  decideByDelta,
+  type Process,
+  type StreamWait,
+  streamLeaseRemainingMs,
+  waitBecause,
+} from '../decide.ts';
+import { relationToRestore, rewoundTo } from '../restore/decide-restore.ts';
+import type { CursorProgress } from '../store.ts';
 
 // The rare cases that the cursor and the message show without further reads: another publisher, a
 // restore and another epoch. Each makes the delta meaningless, so each comes before the delta rule.
@@ -47,7 +68,7 @@ export function decideTurn(
   startAt: StartAt = 1,
 ): TurnDecision {
   if (!current && startAt === 'firstSeen') return waitBecause('start');
-  const stored = current ? cursorOf(current.record, 'of the stream') : freshCursor(arrival.epoch, Number(startAt));
+  const stored = current ? cursorOf(current.record) : freshCursor(arrival.epoch, Number(startAt));
   const rareCase = decideRareCase(stored, arrival, streamLeaseRemainingMs(current) > 0);
   if (rareCase && rareCase.kind !== 'rewind') return rareCase;
   const cursor = rareCase?.cursor ?? stored;
@@ -61,7 +82,9 @@ export function decideTurn(
   if (decision.kind === 'ack') return decidePassed(cursor, arrival);
   // The run that holds the stream may park its own message at this position.
   const isHeld = decision.reason === 'busy' || decision.reason === 'duplicate';
-  return isHeld && (rivalStampOf(cursor, arrival) ?? 0) > (cursor.source?.stamp ?? 0) ? moveAside : decision;
+  return isHeld && (rivalStampOf(cursor, arrival) ?? 0) > (cursor.source?.stamp ?? 0)
+    ? moveAside
+    : decision;
 }
 
 function decideRareCase(cursor: Cursor, arrival: Arrival, isHeld: boolean) {
@@ -70,9 +93,14 @@ function decideRareCase(cursor: Cursor, arrival: Arrival, isHeld: boolean) {
   if (source && (originOf(cursor) ?? source.origin) !== source.origin)
     return { kind: 'move', reason: 'origin' } as const;
 
-  const relation = source && !continuesFrom(cursor, arrival) && relationToRestore(cursor, { ...arrival, source });
+  const relation =
+    source && !continuesFrom(cursor, arrival) && relationToRestore(cursor, { ...arrival, source });
   if (relation === 'rolledBack')
-    return neverHandled(arrival, 'sequenceReused', `a restore of the publisher's database rolled number ${sequence} back`);
+    return neverHandled(
+      arrival,
+      'sequenceReused',
+      `a restore of the publisher's database rolled number ${sequence} back`,
+    );
   if (relation)
     return relation === 'later' || isBlockedAtHead(cursor) || isHeld
       ? moveAside
@@ -82,13 +110,21 @@ function decideRareCase(cursor: Cursor, arrival: Arrival, isHeld: boolean) {
   if (epoch > cursor.epoch) return waitBecause('epoch');
   return epoch === cursor.prevEpoch && sequence <= cursor.prevLast
     ? duplicate
-    : neverHandled(arrival, 'oldEpoch', `number ${sequence} is of epoch ${epoch}, and epoch ${cursor.epoch} has begun`);
+    : neverHandled(
+        arrival,
+        'oldEpoch',
+        `number ${sequence} is of epoch ${epoch}, and epoch ${cursor.epoch} has begun`,
+      );
 }
 
 const duplicate: Passed = { kind: 'ack' };
 
 /** A tombstone has no content to lose. */
-const neverHandled = ({ isTombstone }: Arrival, reason: DeadLetterReason, detail: string): Passed =>
+const neverHandled = (
+  { isTombstone }: Arrival,
+  reason: DeadLetterReason,
+  detail: string,
+): Passed =>
   isTombstone ? duplicate : { kind: 'ack', letter: deadLetter(reason, detail) as DeadLetter };
 
 /** Whether a message behind the cursor is a duplicate or was never handled (protocol 4.2, 4.8). */
@@ -96,17 +132,33 @@ function decidePassed(cursor: Cursor, arrival: Arrival): Passed {
   const { start, skipped, recent } = cursor;
   const { sequence, key, originMs, source } = arrival;
   if (sequence < start)
-    return neverHandled(arrival, 'beforeStart', `number ${sequence} is below ${start}, where this consumer started`);
+    return neverHandled(
+      arrival,
+      'beforeStart',
+      `number ${sequence} is below ${start}, where this consumer started`,
+    );
   // Protection: a skipped message that arrives later is not a duplicate.
   if (skipped.includes(sequence))
-    return neverHandled(arrival, 'skipped', `number ${sequence} was passed over without its message`);
+    return neverHandled(
+      arrival,
+      'skipped',
+      `number ${sequence} was passed over without its message`,
+    );
   const done = recent.find(({ seq }) => seq === sequence);
   if (!done && source && isCut(cursor, source.stamp))
-    return neverHandled(arrival, 'sequenceReused', `after a restore, the stream passed number ${sequence} without this message`);
+    return neverHandled(
+      arrival,
+      'sequenceReused',
+      `after a restore, the stream passed number ${sequence} without this message`,
+    );
   const [oldest] = recent;
   if (key === '' || !oldest || done?.key === key) return duplicate;
   if (!done && (originMs === undefined || originMs <= oldest.originMs)) return duplicate;
-  return neverHandled(arrival, 'sequenceReused', `number ${sequence} is done, and not by this message`);
+  return neverHandled(
+    arrival,
+    'sequenceReused',
+    `number ${sequence} is done, and not by this message`,
+  );
 }
 
 /** The stamp of another message that has started under the same sequence number. */
@@ -129,12 +181,26 @@ function continuesFrom(cursor: Cursor, { epoch, sequence, source }: Arrival): bo
  * delta rule on the cursor that its predecessor will leave. Any sign of a rare case ends the run,
  * so that the message takes a turn of its own.
  */
-export function continuesRun(held: Cursor, before: Arrival, { source, sequence }: Arrival): boolean {
+export function continuesRun(
+  held: Cursor,
+  before: Arrival,
+  { source, sequence }: Arrival,
+): boolean {
   const namesPredecessor =
     !source ||
-    (before.source?.origin === source.origin && (source.previous ?? before.source.stamp) === before.source.stamp);
-  const record = { ...held, last: before.sequence, runId: '', attempts: 0, blocked: blockAfterHead(held.blocked) };
-  return namesPredecessor && decideByDelta({ record, writtenAtMs: 0, nowMs: 0 }, sequence, {}).kind === 'process';
+    (before.source?.origin === source.origin &&
+      (source.previous ?? before.source.stamp) === before.source.stamp);
+  const record = {
+    ...held,
+    last: before.sequence,
+    runId: '',
+    attempts: 0,
+    blocked: blockAfterHead(held.blocked),
+  };
+  return (
+    namesPredecessor &&
+    decideByDelta({ record, writtenAtMs: 0, nowMs: 0 }, sequence, {}).kind === 'process'
+  );
 }
 
 /**
@@ -154,7 +220,7 @@ export function decideNewEpoch(
     readonly untilMs?: number | undefined;
   },
 ): Cursor | undefined {
-  const cursor = cursorOf(current.record, 'of the stream');
+  const cursor = cursorOf(current.record);
   if (streamLeaseRemainingMs(current) > 0 || cursor.blocked) return undefined;
   if (rules.follows)
     return inEpoch(cursor, rules.writeId, epoch, rules.startAt === 'firstSeen' ? sequence : 1);
@@ -185,4 +251,3 @@ export function isRedrivenForOther(
     return Number(epoch) === cursor.prevEpoch && sequence <= cursor.prevLast;
   return sequence >= cursor.start && sequence <= cursor.last && !cursor.skipped.includes(sequence);
 }
-

@@ -1,18 +1,18 @@
-import type { Positioned } from '../stream-item.ts';
-import type { Arrival } from '../arrival.ts';
 import type { Stored } from '../../core/ports.ts';
-import { type Cursor, originOf, cursorOf, resumed } from '../cursor.ts';
-import type { TurnDecision, Move } from './decide.ts';
-import { type StreamWait, streamLeaseRemainingMs, waitBecause } from '../decide.ts';
-import type { FifoLayer } from '../options.ts';
-import { otherNameOf, createCursor, continueForgotten } from '../restore/origins.ts';
-import { confirmsRestore } from '../restore/decide-restore.ts';
-import { sweepSoon, writeCursor } from '../cursor-access.ts';
-import { park } from '../parking/park.ts';
 import { pause } from '../../core/time.ts';
-import { meetNewEpoch, warnOfShortRetention, unfinishedFormerNameOf } from '../restore/epochs.ts';
+import type { Arrival } from '../arrival.ts';
+import { type Cursor, cursorOf, originOf, resumed } from '../cursor.ts';
+import { sweepSoon, writeCursor } from '../cursor-access.ts';
+import { type StreamWait, streamLeaseRemainingMs, waitBecause } from '../decide.ts';
 import { schemaAttribute, skipRefused } from '../gaps/refused.ts';
+import type { FifoLayer } from '../options.ts';
+import { park } from '../parking/park.ts';
 import { replayStepBeforeRun } from '../replay/decide-replay.ts';
+import { confirmsRestore } from '../restore/decide-restore.ts';
+import { meetNewEpoch, unfinishedFormerNameOf, warnOfShortRetention } from '../restore/epochs.ts';
+import { continueForgotten, createCursor, otherNameOf } from '../restore/origins.ts';
+import type { Positioned } from '../stream-item.ts';
+import type { Move, TurnDecision } from './decide.ts';
 
 /** A message that asks for its turn, and the cursor as it was last read. */
 type Request = Positioned & {
@@ -43,7 +43,15 @@ type RareCase = (layer: FifoLayer, request: Request) => Promise<Reconciled>;
 
 /** The first stage of a turn: the rare cases that need reads or writes of their own, in order. */
 export async function reconcile(layer: FifoLayer, request: Request): Promise<Reconciled> {
-  for (const rareCase of [furtherOrigin, confirmedRestore, firstSeen, newEpoch, unreachablePredecessor, replay, formerName]) {
+  for (const rareCase of [
+    furtherOrigin,
+    confirmedRestore,
+    firstSeen,
+    newEpoch,
+    unreachablePredecessor,
+    replay,
+    formerName,
+  ]) {
     const result = await rareCase(layer, request);
     if (result) return result;
   }
@@ -51,11 +59,15 @@ export async function reconcile(layer: FifoLayer, request: Request): Promise<Rec
 }
 
 /** Another database numbers a stream of the same name (protocol 4.14). */
-const furtherOrigin: RareCase = async (layer, { position, message, arrival: { epoch, source }, current }) => {
+const furtherOrigin: RareCase = async (
+  layer,
+  { position, message, arrival: { epoch, source }, current },
+) => {
   if (!current) return;
   const cursor = current.record;
   // Protection: a cursor without an origin takes the first origin of its epoch.
-  if (cursor.epoch === epoch && (!source || (originOf(cursor) ?? source.origin) === source.origin)) return;
+  if (cursor.epoch === epoch && (!source || (originOf(cursor) ?? source.origin) === source.origin))
+    return;
   const stream = await otherNameOf(layer, position, message, cursor);
   return stream === undefined ? undefined : { kind: 'move', reason: 'origin', stream };
 };
@@ -63,7 +75,7 @@ const furtherOrigin: RareCase = async (layer, { position, message, arrival: { ep
 /** The message shows that an operator has confirmed the restore that blocks the stream. */
 const confirmedRestore: RareCase = async (layer, { position: { stream }, arrival, current }) => {
   if (!current?.record.blocked) return;
-  const cursor = cursorOf(current.record, 'of the stream');
+  const cursor = cursorOf(current.record);
   if (!confirmsRestore(cursor, arrival.source) || streamLeaseRemainingMs(current) > 0) return;
   await sweepSoon(layer, stream);
   await writeCursor(layer, stream, resumed(cursor, layer.peers.newId()), current);
@@ -81,7 +93,8 @@ const firstSeen: RareCase = async (layer, request) => {
   await park(layer, request, 'start');
   await pause(layer.clock, layer.startSettleMs);
   const parked = await layer.store.lowest(layer.consumer, position.stream);
-  const lowest = parked && (parked.epoch - position.epoch || parked.seq - position.seq) < 0 ? parked : position;
+  const lowest =
+    parked && (parked.epoch - position.epoch || parked.seq - position.seq) < 0 ? parked : position;
   // The first write wins.
   await createCursor(layer, lowest);
   const { stream, epoch, seq } = lowest;
@@ -92,17 +105,25 @@ const firstSeen: RareCase = async (layer, request) => {
 /** The publisher's counter was recreated (protocol 4.8). */
 const newEpoch: RareCase = async (layer, { position, arrival, current, waitingMs, decide }) => {
   if (!current || decide().reason !== 'epoch') return;
-  return (await meetNewEpoch(layer, position, arrival, current, waitingMs)) === 'changed' ? 'reread' : undefined;
+  return (await meetNewEpoch(layer, position, arrival, current, waitingMs)) === 'changed'
+    ? 'reread'
+    : undefined;
 };
 
 /**
  * An early message waits for a predecessor that cannot arrive: a schema rejected it, its cursor has
  * expired, a filter excludes it, or it was published before the subscription joined the stream.
  */
-const unreachablePredecessor: RareCase = async (layer, { position, message, arrival, current, waitingMs, decide }) => {
+const unreachablePredecessor: RareCase = async (
+  layer,
+  { position, message, arrival, current, waitingMs, decide },
+) => {
   const decision = decide();
   if (decision.reason !== 'early') return;
-  if (schemaAttribute in message.attributes && (await skipRefused(layer, position, current, arrival.source?.origin)))
+  if (
+    schemaAttribute in message.attributes &&
+    (await skipRefused(layer, position, current, arrival.source?.origin))
+  )
     return 'reread';
   if (!current && (await continueForgotten(layer, position, message))) return 'reread';
   const result = await layer.passOver?.attempt(position, current, waitingMs);

@@ -1,21 +1,33 @@
 import { BoundedCache } from '../../core/bounded-cache.ts';
 import { nack, type Verdict } from '../../core/delivery.ts';
-import { type Message, type SequenceRef, streamSourceOf, validSequenceRefOf } from '../../core/message.ts';
+import {
+  type Message,
+  type SequenceRef,
+  streamSourceOf,
+  validSequenceRefOf,
+} from '../../core/message.ts';
 import type { Log, System } from '../../core/ports.ts';
 import { settledGet, settledPut } from '../../core/records.ts';
 import { warnOnce } from '../../core/warn-once.ts';
-import { type KeyLayer, validWorkOf } from '../../dedup/dedup.ts';
+import { validWorkOf } from '../../dedup/identity.ts';
+import type { KeyLayer } from '../../dedup/key-layer.ts';
 import { dedupIdOf } from '../../dedup/run.ts';
 import { readKeyOf } from '../../dedup/senders.ts';
 import { stampMs } from '../../outbox/decide-source.ts';
-import { cursorOf, originOf, type StartAt } from '../cursor.ts';
+import { cursorIn, originOf, type StartAt } from '../cursor.ts';
 import { readCursor, writeCursor } from '../cursor-access.ts';
 import { streamLeaseRemainingMs } from '../decide.ts';
 import type { Replay } from '../directives/decide.ts';
 import type { FifoStore } from '../store.ts';
 import { cursorNamesOf } from '../stream-names.ts';
 import { reopenedForReplay } from './decide.ts';
-import { firstCursorOf, mayRewind, needsNoRewind, rewoundForReplay, type SourcedRef } from './decide-replay.ts';
+import {
+  firstCursorOf,
+  mayRewind,
+  needsNoRewind,
+  rewoundForReplay,
+  type SourcedRef,
+} from './decide-replay.ts';
 
 type ReplayParts = {
   readonly consumer: string;
@@ -93,7 +105,7 @@ export function createReplayPreparation(parts: ReplayParts) {
     let current = await readCursor(access, name);
     while (!current || mayRewind(source, replay)) {
       const cursor = current
-        ? cursorOf(current.record, `of stream ${name}`)
+        ? cursorIn(current, name)
         : firstCursorOf(ref, startAt, system.clock.nowMs());
       if (!cursor) break;
       if (cursor.epoch !== epoch || (originOf(cursor) ?? source.origin) !== source.origin)

@@ -2,15 +2,20 @@ import { attribute, type Message, streamSourceOf } from '../../core/message.ts';
 import type { Stored } from '../../core/ports.ts';
 import { type StoreParts, settledGet } from '../../core/records.ts';
 import { warnOnce } from '../../core/warn-once.ts';
-import { type Cursor, type CursorSource, cursorOf, originOf } from '../cursor.ts';
-import { readParked, sweepSoon, writeCursor } from '../cursor-access.ts';
 import type { Arrival } from '../arrival.ts';
-import { decideNewEpoch } from '../reconcile/decide.ts';
+import { type Cursor, type CursorSource, cursorIn, originOf } from '../cursor.ts';
+import { readParked, sweepSoon, writeCursor } from '../cursor-access.ts';
 import { streamLeaseRemainingMs } from '../decide.ts';
 import type { FifoLayer } from '../options.ts';
+import { decideNewEpoch } from '../reconcile/decide.ts';
 import type { FifoStore, StreamPosition } from '../store.ts';
 import { alternateNameOf, cursorNamesOf } from '../stream-names.ts';
-import { decideConfirmedEpoch, decideOwnNewEpoch, isBeforeExpiry, restoreSince } from './decide-restore.ts';
+import {
+  decideConfirmedEpoch,
+  decideOwnNewEpoch,
+  isBeforeExpiry,
+  restoreSince,
+} from './decide-restore.ts';
 import { cursorOfMessage } from './origins.ts';
 
 const dayMs = 86_400_000;
@@ -45,7 +50,7 @@ export async function meetNewEpoch(
 ): Promise<'changed' | 'waits'> {
   const { consumer, store, clock, log, gapTimeoutMs, onNewEpoch, startAt } = layer;
   if (streamLeaseRemainingMs(current) > 0) return 'waits';
-  const cursor = cursorOf(current.record, `of stream ${stream}`);
+  const cursor = cursorIn(current, stream);
   const { source } = arrival;
   const follows = onNewEpoch === 'follow';
   const decideOwn = async () => {
@@ -110,7 +115,7 @@ export async function confirmNewEpoch(
   const { cursor: current, parked } = await readParked(parts, first);
   const source = parked && streamSourceOf(parked);
   if (!current || !source) return undefined;
-  const cursor = cursorOf(current.record, `of stream ${name.stream}`);
+  const cursor = cursorIn(current, name.stream);
   const parkedSeq = await lowestParkedAhead(store, name, cursor);
   const arrival = { epoch, sequence: first.seq, source };
   const write = decideConfirmedEpoch(cursor, arrival, parkedSeq, system.randomId());
@@ -138,7 +143,7 @@ export async function restoreUnderFormerName(
   if (!source || !receives?.topic || receives.membership.hasOtherTopics()) return undefined;
   const name = alternateNameOf(message.attributes[attribute.stream] ?? '', receives.topic);
   const former = await cursorOfMessage((key) => settledGet(layer, key), consumer, name, message);
-  return former && restoreSince(cursorOf(former.record, `of stream ${name}`), { epoch, source });
+  return former && restoreSince(cursorIn(former, name), { epoch, source });
 }
 
 /** A backlog or a seek can hold messages from before an expiry, which the next epoch overtakes. */

@@ -3,7 +3,17 @@ import type { Version } from '../../core/ports.ts';
 import { isWrite } from '../../core/records.ts';
 import { finish } from '../../execution/finish.ts';
 import { toCompletedEntry } from '../arrival.ts';
-import { advancedTo, blockAfterHead, type Cursor, cursorKeyOf, keptFor, waitingFor, withHeadSource, withLeaseReleased, withPassedSource } from '../cursor.ts';
+import {
+  advancedTo,
+  blockAfterHead,
+  type Cursor,
+  cursorKeyOf,
+  keptFor,
+  waitingFor,
+  withHeadSource,
+  withLeaseReleased,
+  withPassedSource,
+} from '../cursor.ts';
 import type { FifoLayer } from '../options.ts';
 import { isPositionTaken, withoutConflicts } from '../parking/conflicts.ts';
 import { shortFingerprintOf } from '../parking/decide-conflicts.ts';
@@ -120,6 +130,7 @@ export async function commitCursor(
   group: Group,
   performed: Performed,
 ): Promise<GroupEnd> {
+  const nowMs = layer.clock.nowMs();
   const { end, change, unpark, next, wait } = await planCommit(layer, group, performed);
   let isWritten = false;
   const write = async (park?: Parked) => {
@@ -131,13 +142,7 @@ export async function commitCursor(
     isWritten = true;
   };
   const parkInCommit = (item: StreamItem, reason: ParkReason) => async () => {
-    const parked = parkedFor(
-      item.position,
-      item.message,
-      reason,
-      layer.clock.nowMs(),
-      layer.sweepAfterMs,
-    );
+    const parked = parkedFor(item.position, item.message, reason, nowMs, layer.sweepAfterMs);
     layer.deliveries.noteParked(item.position);
     // If the read fails, the message is not parked, so that its attempt still counts.
     // Protection: parking a failed message does not replace another parked message.

@@ -1,7 +1,20 @@
 import type { Stored } from '../../core/ports.ts';
-import { crashCounts, crashesAfterExpiry, crashesOf, isSuspectAfter, phaseOfRun, withPhase } from '../../execution/decide.ts';
+import {
+  crashCounts,
+  crashesAfterExpiry,
+  crashesOf,
+  isSuspectAfter,
+  phaseOfRun,
+  withPhase,
+} from '../../execution/decide.ts';
 import type { Arrival } from '../arrival.ts';
-import { type Cursor, isBlockedAtHead, withAttemptStarted, withHeadSource, withoutWait } from '../cursor.ts';
+import {
+  type Cursor,
+  isBlockedAtHead,
+  withAttemptStarted,
+  withHeadSource,
+  withoutWait,
+} from '../cursor.ts';
 import { type DeltaRules, hasWait, streamLeaseRemainingMs } from '../decide.ts';
 import { rivalStampOf } from '../reconcile/decide.ts';
 import { withReplacedHead } from '../restore/decide-restore.ts';

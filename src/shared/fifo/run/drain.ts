@@ -4,7 +4,7 @@ import type { Message } from '../../core/message.ts';
 import type { Stored } from '../../core/ports.ts';
 import { refuseUnreadable } from '../../core/records.ts';
 import { arrivalOf } from '../arrival.ts';
-import { type Cursor, cursorOf, isSmall } from '../cursor.ts';
+import { type Cursor, cursorIn, isSmall } from '../cursor.ts';
 import { readParked } from '../cursor-access.ts';
 import type { FifoLayer } from '../options.ts';
 import { isShortBackOff, nackOf } from '../parking/decide-wait.ts';
@@ -115,7 +115,7 @@ async function passTowardsParked(
   head: StreamPosition,
   cursor: Stored<Cursor>,
 ): Promise<boolean> {
-  if (!passOver?.isLikely(cursorOf(cursor.record, `of stream ${head.stream}`))) return false;
+  if (!passOver?.isLikely(cursorIn(cursor, head.stream))) return false;
   const lowest = await store.lowest(head.consumer, head.stream);
   return (
     lowest?.epoch === head.epoch &&

@@ -1,8 +1,15 @@
 import type { DeadLetter } from '../../core/dead-letter.ts';
-import { ack, failureOfVerdict, nack, nackWithWait, type Verdict, verdictOfFailure } from '../../core/delivery.ts';
+import {
+  ack,
+  failureOfVerdict,
+  nack,
+  nackWithWait,
+  type Verdict,
+  verdictOfFailure,
+} from '../../core/delivery.ts';
 import { errorCodeOf, type Failure, ToolkitError, textOf } from '../../core/errors.ts';
 import { forwardedInOrder } from '../../core/forwarded-messages.ts';
-import { Lease } from '../../core/lease.ts';
+import type { Lease } from '../../core/lease.ts';
 import { keyOrIdOf, logIdsOf } from '../../core/message.ts';
 import { backOffAfter } from '../../core/retry-policy.ts';
 import { waitFor } from '../../core/wait.ts';
@@ -10,7 +17,13 @@ import { type Action, decideAction } from '../../execution/decide-action.ts';
 import { decideNext, policyOf } from '../../execution/decide-retry.ts';
 import { finish } from '../../execution/finish.ts';
 import type { Outcome } from '../../execution/job.ts';
-import { type Blocked, type Cursor, type CursorSource, failed, withStreamBlocked } from '../cursor.ts';
+import {
+  type Blocked,
+  type Cursor,
+  type CursorSource,
+  failed,
+  withStreamBlocked,
+} from '../cursor.ts';
 import type { FifoLayer, Lane } from '../options.ts';
 import { isRecordedAsDone, restoreInStreamOfKey } from '../parking/conflicts.ts';
 import { blocksOnConflict, withRestore } from '../restore/decide-restore.ts';

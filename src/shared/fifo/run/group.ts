@@ -1,5 +1,5 @@
 import { ack, type DeliveryContext, type Verdict } from '../../core/delivery.ts';
-import { Lease } from '../../core/lease.ts';
+import type { Lease } from '../../core/lease.ts';
 import { attribute, type Message } from '../../core/message.ts';
 import type { Wait } from '../../core/wait.ts';
 import type { StreamTurn } from '../../dedup/strategy.ts';
@@ -11,7 +11,15 @@ import type { FifoLayer } from '../options.ts';
 import { isRedrivenForOther } from '../reconcile/decide.ts';
 import type { StreamPosition } from '../store.ts';
 import type { PendingDelivery, StreamItem } from '../stream-item.ts';
-import { checkLease, endUnsuccessful, endWithoutHandler, type HeadState, type SequenceDone, type SequenceEnd, type SequenceStopped } from './failures.ts';
+import {
+  checkLease,
+  endUnsuccessful,
+  endWithoutHandler,
+  type HeadState,
+  type SequenceDone,
+  type SequenceEnd,
+  type SequenceStopped,
+} from './failures.ts';
 
 /** Consecutive messages that are committed together. */
 export type Group = HeadState & {

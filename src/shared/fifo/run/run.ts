@@ -1,6 +1,6 @@
 import { anySignal, lazyContext, nack, type Verdict, verdictOfError } from '../../core/delivery.ts';
 import { textOf } from '../../core/errors.ts';
-import { Lease } from '../../core/lease.ts';
+import type { Lease } from '../../core/lease.ts';
 import { retryFailedWrite } from '../../core/records.ts';
 import { waitFor } from '../../core/wait.ts';
 import { holdOn } from '../../execution/admission.ts';

@@ -1,13 +1,24 @@
-import { extendContext, neverThrowing, notHandled, type VerdictHandler } from '../../core/delivery.ts';
+import {
+  extendContext,
+  neverThrowing,
+  notHandled,
+  type VerdictHandler,
+} from '../../core/delivery.ts';
 import { ToolkitError, textOf } from '../../core/errors.ts';
 import { attribute, type Message } from '../../core/message.ts';
 import { type Options, readOptions } from '../../core/options.ts';
 import type { RecordStore } from '../../core/ports.ts';
 import { settledPut } from '../../core/records.ts';
 import { withTimeout } from '../../core/time.ts';
-import { type DedupRecord, decideClaimInStream, effectKeyOf, releasedRecord } from '../../dedup/decide.ts';
-import { claimedBy, isNumberedOnce, type KeyLayer, type KeyRules, nextAttemptOf, validWorkOf } from '../../dedup/dedup.ts';
+import {
+  type DedupRecord,
+  decideClaimInStream,
+  effectKeyOf,
+  releasedRecord,
+} from '../../dedup/decide.ts';
+import { claimedBy, isNumberedOnce, type KeyRules, validWorkOf } from '../../dedup/identity.ts';
 import type { InboxStore } from '../../dedup/inbox.ts';
+import { type KeyLayer, nextAttemptOf } from '../../dedup/key-layer.ts';
 import { dedupOptions } from '../../dedup/options.ts';
 import { verdictOfRefusal } from '../../dedup/outcomes.ts';
 import { createClaims, dedupIdOf, type RetryFacts, unreadableRecord } from '../../dedup/run.ts';

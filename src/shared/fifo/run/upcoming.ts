@@ -1,5 +1,5 @@
 import type { Message } from '../../core/message.ts';
-import { validWorkOf } from '../../dedup/dedup.ts';
+import { validWorkOf } from '../../dedup/identity.ts';
 import { arrivalOf } from '../arrival.ts';
 import type { FifoLayer } from '../options.ts';
 import { hasParkedCopy } from '../parking/conflicts.ts';

@@ -18,7 +18,15 @@ import type { Parked } from '../../fifo/store.ts';
 import { isCounterOf } from '../../outbox/decide.ts';
 import { withPauses } from './decide-paused.ts';
 import { described, type Finding, parkedUnread } from './describe.ts';
-import type { DelayFacts, EntryFacts, Facts, LetterFacts, MessageFacts, ParkedFacts, StreamFacts } from './facts.ts';
+import type {
+  DelayFacts,
+  EntryFacts,
+  Facts,
+  LetterFacts,
+  MessageFacts,
+  ParkedFacts,
+  StreamFacts,
+} from './facts.ts';
 
 /** How long a message may be past its due time, or a lease expired, before that is a problem. */
 export const graceMs = 60_000;
