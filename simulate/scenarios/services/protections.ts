@@ -37,7 +37,7 @@ export const servicesProtections: readonly Protection[] = [
   { name: 'a key that recurs after a restore blocks its stream', bug: setValue('false') },
   {
     name: 'a message whose position is taken after a restore is not dropped',
-    bug: setValue('parked'),
+    bug: setValue("({ kind: 'decided', verdict: { kind: 'ack', reason: 'parked' } })"),
   },
   {
     name: 'a misplaced message is removed only once it is stored elsewhere or done',

@@ -227,6 +227,13 @@ export function createRunner<
     } as const;
   };
 
+  const decide = ({ documentId, claim }: DedupClaim, current: Stored<DedupRecord> | undefined) => {
+    const runId = current?.record.runId;
+    const isTimedOut = runId && timedOutClaims.has(documentId, runId);
+    const decision = decideClaim(current, isTimedOut ? { ...claim, timedOutRunId: runId } : claim);
+    return current && decision.kind === 'abandoned' ? decideAfterCrash(current, claim) : decision;
+  };
+
   /**
    * The work succeeded but its final write failed. Keeps retrying the write, so that the nacked
    * message does not run again.
@@ -332,11 +339,8 @@ export function createRunner<
     let current = seen;
     let sentAtMs = 0;
     for (;;) {
-      const timedOutRunId =
-        current && timedOutClaims.has(key, current.record.runId) && current.record.runId;
-      const first = decideClaim(current, timedOutRunId ? { ...claim, timedOutRunId } : claim);
-      const decision =
-        current && first.kind === 'abandoned' ? await decideAfterCrash(current, claim) : first;
+      const deciding = decide(asked, current);
+      const decision = deciding instanceof Promise ? await deciding : deciding;
       if (decision.kind === 'claimed')
         return await held(asked, { ...decision, key, sentAtMs, keepMs });
       if (decision.kind === 'unreadable') throw unreadableRecord(key, decision.found);
@@ -355,12 +359,10 @@ export function createRunner<
         throw error;
       });
       ({ sentAtMs } = put);
-      if (put.kind === 'applied') {
-        if (record.state === 'done')
-          return { kind: isSameContent(record, claim) ? 'duplicate' : 'conflict', record };
-        return await held(asked, { key, record, version: put.version, sentAtMs, keepMs });
-      }
-      current = put.current;
+      if (put.kind !== 'applied') ({ current } = put);
+      else if (record.state === 'done')
+        return { kind: isSameContent(record, claim) ? 'duplicate' : 'conflict', record };
+      else return await held(asked, { key, record, version: put.version, sentAtMs, keepMs });
     }
   };
 }

@@ -95,11 +95,11 @@ export function transactionalFifoWith<Transaction>(
     group: Group,
     slot: Slot,
     step: Step<Transaction>,
-    one: StepRun,
+    stepRun: StepRun,
     prefetch: number,
   ) => {
-    const { message, position } = one.item;
-    const [context, turn] = group.begin(one.item);
+    const { message, position } = stepRun.item;
+    const [context, turn] = group.begin(stepRun.item);
     const work = turn.work ?? claimedBy(message, parts);
     const timed = <T>(read: T | Promise<T>) =>
       withTimeout(system.clock, timeoutMsOf(layer), 'the dedup record', Promise.resolve(read));
@@ -137,14 +137,14 @@ export function transactionalFifoWith<Transaction>(
 
     const claimed = decision.kind === 'run' ? decision.write : undefined;
     const idempotencyKey = claimed ? effectKeyOf(claimed) : shadowKeyOf(claim);
-    one.job = {
+    stepRun.job = {
       message,
       key: claim.key,
       context: extendContext(context, { idempotencyKey }),
       holds: [turn.hold],
       hasOneAttempt: turn.hasOneAttempt,
     };
-    one.record = async ({ kind, verdict, thrown }) => {
+    stepRun.record = async ({ kind, verdict, thrown }) => {
       if (!claimed || kind === 'deferred') return;
       const retrying = await nextAttemptOf(parts, delivery, {
         verdict,
@@ -159,8 +159,8 @@ export function transactionalFifoWith<Transaction>(
       await settledPut(records, documentId, released, marker?.version ?? 'absent', claim.ttlMs);
     };
     const [outcome = notStarted] = await layer.dedup.executor
-      .run([one.job], slot, step.transaction)
-      .finally(parts.watch?.(one.job));
+      .run([stepRun.job], slot, step.transaction)
+      .finally(parts.watch?.(stepRun.job));
     if (outcome.kind !== 'done' || step.isStale()) return outcome;
     const recordInCursor =
       !marker && isNumberedOnce(message, claim.key) ? turn.cursor?.recordInCursor : undefined;
@@ -202,24 +202,24 @@ export function transactionalFifoWith<Transaction>(
     const run = async (steps: Steps<Transaction>) => {
       const inside: Group = { ...group, item: (index) => group.item(index, true) };
       const { passed } = await performGroup(layer, inside, async (item) => {
-        const [one, step]: [StepRun, Step<Transaction>] = [{ item }, steps.begin()];
+        const [stepRun, step]: [StepRun, Step<Transaction>] = [{ item }, steps.begin()];
         // Prefetch four records for each message run so far. If handlers read each other's writes,
         // groups end early and few reads are wasted.
-        const prefetch = Math.min(4 * performed.length, group.size - performed.push(one));
-        const outcome = await runInStep(layer, group, slot, step, one, prefetch).catch(
+        const prefetch = Math.min(4 * performed.length, group.size - performed.push(stepRun));
+        const outcome = await runInStep(layer, group, slot, step, stepRun, prefetch).catch(
           (error: unknown) => {
             if (step.isStale()) return notStarted;
             return (
-              (one.job && executor.commitFailed([one.job], error)[0]) ??
+              (stepRun.job && executor.commitFailed([stepRun.job], error)[0]) ??
               outcomeOf(notHandled(log, item.message, error))
             );
           },
         );
-        if (!step.isStale() || outcome.isAbandoned) one.outcome = outcome;
+        if (!step.isStale() || outcome.isAbandoned) stepRun.outcome = outcome;
         // A statement of the handler may still be running, so a savepoint cannot be restored.
         if (outcome.isAbandoned) throw rollback;
-        if (one.outcome?.kind !== 'done' || !one.job) await step.discard?.();
-        return one.outcome?.kind === 'done' ? outcome : undefined;
+        if (stepRun.outcome?.kind !== 'done' || !stepRun.job) await step.discard?.();
+        return stepRun.outcome?.kind === 'done' ? outcome : undefined;
       });
       if (passed.length === 0 && performed[0]?.outcome) throw rollback;
       const move = await planCursorMove(layer, group, passed);
@@ -244,22 +244,33 @@ export function transactionalFifoWith<Transaction>(
     if (kind === 'leaseLost' || (await readBacks?.[0]) === 'lost') throw streamLostError();
     // After a conflict, a handler may have failed because it read outdated data.
     if (kind === 'contended' || (kind === 'outdated' && !unsuccessful)) return 'contended';
+    if (kind === 'failed') return void blameWriter(layer, performed, error, unsuccessful);
     const last = performed.at(-1);
-    if (kind !== 'failed') {
-      if (last && unsuccessful) keepUnsuccessful(last, unsuccessful);
-      if (kind !== 'committed') return undefined;
-      for (const { outcome } of performed)
-        if (outcome?.kind === 'done') executor.report(outcome, 'ack');
-      return pending[0]?.end;
-    }
+    if (last && unsuccessful) keepUnsuccessful(last, unsuccessful);
+    if (kind !== 'committed') return undefined;
+    for (const { outcome } of performed)
+      if (outcome?.kind === 'done') executor.report(outcome, 'ack');
+    return pending[0]?.end;
+  };
+
+  /**
+   * Counts a rejected commit as a failed attempt if only one handler has written. The database does
+   * not say whose write it rejected, so several writers run again, one at a time.
+   * @throws the error if the store is at fault
+   */
+  const blameWriter = (
+    { dedup }: FifoLayer,
+    performed: StepRun[],
+    error: unknown,
+    unsuccessful?: Outcome,
+  ): void => {
+    const last = performed.at(-1);
     const writers = unsuccessful ? performed.slice(0, -1) : performed;
     const [first = last, second] = writers.filter(({ job }) => job);
     if (!first?.job) throw error;
-    const [failure = notStarted] = executor.commitFailed([first.job], error);
-    // The database does not say whose write it rejected.
+    const [failure = notStarted] = dedup.executor.commitFailed([first.job], error);
     if (!second) keepUnsuccessful(first, failure);
     if (last && unsuccessful?.kind === 'failed') keepUnsuccessful(last, unsuccessful);
-    return undefined;
   };
 
   const commit = async (layer: FifoLayer, group: Group): Promise<GroupEnd | undefined> => {

@@ -1,0 +1,85 @@
+import { expect, test } from 'vitest';
+import {
+  ack,
+  deadLetter,
+  nack,
+  nackRunningDuplicate,
+  nackWithWait,
+} from '../../../src/shared/core/delivery.ts';
+import { waitFor } from '../../../src/shared/core/wait.ts';
+import { decideAction } from '../../../src/shared/execution/decide-action.ts';
+import { finish } from '../../../src/shared/execution/finish.ts';
+import { basicRetryPlan } from '../../../src/shared/execution/retry-plan.ts';
+
+const failed = nack('failed');
+const delayed = nackWithWait(waitFor(5_000));
+const delivery = { isExpiring: false };
+const head = { hasFailed: true, backOffMs: 1_000 };
+
+// Each row ends with the action, the verdict if the message is saved, and the verdict if it is not.
+test.each([
+  ['a success', ack('processed'), {}, delivery, 'ack ack ack'],
+  ['a failure', failed, {}, delivery, 'nack nack nack'],
+  ['a retry delay', delayed, {}, delivery, 'store ack nack'],
+  [
+    'a retry delay that nothing would run',
+    delayed,
+    { stores: 'nothing' },
+    delivery,
+    'nack nack nack',
+  ],
+  [
+    'a retry delay near the end of the retention',
+    delayed,
+    {},
+    { isExpiring: true },
+    'store ack deadLetter',
+  ],
+  [
+    'a failure near the end of the retention',
+    failed,
+    {},
+    { isExpiring: true },
+    'deadLetter deadLetter deadLetter',
+  ],
+  [
+    'a failed push with an unknown retention',
+    failed,
+    {},
+    { ...delivery, mayExpire: true, isPushed: true },
+    'store nack nack',
+  ],
+  ['the duplicate of a running message', nackRunningDuplicate(), {}, delivery, 'nack nack nack'],
+  [
+    'such a duplicate if nacks are avoided',
+    nackRunningDuplicate(),
+    { stores: 'all' },
+    delivery,
+    'store ack nack',
+  ],
+  [
+    'a delivery during a pause',
+    nack('inProgress'),
+    { stores: 'nothing' },
+    { ...delivery, mustHold: true },
+    'store ack nack',
+  ],
+  ['a failure in a stream of an unknown subscription', failed, {}, head, 'nack nack nack'],
+  ['a failure in a stream', failed, { redelivery: 'delayed' }, head, 'park nack nack'],
+  ['a failure in a stream if nacks are avoided', failed, { stores: 'all' }, head, 'park ack nack'],
+  ['the last failure in a stream', failed, {}, { ...head, blocks: true }, 'block ack nack'],
+  [
+    'a rejection that blocks its stream',
+    deadLetter('conflict'),
+    {},
+    { ...head, blocks: true },
+    'block ack nack',
+  ],
+] as const)('finishes %s', async (_, verdict, plan, message, expected) => {
+  const action = decideAction({ ...basicRetryPlan, ...plan }, verdict, message);
+  const kindIf = async (isSaved: boolean) => {
+    const save = async () => isSaved;
+    return (await finish(action, { store: save, park: save, block: save })).kind;
+  };
+  expect([action.kind, await kindIf(true), await kindIf(false)].join(' ')).toBe(expected);
+});
