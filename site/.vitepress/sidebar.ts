@@ -83,6 +83,7 @@ export const sections: Readonly<Record<string, readonly string[]>> = {
       'facts',
     ].map((name) => `docs/internals/${name}`),
     'DECISIONS',
+    'ARCHITECTURE',
     'CONTRIBUTING',
     'SECURITY',
   ],
