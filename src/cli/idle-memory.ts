@@ -21,7 +21,7 @@ export function returnMemoryWhenIdle(): void {
   const collect: (options: object) => void = runInNewContext('gc');
   let before = performance.eventLoopUtilization();
   let wasBusy = true;
-  const look = () => {
+  const checkIdle = () => {
     const isBusy = performance.eventLoopUtilization(before).utilization > busyShare;
     if (wasBusy && !isBusy) collect({ type: 'major', execution: 'sync', flavor: 'last-resort' });
     wasBusy = isBusy;
@@ -29,7 +29,7 @@ export function returnMemoryWhenIdle(): void {
     // After the collection, which is no work of the emulator.
     before = performance.eventLoopUtilization();
   };
-  setInterval(look, lookEveryMs).unref();
+  setInterval(checkIdle, lookEveryMs).unref();
 }
 
 /** Up to this size of the old generation a major collection is cheap. */

@@ -9,7 +9,7 @@ import { printable } from './command-line/printable.ts';
 import { decideAttention } from './doctor/decide-attention.ts';
 import {
   exitCodeOf,
-  locatedOutcome,
+  locatedResult,
   placeLine,
   problemLines,
   summaryLines,
@@ -46,7 +46,7 @@ export function runStatus(
       ({ consumer }) =>
         (attention.only?.includes(consumer) ?? true) && !attention.unknown.includes(consumer),
     );
-    const outcome = locatedOutcome(decideAttention(attention, shell), location);
+    const outcome = locatedResult(decideAttention(attention, shell), location);
     const { totals, nowMs } = first;
     const place = whereOf(config);
     if (flags.json)

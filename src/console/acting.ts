@@ -2,7 +2,7 @@ import { errorCodeOf, textOf } from '../shared/core/errors.ts';
 import type { Log } from '../shared/core/ports.ts';
 import { type Caller, mayAct } from './guard.ts';
 import { sections } from './sections.ts';
-import type { Action, Outcome, View } from './view/view.ts';
+import type { Action, ActionResult, View } from './view/view.ts';
 
 const actions = new Map<string, Action>(
   sections.flatMap((section) => Object.entries(section.actions ?? {})),
@@ -18,7 +18,7 @@ export const isAllowed = ({ access }: Caller, form: URLSearchParams): boolean =>
   looks.has(actionIn(form)) || mayAct(access, actionIn(form));
 
 /** Runs the action of a form. */
-export async function acted(view: View, form: URLSearchParams): Promise<Outcome> {
+export async function acted(view: View, form: URLSearchParams): Promise<ActionResult> {
   const act = actions.get(actionIn(form)) ?? looks.get(actionIn(form));
   if (!act) return { kind: 'refused', text: 'Unknown action.' };
   try {
@@ -38,7 +38,7 @@ export function noted(
   log: Log,
   { name }: Caller,
   form: URLSearchParams,
-  { kind, about, text }: Outcome,
+  { kind, about, text }: ActionResult,
 ): void {
   const asked = actionIn(form);
   const action = actions.has(asked) || looks.has(asked) ? asked : 'unknown';

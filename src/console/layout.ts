@@ -1,7 +1,7 @@
 import type { Badges } from './reads/badges.ts';
 import { type Html, html, link } from './view/html.ts';
 import { instant, plural, shortCount } from './view/parts.ts';
-import type { Badge, Cost, Outcome, Place, Section, View } from './view/view.ts';
+import type { ActionResult, Badge, Cost, Place, Section, View } from './view/view.ts';
 
 export type Frame = {
   readonly view: View;
@@ -12,7 +12,7 @@ export type Frame = {
   /** `undefined` if they could not be read. */
   readonly badges: Badges | undefined;
   readonly mayBeWrongDatabase: boolean;
-  readonly outcome: Outcome | undefined;
+  readonly outcome: ActionResult | undefined;
   readonly cost: Cost;
 };
 

@@ -5,7 +5,7 @@ import { readBadges } from './reads/badges.ts';
 import { readRegistered } from './reads/registered.ts';
 import { sections } from './sections.ts';
 import { type Html, html, link } from './view/html.ts';
-import type { Cost, Outcome, Section, View } from './view/view.ts';
+import type { ActionResult, Cost, Section, View } from './view/view.ts';
 
 /** What a request is answered with. */
 export type Reply = {
@@ -21,7 +21,7 @@ export type AskedPage = {
   readonly path: string;
   readonly query: URLSearchParams;
   /** Of the action that was asked for with the page. */
-  readonly outcome: Outcome | undefined;
+  readonly outcome: ActionResult | undefined;
   readonly cost: Cost;
 };
 

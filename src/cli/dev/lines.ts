@@ -2,7 +2,7 @@ import { quoted } from '../../shared/core/quoted.ts';
 import { delay, finalTopicOf, project } from './decide-deployment.ts';
 import { type Route, shownUrl } from './decide-routes.ts';
 
-export type Outcome = 'delivered' | 'failed' | 'refused';
+export type SinkResult = 'delivered' | 'failed' | 'refused';
 
 /** A line of output after the start, as `--json` prints it. */
 export type DevEvent =
@@ -10,7 +10,7 @@ export type DevEvent =
       readonly delivery: {
         readonly route: string;
         readonly topic: string;
-        readonly outcome: Outcome;
+        readonly outcome: SinkResult;
         readonly code: string | undefined;
         readonly key: string;
         readonly messageId: string;

@@ -5,7 +5,7 @@ import { errorCodeOf, keptFailureOf } from '../../shared/core/errors.ts';
 import { dedupKeyOf, positionOf } from '../../shared/core/message.ts';
 import { pause, system } from '../../shared/core/time.ts';
 import { portOf, type Route, shownUrl } from './decide-routes.ts';
-import type { DevEvent, Outcome } from './lines.ts';
+import type { DevEvent, SinkResult } from './lines.ts';
 
 /** With these errors, no request was sent. */
 const unreachable = [
@@ -40,7 +40,7 @@ export function watchedSink(
   };
   const handle: Handler = async (message, context) => {
     const startedAtMs = clock.monotonicMs();
-    const end = (outcome: Outcome, code?: string) =>
+    const end = (outcome: SinkResult, code?: string) =>
       report({
         delivery: {
           route,

@@ -19,7 +19,7 @@ import { gatherFacts } from './gather.ts';
 import {
   checkedLines,
   exitCodeOf,
-  locatedOutcome,
+  locatedResult,
   placeLine,
   problemLines,
   summaryLines,
@@ -98,7 +98,7 @@ export async function runDoctor(
       'SERVICE_UNAVAILABLE',
       `neither Pub/Sub (${pubsub.unchecked}) nor Firestore (${firestore.unchecked}) can be queried`,
     );
-  const diagnosis = locatedOutcome(diagnose(facts), location);
+  const diagnosis = locatedResult(diagnose(facts), location);
   const outcome = { ...diagnosis, checked: checkedIn(facts, diagnosis.findings) };
   const judged = hasFoundNothing(facts) ? { ...outcome, checked: [] } : outcome;
   const config = configOf('doctor', sound.environment, { postgres: postgres?.address });

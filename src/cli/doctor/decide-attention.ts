@@ -20,12 +20,12 @@ import {
 import { foldBlocked, withResumeAll } from './blocked-groups.ts';
 import { withRetiredConsumers } from './decide-retired.ts';
 import { detailsOf, instant, subjectText, withoutErrorDetails } from './diagnosis-lines.ts';
-import { type Checked, type Finding, merged, type Outcome } from './facts.ts';
+import { type Checked, type CheckResult, type Finding, merged } from './facts.ts';
 import { foldMissing } from './missing-groups.ts';
 import type { Attention } from './read-attention.ts';
 
 /** Turns diagnoses, dead letters and signs of life into findings. It judges no message itself. */
-export function decideAttention(attention: Attention, shell: Shell): Required<Outcome> {
+export function decideAttention(attention: Attention, shell: Shell): Required<CheckResult> {
   const { only, unknown, isEmpty } = attention;
   const isAsked = ({ consumer }: { readonly consumer?: string }) =>
     !only || !consumer || only.includes(consumer);
@@ -54,10 +54,10 @@ export function decideAttention(attention: Attention, shell: Shell): Required<Ou
 
 type IsAsked = (subject: { readonly consumer?: string }) => boolean;
 
-function servicesOf({ registry, standing, isEmpty }: Attention, isAsked: IsAsked): Outcome {
+function servicesOf({ registry, standing, isEmpty }: Attention, isAsked: IsAsked): CheckResult {
   const parts = registry.subscriptions
     .filter(isAsked)
-    .map(({ name, consumer, status, lastSeenAtMs, version, keys }): Outcome => {
+    .map(({ name, consumer, status, lastSeenAtMs, version, keys }): CheckResult => {
       const what = `service of ${quoted(name || consumer)}`;
       const seen = `last seen ${instant(lastSeenAtMs)}`;
       const retired = retiredAs(standing.retired, { consumer, name });
@@ -123,7 +123,7 @@ const findingOfPause = ({
       : toolkitCommand('subscriptions resume', {}, subscription),
 });
 
-function unownedOf({ unowned }: Attention, isAsked: IsAsked): Outcome {
+function unownedOf({ unowned }: Attention, isAsked: IsAsked): CheckResult {
   const findings = unowned?.work.filter(isAsked).map((work): Finding => {
     const { summary, advice, command = toolkitCommand('status') } = describeUnowned(work);
     const what = `stored work of ${quoted(work.subscription)}`;
@@ -177,7 +177,7 @@ function problemsOf(
   { problems: { groups, notChecked }, blocked, blockedSamples = [], registry }: Attention,
   isAsked: IsAsked,
   shell: Shell,
-): Outcome {
+): CheckResult {
   const problems = groups
     .flatMap((group) => group.problems)
     .concat(blockedSamples)
@@ -277,7 +277,7 @@ const unfinished = (count: DeadLetterGroup['count']) => ({
   command: toolkitCommand('dead-letters list', { retrying: true }),
 });
 
-function lettersOf({ letters, topics, problems }: Attention, isAsked: IsAsked): Outcome {
+function lettersOf({ letters, topics, problems }: Attention, isAsked: IsAsked): CheckResult {
   const findings = letters?.groups.filter(isAsked).map(findingOfGroup) ?? [];
   const more = {
     what: 'more dead letters',
@@ -292,12 +292,12 @@ function lettersOf({ letters, topics, problems }: Attention, isAsked: IsAsked): 
     ...(letters?.retrying.count && !isOverdue ? [unfinished(letters.retrying)] : []),
   ];
   const isNone = letters && findings.length === 0 && notChecked.length === 0 && !isOverdue;
-  const stored: Outcome = {
+  const stored: CheckResult = {
     findings,
     notChecked,
     checked: isNone ? [{ what: 'dead letters', found: 'none is stored' }] : [],
   };
-  const onTopics = topics.map((check): Outcome => {
+  const onTopics = topics.map((check): CheckResult => {
     const { subscription } = check;
     const what = `dead letters in ${subscription || 'topics'}`;
     if (check.kind === 'none') return { checked: [{ what, found: 'none waits to be imported' }] };

@@ -1,6 +1,6 @@
 import type { FieldSetting } from '../../shared/backends/google/admin.ts';
 import { migrateCommand } from '../../shared/core/migrate-command.ts';
-import type { Fields, Finding, Index, Outcome } from './facts.ts';
+import type { CheckResult, Fields, Finding, Index } from './facts.ts';
 
 const what = 'TTL and exemptions';
 
@@ -22,7 +22,7 @@ function findingOf(level: Finding['level'], subjects: readonly string[], why: st
   ];
 }
 
-export function decideIndexes(indexes: readonly Index[]): Outcome {
+export function decideIndexes(indexes: readonly Index[]): CheckResult {
   const whatOf = ({ collection, fields }: Index) =>
     `index of ${collection} by ${fields.join(', ')}`;
   const missing = indexes.filter(({ isThere }) => 'value' in isThere && !isThere.value);
@@ -42,7 +42,7 @@ export function decideIndexes(indexes: readonly Index[]): Outcome {
  * Compares the TTL policies, index exemptions and single-field indexes of a database with the
  * shipped ones.
  */
-export function decideFields({ wanted, found }: Fields): Outcome {
+export function decideFields({ wanted, found }: Fields): CheckResult {
   if ('unchecked' in found) return { notChecked: [{ what, why: found.unchecked }] };
   const settingOf = (collection: string, field: string) =>
     found.value.find((one) => one.collection === collection && one.field === field);

@@ -3,7 +3,7 @@ import { gcloudIn, type JobTarget, withoutSecrets } from '../../shared/core/gclo
 import { isDisabledApi } from '../../shared/core/grants.ts';
 import { grpcNames, shortName } from '../../shared/core/names.ts';
 import { cloudRunOf, type PushRoute, showLogOf } from './decide-routes.ts';
-import { merged, type Outcome, type Place, type Told } from './facts.ts';
+import { type CheckResult, merged, type Place, type Told } from './facts.ts';
 
 /** A Cloud Scheduler job that a push service needs. */
 export type WantedJob = JobTarget & {
@@ -64,7 +64,7 @@ function jobsFor({ url, command, accounts }: WantedJob, jobs: readonly Job[]): J
   );
 }
 
-function decideJob(place: Place, wanted: WantedJob, job: Job): Outcome {
+function decideJob(place: Place, wanted: WantedJob, job: Job): CheckResult {
   const gcloud = gcloudIn(place.projectId);
   const {
     name,
@@ -72,7 +72,7 @@ function decideJob(place: Place, wanted: WantedJob, job: Job): Outcome {
     httpTarget: { uri = '', httpMethod = 'POST', oidcToken } = {},
   } = job;
   const what = `job ${shortName(name)}`;
-  const fault = (why: string, command: string): Outcome => ({
+  const fault = (why: string, command: string): CheckResult => ({
     findings: [{ level: 'error', what, why, command }],
   });
   const isAtPath = wanted.command === 'work' || URL.parse(uri)?.pathname === `/${wanted.command}`;
@@ -121,7 +121,7 @@ export function decideJobs(
   place: Place,
   wanted: readonly WantedJob[],
   found: Told<readonly Job[]>,
-): Outcome {
+): CheckResult {
   const gcloud = gcloudIn(place.projectId);
   const isDisabled = 'unchecked' in found && isDisabledApi(found.unchecked);
   if ('unchecked' in found && !isDisabled) {
@@ -129,7 +129,7 @@ export function decideJobs(
     const command = gcloud.grant('cloudscheduler.viewer', 'user:EMAIL');
     return { notChecked: [{ what: 'schedules', why, command }] };
   }
-  const outcomes = wanted.map((one): Outcome => {
+  const outcomes = wanted.map((one): CheckResult => {
     const jobs = jobsFor(one, 'value' in found ? found.value : []);
     const outcomes = jobs.map((job) => decideJob(place, one, job));
     // One working job is enough.

@@ -3,7 +3,14 @@ import { withoutSecrets } from '../../shared/core/gcloud.ts';
 import { fullSubscriptionName, fullTopicName } from '../../shared/core/message.ts';
 import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
 import { httpStatusOf, isSettled, platformRefusalOf, releaseRefusalOf } from './decide-routes.ts';
-import type { Finding, FoundSubscription, Outcome, Place, Subscription, Told } from './facts.ts';
+import type {
+  CheckResult,
+  Finding,
+  FoundSubscription,
+  Place,
+  Subscription,
+  Told,
+} from './facts.ts';
 import { fixesFor } from './fixes.ts';
 
 /** Where it runs, and as which account. */
@@ -42,7 +49,7 @@ export function decideGrants(
   resource: string,
   needed: readonly Permission[],
   held: Told<readonly string[]>,
-): Outcome {
+): CheckResult {
   if (allowsAll) return { notChecked: [{ what: `grants on ${what}`, why: needsNoGrants }] };
   if ('unchecked' in held)
     return { notChecked: [{ what: `grants on ${what}`, why: held.unchecked }] };
@@ -73,7 +80,7 @@ export function decideForwarding(
   name: string,
   { deadLetterTopic }: FoundSubscription,
   policies: Policies,
-): Outcome {
+): CheckResult {
   const fixes = fixesFor(place);
   const what = `dead-letter policy of ${name}`;
   const needs = [
@@ -132,7 +139,7 @@ export function decidePush(
   name: string,
   push: NonNullable<FoundSubscription['push']>,
   expected: { readonly account: string; readonly audience: string },
-): Outcome {
+): CheckResult {
   const what = `push of ${name}`;
   const [account, audience] = [
     expected.account || push.account || 'ACCOUNT',
@@ -224,12 +231,12 @@ export type Releasing = {
 
 const nameOf = (release: ReleaseTarget) =>
   `release at ${'url' in release ? release.url : `the App Engine service ${release.service ?? 'default'}`}`;
-const failed = ({ release }: Releasing, why: string, command: string): Outcome => ({
+const failed = ({ release }: Releasing, why: string, command: string): CheckResult => ({
   findings: [{ level: 'error', what: nameOf(release), why, command }],
 });
 
 /** The release has claimed the message, and not published it. */
-function unpublished(place: Place, probe: Releasing, answer: string): Outcome {
+function unpublished(place: Place, probe: Releasing, answer: string): CheckResult {
   const { release, topic, isOwnTopic } = probe;
   if (isOwnTopic) {
     const why =
@@ -253,7 +260,7 @@ function unpublished(place: Place, probe: Releasing, answer: string): Outcome {
 }
 
 /** The release has taken the task, and not claimed the message. */
-function untouched(place: Place, probe: Releasing, behaviour: string): Outcome {
+function untouched(place: Place, probe: Releasing, behaviour: string): CheckResult {
   if (place.postgres) {
     const why = `${behaviour} without touching the message, which suggests that it reads Firestore, or another database or schema`;
     return failed(
@@ -268,13 +275,13 @@ function untouched(place: Place, probe: Releasing, behaviour: string): Outcome {
 }
 
 /** Why the release has ended the task after `DELAY_MAX_ATTEMPTS`, and created a later one. */
-export const decideGivenUp = (place: Place, probe: Releasing): Outcome =>
+export const decideGivenUp = (place: Place, probe: Releasing): CheckResult =>
   probe.hasClaimed
     ? unpublished(place, probe, 'it reached DELAY_MAX_ATTEMPTS')
     : untouched(place, probe, 'it gave up');
 
 /** The task has succeeded, and its message is still waiting. */
-export const decideEnded = (probe: Releasing): Outcome =>
+export const decideEnded = (probe: Releasing): CheckResult =>
   failed(
     probe,
     'it completed the task without publishing the message: another route answers POST /tasks/release, or the release reads another database',
@@ -288,7 +295,7 @@ export function decideRelease(
   place: Place,
   task: TaskState,
   probe: Releasing,
-): Outcome | undefined {
+): CheckResult | undefined {
   const status = httpStatusOf(task);
   if (!isSettled(task) || status === 409 || status === 429) return undefined;
   const message = task.lastAttempt?.responseStatus?.message ?? '';

@@ -1,9 +1,9 @@
 import type { DatabaseHealth } from '../../shared/backends/store/inspection.ts';
 import { quoted } from '../../shared/core/quoted.ts';
 import {
+  type CheckResult,
   type Finding,
   merged,
-  type Outcome,
   type PostgresFacts,
   type PostgresPlace,
 } from './facts.ts';
@@ -16,7 +16,7 @@ export function decidePostgres(
   facts: PostgresFacts,
   place: PostgresPlace,
   isLocal: boolean,
-): Outcome {
+): CheckResult {
   const hint = place.isImplied
     ? '. If the toolkit keeps its data in Firestore, set STORE=firestore'
     : '';
@@ -40,7 +40,7 @@ export function decidePostgres(
   const another = (kind: string) => `export DATABASE_URL=URL-OF-${kind}`;
   if (health.serverFault)
     return { findings: [error('Postgres', health.serverFault, another('ANOTHER-DATABASE'))] };
-  const server: Outcome = health.isReadOnly
+  const server: CheckResult = health.isReadOnly
     ? {
         findings: [
           error(
@@ -84,7 +84,7 @@ function schemaOf(
   { version, neededVersion, missingTables, pendingChanges = [] }: DatabaseHealth,
   { schema }: PostgresPlace,
   hint: string,
-): Outcome {
+): CheckResult {
   const what = `schema ${schema}`;
   const fault = (why: string, command: string) => ({ findings: [error(what, why, command)] });
   if (version === undefined)
@@ -121,7 +121,7 @@ function schemaOf(
 function privilegesOf(
   { role, mayUseSchema, tables }: DatabaseHealth,
   { schema }: PostgresPlace,
-): Outcome {
+): CheckResult {
   const what = `privileges of ${role}`;
   const lacking = tables.filter(({ lacks }) => lacks.length > 0);
   if (mayUseSchema && lacking.length === 0)
@@ -144,7 +144,7 @@ function privilegesOf(
 function autovacuumOf(
   { hasAutovacuum, tables }: DatabaseHealth,
   { schema }: PostgresPlace,
-): Outcome {
+): CheckResult {
   const what = 'autovacuum';
   const warning = (why: string, command: string): Finding => ({
     level: 'warning',
@@ -188,7 +188,7 @@ function autovacuumOf(
 /** Reports and backups often take minutes. */
 const oldTransactionMs = 600_000;
 
-function oldestTransactionOf({ oldestTransaction: oldest }: DatabaseHealth): Outcome {
+function oldestTransactionOf({ oldestTransaction: oldest }: DatabaseHealth): CheckResult {
   const what = 'oldest transaction';
   if (!oldest || oldest.ageMs < oldTransactionMs) {
     const found = `none that this role can see has been open for ${oldTransactionMs / 60_000} minutes`;
@@ -217,7 +217,7 @@ function durabilityOf(
   { hasFsync, hasSynchronousCommit }: DatabaseHealth,
   { target }: PostgresPlace,
   isLocal: boolean,
-): Outcome {
+): CheckResult {
   if (hasFsync && hasSynchronousCommit)
     return { checked: [{ what: 'durability', found: 'fsync and synchronous_commit are on' }] };
   const fsync: Finding = {

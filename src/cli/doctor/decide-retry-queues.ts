@@ -1,11 +1,11 @@
-import { type Facts, merged, type Outcome } from './facts.ts';
+import { type CheckResult, type Facts, merged } from './facts.ts';
 import { fixesFor } from './fixes.ts';
 
 /** These queues hold no message, so a dropped task loses nothing, and only their state matters. */
-export function decideRetryQueues({ retryQueues = [], place }: Facts): Required<Outcome> {
+export function decideRetryQueues({ retryQueues = [], place }: Facts): Required<CheckResult> {
   const fixes = fixesFor(place);
   return merged(
-    retryQueues.map(({ name, state }): Outcome => {
+    retryQueues.map(({ name, state }): CheckResult => {
       const what = `retry queue ${name}`;
       if ('unchecked' in state) return { notChecked: [{ what, why: state.unchecked }] };
       if (state.value === 'running') return { checked: [{ what, found: 'it is running' }] };

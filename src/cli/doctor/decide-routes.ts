@@ -9,7 +9,7 @@ import {
   functionKindOf,
 } from '../../shared/operations/services/decide-function.ts';
 import type { RegisteredSubscription } from '../../shared/operations/services/registry.ts';
-import type { FoundSubscription, Outcome, Place } from './facts.ts';
+import type { CheckResult, FoundSubscription, Place } from './facts.ts';
 
 // Which URLs may be probed, and what their responses mean.
 
@@ -173,18 +173,18 @@ export function releaseRefusalOf(
  */
 export type ProbeResult = TaskState | 'completed' | 'silent' | 'waiting';
 
-export function decidePushProbe(place: Place, route: PushRoute, result: ProbeResult): Outcome {
+export function decidePushProbe(place: Place, route: PushRoute, result: ProbeResult): CheckResult {
   const { kind, subscription, url, token, isUnwrapped, knowsProbes } = route;
   const gcloud = gcloudIn(place.projectId);
   const what = `push URL of ${subscription}`;
-  const fault = (why: string, command: string): Outcome => ({
+  const fault = (why: string, command: string): CheckResult => ({
     findings: [{ level: 'error', what, why, command }],
   });
   const shown = withoutSecrets(url);
   const owner = kind === 'receive' ? `the receiver of ${subscription}` : `the ${kind} function`;
   const repoint = gcloud.replacePush(subscription, { url: 'URL', token, isUnwrapped });
   const showLog = showLogOf(place, url);
-  const old = (response: string): Outcome => ({
+  const old = (response: string): CheckResult => ({
     notChecked: [
       {
         what,

@@ -8,12 +8,12 @@ import { decideFields, decideIndexes } from './decide-indexes.ts';
 import { decidePostgres } from './decide-postgres.ts';
 import { decideRetryQueues } from './decide-retry-queues.ts';
 import {
+  type CheckResult,
   type Client,
   type Facts,
   type Finding,
   type FoundSubscription,
   merged,
-  type Outcome,
   type Place,
   type Reach,
   type ServiceName,
@@ -22,7 +22,7 @@ import {
 } from './facts.ts';
 import { fixesFor } from './fixes.ts';
 
-export type Diagnosis = Omit<Required<Outcome>, 'checked'>;
+export type Diagnosis = Omit<Required<CheckResult>, 'checked'>;
 
 /** The findings with their fixes, and what could not be checked. Each cause has one finding. */
 export function diagnose(facts: Facts): Diagnosis {

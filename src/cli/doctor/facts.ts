@@ -203,7 +203,7 @@ export type Unchecked = {
 export type Checked = { readonly what: string; readonly found: string };
 
 /** The outcome of one or more checks. */
-export type Outcome = {
+export type CheckResult = {
   readonly findings?: readonly Finding[];
   readonly notChecked?: readonly Unchecked[];
   readonly checked?: readonly Checked[];
@@ -212,7 +212,7 @@ export type Outcome = {
 };
 
 /** Several outcomes as one. */
-export const merged = (outcomes: readonly Outcome[]): Required<Outcome> => ({
+export const merged = (outcomes: readonly CheckResult[]): Required<CheckResult> => ({
   findings: outcomes.flatMap(({ findings = [] }) => findings),
   notChecked: outcomes.flatMap(({ notChecked = [] }) => notChecked),
   checked: outcomes.flatMap(({ checked = [] }) => checked),

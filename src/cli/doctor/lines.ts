@@ -4,7 +4,7 @@ import { publicUrlOf } from '../../runtime/config/decide-database.ts';
 import { type Location, located } from '../command-line/location.ts';
 import { printable } from '../command-line/printable.ts';
 import { fixLines } from './diagnosis-lines.ts';
-import type { Finding, Outcome, Unchecked } from './facts.ts';
+import type { CheckResult, Finding, Unchecked } from './facts.ts';
 
 const colours = {
   ok: 'green',
@@ -51,7 +51,7 @@ export function placeLine({
 }
 
 /** Makes the toolkit's commands in an outcome reach the data that was checked. */
-export function locatedOutcome<Part extends Outcome>(outcome: Part, location: Location): Part {
+export function locatedResult<Part extends CheckResult>(outcome: Part, location: Location): Part {
   const add = <One extends Partial<Pick<Finding, 'command' | 'otherCommands'>>>(one: One): One => ({
     ...one,
     ...(one.command !== undefined && { command: located(one.command, location) }),
@@ -70,7 +70,11 @@ const linesOf = (level: keyof typeof colours, one: Finding | Unchecked): string[
 ];
 
 /** Each finding and each thing that was not checked, with its command below it. */
-export const problemLines = ({ findings = [], notes = [], notChecked = [] }: Outcome): string[] => [
+export const problemLines = ({
+  findings = [],
+  notes = [],
+  notChecked = [],
+}: CheckResult): string[] => [
   ...[...findings, ...notes].flatMap((one) => linesOf(one.level, one)),
   ...notChecked.flatMap((one) => linesOf('not checked', one)),
 ];
@@ -87,7 +91,7 @@ const repeated = [
 const mostOfKind = 3;
 
 /** One line for each passed check, or for all of a kind if there are many. */
-export function checkedLines({ checked = [] }: Outcome): string[] {
+export function checkedLines({ checked = [] }: CheckResult): string[] {
   const kinds = Map.groupBy(
     checked,
     (one) => repeated.find(([start]) => one.what.startsWith(start)) ?? one,
@@ -106,7 +110,7 @@ export function checkedLines({ checked = [] }: Outcome): string[] {
  * there
  */
 export function summaryLines(
-  { findings, notChecked, checked }: Required<Outcome>,
+  { findings, notChecked, checked }: Required<CheckResult>,
   isLocal: boolean,
   isReadable = false,
 ): string[] {
@@ -131,5 +135,5 @@ export function summaryLines(
 }
 
 /** 1 for a finding, and 2 if nothing could be checked. */
-export const exitCodeOf = ({ findings, checked }: Required<Outcome>): number =>
+export const exitCodeOf = ({ findings, checked }: Required<CheckResult>): number =>
   findings.length > 0 ? 1 : checked.length > 0 ? 0 : 2;

@@ -25,10 +25,10 @@ import {
 import { decidePostgres } from './decide-postgres.ts';
 import type { PushRoute } from './decide-routes.ts';
 import {
+  type CheckResult,
   type Finding,
   type Index,
   merged,
-  type Outcome,
   type PostgresPlace,
   type Subscription,
 } from './facts.ts';
@@ -40,16 +40,21 @@ import { queuesOf } from './terraform-output.ts';
 
 // The steps of `doctor --live` that only read.
 
-const isSound = ({ findings = [] }: Outcome): boolean => findings.length === 0;
-const skipped = (what: string, why: string): Outcome => ({ notChecked: [{ what, why }] });
+const isSound = ({ findings = [] }: CheckResult): boolean => findings.length === 0;
+const skipped = (what: string, why: string): CheckResult => ({ notChecked: [{ what, why }] });
 
 /**
  * Firestore has no `testIamPermissions`, and that of the project misses a grant on one database. So
  * it reads here, and writes later.
  */
-export async function checkDatabase({ place, account, runtime, admin }: Live): Promise<Outcome> {
+export async function checkDatabase({
+  place,
+  account,
+  runtime,
+  admin,
+}: Live): Promise<CheckResult> {
   const what = `database ${place.database}`;
-  const fault = (why: string, command: string): Outcome => ({
+  const fault = (why: string, command: string): CheckResult => ({
     findings: [{ level: 'error', what, why, command }],
   });
   const database = await told(place, admin.firestore.database);
@@ -71,7 +76,8 @@ export async function checkDatabase({ place, account, runtime, admin }: Live): P
 export const checkPostgres = async (
   { place, runtime }: Live,
   postgres: PostgresPlace,
-): Promise<Outcome> => decidePostgres(await readPostgres(runtime, place), postgres, isLocal(place));
+): Promise<CheckResult> =>
+  decidePostgres(await readPostgres(runtime, place), postgres, isLocal(place));
 
 /** Whether Pub/Sub is an emulator that enforces no grants. Only a strict one lists its accounts. */
 export async function isPermissiveEmulator(place: Asking): Promise<boolean> {
@@ -86,7 +92,7 @@ export async function isPermissiveEmulator(place: Asking): Promise<boolean> {
   return !('value' in isStrict && isStrict.value);
 }
 
-export const checkIndexes = (indexes: readonly Index[]): Outcome => ({
+export const checkIndexes = (indexes: readonly Index[]): CheckResult => ({
   ...decideIndexes(indexes),
   checked: checkedIndexes({ indexes }),
 });
@@ -118,7 +124,7 @@ export async function checkTopics(
   live: Live,
   named: readonly string[],
   subscriptions: readonly Subscription[],
-): Promise<Outcome> {
+): Promise<CheckResult> {
   const { place, pubsub, settings } = live;
   const letters = [
     settings.DEAD_LETTER_TOPIC,
@@ -154,11 +160,11 @@ export async function checkTopics(
 export async function checkSubscriptions(
   live: Live,
   subscriptions: readonly Subscription[],
-): Promise<Outcome> {
+): Promise<CheckResult> {
   const { place } = live;
   if (subscriptions.length === 0)
     return skipped('subscriptions', "name the service's subscriptions with --subscription");
-  const outcomes = subscriptions.map(async (subscription): Promise<Outcome> => {
+  const outcomes = subscriptions.map(async (subscription): Promise<CheckResult> => {
     const facts = { subscriptions: [subscription], place };
     const exists = usableSubscriptionsOf(facts, () => []);
     if (!isSound(exists)) return exists;
@@ -180,7 +186,7 @@ export async function checkSubscriptions(
 export async function checkForwarding(
   live: Live,
   subscriptions: readonly Subscription[],
-): Promise<Outcome> {
+): Promise<CheckResult> {
   const { place, pubsub, admin } = live;
   const forwarding = foundIn(subscriptions).filter(({ found }) => found.deadLetterTopic !== '');
   if (forwarding.length === 0)
@@ -202,7 +208,7 @@ export async function checkForwarding(
 export async function checkPushes(
   live: Live,
   subscriptions: readonly Subscription[],
-): Promise<Outcome> {
+): Promise<CheckResult> {
   const { place, settings, runtime, admin } = live;
   const pushes = foundIn(subscriptions).flatMap(({ name, found: { push } }) =>
     push ? [{ name, push }] : [],
@@ -226,7 +232,7 @@ export async function checkPushes(
 export async function checkJobs(
   { place, readJobs }: Live,
   routes: readonly PushRoute[],
-): Promise<Outcome> {
+): Promise<CheckResult> {
   const wanted = wantedJobsOf(routes);
   if (wanted.length === 0) return skipped('schedules', 'no push service that needs one was found');
   if (!readJobs) return skipped('schedules', 'an emulator has no Cloud Scheduler');
@@ -235,7 +241,7 @@ export async function checkJobs(
 
 export const noQueues = 'TASK_QUEUES is not set';
 
-export async function checkQueues(live: Live): Promise<Outcome> {
+export async function checkQueues(live: Live): Promise<CheckResult> {
   const { place, account, runtime, admin } = live;
   const { queues: own } = runtime.config.delays;
   const queues = [...new Set([...own, ...queuesOf(live.functions)])];
@@ -245,7 +251,7 @@ export async function checkQueues(live: Live): Promise<Outcome> {
     live.scope.isFunctions && live.scope.keepsKeys
       ? ['cloudtasks.tasks.create']
       : ['cloudtasks.tasks.create', 'cloudtasks.tasks.delete'];
-  const settingsOf = (queue: string, response: unknown): Outcome => {
+  const settingsOf = (queue: string, response: unknown): CheckResult => {
     const state = String(Object(response)[0]?.state).toLowerCase();
     const maxAttempts = attemptLimitOf(response);
     const findings: Finding[] = [
@@ -257,7 +263,7 @@ export async function checkQueues(live: Live): Promise<Outcome> {
     ];
     return findings.length > 0 ? { findings } : { checked: [soundQueue(queue)] };
   };
-  const outcomes = queues.map(async (queue): Promise<Outcome> => {
+  const outcomes = queues.map(async (queue): Promise<CheckResult> => {
     const what = `queue ${queue}`;
     const read = await told(place, () => runtime.tasks.getQueue(queue), [
       [grpcCode.notFound, 'missing'],
@@ -288,7 +294,7 @@ export async function checkQueues(live: Live): Promise<Outcome> {
  * A release on App Engine records itself in the database that it reads. For any other, the delay
  * probe tells.
  */
-export async function checkReleaseDatabase({ place, scope, runtime }: Live): Promise<Outcome> {
+export async function checkReleaseDatabase({ place, scope, runtime }: Live): Promise<CheckResult> {
   const what = 'release database';
   if (scope.without.release) return skipped(what, scope.without.release);
   const { queues, release } = runtime.config.delays;

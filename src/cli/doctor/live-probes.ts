@@ -13,7 +13,7 @@ import { selectionOf } from '../../shared/failures/dead-letters/filter.ts';
 import { told } from './ask.ts';
 import { decideEnded, decideGivenUp, decideRelease } from './decide-live.ts';
 import { httpStatusOf, isRefusal } from './decide-routes.ts';
-import type { Outcome } from './facts.ts';
+import type { CheckResult } from './facts.ts';
 import type { Live } from './live-context.ts';
 import { namesOf } from './live-names.ts';
 import type { RouteProbes } from './live-routes.ts';
@@ -93,7 +93,7 @@ export function createProbes(
   const text = 'a probe of pubsub-toolkit doctor';
   const send = (key: string, more: object = {}) =>
     runtime.publish(topic, [{ key, text, ...more }], undefined);
-  const ok = (what: string, found: string): Outcome => ({ checked: [{ what, found }] });
+  const ok = (what: string, found: string): CheckResult => ({ checked: [{ what, found }] });
   const expectKeys = (start: string, expected: readonly string[]) => {
     const keys = runsOf(start).map(({ key }) => key);
     if (keys.join() !== expected.join())
@@ -133,7 +133,7 @@ export function createProbes(
   };
 
   /** Releases the delayed probe, and no other message, unless a worker is faster. */
-  const releaseStored = async (until: Until): Promise<Outcome> => {
+  const releaseStored = async (until: Until): Promise<CheckResult> => {
     const [{ scheduler }, { release }] = await Promise.all([
       runtime.delays.services(),
       runtime.delays.taskCalls(),
@@ -181,7 +181,7 @@ export function createProbes(
       await runtime.subscribe({ name: shortName(topic), topic, consumer, pull: {} }, handle);
     },
 
-    async once(until: Until): Promise<Outcome> {
+    async once(until: Until): Promise<CheckResult> {
       const [records, id] = [
         await runtime.records(),
         dedupIdOf({ consumer: run.name, key: names.once, round: 0 }),
@@ -201,7 +201,7 @@ export function createProbes(
       return ok('once', 'one key was published twice, and handled once');
     },
 
-    async inOrder(until: Until): Promise<Outcome> {
+    async inOrder(until: Until): Promise<CheckResult> {
       const keyOf = (sequence: number) => `${names.ordered}-${sequence}`;
       // `publish` numbers messages in order, so these get their numbers by hand.
       const sendNumber = (sequence: number) => {
@@ -227,7 +227,7 @@ export function createProbes(
       return ok('in order', 'sequence numbers 3, 2, 1 were handled as 1, 2, 3');
     },
 
-    async transaction(until: Until): Promise<Outcome> {
+    async transaction(until: Until): Promise<CheckResult> {
       const messages = [
         { key: names.committed, stream: names.committed, text },
         { key: names.unordered, text },
@@ -247,7 +247,7 @@ export function createProbes(
       );
     },
 
-    async delay(until: Until): Promise<Outcome> {
+    async delay(until: Until): Promise<CheckResult> {
       if (standsIn) await serveOwnRelease();
       await send(names.delayed, { id: names.delayed, delayMs });
       requireTask(names.delayed);
@@ -300,7 +300,7 @@ export function createProbes(
       });
     },
 
-    async cancel(): Promise<Outcome> {
+    async cancel(): Promise<CheckResult> {
       await send(names.cancelled, { id: names.cancelled, delayMs: cancelledDelayMs });
       requireTask(names.cancelled);
       const { outcome } = await (await runtime.delays.client()).cancel(names.cancelled);
@@ -318,7 +318,7 @@ export function createProbes(
       return ok('cancel', 'a delayed message was cancelled, and its task deleted');
     },
 
-    async deadLetter(until: Until): Promise<Outcome> {
+    async deadLetter(until: Until): Promise<CheckResult> {
       const commands = await runtime.deadLetterCommands();
       await send(names.poison);
       await until(

@@ -17,7 +17,7 @@ import {
   type ProbeResult,
   type PushRoute,
 } from './decide-routes.ts';
-import { merged, type Outcome } from './facts.ts';
+import { type CheckResult, merged } from './facts.ts';
 import { type Live, memberOf } from './live-context.ts';
 import type { Until } from './live-steps.ts';
 import { readTask } from './live-tasks.ts';
@@ -105,12 +105,12 @@ export function createRouteProbes(
     return false;
   };
 
-  const unchecked = (why: string, command: string): Outcome => ({
+  const unchecked = (why: string, command: string): CheckResult => ({
     notChecked: [{ what: 'push URLs', why, command }],
   });
 
   /** The service's first queue, or else a temporary one. */
-  const openQueue = async (routes: readonly PushRoute[]): Promise<string | Outcome> => {
+  const openQueue = async (routes: readonly PushRoute[]): Promise<string | CheckResult> => {
     const [own] = runtime.config.delays.namedQueues;
     if (own !== undefined) {
       const held = await told(place, () => admin.queuePermissions(own, Object.keys(taskRoles)));
@@ -141,7 +141,7 @@ export function createRouteProbes(
   };
 
   return {
-    async probePushes(until: Until, { routes, notChecked }: Routes): Promise<Outcome> {
+    async probePushes(until: Until, { routes, notChecked }: Routes): Promise<CheckResult> {
       const skipped = (why: string) => ({ notChecked: [{ what: 'push URLs', why }] });
       if (routes.length === 0)
         return notChecked.length > 0
@@ -152,7 +152,7 @@ export function createRouteProbes(
       const deadlineMs = clock.monotonicMs() + 1.5 * place.timeoutMs;
       const queue = await openQueue(routes);
       if (typeof queue !== 'string') return merged([queue, { notChecked }]);
-      const outcomes = routes.map(async (route): Promise<Outcome> => {
+      const outcomes = routes.map(async (route): Promise<CheckResult> => {
         const name = `${queue}/tasks/${probeIdOf(run, route)}`;
         try {
           const task = { name, httpRequest: requestOf(route) };

@@ -9,7 +9,7 @@ import { system } from '../../shared/core/time.ts';
 import { nameIn, statusOf } from './ask.ts';
 import { topicsOf } from './decide.ts';
 import { decideProbeTopic } from './decide-live.ts';
-import { merged, type Outcome } from './facts.ts';
+import { type CheckResult, merged } from './facts.ts';
 import { fixesFor } from './fixes.ts';
 import { checkPubsubGrants } from './live-checks.ts';
 import { cleanUp, purge, removeRouteProbes } from './live-cleanup.ts';
@@ -69,7 +69,7 @@ export async function createStage(
   let isPulling = false;
   let creating: Promise<unknown> = Promise.resolve();
 
-  const checkProbeTopic = async (): Promise<Outcome> => {
+  const checkProbeTopic = async (): Promise<CheckResult> => {
     const found = await readTopic(
       pubsub,
       { name: topic, need: 'PROBE_TOPIC names it', isForLetters: false },
@@ -105,7 +105,7 @@ export async function createStage(
     };
   };
 
-  const createTemporary = async (): Promise<Outcome> => {
+  const createTemporary = async (): Promise<CheckResult> => {
     if (run.ownQueue !== '') {
       toClean = { ...toClean, ownQueue: run.ownQueue };
       await runtime.tasks.createQueue(parent, run.ownQueue).catch((error: unknown) => {
@@ -139,7 +139,7 @@ export async function createStage(
     /** Whether delayed probes have a queue, or need none. */
     hasQueue: () => storesTasks || settings.TASK_QUEUES !== '' || toClean.ownQueue !== '',
 
-    async setUp(until: Until): Promise<Outcome> {
+    async setUp(until: Until): Promise<CheckResult> {
       const given = run.hasOwnTopic ? {} : await checkProbeTopic();
       if (given.findings?.length) return given;
       await until('another doctor --live is still running', lock.tryTake);
@@ -161,7 +161,7 @@ export async function createStage(
       };
     },
 
-    async cleanUp(): Promise<Outcome> {
+    async cleanUp(): Promise<CheckResult> {
       const [routeResources] = await Promise.all([routes.close(), probes.close(), creating]);
       toClean = { ...toClean, routeResources };
       const runs = await lock.runs();
@@ -173,7 +173,7 @@ export async function createStage(
       if (runs.length === 0)
         return { notChecked: [{ what: 'cleanup', why: 'this run has nothing to remove' }] };
       const left: ProbeRun[] = [];
-      const outcomes = runs.map(async (listed): Promise<Outcome> => {
+      const outcomes = runs.map(async (listed): Promise<CheckResult> => {
         const one = listed.name === name ? toClean : listed;
         const what = `leftovers of ${one.name}`;
         try {

@@ -1,10 +1,10 @@
 import { textOf } from '../../shared/core/errors.ts';
 import { pause, system } from '../../shared/core/time.ts';
 import { printable } from '../command-line/printable.ts';
-import type { Finding, Outcome } from './facts.ts';
+import type { CheckResult, Finding } from './facts.ts';
 import { coloured, problemLines } from './lines.ts';
 
-export type Step = Required<Outcome> & {
+export type Step = Required<CheckResult> & {
   readonly name: string;
   readonly status: 'ok' | 'failed' | 'not checked';
   readonly ms: number;
@@ -25,7 +25,7 @@ export type StepsParts = {
   /** The finding of a step that threw or timed out. */
   readonly explain: (step: string, reason: string) => Finding;
   /** Applied to the outcome of each step. */
-  readonly amend?: (outcome: Outcome) => Outcome;
+  readonly amend?: (outcome: CheckResult) => CheckResult;
   readonly onStart: (name: string) => void;
   readonly onEnd: (step: Step) => void;
 };
@@ -46,9 +46,9 @@ export function createSteps({
 
   const bounded = async (
     name: string,
-    work: (until: Until) => Outcome | Promise<Outcome>,
+    work: (until: Until) => CheckResult | Promise<CheckResult>,
     mayInterrupt: boolean,
-  ): Promise<Outcome> => {
+  ): Promise<CheckResult> => {
     let [awaited, isOver] = ['a service has not responded', false];
     const until: Until = async (what, read) => {
       awaited = what;
@@ -58,7 +58,7 @@ export function createSteps({
       }
       throw new Error('the step is over');
     };
-    const { promise: ended, resolve } = Promise.withResolvers<Outcome>();
+    const { promise: ended, resolve } = Promise.withResolvers<CheckResult>();
     const fail = (reason: string) => isOver || resolve({ findings: [explain(name, reason)] });
     const interrupt = () =>
       mayInterrupt && resolve({ notChecked: [{ what: name, why: textOf(signal.reason) }] });

@@ -17,8 +17,8 @@ import { redisOf, servicesOf, settingsOf } from './decide.ts';
 import { decideFields, unenforced } from './decide-indexes.ts';
 import { decideFailure } from './decide-live.ts';
 import type { Scope } from './decide-scope.ts';
-import { type Index, merged, type Outcome, type Subscription } from './facts.ts';
-import { exitCodeOf, locatedOutcome, summaryLines } from './lines.ts';
+import { type CheckResult, type Index, merged, type Subscription } from './facts.ts';
+import { exitCodeOf, locatedResult, summaryLines } from './lines.ts';
 import * as checks from './live-checks.ts';
 import { type Live, unknownAccount } from './live-context.ts';
 import { createStage } from './live-stage.ts';
@@ -128,7 +128,7 @@ export async function runLive({
         warning ? `${reason}; the last warning was "${warning.text}": ${warning.reason}` : reason,
       );
     },
-    amend: (outcome) => locatedOutcome(outcome, location),
+    amend: (outcome) => locatedResult(outcome, location),
     onStart: say,
     onEnd(step) {
       if (!flags.json) for (const line of stepLines(step)) print(line);
@@ -207,7 +207,7 @@ function checkProbeTopicName(topic: string, usersOwn: readonly string[]): void {
  */
 async function reachServices({ place, scope, runtime, pubsub }: Live, run: Run): Promise<boolean> {
   const [queue] = runtime.config.delays.queues;
-  let unknown: Outcome['notChecked'] = [];
+  let unknown: CheckResult['notChecked'] = [];
   const isReached = await run('services', async () => {
     // Postgres is asked in the step "database".
     const store = place.postgres ? undefined : await runtime.store();
@@ -267,9 +267,10 @@ async function check(
     place.postgres ? checks.checkPostgres(live, place.postgres) : checks.checkDatabase(live),
   );
   const noDatabase = scope.without.database || (!isReadable && 'the step "database" failed');
-  const onDatabase = (name: string, work: () => Promise<Outcome>) => unless(noDatabase, name, work);
+  const onDatabase = (name: string, work: () => Promise<CheckResult>) =>
+    unless(noDatabase, name, work);
   // A migration creates the indexes of Postgres.
-  const onFirestore = async (name: string, work: () => Promise<Outcome>) =>
+  const onFirestore = async (name: string, work: () => Promise<CheckResult>) =>
     place.postgres !== undefined || onDatabase(name, work);
   if (place.postgres) live = { ...given, allowsAll: await checks.isPermissiveEmulator(place) };
   let indexes: readonly Index[] = [];

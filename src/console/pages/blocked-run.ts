@@ -13,7 +13,7 @@ import {
 import { isAsking, question } from '../view/confirm.ts';
 import { type Html, html, link } from '../view/html.ts';
 import { countCell, linkTo, plural, streamLink } from '../view/parts.ts';
-import type { Action, Outcome, View } from '../view/view.ts';
+import type { Action, ActionResult, View } from '../view/view.ts';
 import { bulkButton } from './blocked-groups.ts';
 import { createJobs, type Job, reloading } from './letters-jobs.ts';
 import { wholeNumberIn } from './letters-parts.ts';
@@ -39,7 +39,7 @@ function selectionIn(form: URLSearchParams): BlockedSelection {
   return { consumer, cause, untilMs: form.has('until') ? wholeNumberIn(form, 'until') : undefined };
 }
 
-function questionOf({ verb, streams, excluded }: BulkPlan, form: URLSearchParams): Outcome {
+function questionOf({ verb, streams, excluded }: BulkPlan, form: URLSearchParams): ActionResult {
   const groups = groupBlocked(streams);
   const rows = groups.map(({ count, consumer, cause: { reason, failure } }): [string, string] => [
     plural(count, 'stream'),
@@ -78,7 +78,7 @@ const actOnBlocked =
       throw malformed('a skip needs a consumer and a cause');
     const about = { ...selection, batch: id };
     const location = link('streams', { run: id });
-    const repeated: Outcome = { kind: 'nothing', text: 'This was already started.', about };
+    const repeated: ActionResult = { kind: 'nothing', text: 'This was already started.', about };
     if (!isAsking(form) && jobs.find(view, id)) return { ...repeated, location };
     const { bulkCommands } = view.runtime;
     const plan = await bulkCommands.plan(verb, selection);

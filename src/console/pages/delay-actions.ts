@@ -5,7 +5,7 @@ import { diagnose } from '../../shared/operations/diagnosis/decide.ts';
 import { isAsking, question } from '../view/confirm.ts';
 import { html } from '../view/html.ts';
 import { distance, instant, named, topicName } from '../view/parts.ts';
-import type { Action, Outcome, View } from '../view/view.ts';
+import type { Action, ActionResult, View } from '../view/view.ts';
 import { oncePerForm } from './form-once.ts';
 
 /** What became of a message that is no longer pending. */
@@ -26,8 +26,8 @@ const tooLate = 'Too late: the message has just been published or cancelled.';
 async function changed(
   view: View,
   form: URLSearchParams,
-  change: (current: Delayed) => Promise<Outcome>,
-): Promise<Outcome> {
+  change: (current: Delayed) => Promise<ActionResult>,
+): Promise<ActionResult> {
   const id = form.get('id') ?? '';
   const current = await view.delays.get(id);
   if (!current)
@@ -101,7 +101,7 @@ const dueNowQuestion = (
   { system, emulator }: View,
   form: URLSearchParams,
   { id, key, target, dueAtMs, recurrence }: Delayed,
-): Outcome =>
+): ActionResult =>
   question(form, {
     title: 'Publish this message now?',
     about: [

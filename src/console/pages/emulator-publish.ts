@@ -2,7 +2,7 @@ import { errorCodeOf, malformed, textOf } from '../../shared/core/errors.ts';
 import { stamped } from '../../shared/core/publishing.ts';
 import { type Html, html } from '../view/html.ts';
 import { facts, instant, linkTo } from '../view/parts.ts';
-import type { Outcome, View } from '../view/view.ts';
+import type { ActionResult, View } from '../view/view.ts';
 import { atOf } from './delay-actions.ts';
 import { shortName } from './emulator-names.ts';
 import { emulatorOf } from './emulator-time.ts';
@@ -45,7 +45,7 @@ export const publish = oncePerForm(async (view, form) => {
   }
 });
 
-async function published(view: View, form: URLSearchParams): Promise<Outcome> {
+async function published(view: View, form: URLSearchParams): Promise<ActionResult> {
   // Throws outside an emulator.
   emulatorOf(view);
   const text = (name: string) => (form.get(name) ?? '').trim();

@@ -1,6 +1,6 @@
 import { BoundedCache } from '../../shared/core/bounded-cache.ts';
 import { isAsking } from '../view/confirm.ts';
-import type { Action, Outcome } from '../view/view.ts';
+import type { Action, ActionResult } from '../view/view.ts';
 
 const mostKept = 1_000;
 
@@ -9,7 +9,7 @@ const mostKept = 1_000;
  * outcome. A form without a nonce runs every time.
  */
 export function oncePerForm(act: Action): Action {
-  const outcomes = new BoundedCache<string, Promise<Outcome>>(mostKept);
+  const outcomes = new BoundedCache<string, Promise<ActionResult>>(mostKept);
   return async (view, form) => {
     const id = form.get('form') ?? '';
     if (id === '' || isAsking(form)) return act(view, form);

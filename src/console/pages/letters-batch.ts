@@ -23,7 +23,7 @@ import {
   plural,
   table,
 } from '../view/parts.ts';
-import type { Action, Outcome, View } from '../view/view.ts';
+import type { Action, ActionResult, View } from '../view/view.ts';
 import { createJobs, type Job, reloading } from './letters-jobs.ts';
 import {
   allGroups,
@@ -97,7 +97,7 @@ const mostReasons = 5;
 
 export const actOnGroup =
   (verb: DeadLetterAction): Action =>
-  async (view, form): Promise<Outcome> => {
+  async (view, form): Promise<ActionResult> => {
     const batch = batchIn(form);
     const { id, group, cause, untilMs, untilOrderMs } = batch;
     const about = { ...group, cause, batch: id };

@@ -6,7 +6,7 @@ import type { CommandOutcome, FifoCommands } from '../../shared/fifo/commands/co
 import { type Cursor, cursorKeyOf, cursorOf, freshCursor } from '../../shared/fifo/cursor.ts';
 import { streamLeaseRemainingMs } from '../../shared/fifo/decide.ts';
 import type { FifoStore } from '../../shared/fifo/store.ts';
-import type { Action, Outcome, View } from '../view/view.ts';
+import type { Action, ActionResult, View } from '../view/view.ts';
 
 /** What the page of a stream showed; each form sends it back. */
 export type Shown = {
@@ -117,7 +117,7 @@ function shownIn(form: URLSearchParams): Shown {
 const pauseMs = 100;
 const mostTries = 30;
 
-async function change(view: View, shown: Shown, plan: Plan): Promise<Outcome> {
+async function change(view: View, shown: Shown, plan: Plan): Promise<ActionResult> {
   const { consumer, stream, number } = shown;
   const store = view.sources.store.cursors;
   const key = cursorKeyOf(consumer, stream);

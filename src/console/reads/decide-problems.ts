@@ -9,7 +9,7 @@ export type CountedGroup = ProblemGroup & {
   readonly total: Count | undefined;
 };
 
-/** What an index can count. Only a diagnosis tells the causes within it apart. */
+/** Problem categories that have a count query. Each may cover several causes. */
 const kinds: readonly {
   readonly title: string;
   readonly badge: 'blocked' | 'hung' | 'retrying' | 'unpublished' | 'overdue';

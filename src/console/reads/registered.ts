@@ -50,7 +50,7 @@ export async function readSources(
   };
 }
 
-/** The registry, which is already paid for. */
+/** Returns the registry that this request has already loaded, without further reads. */
 export const readRegistered = async ({
   registry,
   whyUnread,

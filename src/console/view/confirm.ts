@@ -1,6 +1,6 @@
 import { type Html, html, type Shown } from './html.ts';
 import { button, type Deed, facts, form } from './parts.ts';
-import type { Outcome, View } from './view.ts';
+import type { ActionResult, View } from './view.ts';
 
 /**
  * A button for an irreversible action. Its action checks the form as usual and then, if `isAsking`,
@@ -30,7 +30,7 @@ export type Question = {
 export function question(
   posted: URLSearchParams,
   { title, about, list, consequence, label }: Question,
-): Outcome {
+): ActionResult {
   const { action = '', ask: _, ...fields } = Object.fromEntries(posted);
   const confirm = form({ action, label: `Confirm: ${label}`, fields }, 'danger');
   return {

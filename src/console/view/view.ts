@@ -81,7 +81,7 @@ export type Page = (view: View, query: URLSearchParams) => Promise<Html>;
 /**
  * What an action did. It is shown below the heading of the form's page, and logged with who did it.
  */
-export type Outcome = {
+export type ActionResult = {
   /**
    * `nothing`: it was done before, or there is nothing to do. `refused`: it changed nothing, and
    * `text` says why. `question`: it waits for a confirmation (see `confirm.ts`), which is shown in
@@ -98,9 +98,9 @@ export type Outcome = {
 };
 
 /**
- * Called with the fields of a form. It asks itself whether what the form's page showed still holds.
+ * Called with the fields of a form. The action must check that its record has not changed since.
  */
-export type Action = (view: View, form: URLSearchParams) => Promise<Outcome>;
+export type Action = (view: View, form: URLSearchParams) => Promise<ActionResult>;
 
 /** `what` says what is counted. */
 export type Badge = {

@@ -8,7 +8,12 @@ import { createPast } from './past.ts';
 import { runQuery, takesPart } from './query.ts';
 import { createReadLocks } from './read-locks.ts';
 import { readableMicros, type Snapshot, snapshotAt } from './snapshot.ts';
-import { contention, createTransactions, type Outcome, type Transaction } from './transactions.ts';
+import {
+  type CommitResult,
+  contention,
+  createTransactions,
+  type Transaction,
+} from './transactions.ts';
 import type { CountCommit } from './usage.ts';
 import { writeLocksOf } from './write-locks.ts';
 import { type CommitPlan, planCommit, targetOf, type Write } from './writes.ts';
@@ -155,7 +160,7 @@ export function createDatabase({
     journal.commit(changes.values(), commitAtMicros);
     const doomed = locks.holdersOf(changes.values());
     if (doomed.size > 0) {
-      const lost: Outcome = { kind: 'refused', error: contention() };
+      const lost: CommitResult = { kind: 'refused', error: contention() };
       for (const holder of doomed) transactions.end(holder, lost);
     }
     if (watchers.size > 0) {

@@ -7,7 +7,7 @@ import type { CommitResponse, DatabaseJournal, KeptOutcome } from './journaled.t
 import { ageIn, type Priority, transactionId } from './priority.ts';
 
 /** What the commit of a transaction answers, again and again. */
-export type Outcome =
+export type CommitResult =
   | { readonly kind: 'committed'; readonly response: CommitResponse }
   | { readonly kind: 'refused'; readonly error: RpcError };
 
@@ -45,9 +45,9 @@ export type Transactions = {
    * is over or unknown
    */
   live(id: string): Transaction;
-  outcomeOf(id: string): Outcome | undefined;
+  outcomeOf(id: string): CommitResult | undefined;
   /** Releases what the transaction holds; one without an outcome is as if it had never been. */
-  end(transaction: Transaction, outcome?: Outcome): void;
+  end(transaction: Transaction, outcome?: CommitResult): void;
   /** The same for an id, if it is that of a live one. */
   endById(id: string): void;
   /** How many are live. */
@@ -73,7 +73,10 @@ export function createTransactions({
   const prefix = randomUUID();
   let serial = 0;
   const live = churnMap<string, { readonly transaction: Transaction; cancelExpiry: () => void }>();
-  const outcomes = new Map<string, { readonly outcome: Outcome; readonly forgetAtMs: number }>();
+  const outcomes = new Map<
+    string,
+    { readonly outcome: CommitResult; readonly forgetAtMs: number }
+  >();
   for (const { id, response, forgetAtMs } of kept)
     outcomes.set(id, { outcome: { kind: 'committed', response }, forgetAtMs });
   /**
@@ -85,7 +88,7 @@ export function createTransactions({
 
   const expiresAtMs = ({ startedAtMs, usedAtMs }: Transaction) =>
     Math.min(usedAtMs + idleMs, startedAtMs + totalMs);
-  const end = (transaction: Transaction, outcome?: Outcome) => {
+  const end = (transaction: Transaction, outcome?: CommitResult) => {
     const entry = live.get(transaction.id);
     if (!entry) return;
     entry.cancelExpiry();
@@ -94,7 +97,7 @@ export function createTransactions({
     whenEnded(transaction);
     for (const notify of transaction.whenEnded) notify();
   };
-  const remember = (id: string, outcome: Outcome) => {
+  const remember = (id: string, outcome: CommitResult) => {
     const nowMs = time.nowMs();
     for (let oldest = byAge.peek(); oldest !== undefined; oldest = byAge.peek()) {
       if (outcomes.size < mostRemembered && nowMs < (outcomes.get(oldest)?.forgetAtMs ?? 0)) break;

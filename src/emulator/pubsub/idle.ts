@@ -27,16 +27,16 @@ export function idleTimer({ time, ttlMs, isInUse, expired }: IdleParts): IdleTim
   const touch = () => {
     usedAtMs = time.nowMs();
   };
-  const look = () => {
+  const checkIdle = () => {
     const ttl = ttlMs();
     if (ttl === undefined) return;
     if (isInUse()) touch();
     if (usedAtMs + ttl <= time.nowMs()) expired();
-    else cancel = time.at(usedAtMs + ttl, look);
+    else cancel = time.at(usedAtMs + ttl, checkIdle);
   };
   const follow = () => {
     cancel();
-    look();
+    checkIdle();
   };
   follow();
   return { touch, follow, stop: () => cancel() };

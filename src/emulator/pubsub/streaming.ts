@@ -147,7 +147,7 @@ function createStream(call: PullStream, first: StreamingPullRequest, parts: Open
       calls.add(openCall);
     },
     proceed(request) {
-      checkLater(request);
+      validateFollowUpRequest(request);
       if (request.streamAckDeadlineSeconds !== 0)
         deadlineSeconds = request.streamAckDeadlineSeconds;
       apply(request);
@@ -169,7 +169,7 @@ const isKeepAlive = ({ ackIds, modifyDeadlineAckIds }: StreamingPullRequest) =>
   ackIds.length === 0 && modifyDeadlineAckIds.length === 0;
 
 /** A later request; zero means "not set" in each field. */
-function checkLater(request: StreamingPullRequest): void {
+function validateFollowUpRequest(request: StreamingPullRequest): void {
   if (request.subscription !== '')
     throw invalidArgument(`subscription "${request.subscription}" is set again on an open stream`);
   if (Number(request.maxOutstandingMessages) !== 0 || Number(request.maxOutstandingBytes) !== 0) {

@@ -1,4 +1,4 @@
-import type { Outcome } from './dispatch.ts';
+import type { DispatchResult } from './dispatch.ts';
 
 export type AppEngine = ReturnType<typeof createAppEngine>;
 
@@ -40,7 +40,7 @@ export function createAppEngine(given: string | undefined) {
       served.set(url, { ...scope, lastTimeout: 0 });
     },
     /** Forgets a process that has died, and avoids a frozen process while there is another. */
-    noteOutcome(url: string, outcome: Outcome): void {
+    noteOutcome(url: string, outcome: DispatchResult): void {
       const registration = served.get(url);
       if (!registration) return;
       if (outcome.kind === 'answered') registration.lastTimeout = 0;

@@ -30,7 +30,7 @@ export type DispatchRequest = {
  * `unreached`: no instance got the request; `silent`: one got it and did not answer within the
  * dispatch deadline.
  */
-export type Outcome =
+export type DispatchResult =
   | {
       readonly kind: 'answered';
       readonly status: number;
@@ -119,7 +119,7 @@ function taskHeaders(prefix: string, task: Task, queue: QueueName): Record<strin
  */
 export function redirected(
   request: DispatchRequest,
-  outcome: Outcome,
+  outcome: DispatchResult,
 ): DispatchRequest | undefined {
   if (!request.followsRedirects || outcome.kind !== 'answered') return undefined;
   const { status: code, location } = outcome;
@@ -155,7 +155,7 @@ const codes: Readonly<Record<number, Code>> = {
 };
 
 /** Only 200 to 299 is a success. */
-export function statusOf(outcome: Outcome): { code: Code; message: string } {
+export function statusOf(outcome: DispatchResult): { code: Code; message: string } {
   if (outcome.kind === 'silent') return { code: status.DEADLINE_EXCEEDED, message: outcome.reason };
   if (outcome.kind === 'unreached') return { code: status.UNAVAILABLE, message: outcome.reason };
   if (outcome.status >= 200 && outcome.status <= 299) return { code: status.OK, message: '' };
@@ -169,7 +169,11 @@ export function statusOf(outcome: Outcome): { code: Code; message: string } {
  * An HTTP target may ask to be left alone for a while; the same answers of an App Engine app are
  * failures like others.
  */
-export function overloadOf(target: Target, outcome: Outcome, nowMs: number): Overload | undefined {
+export function overloadOf(
+  target: Target,
+  outcome: DispatchResult,
+  nowMs: number,
+): Overload | undefined {
   if (!('httpRequest' in target) || outcome.kind !== 'answered') return undefined;
   return outcome.status === 429 || outcome.status === 503
     ? { retryAfterMs: retryAfterMs(outcome.retryAfter, nowMs) }

@@ -3,7 +3,7 @@ import { alreadyExists, failedPrecondition, notFound, status } from '../core/grp
 import type { Journal } from '../core/journal.ts';
 import type { Time } from '../core/time.ts';
 import type { AppEngine } from './app-engine.ts';
-import { type Outcome, overloadOf, requestOf, statusOf } from './dispatch.ts';
+import { type DispatchResult, overloadOf, requestOf, statusOf } from './dispatch.ts';
 import { toSeconds } from './instant.ts';
 import type { QueueName } from './names.ts';
 import { type QueueSettings, rateOf, retryPolicyOf } from './queue-settings.ts';
@@ -91,7 +91,7 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
     task.dispatchCount += 1;
     noteTask(task);
     dispatching += 1;
-    const sending = async (): Promise<Outcome> => {
+    const sending = async (): Promise<DispatchResult> => {
       if (!request) return { kind: 'unreached', reason: 'no App Engine app is known' };
       const once = () => sender.send(request, task.dispatchDeadlineMs);
       if (faults.roll('double-dispatch', { resource: name })) {
@@ -113,7 +113,7 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
   const record = (
     task: Task,
     attempt: Attempt,
-    outcome: Outcome,
+    outcome: DispatchResult,
     calledAtMs: number | undefined,
   ) => {
     const nowMs = time.nowMs();

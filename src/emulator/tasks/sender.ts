@@ -2,11 +2,11 @@ import http from 'node:http';
 import https from 'node:https';
 import type { Identity } from '../core/oidc.ts';
 import type { Time } from '../core/time.ts';
-import { type DispatchRequest, type Outcome, redirected } from './dispatch.ts';
+import { type DispatchRequest, type DispatchResult, redirected } from './dispatch.ts';
 
 export type Sender = {
   /** Sends one attempt and waits for the whole answer; never rejects. */
-  send(request: DispatchRequest, deadlineMs: number): Promise<Outcome>;
+  send(request: DispatchRequest, deadlineMs: number): Promise<DispatchResult>;
   /** How many attempts were sent. */
   attempts(): number;
   /** Breaks off what is under way. */
@@ -14,7 +14,7 @@ export type Sender = {
   close(): void;
 };
 
-type Attempt = { current?: http.ClientRequest; over?: Outcome };
+type Attempt = { current?: http.ClientRequest; over?: DispatchResult };
 
 /**
  * Idle connections are given up before a server does it: a request that meets a closed one would
@@ -32,14 +32,14 @@ export function createSender({ time, identity }: { time: Time; identity: Identit
   const underWay: Attempt[] = [];
   let attempts = 0;
 
-  const end = (attempt: Attempt, over: Outcome) => {
+  const end = (attempt: Attempt, over: DispatchResult) => {
     attempt.over ??= over;
     attempt.current?.destroy();
   };
   const exchange = async (
     { url, method, headers, body }: DispatchRequest,
     attempt: Attempt,
-  ): Promise<Outcome> => {
+  ): Promise<DispatchResult> => {
     if (attempt.over) return attempt.over;
     const address = new URL(url);
     const { request, agent } = address.protocol === 'https:' ? secure : plain;
@@ -55,7 +55,7 @@ export function createSender({ time, identity }: { time: Time; identity: Identit
       'scope' in tokenFor ? identity.accessToken(tokenFor) : await identity.token(tokenFor);
     return { ...request, headers: { ...headers, authorization: `Bearer ${token}` } };
   };
-  const follow = async (request: DispatchRequest, attempt: Attempt): Promise<Outcome> => {
+  const follow = async (request: DispatchRequest, attempt: Attempt): Promise<DispatchResult> => {
     let current = await authorized(request);
     for (let redirects = 0; ; redirects++) {
       const outcome = await exchange(current, attempt);
@@ -99,7 +99,7 @@ export function createSender({ time, identity }: { time: Time; identity: Identit
 }
 
 /** An app may end the connection after an answer below 200: then that is the whole answer. */
-function answerTo(outgoing: http.ClientRequest): Promise<Outcome> {
+function answerTo(outgoing: http.ClientRequest): Promise<DispatchResult> {
   return new Promise((resolve) => {
     let informed: number | undefined;
     let response: http.IncomingMessage | undefined;

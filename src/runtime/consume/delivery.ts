@@ -26,7 +26,7 @@ type DeliveryParts = Pick<Expiry, 'isExpiring' | 'mayExpire'> & {
   /** Lets a replayed message run again. @returns a nack if it must be redelivered first */
   readonly prepareReplay: (message: Message) => Promise<Verdict | undefined> | undefined;
   readonly directive: () => Directive;
-  readonly mustHold: (message: Message) => boolean;
+  readonly mustAvoidNack: (message: Message) => boolean;
   readonly deadLetters: DeadLetterRoute;
   /** Whether the transport hands over the messages of an ordering key one at a time. */
   readonly isOrdered: () => boolean;
@@ -114,7 +114,7 @@ export function createDelivery(
         // another message.
         isExpiring: parts.isExpiring(message, isFailure(verdict) && !isInStream),
         mayExpire: parts.mayExpire(message),
-        mustHold: parts.mustHold(message),
+        mustAvoidNack: parts.mustAvoidNack(message),
         wasPaused: wasPaused(directive()),
       });
       verdict = await finish(action, {

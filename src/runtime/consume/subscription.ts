@@ -302,7 +302,7 @@ export async function openSubscriptionConsumer<Transaction>(
   await warnIfKeyStoreChanged(context, consumer, resources.hasCreated(name));
   const retryParts = lazy(() => retryPartsOf(context, consumer.mode === 'inbox'));
   if (!opensOnDemand) await retryParts();
-  const mustHold = ({ deliveryAttempt = 0 }: Message): boolean => {
+  const mustAvoidNack = ({ deliveryAttempt = 0 }: Message): boolean => {
     if (name === '') return false;
     const isLastDelivery =
       deliveryAttempt >= (known?.facts.maxDeliveryAttempts ?? fewestDeliveryAttempts);
@@ -319,7 +319,7 @@ export async function openSubscriptionConsumer<Transaction>(
       return replay && prepareReplay(message, replay);
     },
     directive: controls.directive,
-    mustHold,
+    mustAvoidNack,
     layers,
     retries: waits,
     deadLetters,
@@ -346,7 +346,7 @@ export async function openSubscriptionConsumer<Transaction>(
     membership: rules?.receives?.membership,
     handsOver: handover.applies,
     /** Whether a nack during a pause or close could let the dead-letter policy take the message. */
-    mustHold,
+    mustAvoidNack,
     forgetRetention,
     deadLetters,
     waits,

@@ -198,7 +198,12 @@ export async function receive<Transaction>(
       // Protection: a closing receiver parks the messages that have no slot.
       if (result === notNow && mayPark && slots.isDraining())
         result = await current.answer(message, signal);
-      else if (result === notNow && !isOther && !slots.isClosing() && current.mustHold(message))
+      else if (
+        result === notNow &&
+        !isOther &&
+        !slots.isClosing() &&
+        current.mustAvoidNack(message)
+      )
         result = await current.answer(message, signal);
       if (isPassAfterPauseDue())
         await current.passes

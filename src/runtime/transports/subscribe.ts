@@ -74,7 +74,7 @@ export async function subscribe<Transaction>(
     ordering: described.known?.facts.ordering ?? 'unknown',
     pace: batch ? undefined : controls.pace,
     ackDelayMs,
-    handsOver: (message) => consuming.handsOver(message) || consuming.mustHold(message),
+    handsOver: (message) => consuming.handsOver(message) || consuming.mustAvoidNack(message),
     startsPaused: controls.isPaused(),
   };
   // No await may follow: grpc-js leaks a stream that is cancelled a few microtasks after its start.

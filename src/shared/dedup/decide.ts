@@ -244,7 +244,8 @@ function waitingIn(
 /**
  * The lease of a claim. If a row lock protects the handler, the lease only covers the wait for its
  * transaction, so a crash is noticed soon. A last attempt keeps the full lease, because a lease
- * that expires by accident would give its message up. Version 0.3.0 does that without a write.
+ * that expires by accident would give its message up. Version 0.3.0 gives a message up without a
+ * write, so the row lock would not stop that version.
  * @param unlockedMs see `RowLocks`
  */
 export const claimLeaseMs = (

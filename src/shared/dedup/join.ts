@@ -50,7 +50,7 @@ export async function joinRun(
   const ended = await waitForRun(clock, delivery.context, first.outcome);
   if (!ended) return outcomeOf(nackRunningDuplicate());
   const { verdict } = ended;
-  // The stream counted the first run as an attempt when this delivery took over.
+  // In a stream, this delivery has taken over the first run's lease, which already counted an attempt.
   if (verdict.reason === 'failed' && delivery.context.ordering === 'stream') return notStarted;
   // Protection: a duplicate is not acked if the run that it joined failed.
   if (verdict.kind !== 'ack') return outcomeOf(verdict);

@@ -119,6 +119,7 @@ export type KeyLayerOptions = {
 type KeyDelivery = DedupDelivery & {
   readonly turn: StreamTurn | undefined;
   readonly recordInCursor?: RecordCompletionInCursor;
+  /** Runs without first writing a claim. Only the low-level inbox does that. */
   isOptimistic: boolean;
   /** The end of the handler's run, once it has begun. */
   running?: Promise<WorkEnd<Outcome>> | undefined;
@@ -396,11 +397,11 @@ export function createKeyLayer(
     if (result.kind === 'ended') {
       const { value } = result.ended;
       // Without a claim, a duplicate may have committed while this run failed.
-      if (result.isOutlived && delivery.isOptimistic && (await isDoneByDuplicate(delivery)))
+      if (result.wasTakenOver && delivery.isOptimistic && (await isDoneByDuplicate(delivery)))
         return outcomeOf(ack('duplicate'));
       // If another run now holds the key, that run decides the outcome, because this run may have
       // been interrupted.
-      return result.isOutlived && value.verdict.kind === 'deadLetter' && !shadow
+      return result.wasTakenOver && value.verdict.kind === 'deadLetter' && !shadow
         ? outcomeOf(nack('leaseLost'))
         : value;
     }

@@ -151,8 +151,8 @@ export type WorkEnd<T> = { readonly value: T } & (
 );
 
 export type KeyRunEnd<T> =
-  /** `isOutlived`: it did not succeed, and another run has taken its key, or may have. */
-  | { readonly kind: 'ended'; readonly ended: WorkEnd<T>; readonly isOutlived?: boolean }
+  /** `wasTakenOver`: the run did not succeed, and another run has taken its key, or may have. */
+  | { readonly kind: 'ended'; readonly ended: WorkEnd<T>; readonly wasTakenOver?: boolean }
   | { readonly kind: 'threw'; readonly error: unknown }
   | { readonly kind: 'leaseLost' }
   /** With `abandoned`, it is unknown whether the previous run's side effects happened. */
@@ -295,7 +295,7 @@ export function createRunner<
     if (ended.state === 'released') {
       const wasLost = lease.isLost();
       const end = await free(ended);
-      return { kind: 'ended', ended, isOutlived: end ? end === 'lost' : wasLost };
+      return { kind: 'ended', ended, wasTakenOver: end ? end === 'lost' : wasLost };
     }
     if (ended.state === 'dropped') return lease.drop().then(() => ({ kind: 'ended', ended }));
     const { result } = ended;

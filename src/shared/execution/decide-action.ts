@@ -54,7 +54,7 @@ type BrokerDelivery = {
   /** The stored queue of its ordering key. `last` is set if messages are waiting there. */
   readonly queue?: { readonly last?: unknown } | undefined;
   /** Whether a nack during this pause or close could let the dead-letter policy take the message. */
-  readonly mustHold?: boolean;
+  readonly mustAvoidNack?: boolean;
   /** Whether a pause for all workers may have left stored messages, whatever the plan says. */
   readonly wasPaused?: boolean;
 };
@@ -99,7 +99,7 @@ function decideStorage(
 ): Pick<Action, 'retry' | 'isCopy'> | undefined {
   const { isPushed, isInStream, isKeyOrdered, queue } = delivery;
   // Protection: a pause uses no delivery attempts.
-  if (delivery.mustHold && !isFailure(retry))
+  if (delivery.mustAvoidNack && !isFailure(retry))
     return { retry: waitOf(retry) ? retry : nackWithWait(waitFor(0)) };
 
   const needsQueue = isKeyOrdered && !isInStream;

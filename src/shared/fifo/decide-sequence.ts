@@ -27,7 +27,7 @@ type WithDelay<Kind> = Kind extends string
   : never;
 
 const releasedKinds: Record<string, string> = {
-  duplicate: 'own',
+  copyOfGuard: 'own',
   retry: 'waiting',
   start: 'unstarted',
   origin: 'otherOrigin',

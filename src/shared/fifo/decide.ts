@@ -42,7 +42,7 @@ function waitOfHead(current: Timed<Cursor>, { by, backOffMs }: DeltaRules): Stre
     return unlessOver('blocked', Math.max(dueAtMs - nowMs, leaseMs, retryMs ?? 0));
   }
   // Protection: a stream is held until its lease expires.
-  if (leaseMs > 0) return waitBecause(cursor.by === by ? 'duplicate' : 'busy', leaseMs);
+  if (leaseMs > 0) return waitBecause(cursor.by === by ? 'copyOfGuard' : 'busy', leaseMs);
   if (retryMs !== undefined)
     // Protection: a parked message waits for its retry.
     return unlessOver('retry', retryMs);
@@ -60,8 +60,8 @@ export type StreamWait = {
   /**
    * - `early`: a predecessor is not done.
    * - `busy`: another delivery's run holds the stream, and looks for parked messages when it ends.
-   * - `duplicate`: a copy of this message is running, or guards a run. This copy must not be acked,
-   *   because it is the only copy left if that process dies.
+   * - `copyOfGuard`: another delivery of this message guards the current run. This copy must not
+   *   be acked, because it is the only copy left if that process dies.
    * - `retry`: the cursor has a stored retry delay.
    * - `backOff`: the message has failed, and its delay follows from the number of attempts.
    * - `blocked`: the head has used up its attempts.
@@ -71,7 +71,7 @@ export type StreamWait = {
   readonly reason:
     | 'early'
     | 'busy'
-    | 'duplicate'
+    | 'copyOfGuard'
     | 'retry'
     | 'backOff'
     | 'blocked'

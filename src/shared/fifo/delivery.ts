@@ -109,7 +109,7 @@ export function createStreamDelivery(engine: StreamEngine) {
     if (!ref) return isStored ? nack('early') : dedup.deliver(message, context);
     const position = { consumer, stream: name ?? ref.stream, epoch: ref.epoch, seq: ref.sequence };
     const delivery = deliveries.enter(position, message, context);
-    delivery.isHoldOver = isStored;
+    delivery.isMemoryWaitOver = isStored;
     engine.peers.onMessage(position.seq);
     engine.passOver?.onDelivery(position);
     let result: Verdict | Move;
@@ -125,7 +125,7 @@ export function createStreamDelivery(engine: StreamEngine) {
     if (result.kind !== 'move') return result;
     if (result.reason === 'restore')
       return isStored ? nack('early') : setAside(engine, position, message);
-    // Only a message that was edited by hand names another origin than its parked position.
+    // The name is unknown only if a parked message's origin was edited by hand. Its search starts over.
     const { stream = ref.stream } = result;
     otherNames.set(otherNameKeyOf(message), { stream, atMs: clock.nowMs() });
     return deliverTo(message, context, stream, isStored);

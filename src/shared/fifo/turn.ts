@@ -27,18 +27,18 @@ export type TurnResult =
 
 /**
  * Takes a message through the first two stages, and leases its stream if the message is to run.
- * @param by the sequence number of the delivery that will guard the run; 0 for a sweep
+ * @param guardSeq the sequence number of the delivery that will guard the run; 0 for a sweep
  * @param parked set for a parked message, with the cursor that was read after it was parked
  * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE
  */
 export async function takeTurn(
   layer: FifoLayer,
   { position, message }: Positioned,
-  by: number,
+  guardSeq: number,
   parked?: { readonly cursor: Stored<Cursor> | undefined; readonly waitingMs?: number },
 ): Promise<TurnResult> {
   const { stream } = position;
-  const request = leaseRequestOf(layer, by);
+  const request = leaseRequestOf(layer, guardSeq);
   const arrival = arrivalOf(message, position);
   let read = parked
     ? parked.cursor
@@ -68,8 +68,10 @@ export async function takeTurn(
     const decision = rareCase ?? decide();
     if (decision.kind === 'ack') {
       // A finished message may still guard a run, and acking its duplicate would ack the guard.
-      const runMs = by === position.seq ? guardedMs(current, position) : 0;
-      return runMs > 0 ? waitBecause('duplicate', runMs) : { ...decision, cursor: current?.record };
+      const runMs = guardSeq === position.seq ? guardedMs(current, position) : 0;
+      return runMs > 0
+        ? waitBecause('copyOfGuard', runMs)
+        : { ...decision, cursor: current?.record };
     }
     if (decision.reason === 'early')
       return { hasMovedCursor, isHeld: streamLeaseRemainingMs(current) > 0, ...decision };

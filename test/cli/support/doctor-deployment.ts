@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { PubSub } from '@google-cloud/pubsub';
-import type { Outcome } from '../../../src/cli/doctor/facts.ts';
+import type { CheckResult } from '../../../src/cli/doctor/facts.ts';
 import type { Step } from '../../../src/cli/doctor/live-steps.ts';
 import { runCli } from '../../../src/cli/program.ts';
 import type {
@@ -72,7 +72,10 @@ const releaseGrants = [
 ];
 
 export type Deployment = Awaited<ReturnType<typeof deploy>>;
-export type Report = Required<Outcome> & { readonly code: number; readonly steps: readonly Step[] };
+export type Report = Required<CheckResult> & {
+  readonly code: number;
+  readonly steps: readonly Step[];
+};
 
 export type Mistakes = {
   readonly indexes?: IndexDefinitions;

@@ -7,7 +7,7 @@ import {
   routeOf,
 } from '../../../src/cli/doctor/decide-routes.ts';
 import { scopeOf } from '../../../src/cli/doctor/decide-scope.ts';
-import type { Outcome, Place } from '../../../src/cli/doctor/facts.ts';
+import type { CheckResult, Place } from '../../../src/cli/doctor/facts.ts';
 import { parseTerraformOutput } from '../../../src/cli/doctor/terraform-output.ts';
 import type { Job } from '../../../src/shared/backends/google/admin.ts';
 import type { RegisteredSubscription } from '../../../src/shared/operations/services/registry.ts';
@@ -25,7 +25,7 @@ const route: PushRoute = {
   isScheduled: true,
 };
 
-const linesOf = ({ findings = [], notChecked = [], checked = [] }: Outcome) =>
+const linesOf = ({ findings = [], notChecked = [], checked = [] }: CheckResult) =>
   [
     ...findings.map(({ why, command }) => `failed: ${why} ${command}`),
     ...notChecked.map(({ why, command }) => `not checked: ${why} ${command}`),

@@ -61,7 +61,7 @@ test.each([
     'a delivery during a pause',
     nack('inProgress'),
     { stores: 'nothing' },
-    { ...delivery, mustHold: true },
+    { ...delivery, mustAvoidNack: true },
     'store ack nack',
   ],
   ['a failure in a stream of an unknown subscription', failed, {}, head, 'nack nack nack'],

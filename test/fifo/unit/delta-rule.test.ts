@@ -14,7 +14,7 @@ test.each([
   ['the next message is processed', 6, {}, { kind: 'process' }],
   ['a later message is early', 8, {}, { kind: 'wait', reason: 'early', delta: 3 }],
   ['a lease keeps the next message back', 6, { ...held, by: 4 }, waitBecause('busy', 400)],
-  ['the copy of a guard waits for its run', 6, { ...held, by: 6 }, waitBecause('duplicate', 400)],
+  ['the copy of a guard waits for its run', 6, { ...held, by: 6 }, waitBecause('copyOfGuard', 400)],
   [
     'an expired lease replaces the back-off',
     6,

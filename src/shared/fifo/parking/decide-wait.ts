@@ -10,7 +10,7 @@ import type { ParkReason } from '../store.ts';
 // | Reason                           | Waits in memory first     | Is then parked and acked   |
 // |----------------------------------|---------------------------|----------------------------|
 // | `early`, `busy`                  | for `holdMs`              | yes                        |
-// | `duplicate`                      | while its original runs   | no                         |
+// | `copyOfGuard`                    | while its original runs   | no                         |
 // | `backOff`                        | no                        | unless the wait is short   |
 // | `retry`, `blocked`, rare cases   | no                        | yes                        |
 
@@ -37,7 +37,7 @@ export function memoryWaitMs(
   holdMs: number,
   mayOutlastHold: boolean,
 ): number {
-  if (reason === 'duplicate') return mayOutlastHold ? Math.max(holdMs, retryAfterMs) : holdMs;
+  if (reason === 'copyOfGuard') return mayOutlastHold ? Math.max(holdMs, retryAfterMs) : holdMs;
   return reason === 'early' || reason === 'busy' ? holdMs : 0;
 }
 
@@ -47,7 +47,7 @@ export function parkReasonOf(
   { deliveryAttempt }: Message,
 ): ParkReason | undefined {
   switch (reason) {
-    case 'duplicate':
+    case 'copyOfGuard':
       return undefined;
     case 'backOff':
       // Under a dead-letter policy each nack would use up a delivery attempt.
@@ -66,7 +66,7 @@ export function nackOf({ reason, retryAfterMs, delta }: StreamWait): Verdict {
   switch (reason) {
     case 'early':
       return nack(reason, earlyRetryMs(delta));
-    case 'duplicate':
+    case 'copyOfGuard':
       return nackRunningDuplicate(retryAfterMs);
     case 'busy':
     case 'backOff':

@@ -33,7 +33,7 @@ export type LocalDelivery = PendingDelivery & {
   /** For how much longer the delivery may wait or guard a run. */
   leftMs(): number;
   /** Set once the delivery is to be parked instead of waiting longer. */
-  isHoldOver: boolean;
+  isMemoryWaitOver: boolean;
   leave(): void;
 };
 
@@ -122,13 +122,14 @@ export function createLocalDeliveries(
   /** The lowest sequence number whose delivery runs the stream, or is about to try. */
   const lowestActive = ({ deliveries }: Stream): number => {
     let lowest = Number.POSITIVE_INFINITY;
-    for (const { state, isWoken, isHoldOver, position } of deliveries)
-      if (!isHoldOver && (state !== 'waiting' || isWoken)) lowest = Math.min(lowest, position.seq);
+    for (const { state, isWoken, isMemoryWaitOver, position } of deliveries)
+      if (!isMemoryWaitOver && (state !== 'waiting' || isWoken))
+        lowest = Math.min(lowest, position.seq);
     return lowest;
   };
   const endHold = (delivery: Entered): void => {
     if (delivery.state !== 'waiting') return;
-    delivery.isHoldOver = true;
+    delivery.isMemoryWaitOver = true;
     delivery.isWoken = true;
     delivery.wakeUp();
   };
@@ -191,7 +192,7 @@ export function createLocalDeliveries(
         answer,
         state: 'deciding',
         isWoken: false,
-        isHoldOver: false,
+        isMemoryWaitOver: false,
         wakeUp: () => {},
         settle(verdict) {
           resolve(verdict);
@@ -308,7 +309,7 @@ export function createLocalDeliveries(
         const active = lowestActive(stream);
         for (const one of stream.deliveries)
           if (
-            !one.isHoldOver &&
+            !one.isMemoryWaitOver &&
             one.position.seq <= active &&
             !one.isWoken &&
             isParkable(one.message)

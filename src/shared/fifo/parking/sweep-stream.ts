@@ -201,7 +201,7 @@ export function createStreamSweep(engine: StreamEngine, redeliver: Redeliver) {
       const inMs = Math.min(leftOf(waitMs), check.nextInMs());
       if (inMs !== sweepAfterMs) await store.postpone(position, clock.nowMs() + inMs);
     };
-    const isStopped = !['busy', 'duplicate', 'renamed'].includes(reason);
+    const isStopped = !['busy', 'copyOfGuard', 'renamed'].includes(reason);
     // Protection: a stream that waits does not hold up another origin's messages.
     if (isStopped && cursor?.record.source) await misplaced.fromLaterEpochs(position, sweep);
     switch (reason) {

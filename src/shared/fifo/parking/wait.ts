@@ -55,7 +55,7 @@ export async function waitInMemory(
       Math.min(layer.holdMessages, (context.places ?? Number.POSITIVE_INFINITY) - 1) &&
     !context.signal.aborted;
   const leftMs = () => {
-    if (delivery.isHoldOver || (peers.exist() && !delivery.staysLocal())) return 0;
+    if (delivery.isMemoryWaitOver || (peers.exist() && !delivery.staysLocal())) return 0;
     if (!releasableSlot()) return mayKeepSlot() ? sinceMs + holdMs - clock.monotonicMs() : 0;
     const untilMs = Math.max(sinceMs, deliveries.movedAtMs(position.stream)) + holdMs;
     return Math.min(untilMs - clock.monotonicMs(), delivery.leftMs());
@@ -103,7 +103,7 @@ export async function parkWaiting(
   const { position, message } = delivery;
   const reason = parkReasonOf(wait, message);
   if (!reason || layer.early !== 'park') return wait;
-  delivery.isHoldOver = true;
+  delivery.isMemoryWaitOver = true;
   releaseFollowers(layer, position);
   // Protection: an early message is acked only after it is stored.
   const there = await park(layer, delivery, reason);

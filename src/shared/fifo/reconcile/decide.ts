@@ -81,7 +81,7 @@ export function decideTurn(
   if (decision.kind === 'process') return { ...decision, cursor, isRewound: cursor !== stored };
   if (decision.kind === 'ack') return decidePassed(cursor, arrival);
   // The run that holds the stream may park its own message at this position.
-  const isHeld = decision.reason === 'busy' || decision.reason === 'duplicate';
+  const isHeld = decision.reason === 'busy' || decision.reason === 'copyOfGuard';
   return isHeld && (rivalStampOf(cursor, arrival) ?? 0) > (cursor.source?.stamp ?? 0)
     ? moveAside
     : decision;

@@ -41,7 +41,10 @@ export type TurnWait = StreamWait & {
 type Reconciled = 'reread' | 'moved' | TurnWait | Move | undefined;
 type RareCase = (layer: FifoLayer, request: Request) => Promise<Reconciled>;
 
-/** The first stage of a turn: the rare cases that need reads or writes of their own, in order. */
+/**
+ * The first stage of a turn: the rare cases that need reads or writes of their own, in order. The
+ * `decide.ts` beside this file has the others, including the rewind after a restore.
+ */
 export async function reconcile(layer: FifoLayer, request: Request): Promise<Reconciled> {
   for (const rareCase of [
     furtherOrigin,

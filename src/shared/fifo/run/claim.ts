@@ -23,10 +23,10 @@ export type Turn = Process &
     readonly before: Stored<Cursor> | undefined;
   };
 
-export const leaseRequestOf = (layer: FifoLayer, by: number): LeaseRequest => ({
+export const leaseRequestOf = (layer: FifoLayer, guardSeq: number): LeaseRequest => ({
   runId: layer.peers.newId(),
   leaseMs: claimLeaseMs(layer.leaseMs, crashLimitOf(layer) === 1, layer.dedup.rowLocks?.leaseMs()),
-  by,
+  by: guardSeq,
   nowMs: layer.clock.nowMs(),
   backOffMs: layer.plan.streamBackOffMs,
   maxAttempts: crashLimitOf(layer),

@@ -81,10 +81,13 @@ async function takeHead(
   cursor: Stored<Cursor>,
   message: Message | undefined,
 ): Promise<Turn | Verdict | undefined> {
-  const by = guard.delivery.position.seq;
+  const guardSeq = guard.delivery.position.seq;
   const arrival = arrivalOf(message ?? { attributes: {} }, position);
-  const decision = decideTurn(cursor, arrival, { by, backOffMs: layer.plan.streamBackOffMs });
-  if (decision.reason === 'duplicate') return nackOf(decision);
+  const decision = decideTurn(cursor, arrival, {
+    by: guardSeq,
+    backOffMs: layer.plan.streamBackOffMs,
+  });
+  if (decision.reason === 'copyOfGuard') return nackOf(decision);
   if (!message) {
     if (decision.kind === 'process' && (await passTowardsParked(layer, position, cursor)))
       return undefined;
@@ -101,7 +104,7 @@ async function takeHead(
   if (decision.kind !== 'process') return guard.verdict;
   // A handler that began now might be stopped at once, which would count as its failure.
   if (!guard.delivery.mayContinue()) return continueLater(layer, guard, notRun);
-  const result = await takeTurn(layer, { position, message }, by, { cursor });
+  const result = await takeTurn(layer, { position, message }, guardSeq, { cursor });
   if (result.kind === 'process') return result;
   return result.reason === 'renamed' || result.reason === 'retry' ? guard.verdict : undefined;
 }

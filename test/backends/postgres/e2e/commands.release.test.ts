@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, describe, expect, inject, onTestFinished, test } from 'vitest';
-import type { Outcome } from '../../../../src/cli/doctor/facts.ts';
+import type { CheckResult } from '../../../../src/cli/doctor/facts.ts';
 import { runCli } from '../../../../src/cli/program.ts';
 import { connect } from '../../../../src/connect/connect.ts';
 import { consoleHandler } from '../../../../src/console/console.ts';
@@ -60,7 +60,7 @@ function project() {
     async doctor(
       args: readonly string[] = [],
       variables: Variables = env,
-    ): Promise<Required<Outcome> & { readonly code: number }> {
+    ): Promise<Required<CheckResult> & { readonly code: number }> {
       const [code, line = ''] = await run(['doctor', '--json', ...args], variables);
       return { code, ...JSON.parse(line).doctor };
     },

@@ -29,7 +29,7 @@ test('a worker that has failed to check for a replay moves no stream until a che
       deadLetters: {} as never,
       prepareReplay: () => undefined,
       directive: () => noDirective,
-      mustHold: () => false,
+      mustAvoidNack: () => false,
       isExpiring: () => false,
       isInStream: () => true,
       rejectsEarly: true,
