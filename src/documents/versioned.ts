@@ -1,14 +1,17 @@
 import { hash as digest } from 'node:crypto';
-import type { Context, LayerParts, Verdict, VerdictHandler } from '../shared/core/delivery.ts';
 import {
   ack,
+  type Context,
   deadLetter,
+  type LayerParts,
   nack,
   neverThrowing,
   telemetry,
+  type Verdict,
+  type VerdictHandler,
   verdictOf,
 } from '../shared/core/delivery.ts';
-import { errorCodeOf, malformed, ToolkitError } from '../shared/core/errors.ts';
+import { malformed, rethrowUnless, ToolkitError } from '../shared/core/errors.ts';
 import { forwardedKeyOf } from '../shared/core/forwarded-messages.ts';
 import { checkParts } from '../shared/core/guards.ts';
 import {
@@ -24,7 +27,7 @@ import {
 import { withGuardedObservers } from '../shared/core/observers.ts';
 import { type Options, readOptions } from '../shared/core/options.ts';
 import type { Clock, Version } from '../shared/core/ports.ts';
-import { type Formatted, isReadable } from '../shared/core/records.ts';
+import { type Formatted, isReadable, versionOrAbsent } from '../shared/core/records.ts';
 import { jittered, pause, waitAtMost, withStoreTimeouts } from '../shared/core/time.ts';
 import { versionedOptions } from '../shared/dedup/options.ts';
 import { consumerScope } from '../shared/dedup/run.ts';
@@ -164,7 +167,7 @@ export function createVersioned<D extends object>(
       throw new Error('apply returned neither data nor a verdict');
     if (verdictOf(made) === made) return made as Verdict;
     const next: Marked<D> = { ...(made as D), processedEvents: decision.next };
-    const saved = await documents.save(id, next, loaded?.version ?? 'absent');
+    const saved = await documents.save(id, next, versionOrAbsent(loaded));
     if (saved === 'conflict') return undefined;
     count('ptk.dedup.handled', { outcome: 'processed' });
     return ack('processed');
@@ -186,7 +189,7 @@ export function createVersioned<D extends object>(
         conflicts += 1;
         if (conflicts >= conflictTries) break;
       } catch (error) {
-        if (errorCodeOf(error) !== 'STORE_UNAVAILABLE') throw error;
+        rethrowUnless(error, 'STORE_UNAVAILABLE');
         unclearUntilMs ??= clock.monotonicMs() + storeTimeoutMs;
         if (clock.monotonicMs() >= unclearUntilMs) throw error;
       }

@@ -151,7 +151,9 @@ export {
   /** @deprecated The low-level reference lists the defaults and ranges. */ fifoOptions,
 } from '../shared/fifo/options.ts';
 export type { Sweep } from '../shared/fifo/parking/sweep-stream.ts';
-export type { InboxFifoParts } from '../shared/fifo/run/transactional.ts';
+export type {
+  /** @deprecated Use `ptk.subscribe` with `transaction: true`. */ InboxFifoParts,
+} from '../shared/fifo/run/transactional.ts';
 export type {
   CursorWrite,
   FifoStore,

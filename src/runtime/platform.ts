@@ -1,4 +1,4 @@
-import { textOf } from '../shared/core/errors.ts';
+import { logFailure } from '../shared/core/log-failure.ts';
 import { withTimeout } from '../shared/core/time.ts';
 import type { SubscriptionConfig } from './consume/subscription.ts';
 import type { RuntimeContext } from './context/context.ts';
@@ -57,12 +57,7 @@ export function createPlatform(
         'Cloud Tasks',
         receiver.check(),
         'SERVICE_UNAVAILABLE',
-      ).catch((error: unknown) =>
-        log.warn(
-          { reason: textOf(error) },
-          'wake-up not created; the next tick finishes what is left',
-        ),
-      );
+      ).catch(logFailure(log, 'warn', 'wake-up not created; the next tick finishes what is left'));
     },
   };
 }

@@ -1,5 +1,6 @@
 import { textOf } from '../../shared/core/errors.ts';
 import { memoized } from '../../shared/core/lazy.ts';
+import { logFailure } from '../../shared/core/log-failure.ts';
 import type { Message } from '../../shared/core/message.ts';
 import type { DeadLetters, Log } from '../../shared/core/ports.ts';
 import {
@@ -56,9 +57,7 @@ export function createBulkCommands(parts: Parts) {
     return {
       // A pull runs the stream in one of its slots, so slow handlers do not hold up the command.
       async sweep(stream) {
-        sweep(stream).catch((error: unknown) =>
-          log.error({ stream, reason: textOf(error) }, 'stream not swept'),
-        );
+        sweep(stream).catch(logFailure(log, 'error', 'stream not swept', { stream }));
         return noSweep;
       },
     };

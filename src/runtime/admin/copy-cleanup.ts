@@ -2,6 +2,7 @@ import type { PubSub } from '@google-cloud/pubsub';
 import { deadLetterSubscription } from '../../shared/backends/google/dead-letter-subscription.ts';
 import { codeOf, grpcCode } from '../../shared/backends/google/grpc.ts';
 import { textOf } from '../../shared/core/errors.ts';
+import { logFailure } from '../../shared/core/log-failure.ts';
 import { delayConsumer } from '../../shared/core/names.ts';
 import { waitAtMost } from '../../shared/core/time.ts';
 import type {
@@ -108,8 +109,8 @@ export function withCopyCleanup<Service extends Scheduled>(
   };
   const run = async () => {
     const result = await command();
-    const cleaning = cleanUpIfDue().catch((error: unknown) =>
-      log.warn({ reason: textOf(error) }, 'resolved dead letters were not counted'),
+    const cleaning = cleanUpIfDue().catch(
+      logFailure(log, 'warn', 'resolved dead letters were not counted'),
     );
     await waitAtMost(clock, 2 * requestMs, cleaning);
     return result;

@@ -1,5 +1,5 @@
 import type { ConsumerStream } from '../../shared/backends/store/inspection.ts';
-import { textOf } from '../../shared/core/errors.ts';
+import { logFailure } from '../../shared/core/log-failure.ts';
 import { isReadable } from '../../shared/core/records.ts';
 import { forEachConcurrently, withStoreTimeouts } from '../../shared/core/time.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
@@ -40,11 +40,7 @@ export async function resumeAfterRestore(parts: Parts): Promise<ResumedStreams> 
       });
     if (typeof first !== 'object') return;
     resumed.push(name);
-    await parts
-      .redeliver(first)
-      .catch((error: unknown) =>
-        log.warn({ ...name, reason: textOf(error) }, 'left to the next sweep'),
-      );
+    await parts.redeliver(first).catch(logFailure(log, 'warn', 'left to the next sweep', name));
   };
 
   const resumeAll = async (consumer: string): Promise<void> => {

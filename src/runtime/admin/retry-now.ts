@@ -1,4 +1,5 @@
-import { invalid, textOf } from '../../shared/core/errors.ts';
+import { invalid } from '../../shared/core/errors.ts';
+import { logFailure } from '../../shared/core/log-failure.ts';
 import { checkedKey } from '../../shared/core/message.ts';
 import { checkedOptions, is } from '../../shared/core/option-checks.ts';
 import type { RetryNowRequest, RetryNowResult } from '../../shared/failures/retries/decide-now.ts';
@@ -60,7 +61,7 @@ export function createRetryNow<Transaction>(
     if ('outcome' in owner) return owner;
     log.info({ ...owner, key }, 'retry requested by an operator');
     const isWoken = await wakeSubscription(context, delays, subscriptions, owner).catch(
-      (error: unknown) => log.warn({ ...owner, reason: textOf(error) }, 'wake-up not created'),
+      logFailure(log, 'warn', 'wake-up not created', owner),
     );
     return { outcome: 'requested', text: isWoken ? requested : atNextPass };
   };

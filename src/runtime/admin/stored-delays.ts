@@ -1,4 +1,4 @@
-import { errorCodeOf, textOf } from '../../shared/core/errors.ts';
+import { rethrowUnless, textOf } from '../../shared/core/errors.ts';
 import type { RuntimeContext } from '../context/context.ts';
 
 const sampleSize = 50;
@@ -22,7 +22,7 @@ export async function queueMismatch(
     for (const row of rows) if (row?.state === 'pending') queueOf(row);
     return undefined;
   } catch (error) {
-    if (errorCodeOf(error) !== 'INVALID_SETTINGS') throw error;
+    rethrowUnless(error, 'INVALID_SETTINGS');
     return textOf(error);
   }
 }

@@ -1,6 +1,7 @@
 import { codeOf, grpcCode } from '../../shared/backends/google/grpc.ts';
-import { errorCodeOf, ToolkitError, textOf } from '../../shared/core/errors.ts';
+import { errorCodeOf, ToolkitError } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
+import { logFailure } from '../../shared/core/log-failure.ts';
 import { readOptions } from '../../shared/core/options.ts';
 import type { Clock } from '../../shared/core/ports.ts';
 import { requestRunMs } from '../../shared/core/time.ts';
@@ -313,9 +314,10 @@ export function createBackground<Transaction>(
       // Protection: close flushes what its process wrote.
       const flushed = (
         config.relays ? flush(closeStallMs, pending, () => anyProgressAtMs) : pending
-      ).catch((error: unknown) =>
-        log.warn(
-          { reason: textOf(error) },
+      ).catch(
+        logFailure(
+          log,
+          'warn',
           'closed with unfinished messages; they are stored, and the next process or relay finishes them',
         ),
       );

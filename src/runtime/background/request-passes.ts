@@ -1,5 +1,5 @@
 import type { PushSlots } from '../../shared/backends/transports/push-slots.ts';
-import { textOf } from '../../shared/core/errors.ts';
+import { logFailure } from '../../shared/core/log-failure.ts';
 import {
   checkTimeOf,
   isEarly,
@@ -66,8 +66,8 @@ export function createRequestPasses<Transaction>(
     const own = (await list()).filter(({ counts }) => isFull || counts === 'retries');
     const others = isFull ? await shared() : [];
     // Protection: a wake-up runs the relay.
-    const relaying = runSources(cause === 'wake' ? others : []).catch((error: unknown) =>
-      log.warn({ reason: textOf(error) }, 'relay pass failed'),
+    const relaying = runSources(cause === 'wake' ? others : []).catch(
+      logFailure(log, 'warn', 'relay pass failed'),
     );
     const done = (await allEnded([runSources(own), relaying.then(() => [])])).flat();
     await slots.inRequest(async () => {

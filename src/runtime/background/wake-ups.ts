@@ -1,6 +1,6 @@
 import { BoundedCache } from '../../shared/core/bounded-cache.ts';
-import { textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
+import { logFailure } from '../../shared/core/log-failure.ts';
 import { hash } from '../../shared/core/message.ts';
 import type { TaskEndpoint } from '../../shared/core/ports.ts';
 import { withStoreTimeouts } from '../../shared/core/time.ts';
@@ -114,11 +114,10 @@ export function createWakeUps<Transaction>(
     anyInstance: (): Promise<boolean> => ensure(() => 0),
     /** For a caller whose work is done, and which must not fail just because the wake-up failed. */
     orNextTick: (waking: Promise<void>): Promise<void> =>
-      waking.catch((error: unknown) =>
-        log.error(
-          { subscription, reason: textOf(error) },
-          'wake-up not created; the next tick finishes what is left',
-        ),
+      waking.catch(
+        logFailure(log, 'error', 'wake-up not created; the next tick finishes what is left', {
+          subscription,
+        }),
       ),
     /** Schedules a pass to look for unfinished work soon. */
     check: async (): Promise<void> => void (await ensure(checkTimeOf)),

@@ -91,7 +91,7 @@ export function createDelivery(
   const fromBroker: VerdictHandler = async (message, context: DeliveryContext) => {
     void directives.check();
     const isInStream = parts.isInStream(message);
-    const isKeyOrdered = context.ordering === 'key' && parts.isOrdered();
+    const isKeyOrdered = message.orderingKey !== '' && parts.isOrdered();
     let verdict: Verdict;
     try {
       const queue =
@@ -106,10 +106,11 @@ export function createDelivery(
       );
       if (verdict.kind === 'ack') return verdict;
       const action = decideAction(plan, verdict, {
+        heldBy: 'subscription',
         isInStream,
         isKeyOrdered,
         queue,
-        isPushed: context.source === 'push',
+        isPushed: context.deliverySource === 'push',
         // A stream applies `onPoison` to its own failures, and may nack a message for the failure of
         // another message.
         isExpiring: parts.isExpiring(message, isFailure(verdict) && !isInStream),
@@ -127,7 +128,10 @@ export function createDelivery(
       );
       const isExpiring = parts.isExpiring(message, false);
       // Protection: a message is acked only if its wait is stored.
-      ({ verdict } = decideAction(plan, nack('storeUnavailable', 1_000), { isExpiring }));
+      ({ verdict } = decideAction(plan, nack('storeUnavailable', 1_000), {
+        heldBy: 'subscription',
+        isExpiring,
+      }));
     }
     return unlessUndeliverable(message, verdict);
   };

@@ -79,7 +79,7 @@ export function inputBy(
 ): NonNullable<ExecutorOptions['prepare']> {
   const inputOf = ({ message, key, context }: Job) => {
     onRun?.(message);
-    const isDeadLetter = context.source === 'deadLetter';
+    const isDeadLetter = context.deliverySource === 'deadLetter';
     // A sink may forward a retried dead letter, and the next consumer has passed its sequence number.
     const isUnnumbered = config.preset.isFunction && isDeadLetter;
     const { attributes } = isUnnumbered ? withoutSequence(message) : message;

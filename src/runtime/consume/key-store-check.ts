@@ -1,4 +1,4 @@
-import { textOf } from '../../shared/core/errors.ts';
+import { logFailure } from '../../shared/core/log-failure.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { probe } from '../context/readiness.ts';
 import type { ConsumerConfig } from './layers.ts';
@@ -23,11 +23,10 @@ export async function warnIfKeyStoreChanged<Transaction>(
   if (!hasRedis || typeof keyStore === 'object') return;
   const now = keyStore === 'redis' && mode !== 'inbox' ? 'redis' : 'database';
   const swap = async () => (await redis()).swapKeyPlace?.(consumer, now);
-  const before = await probe(settings, system.clock, 'Redis', swap()).catch((error: unknown) =>
-    log.debug(
-      { consumer, reason: textOf(error) },
-      'could not check where the deduplication keys were stored before',
-    ),
+  const before = await probe(settings, system.clock, 'Redis', swap()).catch(
+    logFailure(log, 'debug', 'could not check where the deduplication keys were stored before', {
+      consumer,
+    }),
   );
   // Redis has no record of a consumer that ran without it, or in version 0.2.0.
   const isUnknown = before === '' && keyStore === 'redis' && !isNew;

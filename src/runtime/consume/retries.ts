@@ -1,5 +1,6 @@
 import { textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
+import { logFailure } from '../../shared/core/log-failure.ts';
 import { logIdsOf, type Message } from '../../shared/core/message.ts';
 import { type Options, readOptions, storeTimeout } from '../../shared/core/options.ts';
 import type { DeadLetters } from '../../shared/core/ports.ts';
@@ -190,9 +191,7 @@ export function createRetries<Transaction>(
     },
     /** Starts to run what is stored, if there is a database. */
     open: (): Promise<unknown> =>
-      open().catch((error: unknown) =>
-        log.warn({ ...owner, reason: textOf(error) }, 'stored retries not started'),
-      ),
+      open().catch(logFailure(log, 'warn', 'stored retries not started', owner)),
   };
 }
 

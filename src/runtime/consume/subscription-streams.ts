@@ -1,4 +1,4 @@
-import { textOf } from '../../shared/core/errors.ts';
+import { logFailure } from '../../shared/core/log-failure.ts';
 import { fullSubscriptionName, fullTopicName } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { readOptions } from '../../shared/core/options.ts';
@@ -147,9 +147,7 @@ async function subscriptionPartsOf<Transaction>(
   if (config.hasDatabase || mode === 'inbox')
     await membership
       .register()
-      .catch((error: unknown) =>
-        log.warn({ subscription: name, reason: textOf(error) }, 'subscription not recorded yet'),
-      );
+      .catch(logFailure(log, 'warn', 'subscription not recorded yet', { subscription: name }));
   const retentionMs = (known?.facts.retentionSeconds ?? longestRetentionSeconds) * 1_000;
   return {
     // Protection: a new subscription joins existing streams.

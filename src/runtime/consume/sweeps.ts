@@ -1,5 +1,5 @@
 import type { SharedPull } from '../../shared/backends/transports/pull.ts';
-import { textOf } from '../../shared/core/errors.ts';
+import { logFailure } from '../../shared/core/log-failure.ts';
 import { recheckTimeOf } from '../../shared/delay/decide-wake-ups.ts';
 import type { DueSource } from '../../shared/execution/scheduling/due-source.ts';
 import type { Driver } from '../../shared/execution/scheduling/leased-runner.ts';
@@ -126,9 +126,6 @@ export const sweepingInPull =
       found = await sweep(stream, slots);
     });
     if (startsAtOnce) await swept;
-    else
-      swept.catch((error: unknown) =>
-        log.error({ stream, reason: textOf(error) }, 'stream not swept'),
-      );
+    else swept.catch(logFailure(log, 'error', 'stream not swept', { stream }));
     return found;
   };

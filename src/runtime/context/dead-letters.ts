@@ -3,7 +3,7 @@ import {
   deadLetterCopies,
   rejectedDeadLetters,
 } from '../../shared/backends/transports/dead-letters.ts';
-import { logDeadLetter } from '../../shared/core/dead-letter-log.ts';
+import { publishDeadLetter } from '../../shared/core/dead-letter-log.ts';
 import { type DeadLetter, deadLetterWith } from '../../shared/core/delivery.ts';
 import { isPermissionDenied } from '../../shared/core/denials.ts';
 import { ToolkitError, textOf } from '../../shared/core/errors.ts';
@@ -348,10 +348,7 @@ export async function retryPartsOf(
  * the same way.
  */
 export const loggingDeadLetters = (deadLetters: DeadLetters, log: Log): DeadLetters => ({
-  async publish(message, verdict) {
-    await deadLetters.publish(message, verdict);
-    logDeadLetter({ log, deadLetters }, message, verdict);
-  },
+  publish: (message, verdict) => publishDeadLetter({ log, deadLetters }, message, verdict),
 });
 
 /** The topic set by an option, a variable or a flag. */

@@ -1,5 +1,5 @@
 import { dueTimestampOf, type When } from '../../shared/core/due.ts';
-import { errorCodeOf, malformed } from '../../shared/core/errors.ts';
+import { malformed, rethrowUnless } from '../../shared/core/errors.ts';
 import {
   attribute,
   dataFingerprintOf,
@@ -101,7 +101,7 @@ export function prepareMessage(
       isForwarded: true,
     };
   } catch (error) {
-    if (errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') throw error;
+    rethrowUnless(error, 'MESSAGE_TOO_LARGE');
     return unordered(`it exceeds the ${messageBytes} bytes that a stream allows`);
   }
 }

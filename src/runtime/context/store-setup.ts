@@ -1,6 +1,7 @@
 import { codeOf, grpcCode } from '../../shared/backends/google/grpc.ts';
 import type { SetupFault, Store } from '../../shared/backends/store/store.ts';
 import { errorCodeOf, ToolkitError, textOf } from '../../shared/core/errors.ts';
+import { logFailure } from '../../shared/core/log-failure.ts';
 import type { Log, System } from '../../shared/core/ports.ts';
 import type { Config } from '../config/config.ts';
 import { probe } from './readiness.ts';
@@ -42,10 +43,9 @@ export function createStoreSetup(
     return faults;
   };
   const report = async (checkExpiry: CheckExpiry) => {
-    const expiry = checkExpiry().catch((error: unknown) => {
-      log.debug({ reason: textOf(error) }, 'the TTL policies could not be checked');
-      return undefined;
-    });
+    const expiry = checkExpiry().catch(
+      logFailure(log, 'debug', 'the TTL policies could not be checked'),
+    );
     try {
       const faults = await findFaults();
       if (faults.length > 0)

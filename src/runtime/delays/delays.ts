@@ -1,7 +1,8 @@
 import { calendar } from '../../shared/backends/calendar.ts';
 import { oidcVerifier } from '../../shared/backends/google/oidc.ts';
-import { invalid, ToolkitError, textOf } from '../../shared/core/errors.ts';
+import { invalid, ToolkitError } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
+import { logFailure } from '../../shared/core/log-failure.ts';
 import { hash } from '../../shared/core/message.ts';
 import { readOptions } from '../../shared/core/options.ts';
 import type { Log, Scheduler } from '../../shared/core/ports.ts';
@@ -275,13 +276,13 @@ export function createRuntimeDelays<Transaction>(
      */
     standBy(): void {
       if (!config.isLocal || !config.delays.hasQueue || isClosed) return;
-      standby ??= serve(true).catch((error: unknown) => {
-        log.warn(
-          { reason: textOf(error) },
+      standby ??= serve(true).catch(
+        logFailure(
+          log,
+          'warn',
           'this process does not release the delayed messages of other processes',
-        );
-        return undefined;
-      });
+        ),
+      );
     },
     async close(): Promise<void> {
       isClosed = true;

@@ -1,4 +1,5 @@
-import { invalid, textOf } from '../../shared/core/errors.ts';
+import { invalid } from '../../shared/core/errors.ts';
+import { logFailure } from '../../shared/core/log-failure.ts';
 import type { RecordStore } from '../../shared/core/ports.ts';
 import {
   isReleaseRecorded,
@@ -29,11 +30,8 @@ export async function recordReleaseDatabase(parts: Parts): Promise<void> {
     const { releases } = await parts.store();
     await Promise.all(addressesOf(parts.config).map((address) => recordRelease(releases, address)));
   };
-  await inTime(parts, record()).catch((error: unknown) =>
-    parts.log.warn(
-      { reason: textOf(error) },
-      'could not record which database the release service reads',
-    ),
+  await inTime(parts, record()).catch(
+    logFailure(parts.log, 'warn', 'could not record which database the release service reads'),
   );
 }
 

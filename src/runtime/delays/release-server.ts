@@ -1,4 +1,5 @@
 import { textOf } from '../../shared/core/errors.ts';
+import { logFailure } from '../../shared/core/log-failure.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { HttpHandler } from '../context/http.ts';
 import { serveOnLoopback } from '../context/loopback-server.ts';
@@ -51,9 +52,7 @@ export async function serveReleases(
   let renewing: Promise<unknown> | undefined;
   const renew = () => {
     renewing ??= register('PUT', true)
-      .catch((error: unknown) =>
-        log.debug({ reason: textOf(error) }, 'could not renew the registration with the emulator'),
-      )
+      .catch(logFailure(log, 'debug', 'could not renew the registration with the emulator'))
       .finally(() => (renewing = undefined));
   };
   const renewal = emulator ? undefined : setInterval(renew, renewEveryMs).unref();

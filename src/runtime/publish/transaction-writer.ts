@@ -1,5 +1,5 @@
 import { dueTimestampOf } from '../../shared/core/due.ts';
-import { errorCodeOf, failOwnCall } from '../../shared/core/errors.ts';
+import { errorCodeOf, failOwnCall, rethrowUnless } from '../../shared/core/errors.ts';
 import { attribute, type SequenceRef } from '../../shared/core/message.ts';
 import { keptSequenceOf } from '../../shared/delay/decide.ts';
 import { ledgerKeyOf } from '../../shared/delay/ledger.ts';
@@ -178,7 +178,7 @@ export function createTransactionWriter<Transaction>(
       } catch (error) {
         // A call through another object for this transaction took the sequence numbers. Each such
         // call wins once, so the loop ends.
-        if (errorCodeOf(error) !== 'STREAM_CONTENDED') throw error;
+        rethrowUnless(error, 'STREAM_CONTENDED');
       }
     }
   };

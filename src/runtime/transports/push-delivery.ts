@@ -143,8 +143,8 @@ export async function openPushDelivery<Transaction>(
         { handle, deadLetters, log },
         message,
         lazyContext(() => signal, {
-          source: 'push',
-          ordering: orderingOf(message),
+          deliverySource: 'push',
+          deliveryOrdering: orderingOf(message),
           scope: captureScope(),
           heldMs,
         }),

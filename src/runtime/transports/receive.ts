@@ -5,6 +5,7 @@ import { createPushSlots } from '../../shared/backends/transports/push-slots.ts'
 import { answerProbeAt } from '../../shared/backends/transports/route-probes.ts';
 import { errorCodeOf, ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
+import { logFailure } from '../../shared/core/log-failure.ts';
 import { fullSubscriptionName, type Message } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { requestRunMs } from '../../shared/core/time.ts';
@@ -208,9 +209,7 @@ export async function receive<Transaction>(
       if (isPassAfterPauseDue())
         await current.passes
           .wake(undefined)
-          .catch((error: unknown) =>
-            log.warn({ reason: textOf(error) }, 'stored messages not run'),
-          );
+          .catch(logFailure(log, 'warn', 'stored messages not run'));
       await parts.beforeAnswer();
       return result;
     }, share?.waitedMs());

@@ -288,10 +288,10 @@ export const neverThrowing =
 
 /** What the source of a delivery tells the layers. Handlers do not see these fields. */
 export type DeliveryContext = Context & {
-  /** Absent for a message that a sweep or a stream's run has taken. */
-  readonly source?: 'pull' | 'push' | 'storedRetry' | 'deadLetter';
+  /** `stream`: a stream's run or sweep has taken the message. */
+  readonly deliverySource?: 'pull' | 'push' | 'storedRetry' | 'deadLetter' | 'stream';
   /** With `stream`, a run holds the stream, which counts the attempts and stores retry delays. */
-  readonly ordering?: 'none' | 'key' | 'stream';
+  readonly deliveryOrdering?: 'none' | 'key' | 'stream';
   /** Only find out whether the message is a duplicate. A message that would run is nacked. */
   readonly checkOnly?: boolean;
   /**
@@ -365,8 +365,8 @@ export const extendContext = (
 
 const internalFields = [
   'signal',
-  'source',
-  'ordering',
+  'deliverySource',
+  'deliveryOrdering',
   'checkOnly',
   'agedFromMs',
   'original',

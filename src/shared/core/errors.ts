@@ -407,3 +407,8 @@ export function unknownCommit(database: string, cause: unknown): ToolkitError {
   };
   return Object.setPrototypeOf(error, Object.create(ToolkitError.prototype, { result }));
 }
+
+/** For a `catch` that expects one error code. */
+export function rethrowUnless(error: unknown, code: ErrorCode): void {
+  if (errorCodeOf(error) !== code) throw error;
+}

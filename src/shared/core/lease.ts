@@ -1,7 +1,15 @@
 import { recheckOnRead } from './delivery.ts';
-import { ToolkitError, textOf } from './errors.ts';
+import { ToolkitError } from './errors.ts';
+import { logFailure } from './log-failure.ts';
 import type { Log, RecordStore, Revised, System, Version } from './ports.ts';
-import { getWithRetries, isWrite, type StoreParts, settledGet, settledPut } from './records.ts';
+import {
+  getWithRetries,
+  isWrite,
+  type StoreParts,
+  settledGet,
+  settledPut,
+  versionOrAbsent,
+} from './records.ts';
 import { untilClose, withTimersUntilClose } from './time.ts';
 
 export type Leased = Revised & { readonly leaseMs: number };
@@ -215,8 +223,8 @@ export class Lease<R extends Leased> {
   }
 
   #renewOrWarn(): Promise<unknown> {
-    return this.renew(withTimersUntilClose(this.#parts.system)).catch((error: unknown) =>
-      this.#log.warn({ key: this.#key, reason: textOf(error) }, 'lease not renewed'),
+    return this.renew(withTimersUntilClose(this.#parts.system)).catch(
+      logFailure(this.#log, 'warn', 'lease not renewed', { key: this.#key }),
     );
   }
 
@@ -306,7 +314,7 @@ export class Lease<R extends Leased> {
         isFinal || written !== undefined
           ? { record: sent, version: written ?? '' }
           : await getWithRetries(this.#parts, this.#key);
-      if ((found?.version ?? 'absent') === version) return 'unchanged';
+      if (versionOrAbsent(found) === version) return 'unchanged';
       // Protection: the cursor shows whether a transaction committed.
       const isApplied = found !== undefined && isWrite(sent, found.record);
       const isOwn = found?.record.runId === this.#record.runId;

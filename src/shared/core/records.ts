@@ -12,10 +12,14 @@ export type ReadingParts<R extends Revised> = Omit<StoreParts<R>, 'store'> & {
   readonly store: Pick<RecordStore<R>, 'get'>;
 };
 /** `sentAtMs`: monotonic, before the first try was sent. */
-export type Settled<R> = { readonly sentAtMs: number } & (
+export type ConditionalWriteResult<R> = { readonly sentAtMs: number } & (
   | { readonly kind: 'applied'; readonly version: Version }
-  | { readonly kind: 'lost'; readonly current: Stored<R> | undefined }
+  | { readonly kind: 'outdated'; readonly current: Stored<R> | undefined }
 );
+
+/** The condition of a write that must not replace a later write than `current`. */
+export const versionOrAbsent = (current: { readonly version: Version } | undefined) =>
+  current?.version ?? 'absent';
 
 /**
  * Writes a record and determines the outcome (protocol 0.2). After an error or conflict it checks
@@ -30,7 +34,7 @@ export async function settledPut<R extends Revised>(
   record: R,
   expected: Version | 'absent',
   keepMs: number | 'forever',
-): Promise<Settled<R>> {
+): Promise<ConditionalWriteResult<R>> {
   const sentAtMs = parts.system.clock.monotonicMs();
   const asked = patient(parts);
   for (;;) {
@@ -41,7 +45,7 @@ export async function settledPut<R extends Revised>(
     // Protection: a write whose response was lost is recognized.
     if (current && isWrite(record, current.record))
       return { kind: 'applied', version: current.version, sentAtMs };
-    if ((current?.version ?? 'absent') !== expected) return { kind: 'lost', current, sentAtMs };
+    if (versionOrAbsent(current) !== expected) return { kind: 'outdated', current, sentAtMs };
   }
 }
 

@@ -3,7 +3,7 @@ import { BoundedCache } from './bounded-cache.ts';
 import { textOf } from './errors.ts';
 import type { Leased } from './lease.ts';
 import type { Log, Version } from './ports.ts';
-import { type StoreParts, settledGet, settledPut } from './records.ts';
+import { type StoreParts, settledGet, settledPut, versionOrAbsent } from './records.ts';
 import { jittered, pause } from './time.ts';
 
 type TimedOutClaim = { readonly claims: Map<string, Version | 'absent'>; untilMs: number };
@@ -43,7 +43,7 @@ export function createTimedOutClaims<R extends Leased>(
   /** Returns false once no further check is needed. */
   const checkClaims = async (key: string, { claims }: TimedOutClaim): Promise<boolean> => {
     const current = await settledGet(parts, key);
-    const version = current?.version ?? 'absent';
+    const version = versionOrAbsent(current);
     const freed =
       current && claims.has(current.record.runId)
         ? free(current.record, parts.system.randomId())

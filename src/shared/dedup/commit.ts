@@ -1,6 +1,7 @@
 import { type LayerParts, nack } from '../core/delivery.ts';
 import { readOptions } from '../core/options.ts';
 import type { Stored, Version } from '../core/ports.ts';
+import { versionOrAbsent } from '../core/records.ts';
 import type { Slot } from '../execution/admission.ts';
 import { notStarted, outcomeOf } from '../execution/decide.ts';
 import { type Executor, holdsOf, type Jobs } from '../execution/executor.ts';
@@ -84,7 +85,7 @@ export function createTransactionalRun<Transaction>(
 
     if (rowLocks && streams.length > 0)
       await Promise.all(streams.map(({ gate }) => gate.readAhead()));
-    const isHeld = renews || (await keys.lock());
+    const isHeld = rowLocks || renews || (await keys.lock());
     const ids = renews ? [] : jobs.map(({ documentId }) => documentId);
     const { kind, error } = await transact({
       rowLocked: rowLocks && {
@@ -154,7 +155,7 @@ function createKeyWrites(jobs: Jobs<KeyJob>, pending: PendingWrite[]) {
         const [marker, write] = [markers[index], writes.get(job)];
         const isOwnClaim =
           marker?.record.state === 'running' && marker.record.runId === write?.record.runId;
-        if (!write || isOwnClaim || (marker?.version ?? 'absent') === write.version) return true;
+        if (!write || isOwnClaim || versionOrAbsent(marker) === write.version) return true;
         job.found = marker;
         return false;
       }),

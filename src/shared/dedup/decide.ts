@@ -123,7 +123,7 @@ export type Claim = Pick<
     /** The worker's local time. Used for display and for a record's first revision. */
     readonly seenAtMs: number;
     /** The id of a run whose claim timed out and that never started. Its key can be taken. */
-    readonly timedOutRunId?: string;
+    readonly forsaken?: string;
     readonly scope?: ClaimScope;
     /** Whether a duplicate of a dead letter stays a dead letter, instead of getting an attempt. */
     readonly staysGivenUp?: boolean;
@@ -199,7 +199,7 @@ function decideTakeover(
   claim: Claim,
   isGivenUp: boolean,
 ): ClaimDecision {
-  if (record.runId === claim.timedOutRunId)
+  if (record.runId === claim.forsaken)
     return { kind: 'run', write: running(claim, record, record.attempts) };
   const leaseEndsAtMs = writtenAtMs + record.leaseMs;
   // Protection: a key is held until its lease expires.

@@ -1,4 +1,4 @@
-import { textOf } from '../core/errors.ts';
+import { logFailure } from '../core/log-failure.ts';
 import type { Log } from '../core/ports.ts';
 import { type StoreParts, settledGet } from '../core/records.ts';
 import { withTimeout } from '../core/time.ts';
@@ -24,9 +24,10 @@ export async function markingGivenUp<T>(
 ): Promise<T> {
   const { store, system, log } = given;
   const bounded = <R>(work: Promise<R>) =>
-    withTimeout(system.clock, markTimeoutMs, 'the dedup record', work).catch((error: unknown) =>
-      log.warn(
-        { reason: textOf(error) },
+    withTimeout(system.clock, markTimeoutMs, 'the dedup record', work).catch(
+      logFailure(
+        log,
+        'warn',
         'dead letter not marked in its dedup record; tools may list it as retrying for a while',
       ),
     );

@@ -5,6 +5,7 @@ import { withGuardedObservers } from '../core/observers.ts';
 import type { Options } from '../core/options.ts';
 import type { RecordStore, Stored } from '../core/ports.ts';
 import type { WithBody } from '../core/publishing.ts';
+import { versionOrAbsent } from '../core/records.ts';
 import type { RetryPolicy } from '../core/retry-policy.ts';
 import { asPublicLayer, createExecutor, type UserHandler } from '../execution/executor.ts';
 import type { Sender } from '../execution/sends.ts';
@@ -150,7 +151,7 @@ export const recordsOf = <Transaction>(
     if (inbox.put) return inbox.put(key, record, expected, keepMs);
     await inbox.transact(
       key,
-      async (marker) => ((marker?.version ?? 'absent') === expected ? record : undefined),
+      async (marker) => (versionOrAbsent(marker) === expected ? record : undefined),
       record.ttlMs,
       true,
     );

@@ -16,13 +16,13 @@ const pushWaitMs = 5_000;
  */
 export const waitForRun = <T>(
   clock: Clock,
-  { signal, source }: DeliveryContext,
+  { signal, deliverySource }: DeliveryContext,
   run: Promise<T>,
 ): Promise<T | undefined> =>
   new Promise((resolve, reject) => {
     const leave = () => resolve(undefined);
     if (signal.aborted) return leave();
-    const cancel = source === 'pull' ? undefined : clock.after(pushWaitMs, leave);
+    const cancel = deliverySource === 'pull' ? undefined : clock.after(pushWaitMs, leave);
     signal.addEventListener('abort', leave, { once: true });
     const cleanUp = () => {
       cancel?.();
@@ -51,7 +51,8 @@ export async function joinRun(
   if (!ended) return outcomeOf(nackRunningDuplicate());
   const { verdict } = ended;
   // In a stream, this delivery has taken over the first run's lease, which already counted an attempt.
-  if (verdict.reason === 'failed' && delivery.context.ordering === 'stream') return notStarted;
+  if (verdict.reason === 'failed' && delivery.context.deliveryOrdering === 'stream')
+    return notStarted;
   // Protection: a duplicate is not acked if the run that it joined failed.
   if (verdict.kind !== 'ack') return outcomeOf(verdict);
   // Only the record has the result to replay.

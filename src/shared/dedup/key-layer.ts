@@ -260,7 +260,7 @@ export function createKeyLayer(
     delivery.onClaimed?.();
     if (context.checkOnly) return { value: outcomeOf(nack('early')), state: 'released' };
     // The lease of an enclosing stream may have expired while the key was being claimed.
-    if (context.ordering === 'stream' && !turn && hasLostLease(context.signal))
+    if (context.deliveryOrdering === 'stream' && !turn && hasLostLease(context.signal))
       return { value: notStarted, state: 'released' };
     const job = jobOf(delivery, lease, idempotencyKey);
     delivery.job = job;
@@ -281,7 +281,6 @@ export function createKeyLayer(
     outcome: Outcome,
   ): Promise<WorkEnd<Outcome>> => {
     const { message, context, claim, turn } = delivery;
-    const { source, ordering } = context;
     // The key stays claimed, so that the next claim decides, as after a crash.
     const isUnknown = outcome.hasUnknownEffects;
     if (isUnknown && lease)
@@ -291,7 +290,7 @@ export function createKeyLayer(
       };
     const isExpiring = more.isExpiring?.(message, context);
     const policy = {
-      ...policyOf(plan, { outcome, message, source, ordering, isExpiring }),
+      ...policyOf(plan, { outcome, message, context, isExpiring }),
       ...(isUnknown && { attempts: 0 }),
     };
     const next = turn
@@ -307,7 +306,7 @@ export function createKeyLayer(
           : verdict,
     };
     const { failure } = outcome.thrown ?? {};
-    const wait = recordsDelay(plan, { outcome, message, ordering }) ? waitOf(verdict) : undefined;
+    const wait = recordsDelay(plan, { outcome, message, context }) ? waitOf(verdict) : undefined;
     if (!lease || isUnknown || (delivery.isOptimistic && !failure && !wait))
       return { value, state: 'dropped' };
     const givenUp = next?.kind === 'deadLetter' && policy.onExhausted === 'leaveToBroker' && !wait;
@@ -522,7 +521,7 @@ export async function nextAttemptOf(
 ): Promise<Retrying | null | undefined> {
   const isNacked = end.verdict.kind === 'nack' && !waitOf(end.verdict);
   if (isNacked && !end.hasFailed) return undefined;
-  const isInStream = context.ordering === 'stream';
+  const isInStream = context.deliveryOrdering === 'stream';
   const copy = isNacked && !isInStream ? await retryFacts?.keepCopy?.(message) : undefined;
   return retryingAfter(claim, { ...end, isInStream, copy }, system.clock.nowMs());
 }

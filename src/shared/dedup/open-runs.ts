@@ -1,7 +1,7 @@
-import { textOf } from '../core/errors.ts';
+import { logFailure } from '../core/log-failure.ts';
 import { validSequenceRefOf } from '../core/message.ts';
 import type { Log, RecordStore, Stored, System, Version } from '../core/ports.ts';
-import { firstRev } from '../core/records.ts';
+import { firstRev, versionOrAbsent } from '../core/records.ts';
 import type { Job } from '../execution/job.ts';
 import type { DedupRecord } from './decide.ts';
 import type { LongRun } from './long-runs.ts';
@@ -101,7 +101,7 @@ export function notingOpenRuns(parts: OpenRunParts): (job: Job) => () => void {
         'conflict' in result &&
         (result.conflict?.record.runId === own.runId || !runOfNote(result.conflict))
       ) {
-        own.version = result.conflict?.version ?? 'absent';
+        own.version = versionOrAbsent(result.conflict);
         result = await put();
       }
       if ('version' in result) own.version = result.version;
@@ -111,9 +111,7 @@ export function notingOpenRuns(parts: OpenRunParts): (job: Job) => () => void {
       const own = noted;
       own.written = own.written
         .then(() => write(state, own))
-        .catch((error: unknown) =>
-          log.debug({ key, reason: textOf(error) }, 'long transaction not noted'),
-        );
+        .catch(logFailure(log, 'debug', 'long transaction not noted', { key }));
       return own.written;
     };
 

@@ -4,7 +4,7 @@ import { type ClaimedRecord, Lease, type LeaseEnd } from '../core/lease.ts';
 import { encodeName, hash, type Message } from '../core/message.ts';
 import type { Options } from '../core/options.ts';
 import type { PayloadRef, Stored } from '../core/ports.ts';
-import { retryFailedWrite, type StoreParts, settledPut } from '../core/records.ts';
+import { retryFailedWrite, type StoreParts, settledPut, versionOrAbsent } from '../core/records.ts';
 import { createTimedOutClaims, type FreeClaim } from '../core/timed-out-claims.ts';
 import {
   type Claim,
@@ -230,7 +230,7 @@ export function createRunner<
   const decide = ({ documentId, claim }: DedupClaim, current: Stored<DedupRecord> | undefined) => {
     const runId = current?.record.runId;
     const isTimedOut = runId && timedOutClaims.has(documentId, runId);
-    const decision = decideClaim(current, isTimedOut ? { ...claim, timedOutRunId: runId } : claim);
+    const decision = decideClaim(current, isTimedOut ? { ...claim, forsaken: runId } : claim);
     return current && decision.kind === 'abandoned' ? decideAfterCrash(current, claim) : decision;
   };
 
@@ -240,9 +240,9 @@ export function createRunner<
    */
   const finishLater = async (
     { key, leaseMs }: Claim,
-    finish: () => Promise<LeaseEnd>,
+    recordDone: () => Promise<LeaseEnd>,
   ): Promise<void> => {
-    const error = await retryFailedWrite(parts.system, leaseMs, finish);
+    const error = await retryFailedWrite(parts.system, leaseMs, recordDone);
     if (error)
       log.error(
         { key, reason: textOf(error) },
@@ -299,20 +299,21 @@ export function createRunner<
     }
     if (ended.state === 'dropped') return lease.drop().then(() => ({ kind: 'ended', ended }));
     const { result } = ended;
-    const finish = () => lease.end((record) => ({ ...record, state: 'done', result }), claim.ttlMs);
+    const recordDone = () =>
+      lease.end((record) => ({ ...record, state: 'done', result }), claim.ttlMs);
     if (asked.recordInCursor && !lease.hasSent()) {
       await lease.drop();
       // Protection: a message gets a dedup record if its cursor did not move.
-      asked.recordInCursor(finish);
+      asked.recordInCursor(recordDone);
       return { kind: 'ended', ended };
     }
-    const written = await finish().catch((error: unknown) => {
+    const written = await recordDone().catch((error: unknown) => {
       // Protection: a result that could not be stored is written later.
-      trackWrite(finishLater(claim, finish));
+      trackWrite(finishLater(claim, recordDone));
       // There may be no record at all, so a stream that stopped here would run the message again.
       const { recordInCursor } = asked;
       if (!recordInCursor) throw error;
-      recordInCursor(finish);
+      recordInCursor(recordDone);
     });
     if (written === 'recordLost') {
       count('ptk.dedup.record_lost');
@@ -346,7 +347,7 @@ export function createRunner<
       if (decision.kind === 'unreadable') throw unreadableRecord(key, decision.found);
       if (decision.kind !== 'run') return decision;
       const record = decision.write;
-      const expected = current?.version ?? 'absent';
+      const expected = versionOrAbsent(current);
       // The first renewal, or a failure, creates the record.
       if (asked.recordInCursor || asked.isOptimistic) {
         sentAtMs = parts.system.clock.monotonicMs();

@@ -1,6 +1,12 @@
 import { checkedKey, fittingKey, hash, type Message, senderOf } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
-import { type ReadingParts, type StoreParts, settledGet, settledPut } from '../core/records.ts';
+import {
+  type ReadingParts,
+  type StoreParts,
+  settledGet,
+  settledPut,
+  versionOrAbsent,
+} from '../core/records.ts';
 import { type DedupRecord, decideSender } from './decide.ts';
 import { type DedupClaim, dedupIdOf, type KeyedWork } from './run.ts';
 
@@ -92,8 +98,8 @@ export function createSenderKeys(
         const write = decideSender(current, claim);
         const put =
           write &&
-          (await settledPut(parts, documentId, write, current?.version ?? 'absent', write.ttlMs));
-        if (put?.kind !== 'lost')
+          (await settledPut(parts, documentId, write, versionOrAbsent(current), write.ttlMs));
+        if (put?.kind !== 'outdated')
           return { ...work, key: keyGiven(current?.record, sender, work.key) };
         ({ current } = put);
       }

@@ -132,7 +132,7 @@ export const isActive = (entry: Pick<DelayRecord, 'state'> | undefined): boolean
  * Whether a write ends a message that waited for another topic. A short name stands for that topic
  * in any project.
  */
-export const endsOtherTopic = (
+export const replacesDelayForAnotherTopic = (
   { state, recurrence, target }: Pick<DelayRecord, 'state' | 'recurrence' | 'target'>,
   next: Pick<DelayRecord, 'target'>,
 ): boolean =>

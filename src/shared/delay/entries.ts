@@ -1,5 +1,6 @@
 import { textOf } from '../core/errors.ts';
 import { publishTombstone, sourcedSequenceOf, tombstoneFor } from '../core/forwarded-messages.ts';
+import { logFailure } from '../core/log-failure.ts';
 import { type OutgoingMessage, shardOf } from '../core/message.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type {
@@ -13,9 +14,20 @@ import type {
   Task,
   Version,
 } from '../core/ports.ts';
-import { type Settled, settledGet, settledPut } from '../core/records.ts';
+import {
+  type ConditionalWriteResult,
+  settledGet,
+  settledPut,
+  versionOrAbsent,
+} from '../core/records.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
-import { decideSchedule, endsOtherTopic, fired, queueFor, rearmed } from './decide.ts';
+import {
+  decideSchedule,
+  fired,
+  queueFor,
+  rearmed,
+  replacesDelayForAnotherTopic,
+} from './decide.ts';
 import {
   type DelayLedger,
   type DelayRecord,
@@ -93,7 +105,7 @@ export const putEntry = (
   parts: StoreParts,
   record: DelayRecord,
   expected: Version | 'absent',
-): Promise<Settled<DelayRecord>> =>
+): Promise<ConditionalWriteResult<DelayRecord>> =>
   settledPut(
     { ...parts, store: parts.ledger },
     ledgerKeyOf(record.id),
@@ -137,7 +149,7 @@ export async function scheduleEntry(
     if (stored && kind !== 'write') return { kind, record: decided, stored };
     const before = stored?.record;
     const record = await flushOlderTombstones(parts, decided, before);
-    const put = await putEntry(parts, record, stored?.version ?? 'absent');
+    const put = await putEntry(parts, record, versionOrAbsent(stored));
     if (put.kind === 'applied') {
       warnIfOtherTopicEnds(parts.log, before, record);
       return { kind: 'written', record, version: put.version, before };
@@ -152,7 +164,7 @@ export function warnIfOtherTopicEnds(
   before: DelayRecord | undefined,
   record: DelayRecord,
 ): void {
-  if (before && endsOtherTopic(before, record))
+  if (before && replacesDelayForAnotherTopic(before, record))
     log.warn(
       { delayId: record.id, topic: record.target, replacedTopic: before.target },
       "this id was in use for another topic, whose schedule or delayed message is replaced; to keep both, give each its own id, such as TOPIC/NAME, and schedule the other topic's again",
@@ -244,11 +256,10 @@ export async function createUnnamedTask(parts: EntryParts, scheduled: Scheduled)
   await scheduler
     .remove({ queue, id })
     // A missing permission to delete tasks must not fail the call.
-    .catch((error: unknown) =>
-      log.warn(
-        { task: id, reason: textOf(error) },
-        'older task not deleted; its message may be published too',
-      ),
+    .catch(
+      logFailure(log, 'warn', 'older task not deleted; its message may be published too', {
+        task: id,
+      }),
     );
 }
 

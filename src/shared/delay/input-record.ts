@@ -1,5 +1,6 @@
 import { hash } from '../core/message.ts';
 import type { RecordStore } from '../core/ports.ts';
+import { versionOrAbsent } from '../core/records.ts';
 import type { ReleaseRecord } from './release-record.ts';
 
 // A record in the store of release records says that a delay function reads a topic (**wire**).
@@ -21,5 +22,5 @@ export async function recordDelayInput(store: RecordStore<ReleaseRecord>, topic:
   const stored = await store.get(keyOf(topic));
   if (stored && stored.nowMs - stored.writtenAtMs < renewInputEveryMs) return;
   const record = { v: 1, rev: (stored?.record.rev ?? 0) + 1, runId: '', topic } as const;
-  await store.put(keyOf(topic), record, stored?.version ?? 'absent', 'forever');
+  await store.put(keyOf(topic), record, versionOrAbsent(stored), 'forever');
 }

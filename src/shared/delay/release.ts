@@ -9,10 +9,12 @@ import {
   textOf,
 } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
+import { logFailure } from '../core/log-failure.ts';
 import { attribute, type OutgoingMessage } from '../core/message.ts';
 import { grpcNames } from '../core/names.ts';
 import { withGuardedObservers } from '../core/observers.ts';
 import type { PayloadRef, Stored, Version } from '../core/ports.ts';
+import { versionOrAbsent } from '../core/records.ts';
 import { createIdempotent, type Idempotent } from '../dedup/idempotent.ts';
 import { messageToRelease } from './attributes.ts';
 import { deadLettered, lastAttempt } from './dead-letters.ts';
@@ -159,9 +161,7 @@ const busy = () => new ToolkitError('IN_PROGRESS', 'another dispatch is releasin
 
 /** Removes an unreferenced payload. If that fails, its TTL removes it. */
 const removePayload = ({ payloads, log }: Releasing, payload: PayloadRef): Promise<void> =>
-  payloads
-    .remove(payload)
-    .catch((error: unknown) => log.warn({ reason: textOf(error) }, 'payload not removed'));
+  payloads.remove(payload).catch(logFailure(log, 'warn', 'payload not removed'));
 
 /**
  * Releases a ledger entry (protocol 5.4). The run claims the entry by changing `pending` to
@@ -217,12 +217,12 @@ async function releaseEntry(
         break;
       case 'claim': {
         const { record } = decision;
-        const put = await putEntry(parts, record, current?.version ?? 'absent');
+        const put = await putEntry(parts, record, versionOrAbsent(current));
         const end =
-          put.kind === 'lost'
+          put.kind === 'outdated'
             ? put
             : await publishEntry(parts, task, { ...put, record, nowMs: current?.nowMs ?? 0 });
-        if (end.kind !== 'lost') return end;
+        if (end.kind !== 'outdated') return end;
         current = end.current;
       }
     }
@@ -250,14 +250,14 @@ type ClaimedEntry = {
   readonly nowMs: number;
 };
 /** Another run holds the entry now. */
-type Lost = { readonly kind: 'lost'; readonly current: Stored<DelayRecord> | undefined };
+type Outdated = { readonly kind: 'outdated'; readonly current: Stored<DelayRecord> | undefined };
 
 /** Publishes the message of a claimed entry (R2) and records the result (R3). */
 async function publishEntry(
   parts: Releasing,
   task: ReadTask,
   claim: ClaimedEntry,
-): Promise<Released | Lost> {
+): Promise<Released | Outdated> {
   const { payloads, publisher, scheduler, queues, system, log } = parts;
   const { record, nowMs } = claim;
   let message: OutgoingMessage | undefined;
@@ -276,7 +276,7 @@ async function publishEntry(
     // A process that was frozen for the whole lease may have been overtaken by another dispatch,
     // which has published the message.
     if (system.clock.monotonicMs() >= claim.sentAtMs + record.leaseMs)
-      return { kind: 'lost', current: await getEntry(parts, record.id) };
+      return { kind: 'outdated', current: await getEntry(parts, record.id) };
     const [messageId = ''] = await publisher.publish(record.target, [message]);
     // If a message was already due when it was scheduled, its lateness counts from the scheduling
     // time.
@@ -293,11 +293,7 @@ async function publishEntry(
     } catch (failure) {
       // Release the lease so that the next dispatch need not wait for it to expire.
       await putOwn(parts, claim, (own) => freed(own, { failure: releaseFailureOf(failure) })).catch(
-        (error: unknown) =>
-          log.warn(
-            { delayId: record.id, reason: textOf(error) },
-            'entry not freed; its lease will end',
-          ),
+        logFailure(log, 'warn', 'entry not freed; its lease will end', { delayId: record.id }),
       );
       throw failure;
     }
@@ -308,7 +304,7 @@ async function publishEntry(
       ? { ...recurring(own, messageId, nextDueAtMs), queue: queueFor(own, queues) }
       : fired(own, messageId),
   );
-  if (put.kind === 'lost') return put;
+  if (put.kind === 'outdated') return put;
   if (put.record.state === 'pending') await createEntryTask(scheduler, put.record);
   else if (record.payload && end.kind === 'published') await removePayload(parts, record.payload);
   return end;
@@ -335,7 +331,7 @@ async function putOwn(
   parts: Releasing,
   { record, version }: ClaimedEntry,
   changed: (own: DelayRecord) => DelayRecord,
-): Promise<{ readonly kind: 'applied'; readonly record: DelayRecord } | Lost> {
+): Promise<{ readonly kind: 'applied'; readonly record: DelayRecord } | Outdated> {
   for (let own = { record, version }; ; ) {
     const write = changed(own.record);
     const put = await putEntry(parts, write, own.version);

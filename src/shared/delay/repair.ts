@@ -1,4 +1,4 @@
-import { errorCodeOf, type Failure, textOf } from '../core/errors.ts';
+import { errorCodeOf, type Failure, rethrowUnless, textOf } from '../core/errors.ts';
 import { warnOfIgnored } from '../core/ignored-members.ts';
 import type { PayloadStore, QueueState } from '../core/ports.ts';
 import { withStoreTimeouts } from '../core/time.ts';
@@ -90,7 +90,7 @@ export function createRepair(parts: RepairParts): () => Promise<Repaired> {
         await keepLonger(payloads, payload, keepMsUntil(dueAtMs, stored.nowMs)).catch(
           (error: unknown) => {
             // The release service dead-letters a message whose payload is missing.
-            if (errorCodeOf(error) !== 'PAYLOAD_MISSING') throw error;
+            rethrowUnless(error, 'PAYLOAD_MISSING');
           },
         );
       return (await rearm(resolved, stored)) ? 'rearmed' : undefined;

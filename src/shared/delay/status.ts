@@ -1,5 +1,6 @@
-import { errorCodeOf, textOf } from '../core/errors.ts';
+import { rethrowUnless, textOf } from '../core/errors.ts';
 import { warnOfIgnored } from '../core/ignored-members.ts';
+import { logFailure } from '../core/log-failure.ts';
 import { hash } from '../core/message.ts';
 import { latenessBoundsMs } from '../core/metrics.ts';
 import { withGuardedObservers } from '../core/observers.ts';
@@ -165,8 +166,8 @@ export function createLateness(parts: LatenessParts, level: 'info' | 'debug' = '
       isClosed = true;
       cancel?.();
       cancel = undefined;
-      await withTimeout(clock, closeMs, 'the last write', writeNow()).catch((error: unknown) =>
-        log.warn({ reason: textOf(error) }, 'lateness not written before shutdown'),
+      await withTimeout(clock, closeMs, 'the last write', writeNow()).catch(
+        logFailure(log, 'warn', 'lateness not written before shutdown'),
       );
     },
   };
@@ -208,7 +209,7 @@ export type DelayStatus = {
 const sampleSize = 10;
 
 const nothingIfDown = (error: unknown): undefined => {
-  if (errorCodeOf(error) !== 'SERVICE_UNAVAILABLE') throw error;
+  rethrowUnless(error, 'SERVICE_UNAVAILABLE');
 };
 
 /**

@@ -1,4 +1,5 @@
 import { textOf } from '../core/errors.ts';
+import { logFailure } from '../core/log-failure.ts';
 import type { PayloadStore, Stored, System } from '../core/ports.ts';
 import { withStoreClock, withStoreTimeouts } from '../core/time.ts';
 import { allEnded } from '../outbox/transaction-calls.ts';
@@ -133,10 +134,12 @@ export async function finishMarkedEntry(
   if (scheduler && record.state === 'cancelled')
     await Promise.all(
       taskNamesOf(record, record.instr.publishTimeMs).map((name) => scheduler.remove(name)),
-    ).catch((error: unknown) =>
-      log.debug(
-        { delayId: record.id, reason: textOf(error) },
+    ).catch(
+      logFailure(
+        log,
+        'debug',
         'could not delete the task of a cancelled message; the task will publish nothing',
+        { delayId: record.id },
       ),
     );
   await transactions.unmark(markId);

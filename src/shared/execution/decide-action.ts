@@ -35,14 +35,24 @@ export type Action = {
 
 /** The next message of a stream, as the run that holds the stream sees it. */
 type StreamHead = {
+  readonly heldBy: 'run';
   readonly hasFailed: boolean;
   readonly blocks?: boolean;
-  /** The stream's back-off after this failure. */
-  readonly backOffMs?: number | undefined;
+  /** Set if the stream's back-off follows this attempt. */
+  readonly attempt?: number;
+};
+
+/** A delivery that is about to leave the stream engine. */
+type StreamDelivery = {
+  readonly heldBy: 'stream';
+  readonly isExpiring: boolean;
+  /** The message has not started, only because its worker stops. */
+  readonly isHandedOver: boolean | undefined;
 };
 
 /** A delivery that is about to go back to Pub/Sub. */
 type BrokerDelivery = {
+  readonly heldBy: 'subscription';
   /** Whether the subscription deletes the message before its next delivery. */
   readonly isExpiring: boolean;
   /** The same might happen, because the retention is unknown. */
@@ -59,16 +69,23 @@ type BrokerDelivery = {
   readonly wasPaused?: boolean;
 };
 
-/** Decides the final action for a verdict, in every mode. */
+/**
+ * Decides the final action for a verdict. The innermost holder of a message asks first: the run of
+ * its stream, the stream engine, and then its subscription. A nack goes on to the next holder.
+ */
 export function decideAction(
   plan: RetryPlan,
   verdict: Verdict,
-  message: StreamHead | BrokerDelivery,
+  message: StreamHead | StreamDelivery | BrokerDelivery,
 ): Action {
-  const isHead = 'hasFailed' in message;
+  const isHead = message.heldBy === 'run';
   if (isHead && message.blocks) return { kind: 'block', verdict: nack('blocked') };
   if (verdict.kind !== 'nack') return { kind: verdict.kind, verdict };
   if (isHead) return decideParking(plan, verdict, message);
+  // A nack would leave a gap in the stream: for good if Pub/Sub deletes the message, or else for the
+  // subscription's back-off.
+  if (message.heldBy === 'stream')
+    return { kind: message.isExpiring || message.isHandedOver ? 'park' : 'nack', verdict };
 
   const unsaved = message.isExpiring
     ? deadLetter('attempts', nearExpiryDetail(verdict.reason))
@@ -80,10 +97,11 @@ export function decideAction(
 function decideParking(
   plan: RetryPlan,
   verdict: Verdict,
-  { hasFailed, backOffMs }: StreamHead,
+  { hasFailed, attempt }: StreamHead,
 ): Action {
-  const storesBackOff = hasFailed && plan.stores === 'all' && backOffMs !== undefined;
-  const wait = waitOf(verdict) ?? (storesBackOff && waitFor(backOffMs));
+  const backOffMs =
+    hasFailed && plan.stores === 'all' && attempt && plan.streamBackOffMs?.(attempt);
+  const wait = waitOf(verdict) ?? (backOffMs && waitFor(backOffMs));
   if (wait) return { kind: 'park', verdict: nackWithWait(wait) };
   // With a parked copy, an operator can run a failed message at once. Sweeps must then keep its
   // back-off, which takes a timer and the subscription's retry policy.

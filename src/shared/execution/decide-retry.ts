@@ -50,19 +50,20 @@ export const deadLetterRetryPolicy = lastAttempt('its retry failed');
 export const nearExpiryDetail = (reason: string): string =>
   `it was not handled (${reason}), and the retention of its subscription is about to end`;
 
-type Delivery = { readonly [Name in 'source' | 'ordering']?: DeliveryContext[Name] | undefined };
+type Delivery = Pick<DeliveryContext, 'deliverySource' | 'deliveryOrdering'>;
 
-export const isInStrictOrder = (plan: RetryPlan, { ordering }: Delivery): boolean =>
-  plan.hasStrictOrderingKeys === true && ordering === 'key';
+export const isInStrictOrder = (plan: RetryPlan, context: Delivery): boolean =>
+  plan.hasStrictOrderingKeys === true && context.deliveryOrdering === 'key';
 
 /** The back-off and attempt limit that a delivery's dedup record enforces. */
-export function keyBackOffOf(plan: RetryPlan, delivery: Delivery): RetryPolicy | undefined {
-  if (delivery.ordering === 'stream') return undefined;
-  const isLimited = delivery.source === 'storedRetry' && !isInStrictOrder(plan, delivery);
+export function keyBackOffOf(plan: RetryPlan, context: Delivery): RetryPolicy | undefined {
+  if (context.deliveryOrdering === 'stream') return undefined;
+  const isLimited = context.deliverySource === 'storedRetry' && !isInStrictOrder(plan, context);
   return (isLimited && plan.storedBackOff) || plan.backOff;
 }
 
-type Attempt = Delivery & {
+type Attempt = {
+  readonly context?: Delivery;
   readonly outcome: Outcome;
   readonly message: Message;
   /** Whether the subscription's retention ends before the next attempt. */
@@ -76,20 +77,20 @@ type Attempt = Delivery & {
 
 /** The policy for an unsuccessful attempt, in every mode. */
 export function policyOf(plan: RetryPlan, ended: Attempt): Policy {
-  const { outcome, source, stream, isExpiring } = ended;
+  const { outcome, context = {}, stream, isExpiring } = ended;
   const ofKey = { attempts: plan.keyAttempts, onExhausted: 'leaveToRedelivery' } as const;
   if (stream) {
     const backOff = plan.backOff?.attempts ? plan.backOff : undefined;
     const hasFailed = outcome.kind === 'failed';
     // A message with a delay is parked, and then no longer depends on its subscription.
-    const expires = hasFailed && isExpiring && !backOff && !waitOf(outcome.verdict);
+    const expires = isExpiring && !backOff && !waitOf(outcome.verdict);
     const attempts = expires ? stream.attempt : plan.streamAttempts;
     if (hasFailed && !hasExhaustedAttempts(stream.attempt, attempts)) return { ...ofKey, backOff };
     const detail = `${hasFailed ? stream.attempt : attempts} runs of number ${stream.seq} failed`;
     return { ...stream, attempts, backOff, detail };
   }
-  if (source === 'deadLetter') return deadLetterRetryPolicy;
-  const isStored = source === 'storedRetry';
+  if (context.deliverySource === 'deadLetter') return deadLetterRetryPolicy;
+  const isStored = context.deliverySource === 'storedRetry';
   if (isExpiring && plan.followsSubscription)
     return lastAttempt(
       isStored
@@ -101,7 +102,7 @@ export function policyOf(plan: RetryPlan, ended: Attempt): Policy {
     hasExhaustedAttempts(ended.message.deliveryAttempt ?? 0, plan.deliveryAttempts ?? 0)
   )
     return { attempts: 1, onExhausted: 'leaveToBroker' };
-  const backOff = keyBackOffOf(plan, ended);
+  const backOff = keyBackOffOf(plan, context);
   return backOff?.attempts
     ? { attempts: backOff.attempts, backOff, onExhausted: 'deadLetter' }
     : { ...ofKey, backOff };
@@ -111,8 +112,8 @@ export function policyOf(plan: RetryPlan, ended: Attempt): Policy {
  * Whether the dedup record keeps the retry delay of an attempt. A stream keeps its own delays. If
  * the message cannot be stored, each early redelivery would use up a delivery attempt without a run.
  */
-export const recordsDelay = (plan: RetryPlan, { ordering, outcome, message }: Attempt): boolean =>
-  ordering !== 'stream' &&
+export const recordsDelay = (plan: RetryPlan, { context, outcome, message }: Attempt): boolean =>
+  context?.deliveryOrdering !== 'stream' &&
   !(
     outcome.kind === 'failed' &&
     plan.stores === 'nothing' &&

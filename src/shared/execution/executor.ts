@@ -408,7 +408,7 @@ export const captureScope = (): AsyncResource => new AsyncResource('pubsub-toolk
 
 /**
  * The entry to a layer of the low-level API. The handler keeps the caller's async context. A public
- * context has no `source` or `ordering`, but only a pull sets `places`, and only an enclosing layer
+ * context states no source or ordering, but only a pull sets `places`, and only an enclosing layer
  * sets `attempt`.
  */
 export const asPublicLayer = <Layers extends VerdictHandler>(layers: Layers): Layers =>
@@ -418,8 +418,8 @@ export const asPublicLayer = <Layers extends VerdictHandler>(layers: Layers): La
         message,
         extendContext(context, {
           scope: captureScope(),
-          source: context.places === undefined ? 'push' : 'pull',
-          ordering: context.attempt === undefined ? orderingOf(message) : 'stream',
+          deliverySource: context.places === undefined ? 'push' : 'pull',
+          deliveryOrdering: context.attempt === undefined ? orderingOf(message) : 'stream',
         }),
       ),
     layers,

@@ -1,5 +1,5 @@
 import type { Stored } from '../core/ports.ts';
-import { type StoreParts, settledGet, settledPut } from '../core/records.ts';
+import { type StoreParts, settledGet, settledPut, versionOrAbsent } from '../core/records.ts';
 import { type Cursor, cursorKeyOf } from './cursor.ts';
 import type { FifoStore, StreamPosition } from './store.ts';
 
@@ -21,7 +21,7 @@ export const writeCursor = (
     access,
     cursorKeyOf(access.consumer, stream),
     cursor,
-    current?.version ?? 'absent',
+    versionOrAbsent(current),
     'forever',
   );
 

@@ -3,6 +3,7 @@ import { ack, type Context, nack, type Verdict, type VerdictHandler } from '../c
 import { memoized } from '../core/lazy.ts';
 import { attribute, type Message, sequenceRefOf, streamSourceOf } from '../core/message.ts';
 import { shareCalls } from '../core/shared-calls.ts';
+import { decideAction } from '../execution/decide-action.ts';
 import { finish } from '../execution/finish.ts';
 import { isLateMessage, runLateMessage } from './gaps/late-messages.ts';
 import { deadLetterOfPassed } from './parking/conflicts.ts';
@@ -36,6 +37,7 @@ async function passStages(engine: StreamEngine, delivery: LocalDelivery): Promis
     case 'process':
       return guardDrain(notRun, result);
     case 'wait':
+      // The message was not parked.
       return nackOf(result);
     case 'decided':
       return result.drains ? guardDrain(result.verdict, result.turn) : result.verdict;
@@ -74,11 +76,7 @@ export function createStreamDelivery(engine: StreamEngine) {
     },
   });
 
-  /**
-   * Parks a message if a nack would leave a gap in its stream: for good, because Pub/Sub may delete
-   * the message first, or for a back-off, only because this worker stops. A sweep runs the message,
-   * or removes it if its sequence number is done.
-   */
+  /** If the message is parked, a sweep runs it, or removes it once its sequence number is done. */
   const finishNacked = (delivery: LocalDelivery, verdict: Verdict): Promise<Verdict> => {
     const isHandedOver = verdict.reason === 'inProgress' && handover?.applies(delivery.message);
     const isExpiring = engine.isExpiring?.(delivery.message) ?? false;
@@ -90,7 +88,7 @@ export function createStreamDelivery(engine: StreamEngine) {
       return hasTimer || isExpiring;
     };
     return finish(
-      { kind: isHandedOver || isExpiring ? 'park' : 'nack', verdict },
+      decideAction(engine.plan, verdict, { heldBy: 'stream', isExpiring, isHandedOver }),
       { park: parkForOthers },
     );
   };

@@ -76,6 +76,9 @@ export function createFifoHandler(parts: RuntimeFifoParts & Pick<FifoLayer, 'fen
   parts.onHolds?.(deliveries.endHolds);
   const shared = {
     ...parts,
+    // The parts may be an instance of a class, whose methods a spread omits.
+    wake: parts.wake?.bind(parts),
+    ...(parts.isExpiring && { isExpiring: parts.isExpiring.bind(parts) }),
     ...options,
     early,
     startAt,

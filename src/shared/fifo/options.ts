@@ -304,7 +304,7 @@ export type Lane = { readonly publisher: Publisher; readonly topic: string };
  * The dependencies shared by a fifo layer's modules, with option defaults applied and a timeout on
  * every store call.
  */
-export type FifoLayer = Options<typeof fifoOptions> &
+export type FifoLayer = Omit<Options<typeof fifoOptions>, 'maxAttempts'> &
   Omit<RuntimeFifoParts, 'backOffMs' | 'retry' | 'options'> &
   Required<Pick<FifoParts, 'early' | 'onPoison' | 'startAt'>> & {
     readonly plan: RetryPlan;

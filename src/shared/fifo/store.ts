@@ -1,4 +1,4 @@
-import { errorCodeOf } from '../core/errors.ts';
+import { rethrowUnless } from '../core/errors.ts';
 import { documentId, hash, type Message } from '../core/message.ts';
 import type { RecordStore, Stored, Version } from '../core/ports.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
@@ -153,7 +153,7 @@ export const parkedFor = (
 
 /** Catches the error for a message that is too large to park, and rethrows any other. */
 export function unlessTooLarge(error: unknown): 'tooLarge' {
-  if (errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') throw error;
+  rethrowUnless(error, 'MESSAGE_TOO_LARGE');
   return 'tooLarge';
 }
 

@@ -1,4 +1,5 @@
 import { invalid, textOf } from '../core/errors.ts';
+import { logFailure } from '../core/log-failure.ts';
 import type { Clock, Log } from '../core/ports.ts';
 import { forEachConcurrently } from '../core/time.ts';
 import type { Entry } from './decide.ts';
@@ -80,10 +81,12 @@ export function createCarrier(
       }
       if (leftMs > 0 && hasMore()) return;
       spent.delete(stream);
-      await drop(stream, group.entries).catch((error: unknown) =>
-        log.warn(
-          { stream, reason: textOf(error) },
+      await drop(stream, group.entries).catch(
+        logFailure(
+          log,
+          'warn',
           'published group not removed from its counter; the relay will publish copies',
+          { stream },
         ),
       );
     },

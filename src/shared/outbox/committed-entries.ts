@@ -1,5 +1,5 @@
 import { exponentialBackOff } from '../core/back-off.ts';
-import { textOf } from '../core/errors.ts';
+import { logFailure } from '../core/log-failure.ts';
 import { pause, waitAtMost } from '../core/time.ts';
 import { isAfter, type Position } from './decide.ts';
 import { createLimiter } from './limiter.ts';
@@ -43,7 +43,7 @@ export function createCommittedEntries(parts: TurnParts, onTurn: (turn: RelayTur
 
   const run = (stream: string, work: Promise<void>): Promise<void> => {
     const ended: Promise<void> = work
-      .catch((error: unknown) => log.warn({ stream, reason: textOf(error) }, 'stream not relayed'))
+      .catch(logFailure(log, 'warn', 'stream not relayed', { stream }))
       .finally(() => running.delete(ended));
     running.add(ended);
     return ended;

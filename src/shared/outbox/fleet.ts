@@ -1,6 +1,6 @@
 import { textOf } from '../core/errors.ts';
 import type { Log, RecordStore, Stored, System } from '../core/ports.ts';
-import { refuseUnreadable } from '../core/records.ts';
+import { refuseUnreadable, versionOrAbsent } from '../core/records.ts';
 import { jittered, withTimeout } from '../core/time.ts';
 import { planSweep, type RelayAlert, type RelayLease, standbyRules } from './decide.ts';
 import type { WatchRelayLease } from './store.ts';
@@ -42,7 +42,7 @@ export function createFleet({ leases, watchLease, system, log }: FleetParts) {
         if (!fields) return true;
         const rev = (current?.record.rev ?? 0) + 1;
         const record = { v: 1, rev, runId: '', opId: ownId(), leaseMs: 0, ...fields } as const;
-        const put = await leases.put(key, record, current?.version ?? 'absent', keepMs);
+        const put = await leases.put(key, record, versionOrAbsent(current), keepMs);
         if ('version' in put) return true;
         current = put.conflict;
       }

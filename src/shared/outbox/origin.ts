@@ -1,7 +1,7 @@
-import { textOf } from '../core/errors.ts';
+import { logFailure } from '../core/log-failure.ts';
 import { hash } from '../core/message.ts';
 import type { Log, RecordStore, Stored, System } from '../core/ports.ts';
-import { refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
+import { refuseUnreadable, settledGet, settledPut, versionOrAbsent } from '../core/records.ts';
 import { withStoreClock, withStoreTimeouts } from '../core/time.ts';
 import type { CounterState, RelayLease } from './decide.ts';
 import {
@@ -96,7 +96,7 @@ export function createOrigin<Transaction>(parts: OriginParts<Transaction>) {
         ...(before.origin === undefined && newId()),
         ...change,
       };
-      const expected = current?.version ?? 'absent';
+      const expected = versionOrAbsent(current);
       const isSaved =
         (before.origin !== undefined && !change) ||
         (await settledPut(relays, originKey, record, expected, 'forever')).kind === 'applied';
@@ -123,7 +123,7 @@ export function createOrigin<Transaction>(parts: OriginParts<Transaction>) {
     )?.record;
     if (record?.origin !== undefined) return remember(record);
     const origin = remember(newId());
-    read().catch((error: unknown) => log.debug({ reason: textOf(error) }, 'origin not stored yet'));
+    read().catch(logFailure(log, 'debug', 'origin not stored yet'));
     return origin;
   };
 

@@ -2,11 +2,12 @@ import { type BisectStep, bisect } from '../core/bisect.ts';
 import { type Denials, lacksRole } from '../core/denials.ts';
 import { ToolkitError, textOf } from '../core/errors.ts';
 import { Lease } from '../core/lease.ts';
+import { logFailure } from '../core/log-failure.ts';
 import { encodeName, hash } from '../core/message.ts';
 import { checkedMessage, checkedText } from '../core/message-limits.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type { Log, Publisher, RecordStore, System } from '../core/ports.ts';
-import { settledGet, settledPut } from '../core/records.ts';
+import { settledGet, settledPut, versionOrAbsent } from '../core/records.ts';
 import { withStoreClock, withStoreTimeouts } from '../core/time.ts';
 import { decideRelay, planRelay, type RelayLease, relayBackoffMs } from './decide.ts';
 import type { HeadStart } from './head-start.ts';
@@ -110,14 +111,8 @@ export function createStreamRelay(parts: TurnParts, isAsked = false) {
     const current = await settledGet(storeParts, key);
     const record = decideRelay(current, { runId: system.randomId(), leaseMs }, isAsked);
     if (!record) return undefined;
-    const put = await settledPut(
-      storeParts,
-      key,
-      record,
-      current?.version ?? 'absent',
-      leaseKeepMs,
-    );
-    if (put.kind === 'lost') return undefined;
+    const put = await settledPut(storeParts, key, record, versionOrAbsent(current), leaseKeepMs);
+    if (put.kind === 'outdated') return undefined;
     const lease = new Lease(storeParts, log, { ...put, key, record, keepMs: leaseKeepMs });
     // The claim counts as the first renewal, which saves one call per stream.
     let renewedAtMs = put.sentAtMs;
@@ -228,7 +223,7 @@ export function createStreamRelay(parts: TurnParts, isAsked = false) {
       const freed = (record: RelayLease): RelayLease => ({ ...record, runId: '', restMs });
       await held.lease
         .end(freed, leaseKeepMs)
-        .catch((error: unknown) => log.warn({ stream, reason: textOf(error) }, 'stream not freed'));
+        .catch(logFailure(log, 'warn', 'stream not freed', { stream }));
     }
   };
 }
@@ -382,11 +377,11 @@ async function noteFailure(
     { ...place, attempts, reason: textOf(error) },
     isRefused ? 'entry can never be published' : 'entry not published',
   );
-  const logFailure = (reason: unknown) => {
+  const reportFailure = (reason: unknown) => {
     log.error({ topic, reason: textOf(reason) }, 'tombstone not published');
     return false;
   };
-  if (isRefused && (await publishTombstoneFor(parts, entry).then(() => true, logFailure))) {
+  if (isRefused && (await publishTombstoneFor(parts, entry).then(() => true, reportFailure))) {
     await endRejected(parts, pending, textOf(error));
     turn.dead += 1;
     return 0;

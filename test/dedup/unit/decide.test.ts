@@ -133,14 +133,14 @@ describe('decideClaim', () => {
           decideClaim(stored({ runId: 'late' }, ageMs), {
             ...claim,
             effects,
-            timedOutRunId: 'late',
+            forsaken: 'late',
           }),
         ).toMatchObject({
           kind: 'run',
           write: { runId: 'mine', attempts: 2, rev: 5 },
         });
     expect(
-      decideClaim(stored({ runId: 'other' }, 0), { ...claim, timedOutRunId: 'late' }),
+      decideClaim(stored({ runId: 'other' }, 0), { ...claim, forsaken: 'late' }),
     ).toMatchObject({ kind: 'busy' });
   });
 

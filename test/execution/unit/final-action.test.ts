@@ -13,8 +13,8 @@ import { basicRetryPlan } from '../../../src/shared/execution/retry-plan.ts';
 
 const failed = nack('failed');
 const delayed = nackWithWait(waitFor(5_000));
-const delivery = { isExpiring: false };
-const head = { hasFailed: true, backOffMs: 1_000 };
+const delivery = { heldBy: 'subscription', isExpiring: false } as const;
+const head = { heldBy: 'run', hasFailed: true, attempt: 1 } as const;
 
 // Each row ends with the action, the verdict if the message is saved, and the verdict if it is not.
 test.each([
@@ -32,14 +32,14 @@ test.each([
     'a retry delay near the end of the retention',
     delayed,
     {},
-    { isExpiring: true },
+    { ...delivery, isExpiring: true },
     'store ack deadLetter',
   ],
   [
     'a failure near the end of the retention',
     failed,
     {},
-    { isExpiring: true },
+    { ...delivery, isExpiring: true },
     'deadLetter deadLetter deadLetter',
   ],
   [
@@ -75,8 +75,19 @@ test.each([
     { ...head, blocks: true },
     'block ack nack',
   ],
+  [
+    'a stream message whose worker stops',
+    nack('inProgress'),
+    {},
+    { heldBy: 'stream', isExpiring: false, isHandedOver: true },
+    'park ack nack',
+  ],
 ] as const)('finishes %s', async (_, verdict, plan, message, expected) => {
-  const action = decideAction({ ...basicRetryPlan, ...plan }, verdict, message);
+  const action = decideAction(
+    { ...basicRetryPlan, streamBackOffMs: () => 1_000, ...plan },
+    verdict,
+    message,
+  );
   const kindIf = async (isSaved: boolean) => {
     const save = async () => isSaved;
     return (await finish(action, { store: save, park: save, block: save })).kind;

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import type { Pool, PoolClient } from 'pg';
-import { errorCodeOf, invalid, textOf } from '../../core/errors.ts';
+import { invalid, rethrowUnless, textOf } from '../../core/errors.ts';
 import { checkValue, is } from '../../core/option-checks.ts';
 import type { Database, DatabaseParts, OpenedStore } from '../store/database.ts';
 import type { Driver, Queryable } from './connection/driver.ts';
@@ -99,7 +99,7 @@ function selfMigrating({ migrate, ...store }: OpenedStore<Queryable>): OpenedSto
     ...store,
     async checkSchema() {
       await migrate?.().catch((error: unknown) => {
-        if (errorCodeOf(error) !== 'INVALID_SETTINGS') throw error;
+        rethrowUnless(error, 'INVALID_SETTINGS');
         const denial = invalid(
           `useEmulator and underFaults need a temporary schema for each test, so the database user needs GRANT CREATE ON DATABASE. The cause: ${textOf(error)}`,
         );

@@ -7,7 +7,7 @@ import { hasId, newVersion } from './table.ts';
 import type { Tables } from './tables.ts';
 import { type TransactionScope, transactionIdColumn } from './transactions/scope.ts';
 
-const putting =
+const insertPayloadSql =
   (
     payloads: Tables['payloads'],
     ...[{ id, sha256 }, data, keepMs]: Parameters<PayloadStore['put']>
@@ -27,7 +27,7 @@ const putting =
 export function postgresPayloadStore({ run }: Server, { payloads }: Tables): PayloadStore {
   return {
     async put(...payload) {
-      await run(putting(payloads, ...payload)(defaultLockTimeout));
+      await run(insertPayloadSql(payloads, ...payload)(defaultLockTimeout));
     },
     async get(ref) {
       const [stored] = await payloads.read([ref.id], run);
@@ -56,7 +56,7 @@ export const postgresPayloadsWithin = (
   async put(...payload) {
     await inside.write((isOpen) =>
       withQueries(
-        sql`put AS (${putting(tables.payloads, ...payload)(isOpen)})`,
+        sql`put AS (${insertPayloadSql(tables.payloads, ...payload)(isOpen)})`,
         sql`SELECT ${transactionIdColumn} FROM put`,
       ),
     );

@@ -1,5 +1,5 @@
 import type { DeadLetter } from '../../core/delivery.ts';
-import { errorCodeOf } from '../../core/errors.ts';
+import { rethrowUnless } from '../../core/errors.ts';
 import { forwarded } from '../../core/forwarded-messages.ts';
 import { checkParts } from '../../core/guards.ts';
 import {
@@ -74,7 +74,7 @@ export function deadLetterCopies(
       try {
         await publish(fits, verdict, mark, cut && `cut, as no topic takes it: ${cut}; `);
       } catch (error) {
-        if (errorCodeOf(error) !== 'REFUSED') throw error;
+        rethrowUnless(error, 'REFUSED');
         // Pub/Sub may reject attribute names or keys for other reasons. Drop them, or the message
         // would be redelivered forever.
         const attributes = filterAttributes(fits.attributes, isOurs);

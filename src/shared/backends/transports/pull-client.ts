@@ -1,6 +1,7 @@
 import type { Message as PubsubMessage } from '@google-cloud/pubsub';
 import { type Context, lazyContext, orderingOf, type ReleasableSlot } from '../../core/delivery.ts';
 import { invalid, textOf } from '../../core/errors.ts';
+import { logFailure } from '../../core/log-failure.ts';
 import type { Message } from '../../core/message.ts';
 import type { Clock, Log } from '../../core/ports.ts';
 import type { PulledSubscription } from '../../core/pubsub-client.ts';
@@ -67,7 +68,7 @@ export type DeliveryParts = {
  * delivery (`docs/internals/facts.md` A.7).
  */
 export function pulledDelivery(received: PubsubMessage, parts: DeliveryParts): PulledDelivery {
-  const { clock, maxExtensionMs, concurrency: places } = parts;
+  const { clock, maxExtensionMs, concurrency } = parts;
   let abort: AbortController | undefined;
   let stopped: Error | undefined;
 
@@ -115,9 +116,9 @@ export function pulledDelivery(received: PubsubMessage, parts: DeliveryParts): P
         return abort.signal;
       },
       {
-        source: 'pull',
-        ordering: orderingOf(message),
-        places,
+        deliverySource: 'pull',
+        deliveryOrdering: orderingOf(message),
+        places: concurrency,
         heldMs: () => clock.monotonicMs() - receivedAtMs,
         aside: () => parts.releasableSlotOf(delivery),
       },
@@ -190,11 +191,7 @@ export function closeClient(
     closed: closed.catch(() => {}),
     async acksSent() {
       await withTimeout(clock, flushMs, 'the closing client', closed, 'SERVICE_UNAVAILABLE').catch(
-        (error: unknown) =>
-          log.warn(
-            { subscription: subscription.name, reason: textOf(error) },
-            'client not closed yet',
-          ),
+        logFailure(log, 'warn', 'client not closed yet', { subscription: subscription.name }),
       );
     },
   };

@@ -1,5 +1,5 @@
 import type { Message as PubsubMessage } from '@google-cloud/pubsub';
-import { logDeadLetter } from '../../core/dead-letter-log.ts';
+import { publishDeadLetter } from '../../core/dead-letter-log.ts';
 import {
   nack,
   ShutdownError,
@@ -9,6 +9,7 @@ import {
 } from '../../core/delivery.ts';
 import { failureOf, textOf } from '../../core/errors.ts';
 import { checkHandler, checkParts } from '../../core/guards.ts';
+import { logFailure } from '../../core/log-failure.ts';
 import { logIdsOf, type Message } from '../../core/message.ts';
 import { withGuardedObservers } from '../../core/observers.ts';
 import { type Options, type OptionTable, readOptions } from '../../core/options.ts';
@@ -17,8 +18,13 @@ import type { PulledSubscription } from '../../core/pubsub-client.ts';
 import { jittered, waitAtMost } from '../../core/time.ts';
 import type { Scope } from '../../execution/scheduling/due-source.ts';
 import { type RunningWork, startDueWork } from '../../execution/scheduling/timer-driver.ts';
-import type { ClosingClient, DeliveryParts, PulledDelivery } from './pull-client.ts';
-import { checkClient, pulledDelivery } from './pull-client.ts';
+import {
+  type ClosingClient,
+  checkClient,
+  type DeliveryParts,
+  type PulledDelivery,
+  pulledDelivery,
+} from './pull-client.ts';
 import { createIntake, type Intake, type IntakeParts } from './pull-intake.ts';
 import { createKeyQueues } from './pull-ordering.ts';
 import { createPullGate, type Pace } from './pull-pace.ts';
@@ -287,8 +293,7 @@ export function startSharedPull(
       verdict = transportVerdictOf(await handle(message, context));
       // A lost delivery is not acked, so the next one would publish the dead letter again.
       if (verdict.kind === 'deadLetter' && delivery.isExtended) {
-        await deadLetters.publish(message, verdict);
-        logDeadLetter({ log, deadLetters }, message, verdict);
+        await publishDeadLetter({ log, deadLetters }, message, verdict);
       }
     } catch (error) {
       log.error({ ...logIdsOf(message), ...failureOf(error) }, 'delivery failed');
@@ -389,10 +394,7 @@ export function startSharedPull(
   const startSweeps = (sweep: Sweeper, firstPassMs = 0) => {
     const pass = async () => {
       isSweeping = true;
-      if (!isPaused)
-        await sweep(undefined, slots).catch((error: unknown) =>
-          log.warn({ reason: textOf(error) }, 'not swept'),
-        );
+      if (!isPaused) await sweep(undefined, slots).catch(logFailure(log, 'warn', 'not swept'));
       isSweeping = false;
       fillSlots();
       return false;

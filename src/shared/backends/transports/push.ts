@@ -1,4 +1,4 @@
-import { logDeadLetter } from '../../core/dead-letter-log.ts';
+import { publishDeadLetter } from '../../core/dead-letter-log.ts';
 import {
   type Context,
   lazyContext,
@@ -130,8 +130,7 @@ export async function answerPush(
   try {
     const verdict = transportVerdictOf(await handle(message, context));
     if (verdict.kind === 'deadLetter') {
-      await deadLetters.publish(message, verdict);
-      logDeadLetter({ log, deadLetters }, message, verdict);
+      await publishDeadLetter({ log, deadLetters }, message, verdict);
     } else {
       log.debug(
         { ...about, reason: verdict.reason },

@@ -1,4 +1,4 @@
-import { textOf } from '../../core/errors.ts';
+import { logFailure } from '../../core/log-failure.ts';
 import type { Clock, Log } from '../../core/ports.ts';
 import type { DueResult, DueSource } from './due-source.ts';
 
@@ -34,9 +34,7 @@ export function duringRequests(
   return async () => {
     if (clock.monotonicMs() < nextAtMs) return;
     nextAtMs = clock.monotonicMs() + everyMs;
-    const result = await source
-      .runDue()
-      .catch((error: unknown) => log.warn({ reason: textOf(error) }, 'background pass failed'));
+    const result = await source.runDue().catch(logFailure(log, 'warn', 'background pass failed'));
     if (result?.more) nextAtMs = Number.NEGATIVE_INFINITY;
   };
 }

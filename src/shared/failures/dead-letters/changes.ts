@@ -1,5 +1,5 @@
 import type { Stored } from '../../core/ports.ts';
-import { type Settled, settledPut } from '../../core/records.ts';
+import { type ConditionalWriteResult, settledPut } from '../../core/records.ts';
 import { closed, isAvailable, withoutRetryLease } from './decide.ts';
 import type { LetterStoreParts } from './parts.ts';
 import type { DeadLetterRecord, ListedDeadLetter } from './store.ts';
@@ -23,7 +23,7 @@ export async function updateDeadLetter(
     current && isAvailable(current, seen.record);
   ) {
     const record: DeadLetterRecord = { ...next(current), rev: current.record.rev + 1, opId };
-    const put: Settled<DeadLetterRecord> = await settledPut(
+    const put: ConditionalWriteResult<DeadLetterRecord> = await settledPut(
       parts,
       seen.id,
       record,

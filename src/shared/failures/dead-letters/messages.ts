@@ -1,4 +1,4 @@
-import { errorCodeOf } from '../../core/errors.ts';
+import { rethrowUnless } from '../../core/errors.ts';
 import type { Message } from '../../core/message.ts';
 import type { PayloadStore } from '../../core/ports.ts';
 import { keepLonger, payloadRef } from '../../delay/payloads.ts';
@@ -55,6 +55,6 @@ export async function extendBody(
   try {
     if (message?.payload) await keepLonger(payloads, message.payload, keepMs + outliveMs);
   } catch (error) {
-    if (errorCodeOf(error) !== 'PAYLOAD_MISSING') throw error;
+    rethrowUnless(error, 'PAYLOAD_MISSING');
   }
 }

@@ -1,7 +1,7 @@
 import { type DeadLetter, failureOfVerdict } from '../../core/delivery.ts';
 import type { Failure } from '../../core/errors.ts';
 import { keyOrIdOf, type Message, validSequenceRefOf } from '../../core/message.ts';
-import { refuseUnreadable, settledGet, settledPut } from '../../core/records.ts';
+import { refuseUnreadable, settledGet, settledPut, versionOrAbsent } from '../../core/records.ts';
 import { lastFailureOf } from '../../dedup/retrying.ts';
 import { dedupIdOf } from '../../dedup/run.ts';
 import { cursorKeyOf } from '../../fifo/cursor.ts';
@@ -54,7 +54,7 @@ export async function recordDeadLetter(
       return false;
     const write = decideRecord(current, letter);
     if (!write) return false;
-    const put = await settledPut(parts, id, write, current?.version ?? 'absent', keepMs);
+    const put = await settledPut(parts, id, write, versionOrAbsent(current), keepMs);
     if (put.kind === 'applied') return current?.record.state !== 'dead';
     ({ current } = put);
   }

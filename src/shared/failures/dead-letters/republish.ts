@@ -1,4 +1,4 @@
-import { errorCodeOf, textOf } from '../../core/errors.ts';
+import { rethrowUnless, textOf } from '../../core/errors.ts';
 import { attribute, keyOrIdOf, type Message } from '../../core/message.ts';
 import { withoutSequence } from '../redrive/restore.ts';
 import { createSendNext, type SendNextParts } from '../redrive/send-next.ts';
@@ -42,7 +42,7 @@ export function createRepublish(parts: SendNextParts, finalTopic: string): Repub
       await parts.publisher.publish(topic, [message]);
       return undefined;
     } catch (error) {
-      if (errorCodeOf(error) !== 'REFUSED') throw error;
+      rethrowUnless(error, 'REFUSED');
       return textOf(error);
     }
   };

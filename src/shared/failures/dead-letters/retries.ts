@@ -12,7 +12,13 @@ import {
 import type { Lease } from '../../core/lease.ts';
 import { attribute, type Message, traceIdOf } from '../../core/message.ts';
 import type { Stored } from '../../core/ports.ts';
-import { isReadable, refuseUnreadable, settledGet, settledPut } from '../../core/records.ts';
+import {
+  isReadable,
+  refuseUnreadable,
+  settledGet,
+  settledPut,
+  versionOrAbsent,
+} from '../../core/records.ts';
 import type { DedupRecord } from '../../dedup/decide.ts';
 import { markingGivenUp } from '../../dedup/given-up.ts';
 import { decideRedrive, decideResend } from '../../dedup/redrive.ts';
@@ -91,7 +97,7 @@ async function claim(parts: RunParts, id: string): Promise<Claimed> {
     if (ahead) return setDue(parts, id, current, dueBehind(ahead, current.nowMs));
     const put = await settledPut(parts, id, record, current.version, record.keepMs);
     if (put.kind === 'applied') {
-      if (record.state === 'dead') return () => finish(parts, id, record);
+      if (record.state === 'dead') return () => reportEnd(parts, id, record);
       const lease = leaseOf(parts, { key: id, record, ...put, keepMs: record.keepMs });
       return () => run(parts, id, lease).finally(() => lease.drop());
     }
@@ -147,10 +153,10 @@ async function run(parts: RunParts, id: string, lease: Lease<DeadLetterRecord>):
       { id, ...parts.owner, key: record.key, result: verdict.reason },
       'retry succeeded',
     );
-  return finish(parts, id, { ...last, message: record.message });
+  return reportEnd(parts, id, { ...last, message: record.message });
 }
 
-async function finish(parts: RunParts, id: string, record: DeadLetterRecord): Promise<RunEnd> {
+async function reportEnd(parts: RunParts, id: string, record: DeadLetterRecord): Promise<RunEnd> {
   const { state, consumer, key, reason, detail, message } = record;
   if (state === 'dead' && message) {
     parts.meter.record('ptk.dead_letters', { consumer, reason });
@@ -182,8 +188,8 @@ async function verdictOfRetry(
     parts.handle(
       unnumbered,
       lazyContext(signal, {
-        source: 'deadLetter',
-        ordering: 'none',
+        deliverySource: 'deadLetter',
+        deliveryOrdering: 'none',
         original: message,
         ...(record.round > 0 && { round: record.round }),
       }),
@@ -230,7 +236,7 @@ async function freeKey(parts: RetryParts, record: DeadLetterRecord): Promise<Ver
     if (decision.kind === 'busy') return nack('inProgress', decision.retryAfterMs);
     if (decision.kind !== 'write') return undefined;
     const { write } = decision;
-    const put = await settledPut(keyParts, id, write, current?.version ?? 'absent', write.ttlMs);
+    const put = await settledPut(keyParts, id, write, versionOrAbsent(current), write.ttlMs);
     if (put.kind === 'applied') return undefined;
     ({ current } = put);
   }

@@ -1,8 +1,8 @@
-import { errorCodeOf, textOf } from '../../core/errors.ts';
+import { errorCodeOf, rethrowUnless, textOf } from '../../core/errors.ts';
 import { memoized } from '../../core/lazy.ts';
 import { attribute, type OutgoingMessage } from '../../core/message.ts';
 import type { Log, PayloadStore, Publisher, RecordStore, System } from '../../core/ports.ts';
-import { settledGet, settledPut } from '../../core/records.ts';
+import { settledGet, settledPut, versionOrAbsent } from '../../core/records.ts';
 import type { DedupRecord } from '../../dedup/decide.ts';
 import { createIdempotent } from '../../dedup/idempotent.ts';
 import { decideRedrive, decideResend, type Redrive } from '../../dedup/redrive.ts';
@@ -220,7 +220,7 @@ async function republish(
   try {
     await publisher.publish(topic, [isSequenceConsumed ? withoutSequence(message) : message]);
   } catch (error) {
-    if (errorCodeOf(error) !== 'REFUSED') throw error;
+    rethrowUnless(error, 'REFUSED');
     return left(textOf(error));
   }
   return { kind: 'run', note };
@@ -291,12 +291,12 @@ async function recordDecision(
       const verdict: RedriveOutcome = { kind: decision.runs ? 'run' : 'settled' };
       if (dryRun) return verdict;
       const { write } = decision;
-      const expected = current?.version ?? 'absent';
+      const expected = versionOrAbsent(current);
       const put = await settledPut(parts, documentId, write, expected, write.ttlMs);
       if (put.kind === 'applied') return verdict;
     }
   } catch (error) {
-    if (errorCodeOf(error) !== 'RECORD_UNREADABLE') throw error;
+    rethrowUnless(error, 'RECORD_UNREADABLE');
     return left(textOf(error));
   }
 }

@@ -1,4 +1,4 @@
-import { errorCodeOf, ToolkitError, textOf } from '../../core/errors.ts';
+import { errorCodeOf, rethrowUnless, ToolkitError, textOf } from '../../core/errors.ts';
 import { publishTombstone } from '../../core/forwarded-messages.ts';
 import { attribute, checkedKey, type OutgoingMessage } from '../../core/message.ts';
 import type { Log, Publisher, System } from '../../core/ports.ts';
@@ -67,7 +67,7 @@ export function createSendNext({ streams, publisher, system, log }: SendNextPart
       await streams.markPublished([{ entry, id: entryIdOf(entry), messageId }], retentionMs);
       return { kind: 'sent', stream, sequence };
     } catch (error) {
-      if (errorCodeOf(error) !== 'REFUSED') throw error;
+      rethrowUnless(error, 'REFUSED');
       await replaceWithTombstone(entry);
       return { kind: 'refused', why: textOf(error) };
     }

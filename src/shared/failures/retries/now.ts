@@ -52,7 +52,7 @@ export async function requestRetry(
       // be told to wait again.
       const ended = { ...record, rev: record.rev + 1, runId: given.system.randomId() };
       const put = await settledPut(keyParts, recordId, ended, version, record.ttlMs);
-      if (put.kind === 'lost') {
+      if (put.kind === 'outdated') {
         [current, seen] = [put.current, record.attempts];
         continue;
       }

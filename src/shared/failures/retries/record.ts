@@ -2,12 +2,13 @@ import type { Verdict } from '../../core/delivery.ts';
 import type { Message } from '../../core/message.ts';
 import type { Stored, Version } from '../../core/ports.ts';
 import {
+  type ConditionalWriteResult,
   firstRev,
   isLeased,
   isReadable,
   refuseUnreadable,
-  type Settled,
   settledPut,
+  versionOrAbsent,
 } from '../../core/records.ts';
 import { endOfWait, type Wait } from '../../core/wait.ts';
 import { storeMessage } from '../dead-letters/messages.ts';
@@ -55,7 +56,7 @@ export function updateRetry(
   id: string,
   { record, version }: Stored<RetryRecord>,
   change: Partial<RetryRecord>,
-): Promise<Settled<RetryRecord>> {
+): Promise<ConditionalWriteResult<RetryRecord>> {
   const write = { rev: record.rev + 1, runId: '', opId: parts.system.randomId() };
   return settledPut(parts, id, { ...record, ...change, ...write }, version, 'forever');
 }
@@ -133,7 +134,7 @@ export async function recordOnce(
     ),
   };
   const put = await settledPut(parts, id, record, 'absent', 'forever');
-  return { id, record, earlier: put.kind === 'lost' ? put.current : undefined };
+  return { id, record, earlier: put.kind === 'outdated' ? put.current : undefined };
 }
 
 /**
@@ -167,9 +168,15 @@ export async function recordCopy(parts: WaitParts, message: Message): Promise<vo
     isCopy: true,
   };
   for (let expected: Version | 'absent' = 'absent'; ; ) {
-    const put: Settled<RetryRecord> = await settledPut(parts, id, copy, expected, 'forever');
+    const put: ConditionalWriteResult<RetryRecord> = await settledPut(
+      parts,
+      id,
+      copy,
+      expected,
+      'forever',
+    );
     if (put.kind === 'applied' || (put.current && !isStaleCopy(put.current.record, nowMs))) return;
-    expected = put.current?.version ?? 'absent';
+    expected = versionOrAbsent(put.current);
   }
 }
 
@@ -183,7 +190,7 @@ export async function recordTimer(parts: WaitParts, stream: string, wait: Wait):
     // always replaced.
     if (current?.record.runId === '' && current.record.dueAtMs <= timer.dueAtMs)
       return { id, dueAtMs: current.record.dueAtMs };
-    const put = await settledPut(parts, id, timer, current?.version ?? 'absent', 'forever');
+    const put = await settledPut(parts, id, timer, versionOrAbsent(current), 'forever');
     if (put.kind === 'applied') return { id, dueAtMs: timer.dueAtMs };
     ({ current } = put);
   }

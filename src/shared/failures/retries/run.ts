@@ -1,4 +1,4 @@
-import { logDeadLetter } from '../../core/dead-letter-log.ts';
+import { publishDeadLetter } from '../../core/dead-letter-log.ts';
 import {
   anySignal,
   type DeliveryContext,
@@ -106,7 +106,7 @@ async function claim(parts: RunParts, id: string): Promise<Claimed> {
       agedFromMs,
     };
     const put = await settledPut(parts, id, claimed, version, 'forever');
-    if (put.kind === 'lost') {
+    if (put.kind === 'outdated') {
       if (!put.current?.record.isQueued) return true;
       ({ current } = put);
       continue;
@@ -139,7 +139,7 @@ async function run(parts: RunParts, id: string, lease: Lease<RetryRecord>): Prom
   if (isRefusal(verdict, parts.scope))
     return free(parts, lease, Math.floor(nowMs), record.checkFromMs);
   if (verdict.kind !== 'nack' || (record.isCopy && verdict.reason !== 'storeUnavailable'))
-    return { ...(await finish(parts, id, lease)), verdict };
+    return { ...(await removeFinished(parts, id, lease)), verdict };
   const schedule = rescheduledRetry(record, verdict, nowMs, parts.system.random());
   const dueAtMs = Math.round(nowMs + parts.limitDelay(id, record.rev, schedule.dueAtMs - nowMs));
   return {
@@ -172,7 +172,7 @@ async function check(
   dueAtMs: number,
 ): Promise<RunEnd> {
   const verdict = await verdictOfRun(parts, lease, true);
-  if (verdict.kind !== 'nack') return finish(parts, id, lease);
+  if (verdict.kind !== 'nack') return removeFinished(parts, id, lease);
   const freed = await free(parts, lease, dueAtMs, nextCheckMs(parts, lease.record(), verdict));
   // Its turn may have come during the check.
   return { ...freed, next: lease.record().isQueued ? id : undefined };
@@ -207,7 +207,11 @@ async function free(
   return due;
 }
 
-async function finish(parts: RunParts, id: string, lease: Lease<RetryRecord>): Promise<RunEnd> {
+async function removeFinished(
+  parts: RunParts,
+  id: string,
+  lease: Lease<RetryRecord>,
+): Promise<RunEnd> {
   const { store } = parts;
   const record = lease.record();
   await lease.drop();
@@ -232,8 +236,8 @@ async function verdictOfRun(
   const { message, isWhole } = await loadMessage(parts.payloads, record.message);
   const { failures, agedFromMs } = record;
   const context = lazyContext(signal, {
-    source: 'storedRetry',
-    ordering: orderingOf(message),
+    deliverySource: 'storedRetry',
+    deliveryOrdering: orderingOf(message),
     failures,
     agedFromMs,
     checkOnly,
@@ -243,14 +247,12 @@ async function verdictOfRun(
     : deadLetter('payloadMissing', 'its body is no longer stored');
   // Only the original becomes a dead letter, which also takes it off its subscription.
   if (verdict.kind !== 'deadLetter' || record.isCopy) return verdict;
-  const about = logIdsOf(message);
   try {
-    await parts.deadLetters.publish(message, verdict);
+    await publishDeadLetter(parts, message, verdict);
   } catch (error) {
-    parts.log.error({ ...about, reason: textOf(error) }, 'dead letter not published');
+    parts.log.error({ ...logIdsOf(message), reason: textOf(error) }, 'dead letter not published');
     // Protection: a stored retry is kept until its dead letter is saved.
     return nack('storeUnavailable');
   }
-  logDeadLetter(parts, message, verdict);
   return verdict;
 }

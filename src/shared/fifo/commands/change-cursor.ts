@@ -1,7 +1,8 @@
 import { textOf } from '../../core/errors.ts';
+import { logFailure } from '../../core/log-failure.ts';
 import { attribute } from '../../core/message.ts';
 import type { RecordStore, Stored } from '../../core/ports.ts';
-import { settledPut } from '../../core/records.ts';
+import { settledPut, versionOrAbsent } from '../../core/records.ts';
 import {
   type Cursor,
   commandedAt,
@@ -54,9 +55,7 @@ export async function wakeStream(context: CommandContext, stream: string): Promi
   if (parked && isNext)
     await parts
       .bring?.(parked)
-      .catch((error: unknown) =>
-        log.warn({ stream, reason: textOf(error) }, 'left to the next sweep'),
-      );
+      .catch(logFailure(log, 'warn', 'left to the next sweep', { stream }));
 }
 
 /** Whether messages are set aside under this name, unless a publisher has chosen it itself. */
@@ -95,7 +94,7 @@ export async function changeCursor(
   if (obstacle) return `stream ${stream} is held by a transaction: ${obstacle}`;
   const writeId = system.randomId();
   const changed = `stream ${stream} was changed by another process; try again`;
-  let expected = current?.version ?? 'absent';
+  let expected = versionOrAbsent(current);
   const put = (cursor: Cursor, into: RecordStore<Cursor> = store) =>
     settledPut({ ...context, store: into }, key, cursor, expected, 'forever');
   let held = freshCursor(0, 1);
@@ -110,7 +109,7 @@ export async function changeCursor(
       leaseMs: commandLeaseMs,
     };
     const claimed = await put(held);
-    if (claimed.kind === 'lost') {
+    if (claimed.kind === 'outdated') {
       // A worker whose transaction this command has ended records that failure in the cursor.
       const hasEnded = heldMs > 0 && store.endTransaction !== undefined;
       const isRepeated = hasEnded && isAtSamePosition(before, claimed.current?.record);
@@ -143,9 +142,9 @@ export async function changeCursor(
   const written = await put(write, store.beside({ unpark }));
   // If no response arrived and other processes have written since, it is unknown whether this
   // write was applied.
-  if (written.kind === 'lost' && (written.current?.record.rev ?? 0) > rev)
+  if (written.kind === 'outdated' && (written.current?.record.rev ?? 0) > rev)
     return `stream ${stream} was changed by another process, and this command may have taken effect before; check its status first`;
-  if (written.kind === 'lost') return changed;
+  if (written.kind === 'outdated') return changed;
   log.info(
     { consumer, stream, last: write.last, epoch: write.epoch, round: write.round },
     'stream changed by an operator',

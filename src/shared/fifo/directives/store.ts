@@ -1,4 +1,10 @@
-import { refuseUnreadable, type StoreParts, settledGet, settledPut } from '../../core/records.ts';
+import {
+  refuseUnreadable,
+  type StoreParts,
+  settledGet,
+  settledPut,
+  versionOrAbsent,
+} from '../../core/records.ts';
 import {
   type Directive,
   type DirectivesRecord,
@@ -36,7 +42,7 @@ export async function changeDirective(
       leaseMs: 0,
       subscriptions: [...all].map(([one, directive]) => ({ ...directive, name: one })),
     };
-    const expected = current?.version ?? 'absent';
+    const expected = versionOrAbsent(current);
     const put = await settledPut(parts, directivesKey, record, expected, 'forever');
     if (put.kind === 'applied') return { before, after };
   }

@@ -1,4 +1,9 @@
-import { type Context, extendContext, orderingOf, type Verdict } from '../../core/delivery.ts';
+import {
+  type DeliveryContext,
+  extendContext,
+  orderingOf,
+  type Verdict,
+} from '../../core/delivery.ts';
 import type { Cursor } from '../cursor.ts';
 import { readParked } from '../cursor-access.ts';
 import type { FifoLayer } from '../options.ts';
@@ -21,12 +26,15 @@ export const isLateMessage = (
 export async function runLateMessage(
   { dedup, log }: FifoLayer,
   { position: { stream, seq }, message }: Positioned,
-  context: Context,
+  context: DeliveryContext,
   round = 0,
 ): Promise<Verdict> {
   const verdict = await dedup.deliver(
     message,
-    extendContext(context, { ordering: orderingOf(message), ...(round > 0 && { round }) }),
+    extendContext(context, {
+      deliveryOrdering: context.deliveryOrdering ?? orderingOf(message),
+      ...(round > 0 && { round }),
+    }),
   );
   if (verdict.reason === 'processed')
     log.warn(
@@ -43,7 +51,7 @@ export async function runLateMessage(
 export async function runParkedLateMessage(
   layer: FifoLayer,
   position: StreamPosition,
-  context: Context,
+  context: DeliveryContext,
 ): Promise<Verdict | undefined> {
   const { store, deadLetters } = layer;
   const { cursor, parked: message, parkedVersion } = await readParked(layer, position);

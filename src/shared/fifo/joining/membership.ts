@@ -1,10 +1,16 @@
 import type { VerdictHandler } from '../../core/delivery.ts';
-import { textOf } from '../../core/errors.ts';
 import { lazy } from '../../core/lazy.ts';
+import { logFailure } from '../../core/log-failure.ts';
 import { encodeName } from '../../core/message.ts';
 import { shortName } from '../../core/names.ts';
 import type { Log } from '../../core/ports.ts';
-import { refuseUnreadable, type StoreParts, settledGet, settledPut } from '../../core/records.ts';
+import {
+  refuseUnreadable,
+  type StoreParts,
+  settledGet,
+  settledPut,
+  versionOrAbsent,
+} from '../../core/records.ts';
 import { markLagMs } from '../../outbox/options.ts';
 import {
   awaitingSuccessor,
@@ -98,7 +104,7 @@ export function createMembership(parts: MembershipParts) {
         subscriptions,
         ...(deleted.length > 0 && { deleted }),
       } as const;
-      const put = await settledPut(parts, key, record, current?.version ?? 'absent', 'forever');
+      const put = await settledPut(parts, key, record, versionOrAbsent(current), 'forever');
       if (put.kind !== 'applied') continue;
       lastListed = subscriptions;
       own = subscriptions.find(isOwn);
@@ -155,7 +161,7 @@ export function createMembership(parts: MembershipParts) {
       listed.map((one) =>
         isOwn(one) ? { ...one, existedMs: Math.min(one.existedMs, earliestMs) } : one,
       ),
-    ).catch((error: unknown) => log.debug({ reason: textOf(error) }, 'backlog not recorded'));
+    ).catch(logFailure(log, 'debug', 'backlog not recorded'));
   };
 
   const siblingsIn = (listed: readonly ConsumerSubscription[]) =>
@@ -198,10 +204,12 @@ export function createMembership(parts: MembershipParts) {
       if (!last || Math.abs(clock.nowMs() - last.atMs) >= answerMs)
         checks.set(name, {
           atMs: clock.nowMs(),
-          ended: replaceIfDeleted(name).catch((error: unknown) =>
-            log.warn(
-              { other: name, reason: textOf(error) },
+          ended: replaceIfDeleted(name).catch(
+            logFailure(
+              log,
+              'warn',
               'could not check whether another subscription of this consumer was deleted',
+              { other: name },
             ),
           ),
         });

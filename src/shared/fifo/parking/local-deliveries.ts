@@ -16,7 +16,7 @@ export type LocalDelivery = PendingDelivery & {
   readonly answer: Promise<Verdict>;
   /**
    * Waits for the delivery's turn. `taken`: a local run took the delivery and will settle it.
-   * `reread`: the cursor may have noteProgress. `over`: the wait timed out or was aborted.
+   * `reread`: the cursor may have moved. `over`: the wait timed out or was aborted.
    * @param slot is released during the wait
    */
   wait(waitMs: number, slot?: ReleasableSlot): Promise<'taken' | 'reread' | 'over'>;
@@ -169,6 +169,7 @@ export function createLocalDeliveries(
     if (!slot) waiting -= 1;
     delivery.isWoken = false;
     signal.removeEventListener('abort', stop);
+    // A run may take the delivery until this moment, however its sleep has ended.
     if (delivery.state === 'taken') return 'taken';
     delivery.state = 'deciding';
     if (slot) await slot.back();
@@ -181,7 +182,8 @@ export function createLocalDeliveries(
       const stream = streamOf(position.stream);
       const { promise: answer, resolve } = Promise.withResolvers<Verdict>();
       const receivedAtMs = clock.monotonicMs() - (context.heldMs?.() ?? 0);
-      const endsAtMs = receivedAtMs + (context.source === 'pull' ? extensionMs / 2 : requestRunMs);
+      const endsAtMs =
+        receivedAtMs + (context.deliverySource === 'pull' ? extensionMs / 2 : requestRunMs);
       const delivery: Entered = {
         position,
         message,

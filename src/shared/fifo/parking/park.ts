@@ -9,15 +9,17 @@ import type { Positioned } from '../stream-item.ts';
 import { deadLetterOfPassed, differsFromParked } from './conflicts.ts';
 
 /** @returns the message that was already parked at the position, which is kept */
-export function park(
+export async function park(
   { store, deliveries, clock, sweepAfterMs }: FifoLayer,
   { position, message }: Positioned,
   reason: ParkReason,
 ) {
   deliveries.noteParked(position);
-  return store
-    .park(parkedFor(position, message, reason, clock.nowMs(), sweepAfterMs))
-    .catch(unlessTooLarge);
+  try {
+    return await store.park(parkedFor(position, message, reason, clock.nowMs(), sweepAfterMs));
+  } catch (error) {
+    return unlessTooLarge(error);
+  }
 }
 
 /** Parks a message. @returns true if the message is too large, or another message has its position */

@@ -1,5 +1,5 @@
 import { BoundedCache } from '../../core/bounded-cache.ts';
-import { errorCodeOf, textOf } from '../../core/errors.ts';
+import { rethrowUnless, textOf } from '../../core/errors.ts';
 import type { Message } from '../../core/message.ts';
 import { settledGet, settledPut } from '../../core/records.ts';
 import { warnOnce } from '../../core/warn-once.ts';
@@ -101,5 +101,5 @@ export function createDuplicateCheck(layer: FifoLayer) {
 
 /** Such a record is reported when its message has its turn. */
 function skipUnreadable(error: unknown): void {
-  if (errorCodeOf(error) !== 'RECORD_UNREADABLE') throw error;
+  rethrowUnless(error, 'RECORD_UNREADABLE');
 }

@@ -61,7 +61,7 @@ export function createSweep(
     // stream's timer continues a long backlog.
     const hasTime = slots && only === undefined ? () => true : requestTimeLimit(clock);
     const mayContinue = () => (slots?.mayBegin?.() ?? true) && hasTime() && !signal.aborted;
-    const context = { signal };
+    const context = { signal, deliverySource: 'stream' } as const;
     if (only !== undefined) {
       await sweepStream({ stream: only, counts, context, mayContinue });
       return counts;

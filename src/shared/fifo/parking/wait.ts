@@ -62,7 +62,7 @@ export async function waitInMemory(
   };
   /** A push request would time out, and a worker that stops has no time either. */
   const mayOutlastHold = () =>
-    context.source === 'pull' && !layer.dedup.executor.isStopped() && mayKeepSlot();
+    context.deliverySource === 'pull' && !layer.dedup.executor.isStopped() && mayKeepSlot();
 
   for (let mustRead = false; ; ) {
     // A local run is likely to take this delivery, which saves the read of the cursor.

@@ -21,7 +21,7 @@ type Request = Positioned & {
   readonly runId: string;
   /** For how long a sweep has found the message waiting. */
   readonly waitingMs: number | undefined;
-  /** What happens to the message if no rare case applies. */
+  /** Previews the second stage, because some cases concern only an early or a runnable message. */
   decide(): TurnDecision;
 };
 
@@ -130,7 +130,8 @@ const unreachablePredecessor: RareCase = async (
     return 'reread';
   if (!current && (await continueForgotten(layer, position, message))) return 'reread';
   const result = await layer.passOver?.attempt(position, current, waitingMs);
-  return result === 'changed' ? 'moved' : { ...decision, isUndecided: result === 'undecided' };
+  if (result === 'undecided') return { ...decision, isUndecided: true };
+  return result === 'changed' ? 'moved' : undefined;
 };
 
 /** A replayed stream is still looking for its first replayed message. */

@@ -70,7 +70,7 @@ export function createReplayPreparation(parts: ReplayParts) {
       const write = reopenedForReplay(current, work, replay, system.randomId());
       if (!write) return;
       const put = await settledPut(records, id, write, current.version, write.ttlMs);
-      current = put.kind === 'lost' ? put.current : undefined;
+      current = put.kind === 'outdated' ? put.current : undefined;
     }
   };
 

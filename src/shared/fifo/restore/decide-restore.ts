@@ -230,7 +230,9 @@ export function needsDedupRecord(
 }
 
 export const withRestore = (cursor: Cursor, restore: CursorSource['restore']): Cursor =>
-  restore && cursor.source ? { ...cursor, source: { ...cursor.source, restore } } : cursor;
+  restore && cursor.source && restore !== cursor.source.restore
+    ? { ...cursor, source: { ...cursor.source, restore } }
+    : cursor;
 
 /**
  * Notes the restore by which another message replaces the started head. That head may have

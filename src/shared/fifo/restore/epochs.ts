@@ -81,7 +81,7 @@ export async function meetNewEpoch(
           untilMs,
         });
   if (!write) return 'waits';
-  if ((await writeCursor(layer, stream, write, current)).kind === 'lost') return 'changed';
+  if ((await writeCursor(layer, stream, write, current)).kind === 'outdated') return 'changed';
   const fields = { stream, epoch, before: cursor.epoch, last: cursor.last };
   if (write.epoch === epoch) {
     const hasExpired = own !== undefined && !write.source?.restore;
@@ -122,7 +122,7 @@ export async function confirmNewEpoch(
   if (typeof write !== 'object') return write;
   if (streamLeaseRemainingMs(current) > 0) return 'later';
   const put = await writeCursor(access, name.stream, write, current);
-  if (put.kind === 'lost') return 'later';
+  if (put.kind === 'outdated') return 'later';
   // A sweep finds a stream by its lowest message, which may have been postponed for the gap.
   await sweepSoon(access, name.stream);
   return parked;

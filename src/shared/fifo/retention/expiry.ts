@@ -1,6 +1,6 @@
 import { decodeName, encodeName, hash } from '../../core/message.ts';
 import type { RecordStore, System } from '../../core/ports.ts';
-import { refuseUnreadable, settledGet, settledPut } from '../../core/records.ts';
+import { refuseUnreadable, settledGet, settledPut, versionOrAbsent } from '../../core/records.ts';
 import { forEachConcurrently, withStoreTimeouts } from '../../core/time.ts';
 import { type Counter, isCounterOf, type RelayLease } from '../../outbox/decide.ts';
 import { withLedger } from '../../outbox/decide-source.ts';
@@ -95,8 +95,8 @@ export function createStreamExpiry<Transaction>(store: ExpiryStore<Transaction>,
     };
     // The progress is written first, which assigns the page to this process and lets deleted
     // streams continue. After a crash, the page waits for the next round.
-    const put = await settledPut(progress, key, record, current?.version ?? 'absent', 'forever');
-    if (put.kind === 'lost') return false;
+    const put = await settledPut(progress, key, record, versionOrAbsent(current), 'forever');
+    if (put.kind === 'outdated') return false;
     const expire = async (listed: Listed<R>) => {
       const stream = decodeName(listed.id.slice(prefix.length));
       if (stream && (await collection.hasEnded(stream, listed, untilMs)))

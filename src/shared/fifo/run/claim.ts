@@ -1,7 +1,7 @@
 import { errorCodeOf } from '../../core/errors.ts';
 import { Lease } from '../../core/lease.ts';
 import type { Stored } from '../../core/ports.ts';
-import { firstRev } from '../../core/records.ts';
+import { firstRev, versionOrAbsent } from '../../core/records.ts';
 import type { FreeClaim } from '../../core/timed-out-claims.ts';
 import { claimLeaseMs } from '../../dedup/decide.ts';
 import { inPhase, phaseOfRun } from '../../execution/decide.ts';
@@ -30,7 +30,7 @@ export const leaseRequestOf = (layer: FifoLayer, guardSeq: number): LeaseRequest
   nowMs: layer.clock.nowMs(),
   backOffMs: layer.plan.streamBackOffMs,
   maxAttempts: crashLimitOf(layer),
-  retriesBlockedAfter: layer.onPoison === 'retry' ? layer.maxAttempts : undefined,
+  retriesBlockedAfter: layer.onPoison === 'retry' ? layer.plan.streamAttempts : undefined,
 });
 
 /** @returns the stream's lease, or the cursor of the writer that came first */
@@ -47,7 +47,7 @@ export async function claimStream(
   });
   const put = await writeCursor(layer, stream, record, current).catch((error: unknown) => {
     if (errorCodeOf(error) === 'STORE_UNAVAILABLE')
-      layer.timedOutClaims.releaseIfApplied(key, record, current?.version ?? 'absent');
+      layer.timedOutClaims.releaseIfApplied(key, record, versionOrAbsent(current));
     throw error;
   });
   return put.kind === 'applied'
@@ -74,9 +74,12 @@ export const phaseOfNextRun = (layer: FifoLayer) =>
   layer.dedup.executor.phaseOfClaim(crashLimitOf(layer) === 1);
 
 /** Without claims on keys, the cursor counts crashes towards `dedup.maxAttempts` too. */
-export function crashLimitOf({ fencesByCursor, maxAttempts, plan }: FifoLayer): number {
-  const ofKey = (fencesByCursor && plan.keyAttempts) || maxAttempts;
-  return Math.min(ofKey, maxAttempts || ofKey);
+export function crashLimitOf({
+  fencesByCursor,
+  plan: { keyAttempts, streamAttempts },
+}: FifoLayer): number {
+  const ofKey = (fencesByCursor && keyAttempts) || streamAttempts;
+  return Math.min(ofKey, streamAttempts || ofKey);
 }
 
 /**

@@ -124,7 +124,10 @@ async function versionOf({ store }: FifoLayer, key: string, cursor: Cursor) {
   return found && isWrite(cursor, found.record) ? found.version : undefined;
 }
 
-/** Advances the cursor past the completed messages in a separate write. */
+/**
+ * Advances the cursor past the completed messages in a separate write. That write also parks the
+ * message that stopped the stream, if its action says so and the message can be parked.
+ */
 export async function commitCursor(
   layer: FifoLayer,
   group: Group,

@@ -7,7 +7,7 @@ import {
   type Verdict,
   verdictOfFailure,
 } from '../../core/delivery.ts';
-import { errorCodeOf, type Failure, ToolkitError, textOf } from '../../core/errors.ts';
+import { type Failure, rethrowUnless, ToolkitError, textOf } from '../../core/errors.ts';
 import { forwardedInOrder } from '../../core/forwarded-messages.ts';
 import type { Lease } from '../../core/lease.ts';
 import { keyOrIdOf, logIdsOf } from '../../core/message.ts';
@@ -82,11 +82,12 @@ export async function endUnsuccessful(
   const { message, position } = head;
   const restore =
     outcome.verdict.reason === 'conflict' ? await restoreBehindConflict(layer, head) : undefined;
+  const hasFailed = outcome.kind === 'failed';
   const attempt = head.attempts + 1;
   const policy = policyOf(plan, {
     outcome,
     message,
-    isExpiring: head.delivery && layer.isExpiring?.(message),
+    isExpiring: hasFailed && head.delivery && layer.isExpiring?.(message),
     stream: {
       seq: position.seq,
       attempt,
@@ -98,12 +99,15 @@ export async function endUnsuccessful(
   const { kind, verdict } = decideNext(outcome, attempt, policy, random);
   layer.dedup.executor.report(outcome, kind);
 
-  const hasFailed = outcome.kind === 'failed';
   const failure = failureOfVerdict(verdict);
   // Protection: a requested wait is not an attempt in a stream.
   const change = (cursor: Cursor) => (hasFailed ? failed(cursor, failure) : cursor);
-  const backOffMs = plan.streamBackOffMs?.(attempt);
-  const action = decideAction(plan, verdict, { hasFailed, blocks: kind === 'block', backOffMs });
+  const action = decideAction(plan, verdict, {
+    heldBy: 'run',
+    hasFailed,
+    blocks: kind === 'block',
+    attempt,
+  });
   if (action.kind === 'nack' || action.kind === 'park')
     // Protection: a stream stops at a message that waits.
     return { kind: 'stops', action, change };
@@ -121,7 +125,7 @@ export async function endUnsuccessful(
   const retry = policy.backOff
     ? nackWithWait(waitFor(Math.max(backOffAfter(policy.backOff, attempt, random), 1_000)))
     : nack('failed');
-  return { kind: 'stops', action: decideAction(plan, retry, { hasFailed }), change };
+  return { kind: 'stops', action: decideAction(plan, retry, { heldBy: 'run', hasFailed }), change };
 }
 
 /** Replaces the handler if the stream is diverted, or if the message has no attempt left. */
@@ -177,7 +181,7 @@ const divert = (layer: FifoLayer, head: Head, { publisher, topic }: Lane) =>
     publisher
       .publish(topic, [forwardedInOrder(head.message, keyOrIdOf(head.message))])
       .catch((error: unknown) => {
-        if (errorCodeOf(error) !== 'REFUSED') throw error;
+        rethrowUnless(error, 'REFUSED');
         const detail = `${topic}: ${textOf(error)}`;
         return layer.deadLetters.publish(head.message, {
           kind: 'deadLetter',
@@ -212,7 +216,7 @@ function blockOrDivert(layer: FifoLayer, head: Head, action: Action, failure: Fa
   };
   if (wasBlocked) return stop;
   layer.telemetry.count('ptk.fifo.blocked', { reason: 'attempts' });
-  const fields = { ...logFieldsOf(head), attempts: layer.maxAttempts };
+  const fields = { ...logFieldsOf(head), attempts: layer.plan.streamAttempts };
   if (typeof onPoison !== 'object') {
     log.error(fields, 'stream blocked');
     return stop;

@@ -67,8 +67,8 @@ export const isPlaceholder = ({ lease }: Group, { message }: StreamItem): boolea
   isRedrivenForOther(lease.record(), message);
 
 /** False if the stream is diverted, or the message has no attempt left. */
-export const mayRun = ({ maxAttempts }: FifoLayer, { attempts, blocked }: HeadState): boolean =>
-  blocked?.lane === undefined && !hasExhaustedAttempts(attempts, maxAttempts);
+export const mayRun = ({ plan }: FifoLayer, { attempts, blocked }: HeadState): boolean =>
+  blocked?.lane === undefined && !hasExhaustedAttempts(attempts, plan.streamAttempts);
 
 /**
  * Takes a group's messages in order until one stops the stream.

@@ -87,7 +87,8 @@ export async function runStream(
     return [
       // Protection: a replay uses new dedup keys.
       lazyContext(() => anySignal(context.signal, lease.signal()), {
-        ordering: 'stream',
+        deliverySource: 'stream',
+        deliveryOrdering: 'stream',
         fence: lease.record().rev,
         attempt: index === 0 ? attempts + 1 : 1,
         scope: item.delivery?.context.scope,
@@ -99,7 +100,7 @@ export async function runStream(
         hasOneAttempt: crashLimitOf(layer) === 1,
         // The cursor counts only the crashes of its head. After an operator's command, that message
         // has a new attempt.
-        runsOnce: layer.maxAttempts === 1 && isBatched && commanded < item.position.seq,
+        runsOnce: layer.plan.streamAttempts === 1 && isBatched && commanded < item.position.seq,
         cursor: completions.turnOf(item),
       },
     ];

@@ -4,11 +4,12 @@ import {
   notHandled,
   type VerdictHandler,
 } from '../../core/delivery.ts';
-import { ToolkitError, textOf } from '../../core/errors.ts';
+import { ToolkitError } from '../../core/errors.ts';
+import { logFailure } from '../../core/log-failure.ts';
 import { attribute, type Message } from '../../core/message.ts';
 import { type Options, readOptions } from '../../core/options.ts';
 import type { RecordStore } from '../../core/ports.ts';
-import { settledPut } from '../../core/records.ts';
+import { settledPut, versionOrAbsent } from '../../core/records.ts';
 import { withTimeout } from '../../core/time.ts';
 import {
   type DedupRecord,
@@ -156,7 +157,7 @@ export function transactionalFifoWith<Transaction>(
         { failure: thrown?.failure, retrying },
         system.clock.nowMs(),
       );
-      await settledPut(records, documentId, released, marker?.version ?? 'absent', claim.ttlMs);
+      await settledPut(records, documentId, released, versionOrAbsent(marker), claim.ttlMs);
     };
     const [outcome = notStarted] = await layer.dedup.executor
       .run([stepRun.job], slot, step.transaction)
@@ -175,11 +176,8 @@ export function transactionalFifoWith<Transaction>(
   /** Keeps an outcome until its message is at the head of the stream. */
   const keepUnsuccessful = ({ item, record }: StepRun, outcome: Outcome): void => {
     item.unsuccessful = async () => {
-      await record?.(outcome).catch((error: unknown) =>
-        log.warn(
-          { key: item.work?.key, reason: textOf(error) },
-          'attempt not recorded under its key',
-        ),
+      await record?.(outcome).catch(
+        logFailure(log, 'warn', 'attempt not recorded under its key', { key: item.work?.key }),
       );
       return outcome;
     };

@@ -4,7 +4,7 @@ import type {
   CursorRow,
   ParkedRow,
 } from '../../backends/store/inspection.ts';
-import { errorCodeOf } from '../../core/errors.ts';
+import { rethrowUnless } from '../../core/errors.ts';
 import { shortName } from '../../core/names.ts';
 import type { Stored } from '../../core/ports.ts';
 import { dedupIdOf } from '../../dedup/run.ts';
@@ -35,7 +35,7 @@ export const checkedCursor = (
 
 /** A cursor that this version cannot read must not hide the others. */
 export function unlessUnreadable(error: unknown): undefined {
-  if (errorCodeOf(error) !== 'RECORD_UNREADABLE') throw error;
+  rethrowUnless(error, 'RECORD_UNREADABLE');
 }
 
 /**

@@ -1,4 +1,4 @@
-import { textOf } from '../../core/errors.ts';
+import { logFailure } from '../../core/log-failure.ts';
 import { attribute, consumerIn, decodeName, encodeName } from '../../core/message.ts';
 import { shortName } from '../../core/names.ts';
 import { isLeased, isReadable, settledGet, settledPut } from '../../core/records.ts';
@@ -137,9 +137,5 @@ export async function continueWork(
   }
 
   for (const owner of owners.values())
-    await parts
-      .wake?.(owner)
-      .catch((error: unknown) =>
-        log.warn({ ...owner, reason: textOf(error) }, 'wake-up not created'),
-      );
+    await parts.wake?.(owner).catch(logFailure(log, 'warn', 'wake-up not created', owner));
 }

@@ -1,5 +1,5 @@
 import type { StoredEntry } from '../../backends/store/rows.ts';
-import { errorCodeOf, textOf } from '../../core/errors.ts';
+import { rethrowUnless, textOf } from '../../core/errors.ts';
 import { tombstoneFor } from '../../core/forwarded-messages.ts';
 import { memoized } from '../../core/lazy.ts';
 import {
@@ -148,7 +148,7 @@ export function createPublisherErasure(parts: PublisherParts, selection: Selecti
     unpack(payloads, packedOf(record)).then(
       ({ attributes }) => attributes,
       (error: unknown) => {
-        if (errorCodeOf(error) !== 'PAYLOAD_MISSING') throw error;
+        rethrowUnless(error, 'PAYLOAD_MISSING');
         return {};
       },
     );

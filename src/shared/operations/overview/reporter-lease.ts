@@ -1,5 +1,5 @@
 import type { RecordStore, System, Version } from '../../core/ports.ts';
-import { settledGet } from '../../core/records.ts';
+import { settledGet, versionOrAbsent } from '../../core/records.ts';
 import { withTimeout } from '../../core/time.ts';
 import type { RelayLease } from '../../outbox/decide.ts';
 import { reporterKey, reporterLeaseMs, reporterWaitMs } from './decide-reporter.ts';
@@ -24,7 +24,7 @@ export function createReporterLease(store: RecordStore<RelayLease>, system: Syst
       leaseMs: reporterLeaseMs,
     } as const;
     held = undefined;
-    const put = store.put(reporterKey, record, expected?.version ?? 'absent', keepMs);
+    const put = store.put(reporterKey, record, versionOrAbsent(expected), keepMs);
     const result = await withTimeout(system.clock, storeTimeoutMs, 'put', put);
     if ('version' in result && runId !== '') held = { version: result.version, rev: record.rev };
   };

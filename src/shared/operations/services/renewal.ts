@@ -1,6 +1,6 @@
 import type { Registration, ServiceRecord } from '../../backends/store/services.ts';
 import type { RecordStore, Stored, System } from '../../core/ports.ts';
-import { isReadable, settledGet } from '../../core/records.ts';
+import { isReadable, settledGet, versionOrAbsent } from '../../core/records.ts';
 import { withTimeout } from '../../core/time.ts';
 import type { WorkerActivity } from './activity.ts';
 import {
@@ -112,7 +112,7 @@ export function createRenewal(
       const record = { v: 1, rev, runId: group, ...own, ...reported } as const;
       const keepMs = registrationRetentionMs(own);
       // The counts of a write with an unknown outcome are dropped, so that none is added twice.
-      const put = store.put(key, record, expected?.version ?? 'absent', keepMs);
+      const put = store.put(key, record, versionOrAbsent(expected), keepMs);
       const result = await withTimeout(clock, storeTimeoutMs, 'put', put);
       if ('version' in result) {
         written = { version: result.version, record };

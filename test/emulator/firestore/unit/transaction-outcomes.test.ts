@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import { manualTime } from '../../../../src/emulator/core/time.ts';
 import {
+  type CommitResult,
   createTransactions,
-  type Outcome,
 } from '../../../../src/emulator/firestore/transactions.ts';
 
-const committed: Outcome = {
+const committed: CommitResult = {
   kind: 'committed',
   response: { writeResults: [], commitTime: { seconds: '1', nanos: 0 } },
 };

@@ -1,5 +1,6 @@
 import type { Pool, PoolClient } from 'pg';
 import { textOf } from '../../../core/errors.ts';
+import { logFailure } from '../../../core/log-failure.ts';
 import type { Clock, Log } from '../../../core/ports.ts';
 import { withTimeout } from '../../../core/time.ts';
 import type { Row } from './driver.ts';
@@ -50,9 +51,7 @@ export function createCanceller(own: Pool, clock: Clock, log: Log) {
     cancelMarked(comment: string): void {
       own
         .query(cancelMarked, [comment])
-        .catch((error: unknown) =>
-          log.warn({ reason: textOf(error) }, 'could not cancel a statement that has timed out'),
-        );
+        .catch(logFailure(log, 'warn', 'could not cancel a statement that has timed out'));
     },
     /** Whether the server confirms promptly that the process still runs its transaction. */
     isAlive: ({ pid, started }: Backend): Promise<boolean> =>

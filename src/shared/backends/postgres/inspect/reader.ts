@@ -1,4 +1,4 @@
-import { errorCodeOf, malformed } from '../../../core/errors.ts';
+import { malformed, rethrowUnless } from '../../../core/errors.ts';
 import { tryParseJson } from '../../../core/json.ts';
 import { consumerIn, encodeName } from '../../../core/message.ts';
 import { afterNames } from '../../../core/names.ts';
@@ -168,7 +168,7 @@ export function readable<R>(table: Table<R>, row: Row | undefined): Found<R> | u
   try {
     return table.found(row);
   } catch (error) {
-    if (errorCodeOf(error) !== 'RECORD_UNREADABLE') throw error;
+    rethrowUnless(error, 'RECORD_UNREADABLE');
     return undefined;
   }
 }

@@ -1,4 +1,5 @@
 import { errorCodeOf, invalid, textOf } from '../../../core/errors.ts';
+import { logFailure } from '../../../core/log-failure.ts';
 import type { Store } from '../../store/store.ts';
 import { postgresStoreError, serverFault, sqlStateOf } from '../decide.ts';
 import type { Server } from '../server.ts';
@@ -43,11 +44,11 @@ export async function migrate(
   const neededCount = all.findLastIndex(({ change }) => change === undefined) + 1;
   if (version < latestVersion) await upgrade(all.slice(0, neededCount), patient);
   await upgrade(all.slice(neededCount), { tries: optionalTries, onProgress }).catch(
-    (error: unknown) =>
-      server.log.warn(
-        { reason: textOf(error) },
-        'the Postgres schema is usable, but lacks optional changes: run "npx pubsub-toolkit migrate"',
-      ),
+    logFailure(
+      server.log,
+      'warn',
+      'the Postgres schema is usable, but lacks optional changes: run "npx pubsub-toolkit migrate"',
+    ),
   );
 }
 

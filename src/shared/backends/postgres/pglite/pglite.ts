@@ -1,4 +1,4 @@
-import { textOf } from '../../../core/errors.ts';
+import { logFailure } from '../../../core/log-failure.ts';
 import { callsIn } from '../../../outbox/transaction-calls.ts';
 import type { DatabaseParts, OpenedStore } from '../../store/database.ts';
 import {
@@ -100,9 +100,7 @@ export function pgliteDriver<Client extends PGliteTransaction>(
       const started = sessions
         .transaction(({ script }) => script(`LISTEN "${channel}"`))
         .then(() => onPayload(undefined))
-        .catch((error: unknown) =>
-          log.warn({ reason: textOf(error) }, 'LISTEN has failed, so new work is found by polling'),
-        );
+        .catch(logFailure(log, 'warn', 'LISTEN has failed, so new work is found by polling'));
       listening = { started, stop };
     },
     async close() {
