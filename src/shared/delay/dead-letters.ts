@@ -1,17 +1,16 @@
 import { type DeadLetter, verdictOfError } from '../core/delivery.ts';
 import { textOf } from '../core/errors.ts';
 import { publishTombstone, tombstoneOfReceived } from '../core/forwarded-messages.ts';
+import { logFailure } from '../core/log-failure.ts';
 import { attribute, type Message, type OutgoingMessage } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
 import { messageToRelease, withoutInstructions } from './attributes.ts';
 import { fired, isActive } from './decide.ts';
-import type { ReadTask, Released, ReleaseParts } from './dispatch.ts';
+import type { ReadTask, Released, ReleaseParts, ResolvedReleaseParts } from './dispatch.ts';
 import { getEntry, putEntry } from './entries.ts';
 import type { DelayRecord } from './ledger.ts';
 import { unpack } from './payloads.ts';
 import { createNextHopTask, instructionsOf, isTaskId, type LedgerRef } from './tasks.ts';
-
-type StoredParts = ReleaseParts & { readonly storeTimeoutMs: number };
 
 /** Converts a permanent error to a dead-letter verdict, and rethrows any other error. */
 export function finalVerdictOf(error: unknown): DeadLetter {
@@ -71,7 +70,7 @@ const followedAfterMs = 60_000;
  * @param isBusy another dispatch is releasing the message
  */
 export async function lastAttempt(
-  parts: StoredParts,
+  parts: ResolvedReleaseParts,
   task: ReadTask,
   error: unknown,
   isBusy: boolean,
@@ -102,7 +101,7 @@ export async function lastAttempt(
 
 /** The task's ledger entry, if its message is still waiting for this task. */
 async function currentEntry(
-  parts: StoredParts,
+  parts: ResolvedReleaseParts,
   { id, incarnation, generation }: LedgerRef,
 ): Promise<Stored<DelayRecord> | undefined> {
   const entry = await getEntry(parts, id);
@@ -130,11 +129,9 @@ async function exhausted(
   // A concurrent dispatch may still publish the message with its sequence number.
   if (!isBusy)
     await publishDelayTombstone(parts, task.body?.target, letter, 'attempts').catch(
-      (failure: unknown) =>
-        parts.log.error(
-          { task: task.id, reason: textOf(failure) },
-          'could not publish the tombstone of a dead letter',
-        ),
+      logFailure(parts.log, 'error', 'could not publish the tombstone of a dead letter', {
+        task: task.id,
+      }),
     );
   return { kind: 'deadLettered', reason: 'attempts' };
 }

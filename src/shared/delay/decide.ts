@@ -12,6 +12,7 @@ import {
 } from '../core/message.ts';
 import { shortName } from '../core/names.ts';
 import type { Recurrence, Stored } from '../core/ports.ts';
+import { withAttributes } from '../outbox/decide.ts';
 import { contentOf } from './attributes.ts';
 import {
   type DelayRecord,
@@ -238,8 +239,7 @@ export function keptSequenceOf(
     [attribute.epoch]: String(seqRef.epoch),
     [attribute.sequence]: String(seqRef.sequence),
   };
-  const isSameContent =
-    instr.content === contentOf({ ...message, attributes: { ...message.attributes, ...place } });
+  const isSameContent = instr.content === contentOf(withAttributes(message, place));
   const isKept =
     state === 'pending'
       ? isSameContent ||

@@ -1,7 +1,9 @@
 import type { DeadLetterReason } from '../core/delivery.ts';
+import type { Options } from '../core/options.ts';
 import type { Calendar, DeadLetters, Meter, RecordStore } from '../core/ports.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import type { DelayServices } from './entries.ts';
+import type { delayOptions } from './options.ts';
 import type { readTask } from './tasks.ts';
 
 export type ReleaseParts = DelayServices & {
@@ -14,6 +16,8 @@ export type ReleaseParts = DelayServices & {
   /** Called for each published message, with its lateness. */
   readonly onPublished?: (latenessMs: number) => void;
 };
+
+export type ResolvedReleaseParts = ReleaseParts & Options<typeof delayOptions>;
 
 /** A task as it was dispatched. */
 export type DispatchedTask = {

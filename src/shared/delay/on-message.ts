@@ -23,6 +23,7 @@ import type { PayloadStore, RecordStore, Scheduler } from '../core/ports.ts';
 import { pause } from '../core/time.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import { createIdempotent } from '../dedup/idempotent.ts';
+import { withAttributes } from '../outbox/decide.ts';
 import {
   allowedTarget,
   contentOf,
@@ -219,11 +220,8 @@ export function createDelay(parts: DelayParts): VerdictHandler {
         'loop',
         `the message passed delay functions too often; it comes round from ${target}`,
       );
-    const attributes = {
-      ...outgoing.attributes,
-      ...(pass > 1 && { [attribute.delayPasses]: String(pass) }),
-    };
-    await publisher.publish(target, [{ ...outgoing, attributes }]);
+    const passes = pass > 1 ? { [attribute.delayPasses]: String(pass) } : {};
+    await publisher.publish(target, [withAttributes(outgoing, passes)]);
     return ack('processed');
   };
 

@@ -27,7 +27,13 @@ import {
   queueFor,
   recurring,
 } from './decide.ts';
-import type { DispatchedTask, ReadTask, Released, ReleaseParts } from './dispatch.ts';
+import type {
+  DispatchedTask,
+  ReadTask,
+  Released,
+  ReleaseParts,
+  ResolvedReleaseParts,
+} from './dispatch.ts';
 import {
   createEntryTask,
   getEntry,
@@ -56,9 +62,7 @@ const ttlSeconds = 32 * 86_400;
 const maxPayloadBytes = 20_000_000;
 
 /** The release dependencies, with resolved options and helpers. */
-type Releasing = ReleaseParts & {
-  readonly leaseMs: number;
-  readonly storeTimeoutMs: number;
+type Releasing = ResolvedReleaseParts & {
   /** Runs the work of a task once, under its name. */
   readonly once: Idempotent;
   readonly published: (dueAtMs: number) => void;

@@ -6,7 +6,7 @@ import type { Entry } from './decide.ts';
 import type { Carrying } from './numbering.ts';
 import type { StreamStore } from './store.ts';
 
-type CarryingParts = {
+export type CarryingParts = {
   readonly streams: StreamStore;
   readonly clock: Clock;
   readonly log: Log;

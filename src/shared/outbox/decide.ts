@@ -158,7 +158,7 @@ type NumberingRules = {
   readonly origin?: Origin | undefined;
 };
 
-const counterOf = (state: CounterState | undefined): Counter | undefined =>
+export const counterOf = (state: CounterState | undefined): Counter | undefined =>
   state && 'counter' in state ? state.counter : undefined;
 
 /**

@@ -1,7 +1,7 @@
 import { exponentialBackOff } from '../core/back-off.ts';
 import { ToolkitError } from '../core/errors.ts';
 import { forEachConcurrently, pause } from '../core/time.ts';
-import { type Entry, isAfter, type Position } from './decide.ts';
+import { counterOf, type Entry, isAfter, type Position } from './decide.ts';
 import {
   createStreamRelay,
   emptyTurn,
@@ -68,9 +68,9 @@ export function createOutboxFlush(given: RelayParts, own: OwnEntries) {
    * epoch that the stream never reaches.
    */
   const reachable = async (stream: string, last: Position) => {
-    const { state } = await streams.look(stream, []);
-    return 'counter' in state && state.counter.epoch < last.epoch
-      ? { epoch: state.counter.epoch, seq: state.counter.next - 1 }
+    const counter = counterOf((await streams.look(stream, [])).state);
+    return counter && counter.epoch < last.epoch
+      ? { epoch: counter.epoch, seq: counter.next - 1 }
       : last;
   };
 
@@ -97,9 +97,9 @@ export function createOutboxFlush(given: RelayParts, own: OwnEntries) {
   const flushUnordered = async ({ signal, turns, onProgress }: Flush): Promise<void> => {
     const startMs = clock.monotonicMs();
     const listed = streams.pendingUnordered && own.listed?.()?.unorderedIds;
-    const pendingOf = async (accepts: (pending: PendingEntry) => boolean, limit: number) =>
-      (listed && (await streams.pendingUnordered?.([...ids].slice(0, limit)))) ??
-      streams.dueUnordered(clock.nowMs() + horizonMs, limit, accepts);
+    const pendingOf = async (accepts: (pending: PendingEntry) => boolean) =>
+      (listed && (await streams.pendingUnordered?.([...ids].slice(0, entriesAtOnce)))) ??
+      streams.dueUnordered(clock.nowMs() + horizonMs, entriesAtOnce, accepts);
     // Entries that are written from now on are left out, or a busy process would never finish.
     const ids = new Set<string>(listed);
     const collectId = (pending: PendingEntry) => {
@@ -107,9 +107,9 @@ export function createOutboxFlush(given: RelayParts, own: OwnEntries) {
       // Accepting none reads all pages, and keeps no body in memory.
       return false;
     };
-    if (!listed) await pendingOf(collectId, entriesAtOnce);
+    if (!listed) await pendingOf(collectId);
     for (let waits = 0; ids.size > 0 && !signal.aborted; ) {
-      const pending = await pendingOf(({ id }) => ids.has(id), entriesAtOnce);
+      const pending = await pendingOf(({ id }) => ids.has(id));
       if (pending.length === 0 && listed) {
         for (const id of [...ids].slice(0, entriesAtOnce)) ids.delete(id);
         continue;

@@ -13,13 +13,7 @@ import { withStoreClock, withStoreTimeouts } from '../core/time.ts';
 import { isCounterOf, withAttributes } from './decide.ts';
 import { delayedBefore, isOutdated, lateOf, withLate, withLedger } from './decide-source.ts';
 import { outboxOptions } from './options.ts';
-import type { OriginReads } from './origin.ts';
-import type { StreamStore } from './store.ts';
-
-type Stores<Transaction> = {
-  readonly streams: StreamStore<Transaction>;
-  readonly streamRecords: OriginReads<Transaction>;
-};
+import type { SourceStores } from './origin.ts';
 
 /**
  * Updates the `ptk-source` of messages that are published about a week or more after their
@@ -28,7 +22,7 @@ type Stores<Transaction> = {
  */
 export function withCurrentSources<Transaction>(
   publisher: Publisher,
-  store: Stores<Transaction>,
+  store: SourceStores<Transaction>,
   system: System,
 ): Publisher {
   const { clock } = withStoreClock(store.streams, system);

@@ -6,6 +6,7 @@ import {
   type CounterState,
   carriedBy,
   carries,
+  counterOf,
   type Entry,
   isForOtherTopic,
   isSetBack,
@@ -245,11 +246,11 @@ export function createNumbering(parts: NumberingParts) {
       const isRace = failure === undefined && tries % fullLookEvery !== 0;
       const seen = await lookAfter(stream, rest, state, isRace);
       // The entry under such a key belongs to the message for the stream's own topic.
-      refuse(seen.state, (one) => 'counter' in seen.state && isForOtherTopic(seen.state, [], one));
+      refuse(seen.state, (one) => isForOtherTopic(seen.state, [], one));
       if (isDirect) {
         // The counter shows the last commit of this call. Those before it can no longer be applied:
         // they started from an older version.
-        const isApplied = 'counter' in seen.state && seen.state.counter.runId === runId;
+        const isApplied = counterOf(seen.state)?.runId === runId;
         if (planned && isApplied) return ended(planned.entries);
         continue;
       }

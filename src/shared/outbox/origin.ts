@@ -40,12 +40,14 @@ export interface OriginReads<Transaction> {
   hasPending(stream: string, transaction?: Transaction): Promise<boolean>;
 }
 
+/** The parts of a store that know which messages of a stream are late. */
+export type SourceStores<Transaction> = {
+  readonly streams: StreamStore<Transaction>;
+  readonly streamRecords: OriginReads<Transaction>;
+};
+
 type OriginParts<Transaction> = {
-  readonly store: {
-    readonly streams: StreamStore<Transaction>;
-    readonly streamRecords: OriginReads<Transaction>;
-    readonly relayLeases: RecordStore<RelayLease>;
-  };
+  readonly store: SourceStores<Transaction> & { readonly relayLeases: RecordStore<RelayLease> };
   readonly system: System;
   readonly log: Log;
   readonly retentionDays: number | undefined;
@@ -62,9 +64,6 @@ export function createOrigin<Transaction>(parts: OriginParts<Transaction>) {
   const { clock } = withStoreClock(store.streams, system);
   const relays = { store: store.relayLeases, system, storeTimeoutMs };
   const timed = withStoreTimeouts(store.streamRecords, clock, storeTimeoutMs);
-  /** A transaction has its own time limit, and its statements must not be abandoned. */
-  const readsIn = (transaction: Transaction | undefined) =>
-    transaction === undefined ? timed : store.streamRecords;
   let known: { readonly origin: Origin; atMs: number } | undefined;
   let reading: Promise<Origin> | undefined;
   let unsaved: Pick<OriginRecord, 'origin' | 'sinceMs'> | undefined;
@@ -77,7 +76,7 @@ export function createOrigin<Transaction>(parts: OriginParts<Transaction>) {
   const remember = ({ origin: id = '', sinceMs, restoredMs }: Partial<OriginRecord>) => {
     const origin = { id, sinceMs, restoredAtMs: restoredMs, retentionDays };
     known = { origin, atMs: clock.nowMs() };
-    return known.origin;
+    return origin;
   };
 
   /** Creates the record if it is absent, and applies a change. */
@@ -161,7 +160,8 @@ export function createOrigin<Transaction>(parts: OriginParts<Transaction>) {
       if (!('counter' in state) || !state.counter.source) return state;
       const { counter } = state;
       let { source } = state.counter;
-      const reads = readsIn(transaction);
+      // A transaction has its own time limit, and its statements must not be abandoned.
+      const reads = transaction === undefined ? timed : store.streamRecords;
       const { ledgerKeys, readsOutbox } = planChecks(source, clock.nowMs());
       if (ledgerKeys.length > 0) {
         const entries = await reads.delays(ledgerKeys, transaction);

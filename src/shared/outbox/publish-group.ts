@@ -1,7 +1,9 @@
 import { type BisectStep, bisect } from '../core/bisect.ts';
 import { errorCodeOf, ToolkitError, textOf } from '../core/errors.ts';
-import type { Clock, Log, Publisher } from '../core/ports.ts';
+import { logFailure } from '../core/log-failure.ts';
+import type { Publisher } from '../core/ports.ts';
 import { withTimeout } from '../core/time.ts';
+import type { CarryingParts } from './carrying.ts';
 import type { Entry } from './decide.ts';
 import {
   isPermanentPublishError,
@@ -9,18 +11,10 @@ import {
   publishTombstoneFor,
   requestsOf,
 } from './publishing.ts';
-import { endRejected, type KeepRejected } from './rejected.ts';
-import type { StreamStore } from './store.ts';
+import { endRejected, type KeepsRejected } from './rejected.ts';
 
-type Parts = {
-  readonly streams: StreamStore;
-  readonly publisher: Publisher;
-  readonly clock: Clock;
-  readonly log: Log;
-  readonly handoffMs: number;
-  readonly isDirect: boolean;
-  readonly keepRejected?: KeepRejected | undefined;
-};
+type Parts = CarryingParts &
+  KeepsRejected & { readonly publisher: Publisher; readonly isDirect: boolean };
 
 /**
  * Publishes entries in their order, one request at a time. A refused request is bisected down to
@@ -62,12 +56,12 @@ export async function publishInOrder(
         outcomes.set(entry.key, new ToolkitError(code, why, error));
       }
       if (isDirect && isPermanentPublishError(error))
-        await publishTombstoneFor(parts, first).catch((reason: unknown) => {
-          log.error(
-            { stream: first.stream, seq: first.seq, reason: textOf(reason) },
-            'a number was not given back to its stream',
-          );
-        });
+        await publishTombstoneFor(parts, first).catch(
+          logFailure(log, 'error', 'a number was not given back to its stream', {
+            stream: first.stream,
+            seq: first.seq,
+          }),
+        );
     }
     return 'done';
   };

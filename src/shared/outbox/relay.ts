@@ -18,6 +18,7 @@ import { outboxOptions } from './options.ts';
 import { slowMs } from './publishing.ts';
 import {
   createStreamRelay,
+  emptyTurn,
   type RelayParts,
   type RelayTurn,
   relayUnordered,
@@ -257,7 +258,7 @@ function createRounds(
    */
   let from: string | undefined;
   const atWork = new Map<string | symbol, Promise<void>>();
-  const nothing = { published: 0, failed: 0, dead: 0, streams: 0, held: 0, own: 0, isLeft: false };
+  const nothing = { ...emptyTurn(), streams: 0, held: 0, own: 0 };
   /** The totals of the turns that finished since the last round ended. */
   let done = { ...nothing };
 

@@ -1,5 +1,6 @@
 import { invalid, ToolkitError, textOf } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
+import { logFailure } from '../core/log-failure.ts';
 import { withGuardedObservers } from '../core/observers.ts';
 import { readOptions } from '../core/options.ts';
 import type { RecordStore } from '../core/ports.ts';
@@ -253,8 +254,11 @@ export function createRuntimeSequencer<Transaction>(
       const messageId = outcomes.get(entry.key);
       return typeof messageId === 'string' ? [{ entry, id: entryIdOf(entry), messageId }] : [];
     });
-    const unmarked = (error: unknown) =>
-      log.warn({ reason: textOf(error) }, 'not marked as published; the relay will publish copies');
+    const unmarked = logFailure(
+      log,
+      'warn',
+      'not marked as published; the relay will publish copies',
+    );
     if (marks.length > 0) void watched(watched(mark(marks).catch(unmarked), recording));
   };
 
