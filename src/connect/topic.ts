@@ -1,4 +1,5 @@
-import { type Invalid, schemaRule, validated } from '../runtime/consume/validation.ts';
+import type { Invalid } from '../runtime/consume/schema-paths.ts';
+import { schemaRule, validated } from '../runtime/consume/validation.ts';
 import type { Outgoing } from '../runtime/context/message.ts';
 import { checkTopicName } from '../runtime/context/resources.ts';
 import type { Runtime } from '../runtime/runtime.ts';

@@ -1,7 +1,6 @@
 import { lazy, memoized } from '../../shared/core/lazy.ts';
-import { encodeName, fullSubscriptionName } from '../../shared/core/message.ts';
+import { fullSubscriptionName } from '../../shared/core/message.ts';
 import { hasSink, shortName } from '../../shared/core/names.ts';
-import { isReadable, settledGet } from '../../shared/core/records.ts';
 import { keyOfSetting } from '../../shared/dedup/keys/keys.ts';
 import {
   createDeadLetterCommands,
@@ -24,13 +23,14 @@ import type { RunningSubscription } from '../consume/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { deadLetterPartsOf } from '../context/dead-letters.ts';
 import { redrivePartsOf } from './redrive.ts';
+import { recordedSubscriptions } from './subscription-projects.ts';
 
 /**
  * Opens the commands for stored dead letters. A retry starts at once if one of `subscriptions` owns
  * it.
  */
-export const deadLetterCommandsOf = <Transaction>(
-  context: RuntimeContext<Transaction>,
+export const deadLetterCommandsOf = (
+  context: RuntimeContext,
   subscriptions: ReadonlySet<RunningSubscription>,
 ) =>
   lazy(async () => {
@@ -81,21 +81,13 @@ export const registrationOf = (
     .filter(({ name, service }) => fullSubscriptionName(name, service.project) === source)
     .sort((a, b) => b.lastSeenAtMs - a.lastSeenAtMs)[0];
 
-function createRetrier<Transaction>(
-  context: RuntimeContext<Transaction>,
-  parts: DeadLetterParts,
-): Retrier {
+function createRetrier(context: RuntimeContext, parts: DeadLetterParts): Retrier {
   const { resources, broker } = context;
   const registry = lazy(() => context.registry());
 
-  const subscriptionsOf = memoized(async (consumer: string) => {
-    const { record } =
-      (await settledGet(
-        { ...parts, store: (await context.store()).consumers },
-        encodeName(consumer, 'the consumer'),
-      )) ?? {};
-    return record && isReadable(record) ? record.subscriptions : [];
-  });
+  const subscriptionsOf = memoized((consumer: string) =>
+    recordedSubscriptions(context, consumer, parts.storeTimeoutMs),
+  );
 
   const currentSubscription = memoized(
     async (consumer: string, subscription: string, source: string): Promise<string> => {

@@ -4,13 +4,13 @@ import { isNotFound } from '../../shared/core/not-found.ts';
 import { withTimeout } from '../../shared/core/time.ts';
 import type { EraseParts } from '../../shared/operations/erase/erase.ts';
 import type { ConsumerRemovalParts } from '../../shared/operations/erase/remove-consumer.ts';
+import type { WakeDelays } from '../background/wake-ups.ts';
 import type { RunningSubscription } from '../consume/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';
-import type { RuntimeDelays } from '../delays/delays.ts';
 import { wakeSubscription } from './wake-subscription.ts';
 
-type Parts<Transaction> = RuntimeContext<Transaction> & {
-  readonly delays: RuntimeDelays<Transaction>;
+type Parts = RuntimeContext & {
+  readonly delays: WakeDelays;
   readonly subscriptions: ReadonlySet<RunningSubscription>;
   pubsub(): Promise<Pick<PubSub, 'topic'>>;
 };
@@ -18,9 +18,7 @@ type Parts<Transaction> = RuntimeContext<Transaction> & {
 const lookUpMs = 30_000;
 
 /** The dependencies of `eraseMessages` and `removeConsumer`. @throws STORE_UNAVAILABLE */
-export async function removalPartsOf<Transaction>(
-  runtime: Parts<Transaction>,
-): Promise<EraseParts & ConsumerRemovalParts> {
+export async function removalPartsOf(runtime: Parts): Promise<EraseParts & ConsumerRemovalParts> {
   const { system, log, broker, publisher, resources, config } = runtime;
   const startedAtMs = system.clock.monotonicMs();
   const [store, registry] = await Promise.all([runtime.store(), runtime.registry()]);
@@ -34,7 +32,7 @@ export async function removalPartsOf<Transaction>(
   };
 
   return {
-    store: store as EraseParts['store'],
+    store,
     system,
     log,
     publisher,

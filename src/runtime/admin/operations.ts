@@ -12,20 +12,20 @@ import type { FifoCommandParts } from '../../shared/fifo/commands/context.ts';
 import type { StartAt } from '../../shared/fifo/cursor.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import { diagnoseStream } from '../../shared/operations/diagnosis/read-stream.ts';
+import type { WakeDelays } from '../background/wake-ups.ts';
 import type { RunningSubscription } from '../consume/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { deadLettersOf, loggingDeadLetters } from '../context/dead-letters.ts';
 import { withFields } from '../context/log.ts';
-import type { RuntimeDelays } from '../delays/delays.ts';
 import { createBulkCommands } from './blocked-streams.ts';
 import { type RedriveRequest, runRedrive } from './redrive.ts';
 import { sourcesOf } from './sources.ts';
 import { wakeSubscription } from './wake-subscription.ts';
 
 /** Operator commands, used by `connect`, the CLI and the console. */
-export function createOperations<Transaction>(
-  context: RuntimeContext<Transaction>,
-  delays: RuntimeDelays<Transaction>,
+export function createOperations(
+  context: RuntimeContext,
+  delays: WakeDelays,
   running: ReadonlySet<RunningSubscription>,
 ) {
   const { broker, publisher, resources, system, log } = context;

@@ -32,8 +32,8 @@ export type RedriveRequest = RedriveSelection &
   };
 
 /** Publishes dead letters again, or drops them. */
-export async function runRedrive<Transaction>(
-  context: RuntimeContext<Transaction>,
+export async function runRedrive(
+  context: RuntimeContext,
   given: RedriveRequest,
 ): Promise<RedriveCounts> {
   const { consumer, keyOf, deadLetterTopic: topic, ...request } = given;
@@ -47,8 +47,8 @@ export async function runRedrive<Transaction>(
   return redrive({ ...request, ...parts, deadLetters, stored: deadLetters.stored });
 }
 
-export async function redrivePartsOf<Transaction>(
-  context: RuntimeContext<Transaction>,
+export async function redrivePartsOf(
+  context: RuntimeContext,
   consumer: string,
   keyOf: KeyOf | undefined,
 ): Promise<Omit<AcceptParts, 'deadLetters' | 'as' | 'dryRun'>> {

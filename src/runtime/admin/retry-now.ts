@@ -4,10 +4,10 @@ import { checkedKey } from '../../shared/core/message.ts';
 import { checkedOptions, is } from '../../shared/core/option-checks.ts';
 import type { RetryNowRequest, RetryNowResult } from '../../shared/failures/retries/decide-now.ts';
 import { requestRetry } from '../../shared/failures/retries/now.ts';
+import type { WakeDelays } from '../background/wake-ups.ts';
 import { waitPartsOf } from '../consume/retries.ts';
 import type { RunningSubscription } from '../consume/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';
-import type { RuntimeDelays } from '../delays/delays.ts';
 import { wakeSubscription } from './wake-subscription.ts';
 
 const isName = (name: unknown) => typeof name === 'string' && name !== '';
@@ -29,9 +29,9 @@ const atNextPass =
  * @returns a function that
  * @throws INVALID_SETTINGS, MALFORMED_MESSAGE, STORE_UNAVAILABLE
  */
-export function createRetryNow<Transaction>(
-  context: RuntimeContext<Transaction>,
-  delays: RuntimeDelays<Transaction>,
+export function createRetryNow(
+  context: RuntimeContext,
+  delays: WakeDelays,
   subscriptions: ReadonlySet<RunningSubscription>,
 ): (request: RetryNowRequest) => Promise<RetryNowResult> {
   const { log } = context;

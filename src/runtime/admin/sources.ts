@@ -10,11 +10,8 @@ import type { Sources } from '../../shared/operations/diagnosis/sources.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { RuntimeDelays } from '../delays/delays.ts';
 
-type Parts<Transaction> = Pick<
-  RuntimeContext<Transaction>,
-  'config' | 'store' | 'redis' | 'system' | 'resolvedSettings'
-> & {
-  readonly delays: Pick<RuntimeDelays<Transaction>, 'services'>;
+type Parts = Pick<RuntimeContext, 'config' | 'store' | 'redis' | 'system' | 'resolvedSettings'> & {
+  readonly delays: Pick<RuntimeDelays<unknown>, 'services'>;
 };
 
 /**
@@ -24,10 +21,7 @@ type Parts<Transaction> = Pick<
  * for its topics and pauses
  * @throws STORE_UNAVAILABLE
  */
-export async function sourcesOf<Transaction>(
-  parts: Parts<Transaction>,
-  own?: Partial<Limits>,
-): Promise<Sources> {
+export async function sourcesOf(parts: Parts, own?: Partial<Limits>): Promise<Sources> {
   const { config, system } = parts;
   const { tuning, settings } = config;
   const [store, resolved] = await Promise.all([
@@ -45,7 +39,7 @@ export async function sourcesOf<Transaction>(
     return (await parts.delays.services()).scheduler;
   };
   return {
-    store: store as Sources['store'],
+    store,
     clock: system.clock,
     ...(config.keyStore === 'redis' && {
       redis: {

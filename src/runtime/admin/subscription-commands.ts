@@ -1,5 +1,6 @@
 import { factsOf } from '../../shared/backends/transports/subscription.ts';
 import { invalid, ToolkitError, textOf } from '../../shared/core/errors.ts';
+import { logFailure } from '../../shared/core/log-failure.ts';
 import { fullSubscriptionName } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { forEachConcurrently, pause, withStoreTimeouts } from '../../shared/core/time.ts';
@@ -17,10 +18,10 @@ import { fifoOptions } from '../../shared/fifo/options.ts';
 import { replayRefusalOf, replayWaitsOf, seekMarginMs } from '../../shared/fifo/replay/decide.ts';
 import { functionKindOf, kindOfName } from '../../shared/operations/services/decide-function.ts';
 import type { RegisteredSubscription } from '../../shared/operations/services/registry.ts';
+import type { WakeDelays } from '../background/wake-ups.ts';
 import { takesProductionPaths } from '../config/emulation.ts';
 import type { RunningSubscription } from '../consume/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';
-import type { RuntimeDelays } from '../delays/delays.ts';
 import { pauseRefusalOf } from './decide-pause.ts';
 import { checkProject, pubsubNameOf } from './subscription-projects.ts';
 import { wakeSubscription } from './wake-subscription.ts';
@@ -54,9 +55,9 @@ const ignoresCommands = ({ activity, status }: RegisteredSubscription): boolean 
   !activity && status !== 'down';
 
 /** The commands for a whole subscription, used by `connect`, the CLI and the console. */
-export function createSubscriptionCommands<Transaction>(
-  context: RuntimeContext<Transaction>,
-  delays: RuntimeDelays<Transaction>,
+export function createSubscriptionCommands(
+  context: RuntimeContext,
+  delays: WakeDelays,
   running: ReadonlySet<RunningSubscription>,
 ) {
   const { broker, resources, system, log } = context;
@@ -131,13 +132,10 @@ export function createSubscriptionCommands<Transaction>(
   const wake = async (subscription: string, consumers: readonly string[]): Promise<boolean> => {
     const woken = consumers.map((consumer) =>
       wakeSubscription(context, delays, running, { consumer, subscription }).catch(
-        (error: unknown) => {
-          log.debug({ subscription, reason: textOf(error) }, 'wake-up not created');
-          return false;
-        },
+        logFailure(log, 'debug', 'wake-up not created', { subscription }),
       ),
     );
-    return !(await Promise.all(woken)).includes(false);
+    return (await Promise.all(woken)).every(Boolean);
   };
 
   /** @throws INVALID_SETTINGS */

@@ -16,26 +16,32 @@ import { compareProjects, projectOf, unverifiedProjectWarning } from './decide-p
 // Registrations, directives and stored work identify a subscription by its short name. These
 // functions recover its project, so that a command never reaches a namesake in another project.
 
-type Parts<Transaction> = Pick<
-  RuntimeContext<Transaction>,
-  'config' | 'store' | 'system' | 'registry' | 'resources'
->;
+type Parts = Pick<RuntimeContext, 'config' | 'store' | 'system' | 'registry' | 'resources'>;
 
 const storeTimeoutMs = fifoOptions.storeTimeoutMs.default;
+
+/** The subscriptions in a consumer's record; none if the record is absent or unreadable. */
+export async function recordedSubscriptions(
+  { store, system }: Parts,
+  consumer: string,
+  storeTimeoutMs: number,
+) {
+  const parts = { store: (await store()).consumers, system, storeTimeoutMs };
+  const { record } = (await settledGet(parts, encodeName(consumer, 'the consumer'))) ?? {};
+  return record && isReadable(record) ? record.subscriptions : [];
+}
 
 /**
  * The full names that a consumer has recorded for a short name.
  * @param topic narrows the result to the subscriptions of this topic, if there are any
  */
-async function recordedNames<Transaction>(
-  { store, system }: Parts<Transaction>,
+async function recordedNames(
+  parts: Parts,
   consumer: string,
   short: string,
   topic?: string,
 ): Promise<string[]> {
-  const parts = { store: (await store()).consumers, system, storeTimeoutMs };
-  const { record } = (await settledGet(parts, encodeName(consumer, 'the consumer'))) ?? {};
-  const recorded = record && isReadable(record) ? record.subscriptions : [];
+  const recorded = await recordedSubscriptions(parts, consumer, storeTimeoutMs);
   const named = recorded.filter(({ name }) => shortName(name) === short);
   const ofTopic = named.filter((one) => one.topic === topic);
   return (ofTopic.length > 0 ? ofTopic : named).map(({ name }) => name);
@@ -47,8 +53,8 @@ async function recordedNames<Transaction>(
  * projects are ignored, because a database may be a copy of another project's database.
  * @throws STORE_UNAVAILABLE
  */
-export async function pubsubNameOf<Transaction>(
-  parts: Parts<Transaction>,
+export async function pubsubNameOf(
+  parts: Parts,
   { consumer, name, service, topic }: RegisteredSubscription,
 ): Promise<string> {
   if (service.project !== parts.config.projectId) return name;
@@ -60,15 +66,15 @@ export async function pubsubNameOf<Transaction>(
 
 /** Reads the retention of a registered subscription in the project that has the subscription. */
 export const retentionReaderOf =
-  <Transaction>(parts: Parts<Transaction>): ReadRetention =>
+  (parts: Parts): ReadRetention =>
   async (registered) =>
     parts.resources.retentionMs(
       fullSubscriptionName(await pubsubNameOf(parts, registered), registered.service.project),
     );
 
 /** The full names that a consumer's workers may have for a subscription; none if unknown. */
-async function consumedNames<Transaction>(
-  parts: Parts<Transaction>,
+async function consumedNames(
+  parts: Parts,
   given: string,
   registered: RegisteredSubscription | undefined,
 ): Promise<string[]> {
@@ -92,8 +98,8 @@ async function consumedNames<Transaction>(
  * project decides between several consumers
  * @throws INVALID_SETTINGS, STORE_UNAVAILABLE, SERVICE_UNAVAILABLE
  */
-export async function checkProject<Transaction>(
-  parts: Parts<Transaction>,
+export async function checkProject(
+  parts: Parts,
   running: Iterable<RunningSubscription>,
   given: string,
 ): Promise<{ readonly warning?: string; readonly consumer?: string | undefined }> {
@@ -141,8 +147,8 @@ const checkedBeforeReading = 100;
  * letters themselves, because they outlive their workers and can be imported from any project.
  * @throws INVALID_SETTINGS, STORE_UNAVAILABLE
  */
-export async function checkDeadLetterProject<Transaction>(
-  context: RuntimeContext<Transaction>,
+export async function checkDeadLetterProject(
+  context: RuntimeContext,
   given: string | undefined,
   selection: DeadLetterSelection,
   purpose: 'read' | 'change',

@@ -1,10 +1,10 @@
 import { fullSubscriptionName } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import type { RetryOwner } from '../../shared/failures/dead-letters/store.ts';
+import type { WakeDelays } from '../background/wake-ups.ts';
 import { createWakeUps } from '../background/wake-ups.ts';
 import type { RunningSubscription } from '../consume/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';
-import type { RuntimeDelays } from '../delays/delays.ts';
 import { endpointOf } from '../transports/push-subscription.ts';
 import { pubsubNameOf } from './subscription-projects.ts';
 
@@ -13,9 +13,9 @@ import { pubsubNameOf } from './subscription-projects.ts';
  * a request, so it is sent a wake-up, through its registered queues unless this process names any.
  * @returns whether the work starts at once
  */
-export async function wakeSubscription<Transaction>(
-  context: RuntimeContext<Transaction>,
-  delays: RuntimeDelays<Transaction>,
+export async function wakeSubscription(
+  context: RuntimeContext,
+  delays: WakeDelays,
   running: ReadonlySet<RunningSubscription>,
   { consumer, subscription }: RetryOwner,
 ): Promise<boolean> {

@@ -5,8 +5,8 @@ import type { RuntimeContext } from '../context/context.ts';
 export const expireEveryMs = 60_000;
 
 /** Deletes expired rows, in a database that does not do so itself. */
-export function expirySource<Transaction>(
-  { store, system: { clock }, log }: Pick<RuntimeContext<Transaction>, 'store' | 'system' | 'log'>,
+export function expirySource(
+  { store, system: { clock }, log }: Pick<RuntimeContext, 'store' | 'system' | 'log'>,
   batchesInPass: number,
 ): DueSource {
   const pass = async () => (await store.current()?.expire?.()) ?? false;

@@ -22,8 +22,8 @@ const collectionWaitMs = 5_000;
 const collectedWithinMs = 3 * reporterLeaseMs;
 const closeWaitMs = 1_000;
 
-type Parts<Transaction> = Pick<
-  RuntimeContext<Transaction>,
+type Parts = Pick<
+  RuntimeContext,
   'config' | 'userMeter' | 'store' | 'storeSetup' | 'system' | 'log'
 >;
 
@@ -32,8 +32,8 @@ type Parts<Transaction> = Pick<
  * decides when: its collections start the reads. Any other meter gets the values from a timer.
  * Ticks serve both. Times are by the wall clock, which runs while a process is frozen.
  */
-export function createGauges<Transaction>(
-  { config, userMeter, store, storeSetup, system, log }: Parts<Transaction>,
+export function createGauges(
+  { config, userMeter, store, storeSetup, system, log }: Parts,
   readStats: () => Promise<FullStats>,
 ) {
   const { clock } = system;

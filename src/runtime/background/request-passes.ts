@@ -31,8 +31,8 @@ export type PassParts = {
  * The stored work of a receiver: retries, retried dead letters and parked messages. It runs only
  * within requests.
  */
-export function createRequestPasses<Transaction>(
-  context: RuntimeContext<Transaction>,
+export function createRequestPasses(
+  context: RuntimeContext,
   consuming: SubscriptionConsumer,
   { slots, wakes, shared }: PassParts,
 ) {

@@ -1,7 +1,6 @@
 import { shortName } from '../../shared/core/names.ts';
 import { withTimeout } from '../../shared/core/time.ts';
 import { warnOnce } from '../../shared/core/warn-once.ts';
-import type { Sources } from '../../shared/operations/diagnosis/sources.ts';
 import { readStats } from '../../shared/operations/overview/read-stats.ts';
 import type { FullStats } from '../../shared/operations/overview/stats.ts';
 import type { RegisteredSubscription } from '../../shared/operations/services/registry.ts';
@@ -31,12 +30,12 @@ function withOwnActivity(
 }
 
 /** The stats of the database. @throws STORE_UNAVAILABLE */
-export async function statsOf<Transaction>(
-  { store, registry, registration, system, log }: RuntimeContext<Transaction>,
+export async function statsOf(
+  { store, registry, registration, system, log }: RuntimeContext,
   running: Iterable<Running>,
 ): Promise<FullStats> {
   const read = async () => {
-    const sources = { store: (await store()) as Sources['store'], clock: system.clock };
+    const sources = { store: await store(), clock: system.clock };
     // A subscription that has just started may not be registered yet.
     await registration.renewed();
     const registered = await registry();

@@ -27,8 +27,8 @@ function messageRetentionsOf(subscriptions: Subscriptions): Map<string, number> 
 }
 
 /** Deletes idle counters, and the idle cursors of the consumers that this process runs. */
-export function streamExpirySource<Transaction>(
-  { store, system, log }: Pick<RuntimeContext<Transaction>, 'store' | 'system' | 'log'>,
+export function streamExpirySource(
+  { store, system, log }: Pick<RuntimeContext, 'store' | 'system' | 'log'>,
   retentionDays: number,
   subscriptions: Subscriptions,
 ): DueSource {

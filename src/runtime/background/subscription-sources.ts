@@ -25,8 +25,8 @@ const registerAgainMs = 60_000;
  * Lists and starts the due work of a subscription. Stored retries, and the work of the subscriptions
  * that it may replace, join the list once there is a database.
  */
-export function startSubscriptionSources<Transaction>(
-  context: RuntimeContext<Transaction>,
+export function startSubscriptionSources(
+  context: RuntimeContext,
   consuming: SubscriptionConsumer,
   transport: Transport,
 ) {

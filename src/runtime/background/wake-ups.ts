@@ -14,11 +14,14 @@ export type WakeUps = ReturnType<typeof createWakeUps>;
 
 const clockTimeoutMs = 10_000;
 
+/** What a wake-up needs of the runtime's delays. */
+export type WakeDelays = Pick<RuntimeDelays<unknown>, 'services' | 'client'>;
+
 type WakeParts = {
   readonly subscription: string;
   /** The receiver's own URL, if it is known. */
   readonly endpoint: () => Promise<TaskEndpoint | undefined>;
-  readonly delays: Pick<RuntimeDelays<unknown>, 'services' | 'client'>;
+  readonly delays: WakeDelays;
   readonly timers: WakeTimers | undefined;
   /** Queues that are known to exist, to use in place of this process's own. */
   readonly queues?: readonly string[] | undefined;
@@ -28,8 +31,8 @@ type WakeParts = {
  * Creates the Cloud Tasks that call a receiver when its stored work is due: at its push endpoint,
  * or else at the release service.
  */
-export function createWakeUps<Transaction>(
-  context: RuntimeContext<Transaction>,
+export function createWakeUps(
+  context: RuntimeContext,
   { subscription, endpoint, delays, timers, queues: given }: WakeParts,
 ) {
   const { config, resources, log } = context;

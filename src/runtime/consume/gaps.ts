@@ -11,10 +11,7 @@ const delaysPerKey = 100;
  * Where a consumer looks up a missing sequence number: the outbox, and for a delayed message the
  * delay ledger.
  */
-export function gapsOf<Transaction>(
-  { system }: Pick<RuntimeContext, 'system'>,
-  store: Store<Transaction>,
-) {
+export function gapsOf({ system }: Pick<RuntimeContext, 'system'>, store: Store<unknown>) {
   const delayOf: NonNullable<Gaps['delayOf']> = async (
     { stream, epoch, seq },
     { key, dueAtMs },

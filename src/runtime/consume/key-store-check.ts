@@ -9,8 +9,8 @@ import type { ConsumerConfig } from './layers.ts';
  * is not queried, since a program with Redis may have none.
  * @param isNew whether this process has just created the subscription
  */
-export async function warnIfKeyStoreChanged<Transaction>(
-  { config, redis, system, log }: RuntimeContext<Transaction>,
+export async function warnIfKeyStoreChanged(
+  { config, redis, system, log }: RuntimeContext,
   { name: consumer, mode }: ConsumerConfig,
   isNew: boolean,
 ): Promise<void> {

@@ -74,10 +74,7 @@ type LayerOptions = Omit<KeyLayerOptions, 'strategy'> & {
 };
 
 /** @throws INVALID_SETTINGS */
-function transactionsOf<Transaction>(
-  store: Store<Transaction>,
-  settings: TransactionSettings = {},
-) {
+function transactionsOf(store: Store<unknown>, settings: TransactionSettings = {}) {
   if (store.transactionsFor) return store.transactionsFor(settings);
   const { isolation } = settings;
   if (isolation === undefined) return store;
@@ -87,8 +84,8 @@ function transactionsOf<Transaction>(
 }
 
 /** Puts the commit strategy of a consumer in front of its executor. @throws INVALID_SETTINGS */
-export async function keyLayerOf<Transaction>(
-  context: RuntimeContext<Transaction>,
+export async function keyLayerOf(
+  context: RuntimeContext,
   { name: consumer, mode, keys, lease, dedup, transactionSettings }: ResolvedConsumer,
   executor: Executor,
   { batch, retryNow, ...more }: LayerOptions,
@@ -145,10 +142,10 @@ export async function keyLayerOf<Transaction>(
 }
 
 /** Adds the ordering layer, if the consumer has one. @throws INVALID_SETTINGS */
-export async function createConsumer<Transaction>(
-  context: RuntimeContext<Transaction>,
+export async function createConsumer(
+  context: RuntimeContext,
   { name, lease, fifo }: ConsumerConfig,
-  { parts, keys, batches, inStream }: Awaited<ReturnType<typeof keyLayerOf<Transaction>>>,
+  { parts, keys, batches, inStream }: Awaited<ReturnType<typeof keyLayerOf>>,
   deadLetters: DeadLetterRoute,
 ): Promise<Consumer> {
   if (!fifo) return keys.deliver;

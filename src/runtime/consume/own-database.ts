@@ -15,9 +15,9 @@ import type { RuntimeContext } from '../context/context.ts';
 const maxOrigins = 100;
 
 /** What a consumer's own database knows about its streams, apart from their cursors. */
-export function ownDatabaseOf<Transaction>(
+export function ownDatabaseOf(
   { system }: Pick<RuntimeContext, 'system'>,
-  store: Store<Transaction>,
+  store: Store<unknown>,
   consumer: string,
 ): OwnDatabase {
   const storeTimeoutMs = fifoOptions.storeTimeoutMs.default;

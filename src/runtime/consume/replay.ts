@@ -9,8 +9,8 @@ import { ownDatabaseOf } from './own-database.ts';
 const storeTimeoutMs = fifoOptions.storeTimeoutMs.default;
 
 /** Connects the preparation of replayed messages to a consumer's stores. */
-export function replayPreparationOf<Transaction>(
-  context: RuntimeContext<Transaction>,
+export function replayPreparationOf(
+  context: RuntimeContext,
   { name: consumer, fifo }: Pick<ConsumerConfig, 'name' | 'fifo'>,
   keys: KeyLayer,
 ) {

@@ -7,14 +7,12 @@ import {
   shortestRetention,
 } from '../../shared/failures/dead-letters/decide.ts';
 
-export type IsExpiring = (message: Message, hasFailed: boolean) => boolean;
-
 export type Expiry = {
   /**
    * Whether a nacked message must become a dead letter, because its subscription is about to delete
    * it.
    */
-  readonly isExpiring: IsExpiring;
+  readonly isExpiring: (message: Message, hasFailed: boolean) => boolean;
   /**
    * Whether a failed message must be stored, because the retention is unknown and may end before
    * the next delivery.

@@ -46,8 +46,8 @@ type Start = (parts: WaitParts) => RetryListener;
 const timeouts = { storeTimeoutMs: storeTimeout('STORE_TIMEOUT_MS') };
 
 /** Opens the store. */
-export async function waitPartsOf<Transaction>(
-  context: RuntimeContext<Transaction>,
+export async function waitPartsOf(
+  context: RuntimeContext,
   dedup?: RetryRules['dedup'],
 ): Promise<Omit<WaitParts, 'owner'>> {
   const { config, system, log } = context;
@@ -68,10 +68,7 @@ export async function waitPartsOf<Transaction>(
 }
 
 /** Stores the messages of a subscription that must wait, and runs them when they are due. */
-export function createRetries<Transaction>(
-  context: RuntimeContext<Transaction>,
-  rules: RetryRules,
-) {
+export function createRetries(context: RuntimeContext, rules: RetryRules) {
   const { owner, plan, mayExpire, dedup } = rules;
   const { config, system, log, meter, storeSetup } = context;
   let { hasDatabase } = rules;

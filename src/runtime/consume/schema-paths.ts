@@ -8,36 +8,36 @@ import type { SchemaIssue, StandardSchema } from './standard-schema.ts';
 const maxPaths = 5;
 const maxSegments = 12;
 
-/** The paths of some issues, such as `$.items[2].price, $.balances.*`. */
-export function pathsOf(
+export type Invalid = {
+  /** The paths of the issues, such as `$.items[2].price, $.balances.*`. */
+  readonly paths: string;
+  /**
+   * Adds the first reason to each path: `$.total (must be a number)`. Only publishers get the
+   * reasons.
+   */
+  explain(): string;
+};
+
+export function describeIssues(
   schema: StandardSchema,
   issues: readonly SchemaIssue[],
   value: unknown,
-): string {
+): Invalid {
   const isShown = nameTestOf(schema);
-  return listOf(
-    [...new Set(Array.from(issues, ({ path = [] }) => pathOf(path, value, isShown)))],
-    (path) => path,
-  );
-}
-
-/** Like `pathsOf`, with the first reason for each path: `$.total (must be a number)`. */
-export function pathsWithReasonsOf(
-  schema: StandardSchema,
-  issues: readonly SchemaIssue[],
-  value: unknown,
-): string {
-  const isShown = nameTestOf(schema);
-  const byPath = Map.groupBy(issues, ({ path = [] }) => pathOf(path, value, isShown));
-  return listOf([...byPath], ([path, [issue]]) => {
-    const reason = issue && reasonOf(issue, value, isShown);
-    return reason ? `${path} (${reason})` : path;
-  });
-}
-
-function listOf<Item>(items: readonly Item[], describe: (item: Item) => string): string {
-  const more = items.length > maxPaths ? ` and ${items.length - maxPaths} more` : '';
-  return `${items.slice(0, maxPaths).map(describe).join(', ') || '$'}${more}`;
+  const byPath = [...Map.groupBy(issues, ({ path = [] }) => pathOf(path, value, isShown))];
+  const listed = byPath.slice(0, maxPaths);
+  const more = byPath.length > maxPaths ? ` and ${byPath.length - maxPaths} more` : '';
+  const listOf = (texts: readonly string[]): string => `${texts.join(', ') || '$'}${more}`;
+  return {
+    paths: listOf(listed.map(([path]) => path)),
+    explain: () =>
+      listOf(
+        listed.map(([path, [issue]]) => {
+          const reason = issue && reasonOf(issue, value, isShown);
+          return reason ? `${path} (${reason})` : path;
+        }),
+      ),
+  };
 }
 
 function pathOf(path: NonNullable<SchemaIssue['path']>, value: unknown, isShown: NameTest): string {

@@ -1,3 +1,4 @@
+import { longestRetentionSeconds } from '../../shared/backends/google/safe-resources.ts';
 import { logFailure } from '../../shared/core/log-failure.ts';
 import { fullSubscriptionName, fullTopicName } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
@@ -15,18 +16,11 @@ type Reception = {
   readonly isUnread?: (() => boolean) | undefined;
 };
 
-/** Assumed for a subscription that may not be read. */
-const longestRetentionSeconds = 2_678_400;
-
 /**
  * The store's clock, or 0 if it cannot be read. Read before a subscription is created, it
  * identifies the messages that the subscription will never receive.
  */
-export async function storeTimeOf<Transaction>({
-  config,
-  store,
-  system,
-}: RuntimeContext<Transaction>): Promise<number> {
+export async function storeTimeOf({ config, store, system }: RuntimeContext): Promise<number> {
   if (!config.hasDatabase) return 0;
   const read = async () =>
     withStoreTimeouts(
@@ -41,23 +35,17 @@ export async function storeTimeOf<Transaction>({
  * A consumer's rules for streams, with those that depend on the subscription that is pulled.
  * @throws INVALID_SETTINGS
  */
-export async function streamRulesOf<Transaction>(
-  context: RuntimeContext<Transaction>,
+export async function streamRulesOf(
+  context: RuntimeContext,
   name: string,
   known: KnownSubscription | undefined,
-  { name: consumer, fifo, mode }: ConsumerConfig,
-  reception: Reception = {},
+  consumer: ConsumerConfig,
+  reception: Reception,
 ): Promise<FifoConfig | undefined> {
+  const { fifo } = consumer;
   if (!fifo || name === '') return fifo;
   const { config, resources } = context;
-  const receives = await subscriptionPartsOf(
-    context,
-    name,
-    known,
-    { name: consumer, mode },
-    fifo,
-    reception,
-  );
+  const receives = await subscriptionPartsOf(context, name, known, consumer, fifo, reception);
   const { membership } = receives;
   const rules = { ...fifo, receives };
   // One sink handles the messages of every subscription that pushes to a function.
@@ -96,11 +84,11 @@ function pushAgainMsOf(known: KnownSubscription | undefined): number {
   return (retryPolicy.maximumSeconds + ackDeadlineSeconds) * 1_000;
 }
 
-async function subscriptionPartsOf<Transaction>(
-  context: RuntimeContext<Transaction>,
+async function subscriptionPartsOf(
+  context: RuntimeContext,
   name: string,
   known: KnownSubscription | undefined,
-  { name: consumer, mode }: Pick<ConsumerConfig, 'name' | 'mode'>,
+  { name: consumer, mode }: ConsumerConfig,
   fifo: FifoConfig,
   { isPushed, isUnread }: Reception,
 ): Promise<SubscriptionParts> {

@@ -27,8 +27,8 @@ const maxStreamsRead = 50;
 export type SweepDriver = Driver & Partial<Pick<SharedPull, 'startSweeps'>>;
 
 /** The parked messages of a consumer. */
-export const parkedSource = <Transaction>(
-  context: RuntimeContext<Transaction>,
+export const parkedSource = (
+  context: RuntimeContext,
   consumer: string,
   sweep: FifoHandler['sweep'],
   driver: SweepDriver,
@@ -63,8 +63,8 @@ export const parkedSource = <Transaction>(
  * The listener is closed at the first one, because each change would cost a read, and opened again
  * after the next sweep. While messages keep being parked, it stays closed for more and more sweeps.
  */
-export function skippingIdleSweeps<Transaction>(
-  { store, system: { clock } }: Pick<RuntimeContext<Transaction>, 'store' | 'system'>,
+export function skippingIdleSweeps(
+  { store, system: { clock } }: Pick<RuntimeContext, 'store' | 'system'>,
   consumer: string,
   sweepAll: FifoHandler['sweep'],
 ): { readonly sweep: FifoHandler['sweep']; stop(): Promise<void> } {

@@ -2,7 +2,7 @@ import { deadLetter, type Verdict } from '../../shared/core/delivery.ts';
 import { errorCodeOf, textOf } from '../../shared/core/errors.ts';
 import { is } from '../../shared/core/option-checks.ts';
 import type { Delivered } from '../context/message.ts';
-import { pathsOf, pathsWithReasonsOf } from './schema-paths.ts';
+import { describeIssues, type Invalid } from './schema-paths.ts';
 import type { SchemaResult, StandardSchema } from './standard-schema.ts';
 
 /** Validates the `schema` option. */
@@ -13,9 +13,6 @@ export const schemaRule = is.rule(
     return version === 1 && typeof validate === 'function';
   },
 );
-
-/** `explain` adds the reason to each path. Only publishers get the reasons. */
-export type Invalid = { readonly paths: string; explain(): string };
 
 /** The schema's output, or the paths at which the value does not fit. */
 export type Validated<Value> = { readonly value: Value } | Invalid;
@@ -35,11 +32,7 @@ export async function validated<Value>(
       { cause: error },
     );
   });
-  if (!result.issues) return { value: result.value };
-  return {
-    paths: pathsOf(schema, result.issues, value),
-    explain: () => pathsWithReasonsOf(schema, result.issues, value),
-  };
+  return result.issues ? describeIssues(schema, result.issues, value) : { value: result.value };
 }
 
 type ZodSchema<Value> = {

@@ -84,11 +84,8 @@ export type DeadLetterContext = Pick<
   | 'meter'
   | 'recordsOf'
   | 'storesDeadLetters'
-> & {
-  store(): Promise<
-    Pick<Awaited<ReturnType<RuntimeContext['store']>>, 'deadLetters' | 'payloads' | 'cursors'>
-  >;
-};
+  | 'store'
+>;
 
 /**
  * Decides where dead letters go. First into the store, if there is one. Then to the configured

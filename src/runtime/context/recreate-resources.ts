@@ -1,6 +1,6 @@
 import type { Broker } from '../../shared/backends/google/broker.ts';
 import type { TaskQueues } from '../../shared/backends/google/task-queues.ts';
-import { textOf } from '../../shared/core/errors.ts';
+import { logFailure } from '../../shared/core/log-failure.ts';
 import { fullTopicName } from '../../shared/core/message.ts';
 import { isNotFound } from '../../shared/core/not-found.ts';
 import type { Config } from '../config/config.ts';
@@ -79,11 +79,10 @@ export function restoringResources(config: Config, ports: Omit<Ports<unknown>, '
     // The pull reopens its stream by itself.
     pulled.subscription.on('error', (error: unknown) => {
       if (isNotFound(error))
-        restoreFor(name).catch((why: unknown) =>
-          log.warn(
-            { name, reason: textOf(why) },
-            'could not recreate a missing topic, subscription or queue',
-          ),
+        restoreFor(name).catch(
+          logFailure(log, 'warn', 'could not recreate a missing topic, subscription or queue', {
+            name,
+          }),
         );
     });
     return pulled;

@@ -12,6 +12,7 @@ import { factsOf, type SubscriptionFacts } from '../../shared/backends/transport
 import { invalid, ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { gcloudIn } from '../../shared/core/gcloud.ts';
 import { textWithGrant } from '../../shared/core/grants.ts';
+import { logFailure } from '../../shared/core/log-failure.ts';
 import { fullTopicName } from '../../shared/core/message.ts';
 import { shortName, topicName } from '../../shared/core/names.ts';
 import type { TaskEndpoint } from '../../shared/core/ports.ts';
@@ -138,9 +139,7 @@ export function createResources(
     for (const [name, check] of postponed) {
       if (lookUps.isPaused(name)) continue;
       postponed.delete(name);
-      check().catch((error: unknown) =>
-        log.error({ reason: textOf(error) }, `${name} failed its check`),
-      );
+      check().catch(logFailure(log, 'error', `${name} failed its check`));
     }
   };
 

@@ -11,19 +11,14 @@ import { probe } from '../context/readiness.ts';
 // On the delay function's input topic, a due time is a request to that function. Another function
 // that reads the topic, for example for an audit log, must pass such a request on at once.
 
-type Parts<Transaction> = Pick<RuntimeContext<Transaction>, 'config' | 'store' | 'system' | 'log'>;
+type Parts = Pick<RuntimeContext, 'config' | 'store' | 'system' | 'log'>;
 
 const checkEveryMs = 60_000;
 /** A delay function that starts for a message has recorded its topic by then. */
 const recordedAfterMs = 10_000;
 
 /** For the delay function. @returns a function that records a topic, and never rejects */
-export function createInputRecorder<Transaction>({
-  config,
-  store,
-  system: { clock },
-  log,
-}: Parts<Transaction>) {
+export function createInputRecorder({ config, store, system: { clock }, log }: Parts) {
   const dueAtMs = new Map<string, number>();
   return async (topic: string): Promise<void> => {
     // The consumers of the final topic must wait.
@@ -43,8 +38,8 @@ export function createInputRecorder<Transaction>({
  * Holds a message until it is due, unless its topic is the input of a delay function.
  * @param topicOf `undefined` for a route, which always waits, and for an unknown subscription
  */
-export function holdUnlessDelayInput<Transaction>(
-  { config, store, system: { clock } }: Parts<Transaction>,
+export function holdUnlessDelayInput(
+  { config, store, system: { clock } }: Parts,
   topicOf: () => string | undefined,
 ): HoldUntil {
   let known: { readonly isInput: boolean; readonly atMs: number } | undefined;

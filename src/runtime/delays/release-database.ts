@@ -1,19 +1,16 @@
+import type { Store } from '../../shared/backends/store/store.ts';
 import { invalid } from '../../shared/core/errors.ts';
 import { logFailure } from '../../shared/core/log-failure.ts';
-import type { RecordStore } from '../../shared/core/ports.ts';
 import {
   isReleaseRecorded,
   type ReleaseAddress,
-  type ReleaseRecord,
   recordRelease,
 } from '../../shared/delay/release-record.ts';
 import { type Config, terraformDatabase } from '../config/config.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { probe } from '../context/readiness.ts';
 
-type Parts = Pick<RuntimeContext, 'config' | 'system' | 'log' | 'readTerraformStore'> & {
-  store(): Promise<{ readonly releases: RecordStore<ReleaseRecord> }>;
-};
+type Parts = Pick<RuntimeContext, 'config' | 'system' | 'log' | 'readTerraformStore' | 'store'>;
 
 const addressesOf = ({ delays: { queues, release } }: Config): ReleaseAddress[] =>
   'url' in release ? [] : queues.map((queue) => ({ queue, service: release.service ?? '' }));
@@ -47,7 +44,7 @@ export async function checkReleaseDatabase(parts: Parts): Promise<void> {
   const { config, readTerraformStore, log } = parts;
   const [address] = addressesOf(config);
   if (!config.delays.checksRelease || !address) return;
-  const isRecordedIn = ({ releases }: Awaited<ReturnType<Parts['store']>>) =>
+  const isRecordedIn = ({ releases }: Pick<Store<unknown>, 'releases'>) =>
     inTime(parts, isReleaseRecorded(releases, address));
   if (await inTime(parts, parts.store().then(isRecordedIn)).catch(() => true)) return;
   const isElsewhere =

@@ -1,4 +1,3 @@
-import { textOf } from '../../shared/core/errors.ts';
 import { logFailure } from '../../shared/core/log-failure.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { HttpHandler } from '../context/http.ts';
@@ -42,10 +41,11 @@ export async function serveReleases(
       throw new Error(`it responded with ${response.status}: ${answer.slice(0, 300).trim()}`);
     if (renew && JSON.parse(answer).isNew === true) await restore();
   };
-  await register('PUT').catch((error: unknown) =>
+  await register('PUT').catch(
     // A process on standby may never receive a delayed message.
-    log[scope.standby ? 'debug' : 'warn'](
-      { reason: textOf(error) },
+    logFailure(
+      log,
+      scope.standby ? 'debug' : 'warn',
       'could not register a release service with the Cloud Tasks emulator; start the emulator with the URL of an app that releases delayed messages',
     ),
   );

@@ -44,8 +44,8 @@ const allGroups = () =>
  * A connection's part in `settled` and in the advance of manual time. It does nothing without an
  * emulator.
  */
-export function createSettling<Transaction>(
-  { config, emulator, log, registration, store, system }: RuntimeContext<Transaction>,
+export function createSettling(
+  { config, emulator, log, registration, store, system }: RuntimeContext,
   { subscriptions, calls, runDue }: Parts,
 ) {
   const { projectId, emulators } = config;

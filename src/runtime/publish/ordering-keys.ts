@@ -20,7 +20,7 @@ export type OrderingKeys = ReturnType<typeof createOrderingKeys>;
 /**
  * Keeps the order of Pub/Sub's ordering keys for messages that wait in the outbox (protocol 3.10).
  */
-export function createOrderingKeys<Transaction>(context: RuntimeContext<Transaction>) {
+export function createOrderingKeys(context: RuntimeContext) {
   const { publisher, ownWrites, system, log } = context;
   const warnOnce = memoized((topic: string, which: string) =>
     log.warn(

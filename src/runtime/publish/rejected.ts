@@ -6,7 +6,7 @@ import { letterStorePartsOf } from '../context/dead-letters.ts';
 
 /** Stores rejected outbox entries as dead letters without a consumer, in their own database. */
 export const keepRejectedOf =
-  <Transaction>(context: RuntimeContext<Transaction>): KeepRejected =>
+  (context: RuntimeContext): KeepRejected =>
   async (message, detail) => {
     const { config, log, meter } = context;
     const { records } = await context.store();

@@ -36,13 +36,13 @@ export type SchemaCheck = ReturnType<typeof createSchemaCheck>;
  * @returns the error of each message that does not fit. All must be of one topic, which
  * `resources.topic` has looked up.
  */
-export function createSchemaCheck<Transaction>({
+export function createSchemaCheck({
   broker,
   resources,
   loadSchemaValidators,
   system: { clock },
   log,
-}: RuntimeContext<Transaction>) {
+}: RuntimeContext) {
   const states = new Map<string, TopicState>();
   const warned = new Set<string>();
 

@@ -42,8 +42,8 @@ const outagePatienceMs = 1_000;
  * by the real clock
  * @throws INVALID_SETTINGS, SERVICE_UNAVAILABLE
  */
-export async function openPushSubscription<Transaction>(
-  context: RuntimeContext<Transaction>,
+export async function openPushSubscription(
+  context: RuntimeContext,
   { name, topic, endpoint, token }: PushedSubscription,
   listener: (...call: Parameters<HttpHandler>) => Promise<void>,
 ) {

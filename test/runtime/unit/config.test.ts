@@ -144,7 +144,7 @@ describe('the destination of a dead letter', () => {
               ? Promise.reject(new Error('timeout'))
               : database !== undefined,
           recordsOf: (async () => memoryRecordStore(system.clock)) as never,
-          store: async () => ({ deadLetters: { get: async () => undefined, put } }) as never,
+          store: (async () => ({ deadLetters: { get: async () => undefined, put } })) as never,
           resources: {
             topic: async () => {},
             subscription: async () => void events.push('created'),
