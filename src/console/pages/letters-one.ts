@@ -1,13 +1,11 @@
 import { resolveDeadLetters } from '../../runtime/admin/copy-cleanup.ts';
 import { malformed } from '../../shared/core/errors.ts';
+import { isLeased } from '../../shared/core/records.ts';
 import type {
   DeadLetterAction,
   DeadLetterCommandResult,
 } from '../../shared/failures/dead-letters/commands.ts';
-import {
-  isDeadLetterId,
-  retryLeaseRemainingMs,
-} from '../../shared/failures/dead-letters/decide.ts';
+import { isDeadLetterId } from '../../shared/failures/dead-letters/decide.ts';
 import { reasonSentence } from '../../shared/failures/dead-letters/explanations.ts';
 import { encodeGroup, groupOf } from '../../shared/failures/dead-letters/group-key.ts';
 import type { DeadLetterRow } from '../../shared/failures/dead-letters/inspection.ts';
@@ -69,7 +67,7 @@ export function letterButtons(
   kind: 'main' | 'quiet',
 ): Html {
   const { id, rev, state, reason } = letter;
-  if (retryLeaseRemainingMs({ record: letter, writtenAtMs: letter.writtenAtMs, nowMs }) > 0)
+  if (isLeased({ record: letter, writtenAtMs: letter.writtenAtMs, nowMs }))
     return stateBadge('running', { label: 'being retried' });
   const deedOf = (verb: DeadLetterAction) => ({
     action: `letters.${verb}`,

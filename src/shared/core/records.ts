@@ -270,5 +270,5 @@ export const isLeased = ({
   record,
   writtenAtMs,
   nowMs,
-}: Stored<{ readonly runId: string; readonly leaseMs: number }>): boolean =>
+}: Omit<Stored<{ readonly runId: string; readonly leaseMs: number }>, 'version'>): boolean =>
   record.runId !== '' && nowMs < writtenAtMs + record.leaseMs;

@@ -126,6 +126,7 @@ export function decideSchedule(
     : replace(wanted);
 }
 
+/** Whether a delayed message has yet to be published. */
 export const isActive = (entry: Pick<DelayRecord, 'state'> | undefined): boolean =>
   entry?.state === 'pending' || entry?.state === 'releasing';
 

@@ -77,36 +77,38 @@ export function checkKeys(
   const streamed = facts.isPush ? 0 : streamSeconds[facts.exactlyOnce ? 'exactlyOnce' : 'plain'];
   const deadlineMs = Math.max(facts.ackDeadlineSeconds, streamed) * 1_000;
   const deadLetterSeconds = retentionSeconds + longestRetentionSeconds;
-  const ttlBelow = (limitSeconds: number) => ttlSeconds < limitSeconds;
-  const raiseTtl = (atLeast: number): SubscriptionFix => ({ change: 'ttlSeconds', atLeast });
-  const ttl = `ttlSeconds is ${ttlSeconds}`;
   const { findings, refuse, warn } = createFindings();
+  const checkTtl = (report: typeof warn, atLeast: number, why: string) => {
+    if (ttlSeconds < atLeast)
+      report(`ttlSeconds is ${ttlSeconds}; ${why}`, { change: 'ttlSeconds', atLeast });
+  };
   if (leaseMs < deadlineMs)
     refuse(`leaseMs is ${leaseMs}; it must be at least ${deadlineMs}, the ack deadline in force`, {
       change: 'leaseMs',
       atLeast: deadlineMs,
     });
-  if (ttlBelow(retentionSeconds))
-    refuse(
-      `${ttl}; it must be at least ${retentionSeconds}, the message retention of the subscription`,
-      raiseTtl(retentionSeconds),
+  checkTtl(
+    refuse,
+    retentionSeconds,
+    `it must be at least ${retentionSeconds}, the message retention of the subscription`,
+  );
+  if (facts.retainAcked)
+    checkTtl(
+      warn,
+      retentionSeconds,
+      `the subscription retains acked messages for ${retentionSeconds} s, and a seek may deliver them again after that`,
     );
-  if (facts.retainAcked && ttlBelow(retentionSeconds))
-    warn(
-      `${ttl}; the subscription retains acked messages for ${retentionSeconds} s, and a seek may deliver them again after that`,
-      raiseTtl(retentionSeconds),
-    );
-  if (ttlBelow(topicRetentionSeconds))
-    warn(
-      `${ttl}; the topic retains messages for ${topicRetentionSeconds} s, and a seek may deliver them again after that`,
-      raiseTtl(topicRetentionSeconds),
-    );
+  checkTtl(
+    warn,
+    topicRetentionSeconds,
+    `the topic retains messages for ${topicRetentionSeconds} s, and a seek may deliver them again after that`,
+  );
   if (maxDeliveryAttempts !== undefined) {
-    if (ttlBelow(deadLetterSeconds))
-      warn(
-        `${ttl}; a dead letter may be published again up to ${deadLetterSeconds} s after its message`,
-        raiseTtl(deadLetterSeconds),
-      );
+    checkTtl(
+      warn,
+      deadLetterSeconds,
+      `a dead letter may be published again up to ${deadLetterSeconds} s after its message`,
+    );
     const letterMs = attemptsMs(maxDeliveryAttempts, retryPolicy);
     const lease = 'while the lease of a crashed run still blocks it';
     if (letterMs < leaseMs)

@@ -4,7 +4,7 @@ import type { Failure } from '../../core/errors.ts';
 import { attribute, fingerprintOf, hash, keyOrIdOf, type Message } from '../../core/message.ts';
 import { delayConsumer } from '../../core/names.ts';
 import type { Stored } from '../../core/ports.ts';
-import { firstRev } from '../../core/records.ts';
+import { firstRev, isLeased } from '../../core/records.ts';
 import { endOfWait } from '../../core/wait.ts';
 import { type DedupRecord, isWithinTtl } from '../../dedup/decide.ts';
 import { outcomeOf } from '../../execution/decide.ts';
@@ -43,14 +43,6 @@ export const isOfRelease = ({
   imported,
 }: Pick<DeadLetterRecord, 'consumer' | 'imported'>): boolean => consumer === '' && !imported;
 
-/** For how long a run still holds the record, by the store's clock. */
-export const retryLeaseRemainingMs = ({
-  record,
-  writtenAtMs,
-  nowMs,
-}: Omit<Stored<Pick<DeadLetterRecord, 'runId' | 'leaseMs'>>, 'version'>): number =>
-  record.runId === '' ? 0 : Math.max(writtenAtMs + record.leaseMs - nowMs, 0);
-
 /**
  * What to write for a dead letter. A record that exists is written again, because it may be about
  * to expire.
@@ -65,8 +57,7 @@ export function decideRecord(
 ): DeadLetterRecord | undefined {
   if (
     current &&
-    (current.record.state === 'retrying' ||
-      (isOfRelease(current.record) && retryLeaseRemainingMs(current) > 0))
+    (current.record.state === 'retrying' || (isOfRelease(current.record) && isLeased(current)))
   )
     return undefined;
   const before = current?.record;
@@ -126,7 +117,7 @@ export const isAvailable = (current: Current, seen: DeadLetterRecord): boolean =
   current.record.state === seen.state &&
   current.record.retries === seen.retries &&
   current.record.reason === seen.reason &&
-  retryLeaseRemainingMs(current) === 0;
+  !isLeased(current);
 
 export const retryRequested = ({ record, nowMs }: Current): DeadLetterRecord => ({
   ...withoutRetryLease(record),
@@ -247,7 +238,7 @@ export function decideStart(
   nowMs: number,
 ): DeadLetterRecord | undefined {
   const { record } = current;
-  if (record.state !== 'retrying' || retryLeaseRemainingMs(current) > 0) return undefined;
+  if (record.state !== 'retrying' || isLeased(current)) return undefined;
   const next = { ...record, rev: record.rev + 1 };
   if (record.starts < maxStarts)
     return { ...next, runId, leaseMs, starts: record.starts + 1, dueAtMs: nowMs + leaseMs };

@@ -96,7 +96,7 @@ async function cursorOf(parts: DeadLetterParts, { consumer, stream }: Identity, 
 
 type Keyed = Pick<DeadLetterRecord, 'consumer' | 'key'> & { readonly round?: number };
 
-const readRun = (parts: DeadLetterParts, keyed: Keyed) =>
+export const readRun = (parts: DeadLetterParts, keyed: Keyed) =>
   settledGet({ ...parts, store: parts.records }, dedupIdOf(keyed));
 
 /**

@@ -39,7 +39,7 @@ import { asOriginal } from './copies.ts';
 import { afterRetry, decideStart, dueBehind, withoutRetryLease } from './decide.ts';
 import { extendBody, loadMessage } from './messages.ts';
 import type { DeadLetterParts } from './parts.ts';
-import { runsOf } from './record.ts';
+import { readRun, runsOf } from './record.ts';
 import { createRetryOrder } from './retry-order.ts';
 import type { DeadLetterRecord, RetryOwner } from './store.ts';
 
@@ -196,7 +196,7 @@ async function verdictOfRetry(
     );
   // A reset would hide a crash from the attempt limit and from the isolation of suspects.
   if (record.starts > 1) {
-    const last = await settledGet({ ...parts, store: parts.records }, dedupIdOf(record));
+    const last = await readRun(parts, record);
     if (last?.record.state === 'running' && !last.record.givenUp) return handle();
   }
   // Protection: a retried dead letter gets a new attempt.

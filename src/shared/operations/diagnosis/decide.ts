@@ -1,4 +1,4 @@
-import type { CounterRow, DelayRow, RunningRow } from '../../backends/store/inspection.ts';
+import type { CounterRow, RunningRow } from '../../backends/store/inspection.ts';
 import type { Diagnosis } from '../../core/diagnosis.ts';
 import { dueOf } from '../../core/due.ts';
 import type { SequenceRef } from '../../core/message.ts';
@@ -6,7 +6,7 @@ import { shortName } from '../../core/names.ts';
 import type { QueueState, Stored } from '../../core/ports.ts';
 import type { DedupRecord } from '../../dedup/decide.ts';
 import { isGivenUp, lastFailureOf, redeliveryMs, retryAtOf } from '../../dedup/retrying.ts';
-import { becameDeadLetter } from '../../delay/decide.ts';
+import { becameDeadLetter, isActive } from '../../delay/decide.ts';
 import { retryNowRefusalOf } from '../../failures/retries/decide-now.ts';
 import { isStoredQueue } from '../../failures/retries/stored-tasks.ts';
 import { type Blocked, type Cursor, originOf } from '../../fifo/cursor.ts';
@@ -27,6 +27,8 @@ import type {
   ParkedFacts,
   StreamFacts,
 } from './facts.ts';
+
+export { isActive as isWaiting } from '../../delay/decide.ts';
 
 /** How long a message may be past its due time, or a lease expired, before that is a problem. */
 export const graceMs = 60_000;
@@ -56,10 +58,6 @@ export function diagnose(facts: Facts): Diagnosis {
       : ofMessage(facts);
   return described(withPauses(finding, facts));
 }
-
-/** Whether a delayed message has yet to be published. */
-export const isWaiting = ({ state }: Pick<DelayRow, 'state'>): boolean =>
-  state === 'pending' || state === 'releasing';
 
 /**
  * The sequence number that a consumer handles next. A consumer that starts at the first message
@@ -129,7 +127,7 @@ const isCrashLoop = ({ cursor, limits }: StreamFacts, { cause }: Finding): boole
   triedMs(cursor) >= limits.gapTimeoutMs;
 
 function ofStream(facts: StreamFacts): Finding {
-  const { cursor, counter, lowest, aside } = facts;
+  const { cursor, counter, lowest, aside, letter, nowMs } = facts;
   if (aside) return ofAside(facts, aside);
   const { epoch, seq } = nextOf(facts);
   const head = lowest?.epoch === epoch && lowest.seq === seq ? lowest : undefined;
@@ -139,7 +137,7 @@ function ofStream(facts: StreamFacts): Finding {
   if (begun) return { sequence: seq, epoch, ...begun };
   const hasHandledNone = !cursor || cursor.record.last < cursor.record.start;
   const mayBeRenamed = hasHandledNone && head?.reason === 'epoch' && head.source?.retentionDays;
-  if (mayBeRenamed && !isUnswept(head, facts.nowMs))
+  if (mayBeRenamed && !isUnswept(head, nowMs))
     return {
       sequence: seq,
       epoch,
@@ -147,7 +145,7 @@ function ofStream(facts: StreamFacts): Finding {
       level: 'waiting',
       sinceMs: head.parkedAtMs,
     };
-  if (head) return { sequence: seq, epoch, ...ofParkedHead(head, facts.nowMs) };
+  if (head) return { sequence: seq, epoch, ...ofParkedHead(head, nowMs) };
   const isSeen = seesPublisher(facts);
   const isAssigned = lowest !== undefined || (isSeen && (counter?.next ?? 0) > seq);
   if (cursor && !isAssigned)
@@ -155,7 +153,12 @@ function ofStream(facts: StreamFacts): Finding {
   // A later message with a number that the counter has not reached shows that it was restored.
   const isRolledBack = lowest !== undefined && !facts.entry && (counter?.next ?? 0) <= seq;
 
-  const absent = isSeen && !isRolledBack ? ofAbsentHead(facts) : ofUnseenHead(facts, epoch, seq);
+  const absent =
+    letter && letter.state !== 'closed'
+      ? ofLetter(letter, nowMs)
+      : isSeen && !isRolledBack
+        ? ofAbsentHead(facts)
+        : ofUnseenHead(facts, epoch, seq);
   return absent
     ? {
         sequence: seq,
@@ -322,10 +325,7 @@ const ofRetry = (retry: Partial<Finding>, hasFailed: boolean): Finding =>
         failure: undefined,
       };
 
-function ofParkedHead(
-  { parkedAtMs: sinceMs, dueAtMs }: NonNullable<StreamFacts['lowest']>,
-  nowMs: number,
-): Finding {
+function ofParkedHead({ parkedAtMs: sinceMs, dueAtMs }: ParkedFacts, nowMs: number): Finding {
   const isSwept = nowMs - dueAtMs < sweepLateMs;
   return {
     cause: isSwept ? 'parked' : 'not-swept',
@@ -341,8 +341,7 @@ function ofParkedHead(
  * @returns `undefined` if the stream may be another consumer's
  */
 function ofAbsentHead(facts: StreamFacts): Finding | undefined {
-  const { cursor, lowest, entry, delay, letter, resentAtMs = 0, limits, nowMs } = facts;
-  if (letter && letter.state !== 'closed') return ofLetter(letter, nowMs);
+  const { cursor, lowest, entry, delay, resentAtMs = 0, limits, nowMs } = facts;
   const skip = { action: 'skip' } as const;
   const early = ofPublisher(facts);
   if (early?.cause === 'refused-by-topic') return { ...early, ...((cursor || lowest) && skip) };
@@ -384,8 +383,7 @@ function ofAbsentHead(facts: StreamFacts): Finding | undefined {
  * @returns `undefined` if no message of the stream has arrived
  */
 function ofUnseenHead(facts: StreamFacts, epoch: number, seq: number): Finding | undefined {
-  const { cursor, lowest, letter, filter, resentAtMs = 0, limits, nowMs } = facts;
-  if (letter && letter.state !== 'closed') return ofLetter(letter, nowMs);
+  const { cursor, lowest, filter, resentAtMs = 0, limits, nowMs } = facts;
   if (!lowest) return undefined;
   const wasDelivered = cursor !== undefined && hasBegun(cursor.record);
   const lateMs = lowest.epoch === epoch && !wasDelivered ? lateUntilMs(lowest.source, seq) : 0;
@@ -531,7 +529,7 @@ function ofPublisher({ entry, delay, nowMs }: MessageFacts | StreamFacts): Findi
   if (delay?.state === 'cancelled') return { cause: 'cancelled', level: 'ok' };
   if (delay && becameDeadLetter(delay))
     return { cause: 'dead-letter', level: 'problem', sinceMs: delay.writtenAtMs };
-  if (delay && isWaiting(delay)) return ofDelay(delay, nowMs);
+  if (delay && isActive(delay)) return ofDelay(delay, nowMs);
   return entry && ofEntry(entry, delay !== undefined, nowMs);
 }
 

@@ -1,4 +1,5 @@
 import type { LimitedRows, Queries } from '../../backends/store/inspection.ts';
+import { longestUnswept } from './read-parked.ts';
 
 export const maxConsumers = 40;
 
@@ -25,7 +26,8 @@ export async function searchConsumers(
 ): Promise<LimitedRows<string>> {
   const found = await Promise.all([
     queries.cursorConsumers(most),
-    parkedConsumers(queries, most),
+    // A consumer may have parked messages before it has a cursor.
+    longestUnswept(queries, most).then((rows) => rows.map(({ consumer }) => consumer)),
     queries.recordConsumers(most),
   ]);
   const others = found.flat().filter((consumer) => !isOwnConsumer(consumer));
@@ -33,15 +35,4 @@ export async function searchConsumers(
     rows: [...new Set([...known, ...others.sort()])],
     isMore: found.some(({ length }) => length >= most),
   };
-}
-
-/** A consumer may have parked messages before it has a cursor. */
-async function parkedConsumers(queries: Queries, most: number): Promise<readonly string[]> {
-  const consumers: string[] = [];
-  while (consumers.length < most) {
-    const [first] = await queries.parkedByDueTime(consumers.at(-1) ?? '', 1);
-    if (!first) break;
-    consumers.push(first.consumer);
-  }
-  return consumers;
 }

@@ -158,7 +158,7 @@ async function readFilter(
   consumer: string,
   parked: ParkedRow | undefined,
 ): Promise<string | undefined> {
-  const all = await reading.subscriptionsOf(consumer);
+  const all = (await reading.recordOf(consumer))?.subscriptions ?? [];
   const own = all.filter(({ name }) => shortName(name) === shortName(parked?.subscription));
   // The subscription that delivered it may have been replaced since.
   const candidates = own.length > 0 ? own : all;

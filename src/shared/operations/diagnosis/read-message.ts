@@ -9,9 +9,10 @@ import type { Diagnosis } from '../../core/diagnosis.ts';
 import { checkedKey, type SequenceRef } from '../../core/message.ts';
 import { shortName } from '../../core/names.ts';
 import { dedupIdOf } from '../../dedup/run.ts';
+import { isActive } from '../../delay/decide.ts';
 import { publishedNameOf } from '../../fifo/stream-names.ts';
 import { pauseOf } from '../services/decide-pause.ts';
-import { diagnose, isWaiting, passedBy } from './decide.ts';
+import { diagnose, passedBy } from './decide.ts';
 import { type HistoryEvent, historyEventsOf, type MessageRecords } from './history.ts';
 import { searchConsumers } from './read-consumers.ts';
 import { searchDeadLetter } from './read-dead-letter.ts';
@@ -214,8 +215,8 @@ export async function readMessage(
         ...diagnose({ of: 'message', ...facts }),
         ...(notChecked && { notChecked }),
       };
-      const dependsOnTask = [delay, head?.delay].some((one) => one && isWaiting(one));
-      const stored = parked?.body ?? (delay && isWaiting(delay) ? delay.body : undefined);
+      const dependsOnTask = [delay, head?.delay].some(isActive);
+      const stored = parked?.body ?? (delay && isActive(delay) ? delay.body : undefined);
       lives.push({
         consumer,
         place,

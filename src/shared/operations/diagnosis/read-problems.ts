@@ -8,7 +8,7 @@ import type { Cause, Problem, ProblemGroup, WaitState } from '../../core/diagnos
 import { dedupIdOf } from '../../dedup/run.ts';
 import { diagnose, graceMs } from './decide.ts';
 import { parkedUnread } from './describe.ts';
-import type { DelayFacts } from './facts.ts';
+import type { DelayFacts, EntryFacts } from './facts.ts';
 import { readHead, unlessUnreadable } from './read-head.ts';
 import { originsWithCursor } from './read-origins.ts';
 import { readOverdueRetries, readRequestedRetries } from './read-overdue.ts';
@@ -228,22 +228,14 @@ async function readOutbox({ queries, cut, depth: { rows } }: Search): Promise<Pr
     queries.dueEntries(queries.nowMs() + longestRelayBackOffMs, rows),
     queries.deadEntries(rows),
   ]);
-  const problemOf = (entry: EntryRow): Problem => {
+  const problemOf = (entry: EntryRow & EntryFacts): Problem => {
     const { key, topic } = entry;
     return { key, topic, diagnosis: diagnose({ of: 'message', entry, nowMs: queries.nowMs() }) };
   };
   const late = pending.rows.map(problemOf);
   if (pending.isMore && late.every(isProblem)) cut.add('unpublished');
   if (dead.isMore) cut.add('refused-by-topic');
-  const rejected = dead.rows.map((entry) => {
-    const { key, topic } = entry;
-    const diagnosis = diagnose({
-      of: 'message',
-      entry: { ...entry, hasBody: true },
-      nowMs: queries.nowMs(),
-    });
-    return { key, topic, diagnosis };
-  });
+  const rejected = dead.rows.map((entry) => problemOf({ ...entry, hasBody: true }));
   return [...late, ...rejected];
 }
 

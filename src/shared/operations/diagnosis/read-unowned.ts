@@ -1,9 +1,7 @@
-import type { ConsumerStream, Queries, StoredRetryRow } from '../../backends/store/inspection.ts';
+import type { ConsumerStream, StoredRetryRow } from '../../backends/store/inspection.ts';
 import { textOf } from '../../core/errors.ts';
 import { memoized } from '../../core/lazy.ts';
-import { encodeName } from '../../core/message.ts';
 import { shortName } from '../../core/names.ts';
-import { isReadable } from '../../core/records.ts';
 import type { RetryOwner } from '../../failures/dead-letters/store.ts';
 import { cursorKeyOf } from '../../fifo/cursor.ts';
 import { pauseOf } from '../services/decide-pause.ts';
@@ -17,7 +15,8 @@ import {
 } from './decide-unowned.ts';
 import { isOwnConsumer } from './read-consumers.ts';
 import { unlessUnreadable } from './read-head.ts';
-import { beginReading } from './reading.ts';
+import { longestUnswept } from './read-parked.ts';
+import { beginReading, firstOfEach } from './reading.ts';
 import type { ReadResult, Sources } from './sources.ts';
 
 export type UnownedReport = ReadResult & {
@@ -43,10 +42,12 @@ const what = 'stored work without a subscription';
 export async function readUnowned(sources: Sources, search: Search): Promise<UnownedReport> {
   const { store } = sources;
   const { most, registered, trustsRegistry } = search;
-  const { queries, notChecked, countReads, summary, listNotChecked } = beginReading(sources);
+  const { queries, notChecked, countReads, recordOf, summary, listNotChecked } =
+    beginReading(sources);
   const [retries, requested, parked] = await Promise.all([
     firstOfEach<StoredRetryRow>(most, (after) => queries.storedRetries(1, after)),
     queries.deadLetters({ state: 'retrying' }, most),
+    // Sweeps postpone only their own messages, so an unowned message comes first.
     longestUnswept(queries, most),
   ]);
   if (retries.length === most || requested.isMore || parked.length === most)
@@ -58,11 +59,6 @@ export async function readUnowned(sources: Sources, search: Search): Promise<Uno
       return false;
     }),
   );
-  const recordOf = memoized(async (consumer: string) => {
-    countReads(1);
-    const { record } = (await store.consumers.get(encodeName(consumer, 'the consumer'))) ?? {};
-    return record && isReadable(record) ? record : undefined;
-  });
   const unowned = memoized(async (consumer: string, subscription: string) => {
     if (consumer === '' || subscription === '' || isOwnConsumer(consumer)) return undefined;
     const isUp = registered.some(
@@ -109,21 +105,4 @@ export async function readUnowned(sources: Sources, search: Search): Promise<Uno
     one ? { ...one, kinds: [...new Set(all.map(({ kind }) => kind))] } : [],
   );
   return { work, notChecked: listNotChecked(), ...summary() };
-}
-
-/** For each consumer. Sweeps postpone only their own messages, so an unowned one comes first. */
-const longestUnswept = (queries: Queries, most: number) =>
-  firstOfEach<ConsumerStream>(most, (after) => queries.parkedByDueTime(after?.consumer ?? '', 1));
-
-async function firstOfEach<Row>(
-  most: number,
-  next: (after: Row | undefined) => Promise<readonly Row[]>,
-): Promise<readonly Row[]> {
-  const rows: Row[] = [];
-  while (rows.length < most) {
-    const [row] = await next(rows.at(-1));
-    if (!row) break;
-    rows.push(row);
-  }
-  return rows;
 }

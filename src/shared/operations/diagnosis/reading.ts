@@ -7,12 +7,12 @@ import { shortName } from '../../core/names.ts';
 import type { Stored } from '../../core/ports.ts';
 import { isReadable } from '../../core/records.ts';
 import type { DedupRecord } from '../../dedup/decide.ts';
+import { isActive } from '../../delay/decide.ts';
 import type {
   DeadLetterQuery,
   DeadLetterRecord,
   DeadLetterStore,
 } from '../../failures/dead-letters/store.ts';
-import { isWaiting } from './decide.ts';
 import { pauseFactsOf } from './decide-paused.ts';
 import type { DelayFacts } from './facts.ts';
 import type { Sources } from './sources.ts';
@@ -117,16 +117,16 @@ export function beginReading(sources: Sources) {
       queries.delaysOfTopic([...new Set([topic, shortName(topic)])], maxRowsPerKey),
     ),
 
-    /** The subscriptions from which a consumer has taken streams. Its streams share the read. */
-    subscriptionsOf: memoized(async (consumer: string) => {
+    /** A consumer's record, if this version can read it. The consumer's streams share the read. */
+    recordOf: memoized(async (consumer: string) => {
       otherReads += 1;
       const found = await store.consumers.get(encodeName(consumer, 'the consumer'));
-      return found && isReadable(found.record) ? found.record.subscriptions : [];
+      return found && isReadable(found.record) ? found.record : undefined;
     }),
 
     /** Adds the state of its queue and of its task to a delayed message that waits. */
     async withQueue(delay: DelayRow): Promise<DelayRow & DelayFacts> {
-      if (!isWaiting(delay)) return delay;
+      if (!isActive(delay)) return delay;
       const queueState = await stateOf(delay.queue);
       if (queueState !== 'running' || !queues?.tasks) return { ...delay, queueState };
       otherReads += 1;
@@ -139,4 +139,18 @@ export function beginReading(sources: Sources) {
       };
     },
   };
+}
+
+/** The first row of up to `most` groups. `next` skips the rest of the group of `after`. */
+export async function firstOfEach<Row>(
+  most: number,
+  next: (after: Row | undefined) => Promise<readonly Row[]>,
+): Promise<readonly Row[]> {
+  const rows: Row[] = [];
+  while (rows.length < most) {
+    const [row] = await next(rows.at(-1));
+    if (!row) break;
+    rows.push(row);
+  }
+  return rows;
 }

@@ -8,7 +8,7 @@ import { consumerScope } from '../../dedup/run.ts';
 import type { OwnerFacts } from '../diagnosis/decide-unowned.ts';
 import { isOwnConsumer } from '../diagnosis/read-consumers.ts';
 import { obstaclesOf, subscriptionsOfConsumer } from './decide-retired.ts';
-import { callTimeoutMs } from './pass.ts';
+import { partsFor } from './pass.ts';
 
 export type ConsumerParts = Omit<OwnerFacts, 'record'> & {
   /** Whether a subscription is known not to exist. */
@@ -26,11 +26,7 @@ type Parts = ConsumerParts & {
  * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE
  */
 export async function readConsumerUse(parts: Parts, consumer: string) {
-  const reading = {
-    store: parts.store.consumers,
-    system: parts.system,
-    storeTimeoutMs: callTimeoutMs,
-  };
+  const reading = partsFor(parts.system, parts.store.consumers);
   const { record } = (await settledGet(reading, consumerScope(consumer))) ?? {};
   if (record) refuseUnreadable(record, 'the record of the consumer');
   const facts = { ...parts, record };

@@ -17,6 +17,7 @@ import {
   type Pass,
   type Plan,
   pagesOf,
+  partsFor,
   type RemovalParts,
   timed,
 } from './pass.ts';
@@ -75,7 +76,7 @@ export async function eraseInCursors(
     const write = erasedCursor(cursor, isErased, isHeadErased, system.randomId());
     if (!write) return undefined;
     if (isLeased(listed)) return inUse;
-    const writing = { store: store.cursors, system, storeTimeoutMs: callTimeoutMs };
+    const writing = partsFor(system, store.cursors);
     return async () =>
       (await settledPut(writing, id, write, version, 'forever')).kind === 'applied';
   };
@@ -116,7 +117,7 @@ export async function continueWork(
       Math.floor(Math.min(store.retries.nowMs(), system.clock.nowMs())),
     );
     // Only a consumer with a record runs timers. Any other continues at its next sweep.
-    const reading = { store: store.consumers, system, storeTimeoutMs: callTimeoutMs };
+    const reading = partsFor(system, store.consumers);
     const known = await settledGet(reading, encodeName(one.consumer, 'the consumer'));
     if (!known) continue;
     await recordTimer(waitPartsOf(parts, owner), one.stream, waitFor(0));

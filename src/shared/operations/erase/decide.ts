@@ -11,7 +11,7 @@ import {
 import type { Stored } from '../../core/ports.ts';
 import { isLeased } from '../../core/records.ts';
 import type { DedupRecord } from '../../dedup/decide.ts';
-import { cancelled, freed } from '../../delay/decide.ts';
+import { cancelled, freed, isActive } from '../../delay/decide.ts';
 import type { DelayRecord, PendingTombstone } from '../../delay/ledger.ts';
 import type { StoredMessage } from '../../failures/dead-letters/store.ts';
 import type { RetryRecord } from '../../failures/retries/store.ts';
@@ -121,9 +121,6 @@ export const erasedEntry = (entry: StoredEntry): StoredEntry => ({
   ),
 });
 
-export const isWaiting = ({ state }: DelayRecord): boolean =>
-  state === 'pending' || state === 'releasing';
-
 /**
  * Cancels the message of a ledger entry if it is selected, and removes the attributes of the
  * selected tombstones that the entry owes.
@@ -134,7 +131,7 @@ export function erasedDelay(
   isSelected: (one: Pick<DelayRecord, 'key' | 'seqRef'>) => boolean,
   opId: string,
 ): DelayRecord | undefined {
-  const cancels = isWaiting(record) && isSelected(record);
+  const cancels = isActive(record) && isSelected(record);
   const isErased = (one: PendingTombstone) => one.attributes !== undefined && isSelected(one);
   if (!cancels && !record.owed.some(isErased)) return undefined;
   const changed = cancels ? cancelled(freed(record), nowMs, opId) : freed(record, { opId });

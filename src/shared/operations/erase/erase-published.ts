@@ -13,6 +13,7 @@ import { isNotFound } from '../../core/not-found.ts';
 import type { Publisher } from '../../core/ports.ts';
 import { isLeased, settledGet } from '../../core/records.ts';
 import { withTimeout } from '../../core/time.ts';
+import { isActive } from '../../delay/decide.ts';
 import { getEntry, putEntry } from '../../delay/entries.ts';
 import { type DelayRecord, type PendingTombstone, packedOf } from '../../delay/ledger.ts';
 import { unpack } from '../../delay/payloads.ts';
@@ -30,11 +31,18 @@ import {
   erasedDelay,
   erasedEntry,
   erasedReason,
-  isWaiting,
   routingAttributesOf,
 } from './decide.ts';
 import type { Selection } from './decide-selection.ts';
-import { callTimeoutMs, inUse, type Pass, type Plan, type RemovalParts, timed } from './pass.ts';
+import {
+  callTimeoutMs,
+  inUse,
+  type Pass,
+  type Plan,
+  partsFor,
+  type RemovalParts,
+  timed,
+} from './pass.ts';
 
 export type PublisherParts = RemovalParts & {
   readonly publisher: Publisher;
@@ -55,8 +63,7 @@ const publishTimeoutMs = 20_000;
  */
 export function createPublisherErasure(parts: PublisherParts, selection: Selection) {
   const { store, system, publisher, log } = parts;
-  const reading = { system, storeTimeoutMs: callTimeoutMs };
-  const ledger = { ...reading, ledger: store.delays };
+  const ledger = { system, storeTimeoutMs: callTimeoutMs, ledger: store.delays };
   const payloads = timed(parts, store.payloads);
   const filtersOf = memoized(parts.filtersOf);
 
@@ -99,7 +106,7 @@ export function createPublisherErasure(parts: PublisherParts, selection: Selecti
   const isBeingRelayed = async ({ state, stream }: StoredEntry): Promise<boolean> => {
     if (state !== 'pending' || stream === '') return false;
     const id = hash(encodeName(stream, 'the stream'));
-    const lease = await settledGet({ ...reading, store: store.relayLeases }, id);
+    const lease = await settledGet(partsFor(system, store.relayLeases), id);
     return lease !== undefined && isLeased(lease);
   };
 
@@ -194,7 +201,7 @@ export function createPublisherErasure(parts: PublisherParts, selection: Selecti
       const attributes = body && 'message' in body ? body.message.attributes : undefined;
       if (!body || !selection.has({ key: body.key, attributes })) return undefined;
       const entry = body.ledger && (await getEntry(ledger, body.ledger.id))?.record;
-      const isNeeded = entry && isWaiting(entry) && entry.generation === body.ledger?.generation;
+      const isNeeded = entry && isActive(entry) && entry.generation === body.ledger?.generation;
       if (isNeeded && !pass.isPreview) return inUse;
       return async () => {
         // The task would have published them, in case the cancelling process died.

@@ -8,10 +8,9 @@ import {
   type Message,
 } from '../../core/message.ts';
 import { shortName } from '../../core/names.ts';
-import { isLeased, isReadable, settledGet, settledPut } from '../../core/records.ts';
+import { isLeased, isReadable, settledGet } from '../../core/records.ts';
 import type { DedupRecord } from '../../dedup/decide.ts';
 import { releaseConsumer } from '../../delay/tasks.ts';
-import { closed } from '../../failures/dead-letters/decide.ts';
 import type { DeadLetterRecord, StoredMessage } from '../../failures/dead-letters/store.ts';
 import { copyIdOf } from '../../failures/retries/decide.ts';
 import { updateRetry } from '../../failures/retries/record.ts';
@@ -32,11 +31,12 @@ import { erasedParked, erasedRetry, erasedRun, isRunning } from './decide.ts';
 import { createSelection, type EraseTarget } from './decide-selection.ts';
 import { createPublisherErasure, type PublisherParts } from './erase-published.ts';
 import {
-  callTimeoutMs,
+  closingOf,
   inUse,
   type Pass,
   type Plan,
   pagesOf,
+  partsFor,
   type Removal,
   timed,
   untilClean,
@@ -65,7 +65,7 @@ export async function eraseMessages(
 ): Promise<Erasure> {
   const { store, system } = parts;
   const { scans } = store;
-  const writing = { system, storeTimeoutMs: callTimeoutMs };
+  const payloads = timed(parts, scans.payloads);
   const target = 'key' in given ? { key: checkedKey(given.key, 'the key') } : given;
   const { subscriptionsOf, topics } = await readNames(parts, target);
   const selection = createSelection(target, topics);
@@ -103,7 +103,7 @@ export async function eraseMessages(
       unparked.set(cursorKey, { consumer, subscription, stream });
     if (erased) return () => timed(parts, scans.parked).replace(id, erased, version, 'forever');
     // A run that has read the message before it was replaced would store it again if it failed.
-    const cursor = await settledGet({ ...writing, store: store.cursors }, cursorKey);
+    const cursor = await settledGet(partsFor(system, store.cursors), cursorKey);
     return cursor && isLeased(cursor) && cursor.record.last < seq ? inUse : undefined;
   };
 
@@ -113,7 +113,7 @@ export async function eraseMessages(
     if (!message) return undefined;
     const remove = async () => {
       // The payload goes first: without the record, nothing says whose it is.
-      if (message.payload) await timed(parts, scans.payloads).remove(message.payload.id);
+      if (message.payload) await payloads.remove(message.payload.id);
       return timed(parts, scans.retries).remove(id, version);
     };
     const planOfMessage = (erased: ReturnType<typeof erasedRetry>): Plan => {
@@ -125,8 +125,7 @@ export async function eraseMessages(
         };
         const change = { ...due, message: erased };
         const put = await updateRetry(waitPartsOf(parts, record), id, listed, change);
-        if (put.kind === 'applied' && message.payload)
-          await timed(parts, scans.payloads).remove(message.payload.id);
+        if (put.kind === 'applied' && message.payload) await payloads.remove(message.payload.id);
         return put.kind === 'applied';
       };
     };
@@ -150,15 +149,13 @@ export async function eraseMessages(
   };
 
   const planOfLetter = (listed: Listed<DeadLetterRecord>): Plan => {
-    const { id, record, version } = listed;
+    const { record } = listed;
     if (!hasLetter(record) || record.state === 'closed') return undefined;
     if (isLeased(listed)) return inUse;
-    const write = closed({ ...record, rev: record.rev + 1, opId: system.randomId() });
-    const letters = { ...writing, store: store.deadLetters };
+    const close = closingOf(parts, listed);
     return async () => {
-      if (record.message?.payload)
-        await timed(parts, scans.payloads).remove(record.message.payload.id);
-      return (await settledPut(letters, id, write, version, write.keepMs)).kind === 'applied';
+      if (record.message?.payload) await payloads.remove(record.message.payload.id);
+      return close();
     };
   };
 

@@ -1,7 +1,9 @@
 import type { Store } from '../../backends/store/store.ts';
 import type { Log, System } from '../../core/ports.ts';
-import { isReadable } from '../../core/records.ts';
+import { isReadable, settledPut } from '../../core/records.ts';
 import { forEachConcurrently, withStoreTimeouts } from '../../core/time.ts';
+import { closed } from '../../failures/dead-letters/decide.ts';
+import type { ListedDeadLetter } from '../../failures/dead-letters/store.ts';
 import { fifoOptions } from '../../fifo/options.ts';
 import type { Listed, ListedRecords } from '../../fifo/retention/stream-records.ts';
 
@@ -49,6 +51,24 @@ const tries = 5;
 export const timed = <S extends object>({ system }: RemovalParts, port: S): S =>
   withStoreTimeouts(port, system.clock, callTimeoutMs);
 
+/** The parts for `settledGet` and `settledPut`. */
+export const partsFor = <S>(system: System, store: S) => ({
+  store,
+  system,
+  storeTimeoutMs: callTimeoutMs,
+});
+
+/** The change that closes a dead letter. */
+export function closingOf(
+  { store, system }: RemovalParts,
+  { id, record, version }: ListedDeadLetter,
+): Change {
+  const write = closed({ ...record, rev: record.rev + 1, opId: system.randomId() });
+  const letters = partsFor(system, store.deadLetters);
+  return async () =>
+    (await settledPut(letters, id, write, version, write.keepMs)).kind === 'applied';
+}
+
 /** Every page of the records whose ids begin with `prefix`. @throws STORE_UNAVAILABLE */
 export async function* pagesOf<R>(
   parts: RemovalParts,
@@ -63,11 +83,12 @@ export async function* pagesOf<R>(
   }
 }
 
+const zeros = () => Object.fromEntries(places.map((one) => [one, 0])) as Record<Place, number>;
+
 export type Pass = ReturnType<typeof beginPass>;
 
 /** One pass over the store. It keeps no state there, so an interrupted pass is simply repeated. */
 export function beginPass(parts: RemovalParts, isPreview: boolean) {
-  const zeros = () => Object.fromEntries(places.map((one) => [one, 0])) as Record<Place, number>;
   const [counts, read] = [zeros(), zeros()];
   const left: { place: Place; why: string; count: number }[] = [];
 
@@ -138,7 +159,7 @@ export async function untilClean(
   isPreview: boolean,
   run: (pass: Pass) => Promise<void>,
 ): Promise<Removal> {
-  const counts = { ...beginPass(parts, isPreview).result.counts };
+  const counts = zeros();
   for (let passes = 1; ; passes++) {
     const pass = beginPass(parts, isPreview);
     await run(pass);

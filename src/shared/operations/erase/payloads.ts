@@ -6,7 +6,7 @@ import type { DedupRecord } from '../../dedup/decide.ts';
 import type { DeadLetterRecord } from '../../failures/dead-letters/store.ts';
 import { retryIdOf } from '../../failures/retries/decide.ts';
 import { orphanAfterMs } from './decide.ts';
-import { callTimeoutMs, type Pass, type Plan, type RemovalParts, timed } from './pass.ts';
+import { type Pass, type Plan, partsFor, type RemovalParts, timed } from './pass.ts';
 
 /** The first line of a copy, or of a delayed message, which has only `attributes`. */
 export type PayloadHead = Partial<Pick<Message, 'attributes' | 'messageId' | 'subscription'>>;
@@ -46,20 +46,19 @@ export async function removePayloads(
 ): Promise<void> {
   const { store, system } = parts;
   const payloads = timed(parts, store.scans.payloads);
-  const reading = { system, storeTimeoutMs: callTimeoutMs };
 
   const isChosen = async ({ id, writtenAtMs, nowMs }: ListedPayload): Promise<boolean> => {
     const isOld = nowMs - writtenAtMs >= orphanAfterMs;
     const [, kind, recordId = ''] = /^(dead|retry|copy)-(.+)$/.exec(id) ?? [];
     if (kind === 'dead') {
-      const letter = await settledGet({ ...reading, store: store.deadLetters }, recordId);
+      const letter = await settledGet(partsFor(system, store.deadLetters), recordId);
       if (!letter) return isOld;
       return letter.record.message === null && (isOld || choice.hasLetter(letter.record));
     }
     if (kind === 'retry')
       return (
         (isOld || choice.known.has(id)) &&
-        !(await settledGet({ ...reading, store: store.retries }, recordId))
+        !(await settledGet(partsFor(system, store.retries), recordId))
       );
     if (kind !== 'copy' && !choice.hasDelayed) return false;
     const line = await payloads.firstLine(id);

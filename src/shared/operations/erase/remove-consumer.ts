@@ -1,9 +1,8 @@
 import { invalid } from '../../core/errors.ts';
 import { shortName } from '../../core/names.ts';
 import { quoted } from '../../core/quoted.ts';
-import { settledGet, settledPut } from '../../core/records.ts';
+import { settledGet } from '../../core/records.ts';
 import { consumerScope } from '../../dedup/run.ts';
-import { closed } from '../../failures/dead-letters/decide.ts';
 import type { StoredMessage } from '../../failures/dead-letters/store.ts';
 import { copyIdOf } from '../../failures/retries/decide.ts';
 import { directivesIn, directivesKey, noDirective } from '../../fifo/directives/decide.ts';
@@ -20,9 +19,10 @@ import {
   withOtherConsumer,
 } from './decide-retired.ts';
 import {
-  callTimeoutMs,
+  closingOf,
   type Place,
   type Plan,
+  partsFor,
   type Removal,
   type RemovalParts,
   timed,
@@ -61,6 +61,7 @@ export async function removeConsumer(
     throw invalid(`${consumer} is the toolkit's own consumer, and cannot be removed`);
   const { store, system } = parts;
   const { scans } = store;
+  const payloads = timed(parts, scans.payloads);
   const scope = consumerScope(consumer);
   const { subscriptions, unread, obstacles: found } = await readConsumerUse(parts, consumer);
   const obstacles = found.flatMap((one) => withOtherConsumer(one, consumer, parts.registered));
@@ -83,7 +84,7 @@ export async function removeConsumer(
 
   /** The payload goes first: without the record, nothing says whose it is. */
   const removeBody = async (message: StoredMessage | null) =>
-    message?.payload && timed(parts, scans.payloads).remove(message.payload.id);
+    message?.payload && payloads.remove(message.payload.id);
 
   const removal = await untilClean(parts, isPreview || isRefused, async (pass) => {
     const removeAll = <R>(
@@ -111,12 +112,11 @@ export async function removeConsumer(
       const { id, record, version } = listed;
       // A closed record keeps an import from restoring the copy on a dead-letter topic.
       if (!isOwn(listed) || (record.topic && record.state === 'closed')) return undefined;
-      const write = closed({ ...record, rev: record.rev + 1, opId: system.randomId() });
-      const letters = { store: store.deadLetters, system, storeTimeoutMs: callTimeoutMs };
+      const close = closingOf(parts, listed);
       return unlessUsed(listed, async () => {
-        await timed(parts, scans.payloads).remove(`dead-${id}`);
+        await payloads.remove(`dead-${id}`);
         if (!record.topic) return timed(parts, scans.deadLetters).remove(id, version);
-        return (await settledPut(letters, id, write, version, write.keepMs)).kind === 'applied';
+        return close();
       });
     });
     await removeAll('dedup', scans.dedup, `${scope}~`, undefined, (record) => {
@@ -133,7 +133,7 @@ export async function removeConsumer(
     await removeAll('cursors', store.streamRecords.cursors, `${scope}~`);
     if (isUsed) return;
     // A pause would otherwise apply to a later subscription of the same name.
-    const directives = { store: store.relayLeases, system, storeTimeoutMs: callTimeoutMs };
+    const directives = partsFor(system, store.relayLeases);
     const directed = directivesIn((await settledGet(directives, directivesKey))?.record);
     // Protection: a removal ends the pause of a deleted subscription.
     await pass.page(
