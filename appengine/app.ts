@@ -1,7 +1,7 @@
 import express, { type Express, type Response } from 'express';
 import { nodeCallOf } from '../src/runtime/context/http.ts';
 import { createTaskCalls, type TaskCallsParts } from '../src/runtime/delays/task-calls.ts';
-import { textOf } from '../src/shared/core/errors.ts';
+import { logFailure } from '../src/shared/core/log-failure.ts';
 
 export type AppParts = TaskCallsParts & {
   /** Opens connections before the first task needs them. */
@@ -48,9 +48,7 @@ export function createApp({
     response.sendStatus(!isReady || (await isReady()) ? 200 : 503);
   });
   app.get(['/_ah/warmup', '/_ah/start', '/_ah/stop'], async (_request, response) => {
-    await warmUp?.().catch((error: unknown) =>
-      log.warn({ reason: textOf(error) }, 'not warmed up'),
-    );
+    await warmUp?.().catch(logFailure(log, 'warn', 'not warmed up'));
     response.sendStatus(200);
   });
   app.post('/tasks/release', async (request, response) => {

@@ -130,12 +130,7 @@ async function startOfBody({ body }: Response, maxBytes: number): Promise<string
       bytes = Buffer.concat([bytes, value]);
     }
   };
-  if (maxBytes > 0)
-    await waitAtMost(
-      system.clock,
-      bodyWaitMs,
-      read().catch(() => {}),
-    );
+  if (maxBytes > 0) await waitAtMost(system.clock, bodyWaitMs, read());
   await reader.cancel().catch(() => {});
   return bytes.subarray(0, maxBytes).toString().trim();
 }

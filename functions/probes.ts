@@ -11,7 +11,7 @@ export function withProbes(
   environment: Environment,
   next: HttpFunction,
 ): HttpFunction {
-  const route = { kind, subscription: trimAndUnquote(environment.SUBSCRIPTION ?? '') || undefined };
+  const route = { kind, subscription: trimAndUnquote(environment.SUBSCRIPTION) || undefined };
   return async (request, response) => {
     const reply = request.method === 'PUT' && answerProbeAt(request.headers, route);
     if (reply) response.status(reply.status).end();

@@ -4,7 +4,7 @@ import { pathToFileURL } from 'node:url';
 import { withoutSecret } from '../src/runtime/config/settings.ts';
 import type { Runtime } from '../src/runtime/runtime.ts';
 import type { LoadedSink } from '../src/runtime/sink-services.ts';
-import type { Context, Handler } from '../src/shared/core/delivery.ts';
+import type { Handler } from '../src/shared/core/delivery.ts';
 import { invalid } from '../src/shared/core/errors.ts';
 import { forwarded, forwardedInOrder } from '../src/shared/core/forwarded-messages.ts';
 import { dedupKeyOf } from '../src/shared/core/message.ts';
@@ -49,13 +49,13 @@ export async function loadSink(
  * @param keyForm the setting `SINK_IDEMPOTENCY_KEY`
  * @throws INVALID_SETTINGS
  */
-export async function createSink<C extends Context>(
+export async function createSink(
   sink: string,
   publisher: Publisher,
   folder: string,
   keyForm = 'plain',
   settings: SinkSettings = {},
-): Promise<Handler<C>> {
+): Promise<Handler> {
   const [, scheme = '', target = ''] = /^([a-z]+):(.+)$/s.exec(sink) ?? [];
   if (scheme === 'topic' && topicName.test(target)) return topicSink(publisher, target, settings);
   if (scheme === 'https' || scheme === 'http')
@@ -75,11 +75,11 @@ function topicSink(publisher: Publisher, topic: string, { isOrdered }: SinkSetti
   };
 }
 
-async function moduleSink<C extends Context>(path: string, folder: string): Promise<Handler<C>> {
+async function moduleSink(path: string, folder: string): Promise<Handler> {
   const { default: handler } = await loadModule(path, folder);
   if (typeof handler !== 'function')
     throw invalid(`SINK names the module ${path}, whose default export is not a handler function`);
-  return handler as Handler<C>;
+  return handler as Handler;
 }
 
 /**

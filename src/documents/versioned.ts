@@ -1,4 +1,5 @@
 import { hash as digest } from 'node:crypto';
+import { exponentialBackOff } from '../shared/core/back-off.ts';
 import {
   ack,
   type Context,
@@ -13,7 +14,7 @@ import {
 } from '../shared/core/delivery.ts';
 import { malformed, rethrowUnless, ToolkitError } from '../shared/core/errors.ts';
 import { forwardedKeyOf } from '../shared/core/forwarded-messages.ts';
-import { checkParts } from '../shared/core/guards.ts';
+import { checkedParts } from '../shared/core/guards.ts';
 import {
   attribute,
   callUserFunction,
@@ -24,7 +25,7 @@ import {
   type Message,
   senderOf,
 } from '../shared/core/message.ts';
-import { withGuardedObservers } from '../shared/core/observers.ts';
+import { checkedText } from '../shared/core/message-limits.ts';
 import { type Options, readOptions } from '../shared/core/options.ts';
 import type { Clock, Version } from '../shared/core/ports.ts';
 import { type Formatted, isReadable, versionOrAbsent } from '../shared/core/records.ts';
@@ -114,8 +115,7 @@ const contendedRetryMs = 1_000;
 export function createVersioned<D extends object>(
   parts: VersionedParts<D>,
 ): (apply: Apply<D>) => VerdictHandler {
-  checkParts('createVersioned', parts, { documents: 'documents', system: 'system', log: 'log' });
-  parts = withGuardedObservers(parts);
+  parts = checkedParts('createVersioned', parts, { documents: 'documents' });
   const { consumer, documentOf, orderOf = firstPublishedMs, keyOf, system, log } = parts;
   const { clock } = system;
   const { maxEvents, conflictTries, storeTimeoutMs } = readOptions(versionedOptions, parts.options);
@@ -179,10 +179,9 @@ export function createVersioned<D extends object>(
    * arrives late, only one of the two can apply.
    */
   const untilSaved = async (tried: () => Promise<Verdict | undefined>): Promise<Verdict> => {
-    let pauseMs = firstPauseMs;
     let conflicts = 0;
     let unclearUntilMs: number | undefined;
-    for (;;) {
+    for (let pauses = 0; ; pauses++) {
       try {
         const verdict = await tried();
         if (verdict) return verdict;
@@ -193,8 +192,10 @@ export function createVersioned<D extends object>(
         unclearUntilMs ??= clock.monotonicMs() + storeTimeoutMs;
         if (clock.monotonicMs() >= unclearUntilMs) throw error;
       }
-      await pause(clock, jittered(system, pauseMs));
-      pauseMs = Math.min(pauseMs * 2, longestPauseMs);
+      await pause(
+        clock,
+        jittered(system, exponentialBackOff(pauses, firstPauseMs, longestPauseMs)),
+      );
     }
     count('ptk.dedup.in_progress');
     return nack('inProgress', contendedRetryMs);
@@ -335,11 +336,8 @@ const acceptedMs = (
 function checkedId(id: string): string {
   if (typeof id !== 'string' || id === '')
     throw malformed('the document id made by documentOf is empty');
-  if (!id.isWellFormed())
-    throw malformed('the document id made by documentOf holds a lone surrogate');
-  return id;
+  return checkedText(id, 'the document id made by documentOf');
 }
 
 /** ISO 8601; a number that no date can hold stays as it is. */
-const isoOf = (atMs = 0): string =>
-  Number.isNaN(new Date(atMs).getTime()) ? String(atMs) : new Date(atMs).toISOString();
+const isoOf = (atMs = 0): string => new Date(atMs).toJSON() ?? String(atMs);

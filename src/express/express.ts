@@ -2,8 +2,15 @@ import { createHash } from 'node:crypto';
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { parseItem } from 'structured-headers';
 import type { Context } from '../shared/core/delivery.ts';
-import { type ErrorCode, errorCodeOf, ToolkitError, textOf } from '../shared/core/errors.ts';
+import {
+  type ErrorCode,
+  errorCodeOf,
+  invalid,
+  type ToolkitError,
+  textOf,
+} from '../shared/core/errors.ts';
 import { warnOfIgnored } from '../shared/core/ignored-members.ts';
+import { isObject } from '../shared/core/json.ts';
 import { withGuardedObservers } from '../shared/core/observers.ts';
 import type { Log } from '../shared/core/ports.ts';
 import {
@@ -221,16 +228,15 @@ function checked<R extends HttpRequest>({
   maxBodyBytes = 32_768,
   requiredOn = ['POST', 'PATCH'],
 }: IdempotencyKeyParts<R>) {
-  const refuse = (message: string) => new ToolkitError('INVALID_SETTINGS', message);
   if (typeof idempotent !== 'function')
-    throw refuse('idempotent is not a function; create it with createIdempotent');
+    throw invalid('idempotent is not a function; create it with createIdempotent');
   if (!Number.isInteger(maxBodyBytes) || maxBodyBytes < 0 || maxBodyBytes > mostBodyBytes)
-    throw refuse(
+    throw invalid(
       `maxBodyBytes is ${maxBodyBytes}; it must be a whole number from 0 to ${mostBodyBytes}`,
     );
   const notUpper = requiredOn.find((method) => !/^[A-Z]+$/.test(method));
   if (notUpper !== undefined)
-    throw refuse(
+    throw invalid(
       `requiredOn has ${JSON.stringify(notUpper)}; it must be an upper-case method such as "POST"`,
     );
   return { maxBodyBytes, methods: new Set(requiredOn) };
@@ -308,10 +314,7 @@ function identityOf(
   scope: string | null,
 ): Identity | Problem {
   if (scope === '' || (scope !== null && typeof scope !== 'string'))
-    throw new ToolkitError(
-      'INVALID_SETTINGS',
-      `scopeOf returned ${JSON.stringify(scope)}; it must return a tenant or user id`,
-    );
+    throw invalid(`scopeOf returned ${JSON.stringify(scope)}; it must return a tenant or user id`);
   const { method = '', originalUrl, baseUrl, path, route } = request;
   const body = bodyOf(request);
   if (typeof body === 'object' && 'status' in body) return body;
@@ -358,7 +361,7 @@ function comparedOf(body: unknown): unknown {
 function canonical(body: unknown): string | Problem {
   try {
     return JSON.stringify(body, (_, value: unknown) =>
-      typeof value === 'object' && value !== null && !Array.isArray(value)
+      isObject(value)
         ? Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)))
         : value,
     );

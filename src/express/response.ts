@@ -119,7 +119,7 @@ export function holdResponse(response: ServerResponse): HeldResponse {
   };
   return {
     answered,
-    letGo: () => letGo(),
+    letGo,
     send(answer) {
       letGo(answer.headers);
       send(response, answer);

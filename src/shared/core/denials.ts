@@ -1,4 +1,4 @@
-import { isDisabledApi } from './grants.ts';
+import { isDisabledApi, permissionDenied } from './grants.ts';
 import type { Clock, Publisher } from './ports.ts';
 
 /**
@@ -7,13 +7,9 @@ import type { Clock, Publisher } from './ports.ts';
  */
 export const deniedMs = 300_000;
 
-const permissionDenied = 7;
-
 /** Whether an error, or its cause, says that this account lacks a permission. */
-export function isPermissionDenied(error: unknown): boolean {
-  const { code, cause } = Object(error) as { code?: unknown; cause?: unknown };
-  return code === permissionDenied || Object(cause).code === permissionDenied;
-}
+export const isPermissionDenied = (error: unknown): boolean =>
+  [error, Object(error).cause].some((one) => Object(one).code === permissionDenied);
 
 /** Whether another account could do the work. A disabled API denies every account. */
 export const lacksRole = (error: unknown): boolean =>

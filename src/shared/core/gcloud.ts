@@ -68,12 +68,13 @@ export function gcloudIn(projectId = 'PROJECT') {
   };
   /** Without a location, `gcloud` asks App Engine for one, and fails if there is no application. */
   const regional =
-    (group: string) =>
+    (group: string, locationFlag = 'location') =>
     (verb: string, name: string, ...flags: readonly string[]) => {
       const { project, location, id } = partsOf(name);
-      return inProject(project, group, verb, quoted(id), flag('location', location), ...flags);
+      return inProject(project, group, verb, quoted(id), flag(locationFlag, location), ...flags);
     };
   const [queues, jobs] = [regional('tasks queues'), regional('scheduler jobs')];
+  const services = regional('run services', 'region');
   /** `gcloud` looks for a short topic name in the project of the subscription. */
   const topicFlag = (name: string, topic: string, subscription: string) => {
     const { project, id } = partsOf(topic);
@@ -169,11 +170,7 @@ export function gcloudIn(projectId = 'PROJECT') {
       const binding = [flag('member', memberOf(account)), flag('role', `roles/${role}`)];
       const [, kind] = /\/(topics|subscriptions|queues|services)\/[^/]+$/.exec(on) ?? [];
       if (kind === 'queues') return queues(verb, on, ...binding);
-      if (kind === 'services') {
-        const { project, location, id } = partsOf(on);
-        const region = flag('region', location);
-        return inProject(project, 'run services', verb, quoted(id), region, ...binding);
-      }
+      if (kind === 'services') return services(verb, on, ...binding);
       if (kind) return pubsub(`${kind} ${verb}`, on, ...binding);
       // Once a policy has a condition, as Terraform's has, a script must say that it wants none.
       binding.unshift('--condition=None');

@@ -2,7 +2,7 @@ import { textOf } from './errors.ts';
 import { gcloudIn } from './gcloud.ts';
 
 /** The gRPC status. */
-const permissionDenied = 7;
+export const permissionDenied = 7;
 
 /** Whether an error, or its text, reports a disabled API. A missing role has the same status. */
 export const isDisabledApi = (error: unknown): boolean =>

@@ -1,5 +1,7 @@
 import { invalid } from './errors.ts';
 import { hasKnownMembers, warnOfIgnored } from './ignored-members.ts';
+import { withGuardedObservers } from './observers.ts';
+import type { Log } from './ports.ts';
 
 /** The members that each dependency must have, and how to create it. */
 const kinds = {
@@ -71,6 +73,19 @@ export function checkParts(
         `${taker} was given ${describeType(part)} without ${missing} as ${name}; it needs ${from}`,
       );
   }
+}
+
+/**
+ * Like `checkParts`, for a factory that also needs `system` and `log`.
+ * @returns the parts, with a log and a meter that never throw or reject
+ */
+export function checkedParts<Parts extends { readonly log: Log }>(
+  taker: string,
+  parts: Parts,
+  wanted: Readonly<Record<string, Kind>>,
+): Parts {
+  checkParts(taker, parts, { ...wanted, system: 'system', log: 'log' });
+  return withGuardedObservers(parts);
 }
 
 /**

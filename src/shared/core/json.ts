@@ -34,3 +34,7 @@ export function tryParseJson(text: string): unknown {
     return undefined;
   }
 }
+
+/** As in JSON, neither `null` nor an array counts as an object. */
+export const isObject = (value: unknown): value is Readonly<Record<string, unknown>> =>
+  typeof value === 'object' && value !== null && !Array.isArray(value);

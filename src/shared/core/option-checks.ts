@@ -1,5 +1,6 @@
 import { invalid } from './errors.ts';
 import { describeType } from './guards.ts';
+import { isObject } from './json.ts';
 import { didYouMean, unsetNames } from './nearest-name.ts';
 import type { OptionTable } from './options.ts';
 import type { Warn } from './warn-once.ts';
@@ -22,8 +23,6 @@ export type Shape<Given = Record<string, unknown>> = { readonly [Name in keyof G
  */
 export type Hints = Readonly<Record<string, string>>;
 
-const isObject = (value: unknown): value is object =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
 const rule = (must: string, accepts: Rule['accepts']): Rule => ({ must, accepts });
 
 export const is = {

@@ -1,3 +1,5 @@
+import { filterAttributes } from './message.ts';
+
 type Attributes = Readonly<Record<string, string>>;
 
 /** The W3C Trace Context of a message. */
@@ -80,7 +82,7 @@ export function withoutContextsOf(
   );
   return stale.length === 0
     ? attributes
-    : Object.fromEntries(Object.entries(attributes).filter(([name]) => !stale.includes(name)));
+    : filterAttributes(attributes, (name) => !stale.includes(name));
 }
 
 /**

@@ -1,6 +1,5 @@
 import type { Handler, LayerParts, VerdictHandler } from '../core/delivery.ts';
-import { checkHandler, checkParts } from '../core/guards.ts';
-import { withGuardedObservers } from '../core/observers.ts';
+import { checkedParts, checkHandler } from '../core/guards.ts';
 import { readOptions } from '../core/options.ts';
 import { asPublicLayer, createExecutor } from '../execution/executor.ts';
 import { createKeyLayer, type DedupParts, type KeyLayer } from './key-layer.ts';
@@ -25,8 +24,7 @@ export const keyLayers = new WeakMap<Handler, KeyLayer>();
  * @throws INVALID_SETTINGS at creation, never while handling messages
  */
 export function createDedup(parts: DedupParts): (handle: Handler) => VerdictHandler {
-  checkParts('createDedup', parts, { store: 'records', system: 'system', log: 'log' });
-  parts = withGuardedObservers(parts);
+  parts = checkedParts('createDedup', parts, { store: 'records' });
   const limit = runLimitOf(parts, parts.options);
   return (handle) => {
     checkHandler('dedup', handle, true);

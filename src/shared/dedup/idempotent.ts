@@ -1,8 +1,7 @@
 import { type Context, type LayerParts, lazyContext, telemetry } from '../core/delivery.ts';
 import { ToolkitError } from '../core/errors.ts';
-import { checkParts } from '../core/guards.ts';
+import { checkedParts } from '../core/guards.ts';
 import { checkedKey } from '../core/message.ts';
-import { withGuardedObservers } from '../core/observers.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type { RecordStore } from '../core/ports.ts';
 import { meteredStore } from '../core/records.ts';
@@ -46,8 +45,7 @@ export type Idempotent = <T>(
  * @throws INVALID_SETTINGS
  */
 export function createIdempotent(parts: IdempotentParts): Idempotent {
-  checkParts('createIdempotent', parts, { store: 'records', system: 'system', log: 'log' });
-  parts = withGuardedObservers(parts);
+  parts = checkedParts('createIdempotent', parts, { store: 'records' });
   const { system, log, meter } = parts;
   const { maxResultBytes, storeTimeoutMs, maxRunMs, ...options } = readOptions(
     dedupOptions,

@@ -1,7 +1,6 @@
 import type { Context, Handler, LayerParts, VerdictHandler } from '../core/delivery.ts';
 import { failOwnCall, invalid } from '../core/errors.ts';
-import { checkHandler, checkParts } from '../core/guards.ts';
-import { withGuardedObservers } from '../core/observers.ts';
+import { checkedParts, checkHandler } from '../core/guards.ts';
 import type { Options } from '../core/options.ts';
 import type { RecordStore, Stored } from '../core/ports.ts';
 import type { WithBody } from '../core/publishing.ts';
@@ -103,8 +102,7 @@ export type InboxContext<Transaction> = Context & {
 export function createInbox<Transaction>(
   parts: InboxParts<Transaction>,
 ): (handle: Handler<InboxContext<Transaction>>) => VerdictHandler {
-  checkParts('createInbox', parts, { store: 'inbox', system: 'system', log: 'log' });
-  parts = withGuardedObservers(parts);
+  parts = checkedParts('createInbox', parts, { store: 'inbox' });
   runLimitOf(parts, parts.options);
   return (handle) => asPublicLayer(createInboxLayer(parts, handle).deliver);
 }

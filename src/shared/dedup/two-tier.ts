@@ -1,6 +1,5 @@
 import { ToolkitError, textOf } from '../core/errors.ts';
-import { checkParts } from '../core/guards.ts';
-import { withGuardedObservers } from '../core/observers.ts';
+import { checkedParts } from '../core/guards.ts';
 import type { Log, PutResult, RecordStore, Stored, System } from '../core/ports.ts';
 import { withTimeout } from '../core/time.ts';
 import type { DedupRecord } from './decide.ts';
@@ -49,13 +48,7 @@ const warnEveryMs = 60_000;
 export function twoTierRecordStore<R extends DedupRecord = DedupRecord>(
   parts: TwoTierParts<R>,
 ): RecordStore<R> {
-  checkParts('twoTierRecordStore', parts, {
-    fast: 'doneCache',
-    truth: 'records',
-    system: 'system',
-    log: 'log',
-  });
-  parts = withGuardedObservers(parts);
+  parts = checkedParts('twoTierRecordStore', parts, { fast: 'doneCache', truth: 'records' });
   const { fast, truth, log, fastTimeoutMs = 250 } = parts;
   const { clock } = parts.system;
   if (!Number.isInteger(fastTimeoutMs) || fastTimeoutMs < 1 || fastTimeoutMs > 10_000)

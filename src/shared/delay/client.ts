@@ -2,11 +2,10 @@ import { exponentialBackOff } from '../core/back-off.ts';
 import { standardCron } from '../core/cron.ts';
 import { dueTimestampOf, type When } from '../core/due.ts';
 import { errorCodeOf, type Failure, malformed, ToolkitError, textOf } from '../core/errors.ts';
-import { checkParts } from '../core/guards.ts';
+import { checkedParts } from '../core/guards.ts';
 import { warnOfIgnored } from '../core/ignored-members.ts';
 import { attribute, fittingKey, hash, sequenceRefOf } from '../core/message.ts';
 import { checkedText } from '../core/message-limits.ts';
-import { withGuardedObservers } from '../core/observers.ts';
 import type { Calendar, Recurrence, Stored, System } from '../core/ports.ts';
 import { type Draft, stamped, type WithBody } from '../core/publishing.ts';
 import { isReadable } from '../core/records.ts';
@@ -137,14 +136,11 @@ export type CheckedDelays = Delays & {
  * await delays.cancel('order-17');
  */
 export function createDelays(parts: DelaysParts): CheckedDelays {
-  checkParts('createDelays', parts, {
+  parts = checkedParts('createDelays', parts, {
     ledger: 'ledger',
     scheduler: 'scheduler',
     publisher: 'publisher',
-    system: 'system',
-    log: 'log',
   });
-  parts = withGuardedObservers(parts);
   const resolved = resolveDelayParts(parts);
   const { scheduler, payloads, calendar, system, log, storeTimeoutMs } = resolved;
   const ledger = withStoreTimeouts(parts.ledger, system.clock, storeTimeoutMs);

@@ -7,7 +7,7 @@ import {
 } from '../core/delivery.ts';
 import { malformed, ToolkitError } from '../core/errors.ts';
 import { forwarded, sourcedSequenceOf } from '../core/forwarded-messages.ts';
-import { checkParts } from '../core/guards.ts';
+import { checkedParts } from '../core/guards.ts';
 import {
   attribute,
   dedupKeyOf,
@@ -18,7 +18,6 @@ import {
 } from '../core/message.ts';
 import { refuseUnpublishable } from '../core/message-limits.ts';
 import { delayConsumer } from '../core/names.ts';
-import { withGuardedObservers } from '../core/observers.ts';
 import type { PayloadStore, RecordStore, Scheduler } from '../core/ports.ts';
 import { pause } from '../core/time.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
@@ -100,13 +99,7 @@ const furthestTaskMs = 720 * 3_600_000;
  * const pull = startPull({ subscription, handle, deadLetters, system, log });
  */
 export function createDelay(parts: DelayParts): VerdictHandler {
-  checkParts('createDelay', parts, {
-    scheduler: 'scheduler',
-    publisher: 'publisher',
-    system: 'system',
-    log: 'log',
-  });
-  parts = withGuardedObservers(parts);
+  parts = checkedParts('createDelay', parts, { scheduler: 'scheduler', publisher: 'publisher' });
   const resolved = resolveDelayParts(parts);
   const { publisher, scheduler, queues, ledger, payloads, system, log } = resolved;
   const { defaultMs, holdMs, leaseMs, storeTimeoutMs } = resolved;

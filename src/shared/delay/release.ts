@@ -8,11 +8,10 @@ import {
   ToolkitError,
   textOf,
 } from '../core/errors.ts';
-import { checkParts } from '../core/guards.ts';
+import { checkedParts } from '../core/guards.ts';
 import { logFailure } from '../core/log-failure.ts';
 import { attribute, type OutgoingMessage } from '../core/message.ts';
 import { grpcNames } from '../core/names.ts';
-import { withGuardedObservers } from '../core/observers.ts';
 import type { PayloadRef, Stored, Version } from '../core/ports.ts';
 import { versionOrAbsent } from '../core/records.ts';
 import { createIdempotent, type Idempotent } from '../dedup/idempotent.ts';
@@ -80,16 +79,13 @@ type Releasing = ResolvedReleaseParts & {
  * const { kind } = await release({ id: taskName, queue: queueName, body: request.body, attempt: 1 });
  */
 export function createRelease(parts: ReleaseParts): (task: DispatchedTask) => Promise<Released> {
-  checkParts('createRelease', parts, {
+  parts = checkedParts('createRelease', parts, {
     store: 'records',
     ledger: 'ledger',
     scheduler: 'scheduler',
     publisher: 'publisher',
     deadLetters: 'deadLetters',
-    system: 'system',
-    log: 'log',
   });
-  parts = withGuardedObservers(parts);
   const { system, meter, onPublished } = parts;
   const resolved = resolveDelayParts(parts);
   const { leaseMs, storeTimeoutMs, maxAttempts } = resolved;

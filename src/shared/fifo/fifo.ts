@@ -1,6 +1,5 @@
 import { type Handler, neverThrowing, telemetry, type VerdictHandler } from '../core/delivery.ts';
-import { checkHandler, checkParts } from '../core/guards.ts';
-import { withGuardedObservers } from '../core/observers.ts';
+import { checkedParts, checkHandler } from '../core/guards.ts';
 import { readOptions } from '../core/options.ts';
 import type { SweepPlaces } from '../core/ports.ts';
 import { withStoreTimeouts } from '../core/time.ts';
@@ -50,8 +49,7 @@ export const requiredFifoParts = {
  * @throws INVALID_SETTINGS here, and never while messages are handled
  */
 export function createFifo(parts: FifoParts): (handle: Handler) => FifoHandler {
-  checkParts('createFifo', parts, requiredFifoParts);
-  parts = withGuardedObservers(parts);
+  parts = checkedParts('createFifo', parts, requiredFifoParts);
   const withRun = createFifoHandler(parts);
   return (handle) => {
     checkHandler('fifo', handle);

@@ -1,6 +1,5 @@
 import type { Handler } from '../core/delivery.ts';
-import { checkParts } from '../core/guards.ts';
-import { withGuardedObservers } from '../core/observers.ts';
+import { checkedParts } from '../core/guards.ts';
 import { runLimitOf } from '../dedup/dedup.ts';
 import { createInboxLayer, type InboxContext, recordsOf } from '../dedup/inbox.ts';
 import { asPublicLayer } from '../execution/executor.ts';
@@ -23,8 +22,7 @@ import { type InboxFifoParts, transactionalFifoWith } from './run/transactional.
 export function createInboxFifo<Transaction>(
   parts: InboxFifoParts<Transaction>,
 ): (handle: Handler<InboxContext<Transaction>>) => FifoHandler {
-  checkParts('createInboxFifo', parts, { ...requiredFifoParts, inbox: 'inbox' });
-  parts = withGuardedObservers(parts);
+  parts = checkedParts('createInboxFifo', parts, { ...requiredFifoParts, inbox: 'inbox' });
   runLimitOf(parts, parts.dedup);
   const withKeys = transactionalFifoWith({ ...parts, records: recordsOf(parts.inbox) });
   return (handle) =>

@@ -1,6 +1,6 @@
 import { createDenials, deniedMs } from '../core/denials.ts';
 import { textOf } from '../core/errors.ts';
-import { checkParts } from '../core/guards.ts';
+import { checkedParts } from '../core/guards.ts';
 import { withGuardedObservers } from '../core/observers.ts';
 import { readOptions } from '../core/options.ts';
 import type { Clock } from '../core/ports.ts';
@@ -234,14 +234,11 @@ function createRounds(
   own?: OwnOutbox,
   onOwnTurn: (turn: RelayTurn) => void = () => {},
 ) {
-  checkParts('a relay', given, {
+  given = checkedParts('a relay', given, {
     streams: 'streams',
     leases: 'records',
     publisher: 'publisher',
-    system: 'system',
-    log: 'log',
   });
-  given = withGuardedObservers(given);
   const { clock } = withStoreClock(given.streams, given.system);
   const denials = createDenials(clock);
   const headStart = own && createHeadStart(own, clock);

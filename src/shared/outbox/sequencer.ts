@@ -1,7 +1,6 @@
 import { invalid, ToolkitError, textOf } from '../core/errors.ts';
-import { checkParts } from '../core/guards.ts';
+import { checkedParts } from '../core/guards.ts';
 import { logFailure } from '../core/log-failure.ts';
-import { withGuardedObservers } from '../core/observers.ts';
 import { readOptions } from '../core/options.ts';
 import type { RecordStore } from '../core/ports.ts';
 import type { WithBody } from '../core/publishing.ts';
@@ -151,13 +150,7 @@ export function createRuntimeSequencer<Transaction>(
   parts: SequencerParts<Transaction> & KeepsRejected,
   origin?: StreamOrigin<Transaction>,
 ): Sequencer<Transaction> & { enqueue(unnumbered: Unnumbered): Promise<Sequenced> } {
-  checkParts('createSequencer', parts, {
-    streams: 'streams',
-    publisher: 'publisher',
-    system: 'system',
-    log: 'log',
-  });
-  parts = withGuardedObservers(parts);
+  parts = checkedParts('createSequencer', parts, { streams: 'streams', publisher: 'publisher' });
   const { publisher, system, log } = parts;
   const { handoffMs, storeTimeoutMs, stubTtlSeconds } = readOptions(outboxOptions, parts.options);
   const isDirect = parts.mode === 'direct';

@@ -8,10 +8,9 @@ import {
   type VerdictHandler,
 } from '../../core/delivery.ts';
 import { failureOf, textOf } from '../../core/errors.ts';
-import { checkHandler, checkParts } from '../../core/guards.ts';
+import { checkedParts, checkHandler } from '../../core/guards.ts';
 import { logFailure } from '../../core/log-failure.ts';
 import { logIdsOf, type Message } from '../../core/message.ts';
-import { withGuardedObservers } from '../../core/observers.ts';
 import { type Options, type OptionTable, readOptions } from '../../core/options.ts';
 import type { DeadLetters, Log, Meter, SweepPlaces, System } from '../../core/ports.ts';
 import type { PulledSubscription } from '../../core/pubsub-client.ts';
@@ -170,13 +169,10 @@ export function startSharedPull(
   parts: PullParts,
   { ordering = false, pace, ackDelayMs, handsOver, startsPaused }: PullRules = {},
 ) {
-  checkParts('startPull', parts, {
+  parts = checkedParts('startPull', parts, {
     subscription: 'subscription',
     deadLetters: 'deadLetters',
-    system: 'system',
-    log: 'log',
   });
-  parts = withGuardedObservers(parts);
   checkHandler('startPull', parts.handle);
   checkClient(parts.subscription);
   const { subscription, handle, deadLetters, system, log, meter, options, extraStream } = parts;

@@ -1,7 +1,7 @@
 import { createRequire } from 'node:module';
 import type { Schema, Type, types } from 'avsc';
-import { tryParseJson } from '../json.ts';
-import { doubting, isObject, type Language, Misfit, Uncertain } from './language.ts';
+import { isObject, tryParseJson } from '../json.ts';
+import { doubting, type Language, Misfit, Uncertain } from './language.ts';
 
 /**
  * avsc reads definitions and single values, and compares revisions. Records, unions and collections

@@ -9,9 +9,6 @@ export type Language<Parsed> = {
   checkRevision(before: Parsed, next: Parsed): void;
 };
 
-export const isObject = (value: unknown): value is Readonly<Record<string, unknown>> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
-
 export function checkMessage<Parsed>(
   language: Language<Parsed>,
   schema: Parsed,

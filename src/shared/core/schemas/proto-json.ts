@@ -4,7 +4,7 @@
  */
 
 import protobuf, { type Field, type Type } from 'protobufjs';
-import { isNestedDeeper, maxJsonLevels } from '../json.ts';
+import { isNestedDeeper, isObject, maxJsonLevels } from '../json.ts';
 
 /** JSON that does not fit its message type. It names the field but never its value. */
 export class MappingError extends Error {}
@@ -202,9 +202,8 @@ function matched(path: string, text: string, form: RegExp, wanted: string): RegE
 }
 
 function objectIn(path: string, json: unknown): Fields {
-  if (typeof json !== 'object' || json === null || Array.isArray(json))
-    throw new MappingError(`${path} is not a JSON object`);
-  return json as Fields;
+  if (!isObject(json)) throw new MappingError(`${path} is not a JSON object`);
+  return json;
 }
 
 /** Rejects lone surrogates, which encoding would replace with another character. */

@@ -1,6 +1,7 @@
 import type { Verdict } from '../../core/delivery.ts';
 import { textOf } from '../../core/errors.ts';
 import { type ClaimedRecord, Lease, type Leased } from '../../core/lease.ts';
+import { logFailure } from '../../core/log-failure.ts';
 import type { Log, PayloadStore, RecordStore, System } from '../../core/ports.ts';
 import type { StoreParts } from '../../core/records.ts';
 import { requestTimeLimit } from '../../core/time.ts';
@@ -212,9 +213,7 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
     armed?.cancel();
     const ring = () => {
       armed = undefined;
-      return settle().catch((error: unknown) =>
-        log.warn({ reason: textOf(error) }, `pass of ${name} failed`),
-      );
+      return settle().catch(logFailure(log, 'warn', `pass of ${name} failed`));
     };
     armed = { dueAtMs, cancel: timers.alarm(dueAtMs, ring) };
   };
