@@ -50,7 +50,8 @@ export async function joinRun(
   const ended = await waitForRun(clock, delivery.context, first.outcome);
   if (!ended) return outcomeOf(nackRunningDuplicate());
   const { verdict } = ended;
-  // In a stream, this delivery has taken over the first run's lease, which already counted an attempt.
+  // In a stream, this delivery has taken over the first run's lease, which already counted an
+  // attempt.
   if (verdict.reason === 'failed' && delivery.context.deliveryOrdering === 'stream')
     return notStarted;
   // Protection: a duplicate is not acked if the run that it joined failed.

@@ -168,9 +168,10 @@ export function createKeyLayer(
     tombstones,
   };
   const store = meteredStore(parts.store, more.storeMeter, system);
+  const records = { store, system, storeTimeoutMs };
   // Shadow mode stops no messages, so `reconcile` is not called either.
   const claimOf = createClaims({ ...parts, ...(shadow && { effects: 'internal' }) }, options);
-  const senders = createSenderKeys({ store, system, storeTimeoutMs }, claimOf);
+  const senders = createSenderKeys(records, claimOf);
   /** These need a record of a crashed run, or of its result. */
   const needsRecords =
     shadow || replay || tombstones || parts.effects === 'external' || options.maxAttempts > 0;
@@ -274,7 +275,9 @@ export function createKeyLayer(
       : { value: outcome, state: 'done', result: job.resultOf(outcome) };
   };
 
-  /** Applies the retry plan unless the message's stream does, and says what the key's record keeps. */
+  /**
+   * Applies the retry plan unless the message's stream does, and says what the key's record keeps.
+   */
   const endUnsuccessful = async (
     delivery: KeyDelivery,
     { lease, context: { attempt = 1 } }: KeyJob,
@@ -370,8 +373,7 @@ export function createKeyLayer(
   };
 
   const isDoneByDuplicate = async ({ documentId, claim }: DedupDelivery) =>
-    decideClaim(await getWithRetries({ store, system, storeTimeoutMs }, documentId), claim).kind ===
-    'duplicate';
+    decideClaim(await getWithRetries(records, documentId), claim).kind === 'duplicate';
 
   const claimAndRun = async (
     delivery: KeyDelivery,

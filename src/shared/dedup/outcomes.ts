@@ -206,7 +206,7 @@ export async function tombstoneIfNotForwarded(
   pass: Pass,
   message: Message,
   verdict: Verdict,
-): Promise<Verdict> {
+): Promise<void> {
   const dead = verdict.kind === 'deadLetter' ? verdict : undefined;
   const reason =
     dead?.reason ??
@@ -214,7 +214,6 @@ export async function tombstoneIfNotForwarded(
   const tombstone =
     reason === undefined ? undefined : tombstoneOfReceived(message, reason, dead?.key);
   if (tombstone) await pass(tombstone);
-  return verdict;
 }
 
 /** Why a message under a known key is a dead letter, for `pubsub-toolkit redrive`; no payload. */
@@ -233,13 +232,13 @@ function evidence(
   record: DedupRecord,
   { keyHash, claim, context }: DedupDelivery,
 ): string {
-  const firstSeenAt = new Date(record.firstSeenAtMs).toISOString();
   const found: Evidence = {
     consumer,
     keyHash,
     fingerprint: keptFingerprint(record, claim),
     stored: record.fingerprint,
-    firstSeenAt,
+    firstSeenAt: new Date(record.firstSeenAtMs).toISOString(),
+    round: context.round || undefined,
   };
-  return JSON.stringify({ ...found, round: context.round || undefined });
+  return JSON.stringify(found);
 }

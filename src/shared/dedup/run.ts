@@ -315,20 +315,15 @@ export function createRunner<
       if (!recordInCursor) throw error;
       recordInCursor(recordDone);
     });
+    const ids = { key: claim.key, messageId: claim.messageId };
     if (written === 'recordLost') {
       count('ptk.dedup.record_lost');
-      log.error(
-        { key: claim.key, messageId: claim.messageId },
-        'the store lost the claim while its handler ran',
-      );
+      log.error(ids, 'the store lost the claim while its handler ran');
     }
     if (written === 'lost') {
       count('ptk.dedup.lease_lost');
       count('ptk.dedup.duplicates', { kind: 'zombie' });
-      log.error(
-        { key: claim.key, messageId: claim.messageId },
-        'another run took the key while this one went on',
-      );
+      log.error(ids, 'another run took the key while this one went on');
       return { kind: 'leaseLost' };
     }
     return { kind: 'ended', ended };

@@ -55,7 +55,8 @@ type DriverParts = {
 
 /**
  * Drives every handler transaction. The driver owns the timeout, the row locks, the handler that
- * outlives its transaction, the read that resolves a lost response, and the retries after a conflict.
+ * outlives its transaction, the read that resolves a lost response, and the retries after a
+ * conflict.
  * @param tryOnce calls `transact` once, and returns `contended` to be called again
  */
 export function driveTransaction<Result>(

@@ -68,7 +68,9 @@ export function toCompletedEntry(
 export const isReused = (waiting: Arrival, { key, isTombstone }: Arrival): boolean =>
   !isTombstone && waiting.key !== '' && key !== '' && waiting.key !== key;
 
-/** Whether two messages with one position come from two origins, or from both sides of a restore. */
+/**
+ * Whether two messages with one position come from two origins, or from both sides of a restore.
+ */
 export const haveOtherSources = ({ source: one }: Arrival, { source: other }: Arrival): boolean =>
   one !== undefined &&
   other !== undefined &&

@@ -29,7 +29,9 @@ export const writeCursor = (
 export const readParked = ({ store }: Pick<CursorAccess, 'store'>, position: StreamPosition) =>
   store.look(cursorKeyOf(position.consumer, position.stream), position);
 
-/** Sweeps leave a blocked stream alone for hours, so call this before a write that may unblock it. */
+/**
+ * Sweeps leave a blocked stream alone for hours, so call this before a write that may unblock it.
+ */
 export async function sweepSoon(
   { consumer, store, system }: Omit<CursorAccess, 'storeTimeoutMs'>,
   stream: string,

@@ -244,11 +244,12 @@ export const cursorIn = ({ record }: Stored<Cursor>, stream: string) =>
   cursorOf(record, `of stream ${stream}`);
 
 /**
- * Releases the stream. `writeId` distinguishes concurrent releases of the same version, such as by
- * the holder and by another writer.
+ * Releases the stream in a new revision. `writeId` distinguishes concurrent releases of the same
+ * version, such as by the holder and by another writer.
  */
-const freed = (cursor: Cursor, writeId: string): Cursor => ({
+export const freed = (cursor: Cursor, writeId: string): Cursor => ({
   ...cursor,
+  rev: cursor.rev + 1,
   runId: '',
   opId: writeId,
   by: 0,
@@ -394,7 +395,7 @@ export const keptFor = (
 
 /** Releases the stream without moving the cursor. */
 export const withLeaseReleased = (cursor: Cursor): Cursor =>
-  cursor.runId === '' ? cursor : freed(cursor, cursor.runId);
+  cursor.runId === '' ? cursor : { ...cursor, runId: '', opId: cursor.runId, by: 0 };
 
 /** Releases the stream and counts a failed attempt. */
 export const failed = (cursor: Cursor, failure?: Failure): Cursor => ({
@@ -431,7 +432,6 @@ export const heldByEpoch = (
   blocked: Pick<Blocked, 'epoch' | 'seq' | 'sinceMs' | 'untilMs'>,
 ): Cursor => ({
   ...freed(cursor, writeId),
-  rev: cursor.rev + 1,
   blocked: { ...blocked, reason: 'epoch' },
 });
 
@@ -457,7 +457,6 @@ export function skippedNext(cursor: Cursor, writeId: string): Cursor {
   const [forgotten = 0] = skipped.splice(0, skipped.length - maxSkipped);
   return {
     ...freed(cursor, writeId),
-    rev: cursor.rev + 1,
     last: cursor.last + 1,
     start: Math.max(cursor.start, forgotten + 1),
     attempts: 0,
@@ -475,7 +474,8 @@ export function passedOver(cursor: Cursor, writeId: string, last: number, origin
   const placed = {
     ...placedAt(cursor, writeId, last),
     blocked: cursor.blocked,
-    // The skip holds for this origin alone, so another origin in this epoch must not take the cursor.
+    // The skip holds for this origin alone, so another origin in this epoch must not take the
+    // cursor.
     ...(origin !== undefined &&
       originOf(cursor) === undefined && {
         source: { origin, epoch: cursor.epoch, seq: last, stamp: 0 },
@@ -483,6 +483,10 @@ export function passedOver(cursor: Cursor, writeId: string, last: number, origin
   };
   return hasHandledNone ? { ...placed, start: last + 1, skipped: [] } : placed;
 }
+
+/** Whether the next message has started or failed, and so is not missing. */
+export const hasHeadArrived = ({ attempts, started, last }: Cursor): boolean =>
+  attempts > 0 || started > last;
 
 /** Whether the next message has used up its attempts, and no message may pass it. */
 export const isBlockedAtHead = ({ blocked }: Pick<Cursor, 'blocked'>): boolean =>
@@ -498,7 +502,6 @@ export const isDiverted = ({ blocked }: Pick<Cursor, 'blocked'>): boolean =>
  */
 export const resumed = (cursor: Cursor, writeId: string): Cursor => ({
   ...freed(cursor, writeId),
-  rev: cursor.rev + 1,
   attempts: 0,
   blocked: null,
   ...withoutWait(cursor),

@@ -1,7 +1,7 @@
 import { exponentialBackOff } from '../core/back-off.ts';
 import type { Stored } from '../core/ports.ts';
 import type { BackOff } from '../execution/retry-plan.ts';
-import { type Cursor, isDiverted } from './cursor.ts';
+import { type Cursor, hasHeadArrived, isDiverted } from './cursor.ts';
 import { restOfWaitMs, streamLeaseRemainingMs } from './decide.ts';
 import type { StreamPosition } from './store.ts';
 
@@ -47,10 +47,8 @@ export function streamState(
 const longestRetryMs = 1_800_000;
 
 /** Whether the next message has arrived and failed, so a redelivery is expected. */
-export const isAwaitingRedelivery = (
-  { attempts, started, last }: Cursor,
-  waitingMs: number,
-): boolean => (attempts > 0 || started > last) && waitingMs < longestRetryMs;
+export const isAwaitingRedelivery = (cursor: Cursor, waitingMs: number): boolean =>
+  hasHeadArrived(cursor) && waitingMs < longestRetryMs;
 
 /**
  * Why `resume` cannot run the next message, given that it is not parked.

@@ -123,7 +123,8 @@ export function createStreamDelivery(engine: StreamEngine) {
     if (result.kind !== 'move') return result;
     if (result.reason === 'restore')
       return isStored ? nack('early') : setAside(engine, position, message);
-    // The name is unknown only if a parked message's origin was edited by hand. Its search starts over.
+    // The name is unknown only if a parked message's origin was edited by hand. Its search starts
+    // over.
     const { stream = ref.stream } = result;
     otherNames.set(otherNameKeyOf(message), { stream, atMs: clock.nowMs() });
     return deliverTo(message, context, stream, isStored);

@@ -123,7 +123,8 @@ export type FifoParts = LayerParts & {
   /**
    * What happens when a stream's counter was deleted, and a message of a newer epoch arrives.
    * `block` waits for an operator; `follow` switches immediately. By default the stream continues
-   * after `gapTimeoutMs` if its publisher names its origin, as `connect` does, and blocks otherwise.
+   * after `gapTimeoutMs` if its publisher names its origin, as `connect` does, and blocks
+   * otherwise.
    */
   readonly onNewEpoch?: 'block' | 'follow';
   /**
@@ -210,7 +211,9 @@ export type Handover = {
 export type SubscriptionParts = {
   /** Whether it joins running streams, rather than wait for the messages from before it existed. */
   readonly joins: boolean;
-  /** While true, no join begins: a join skips messages for good, and the topic will soon be known. */
+  /**
+   * While true, no join begins: a join skips messages for good, and the topic will soon be known.
+   */
   readonly isUnread?: () => boolean;
   /**
    * Whether a stream that waited before the subscription was registered keeps waiting. A function

@@ -3,6 +3,7 @@ import { ToolkitError } from '../../core/errors.ts';
 import type { BatchOrderGate, Line } from '../../dedup/strategy.ts';
 import { notStarted, outcomeOf } from '../../execution/decide.ts';
 import type { Outcome } from '../../execution/job.ts';
+import { isDiverted } from '../cursor.ts';
 import type { FifoLayer } from '../options.ts';
 import { commitCursor, planCursorMove } from '../run/commit.ts';
 import type { SequenceDone } from '../run/failures.ts';
@@ -149,15 +150,15 @@ async function commitLine(
     line.close = fillLine({ layer, group, start, onComplete: () => batches.hurry(line) });
     await first.promise;
   }
-  let isDiverted = false;
+  let hasDiverted = false;
   const item: Group['item'] = async (index) => {
     if (index >= started.size) await line.close();
-    return index === 0 || (index < started.size && !isDiverted) ? group.item(index) : undefined;
+    return index === 0 || (index < started.size && !hasDiverted) ? group.item(index) : undefined;
   };
   const outcomeFor = async (one: StreamItem) => started.get(one)?.outcome ?? notStarted;
   const performing = performGroup(layer, { ...group, item }, outcomeFor, (one, end) => {
-    isDiverted = end.kind === 'passes' && end.blocked?.lane !== undefined;
-    if (end.kind === 'stops' || isDiverted) line.isStopped = true;
+    hasDiverted = end.kind === 'passes' && isDiverted(end);
+    if (end.kind === 'stops' || hasDiverted) line.isStopped = true;
     started.get(one)?.decide();
   });
   await Promise.allSettled([performing]);
@@ -201,10 +202,7 @@ export const runInBatches =
       layer.deliveries.mayHaveParked({ ...turn.position, seq: turn.position.seq + 1 });
     return runStream(layer, { ...turn, isParked }, guard, (group) => {
       const isAlone =
-        followsSuspect ||
-        group.hold.phase === 'suspect' ||
-        group.attempts > 0 ||
-        group.blocked?.lane !== undefined;
+        followsSuspect || group.hold.phase === 'suspect' || group.attempts > 0 || isDiverted(group);
       size = isAlone ? 1 : Math.min(2 * size, batches.size);
       followsSuspect = false;
       const ended = commitLine(layer, batches, { ...group, size }, () => {

@@ -36,7 +36,9 @@ export type BulkOptions = {
 
 type StreamChanges = ReturnType<typeof createStreamChanges>;
 
-/** `resume` and `skip` for a caller that checks the cursor itself, and needs no status afterwards. */
+/**
+ * `resume` and `skip` for a caller that checks the cursor itself, and needs no status afterwards.
+ */
 export function createStreamChanges(parts: FifoCommandParts) {
   const context = commandContextOf(parts);
   return {

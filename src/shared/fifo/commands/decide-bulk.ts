@@ -111,7 +111,8 @@ export function groupBlocked(streams: readonly BlockedStream[]): BlockedGroup[] 
 }
 
 /**
- * Why a command leaves the streams that are blocked for this reason; `undefined` if it changes them.
+ * Why a command leaves the streams that are blocked for this reason; `undefined` if it changes
+ * them.
  * @param isNamed the operator has asked for this cause, and not for all streams
  */
 export function exclusionOf(

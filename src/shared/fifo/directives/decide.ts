@@ -58,7 +58,9 @@ export const paused = (directive: Directive, nowMs: number): Directive => ({
 export const resumed = ({ pausedMs, ...directive }: Directive, nowMs: number): Directive =>
   pausedMs === undefined ? directive : { ...directive, resumedMs: nowMs };
 
-/** @throws IN_PROGRESS if a later replay is stored, because workers follow only the latest replay */
+/**
+ * @throws IN_PROGRESS if a later replay is stored, because workers follow only the latest replay
+ */
 export function checkNotReplaced(directive: Directive, { atMs }: Replay): void {
   const storedMs = directive.replay?.atMs ?? 0;
   if (storedMs > atMs)

@@ -29,8 +29,8 @@ const checkListenerMs = 60_000;
 
 /**
  * One process's copy of the directives, shared by all its subscriptions. A pull keeps the copy
- * current with a listener. A receiver, which may have no CPU between requests, reads it in a request.
- * While the store is unavailable, the last copy applies.
+ * current with a listener. A receiver, which may have no CPU between requests, reads it in a
+ * request. While the store is unavailable, the last copy applies.
  */
 export function followDirectives({ store, system: { clock }, log }: FollowParts) {
   const listeners = new Set<() => void>();
@@ -128,7 +128,8 @@ export function followDirectives({ store, system: { clock }, log }: FollowParts)
     read: (): Promise<void> => reading?.then(read) ?? read(),
     /**
      * Reads the record again if the copy is old. Each delivery must call this function.
-     * @returns a read that the delivery must wait for. Directly after a failed read, no delivery waits.
+     * @returns a read that the delivery must wait for. Directly after a failed read, no delivery
+     * waits.
      */
     check,
     hasFailed: (): boolean => failures > 0,

@@ -164,8 +164,8 @@ export function decideWithoutEntry(
   const expiredMs = coverage.nowMs - entryKeepMs;
   const hasExpired = hasLaterEntry && epoch < expiredMs;
   const isBeyondRetention = hasExpired && expiredMs < coverage.horizonMs;
-  // The attributes expired with the entry. A message that the filter takes would have been delivered
-  // in all that time, or before its successor.
+  // The attributes expired with the entry. A message that the filter takes would have been
+  // delivered in all that time, or before its successor.
   if (hasExpired && coverage.isFiltered)
     return isBeyondRetention || coverage.waitingMs >= coverage.gapTimeoutMs
       ? 'unreachable'

@@ -3,7 +3,14 @@ import { streamSourceOf } from '../../core/message.ts';
 import type { Stored } from '../../core/ports.ts';
 import { waitFor } from '../../core/wait.ts';
 import type { DatedEntry } from '../../outbox/store.ts';
-import { type Cursor, cursorIn, freshCursor, originOf, passedOver } from '../cursor.ts';
+import {
+  type Cursor,
+  cursorIn,
+  freshCursor,
+  hasHeadArrived,
+  originOf,
+  passedOver,
+} from '../cursor.ts';
 import { writeCursor } from '../cursor-access.ts';
 import { streamLeaseRemainingMs } from '../decide.ts';
 import { noDirective, outsidePauseMs } from '../directives/decide.ts';
@@ -90,7 +97,8 @@ export function createPassOver(
 
   /**
    * Whether the subscription may still have to join the stream. That is ruled out if the stream
-   * began after the subscription or has moved beyond that time, or an operator moved the cursor back.
+   * began after the subscription or has moved beyond that time, or an operator moved the cursor
+   * back.
    */
   const mayJoin = (cursor: Cursor, existedMs: number): boolean => {
     const { last, round, commanded = 0, tried } = cursor;
@@ -99,7 +107,8 @@ export function createPassOver(
       !subscription.isUnread?.() &&
       mayAwaitMessageFrom(cursor, existedMs) &&
       round === 0 &&
-      // A resume does not move the cursor, but it clears the attempts of a message that has arrived.
+      // A resume does not move the cursor, but it clears the attempts of a message that has
+      // arrived.
       commanded <= (tried?.seq === last + 1 ? last : last + 1)
     );
   };
@@ -329,10 +338,10 @@ export function createPassOver(
       const cursor = current
         ? cursorIn(current, stream)
         : freshCursor(epoch, Number(layer.startAt));
-      const hasHeadArrived = cursor.attempts > 0 || cursor.started > cursor.last;
       // A message that was nacked before the loss may be part of the loss.
       const mayBeGone = current && current.writtenAtMs < (directive().lostBeforeMs ?? 0);
-      if ((hasHeadArrived && !mayBeGone) || streamLeaseRemainingMs(current) > 0) return 'expected';
+      if ((hasHeadArrived(cursor) && !mayBeGone) || streamLeaseRemainingMs(current) > 0)
+        return 'expected';
       if (!hasFilter && !isFilteredAndDerived(stream) && !mayJoinOrHasLoss(cursor))
         return 'expected';
       // Deliveries that see the same cursor share one look-up.

@@ -1,6 +1,6 @@
 import type { Stored } from '../../core/ports.ts';
 import { withTimeout } from '../../core/time.ts';
-import { type Cursor, cursorIn, freshCursor, skippedNext } from '../cursor.ts';
+import { type Cursor, cursorIn, freshCursor, hasHeadArrived, skippedNext } from '../cursor.ts';
 import { writeCursor } from '../cursor-access.ts';
 import { streamLeaseRemainingMs } from '../decide.ts';
 import type { FifoLayer } from '../options.ts';
@@ -27,8 +27,7 @@ export async function skipRefused(
   const { stream, epoch } = early;
   const cursor = current ? cursorIn(current, stream) : freshCursor(epoch, Number(layer.startAt));
   const seq = cursor.last + 1;
-  const hasArrived = cursor.attempts > 0 || cursor.started >= seq;
-  if (!gaps || hasArrived || streamLeaseRemainingMs(current) > 0) return false;
+  if (!gaps || hasHeadArrived(cursor) || streamLeaseRemainingMs(current) > 0) return false;
   const lookUp = withTimeout(
     clock,
     storeTimeoutMs,

@@ -15,8 +15,8 @@ import type { ParkReason } from '../store.ts';
 // | `retry`, `blocked`, rare cases   | no                        | yes                        |
 
 /**
- * A short back-off is spent in redeliveries. For a longer back-off the message is parked, and a sweep
- * runs it.
+ * A short back-off is spent in redeliveries. For a longer back-off the message is parked, and a
+ * sweep runs it.
  */
 export const isShortBackOff = (retryAfterMs: number): boolean => retryAfterMs <= 10_000;
 

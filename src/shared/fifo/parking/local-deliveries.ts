@@ -21,13 +21,13 @@ export type LocalDelivery = PendingDelivery & {
    */
   wait(waitMs: number, slot?: ReleasableSlot): Promise<'taken' | 'reread' | 'over'>;
   /**
-   * Whether the delivery waits for a run or a lower delivery of this process, and so does not read the cursor
-   * meanwhile.
+   * Whether the delivery waits for a run or a lower delivery of this process, and so does not read
+   * the cursor meanwhile.
    */
   isInLine(): boolean;
   /**
-   * Whether the delivery may wait although there are other workers: a run of this process is active or about
-   * to start, or the message's size or ordering key is a reason not to park it.
+   * Whether the delivery may wait although there are other workers: a run of this process is active
+   * or about to start, or the message's size or ordering key is a reason not to park it.
    */
   staysLocal(): boolean;
   /** For how much longer the delivery may wait or guard a run. */

@@ -22,7 +22,10 @@ export async function park(
   }
 }
 
-/** Parks a message. @returns true if the message is too large, or another message has its position */
+/**
+ * Parks a message.
+ * @returns true if the message is too large, or another message has its position
+ */
 export async function failsToPark(
   layer: FifoLayer,
   item: Positioned,

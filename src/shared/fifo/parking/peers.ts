@@ -52,10 +52,14 @@ export function createPeers(system: System, canPark: boolean, onFound: () => voi
       if (messagesLeft > 0) backlogs.set(stream, { epoch, seq, delta, atMs: clock.monotonicMs() });
     },
     forgetBacklog: (stream: string): void => void backlogs.delete(stream),
-    /** How far ahead a message is, if it is so likely early that it can be parked without a read. */
+    /**
+     * How far ahead a message is, if it is so likely early that it can be parked without a read.
+     */
     expectedDelta: (position: StreamPosition): number | undefined =>
       expectedDeltaOf(backlogs.get(position.stream), position, clock.monotonicMs()),
-    /** The first message of a stream has no predecessor, and so says nothing about other workers. */
+    /**
+     * The first message of a stream has no predecessor, and so says nothing about other workers.
+     */
     onMessage(seq: number): void {
       if (seq > 1) messagesLeft -= 1;
     },

@@ -56,8 +56,9 @@ type SweptWait = TurnWait & { readonly waitingMs: number };
 type Continues = Promise<boolean | undefined>;
 
 /**
- * Takes a stream's lowest parked message through the four stages, until that message must wait. Sets
- * the stream's timer if a runnable message is left, or a message that waits only for time to pass.
+ * Takes a stream's lowest parked message through the four stages, until that message must wait.
+ * Sets the stream's timer if a runnable message is left, or a message that waits only for time to
+ * pass.
  */
 export function createStreamSweep(engine: StreamEngine, redeliver: Redeliver) {
   const { consumer, store, clock, log, gapTimeoutMs, sweepAfterMs, owns } = engine;

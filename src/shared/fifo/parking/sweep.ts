@@ -75,8 +75,8 @@ export function createSweep(
         // If this version postponed a message in a newer format, the newer version would never find
         // it due.
         refuseUnreadable(lowest, 'the lowest parked message');
-        // If this sweep postponed another subscription's stream, that subscription's sweep might never
-        // find it due.
+        // If this sweep postponed another subscription's stream, that subscription's sweep might
+        // never find it due.
         if (await isForeign(lowest)) return;
         // Postpone first, so that a stream that crashes this process cannot keep the next sweep
         // from reaching other streams.

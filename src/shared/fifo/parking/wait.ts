@@ -49,7 +49,9 @@ export async function waitInMemory(
   const slot = layer.bursts === 'wait' ? context.aside?.() : undefined;
   const releasableSlot = () =>
     slot?.hasRoom() && delivery.isInLine() && !context.signal.aborted ? slot : undefined;
-  /** A delivery may keep its slot while it waits only if the transport has a slot left for others. */
+  /**
+   * A delivery may keep its slot while it waits only if the transport has a slot left for others.
+   */
   const mayKeepSlot = () =>
     deliveries.waiting() <
       Math.min(layer.holdMessages, (context.places ?? Number.POSITIVE_INFINITY) - 1) &&
@@ -84,7 +86,9 @@ export async function waitInMemory(
   }
 }
 
-/** A delivery's own verdict. With `drains`, the delivery first guards a drain, from `turn` if set. */
+/**
+ * A delivery's own verdict. With `drains`, the delivery first guards a drain, from `turn` if set.
+ */
 type Decided = {
   readonly kind: 'decided';
   readonly verdict: Verdict;
@@ -122,8 +126,8 @@ export async function parkWaiting(
   const result = await recheckAfterParking(layer, delivery, wait);
   if (result.kind !== 'decided') return result;
   layer.telemetry.count('ptk.fifo.parked', { reason });
-  // A back-off has no timer yet, and the process that recorded a retry delay may have died before it
-  // set the timer.
+  // A back-off has no timer yet, and the process that recorded a retry delay may have died before
+  // it set the timer.
   const needsTimer = !result.drains && (wait.reason === 'retry' || wait.reason === 'backOff');
   if (needsTimer && (await layer.wake?.(position.stream, waitFor(wait.retryAfterMs))) === false)
     return { ...result, verdict: nack('storeUnavailable') };
@@ -135,9 +139,9 @@ const backlogDelta = 4;
 
 /**
  * Rereads the cursor after parking, in case the preceding run ended in between. That run does the
- * opposite (it moves the cursor, then looks for parked messages), so at least one sees the other. If
- * the stream is free and its head is parked, this delivery runs the head. Otherwise a backlog would
- * depend on sweeps, and grow if they are short.
+ * opposite (it moves the cursor, then looks for parked messages), so at least one sees the other.
+ * If the stream is free and its head is parked, this delivery runs the head. Otherwise a backlog
+ * would depend on sweeps, and grow if they are short.
  */
 async function recheckAfterParking(
   layer: FifoLayer,
@@ -147,7 +151,8 @@ async function recheckAfterParking(
   const { position } = delivery;
   if (isHeld && delta >= backlogDelta && (await isBehindRun(layer, delivery))) return parked;
   const head = { ...position, seq: position.seq - delta + 1 };
-  // A stream that was held is probably still held, or has passed its head, which then needs no read.
+  // A stream that was held is probably still held, or has passed its head, which then needs no
+  // read.
   const held = isHeld ? await readCursor(layer, position.stream) : undefined;
   const isHeadTaken = held && (streamLeaseRemainingMs(held) > 0 || held.record.last >= head.seq);
   const { cursor, parked: message } = isHeadTaken

@@ -2,7 +2,14 @@ import type { SequenceRef, StreamSource } from '../../core/message.ts';
 import type { Stored } from '../../core/ports.ts';
 import { stampMs } from '../../outbox/decide-source.ts';
 import type { Arrival } from '../arrival.ts';
-import { type Cursor, freshCursor, replayedFrom, type StartAt, sourceOf } from '../cursor.ts';
+import {
+  type Cursor,
+  freed,
+  freshCursor,
+  replayedFrom,
+  type StartAt,
+  sourceOf,
+} from '../cursor.ts';
 import { type Replay, rereadMs } from '../directives/decide.ts';
 import { mayBeForgotten } from '../gaps/decide-missing.ts';
 
@@ -40,9 +47,9 @@ export function needsNoRewind({ replay, last }: Cursor, { atMs }: Replay): boole
 }
 
 /**
- * Moves a cursor back for a replayed message. Messages arrive in any order, and each knows only when
- * its predecessor was numbered. So the cursor is kept before the predecessor of every message that
- * has arrived, and nothing runs until the first replayed message has come.
+ * Moves a cursor back for a replayed message. Messages arrive in any order, and each knows only
+ * when its predecessor was numbered. So the cursor is kept before the predecessor of every message
+ * that has arrived, and nothing runs until the first replayed message has come.
  * @param first the first replayed sequence number, if the publisher's outbox has told it
  */
 export function rewoundForReplay(
@@ -68,9 +75,7 @@ export function rewoundForReplay(
   const marked = { replay: { atMs: replay.atMs, last: from - 1, isFinal } };
   // A stream that has handled none of these messages stays as it is, even if it is blocked.
   if (from > cursor.last)
-    return isBegun && !isFinal
-      ? undefined
-      : { ...cursor, rev: cursor.rev + 1, opId: writeId, runId: '', by: 0, ...marked };
+    return isBegun && !isFinal ? undefined : { ...freed(cursor, writeId), ...marked };
   return { ...replayedFrom(cursor, writeId, from), started: 0, ...marked };
 }
 
@@ -79,8 +84,8 @@ const unknownReplayMs = 300_000;
 
 /**
  * What must happen instead of the run of a stream's next message, while the stream is looking for
- * its first replayed message. A parked message was never checked against the replay, and a run would
- * leave earlier messages out of the replay.
+ * its first replayed message. A parked message was never checked against the replay, and a run
+ * would leave earlier messages out of the replay.
  * @param known the latest replay that this worker knows of
  */
 export function replayStepBeforeRun(

@@ -41,8 +41,8 @@ const isWrittenAfter = ({ writtenAtMs, preciseWrittenAtMs }: Stored<unknown>, at
   preciseWrittenAtMs === undefined ? writtenAtMs >= atMs : preciseWrittenAtMs > atMs;
 
 /**
- * The write that lets a replayed message without a stream run again. The record of that run is newer
- * than the replay, so further copies are duplicates.
+ * The write that lets a replayed message without a stream run again. The record of that run is
+ * newer than the replay, so further copies are duplicates.
  */
 export function reopenedForReplay(
   current: Stored<DedupRecord> | undefined,

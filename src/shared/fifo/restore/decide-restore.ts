@@ -7,6 +7,7 @@ import {
   cutWith,
   highestTouchedSequence,
   inEpoch,
+  isBlockedAtHead,
   isCut,
   isDiverted,
   skippedNext,
@@ -148,7 +149,7 @@ export function decideSkipAfterRestore(
   next: Stamped,
   seq: number,
 ): ((claimed: Cursor, writeId: string) => Cursor) | string {
-  if (cursor?.blocked?.reason === 'attempts' && !isDiverted(cursor))
+  if (cursor && isBlockedAtHead(cursor))
     return 'the messages that are set aside wait for their blocked stream; resume that stream, or skip its next message';
   if (!cursor || relationToRestore(cursor, next) !== 'later')
     return 'the messages that are set aside wait for no missing message; they run when their stream reaches them';
@@ -206,7 +207,9 @@ export function restoreSince(
   return isBeforeExpiry({ ...known, stamp }, arrival) ? undefined : { stamp };
 }
 
-/** The restore that a cursor has seen, if it happened to a message's database before the message. */
+/**
+ * The restore that a cursor has seen, if it happened to a message's database before the message.
+ */
 export function restoreOfOrigin(cursor: Cursor, source: StreamSource): CursorSource['restore'] {
   const { origin, restore } = sourceOf(cursor) ?? {};
   return origin === source.origin && restore && restore.stamp < source.stamp ? restore : undefined;

@@ -3,7 +3,7 @@ import { isReadable } from '../../core/records.ts';
 import type { Counter, RelayLease } from '../../outbox/decide.ts';
 import { type CounterSource, lateOf, originOfEpoch } from '../../outbox/decide-source.ts';
 import type { DatedEntry } from '../../outbox/store.ts';
-import { type Cursor, sourceOf } from '../cursor.ts';
+import { type Cursor, hasHeadArrived, sourceOf } from '../cursor.ts';
 
 const hourMs = 3_600_000;
 const dayMs = 24 * hourMs;
@@ -39,8 +39,7 @@ export function nextRoundInMs(progress: Stored<ExpiryRecord> | undefined, keepMs
 export function isIdleCursor({ record, writtenAtMs }: Stored<Cursor>, untilMs: number): boolean {
   const source = isReadable(record) ? sourceOf(record) : undefined;
   if (!source || source.seq !== record.last) return false;
-  const isUnfinished =
-    record.runId !== '' || record.attempts > 0 || record.started > record.last || record.blocked;
+  const isUnfinished = record.runId !== '' || hasHeadArrived(record) || record.blocked;
   // Protection: the cursor of an unfinished stream does not expire.
   return !isUnfinished && Math.max(writtenAtMs, source.lateMs ?? 0) < untilMs;
 }

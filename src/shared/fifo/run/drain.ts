@@ -20,9 +20,10 @@ import type { RunStream } from './run.ts';
 export type StreamEngine = FifoLayer & { readonly run: RunStream };
 
 /**
- * Runs a stream until no runnable message is left, and then settles the guard. After a run, the next
- * message may be parked with no delivery to run it. The guard therefore stays unacked until a read
- * shows that this is not so. If the process crashes first, the guard is redelivered and checks again.
+ * Runs a stream until no runnable message is left, and then settles the guard. After a run, the
+ * next message may be parked with no delivery to run it. The guard therefore stays unacked until a
+ * read shows that this is not so. If the process crashes first, the guard is redelivered and checks
+ * again.
  * @returns the number of completed messages
  */
 export async function drain(engine: StreamEngine, guard: Guard, first?: Turn): Promise<number> {

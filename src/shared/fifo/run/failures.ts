@@ -31,7 +31,7 @@ import { restoreUnderFormerName } from '../restore/epochs.ts';
 import type { StreamItem } from '../stream-item.ts';
 
 /** How often the message at the head has failed, and whether its stream is diverted. */
-export type HeadState = { readonly attempts: number; readonly blocked: Blocked | null };
+export type HeadState = Pick<Cursor, 'attempts' | 'blocked'>;
 
 /** A sequence number that is done. */
 export type SequenceDone = {

@@ -6,7 +6,7 @@ import type { StreamTurn } from '../../dedup/strategy.ts';
 import { outcomeOf } from '../../execution/decide.ts';
 import { hasExhaustedAttempts } from '../../execution/decide-retry.ts';
 import type { Hold, Outcome } from '../../execution/job.ts';
-import type { Cursor } from '../cursor.ts';
+import { type Cursor, isDiverted } from '../cursor.ts';
 import type { FifoLayer } from '../options.ts';
 import { isRedrivenForOther } from '../reconcile/decide.ts';
 import type { StreamPosition } from '../store.ts';
@@ -67,8 +67,8 @@ export const isPlaceholder = ({ lease }: Group, { message }: StreamItem): boolea
   isRedrivenForOther(lease.record(), message);
 
 /** False if the stream is diverted, or the message has no attempt left. */
-export const mayRun = ({ plan }: FifoLayer, { attempts, blocked }: HeadState): boolean =>
-  blocked?.lane === undefined && !hasExhaustedAttempts(attempts, plan.streamAttempts);
+export const mayRun = ({ plan }: FifoLayer, head: HeadState): boolean =>
+  !isDiverted(head) && !hasExhaustedAttempts(head.attempts, plan.streamAttempts);
 
 /**
  * Takes a group's messages in order until one stops the stream.

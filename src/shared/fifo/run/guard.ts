@@ -26,8 +26,9 @@ export function passGuard(former: Guard, { passed, guard: delivery }: GroupEnd):
 }
 
 /**
- * The verdict of a guard whose stream must continue later at a parked message. The guard's redelivery
- * does that, unless nacks would make Pub/Sub dead-letter the guard: then the stream's timer does.
+ * The verdict of a guard whose stream must continue later at a parked message. The guard's
+ * redelivery does that, unless nacks would make Pub/Sub dead-letter the guard: then the stream's
+ * timer does.
  */
 export async function continueLater(
   { wake }: FifoLayer,

@@ -46,8 +46,8 @@ export const runWithoutTransaction: RunStream = (layer, turn, guard) =>
 
 /**
  * The third stage: runs a stream's messages in order under one lease, while the next message is
- * waiting in this process or parked. Messages run in groups of up to `commitEvery`. Each group is one
- * commit, and its deliveries are acked only after that commit.
+ * waiting in this process or parked. Messages run in groups of up to `commitEvery`. Each group is
+ * one commit, and its deliveries are acked only after that commit.
  *
  * The run owns the lease and the guard. After each commit, the guard is the delivery of the next
  * message, or else the last delivery that was completed. The caller settles the final guard.
