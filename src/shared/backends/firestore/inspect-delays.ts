@@ -1,6 +1,6 @@
 import { hash, keyHashOf } from '../../core/message.ts';
 import type { DelayRecord } from '../../delay/ledger.ts';
-import type { CountQueries, DelayQueries } from '../store/inspection.ts';
+import type { DelayQueries } from '../store/inspection.ts';
 import { delayRowOf, histogramOf, readableDelayRowOf } from '../store/rows.ts';
 import { inStateByDueTime } from './delays.ts';
 import { type Reader, rowsOf } from './inspect-reader.ts';
@@ -22,7 +22,7 @@ const fields = [
 
 const waitingStates: readonly DelayRecord['state'][] = ['pending', 'releasing'];
 
-export function delayQueries(reader: Reader): DelayQueries & Pick<CountQueries, 'countDelayed'> {
+export function delayQueries(reader: Reader): DelayQueries {
   const { collection, documents, first, some, page, count, countIfIndexed } = reader;
   const delays = collection('ptk-delays');
   // One query for both states would have more than the 30 disjunctions that Firestore allows.

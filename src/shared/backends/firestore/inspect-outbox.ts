@@ -1,8 +1,8 @@
-import type { DocumentSnapshot } from '@google-cloud/firestore';
+import type { DocumentSnapshot, Query } from '@google-cloud/firestore';
 import { attribute, encodeName, keyHashOf } from '../../core/message.ts';
 import type { Entry } from '../../outbox/decide.ts';
 import { entryIdOf } from '../../outbox/store.ts';
-import type { CountQueries, EntryRow, LimitedRows, OutboxQueries } from '../store/inspection.ts';
+import type { EntryRow, LimitedRows, OutboxQueries } from '../store/inspection.ts';
 import { entryRowOf } from '../store/rows.ts';
 import { carriedDueAt, carriedIn, mayBeCarried } from './carried.ts';
 import { distinctDocuments, type Reader, rowsOf } from './inspect-reader.ts';
@@ -32,9 +32,11 @@ const sampledEntries = 10;
 /** A new entry is due before this; one that is due later has failed, and backs off. */
 const backingOffMs = 10_000;
 
-export function outboxQueries(
-  reader: Reader,
-): OutboxQueries & Pick<CountQueries, 'countPendingEntries'> {
+/** Only pending entries have this timestamp. */
+const entriesDueBy = (all: Query, atMs: number): Query =>
+  all.where('nextAttemptAt', '<=', new Date(atMs)).orderBy('nextAttemptAt');
+
+export function outboxQueries(reader: Reader): OutboxQueries {
   const { collection, documents, list, first, some, page, pageById, countIfIndexed } = reader;
   const outbox = collection('ptk-outbox');
   const entries = outbox.select(...entryFields);
@@ -100,10 +102,8 @@ export function outboxQueries(
       };
     },
     async dueEntries(dueByMs, limit, after) {
-      // Only pending entries have this timestamp.
-      const due = entries.where('nextAttemptAt', '<=', new Date(dueByMs)).orderBy('nextAttemptAt');
       const [own, carried] = await Promise.all([
-        page([due], ['nextAttemptAt'], limit, after, entryRowOf),
+        page([entriesDueBy(entries, dueByMs)], ['nextAttemptAt'], limit, after, entryRowOf),
         after === undefined ? dueInCounters(dueByMs) : { rows: [], isMore: false },
       ]);
       return {
@@ -112,6 +112,7 @@ export function outboxQueries(
         isMore: own.isMore || carried.isMore,
       };
     },
+    countDueEntries: (dueByMs, limit) => countIfIndexed(entriesDueBy(outbox, dueByMs), limit),
     deadEntries: (limit, after) =>
       pageById((...range) => rejectedEntries(entries, list, ...range), limit, after, entryRowOf),
     async entryAt({ stream, epoch, seq }) {

@@ -2,13 +2,7 @@ import type { Query } from '@google-cloud/firestore';
 import type { DedupRecord } from '../../dedup/decide.ts';
 import { longestNoteLeaseMs, type OpenRun } from '../../dedup/open-runs.ts';
 import { redeliveryMs, retryingShards } from '../../dedup/retrying.ts';
-import type {
-  CountQueries,
-  DuplicatesRow,
-  OfConsumer,
-  RecordQueries,
-  RetryingRow,
-} from '../store/inspection.ts';
+import type { DuplicatesRow, OfConsumer, RecordQueries, RetryingRow } from '../store/inspection.ts';
 import type { Listed } from '../store/rows.ts';
 import {
   failedRowOf,
@@ -18,7 +12,8 @@ import {
   withOpenRuns,
 } from '../store/run-rows.ts';
 import { dueBy, retryOrderOf } from './due-order.ts';
-import { type Reader, rowsOf } from './inspect-reader.ts';
+import { ownedBy, type Reader, rowsOf } from './inspect-reader.ts';
+import { idField } from './records.ts';
 
 /** All fields except `result`. */
 const recordFields = [
@@ -55,9 +50,7 @@ const retryingIn = (records: Query, shards: readonly number[], nowMs: number): Q
     .where('retrying.untilAt', '>', new Date(nowMs))
     .orderBy('retrying.untilAt');
 
-export function recordQueries(
-  reader: Reader,
-): RecordQueries & Pick<CountQueries, 'countRetrying' | 'countStoredRetries'> {
+export function recordQueries(reader: Reader): RecordQueries {
   const { collection, documents, list, first, some, countIfIndexed, consumers, fetchNowMs } =
     reader;
   const records = collection('ptk-dedup');
@@ -66,11 +59,12 @@ export function recordQueries(
     .where('state', '==', 'failed')
     .orderBy('failure.name')
     .orderBy('failure.code');
-  const renewedAfter = (state: DedupRecord['state'] | OpenRun['state'], afterMs: number) =>
-    selected
-      .where('state', '==', state)
-      .where('renewedAt', '>', new Date(afterMs))
-      .orderBy('renewedAt');
+  const renewedAfter = (
+    all: Query,
+    state: DedupRecord['state'] | OpenRun['state'],
+    afterMs: number,
+  ) =>
+    all.where('state', '==', state).where('renewedAt', '>', new Date(afterMs)).orderBy('renewedAt');
 
   const retryingOf = async (all: Query, of?: OfConsumer) => {
     const own = of ? all.where('retrying.consumer', '==', of.consumer) : all;
@@ -84,7 +78,7 @@ export function recordQueries(
       retryingIn(selected, retryingShards.waiting, nowMs),
       // These two find the records of version 0.2.0, and are the fallback while the index of the
       // first two is missing. A failure keeps the `renewedAt` of its claim.
-      renewedAfter('failed', nowMs - redeliveryMs),
+      renewedAfter(selected, 'failed', nowMs - redeliveryMs),
       byError,
     ];
     const rows = new Map<string, RetryingRow>();
@@ -144,12 +138,23 @@ export function recordQueries(
       return first(query, limit, storedRetryRowOf);
     },
     async longRuns(limit) {
-      const claims = await some(renewedAfter('running', 0), limit, runningRowOf);
+      const claims = await some(renewedAfter(selected, 'running', 0), limit, runningRowOf);
       if (claims.isMore) return claims;
       // Twice the lease allows for a worker's clock that is behind.
-      const open = renewedAfter('open', (await fetchNowMs()) - 2 * longestNoteLeaseMs);
+      const open = renewedAfter(selected, 'open', (await fetchNowMs()) - 2 * longestNoteLeaseMs);
       const notes = await some(open, limit - claims.rows.length, runningRowOf);
       return { rows: [...claims.rows, ...notes.rows], isMore: notes.isMore };
+    },
+    async countLongRuns(afterMs, limit, of) {
+      const count = (runs: Query) => countIfIndexed(ownedBy(runs, of).orderBy(idField), limit);
+      const notesAfterMs = Math.max(afterMs, (await fetchNowMs()) - longestNoteLeaseMs);
+      const [claims, notes] = await Promise.all([
+        count(renewedAfter(records, 'running', afterMs)),
+        count(renewedAfter(records, 'open', notesAfterMs)),
+      ]);
+      if (!claims || !notes) return undefined;
+      const sum = claims.count + notes.count;
+      return { count: Math.min(sum, limit), isMore: claims.isMore || notes.isMore || sum > limit };
     },
     duplicates(afterMs, limit) {
       const hours = collection('ptk-duplicates')

@@ -5,7 +5,7 @@ import { isReadable } from '../../core/records.ts';
 import { type Cursor, cursorKeyOf } from '../../fifo/cursor.ts';
 import { parkedId } from '../../fifo/store.ts';
 import type { Counter } from '../../outbox/decide.ts';
-import type { ConsumerStream, CountQueries, StreamQueries } from '../store/inspection.ts';
+import type { ConsumerStream, StreamQueries } from '../store/inspection.ts';
 import {
   blockedRowOf,
   counterPageOf,
@@ -68,9 +68,7 @@ const parkedFields = [
  */
 const successor = (text: string): string => `${text}\0`;
 
-export function streamQueries(
-  reader: Reader,
-): StreamQueries & Pick<CountQueries, 'countAllParked' | 'firstParkedAtMs' | 'countBlocked'> {
+export function streamQueries(reader: Reader): StreamQueries {
   const { collection, documents, list, first, some, page, count, countIfIndexed, consumers } =
     reader;
   const counters = collection('ptk-streams');

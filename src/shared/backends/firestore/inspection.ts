@@ -7,7 +7,6 @@ import type { IndexDefinition, Inspection, Queries } from '../store/inspection.t
 import { parseBodyPath } from '../store/rows.ts';
 import { deadLetterQueries } from './inspect-dead-letters.ts';
 import { delayQueries } from './inspect-delays.ts';
-import { listCounts } from './inspect-list-counts.ts';
 import { carriedEntry, entryFields, outboxQueries } from './inspect-outbox.ts';
 import { createReader, type Reader } from './inspect-reader.ts';
 import { recordQueries } from './inspect-records.ts';
@@ -30,7 +29,6 @@ export const firestoreInspection = (
       ...delayQueries(reader),
       ...recordQueries(reader),
       ...deadLetterQueries(reader),
-      ...listCounts(reader),
       nowMs,
       fetchNowMs,
       summary,

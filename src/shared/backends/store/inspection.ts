@@ -75,15 +75,16 @@ type IndexCheck = IndexDefinition & { exists(): Promise<boolean> };
  * `result` return users' data. A row in a later format fails no query, and a list may leave it out.
  * Every query throws STORE_UNAVAILABLE, and MALFORMED_MESSAGE for an invalid name or an `after`
  * that no page returned.
+ *
+ * A count costs one read for each 1,000 rows that it finds, and `undefined` means that its index is
+ * missing. Without `of`, a count that accepts `of` covers the whole store.
  */
 export interface Queries
   extends StreamQueries,
     OutboxQueries,
     DelayQueries,
     RecordQueries,
-    DeadLetterQueries,
-    CountQueries,
-    ListCounts {
+    DeadLetterQueries {
   /** The store's clock at the latest read; the local clock before the first. */
   nowMs(): number;
   /** The store's clock; reads it if nothing has been read yet. */
@@ -96,17 +97,6 @@ export interface Queries
   message(
     body: string,
   ): Promise<{ readonly message: OutgoingMessage } | { readonly payload: PayloadRef } | undefined>;
-}
-
-/** The lengths of lists that are too long to read. They cost as much as `CountQueries`. */
-export interface ListCounts {
-  /**
-   * The rows of `longRuns` that were renewed after `afterMs`. A consumer's count costs as much as
-   * that of the whole store.
-   */
-  countLongRuns(afterMs: number, limit: number, of?: OfConsumer): Promise<Count | undefined>;
-  /** The rows of `dueEntries`, without those of compact streams. */
-  countDueEntries(dueByMs: number, limit: number): Promise<Count | undefined>;
 }
 
 export type { Count, LimitedRows, ReadSummary, RowPage };
@@ -188,6 +178,14 @@ export interface StreamQueries {
   /** The parked messages of the consumers after `afterConsumer`, by consumer and due time. */
   parkedByDueTime(afterConsumer: string, limit: number): Promise<readonly ConsumerStream[]>;
   countParked(stream: ConsumerStream, limit: number): Promise<Count>;
+  countAllParked(limit: number, of?: OfConsumer): Promise<Count | undefined>;
+  /**
+   * The parking time of the message that this consumer's sweep checks first, which is roughly the
+   * oldest. Costs one read.
+   */
+  firstParkedAtMs(consumer: string): Promise<number | undefined>;
+  /** A consumer's count costs as much as that of the whole store. */
+  countBlocked(limit: number, of?: OfConsumer): Promise<Waiting | undefined>;
 }
 
 /** Only a pending entry has `nextAttemptAtMs`. */
@@ -213,6 +211,13 @@ export interface OutboxQueries {
     limit: number,
     stream?: string,
   ): Promise<readonly EntryRow[]>;
+  /** The rows of `dueEntries`, without those of compact streams. */
+  countDueEntries(dueByMs: number, limit: number): Promise<Count | undefined>;
+  /**
+   * Pending outbox entries, due or not. Firestore reads only some of them: an older one may exist,
+   * and of many compact streams each counts as one entry.
+   */
+  countPendingEntries(limit: number): Promise<Waiting | undefined>;
 }
 
 type DelayFields =
@@ -254,6 +259,14 @@ export interface DelayQueries {
   delaysOfKey(key: string, limit: number): Promise<readonly DelayRow[]>;
   /** One histogram for each process and hour from `fromMs` on, earliest first. */
   lateness(fromMs: number, limit: number): Promise<readonly Histogram[]>;
+  /**
+   * `pending` and `releasing`.
+   * @param of every name by which a publisher may have called the topic
+   */
+  countDelayed(
+    limit: number,
+    of?: { readonly topics: readonly string[] },
+  ): Promise<Count | undefined>;
 }
 
 type RunRow = Pick<DedupRecord, 'key' | 'attempts'> & {
@@ -332,34 +345,8 @@ export interface RecordQueries {
   longRuns(limit: number): Promise<LimitedRows<RunningRow>>;
   /** The hours that begin after `afterMs`, latest first. */
   duplicates(afterMs: number, limit: number): Promise<LimitedRows<DuplicatesRow>>;
-}
-
-/** `sinceMs`: when the oldest began to wait; `undefined` if there is none. */
-export type Waiting = Count & { readonly sinceMs: number | undefined };
-
-/**
- * Each count costs one read for each 1,000 that it finds, and is `undefined` if its index is
- * missing. Without `of` it covers the whole store.
- */
-export interface CountQueries {
   /** The rows of `retryingRuns`, without those of version 0.2.0. */
   countRetrying(limit: number, of?: OfConsumer): Promise<Count | undefined>;
-  countAllParked(limit: number, of?: OfConsumer): Promise<Count | undefined>;
-  /**
-   * `pending` and `releasing`.
-   * @param of every name by which a publisher may have called the topic
-   */
-  countDelayed(
-    limit: number,
-    of?: { readonly topics: readonly string[] },
-  ): Promise<Count | undefined>;
-  /**
-   * The parking time of the message that this consumer's sweep checks first, which is roughly the
-   * oldest. Costs one read.
-   */
-  firstParkedAtMs(consumer: string): Promise<number | undefined>;
-  /** A consumer's count costs as much as that of the whole store. */
-  countBlocked(limit: number, of?: OfConsumer): Promise<Waiting | undefined>;
   /** The rows of `storedRetries` that one subscription has; with `dueByMs` only those due by then. */
   countStoredRetries(
     owner: RetryOwner,
@@ -367,8 +354,11 @@ export interface CountQueries {
     dueByMs?: number,
   ): Promise<Count | undefined>;
   /**
-   * Pending outbox entries, due or not. Firestore reads only some of them: an older one may exist,
-   * and of many compact streams each counts as one entry.
+   * The rows of `longRuns` that were renewed after `afterMs`. A consumer's count costs as much as
+   * that of the whole store.
    */
-  countPendingEntries(limit: number): Promise<Waiting | undefined>;
+  countLongRuns(afterMs: number, limit: number, of?: OfConsumer): Promise<Count | undefined>;
 }
+
+/** `sinceMs`: when the oldest began to wait; `undefined` if there is none. */
+export type Waiting = Count & { readonly sinceMs: number | undefined };

@@ -1,6 +1,6 @@
 import { keyHashOf } from '../../../core/message.ts';
 import { ledgerKeyOf } from '../../../delay/ledger.ts';
-import type { CountQueries, DelayQueries } from '../../store/inspection.ts';
+import type { DelayQueries } from '../../store/inspection.ts';
 import { delayRowOf, histogramOf, readableDelayRowOf } from '../../store/rows.ts';
 import { storedName } from '../decide.ts';
 import { instant, list, raw, sql } from '../sql.ts';
@@ -17,7 +17,7 @@ const ofTopic = (topics: readonly string[]) =>
 export function delayQueries(
   { first, some, page, count }: Reader,
   { delays, lateness }: Tables,
-): DelayQueries & Pick<CountQueries, 'countDelayed'> {
+): DelayQueries {
   return {
     pendingDelays(limit, { after, dueByMs = Number.POSITIVE_INFINITY } = {}) {
       const where = sql`${waitingPredicate} AND t.due_at <= ${instant(dueByMs)}`;

@@ -8,7 +8,6 @@ import type { Tables } from '../tables.ts';
 import { deadLetterQueries } from './dead-letters.ts';
 import { delayQueries } from './delays.ts';
 import { readHealth } from './health.ts';
-import { listCounts } from './list-counts.ts';
 import { outboxQueries } from './outbox.ts';
 import { createReader } from './reader.ts';
 import { recordQueries } from './records.ts';
@@ -25,7 +24,6 @@ export const postgresInspection = (server: Server, tables: Tables): Inspection =
       ...delayQueries(reader, tables),
       ...recordQueries(reader, tables),
       ...deadLetterQueries(reader, tables),
-      ...listCounts(reader, tables),
       nowMs,
       fetchNowMs,
       summary,

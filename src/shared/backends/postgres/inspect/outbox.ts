@@ -1,5 +1,5 @@
 import { keyHashOf } from '../../../core/message.ts';
-import type { CountQueries, OutboxQueries } from '../../store/inspection.ts';
+import type { OutboxQueries } from '../../store/inspection.ts';
 import { entryRowOf } from '../../store/rows.ts';
 import { instant, raw, sql } from '../sql.ts';
 import { entriesIn } from '../streams.ts';
@@ -7,9 +7,9 @@ import type { Tables } from '../tables.ts';
 import type { Reader } from './reader.ts';
 
 export function outboxQueries(
-  { run, first, page, waiting }: Reader,
+  { run, first, page, count, waiting }: Reader,
   tables: Tables,
-): OutboxQueries & Pick<CountQueries, 'countPendingEntries'> {
+): OutboxQueries {
   const { outbox } = tables;
   const byPlace = { stream: 'text', epoch: 'bigint', seq: 'bigint' } as const;
   return {
@@ -17,6 +17,12 @@ export function outboxQueries(
       const due = sql`t.state = 'pending' AND t.due_at <= ${instant(dueByMs)}`;
       return page(outbox, due, { due_at: 'time' }, limit, after, entryRowOf);
     },
+    countDueEntries: (dueByMs, limit) =>
+      count(
+        outbox,
+        sql`t.state = 'pending' AND t.due_at <= ${instant(dueByMs)} ORDER BY t.due_at`,
+        limit,
+      ),
     countPendingEntries(limit) {
       const pending = raw("t.state = 'pending' AND t.due_at IS NOT NULL ORDER BY t.due_at");
       return waiting(outbox, raw('t.created_at'), pending, limit);

@@ -1,5 +1,6 @@
+import { noteIdOf } from '../../../dedup/open-runs.ts';
 import { ownerIdOf } from '../../../failures/dead-letters/store.ts';
-import type { CountQueries, RecordQueries } from '../../store/inspection.ts';
+import type { RecordQueries } from '../../store/inspection.ts';
 import {
   failedRowOf,
   retryingRowOf,
@@ -8,16 +9,22 @@ import {
   withOpenRuns,
 } from '../../store/run-rows.ts';
 import { storedName } from '../decide.ts';
-import { always, instant, raw, sql } from '../sql.ts';
+import { always, instant, raw, type Sql, sql } from '../sql.ts';
 import { hasId, storedOfRow } from '../table.ts';
 import type { Tables } from '../tables.ts';
-import { isLongRun } from './list-counts.ts';
-import type { Reader } from './reader.ts';
+import { ownedBy, type Reader } from './reader.ts';
+
+/** The note of an open transaction expires with its lease, and stands for its locked record. */
+function isLongRun({ name }: Tables['dedup'], nowMs: number): Sql {
+  const now = instant(nowMs);
+  const hasNote = sql`EXISTS (SELECT FROM ${name} n WHERE n.id = t.id || ${noteIdOf('')} AND n.renewed_at IS NOT NULL AND n.expires_at > ${now})`;
+  return sql`t.renewed_at IS NOT NULL AND coalesce(t.expires_at, 'infinity') > ${now} AND NOT ${hasNote}`;
+}
 
 export function recordQueries(
   { some, first, byIds, count, consumers, fetchNowMs }: Reader,
   { dedup, duplicates, retries }: Tables,
-): RecordQueries & Pick<CountQueries, 'countRetrying' | 'countStoredRetries'> {
+): RecordQueries {
   async function retrying(consumer?: string) {
     const isRecent = sql`t.retrying_until > ${instant(await fetchNowMs())}`;
     return consumer === undefined
@@ -61,6 +68,14 @@ export function recordQueries(
     async longRuns(limit) {
       const rest = sql`${isLongRun(dedup, await fetchNowMs())} ORDER BY t.renewed_at`;
       return some(dedup, rest, limit, runningRowOf);
+    },
+    async countLongRuns(afterMs, limit, of) {
+      const isLong = isLongRun(dedup, await fetchNowMs());
+      return count(
+        dedup,
+        sql`${isLong} AND t.renewed_at > ${instant(afterMs)} AND ${ownedBy(of)} ORDER BY t.renewed_at`,
+        limit,
+      );
     },
     duplicates: (afterMs, limit) =>
       some(

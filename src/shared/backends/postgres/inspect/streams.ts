@@ -3,7 +3,7 @@ import { afterNames } from '../../../core/names.ts';
 import { isReadable } from '../../../core/records.ts';
 import { cursorKeyOf } from '../../../fifo/cursor.ts';
 import { type Parked, parkedId } from '../../../fifo/store.ts';
-import type { ConsumerStream, CountQueries, StreamQueries } from '../../store/inspection.ts';
+import type { ConsumerStream, StreamQueries } from '../../store/inspection.ts';
 import {
   blockedRowOf,
   counterPageOf,
@@ -38,7 +38,7 @@ const withDueTime = <R>(table: Table<R>, dueMs: Sql): Table<R> => ({
 export function streamQueries(
   { run, some, first, page, byIds, count, waiting, consumers }: Reader,
   tables: Tables,
-): StreamQueries & Pick<CountQueries, 'countAllParked' | 'firstParkedAtMs' | 'countBlocked'> {
+): StreamQueries {
   const { streams, cursors } = tables;
   // A sweep postpones a message by its column alone.
   const parked = withDueTime(tables.parked, millis('t.due_at'));
