@@ -207,7 +207,7 @@ export function firestoreFifoStore(
     blockedStreams: (consumer) =>
       withStoreErrors(async () => {
         const scope = `${encodeName(consumer, 'the consumer')}~`;
-        const found = await runQuery(db.collection(collection).where('blocked.seq', '>', 0));
+        const found = await runQuery(cursors.where('blocked.seq', '>', 0));
         return recordsIn<Cursor>(found).flatMap(({ id, ...cursor }) =>
           id.startsWith(scope)
             ? { stream: decodeURIComponent(id.slice(scope.length)), cursor }

@@ -10,11 +10,11 @@ import { malformed } from '../../core/errors.ts';
 import { tryParseJson } from '../../core/json.ts';
 import { consumerIn, encodeName } from '../../core/message.ts';
 import { afterNames } from '../../core/names.ts';
-import type { Clock } from '../../core/ports.ts';
 import { codeOf, grpcCode } from '../google/grpc.ts';
 import type { Count, OfConsumer, ReadSummary, RowPage } from '../store/inspection.ts';
 import { countUpTo, cursorPrefixOf, type Listed } from '../store/rows.ts';
 import { storeError, withStoreErrors } from './errors.ts';
+import type { FirestoreParts } from './parts.ts';
 import { runQuery } from './queries.ts';
 import { idField, storedOf } from './records.ts';
 import { unchangedSince, versionOf } from './versions.ts';
@@ -29,11 +29,10 @@ type RowOf<R, Row> = (found: Listed<R>, document: DocumentSnapshot) => Row | und
  * Runs the queries of one inspection, counts the documents that they read and tracks the store's
  * clock. Each query throws STORE_UNAVAILABLE.
  */
-export function createReader(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix: string) {
+export function createReader({ db, clock, collection }: FirestoreParts) {
   let reads = 0;
   let storeMs: number | undefined;
   let lacksIndex = false;
-  const collection = (name: string) => db.collection(`${prefix}${name}`);
   const nowMs = () => storeMs ?? clock.nowMs();
 
   async function run<T extends { readonly readTime: Timestamp }>(

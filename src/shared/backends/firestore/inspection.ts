@@ -1,5 +1,5 @@
 import type { Firestore } from '@google-cloud/firestore';
-import type { Clock, PayloadRef } from '../../core/ports.ts';
+import type { PayloadRef } from '../../core/ports.ts';
 import type { Entry } from '../../outbox/decide.ts';
 import { isUnusableDatabase } from '../google/decide-firestore-setup.ts';
 import { codeOf, grpcCode } from '../google/grpc.ts';
@@ -11,17 +11,13 @@ import { carriedEntry, entryFields, outboxQueries } from './inspect-outbox.ts';
 import { createReader, type Reader } from './inspect-reader.ts';
 import { recordQueries } from './inspect-records.ts';
 import { streamQueries } from './inspect-streams.ts';
+import type { FirestoreParts } from './parts.ts';
 import { runQuery } from './queries.ts';
 import { attributesOf, storedOf } from './records.ts';
 
-/** @param prefix prepended to every collection's name */
-export const firestoreInspection = (
-  db: Firestore,
-  clock: Pick<Clock, 'nowMs'>,
-  prefix: string,
-): Inspection => ({
+export const firestoreInspection = (parts: FirestoreParts): Inspection => ({
   begin() {
-    const reader = createReader(db, clock, prefix);
+    const reader = createReader(parts);
     const { nowMs, fetchNowMs, summary } = reader;
     return {
       ...streamQueries(reader),
@@ -37,8 +33,8 @@ export const firestoreInspection = (
   },
   indexChecks: (definitions) =>
     definitions.map(({ table, fields }) => {
-      const index = { table: `${prefix}${table}`, fields };
-      return { ...index, exists: () => hasIndex(db, index) };
+      const index = { table: parts.collection(table).path, fields };
+      return { ...index, exists: () => hasIndex(parts.db, index) };
     }),
 });
 

@@ -1,12 +1,12 @@
-import type { Firestore, Query } from '@google-cloud/firestore';
+import type { Query } from '@google-cloud/firestore';
 import { encodeName, hash } from '../../core/message.ts';
-import type { Clock } from '../../core/ports.ts';
 import { ledgerKeyOf } from '../../delay/ledger.ts';
 import { cursorKeyOf } from '../../fifo/cursor.ts';
 import { unorderedIdOf } from '../../outbox/store.ts';
 import { codeOf, grpcCode } from '../google/grpc.ts';
 import type { ProbeNames, ProbeStore } from '../store/probes.ts';
 import { unlessConflict, withStoreErrors } from './errors.ts';
+import type { FirestoreParts } from './parts.ts';
 import { runQuery } from './queries.ts';
 import { firestoreRecordStore } from './records.ts';
 import { unchangedSince } from './versions.ts';
@@ -16,12 +16,7 @@ const hourMs = 3_600_000;
 const maxScanned = 2_000;
 
 /** The lock is a document of `ptk-relays`, where every other id is a digest or random. */
-export function firestoreProbeStore(
-  db: Firestore,
-  clock: Pick<Clock, 'nowMs'>,
-  prefix: string,
-): ProbeStore {
-  const collection = (name: string) => db.collection(`${prefix}${name}`);
+export function firestoreProbeStore({ db, clock, collection }: FirestoreParts): ProbeStore {
   const withId = (name: string, id: string) => collection(name).where('__name__', '==', id);
   const startingWith = (name: string, start: string) =>
     collection(name).orderBy('__name__').startAt(start).endAt(`${start}\uf8ff`);
@@ -73,7 +68,7 @@ export function firestoreProbeStore(
   };
 
   return {
-    locks: firestoreRecordStore(db, clock, `${prefix}ptk-relays`),
+    locks: firestoreRecordStore(db, clock, collection('ptk-relays').path),
     removeLock: async (key, version) =>
       void (await unlessConflict(() =>
         collection('ptk-relays').doc(key).delete(unchangedSince(db, version)),

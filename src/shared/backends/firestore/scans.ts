@@ -1,6 +1,5 @@
-import type { Firestore } from '@google-cloud/firestore';
 import { decodeName, documentId, encodeName } from '../../core/message.ts';
-import type { Clock, Version } from '../../core/ports.ts';
+import type { Version } from '../../core/ports.ts';
 import { afterIds, type Listed, type ListedRecords } from '../../fifo/retention/stream-records.ts';
 import type { Parked } from '../../fifo/store.ts';
 import type { StoredEntry } from '../store/rows.ts';
@@ -9,6 +8,7 @@ import { withoutOrders } from './due-order.ts';
 import { unlessConflict, withStoreErrors } from './errors.ts';
 import { parkedFields } from './fifo.ts';
 import { listedRecords } from './listed-records.ts';
+import type { FirestoreParts } from './parts.ts';
 import { attributesOf, fieldsOf, storedAttributes } from './records.ts';
 import { withAttributes } from './streams.ts';
 import { unchangedSince } from './versions.ts';
@@ -34,12 +34,7 @@ const mapped = <R>(
   list: async (...page) => (await records.list(...page)).map(map),
 });
 
-export function firestoreScans(
-  db: Firestore,
-  clock: Pick<Clock, 'nowMs'>,
-  prefix: string,
-): RecordScans {
-  const collection = (name: string) => db.collection(`${prefix}ptk-${name}`);
+export function firestoreScans({ db, clock, collection }: FirestoreParts): RecordScans {
   const listed = <R>(name: string, fields?: readonly string[]) =>
     listedRecords<R>(collection(name), fields);
   const update = async (name: string, id: string, fields: object, version: Version) =>
@@ -47,7 +42,7 @@ export function firestoreScans(
       collection(name).doc(id).update(fields, unchangedSince(db, version)),
     )) !== undefined;
 
-  const chunks = listed('payloads', []);
+  const chunks = listed('ptk-payloads', []);
   const chunksOf = (id: string) => documentId(encodeName(id, 'the id of a payload'), '');
   const payloads: PayloadScan = {
     async list(limit, after) {
@@ -56,7 +51,7 @@ export function firestoreScans(
       return [...byPayload].flatMap(([id, [first]]) => (first ? { ...first, id } : []));
     },
     async firstLine(id) {
-      const document = collection('payloads').doc(`${chunksOf(id)}0`);
+      const document = collection('ptk-payloads').doc(`${chunksOf(id)}0`);
       const bytes: unknown = (await withStoreErrors(() => document.get())).get('bytes');
       if (!(bytes instanceof Uint8Array)) return undefined;
       return Buffer.from(bytes.subarray(0, Math.max(bytes.indexOf(0x0a), 0))).toString();
@@ -68,7 +63,7 @@ export function firestoreScans(
       const batch = db.batch();
       for (const chunk of all) {
         const precondition = version === undefined ? {} : unchangedSince(db, chunk.version);
-        batch.delete(collection('payloads').doc(chunk.id), precondition);
+        batch.delete(collection('ptk-payloads').doc(chunk.id), precondition);
       }
       return (await unlessConflict(() => batch.commit())) !== undefined;
     },
@@ -76,13 +71,13 @@ export function firestoreScans(
 
   return {
     outbox: {
-      ...mapped(listed<StoredEntry>('outbox', entryHead), (one) => ({
+      ...mapped(listed<StoredEntry>('ptk-outbox', entryHead), (one) => ({
         ...one,
         record: withAttributes(one.record, attributesOf),
       })),
       replace: (id, entry, version, keepMs) =>
         update(
-          'outbox',
+          'ptk-outbox',
           id,
           {
             ...fieldsOf(withAttributes(entry, storedAttributes), clock, keepMs),
@@ -93,20 +88,21 @@ export function firestoreScans(
         ),
     },
     parked: {
-      ...mapped(listed<Parked>('parked', parkedHead), (one) => {
+      ...mapped(listed<Parked>('ptk-parked', parkedHead), (one) => {
         const { message } = one.record;
         const attributes = attributesOf(message?.attributes ?? {});
         return { ...one, record: { ...one.record, message: { ...message, attributes } } };
       }),
-      replace: (id, parked, version) => update('parked', id, parkedFields(parked, clock), version),
+      replace: (id, parked, version) =>
+        update('ptk-parked', id, parkedFields(parked, clock), version),
     },
-    delays: listed('delays'),
-    retries: mapped(listed('retries'), withoutOrders),
-    deadLetters: mapped(listed('dead-letters'), withoutOrders),
-    dedup: listed('dedup'),
-    consumers: listed('consumers'),
-    services: listed('services'),
-    relays: listed('relays'),
+    delays: listed('ptk-delays'),
+    retries: mapped(listed('ptk-retries'), withoutOrders),
+    deadLetters: mapped(listed('ptk-dead-letters'), withoutOrders),
+    dedup: listed('ptk-dedup'),
+    consumers: listed('ptk-consumers'),
+    services: listed('ptk-services'),
+    relays: listed('ptk-relays'),
     payloads,
   };
 }

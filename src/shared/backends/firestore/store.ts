@@ -44,6 +44,8 @@ export function firestoreStore(
 ): Store<Transaction> {
   const keys = `${prefix}ptk-dedup`;
   const services = `${prefix}ptk-services`;
+  const relays = `${prefix}ptk-relays`;
+  const parts = { db, clock, collection: (name: string) => db.collection(`${prefix}${name}`) };
   const known = createKnownRecords<DedupRecord>(({ state }) => state === 'running');
   return {
     records: recordStoreFactory(db, clock, keys, { known })(),
@@ -59,11 +61,11 @@ export function firestoreStore(
     cursorTransactions: firestoreFifoTransactions(db, clock, prefix),
     batchTransactions: firestoreBatchTransactions(db, clock, prefix),
     streams: firestoreStreamStore(db, clock, prefix),
-    streamRecords: firestoreStreamRecords(db, clock, prefix),
-    relayLeases: firestoreRecordStore(db, clock, `${prefix}ptk-relays`),
+    streamRecords: firestoreStreamRecords(parts),
+    relayLeases: firestoreRecordStore(db, clock, relays),
     watchRelayLease: (key, onNext, onError) =>
       db
-        .collection(`${prefix}ptk-relays`)
+        .collection(relays)
         .doc(key)
         .onSnapshot((snapshot) => onNext(snapshot.data() as RelayLease | undefined), onError),
     delays: firestoreDelayLedger(db, clock, prefix),
@@ -82,14 +84,14 @@ export function firestoreStore(
     retries: firestoreRetryStore(db, clock, prefix),
     payloads: firestorePayloadStore(db, clock, prefix),
     lateness: firestoreLatenessStore(db, prefix),
-    inspect: firestoreInspection(db, clock, prefix),
-    scans: firestoreScans(db, clock, prefix),
-    probes: firestoreProbeStore(db, clock, prefix),
+    inspect: firestoreInspection(parts),
+    scans: firestoreScans(parts),
+    probes: firestoreProbeStore(parts),
     afterCommit: (transaction, work) =>
       afterCommit(transaction, isHandlerTransaction(transaction) ? async () => void work() : work),
     transaction: (work, how) =>
       how?.isUsers
-        ? runUserTransaction(db, clock, `${prefix}ptk-relays`, work)
+        ? runUserTransaction(db, clock, relays, work)
         : db.runTransaction(work).catch((error: unknown) => {
             throw errorCodeOf(error) || codeOf(error) === undefined ? error : storeError(error);
           }),

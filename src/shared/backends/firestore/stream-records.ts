@@ -1,22 +1,21 @@
-import type { Firestore, Transaction } from '@google-cloud/firestore';
-import type { Clock } from '../../core/ports.ts';
+import type { Transaction } from '@google-cloud/firestore';
 import type { DelayRecord } from '../../delay/ledger.ts';
 import type { StreamRecords } from '../../fifo/retention/stream-records.ts';
 import type { RelayLease } from '../../outbox/decide.ts';
 import { withStoreErrors } from './errors.ts';
 import { listedRecords } from './listed-records.ts';
+import type { FirestoreParts } from './parts.ts';
 import { runQuery } from './queries.ts';
 import { storedOf } from './records.ts';
 import { streamClockOf } from './store-clock.ts';
 
 /** A read in a transaction would lock its documents, so these reads stay outside. */
-export function firestoreStreamRecords(
-  db: Firestore,
-  clock: Pick<Clock, 'nowMs'>,
-  prefix: string,
-): StreamRecords<Transaction> {
+export function firestoreStreamRecords({
+  db,
+  clock,
+  collection,
+}: FirestoreParts): StreamRecords<Transaction> {
   const { asked } = streamClockOf(db, clock);
-  const collection = (name: string) => db.collection(`${prefix}${name}`);
   return {
     counters: listedRecords(collection('ptk-streams')),
     cursors: listedRecords(collection('ptk-cursors')),
