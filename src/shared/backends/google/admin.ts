@@ -1,5 +1,5 @@
 import { type FieldConfig, firestoreAdmin, hasTtl, type Listed } from './firestore-admin.ts';
-import { allPages, defaultCredentials, type RestCall, restAt } from './rest.ts';
+import { allPages, defaultCredentials, type Rest, restAt } from './rest.ts';
 
 /** The settings of one field of a collection; `*` stands for all fields that have none. */
 export type FieldSetting = {
@@ -70,27 +70,19 @@ export function cloudAdmin({
   credentials,
 }: CloudAdminParts) {
   const cloud = credentials ?? defaultCredentials(cloudScope);
-  const service = (name: string, emulator?: string) => {
-    const rest = emulator
+  const service = (name: string, emulator?: string) =>
+    emulator
       ? restAt(`http://${emulator}`, async () => ({}), timeoutMs)
       : restAt(`https://${name}.googleapis.com`, cloud, timeoutMs);
-    return <Result>(call: Omit<RestCall, 'retryOn'>) =>
-      rest<Result>({ ...call, retryOn: ['UNAVAILABLE'] });
-  };
   const firestore = firestoreAdmin(service('firestore', emulators.firestore), projectId, database);
-  const tasks = service('cloudtasks', emulators.tasks);
+  const cloudTasks = service('cloudtasks', emulators.tasks);
+  const tasks: Rest = (call) => cloudTasks({ ...call, version: 'v2' });
   const [iam, projects] = [service('iam', emulators.pubsub), service('cloudresourcemanager')];
   const scheduler = service('cloudscheduler');
 
-  const granted = async (
-    ask: typeof iam,
-    version: string,
-    resource: string,
-    permissions: readonly string[],
-  ) =>
+  const granted = async (ask: Rest, resource: string, permissions: readonly string[]) =>
     (
       await ask<{ permissions?: string[] }>({
-        version,
         path: `${resource}:testIamPermissions`,
         body: { permissions },
       })
@@ -102,10 +94,10 @@ export function cloudAdmin({
     fields: async (groups?: readonly string[]) => (await firestore.fields(groups)).map(settingOf),
     /** Those of `permissions` that the caller has. */
     queuePermissions: (queue: string, permissions: readonly string[]) =>
-      granted(tasks, 'v2', queue, permissions),
+      granted(tasks, queue, permissions),
     accountPermissions(email: string, permissions: readonly string[]) {
       const [, project = '-'] = /@([^.]+)\.iam\.gserviceaccount\.com$/.exec(email) ?? [];
-      return granted(iam, 'v1', `projects/${project}/serviceAccounts/${email}`, permissions);
+      return granted(iam, `projects/${project}/serviceAccounts/${email}`, permissions);
     },
     /** Google Cloud only. */
     projectBindings: async () =>
@@ -115,14 +107,12 @@ export function cloudAdmin({
           body: {},
         })
       ).bindings ?? [],
-    task: (task: string) => tasks<TaskState>({ version: 'v2', path: task }),
+    task: (task: string) => tasks<TaskState>({ path: task }),
     /** @param task in the JSON form of the REST API */
-    createTask: (queue: string, task: object) =>
-      tasks({ version: 'v2', path: `${queue}/tasks`, body: { task } }),
-    deleteTask: (task: string) => tasks({ version: 'v2', path: task, method: 'DELETE' }),
+    createTask: (queue: string, task: object) => tasks({ path: `${queue}/tasks`, body: { task } }),
+    deleteTask: (task: string) => tasks({ path: task, method: 'DELETE' }),
     createQueue: (queue: string, retryConfig: object) =>
       tasks({
-        version: 'v2',
         path: queue.slice(0, queue.lastIndexOf('/')),
         body: { name: queue, retryConfig },
       }),
@@ -135,7 +125,7 @@ export function cloudAdmin({
       );
       return (await Promise.all(inRegions)).flat();
     },
-    deleteQueue: (queue: string) => tasks({ version: 'v2', path: queue, method: 'DELETE' }),
+    deleteQueue: (queue: string) => tasks({ path: queue, method: 'DELETE' }),
   };
 }
 

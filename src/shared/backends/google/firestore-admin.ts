@@ -1,4 +1,4 @@
-import { allPages, type Rest, type RestCall } from './rest.ts';
+import { allPages, type Rest } from './rest.ts';
 
 /** An index in the JSON form of the admin API. */
 export type AdminIndex = {
@@ -34,8 +34,7 @@ export type FirestoreAdmin = ReturnType<typeof firestoreAdmin>;
 export function firestoreAdmin(rest: Rest, projectId: string, database: string) {
   const name = `projects/${projectId}/databases/${database}`;
   const headers = { 'x-goog-request-params': `name=${encodeURIComponent(name)}` };
-  const send = <Result>(call: Omit<RestCall, 'retryOn'>) =>
-    rest<Result>({ ...call, headers, retryOn: ['UNAVAILABLE'] });
+  const send: Rest = (call) => rest({ ...call, headers });
   const groupPath = (collection: string) => `${name}/collectionGroups/${collection}`;
 
   async function list<Item>(

@@ -73,7 +73,6 @@ export async function restHasPermission(
   const { permissions = [] } = await rest<{ permissions?: string[] }>({
     path: `${resource}:testIamPermissions`,
     body: { permissions: [permission] },
-    retryOn: ['UNAVAILABLE'],
   });
   return permissions.includes(permission);
 }

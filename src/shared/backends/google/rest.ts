@@ -18,9 +18,9 @@ export type RestCall = {
   readonly headers?: Readonly<Record<string, string>>;
   /**
    * The statuses to retry, matching those of Google's client for this method. A broken connection
-   * counts as UNAVAILABLE.
+   * counts as UNAVAILABLE, which is the default.
    */
-  readonly retryOn: readonly string[];
+  readonly retryOn?: readonly string[];
   readonly signal?: AbortSignal;
 };
 
@@ -152,13 +152,14 @@ export function restAt(origin: string, credentials: Credentials, timeoutMs = 15_
   };
 
   return async <Result>(call: RestCall) => {
+    const { retryOn = ['UNAVAILABLE'] } = call;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     for (let [remainingMs, backoffMs] = [timeoutMs, initialBackoffMs]; ; backoffMs *= 1.3) {
       try {
         return (await sendOnce(call, remainingMs)) as Result;
       } catch (error) {
         if (
-          !call.retryOn.includes((error as StatusError).status) ||
+          !retryOn.includes((error as StatusError).status) ||
           clock.monotonicMs() + backoffMs >= deadlineMs
         )
           throw error;
@@ -174,9 +175,9 @@ export function restAt(origin: string, credentials: Credentials, timeoutMs = 15_
 
 /** The items in `member` of every page of a list. */
 export async function allPages<Item>(
-  send: <Result>(call: Omit<RestCall, 'retryOn'>) => Promise<Result>,
+  send: Rest,
   member: string,
-  { query, ...call }: Omit<RestCall, 'retryOn'>,
+  { query, ...call }: RestCall,
 ): Promise<Item[]> {
   const items: Item[] = [];
   let pageToken = '';
