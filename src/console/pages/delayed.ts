@@ -1,6 +1,6 @@
 import type { Recurrence } from '../../shared/core/ports.ts';
+import { isActive } from '../../shared/delay/decide.ts';
 import { isTaskId } from '../../shared/delay/tasks.ts';
-import { isWaiting } from '../../shared/operations/diagnosis/decide.ts';
 import {
   type Bar,
   type DiagnosedDelay,
@@ -170,9 +170,9 @@ async function one(view: View, id: string): Promise<Html> {
   const { state, dueAtMs, target, key, recurrence, messageId, diagnosis, body } = found;
   // What happened after it was published is on the page of its key.
   const status =
-    isWaiting(found) || diagnosis.state === 'dead'
+    isActive(found) || diagnosis.state === 'dead'
       ? html`<section class="why ${toneOf(diagnosis)}">${diagnosisOf(diagnosis, nowMs)}
-<div class="buttons">${remedies(view, diagnosis, {})}${isWaiting(found) && lookButton(view, body)}</div></section>`
+<div class="buttons">${remedies(view, diagnosis, {})}${isActive(found) && lookButton(view, body)}</div></section>`
       : html`<section class="why plain"><p>${endOf(found)}</p></section>`;
   return html`
 <h1>${named(id)}</h1>

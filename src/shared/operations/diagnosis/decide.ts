@@ -28,8 +28,6 @@ import type {
   StreamFacts,
 } from './facts.ts';
 
-export { isActive as isWaiting } from '../../delay/decide.ts';
-
 /** How long a message may be past its due time, or a lease expired, before that is a problem. */
 export const graceMs = 60_000;
 /** A sweep runs every minute. */
