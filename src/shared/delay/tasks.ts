@@ -1,4 +1,4 @@
-import { malformed, ToolkitError } from '../core/errors.ts';
+import { errorCodeOf, malformed, ToolkitError } from '../core/errors.ts';
 import { tryParseJson } from '../core/json.ts';
 import { attribute, documentId, hash, type OutgoingMessage } from '../core/message.ts';
 import type { Scheduler, Task } from '../core/ports.ts';
@@ -146,7 +146,7 @@ export function readTask(
   try {
     return { body: decodeTask(tryParseJson(text)) };
   } catch (error) {
-    return { error };
+    return { error: errorCodeOf(error) ? error : malformed('the task body is not a JSON object') };
   }
 }
 
