@@ -304,7 +304,12 @@ async function publishEntry(
       ? { ...recurring(own, messageId, nextDueAtMs), queue: queueFor(own, queues) }
       : fired(own, messageId),
   );
-  if (put.kind === 'outdated') return put;
+  if (put.kind === 'outdated') {
+    // A restore may have removed the entry since the claim. Deciding again would publish a
+    // tombstone, which could overtake the message. A schedule still needs its dead letter.
+    const isRemoved = put.current?.record.incarnation !== record.incarnation;
+    return isRemoved && !record.recurrence ? end : put;
+  }
   if (put.record.state === 'pending') await createEntryTask(scheduler, put.record);
   else if (record.payload && end.kind === 'published') await removePayload(parts, record.payload);
   return end;

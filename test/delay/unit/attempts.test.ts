@@ -164,3 +164,20 @@ test('without the ledger, the last attempt creates a task if dead-lettering fail
   expect(await release(task(0), 3)).toEqual({ kind: 'deadLettered', reason: 'attempts' });
   expect([kept, tasks.size]).toEqual([['attempts'], 0]);
 });
+
+test('a ledger entry that is lost after the publish causes no tombstone and no dead letter', async () => {
+  const { clock } = manualSystem();
+  const [before, wiped] = [memoryDelayLedger(clock), memoryDelayLedger(clock)];
+  const current = (): typeof before => (topics.length === 0 ? before : wiped);
+  const ledger: typeof before = {
+    ...before,
+    get: (key) => current().get(key),
+    put: (...write) => current().put(...write),
+  };
+  const { delay, release, task, topics, deadLetters } = setUpDelay({ ledger }, { ledger });
+  const position = { 'ptk-stream': 's', 'ptk-epoch': '1', 'ptk-seq': '1' };
+  const attributes = { 'ptk-key': 'k', 'ptk-delay-ms': '5000', ...position };
+  await delay(testMessage({ attributes }), context);
+  const { kind } = await release(task(0));
+  expect([kind, topics.length, deadLetters.kept.length]).toEqual(['published', 1, 0]);
+});
