@@ -1,8 +1,11 @@
 import {
   type CommandDefinition,
+  type CommandName,
   commands,
   type Flag,
+  shownNameOf,
 } from '../src/cli/command-line/definitions.ts';
+import { helpGroupOf, inHelpOrder } from '../src/cli/command-line/help-groups.ts';
 import {
   capitalized,
   code,
@@ -62,13 +65,16 @@ function commandSection(name: string, command: CommandDefinition): string {
 
 /** `docs/reference/cli.md`: the content of `--help` for every command. */
 export function renderCli(): string {
-  const all = Object.entries<CommandDefinition>(commands);
+  const all = inHelpOrder(Object.keys(commands) as CommandName[]).map(
+    (key) => [shownNameOf(key), commands[key], helpGroupOf(key) ?? 'Other'] as const,
+  );
   return generatedPage(
     'Command line',
     'In a project that has the package [installed](../install.md), run `npx pubsub-toolkit COMMAND`. Every command accepts `--help`. See [troubleshooting](../operate.md) for when to use each, and [settings](settings.md) for the environment variables.',
+    '`--consumer` also accepts the name of a registered subscription. If a consumer and a subscription have the same name, the name means the consumer. A command for streams covers all subscriptions of that consumer.',
     table(
-      ['Command', 'Description'],
-      all.map(([name, { about }]) => [`[${code(name)}](#${name})`, markdownOf(about)]),
+      ['Task', 'Command', 'Description'],
+      all.map(([name, { about }, task]) => [task, `[${code(name)}](#${name})`, markdownOf(about)]),
     ),
     ...all.map(([name, command]) => commandSection(name, command)),
   );

@@ -1,4 +1,5 @@
 import { removalPartsOf } from '../runtime/admin/erase.ts';
+import type { OpenRuntime } from '../runtime/open.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { quoted } from '../shared/core/quoted.ts';
 import type { Obstacle } from '../shared/operations/erase/decide-retired.ts';
@@ -10,6 +11,7 @@ import type { DatabaseCall } from './command-line/decide-fallback.ts';
 import { withStoredData } from './command-line/empty-database.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
+import { resolveConsumer } from './command-line/named-consumer.ts';
 import { commandConfig } from './command-line/with-runtime.ts';
 
 type Context = Readonly<Record<'print' | 'say', (text: string) => void>> & {
@@ -49,16 +51,19 @@ const notReached = {
 const withParts = async <T>(
   call: DatabaseCall,
   { environment, say }: Context,
-  run: (parts: Parts) => Promise<T>,
+  run: (parts: Parts, runtime: OpenRuntime) => Promise<T>,
 ): Promise<T> =>
   withStoredData(
     await commandConfig('eraseCommand', call, environment),
     environment,
     async (runtime) =>
-      run({
-        ...(await removalPartsOf(runtime)),
-        onProgress: (place, read) => say(`${labels[place].split(',')[0]}: ${read} read`),
-      }),
+      run(
+        {
+          ...(await removalPartsOf(runtime)),
+          onProgress: (place, read) => say(`${labels[place].split(',')[0]}: ${read} read`),
+        },
+        runtime,
+      ),
   );
 
 const indented = (lines: readonly string[]) => lines.map((line) => `  ${line}`);
@@ -128,11 +133,14 @@ function obstacleText({ kind, subscription, consumer }: Obstacle): string {
 /** @returns the exit code: 1 if the consumer is in use, or a record was left */
 export async function runConsumer(call: Invocation<'consumer'>, context: Context): Promise<number> {
   const { flags, operands } = call;
-  const [consumer = '', extra] = operands;
+  const [given = '', extra] = operands;
   if (extra !== undefined) throw new UsageError('remove takes the name of one consumer');
-  const removal = await withParts(call, context, (parts) =>
-    removeConsumer(parts, consumer, { isPreview: !flags.yes, force: flags.force }),
-  );
+  const { consumer, removal } = await withParts(call, context, async (parts, runtime) => {
+    // A repeated forced removal must not reach the consumer that has taken over the subscription.
+    const consumer = flags.force ? given : await resolveConsumer(runtime, given);
+    const how = { isPreview: !flags.yes, force: flags.force };
+    return { consumer, removal: await removeConsumer(parts, consumer, how) };
+  });
   const { isRefused, obstacles, left } = removal;
   const isPreview = !flags.yes || isRefused;
   const what = `consumer ${quoted(consumer)}`;
@@ -148,7 +156,7 @@ export async function runConsumer(call: Invocation<'consumer'>, context: Context
     ...indented(obstacles.map(obstacleText)),
     ...(isRefused
       ? [
-          'Nothing was changed. --force removes it anyway; a consumer that still runs may then handle messages twice, and its streams may stall.',
+          `Nothing was changed. --force${consumer === given ? '' : ` with the name ${quoted(consumer)}`} removes it anyway; a consumer that still runs may then handle messages twice, and its streams may stall.`,
         ]
       : isPreview
         ? [confirmation(removal, 'delete them')]

@@ -33,7 +33,7 @@ export function bulkVerbOf({ verb, flags, operands }: Call): BulkVerb | undefine
   if (verb !== 'resume' && verb !== 'skip')
     throw new UsageError(`${verb} does not take --${given}; resume and skip do`);
   if (!all && cause === undefined)
-    throw new UsageError('--dry-run needs --all or --cause; for one stream, use fifo status');
+    throw new UsageError('--dry-run needs --all or --cause; for one stream, use streams status');
   if (operands.length > 0) throw new UsageError(`pass either a stream or --${given}, not both`);
   if (number !== undefined)
     throw new UsageError(`--number is for one stream, and cannot be combined with --${given}`);
@@ -42,7 +42,7 @@ export function bulkVerbOf({ verb, flags, operands }: Call): BulkVerb | undefine
   return verb;
 }
 
-/** Runs `fifo resume` or `fifo skip` for many streams. Resolves to the exit code. */
+/** Runs `streams resume` or `streams skip` for many streams. Resolves to the exit code. */
 export async function runFifoBulk(
   { bulkCommands, config }: OpenRuntime,
   verb: BulkVerb,

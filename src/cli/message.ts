@@ -24,7 +24,7 @@ export async function runMessage(
   if (key === '') throw new UsageError('message needs the key of a message, or a delay id');
   if (flags.retry && flags.stream !== undefined)
     throw new UsageError(
-      '--retry is for a message without a stream; for one in a stream use fifo resume',
+      '--retry is for a message without a stream; for one in a stream use streams resume',
     );
   const report = (answer: object, lines: readonly string[]) => {
     for (const line of flags.json ? [JSON.stringify({ message: { key, ...answer } })] : lines)

@@ -5,8 +5,10 @@ import {
   commands,
   definitionOf,
   type Flag,
+  shownNameOf,
 } from './command-line/definitions.ts';
 import { UsageError } from './command-line/failure.ts';
+import { helpGroupOf, inHelpOrder } from './command-line/help-groups.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { ownPackage } from './command-line/package-folder.ts';
 
@@ -25,7 +27,7 @@ export function parseCommandLine(
 ) {
   const args = verbFirst(argv);
   let invocation: Invocation<CommandName> | undefined;
-  const program = createProgram(print, (name, verb, command) => {
+  const program = createProgram(print, args, (name, verb, command) => {
     rejectFlagAsValue(args, commands[name]);
     const flags = Object.entries<Flag>(commands[name].flags).map(([flag, definition]) => [
       flag,
@@ -94,12 +96,14 @@ function flagValue(command: Command, name: string, flag: Flag): unknown {
 
 function createProgram(
   print: (text: string) => void,
+  args: readonly string[],
   onParsed: (name: CommandName, verb: string | undefined, command: Command) => void,
 ) {
   const program = new Command('pubsub-toolkit')
     .description('Google Cloud Pub/Sub delivered once, later and in order')
     .version(ownPackage().manifest.version, '-v, --version', 'print the package version')
     .helpOption('-h, --help', 'show this help')
+    .commandsGroup('Help:')
     .helpCommand('help [command]', 'show the flags and examples of a command')
     .enablePositionalOptions()
     .exitOverride()
@@ -111,12 +115,21 @@ function createProgram(
       'find problems and their fixes',
     ],
   ]);
-  for (const [name, definition] of Object.entries(commands) as [CommandName, CommandDefinition][]) {
-    const command = define(program.command(name), definition);
+  const typed = args[0] === 'complete' ? args[2] : args[0];
+  for (const name of inHelpOrder(Object.keys(commands) as CommandName[])) {
+    const definition: CommandDefinition = commands[name];
+    const group = helpGroupOf(name);
+    // An alias would appear in help, so an earlier name is defined only when it is typed.
+    const word = typed === name ? name : shownNameOf(name);
+    const command = define(program.command(word, { hidden: !group }), definition);
+    if (group) command.helpGroup(`${group}:`);
     for (const [verb, verbDefinition] of Object.entries(definition.verbs ?? {})) {
-      // Verbs check their own operands: `fifo blocked` ignores one, and the others name the extra
+      // Verbs check their own operands: `streams blocked` ignores one, and the others name the extra
       // one.
-      const subcommand = define(command.command(verb), verbDefinition).allowExcessArguments();
+      const subcommand = define(
+        command.command(verb, { hidden: verbDefinition.isSuperseded === true }),
+        verbDefinition,
+      ).allowExcessArguments();
       subcommand.action(() => onParsed(name, verb, subcommand));
     }
     // For a command without an action, Commander suggests the closest verb.

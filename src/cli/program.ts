@@ -1,6 +1,11 @@
 import type { Environment } from '../shared/core/options.ts';
 import { system } from '../shared/core/time.ts';
-import { type CommandName, definitionOf } from './command-line/definitions.ts';
+import {
+  type CommandName,
+  commandKeyOf,
+  definitionOf,
+  shownNameOf,
+} from './command-line/definitions.ts';
 import { failureOf } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { printable } from './command-line/printable.ts';
@@ -101,7 +106,7 @@ export async function runCli(
     : (line: string) => print(printable(line));
   const progress = createProgress({ clock: system.clock, print: printSafely, terminal });
   const activity = definitionOf(invocation.name, invocation.verb)?.activity;
-  if (activity !== undefined) progress.begin(`${invocation.name}: ${activity}`);
+  if (activity !== undefined) progress.begin(`${shownNameOf(invocation.name)}: ${activity}`);
   const all: Runners = { ...runners, ...overrides };
   const run = <Name extends CommandName>(call: Invocation<Name>) =>
     all[call.name](call, { ...progress, args, environment });
@@ -139,7 +144,7 @@ export async function main(
         console.error(
           `pubsub-toolkit${definitionOf(name) ? ` ${name}` : ''}: ${lines.map(printable).join('\n')}`,
         );
-      return failsWithOne.includes(name) ? 1 : 2;
+      return failsWithOne.includes(commandKeyOf(name)) ? 1 : 2;
     },
   );
   // A client that cannot reach its service may keep retrying for minutes after the command has

@@ -649,7 +649,7 @@ export type Toolkit<Transaction = FirestoreTransaction> = {
     resume(subscription: string, stream: string, how?: Forced): Promise<CommandOutcome>;
     /**
      * Resumes every stream of the subscription whose message has used up its attempts. `cause`
-     * selects one group, by the id or the reason that `fifo blocked` prints. Diverted streams, and
+     * selects one group, by the id or the reason that `streams blocked` prints. Diverted streams, and
      * those blocked after a restore, are resumed only by their cause.
      * @returns the number of streams resumed; their messages may still be running
      * @throws STORE_UNAVAILABLE if a stream failed, after the others were tried; the call is safe to

@@ -7,7 +7,7 @@ test("the manual's commands find and repair a blocked stream and a dead letter",
   const troubleshooting = section('docs/operate.md', 'Troubleshooting');
   const { code, output } = await terminal.attempt(troubleshooting.command('doctor'));
   expect(code, output).toBe(1);
-  expect(output).toContain('fifo resume');
+  expect(output).toContain('streams resume');
   expect(output).toContain('1 dead letter');
 
   const streams = await terminal.run(section('docs/operate.md', 'Blocked streams').block('sh'));

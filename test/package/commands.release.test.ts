@@ -65,7 +65,7 @@ const uses: readonly (readonly [string, string])[] = [
     'redrive --subscription dead --list',
     '1: pubsub-toolkit redrive: cannot pull dead letters from',
   ],
-  ['fifo blocked', '0: no stream is blocked'],
+  ['streams blocked', '0: no stream is blocked'],
   ['delay plan --rate 10', '0: 10 messages a second need 1 queue'],
   ['plan --rate 10', 'A month costs about'],
   ['delay list', '0: '],
@@ -93,7 +93,7 @@ test.each(searchSize({ usual, search: uses }))(
 );
 
 test('each command that the help lists is tried here', async () => {
-  const [, commands = ''] = (await told('--help')).split('\nCommands:\n');
+  const [, commands = ''] = (await told('--help')).split('\nFind a problem:\n');
   const listed = [...commands.matchAll(/^ {2}(\w+) .* {2}/gm)].map(([, name]) => name);
   const tried = new Set(uses.map(([line]) => line.split(' ')[0]));
   expect(listed.length).toBeGreaterThan(5);

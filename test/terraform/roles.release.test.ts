@@ -130,17 +130,17 @@ const rows: Readonly<Record<string, (env: Environment, letter: Letter) => Promis
     'delay cancel second',
     'delay repair',
   ),
-  '`fifo blocked`, `status`': commands('fifo blocked', 'fifo status order-17'),
-  '`fifo resume`, `skip`, `reset`, `replay`': commands(
-    'fifo skip order-17 --number=2',
-    'fifo skip order-17 --number=3',
+  '`streams blocked`, `status`': commands('streams blocked', 'streams status order-17'),
+  '`streams resume`, `skip`, `reset`, `replay`': commands(
+    'streams skip order-17 --number=2',
+    'streams skip order-17 --number=3',
   ),
   'the console, reading': readConsole,
   'the console, with actions': actInConsole,
 };
 
 /** Outside a search, only the rows that use the most APIs run. */
-const selected = searchSize({ usual: /doctor|fifo resume|with actions/, search: /./ });
+const selected = searchSize({ usual: /doctor|streams resume|with actions/, search: /./ });
 const tested = Object.entries(rows).filter(([who]) => selected.test(who));
 
 test.each(tested)(

@@ -15,6 +15,10 @@ export type Flags = Readonly<Record<string, Flag>>;
 
 export type CommandDefinition = {
   readonly about: string;
+  /** The name in help and in the manual. The command's key is accepted too. */
+  readonly shownAs?: string;
+  /** A superseded verb: it works, but the help of its command omits it. */
+  readonly isSuperseded?: true;
   /** Positional arguments in Commander's notation, such as `<stream>`. */
   readonly operands?: string;
   readonly flags: Flags;
@@ -271,12 +275,19 @@ const consumerFlags = {
   ...removalFlags,
 } as const satisfies Flags;
 
+const subscriptionOfConsumer = {
+  type: 'string',
+  value: 'NAME',
+  about: 'instead of --consumer: the consumer of this subscription',
+} as const;
+
 const fifoFlags = {
   consumer: {
     type: 'string',
     value: 'NAME',
     about: 'or CONSUMER: only this consumer; needed if several have the stream',
   },
+  subscription: subscriptionOfConsumer,
   number: {
     type: 'string',
     value: 'N',
@@ -290,7 +301,7 @@ const fifoFlags = {
     type: 'string',
     value: 'ID',
     about:
-      'only the streams with this cause: an id from fifo blocked, or a reason such as diverted',
+      'only the streams with this cause: an id from streams blocked, or a reason such as diverted',
   },
   'dry-run': {
     type: 'boolean',
@@ -553,7 +564,7 @@ const fifoVerb = (
   operands = '<stream>',
   notes = '',
 ): CommandDefinition => {
-  const shown = ['consumer', ...own, ...databaseFlagNames, 'json'];
+  const shown = ['consumer', 'subscription', ...own, ...databaseFlagNames, 'json'];
   return {
     about,
     operands,
@@ -661,6 +672,7 @@ Exit code 0: no problem in what was checked; 1: a problem was found; 2: it could
     about: 'shows each subscription with its counts, and the current problems',
     flags: {
       consumer: { type: 'string', value: 'NAME', about: 'or CONSUMER: show only this consumer' },
+      subscription: subscriptionOfConsumer,
       ...databaseFlags,
       json,
     },
@@ -676,6 +688,7 @@ Exit code 0: no problem in what was checked; 1: a problem was found; 2: it could
     operands: '<key>',
     flags: {
       consumer: { type: 'string', value: 'NAME', about: 'or CONSUMER: only this consumer' },
+      subscription: subscriptionOfConsumer,
       stream: { type: 'string', value: 'NAME', about: 'only the message in this stream' },
       retry: {
         type: 'boolean',
@@ -761,7 +774,7 @@ Exit code 0: done, or a preview; 1: records were left, for example to a running 
           'deletes the stored messages, cursors, dedup records and registrations of a consumer',
         operands: '<name>',
         flags: consumerFlags,
-        notes: `It refuses while a subscription of the consumer exists, or if a worker was seen in the last 15 minutes. It stops if the consumer stores something while it runs. It is safe to repeat and to interrupt. ${reached(...database)}
+        notes: `Without --force, the name may also be that of the consumer's subscription. It refuses while a subscription of the consumer exists, or if a worker was seen in the last 15 minutes. It stops if the consumer stores something while it runs. It is safe to repeat and to interrupt. ${reached(...database)}
 Exit code 0: done, or a preview; 1: it refused, or records were left; 2: it could not run.`,
         examples: [
           ['pubsub-toolkit consumer remove crm --yes', 'after its subscription was deleted'],
@@ -987,31 +1000,34 @@ Exit code 0: done, or a preview; 1: it refused, or records were left; 2: it coul
     },
   },
   fifo: {
+    shownAs: 'streams',
     about: 'shows why an ordered stream is waiting, and unblocks it',
+    notes:
+      'The earlier name of this command, `fifo`, works too. With either name, the key of the JSON output is `fifo`.',
     needsVerb: true,
     flags: fifoFlags,
     examples: [
-      ['pubsub-toolkit fifo blocked', 'list the blocked streams of all consumers'],
-      ['pubsub-toolkit fifo resume order-17', 'retry the message that blocks a stream'],
+      ['pubsub-toolkit streams blocked', 'list the blocked streams of all consumers'],
+      ['pubsub-toolkit streams resume order-17', 'retry the message that blocks a stream'],
     ],
     verbs: {
       blocked: fifoVerb(
         'lists the streams that are blocked, diverted or stuck, and groups them by cause',
         ['cause', 'details'],
-        [['pubsub-toolkit fifo blocked --consumer billing --json', 'for a script']],
+        [['pubsub-toolkit streams blocked --consumer billing --json', 'for a script']],
         '',
       ),
       status: fifoVerb(
         "shows a stream's position, why it is waiting, and the fix",
         ['details'],
-        [['pubsub-toolkit fifo status order-17', 'for the only consumer of this stream']],
+        [['pubsub-toolkit streams status order-17', 'for the only consumer of this stream']],
       ),
       resume: fifoVerb(
         'retries the parked message that holds up a stream, or ends its diversion',
         ['all', 'cause', 'dry-run', 'force'],
         [
-          ['pubsub-toolkit fifo resume order-17 --consumer billing', 'after fixing the handler'],
-          ['pubsub-toolkit fifo resume --all', 'after an outage, for every consumer'],
+          ['pubsub-toolkit streams resume order-17 --consumer billing', 'after fixing the handler'],
+          ['pubsub-toolkit streams resume --all', 'after an outage, for every consumer'],
         ],
         '[stream]',
         `Diverted streams, and those blocked after a restore, are resumed together only with --cause. ${bulkNotes}`,
@@ -1020,9 +1036,9 @@ Exit code 0: done, or a preview; 1: it refused, or records were left; 2: it coul
         'skips the next sequence number; its message becomes a dead letter',
         ['number', 'all', 'cause', 'dry-run', 'dead-letter-topic', 'force'],
         [
-          ['pubsub-toolkit fifo skip order-17 --number 4', 'continue with sequence number 5'],
+          ['pubsub-toolkit streams skip order-17 --number 4', 'continue with sequence number 5'],
           [
-            'pubsub-toolkit fifo skip --cause 3fa9c1d2e4b5 --dry-run',
+            'pubsub-toolkit streams skip --cause 3fa9c1d2e4b5 --dry-run',
             'preview a skip in each stream of a group',
           ],
         ],
@@ -1034,11 +1050,11 @@ Exit code 0: done, or a preview; 1: it refused, or records were left; 2: it coul
         ['epoch', 'to', 'force'],
         [
           [
-            'pubsub-toolkit fifo reset order-17 --consumer billing',
+            'pubsub-toolkit streams reset order-17 --consumer billing',
             "follow the publisher's new epoch",
           ],
           [
-            'pubsub-toolkit fifo reset order-17 --to 3 --consumer billing',
+            'pubsub-toolkit streams reset order-17 --to 3 --consumer billing',
             'continue with sequence number 4',
           ],
         ],
@@ -1048,7 +1064,7 @@ Exit code 0: done, or a preview; 1: it refused, or records were left; 2: it coul
         ['from', 'force'],
         [
           [
-            'pubsub-toolkit fifo replay order-17 --from 4 --consumer billing',
+            'pubsub-toolkit streams replay order-17 --from 4 --consumer billing',
             'handle sequence number 4 and later again',
           ],
         ],
@@ -1112,12 +1128,15 @@ Exit code 0: done, or a preview; 1: it refused, or records were left; 2: it coul
         `${delayMakes} Exit code 1: the command was refused.`,
         '<id>',
       ),
-      plan: delayVerb(
-        'calculates how many queues a message rate needs',
-        ['rate', 'queues'],
-        [['pubsub-toolkit delay plan --rate 2000 --queues 4', 'whether four are enough']],
-        'Calls no service. Exit code 1: too few queues.',
-      ),
+      plan: {
+        isSuperseded: true,
+        ...delayVerb(
+          'calculates how many queues a message rate needs',
+          ['rate', 'queues'],
+          [['pubsub-toolkit delay plan --rate 2000 --queues 4', 'whether four are enough']],
+          'Calls no service. Exit code 1: too few queues. `plan --delay` also checks the queues, and estimates the cost.',
+        ),
+      },
     },
   },
   plan: {
@@ -1168,7 +1187,15 @@ Exit code 0: done, or a preview; 1: it refused, or records were left; 2: it coul
 
 export type CommandName = keyof typeof commands;
 
-export function definitionOf(name: string, verb?: string): CommandDefinition | undefined {
+/** The key in `commands` for either spelling of a command. */
+export const commandKeyOf = (word: string): string =>
+  Object.entries<CommandDefinition>(commands).find(([, { shownAs }]) => shownAs === word)?.[0] ??
+  word;
+
+export const shownNameOf = (name: string): string => definitionOf(name)?.shownAs ?? name;
+
+export function definitionOf(word: string, verb?: string): CommandDefinition | undefined {
+  const name = commandKeyOf(word);
   const command: CommandDefinition | undefined = Object.hasOwn(commands, name)
     ? commands[name as CommandName]
     : undefined;

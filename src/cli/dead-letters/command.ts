@@ -27,6 +27,7 @@ import {
 import { withStoredData } from '../command-line/empty-database.ts';
 import { UsageError } from '../command-line/failure.ts';
 import type { Invocation } from '../command-line/invocation.ts';
+import { resolveConsumer } from '../command-line/named-consumer.ts';
 import { checkSubscriptionFlag } from '../command-line/subscription-flag.ts';
 import { commandConfig } from '../command-line/with-runtime.ts';
 import { withHeader } from '../redrive/command.ts';
@@ -61,7 +62,14 @@ export async function runDeadLetters(
 ): Promise<number> {
   const run = runners[call.verb](call, context);
   const config = await commandConfig('redrive', call, context.environment);
-  return withStoredData(config, context.environment, run);
+  return withStoredData(config, context.environment, async (runtime) => {
+    const { consumer: given, subscription } = call.flags;
+    const consumer = given && (await resolveConsumer(runtime, given));
+    if (!given || consumer === given) return run(runtime);
+    // A subscription's name must not select the dead letters of its consumer's other subscriptions.
+    const flags = { ...call.flags, consumer, subscription: subscription ?? given };
+    return runners[call.verb]({ ...call, flags }, context)(runtime);
+  });
 }
 
 const grouping = { mostGroups: 500, reads: commandReads, mostCauses: Number.POSITIVE_INFINITY };

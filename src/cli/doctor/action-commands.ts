@@ -59,12 +59,12 @@ function commandOf(
     case 'retry':
       if (deadLetter) return toolkitCommand('dead-letters retry', {}, deadLetter.id);
       return stream
-        ? toolkitCommand('fifo resume', { consumer }, stream)
+        ? toolkitCommand('streams resume', { consumer }, stream)
         : toolkitCommand('message --retry', { consumer }, key);
     case 'skip':
-      return toolkitCommand('fifo skip', { number: sequence, consumer }, stream);
+      return toolkitCommand('streams skip', { number: sequence, consumer }, stream);
     case 'reset':
-      return toolkitCommand('fifo reset', { epoch, consumer }, stream);
+      return toolkitCommand('streams reset', { epoch, consumer }, stream);
     case 'relay':
       return toolkitCommand('relay --once');
     case 'release':
@@ -95,6 +95,6 @@ export const isRetriedLetter = ({ cause, deadLetter }: Problem['diagnosis']): bo
 export function inspectionOf({ consumer, stream, key, diagnosis }: Problem): string {
   if (isRetriedLetter(diagnosis))
     return toolkitCommand('dead-letters list', { retrying: true, consumer });
-  if (stream && consumer) return toolkitCommand('fifo status', { consumer }, stream);
+  if (stream && consumer) return toolkitCommand('streams status', { consumer }, stream);
   return key ? toolkitCommand('message', { stream }, key) : toolkitCommand('status');
 }

@@ -23,11 +23,11 @@ export function commandsOfGroup({ consumer, cause }: BlockedGroup) {
   const flags = { cause: cause.id, consumer };
   const [resume, skip] = (['resume', 'skip'] as const).map((verb) =>
     exclusionOf(verb, cause.reason, true) === undefined
-      ? toolkitCommand(`fifo ${verb}`, { all: true, ...flags })
+      ? toolkitCommand(`streams ${verb}`, { all: true, ...flags })
       : undefined,
   );
   return {
-    command: resume ?? toolkitCommand('fifo blocked', flags),
+    command: resume ?? toolkitCommand('streams blocked', flags),
     otherCommands: skip === undefined ? [] : [{ action: 'skip', command: skip }],
   };
 }
@@ -101,7 +101,7 @@ export function withResumeAll(findings: readonly Finding[]): Finding[] {
     const { consumer, otherCommands = [] } = finding;
     const [first, second] = ofConsumer.get(consumer) ?? [];
     if (finding !== first || !second) return finding;
-    const command = toolkitCommand('fifo resume', { all: true, consumer });
+    const command = toolkitCommand('streams resume', { all: true, consumer });
     return { ...finding, otherCommands: [{ action: 'resume-all', command }, ...otherCommands] };
   });
 }

@@ -29,9 +29,13 @@ const withoutRedis = (variables: Environment): Environment =>
 export function targetOf(
   shell: Environment,
   output: TerraformOutput | undefined,
-  { subscription: named, consumer, live }: Flags,
+  { subscription: named, consumer: name, live }: Flags,
 ): Target {
   const deployed = output?.functions ?? [];
+  const namesake =
+    deployed.find(({ variables }) => variables.CONSUMER === name) ??
+    deployed.find(({ subscription }) => name === subscription || name === shortName(subscription));
+  const consumer = name && (namesake?.variables.CONSUMER ?? name);
   const functions = deployed.filter(
     ({ subscription, variables }) =>
       (named.length === 0 || named.map(shortName).includes(shortName(subscription))) &&

@@ -49,6 +49,7 @@ export function detailsOf({ consumer, topic, diagnosis }: Problem): string[] {
 }
 
 const verbs: Readonly<Record<string, string>> = {
+  status: 'inspect the first stream',
   release: 'publish it now',
   'resume-all': "resume the consumer's streams with any error",
 };

@@ -19,6 +19,7 @@ import type {
   Registry,
 } from '../../shared/operations/services/registry.ts';
 import { retiredAs } from '../../shared/operations/services/standing.ts';
+import { consumersNamed } from '../command-line/decide-consumer.ts';
 import { manifestIn, type ownPackage } from '../command-line/package-folder.ts';
 import { type Asking, answers, nameIn, placeOf, reachOf, told } from './ask.ts';
 import { consumingOf, hasVariablesOf } from './decide-consuming.ts';
@@ -108,10 +109,11 @@ export async function gatherFacts({
         if (errorCodeOf(error) === 'INVALID_SETTINGS') throw error;
       });
     const registry = 'value' in resolved ? resolved.value.registry : { subscriptions: [] };
+    const consumers = consumersNamed(settings.CONSUMER, registry.subscriptions);
     const registered = registry.subscriptions.filter(({ name, consumer }) =>
       named.length > 0
         ? named.some((one) => shortName(one) === name)
-        : settings.CONSUMER === '' || consumer === settings.CONSUMER,
+        : settings.CONSUMER === '' || consumers.includes(consumer),
     );
     const queues = 'value' in resolved ? resolved.value.queues : runtime.config.delays.namedQueues;
     const narrowing = {

@@ -25,6 +25,7 @@ import type { Sources } from '../../shared/operations/diagnosis/sources.ts';
 import { retiredAmong } from '../../shared/operations/erase/consumer-use.ts';
 import type { Registry } from '../../shared/operations/services/registry.ts';
 import { readStanding, type Standing } from '../../shared/operations/services/standing.ts';
+import { consumersNamed } from '../command-line/decide-consumer.ts';
 
 /** What the database says about messages and services, for `doctor` and `status`. */
 export type Attention = {
@@ -151,7 +152,7 @@ export async function readAttention(
   // The consumer of an unregistered subscription may have any name.
   const only =
     CONSUMER !== ''
-      ? [CONSUMER]
+      ? consumersNamed(CONSUMER, registry.subscriptions, known)
       : ofNamed.length > 0 && ofNamed.every((one) => known.includes(one))
         ? ofNamed
         : undefined;

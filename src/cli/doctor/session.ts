@@ -5,10 +5,11 @@ import { databaseFlagsOf } from '../command-line/database-flags.ts';
 import type { DatabaseCall } from '../command-line/decide-fallback.ts';
 import { withStoredData } from '../command-line/empty-database.ts';
 import { databaseWordsOf, type Location } from '../command-line/location.ts';
+import { withNamedConsumer } from '../command-line/named-consumer.ts';
 import { commandConfig } from '../command-line/with-runtime.ts';
 import type { Shell } from './action-commands.ts';
 
-/** Runs a command that prints diagnoses. `--consumer` takes the place of CONSUMER. */
+/** Runs a command that prints diagnoses. `--consumer` or `--subscription` replaces CONSUMER. */
 export async function withShell<T>(
   program: Program,
   call: DatabaseCall,
@@ -16,10 +17,11 @@ export async function withShell<T>(
   run: (runtime: OpenRuntime, shell: Shell & { readonly location: Location }) => Promise<T>,
 ): Promise<T> {
   const { flags } = call;
-  const config = await commandConfig(program, call, {
+  const given = await commandConfig(program, call, {
     ...environment,
     ...('consumer' in flags && flags.consumer !== undefined && { CONSUMER: flags.consumer }),
   });
+  const config = 'consumer' in flags ? await withNamedConsumer(given, flags) : given;
   const location = { flags: databaseWordsOf(config.postgres, databaseFlagsOf(flags)) };
   return withStoredData(config, environment, (runtime) =>
     run(runtime, { projectId: config.projectId, tasksEmulator: config.emulators.tasks, location }),

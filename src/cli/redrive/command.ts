@@ -16,6 +16,7 @@ import type { RedriveCounts } from '../../shared/failures/redrive/redrive.ts';
 import { forEachDeadLetter, type RedriveSelection } from '../../shared/failures/redrive/scan.ts';
 import type { DeadLetterSubscription } from '../../shared/failures/redrive/subscription.ts';
 import type { Invocation } from '../command-line/invocation.ts';
+import { withNamedConsumer } from '../command-line/named-consumer.ts';
 import { commandConfig, withRuntime } from '../command-line/with-runtime.ts';
 import { isChosen, type RedriveCommand, redriveCommandOf } from './input.ts';
 import { header, jsonOf, listHeader, listRowOf, rowOf } from './table.ts';
@@ -33,10 +34,11 @@ export async function runRedrive(
 ): Promise<number> {
   const command = redriveCommandOf(invocation);
   const { messageIds, limit, choice, as, topic, dryRun, json } = command;
-  const config = await commandConfig('redrive', invocation, {
+  const given = await commandConfig('redrive', invocation, {
     ...environment,
     ...command.settings,
   });
+  const config = await withNamedConsumer(given, { consumer: invocation.flags.consumer });
   const { CONSUMER: consumer, DEDUP_KEY } = config.settings;
   return withRuntime(config, async (runtime) => {
     const name = command.subscription ?? (await defaultDeadLetterSubscription(runtime));

@@ -143,7 +143,7 @@ ${job.isRunning && reloading}
 <ul class="tiles">${tiles.map(([name, count]) => html`<li>${name} ${countCell({ count, isMore: false }, name === 'Failed' ? { tone: 'bad' } : {})}</li>`)}</ul>
 ${left(moved, 'changed by another process since the listing')}
 ${left(held, 'held by a worker or another command')}
-${left(afterSkip, 'the previous message was skipped too; to skip another, use the page of the stream, or fifo skip --all --force')}
+${left(afterSkip, 'the previous message was skipped too; to skip another, use the page of the stream, or streams skip --all --force')}
 ${failures.map((failure) => html`<p class="left">${failure}</p>`)}
 ${failed > failures.length && html`<p class="left">The other failures are in the log.</p>`}
 ${notWoken && html`<p class="left">${notWokenText(notWoken)}</p>`}

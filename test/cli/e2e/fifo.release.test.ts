@@ -106,8 +106,8 @@ test('after skip removes a stream’s poison message, the next sweep runs the pa
     expect.stringMatching(/^ {2}since 20/),
     expect.stringMatching(/^ {2}Last error: Error at e2e.fifo\.release/),
     expect.stringContaining('Fix the cause'),
-    '    npx pubsub-toolkit fifo resume --consumer c orders/17',
-    '  To skip instead: npx pubsub-toolkit fifo skip --number 1 --consumer c orders/17',
+    '    npx pubsub-toolkit streams resume --consumer c orders/17',
+    '  To skip instead: npx pubsub-toolkit streams skip --number 1 --consumer c orders/17',
   ]);
 
   expect(await told('skip', 'orders/17', '--number', '2', '--dead-letter-topic', 'dead')).toEqual([

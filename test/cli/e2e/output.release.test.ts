@@ -92,7 +92,7 @@ test('help, version and completion need no setting', async () => {
   expect(told).toEqual([0, `${version}\n`, '']);
   expect(help).toEqual([
     0,
-    expect.stringContaining('\nExamples:\n  pubsub-toolkit fifo skip order-17 --number 4'),
+    expect.stringContaining('\nExamples:\n  pubsub-toolkit streams skip order-17 --number 4'),
     '',
   ]);
   expect(script).toEqual([0, expect.stringMatching(/^#compdef pubsub-toolkit\n/), '']);

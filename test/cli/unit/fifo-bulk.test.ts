@@ -41,7 +41,7 @@ test('doctor has one finding for a group, and keeps the diagnosis of a single st
       ...problemOf('s0'),
       problems: ['s0', 's1'].map(problemOf),
       blockedStreams: { count: 150 },
-      command: `npx pubsub-toolkit fifo resume --all --cause ${many[0]?.cause.id} --consumer crm`,
+      command: `npx pubsub-toolkit streams resume --all --cause ${many[0]?.cause.id} --consumer crm`,
     },
     { blockedStreams: { count: 1 } },
   ]);

@@ -45,31 +45,31 @@ describe.each(['subscribe', 'receive'] as const)('with %s', (way) => {
   test('commands resume one cause and skip another, and are safe to repeat', async () => {
     const ptk = await connectedAnew();
     const service = await block(ptk, way);
-    const { groups } = await json('fifo blocked');
+    const { groups } = await json('streams blocked');
     expect(groups).toMatchObject([
       { count: 3, cause: { failure: { name: 'TypeError' } } },
       { count: 2, cause: { failure: { name: 'RangeError' } } },
     ]);
     const [down, bad] = groups.map(({ cause }: { cause: { id: string } }) => cause.id);
-    expect((await cli(`fifo blocked --cause ${bad}`)).lines).toEqual([
+    expect((await cli(`streams blocked --cause ${bad}`)).lines).toEqual([
       expect.stringMatching(/^bad-.: blocked/),
       expect.stringMatching(/^bad-.: blocked/),
       expect.stringContaining(
         `Cause ${bad}: 2 streams of consumer crm, attempts-exhausted, RangeError`,
       ),
-      `    npx pubsub-toolkit fifo resume --all --cause ${bad} --consumer crm`,
+      `    npx pubsub-toolkit streams resume --all --cause ${bad} --consumer crm`,
     ]);
     service.isDown = false;
-    expect((await cli('fifo skip --all --dry-run')).lines.slice(2)).toEqual([
+    expect((await cli('streams skip --all --dry-run')).lines.slice(2)).toEqual([
       'Would skip the blocking message of 5 streams.',
       'Nothing was changed.',
     ]);
-    expect(await json(`fifo resume --cause ${down}`)).toMatchObject({ selected: 3, changed: 3 });
+    expect(await json(`streams resume --cause ${down}`)).toMatchObject({ selected: 3, changed: 3 });
     await expect.poll(() => service.handled).toHaveLength(6);
-    const skips = await Promise.all([json('fifo skip --all'), json('fifo skip --all')]);
+    const skips = await Promise.all([json('streams skip --all'), json('streams skip --all')]);
     expect(skips[0].changed + skips[1].changed).toBe(2);
     await expect.poll(() => service.handled.slice(6).sort()).toEqual(['bad-0 2', 'bad-1 2']);
-    expect(await cli('fifo skip --all')).toEqual({
+    expect(await cli('streams skip --all')).toEqual({
       code: 0,
       lines: ['No blocked stream matches.'],
     });
@@ -95,17 +95,17 @@ test('a skip for several consumers is rejected', async () => {
     await ptk.subscribe(name, () => Promise.reject(new Error('down')), options);
   await ptk.publish('orders', { stream: 's', text: 'a' });
   await expect.poll(() => ptk.streams.blocked()).toHaveLength(2);
-  await expect(cli('fifo skip --all')).rejects.toThrow('(crm, mail): pass --consumer');
-  expect(await json('fifo skip --all --consumer mail')).toMatchObject({ changed: 1 });
+  await expect(cli('streams skip --all')).rejects.toThrow('(crm, mail): pass --consumer');
+  expect(await json('streams skip --all --consumer mail')).toMatchObject({ changed: 1 });
   expect(await ptk.streams.blocked()).toMatchObject([{ consumer: 'crm' }]);
 });
 
 test('a stream that fails is named, and the exit code is 1', async () => {
   await block(await connectedAnew());
-  const { code, lines } = await cli('fifo skip --all --dead-letter-topic absent');
+  const { code, lines } = await cli('streams skip --all --dead-letter-topic absent');
   expect([code, lines.at(-2)]).toEqual([1, 'Failed for 5 streams.']);
   expect(lines).toContainEqual(expect.stringMatching(/^bad-1, consumer crm: failed: .*absent/));
-  expect(await json('fifo skip --all')).toMatchObject({ changed: 5 });
+  expect(await json('streams skip --all')).toMatchObject({ changed: 5 });
 });
 
 test('a command that gets SIGINT ends with a summary, and can be repeated', async () => {
@@ -124,7 +124,7 @@ test('a command that gets SIGINT ends with a summary, and can be repeated', asyn
     expect.stringMatching(/^Left 2 streams: the command was interrupted/),
   );
   expect(process.listeners('SIGINT')).toEqual(others);
-  expect(await json('fifo resume --all')).toMatchObject({ changed: 2 });
+  expect(await json('streams resume --all')).toMatchObject({ changed: 2 });
 });
 
 describe('the console', () => {

@@ -359,7 +359,7 @@ test('for a lost task of another database, only the publisher’s tools offer a 
     textOf(await stage.page(`stream?${new URLSearchParams({ stream, consumer: 'billing' })}`)),
   ]) {
     expect(text).toContain(findings[0]?.why);
-    expect(text).not.toMatch(/fifo skip|Skip message 2/);
+    expect(text).not.toMatch(/streams skip|Skip message 2/);
   }
   expect(stage.effects).toEqual(['1']);
   for (const more of [[], ['--stream', stream]])

@@ -79,7 +79,7 @@ test('every tool names the filter that splits a stream of another database', asy
     await textOf(stage, `stream?stream=${stream}`),
   ]) {
     expect(text).toContain(filter);
-    expect(text).not.toMatch(/fifo skip|Skip message 1/);
+    expect(text).not.toMatch(/streams skip|Skip message 1/);
   }
 });
 
@@ -289,7 +289,7 @@ test('doctor prints one command for the streams that an outage blocked with diff
 
   const { text } = await stage.cli('doctor');
   const commands = [...text.matchAll(/To resume .* instead: (.*)/g)].map(([, one]) => one);
-  expect(commands).toEqual(['npx pubsub-toolkit fifo resume --all --consumer billing']);
+  expect(commands).toEqual(['npx pubsub-toolkit streams resume --all --consumer billing']);
   await stage.run(commands[0] ?? '');
   const effects = () => stage.catchUp().then(() => stage.effects.toSorted());
   await expect.poll(effects).toEqual(['a', 'b', 'range']);

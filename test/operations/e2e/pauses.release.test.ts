@@ -72,7 +72,7 @@ test('a pause from the console is logged, shown everywhere, and an error before 
   expect((await command('doctor')).text).toMatch(
     /^warning +pause of crm.*subscriptions resume crm/ms,
   );
-  for (const line of ['message second', 'fifo status s'])
+  for (const line of ['message second', 'streams status s'])
     expect((await command(line)).text).toContain('because subscription crm is paused');
   expect((await command('message unknown')).text).toContain('crm is paused');
   await pass(4 * day);

@@ -50,7 +50,7 @@ export type BlockedSelection = {
   readonly untilMs?: number | undefined;
 };
 
-export const causeRule = `the id of a cause, as \`fifo blocked\` prints it, or one of ${blockReasons.join(', ')}`;
+export const causeRule = `the id of a cause, as \`streams blocked\` prints it, or one of ${blockReasons.join(', ')}`;
 
 export const isCauseName = (name: unknown): boolean =>
   typeof name === 'string' &&

@@ -153,7 +153,7 @@ export function createReplayPreparation(parts: ReplayParts) {
     if (publishTimeMs >= replay.fromMs && publishTimeMs <= replay.atMs)
       warnOnce(
         log,
-        'a replay leaves out streams whose publisher does not send ptk-source; rewind each with pubsub-toolkit fifo replay, and seek again',
+        'a replay leaves out streams whose publisher does not send ptk-source; rewind each with pubsub-toolkit streams replay, and seek again',
         { stream: ref.stream },
       );
     return undefined;

@@ -1,0 +1,60 @@
+import type { Config } from '../../runtime/config/config.ts';
+import type { OpenRuntime } from '../../runtime/open.ts';
+import { quoted } from '../../shared/core/quoted.ts';
+import { consumersIn } from '../../shared/operations/diagnosis/read-consumers.ts';
+import { consumersNamed, consumersOfSubscription } from './decide-consumer.ts';
+import { UsageError } from './failure.ts';
+import { withRuntime } from './with-runtime.ts';
+
+function onlyConsumer(given: string, found: readonly string[]): string {
+  if (found.length > 1)
+    throw new UsageError(
+      `the subscription ${quoted(given)} has several consumers (${found.map(quoted).join(', ')}): name the consumer instead`,
+    );
+  return found[0] ?? given;
+}
+
+/**
+ * @param given the name of a consumer or of its subscription
+ * @throws UsageError, STORE_UNAVAILABLE
+ */
+export async function resolveConsumer(runtime: OpenRuntime, given: string): Promise<string> {
+  const { subscriptions } = await runtime.registry();
+  if (consumersNamed(given, subscriptions).includes(given)) return given;
+  const stored = await consumersIn((await runtime.store()).inspect.begin());
+  return onlyConsumer(given, consumersNamed(given, subscriptions, [...stored]));
+}
+
+async function resolveSubscription(runtime: OpenRuntime, given: string): Promise<string> {
+  const { subscriptions } = await runtime.registry();
+  const found = consumersOfSubscription(given, subscriptions);
+  if (found.length > 0) return onlyConsumer(given, found);
+  const known = [...new Set(subscriptions.flatMap(({ name }) => name || []))].sort();
+  throw new UsageError(
+    `--subscription is "${given}", which no service has registered in this database (known: ${known.map(quoted).join(', ') || 'none'}); check the name, or pass --consumer`,
+  );
+}
+
+/**
+ * Sets CONSUMER to the consumer that `--consumer` or `--subscription` stands for.
+ * @throws UsageError, STORE_UNAVAILABLE
+ */
+export async function withNamedConsumer(
+  config: Config,
+  {
+    consumer,
+    subscription,
+  }: { readonly [Name in 'consumer' | 'subscription']?: string | undefined },
+): Promise<Config> {
+  if (subscription === undefined && !consumer) return config;
+  if (subscription !== undefined && consumer !== undefined)
+    throw new UsageError('pass either --consumer or --subscription, not both');
+  const CONSUMER = await withRuntime(config, async (runtime) => {
+    if (subscription !== undefined) return resolveSubscription(runtime, subscription);
+    const given = config.settings.CONSUMER;
+    // With keys in Redis, there may be no database and so no registry.
+    const hasRegistry = await runtime.storesDeadLetters().catch(() => false);
+    return hasRegistry ? resolveConsumer(runtime, given) : given;
+  });
+  return { ...config, settings: { ...config.settings, CONSUMER } };
+}
