@@ -223,3 +223,21 @@ test('every group has a stream and a diagnosis, also behind a hundred other bloc
     })),
   );
 });
+
+test("commands accept a subscription's name for its consumer", async () => {
+  const ptk = await connectedAnew();
+  const options = { topic: 'orders', consumer: 'billing', fifo: { maxAttempts: 1 } };
+  await ptk.subscribe('crm', () => Promise.reject(new Error('down')), options);
+  await ptk.publish('orders', { stream: 's', key: 'k', text: 'a' });
+  await expect.poll(() => ptk.streams.blocked()).toHaveLength(1);
+  const text = async (line: string) => (await cli(line)).lines.join('\n');
+  for (const command of ['streams status s', 'status', 'doctor', 'message k'])
+    for (const flag of ['--consumer', '--subscription'])
+      expect(await text(`${command} ${flag} crm`)).toContain('streams resume --consumer billing s');
+  await expect(cli('streams blocked --subscription crn')).rejects.toThrow('known: crm');
+  await expect(cli('status --subscription crm --consumer mail')).rejects.toThrow('not both');
+  expect(await json('fifo skip --all --consumer crm')).toMatchObject({ changed: 1 });
+  expect(await text('dead-letters list --consumer crm --json')).toContain('"key":"k"');
+  expect(await text('consumer remove crm')).toContain('the records of consumer billing');
+  expect(await text('consumer remove crm --force')).toContain('nothing of consumer crm');
+});
