@@ -13,7 +13,7 @@ groups:
     rules:
       - alert: PtkBlockedStreams
         expr: >-
-          last_over_time(max by (database, subscription)
+          last_over_time(max by (database, database_name, subscription)
           (ptk_subscription_blocked >= 0 or {__name__="ptk.subscription.blocked"} >= 0)[10m:]) > 0
         labels:
           severity: critical
@@ -23,7 +23,7 @@ groups:
 
       - alert: PtkDeadLetters
         expr: >-
-          last_over_time(max by (database, subscription)
+          last_over_time(max by (database, database_name, subscription)
           (ptk_subscription_dead_letters >= 0 or {__name__="ptk.subscription.dead_letters"} >= 0)[10m:]) > 0
         labels:
           severity: critical
@@ -33,7 +33,7 @@ groups:
 
       - alert: PtkOldWait
         expr: >-
-          last_over_time(max by (database, subscription)
+          last_over_time(max by (database, database_name, subscription)
           (ptk_subscription_oldest_wait_seconds >= 0 or {__name__="ptk.subscription.oldest_wait_seconds"} >= 0)[10m:]) > 3600
         for: 5m
         labels:
@@ -44,7 +44,7 @@ groups:
 
       - alert: PtkOldOutbox
         expr: >-
-          last_over_time(max by (database)
+          last_over_time(max by (database, database_name)
           (ptk_outbox_oldest_age_seconds >= 0 or {__name__="ptk.outbox.oldest_age_seconds"} >= 0)[10m:]) > 600
         for: 5m
         labels:
@@ -53,9 +53,20 @@ groups:
           summary: The outbox is not being published
           description: No relay is running, or it cannot publish to a topic. `npx pubsub-toolkit doctor` shows the entries and the reason.
 
+      - alert: PtkOverdueDelays
+        expr: >-
+          last_over_time(max by (database, database_name)
+          (ptk_delay_overdue_seconds >= 0 or {__name__="ptk.delay.overdue_seconds"} >= 0)[10m:]) > 600
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: Delayed messages are overdue
+          description: Their queue or relay has stopped, or they cannot be published. `npx pubsub-toolkit doctor` shows the messages and the reason.
+
       - alert: PtkLongPause
         expr: >-
-          last_over_time(max by (database, subscription)
+          last_over_time(max by (database, database_name, subscription)
           (ptk_subscription_paused_seconds >= 0 or {__name__="ptk.subscription.paused_seconds"} >= 0)[10m:]) > 43200
         labels:
           severity: warning
@@ -64,10 +75,12 @@ groups:
           description: Pub/Sub deletes its backlog when the retention ends. Resume it with `npx pubsub-toolkit subscriptions resume NAME`, or extend the retention.
 
       # The first part names a database whose gauges have stopped; the second fires if there are none.
+      # Version 0.4.0 reports no `database_name`, so any series of the same `database` continues its series.
       - alert: PtkGaugesAbsent
         expr: >-
-          (count by (database) ((count_over_time(ptk_outbox_pending[6h]) or count_over_time({__name__="ptk.outbox.pending"}[6h]))
-          unless on (database) (max_over_time(ptk_outbox_pending[10m]) >= 0 or max_over_time({__name__="ptk.outbox.pending"}[10m]) >= 0))
+          (count by (database, database_name) ((count_over_time(ptk_outbox_pending[6h]) or count_over_time({__name__="ptk.outbox.pending"}[6h]))
+          unless on (database, database_name) (max_over_time(ptk_outbox_pending[10m]) >= 0 or max_over_time({__name__="ptk.outbox.pending"}[10m]) >= 0
+          or max by (database) (max_over_time(ptk_outbox_pending[10m]) >= 0 or max_over_time({__name__="ptk.outbox.pending"}[10m]) >= 0)))
           or on () absent(max_over_time(ptk_outbox_pending[10m]) >= 0 or max_over_time({__name__="ptk.outbox.pending"}[10m]) >= 0)) > 0
         for: 5m
         labels:

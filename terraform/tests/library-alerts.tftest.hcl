@@ -41,12 +41,12 @@ run "alerts_on_firestore" {
   }
 
   assert {
-    condition     = keys(google_monitoring_alert_policy.gauge) == ["PtkBlockedStreams", "PtkDeadLetters", "PtkGaugesAbsent", "PtkLongPause", "PtkOldOutbox", "PtkOldWait"]
+    condition     = keys(google_monitoring_alert_policy.gauge) == ["PtkBlockedStreams", "PtkDeadLetters", "PtkGaugesAbsent", "PtkLongPause", "PtkOldOutbox", "PtkOldWait", "PtkOverdueDelays"]
     error_message = "Each Prometheus rule must have a policy."
   }
 
   assert {
-    condition     = google_monitoring_alert_policy.gauge["PtkBlockedStreams"].conditions[0].condition_prometheus_query_language[0].query == "last_over_time(max by (database, subscription) (ptk_subscription_blocked{database=\"pubsub-toolkit\",subscription=~\"crm[.]v2|mail|\"} >= 0 or {__name__=\"ptk.subscription.blocked\",database=\"pubsub-toolkit\",subscription=~\"crm[.]v2|mail|\"} >= 0)[10m:1m]) > 0"
+    condition     = google_monitoring_alert_policy.gauge["PtkBlockedStreams"].conditions[0].condition_prometheus_query_language[0].query == "last_over_time(max by (database, database_name, subscription) (ptk_subscription_blocked{database=\"pubsub-toolkit\",subscription=~\"crm[.]v2|mail|\"} >= 0 or {__name__=\"ptk.subscription.blocked\",database=\"pubsub-toolkit\",subscription=~\"crm[.]v2|mail|\"} >= 0)[10m:1m]) > 0"
     error_message = "A query must select the service's database and subscriptions."
   }
 
@@ -56,7 +56,7 @@ run "alerts_on_firestore" {
       name => "${regex("\\d+$", policy.conditions[0].condition_prometheus_query_language[0].query)} for ${policy.conditions[0].condition_prometheus_query_language[0].duration}"
       } == {
       PtkBlockedStreams = "0 for 0s", PtkDeadLetters = "0 for 0s", PtkGaugesAbsent = "0 for 300s"
-      PtkLongPause      = "3600 for 0s", PtkOldOutbox = "120 for 300s", PtkOldWait = "3600 for 300s"
+      PtkLongPause      = "3600 for 0s", PtkOldOutbox = "120 for 300s", PtkOldWait = "3600 for 300s", PtkOverdueDelays = "600 for 300s"
     }
     error_message = "The thresholds must follow alerts, and a pause must be reported after half of the shortest retention."
   }

@@ -217,6 +217,7 @@ async function checkAlerts({ stage, points }: Shop) {
       'PtkLongPause',
       'PtkOldOutbox',
       'PtkOldWait',
+      'PtkOverdueDelays',
     ];
     for (const separator of ['.', '_'])
       expectAlerts(rules, {

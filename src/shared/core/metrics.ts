@@ -176,7 +176,7 @@ export const metrics = {
     kind: 'gauge',
     unit: 's',
     about:
-      'How long the oldest parked, retrying or long-running message, or blocked stream, has waited',
+      'How long the oldest parked, retrying or long-running message, or blocked stream, has waited. A planned wait counts from its due time',
   },
   'ptk.subscription.idle_seconds': {
     kind: 'gauge',
@@ -200,6 +200,11 @@ export const metrics = {
     kind: 'gauge',
     unit: 's',
     about: 'Age of the oldest unpublished outbox entry, or 0',
+  },
+  'ptk.delay.overdue_seconds': {
+    kind: 'gauge',
+    unit: 's',
+    about: 'How long the earliest unpublished delayed message is past its due time, or 0',
   },
   'ptk.delay.pending': {
     kind: 'gauge',

@@ -38,6 +38,27 @@ const cases: readonly Case[] = [
     firing: { 5: [], 6: ['PtkOldOutbox'] },
   },
   {
+    title: 'a delayed message that is more than ten minutes overdue fires after five minutes',
+    series: { ...reporting, 'ptk_delay_overdue_seconds{database="db"}': '600+60x10' },
+    firing: { 5: [], 6: ['PtkOverdueDelays'] },
+  },
+  {
+    title: 'stopped gauges fire, although a database with the same schema reports',
+    series: {
+      'ptk_outbox_pending{database="db",database_name="a"}': '0x60',
+      'ptk_outbox_pending{database="db",database_name="b"}': '0',
+    },
+    firing: { 14: [], 16: ['PtkGaugesAbsent'] },
+  },
+  {
+    title: 'gauges that gain the name of their database in an upgrade are not absent',
+    series: {
+      'ptk_outbox_pending{database="db"}': '0',
+      'ptk_outbox_pending{database="db",database_name="a"}': '_ 0x60',
+    },
+    firing: { 16: [], 30: [] },
+  },
+  {
     title: 'a pause of more than twelve hours fires at once',
     series: { ...reporting, [ofCrm('paused_seconds')]: '43200 43260 0' },
     firing: { 0: [], 1: ['PtkLongPause'], 2: [] },

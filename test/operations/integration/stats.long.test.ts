@@ -113,7 +113,23 @@ test('stored retries count once, also when they are long overdue, and timers of 
     );
   expect(await counts()).toEqual(['ordered 1 1 0', 'plain 30 0 0']);
   await time.advance(60 * minute);
-  expect(await counts()).toEqual(['ordered 0 1 60', 'plain 30 0 60']);
+  expect(await counts()).toEqual(['ordered 0 1 55', 'plain 30 0 55']);
+});
+
+test('a message behind a delayed message has no wait, and does not hide a blocked stream', async () => {
+  const worker = await connectedAnew();
+  await worker.subscribe('crm', down, { topic: 'orders', retry: { attempts: 1 } });
+  await worker.publish('orders', [
+    { key: 'a1', stream: 'a', text: '', delayMs: 60 * minute },
+    { key: 'a2', stream: 'a', text: '' },
+  ]);
+  await worker.settled();
+  await time.advance(minute);
+  expect((await worker.stats()).subscriptions).toMatchObject([{ parked: 1, oldestWaitMs: 0 }]);
+  await worker.publish('orders', { key: 'b1', stream: 'b', text: '' });
+  await worker.settled();
+  await time.advance(minute);
+  expect((await worker.stats()).subscriptions).toMatchObject([{ oldestWaitMs: minute }]);
 });
 
 test('the latency of a stored retry counts from its publish time', async () => {
@@ -155,6 +171,17 @@ test('unpublished outbox entries are counted, and the age of the oldest is repor
   expect((await ptk.stats()).outbox).toBe(4);
   expect(await collect('ptk.outbox.oldest_age_seconds')).toEqual([120]);
 });
+
+// On Firestore, Cloud Tasks releases the message without a relay.
+if (!onFirestore)
+  test('a delayed message that nothing releases is overdue from its due time', async () => {
+    const { meter, collect } = collector();
+    const ptk = await connectedAnew({ meter, relay: false });
+    await ptk.publish('orders', { key: 'a', text: '', delayMs: minute });
+    expect(await collect('ptk.delay.overdue_seconds')).toEqual([0]);
+    await time.advance(3 * minute);
+    expect(await collect('ptk.delay.overdue_seconds')).toEqual([120]);
+  });
 
 test('one worker reports the gauges, withdraws them when it closes, and another takes over', async () => {
   const [first, second] = [collector(), collector()];

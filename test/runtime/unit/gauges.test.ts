@@ -14,6 +14,7 @@ const stats: FullStats = {
   outbox: 7,
   delayed: 0,
   outboxAgeMs: 0,
+  delayOverdueMs: 0,
   otherDeadLetters: 0,
   lacksIndex: false,
   location: 'db/',

@@ -87,7 +87,14 @@ test('the series that a subscriber exports can fire every alert, with dots and w
       ),
       firing: {
         0: [],
-        9: ['PtkBlockedStreams', 'PtkDeadLetters', 'PtkLongPause', 'PtkOldOutbox', 'PtkOldWait'],
+        9: [
+          'PtkBlockedStreams',
+          'PtkDeadLetters',
+          'PtkLongPause',
+          'PtkOldOutbox',
+          'PtkOldWait',
+          'PtkOverdueDelays',
+        ],
         40: ['PtkGaugesAbsent'],
       },
     });

@@ -26,6 +26,11 @@ export interface Inspection {
    * @throws STORE_UNAVAILABLE
    */
   health?(): Promise<DatabaseHealth>;
+  /**
+   * The name of the database on its server. Absent where the store's `location` includes the name.
+   * @throws STORE_UNAVAILABLE
+   */
+  databaseName?(): Promise<string | undefined>;
 }
 
 /**

@@ -6,7 +6,7 @@ export type StoredRetries = {
   readonly count: number;
   /** Those that are so late that their dedup records no longer count as retrying. */
   readonly overdue: number;
-  /** When the oldest of those that were read was stored. */
+  /** The start of the longest wait among the retries that were read. */
   readonly sinceMs: number | undefined;
 };
 
@@ -19,6 +19,10 @@ type StoredCounts = {
   /** The records that are due first. */
   readonly sample: readonly StoredRetryRow[];
 };
+
+/** A message that has not failed waits as planned until it is due. */
+const waitSinceMs = ({ failures, createdAtMs, dueAtMs, waitsUntilMs }: StoredRetryRow): number =>
+  failures > 0 ? createdAtMs : Math.max(createdAtMs, dueAtMs, waitsUntilMs);
 
 /**
  * No index tells messages from timers, so their shares are taken from the sample. The result is
@@ -35,8 +39,7 @@ export function storedRetriesOf(counts: StoredCounts): StoredRetries {
     consumer,
     count: scaled(all, messages, sample),
     overdue: scaled(late, overdue, sample.filter(isLate)),
-    sinceMs:
-      messages.length > 0 ? Math.min(...messages.map(({ createdAtMs }) => createdAtMs)) : undefined,
+    sinceMs: messages.length > 0 ? Math.min(...messages.map(waitSinceMs)) : undefined,
   };
 }
 

@@ -4,7 +4,6 @@ import type {
   Queries,
   StoredRetryRow,
 } from '../../backends/store/inspection.ts';
-import type { Failure } from '../../core/errors.ts';
 import { dedupOptions } from '../../dedup/options.ts';
 import { redeliveryMs } from '../../dedup/retrying.ts';
 import { findOverdueRetries } from '../diagnosis/read-overdue.ts';
@@ -18,10 +17,9 @@ export const lengthOf = async (
   count: () => Promise<Count | undefined>,
 ): Promise<Count> => (list.isMore && largerOf(await count(), countOf(list))) || countOf(list);
 
-export type Run = {
+type Run = {
   readonly consumer: string;
   readonly firstSeenAtMs: number;
-  readonly failure?: Failure | undefined;
 };
 
 /** The first of the handlers that are running, and how to count them all. */

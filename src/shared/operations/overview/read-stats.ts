@@ -27,10 +27,13 @@ async function readAllPages(sources: Sources, registry: Registry): Promise<Overv
  */
 export async function readStats(sources: Sources, registry: Registry): Promise<FullStats> {
   const queries = sources.store.inspect.begin();
-  const [overview, allBlocked, outbox] = await Promise.all([
+  const delayQueries = sources.store.inspect.begin();
+  const [overview, allBlocked, outbox, delays, databaseName] = await Promise.all([
     readAllPages(sources, registry),
     queries.countBlocked(maxCountedInFull),
     queries.countPendingEntries(maxCountedInFull),
+    delayQueries.pendingDelays(1),
+    sources.store.inspect.databaseName?.(),
   ]);
   const nowMs = Math.max(overview.nowMs, queries.nowMs());
   const ageOf = (...times: (number | undefined)[]) =>
@@ -67,9 +70,11 @@ export async function readStats(sources: Sources, registry: Registry): Promise<F
     outbox: numberOf(outbox),
     delayed: numberOf(overview.totals.delayed),
     outboxAgeMs: outbox ? ageOf(outbox.sinceMs) : Number.NaN,
+    delayOverdueMs: delayQueries.summary().lacksIndex ? Number.NaN : ageOf(delays.rows[0]?.dueAtMs),
     otherDeadLetters: Math.max(numberOf(overview.totals.deadLetters) - ownDeadLetters, 0),
     lacksIndex: overview.lacksIndex || !allBlocked || !outbox,
     location: sources.store.location,
+    databaseName,
     nowMs,
   };
 }

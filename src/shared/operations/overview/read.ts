@@ -1,4 +1,4 @@
-import type { Count, LimitedRows, Queries } from '../../backends/store/inspection.ts';
+import type { Count, LimitedRows, Queries, RetryingRow } from '../../backends/store/inspection.ts';
 import { shortName } from '../../core/names.ts';
 import { isOwnConsumer } from '../diagnosis/read-consumers.ts';
 import { maxCounted, type ReadResult, type Sources } from '../diagnosis/sources.ts';
@@ -17,15 +17,16 @@ import {
   withUncounted,
 } from './decide.ts';
 import { type StoredRetries, withStored } from './decide-stored.ts';
+import { retryWaitSinceMs } from './decide-wait.ts';
 import type { Overview, OverviewRow, Totals } from './overview.ts';
 import {
   countOverdueRetries,
   type OverdueCounts,
-  type Run,
   type Running,
   readRunning,
   sumOf,
 } from './read-counts.ts';
+import { readParkedSinceMs } from './read-parked-wait.ts';
 import { readStoredRetries } from './read-stored.ts';
 
 type OverviewOptions = {
@@ -39,7 +40,8 @@ type OverviewOptions = {
   readonly registry?: Registry | undefined;
   /**
    * Counts up to `maxCountedInFull`, and includes all stored retries rather than the first overdue
-   * ones. The reads then grow with what is counted.
+   * ones. The reads then grow with what is counted. In `oldestAtMs`, a planned wait then counts from
+   * its due time, which may be in the future.
    */
   readonly isFull?: boolean;
 };
@@ -149,7 +151,16 @@ export async function readOverview(
   const counts = subjects.flatMap(() => counted);
   const limit = limitWithin(reads - used() - subjects.length * oldestReads, counts, most);
 
-  const rowOf = createRows({ queries, registry, totals, running, retrying, stored, limit });
+  const rowOf = createRows({
+    sources,
+    queries,
+    registry,
+    totals,
+    running,
+    retrying,
+    stored,
+    limit,
+  });
   const rows = await Promise.all(
     subjects
       .filter(({ consumer, registered }) => registered || !isOwnConsumer(consumer))
@@ -171,19 +182,32 @@ export async function readOverview(
 }
 
 type RowParts = {
+  readonly sources: Sources;
   readonly queries: Queries;
   readonly registry: Registry;
   readonly totals: Stock;
   readonly running: Running | undefined;
-  readonly retrying: LimitedRows<Run>;
+  readonly retrying: LimitedRows<RetryingRow>;
   /** Only in a full overview. */
   readonly stored: readonly StoredRetries[] | undefined;
   readonly limit: number;
 };
 
-function createRows({ queries, registry, totals, running, retrying, stored, limit }: RowParts) {
+function createRows({
+  sources,
+  queries,
+  registry,
+  totals,
+  running,
+  retrying,
+  stored,
+  limit,
+}: RowParts) {
   const part = async (total: Count | undefined, count: () => Promise<Count | undefined>) =>
     isAny(total) ? count() : total;
+
+  const parkedSinceMs = (consumer: string) =>
+    stored ? readParkedSinceMs(sources, consumer) : queries.firstParkedAtMs(consumer);
 
   const countRetrying = async (consumer: string) => {
     const own = countOf(shareOf(retrying, consumer));
@@ -234,11 +258,11 @@ function createRows({ queries, registry, totals, running, retrying, stored, limi
     const lateRetries = ownRetrying.rows.filter(({ failure }) => failure || !hasDelays);
     const lateStored = ownStored.filter(({ overdue }) => overdue > 0 || !hasDelays);
     const seenAtMs = [
-      ...[...(runs?.rows ?? []), ...lateRetries].map(({ firstSeenAtMs }) => firstSeenAtMs),
+      ...(runs?.rows ?? []).map(({ firstSeenAtMs }) => firstSeenAtMs),
+      ...lateRetries.flatMap((one) => (stored ? retryWaitSinceMs(one) : one.firstSeenAtMs) ?? []),
       ...lateStored.flatMap(({ sinceMs }) => sinceMs ?? []),
     ];
-    const parkedAtMs =
-      isAny(parked) && !hasDelays ? await queries.firstParkedAtMs(consumer) : undefined;
+    const parkedAtMs = isAny(parked) && !hasDelays ? await parkedSinceMs(consumer) : undefined;
     if (parkedAtMs !== undefined) seenAtMs.push(parkedAtMs);
     return {
       consumer,

@@ -23,7 +23,8 @@ export type SubscriptionStats = {
   readonly deadLetters: number;
   /**
    * How long the oldest parked, retrying or long-running message, or blocked stream, has waited; 0
-   * if there is none. In a large backlog an older message may exist.
+   * if there is none. A wait for a delayed message or for `retry({ delayMs })` counts from its due
+   * time. In a large backlog an older message may exist.
    */
   readonly oldestWaitMs: number;
   /**
@@ -51,11 +52,15 @@ export type FullStats = Omit<Stats, 'subscriptions'> & {
     readonly pausedMs: number;
   })[];
   readonly outboxAgeMs: number;
+  /** How long the earliest unpublished delayed message is past its due time. */
+  readonly delayOverdueMs: number;
   /** Stored dead letters that belong to none of the subscriptions. */
   readonly otherDeadLetters: number;
   readonly lacksIndex: boolean;
   /** The store's `location`. */
   readonly location: string;
+  /** Set where `location` does not name the database. */
+  readonly databaseName?: string | undefined;
   readonly nowMs: number;
 };
 
@@ -67,7 +72,10 @@ export const publicStatsOf = ({ subscriptions, outbox, delayed }: FullStats): St
 
 /** An unknown value has no gauge. */
 export function gaugesOf(stats: FullStats): GaugeValue[] {
-  const database = stats.location.replace(/\/$/, '');
+  const ofDatabase = {
+    database: stats.location.replace(/\/$/, ''),
+    ...(stats.databaseName && { database_name: stats.databaseName }),
+  };
   const gauges = (
     attributes: MetricAttributes,
     values: Partial<Record<GaugeValue['name'], number>>,
@@ -75,7 +83,8 @@ export function gaugesOf(stats: FullStats): GaugeValue[] {
     Object.entries(values)
       .filter(([, value]) => !Number.isNaN(value))
       .map(
-        ([name, value]) => ({ name, attributes: { database, ...attributes }, value }) as GaugeValue,
+        ([name, value]) =>
+          ({ name, attributes: { ...ofDatabase, ...attributes }, value }) as GaugeValue,
       );
   return [
     ...gauges(
@@ -84,6 +93,7 @@ export function gaugesOf(stats: FullStats): GaugeValue[] {
         'ptk.outbox.pending': stats.outbox,
         'ptk.outbox.oldest_age_seconds': stats.outboxAgeMs / 1_000,
         'ptk.delay.pending': stats.delayed,
+        'ptk.delay.overdue_seconds': stats.delayOverdueMs / 1_000,
       },
     ),
     ...stats.subscriptions.flatMap((one) =>

@@ -3,6 +3,7 @@ import type { PayloadRef } from '../../../core/ports.ts';
 import type { Inspection, Queries } from '../../store/inspection.ts';
 import { parseBodyPath } from '../../store/rows.ts';
 import type { Server } from '../server.ts';
+import { sql } from '../sql.ts';
 import { hasId } from '../table.ts';
 import type { Tables } from '../tables.ts';
 import { deadLetterQueries } from './dead-letters.ts';
@@ -32,6 +33,8 @@ export const postgresInspection = (server: Server, tables: Tables): Inspection =
   },
   indexChecks: () => [],
   health: () => readHealth(server, tables),
+  databaseName: async () =>
+    (await server.run(sql`SELECT current_database()::text AS name`))[0]?.name ?? undefined,
 });
 
 type HasMessage = {
