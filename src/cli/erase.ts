@@ -1,17 +1,19 @@
 import { removalPartsOf } from '../runtime/admin/erase.ts';
+import { refuseEmptyDatabase } from '../runtime/admin/known-names.ts';
 import type { OpenRuntime } from '../runtime/open.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { quoted } from '../shared/core/quoted.ts';
 import type { Obstacle } from '../shared/operations/erase/decide-retired.ts';
 import type { EraseTarget } from '../shared/operations/erase/decide-selection.ts';
 import { eraseMessages } from '../shared/operations/erase/erase.ts';
-import { type Place, places, type Removal, totalOf } from '../shared/operations/erase/pass.ts';
+import { hasRecords, type Place, places, type Removal } from '../shared/operations/erase/pass.ts';
 import { removeConsumer } from '../shared/operations/erase/remove-consumer.ts';
 import type { DatabaseCall } from './command-line/decide-fallback.ts';
 import { withStoredData } from './command-line/empty-database.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { resolveConsumer } from './command-line/named-consumer.ts';
+import { confirm } from './command-line/operator.ts';
 import { commandConfig } from './command-line/with-runtime.ts';
 
 type Context = Readonly<Record<'print' | 'say', (text: string) => void>> & {
@@ -54,6 +56,7 @@ const withParts = async <T>(
   run: (parts: Parts, runtime: OpenRuntime) => Promise<T>,
 ): Promise<T> =>
   withStoredData(
+    call,
     await commandConfig('eraseCommand', call, environment),
     environment,
     async (runtime) =>
@@ -79,7 +82,7 @@ function countLines({ counts, left }: Removal, heading: string, none: string): s
 }
 
 const confirmation = (removal: Removal, what: string): string =>
-  totalOf(removal) > 0 || removal.left.length > 0
+  hasRecords(removal)
     ? `Nothing was changed. Add --yes to ${what}, which cannot be undone.`
     : 'Nothing was changed.';
 
@@ -97,11 +100,20 @@ function targetOf({ key, stream }: Invocation<'erase'>['flags']): EraseTarget {
 /** @returns the exit code: 1 if a record was left */
 export async function runErase(call: Invocation<'erase'>, context: Context): Promise<number> {
   const { flags } = call;
-  const [target, isPreview] = [targetOf(flags), !flags.yes];
-  const erasure = await withParts(call, context, (parts) =>
-    eraseMessages(parts, target, { isPreview }),
-  );
+  const target = targetOf(flags);
   const what = 'key' in target ? `key ${quoted(target.key)}` : `stream ${quoted(target.stream)}`;
+  let isPreview = !flags.yes;
+  const erasure = await withParts(call, context, async (parts, runtime) => {
+    const first = await eraseMessages(parts, target, { isPreview });
+    if (!hasRecords(first)) {
+      await refuseEmptyDatabase(runtime);
+      return first;
+    }
+    const effects = () => countLines(first, `This would erase the data of ${what} in:`, '');
+    if (!(await confirm(call, effects))) return first;
+    isPreview = false;
+    return eraseMessages(parts, target, { isPreview });
+  });
   const lines = [
     ...countLines(
       erasure,
@@ -135,15 +147,23 @@ export async function runConsumer(call: Invocation<'consumer'>, context: Context
   const { flags, operands } = call;
   const [given = '', extra] = operands;
   if (extra !== undefined) throw new UsageError('remove takes the name of one consumer');
+  let isConfirmed = flags.yes;
   const { consumer, removal } = await withParts(call, context, async (parts, runtime) => {
     // A repeated forced removal must not reach the consumer that has taken over the subscription.
     const consumer = flags.force ? given : await resolveConsumer(runtime, given);
-    const how = { isPreview: !flags.yes, force: flags.force };
-    return { consumer, removal: await removeConsumer(parts, consumer, how) };
+    const remove = () =>
+      removeConsumer(parts, consumer, { isPreview: !isConfirmed, force: flags.force });
+    const first = await remove();
+    if (isConfirmed || first.isRefused || !hasRecords(first)) return { consumer, removal: first };
+    isConfirmed = await confirm(call, () => [
+      ...countLines(first, `This would delete the records of consumer ${quoted(consumer)}:`, ''),
+      ...first.obstacles.map((obstacle) => `warning: ${obstacleText(obstacle)}`),
+    ]);
+    return { consumer, removal: isConfirmed ? await remove() : first };
   });
-  const { isRefused, obstacles, left } = removal;
-  const isPreview = !flags.yes || isRefused;
   const what = `consumer ${quoted(consumer)}`;
+  const { isRefused, obstacles, left } = removal;
+  const isPreview = !isConfirmed || isRefused;
   const lines = [
     ...countLines(
       removal,

@@ -12,6 +12,7 @@ import {
 } from '../shared/fifo/commands/decide-bulk.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
+import { confirm } from './command-line/operator.ts';
 import { groupLine, streamsText } from './doctor/blocked-groups.ts';
 import type { Progress } from './progress.ts';
 
@@ -46,9 +47,10 @@ export function bulkVerbOf({ verb, flags, operands }: Call): BulkVerb | undefine
 export async function runFifoBulk(
   { bulkCommands, config }: OpenRuntime,
   verb: BulkVerb,
-  { cause, force, json, 'dry-run': dryRun }: Call['flags'],
+  call: Call,
   { print, say }: Pick<Progress, 'print' | 'say'>,
 ): Promise<number> {
+  const { cause, force, json, 'dry-run': dryRun } = call.flags;
   const selection = { cause, consumer: config.settings.CONSUMER || undefined };
   const plan = await bulkCommands.plan(verb, selection, (count) => say(`${count} listed`));
   const groups = groupBlocked(plan.streams);
@@ -59,6 +61,10 @@ export async function runFifoBulk(
     );
   if (!json) for (const group of groups) print(groupLine(group));
   const selected = plan.streams.length;
+  if (verb === 'skip' && selected > 0)
+    await confirm(call, () => [
+      `This would skip the blocking message of ${streamsText(selected)}.`,
+    ]);
   const reported: object[] = [];
   const outcome = await untilInterrupted((signal) =>
     bulkCommands.run(plan, {

@@ -16,6 +16,7 @@ import { sinkAdviceOf } from '../shared/operations/diagnosis/sink-advice.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { type Location, located } from './command-line/location.ts';
+import { confirm } from './command-line/operator.ts';
 import { commandsOf, type Shell } from './doctor/action-commands.ts';
 import { commandsOfGroup, groupLine } from './doctor/blocked-groups.ts';
 import { detailsOf, fixLines, stateText, withoutErrorDetails } from './doctor/diagnosis-lines.ts';
@@ -50,7 +51,7 @@ export async function runFifo(
     invocation,
     { ...environment, DEAD_LETTER_TOPIC: topic },
     async (runtime, shell) => {
-      if (bulkVerb) return runFifoBulk(runtime, bulkVerb, flags, { print, say });
+      if (bulkVerb) return runFifoBulk(runtime, bulkVerb, invocation, { print, say });
       const commandsFor = (consumer: string) =>
         runtime.streamCommands(consumer, { bring: runtime.redeliver });
       if (!act) {
@@ -67,10 +68,14 @@ export async function runFifo(
         report({ streams, consumers, groups }, streams.length > 0 ? lines : [none]);
         return 0;
       }
-      const answer = await act(
-        await commandsFor(await findConsumer(runtime, stream)),
-        runtime.config.settings.CONSUMER !== '',
-      );
+      const commands = await commandsFor(await findConsumer(runtime, stream));
+      const effect = irreversibleEffectOf(invocation);
+      if (effect)
+        await confirm(invocation, async () => [
+          ...statusLinesOf(shown(await commands.status(stream)), undefined),
+          `This would ${effect}.`,
+        ]);
+      const answer = await act(commands, runtime.config.settings.CONSUMER !== '');
       if (answer.kind === 'refused') {
         report({ refused: answer.reason }, [`refused: ${answer.reason}`]);
         return 1;
@@ -90,6 +95,15 @@ export async function runFifo(
       return 0;
     },
   );
+}
+
+function irreversibleEffectOf({ verb, flags }: Invocation<'fifo'>): string | undefined {
+  if (verb === 'skip') return `skip 1 message, sequence number ${flags.number}`;
+  if (verb === 'replay')
+    return `rewind 1 stream, so that its messages from sequence number ${flags.from} on can run again`;
+  if (verb !== 'reset') return undefined;
+  const epoch = flags.epoch === undefined ? '' : ` of epoch ${flags.epoch}`;
+  return `move 1 stream ${flags.to === undefined ? `to the start${epoch || ' of a new epoch'}` : `past sequence number ${flags.to}${epoch}`}, without handling earlier messages`;
 }
 
 const blockedOf = ({ consumer, stream, blocked }: StreamStatus) =>

@@ -1,3 +1,4 @@
+import { withProjectFlag } from './command-line/database-flags.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { system } from '../shared/core/time.ts';
 import {
@@ -8,7 +9,9 @@ import {
 } from './command-line/definitions.ts';
 import { failureOf } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
+import { Declined } from './command-line/operator.ts';
 import { printable } from './command-line/printable.ts';
+import { createDialog, type DialogPorts, promptOnTerminal } from './dialog.ts';
 import { parseCommandLine, verbFirst } from './parser.ts';
 import { createProgress, type Progress } from './progress.ts';
 
@@ -89,7 +92,8 @@ export async function runCli(
   {
     terminal,
     overrides,
-  }: {
+    ...ports
+  }: DialogPorts & {
     readonly terminal?: ((text: string) => void) | undefined;
     readonly overrides?: Partial<Runners>;
   } = {},
@@ -108,9 +112,33 @@ export async function runCli(
   const activity = definitionOf(invocation.name, invocation.verb)?.activity;
   if (activity !== undefined) progress.begin(`${shownNameOf(invocation.name)}: ${activity}`);
   const all: Runners = { ...runners, ...overrides };
-  const run = <Name extends CommandName>(call: Invocation<Name>) =>
-    all[call.name](call, { ...progress, args, environment });
-  const result = await run(invocation).finally(progress.end);
+  const flags: Readonly<Record<string, unknown>> = invocation.flags;
+  const dialog = createDialog(progress, ports, {
+    isJson: flags.json === true,
+    mayAsk: !flags.yes && !flags['dry-run'],
+    showsPlace: Boolean(
+      ports.prompt &&
+        !flags.json &&
+        (flags.firestore || ['doctor', 'status'].includes(invocation.name)),
+    ),
+  });
+  const run = async <Name extends CommandName>(call: Invocation<Name>) =>
+    all[call.name](
+      { ...call, operator: dialog.operator },
+      {
+        ...progress,
+        print: dialog.print,
+        args,
+        environment: withProjectFlag(environment, flags.project),
+      },
+    );
+  const result = await run(invocation)
+    .catch((error: unknown) => {
+      if (!(error instanceof Declined)) throw error;
+      dialog.tell(error.message);
+      return 1;
+    })
+    .finally(progress.end);
   return typeof result === 'number' ? result : 0;
 }
 
@@ -132,21 +160,24 @@ export async function main(
   const terminal = process.stderr.isTTY
     ? (text: string) => void process.stderr.write(text)
     : undefined;
-  const code = await runCli(args, process.env, console.log, { terminal, overrides }).catch(
-    (error: unknown) => {
-      const [name = ''] = verbFirst(args);
-      const failure = failureOf(error);
-      // Only a usage error has line breaks of its own.
-      const lines = failure.code === 'USAGE' ? failure.message.split('\n') : [failure.message];
-      if (args.slice(0, args.indexOf('--') >>> 0).includes('--json'))
-        console.log(printable(JSON.stringify({ error: failure })));
-      else
-        console.error(
-          `pubsub-toolkit${definitionOf(name) ? ` ${name}` : ''}: ${lines.map(printable).join('\n')}`,
-        );
-      return failsWithOne.includes(commandKeyOf(name)) ? 1 : 2;
-    },
-  );
+  // A script that captures the output may still have the terminal as its input.
+  const prompt =
+    terminal && process.stdout.isTTY && process.stdin.isTTY ? promptOnTerminal : undefined;
+  const note = (line: string) => void process.stderr.write(`${line}\n`);
+  const options = { terminal, overrides, note, prompt };
+  const code = await runCli(args, process.env, console.log, options).catch((error: unknown) => {
+    const [name = ''] = verbFirst(args);
+    const failure = failureOf(error);
+    // Only a usage error has line breaks of its own.
+    const lines = failure.code === 'USAGE' ? failure.message.split('\n') : [failure.message];
+    if (args.slice(0, args.indexOf('--') >>> 0).includes('--json'))
+      console.log(printable(JSON.stringify({ error: failure })));
+    else
+      console.error(
+        `pubsub-toolkit${definitionOf(name) ? ` ${name}` : ''}: ${lines.map(printable).join('\n')}`,
+      );
+    return failsWithOne.includes(commandKeyOf(name)) ? 1 : 2;
+  });
   // A client that cannot reach its service may keep retrying for minutes after the command has
   // given up.
   process.stdout.write('', () => process.exit(code));

@@ -7,6 +7,10 @@ export type Progress = {
   say(step: string): void;
   /** A line of the command's own output, above what is told of its progress. */
   print(line: string): void;
+  /** Removes the progress line until its next update. */
+  clear(): void;
+  /** Shows no progress during the work, such as a question. */
+  suspend<T>(work: () => Promise<T>): Promise<T>;
   end(): void;
 };
 
@@ -50,6 +54,15 @@ export function createProgress({ clock, print, terminal }: ProgressParts): Progr
     print(line) {
       clear();
       print(line);
+    },
+    clear,
+    async suspend(work) {
+      cancel?.();
+      clear();
+      const result = await work();
+      fromMs = clock.monotonicMs();
+      cancel &&= clock.after(patienceMs, show);
+      return result;
     },
     end() {
       cancel?.();

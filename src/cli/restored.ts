@@ -1,3 +1,4 @@
+import { refuseEmptyDatabase } from '../runtime/admin/known-names.ts';
 import { type ResumedStreams, resumeAfterRestore } from '../runtime/admin/restored.ts';
 import { type Seek, seekToBackup } from '../runtime/admin/seek-to-backup.ts';
 import { pubsubNameOf } from '../runtime/admin/subscription-projects.ts';
@@ -12,6 +13,7 @@ import type { Repaired } from '../shared/delay/repair.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { located } from './command-line/location.ts';
+import { confirm } from './command-line/operator.ts';
 import { checkSettings } from './delay/command.ts';
 import { linesOfRepair } from './delay/lines.ts';
 import { toolkitCommand } from './doctor/action-commands.ts';
@@ -38,10 +40,16 @@ export async function runRestored(
   const seekMs = flags.seek === undefined ? undefined : seekTimeOf(flags.seek);
   return withShell('restoredCommand', call, environment, async (runtime, shell) => {
     if (!runtime.config.postgres) rejectFallback(environment);
+    await refuseEmptyDatabase(runtime);
+    const subscriptions = await subscriptionsOf(runtime);
+    if (seekMs !== undefined)
+      await confirm(call, () => [
+        `This would record a restore. Subscriptions that would deliver again from ${instant(seekMs)}: ${subscriptions.length}`,
+        ...fixLines({ details: subscriptions }),
+      ]);
     const { id: origin, restoredAtMs = 0 } = await (await runtime.origin()).confirmRestore();
     const { resumed, refused } = await resumeAfterRestore(runtime);
     const { repaired, why, hasFailed } = await repairDelays(runtime);
-    const subscriptions = await subscriptionsOf(runtime);
     const seeks =
       seekMs === undefined
         ? undefined

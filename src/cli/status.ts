@@ -5,16 +5,10 @@ import type { Counts, Overview, OverviewRow } from '../shared/operations/overvie
 import { readOverview } from '../shared/operations/overview/read.ts';
 import { retiredAs, type Standing } from '../shared/operations/services/standing.ts';
 import type { Invocation } from './command-line/invocation.ts';
+import { placeLine, whereOf } from './command-line/place.ts';
 import { printable } from './command-line/printable.ts';
 import { decideAttention } from './doctor/decide-attention.ts';
-import {
-  exitCodeOf,
-  locatedResult,
-  placeLine,
-  problemLines,
-  summaryLines,
-  whereOf,
-} from './doctor/lines.ts';
+import { exitCodeOf, locatedResult, problemLines, summaryLines } from './doctor/lines.ts';
 import { readAttention } from './doctor/read-attention.ts';
 import { withShell } from './doctor/session.ts';
 import { ageText } from './redrive/table.ts';

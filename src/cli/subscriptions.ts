@@ -6,11 +6,13 @@ import { idRule, subscriptionName } from '../shared/core/names.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
+import { confirm } from './command-line/operator.ts';
 import { instant } from './doctor/diagnosis-lines.ts';
 import { withShell } from './doctor/session.ts';
 
 type Act = (
   commands: OpenRuntime['subscriptionCommands'],
+  runtime: OpenRuntime,
 ) => Promise<readonly [change: SubscriptionChange, text: string, exitCode?: number]>;
 
 /** Pauses, resumes or replays a subscription, or skips its lost messages. */
@@ -28,16 +30,28 @@ export async function runSubscriptions(
     throw new UsageError(`the subscription is "${name}"; a subscription name has ${idRule}`);
   const act = actOf(invocation, name);
   return withShell('subscriptionsCommand', invocation, environment, async (runtime) => {
-    const [change, text, exitCode = 0] = await act(runtime.subscriptionCommands);
+    const [change, text, exitCode = 0] = await act(runtime.subscriptionCommands, runtime);
     const lines = flags.json
       ? [JSON.stringify({ subscriptions: change })]
-      : [...change.warnings.map((warning) => `warning: ${warning}`), text];
+      : [...warningLines(change), text];
     for (const line of lines) print(line);
     return exitCode;
   });
 }
 
-function actOf({ verb, flags }: Invocation<'subscriptions'>, name: string): Act {
+const warningLines = ({ warnings }: SubscriptionChange) =>
+  warnings.map((warning) => `warning: ${warning}`);
+
+const maxCounted = 1_000;
+
+async function streamCountOf(runtime: OpenRuntime, consumers: readonly string[]): Promise<string> {
+  const queries = (await runtime.store()).inspect.begin();
+  const pages = await Promise.all(consumers.map((one) => queries.cursors(one, '', maxCounted)));
+  return `${pages.flatMap(({ rows }) => rows).length}${pages.some(({ isMore }) => isMore) ? '+' : ''}`;
+}
+
+function actOf(call: Invocation<'subscriptions'>, name: string): Act {
+  const { verb, flags } = call;
   const dryRun = flags['dry-run'];
   const timeOf = (flag: 'before' | 'from'): number | undefined => {
     try {
@@ -68,22 +82,40 @@ function actOf({ verb, flags }: Invocation<'subscriptions'>, name: string): Act 
       return [change, `${name} ${change.isChanged ? 'is resumed' : 'was not paused'}`];
     };
   if (verb === 'skip-lost') {
-    const beforeMs = timeOf('before');
+    let beforeMs = timeOf('before');
+    const effectOf = (tense: string, change: { beforeMs: number; waiting: number }) =>
+      `Streams of ${name} ${tense} skip missing messages that were published before ${instant(change.beforeMs)}. Streams that wait now: ${change.waiting}. Others skip theirs when their next message arrives.`;
     return async (commands) => {
+      const isKnown = (await commands.consumersOf(name)).length > 0;
+      await confirm(call, async () => {
+        const preview = await commands.skipLost(name, { beforeMs, dryRun: true });
+        // The answer covers no message that is published while the question is open.
+        beforeMs = preview.beforeMs;
+        return [...warningLines(preview), effectOf('would', preview)];
+      });
       const change = await commands.skipLost(name, { beforeMs, dryRun });
       return [
         change,
-        `Streams of ${name} ${dryRun ? 'would skip' : 'now skip'} missing messages that were published before ${instant(change.beforeMs)}. Streams that wait now: ${change.waiting}. Others skip theirs when their next message arrives.`,
+        isKnown
+          ? effectOf(dryRun ? 'would' : 'now', change)
+          : `No stream of ${name} is known here. The request ${dryRun ? 'would be' : 'is'} stored only for workers that start with this database.`,
       ];
     };
   }
   const fromMs = timeOf('from');
   if (fromMs === undefined) throw new UsageError('replay needs --from');
-  return async (commands) => {
+  return async (commands, runtime) => {
+    const consumers = await commands.consumersOf(name);
+    const effectOf = (isPreview: boolean) =>
+      consumers.length > 0
+        ? `${name} ${isPreview ? 'would handle' : 'now handles'} its messages from ${instant(fromMs)} on again`
+        : `Pub/Sub ${isPreview ? 'would redeliver' : 'redelivers'} the messages of ${name}, but no worker is known to replay them: workers of another database drop them as duplicates`;
+    await confirm(call, async () => [
+      ...warningLines(await commands.replay(name, { fromMs, dryRun: true })),
+      effectOf(true),
+      `Streams that may be rewound: ${await streamCountOf(runtime, consumers)}. Pub/Sub cannot count the messages beforehand.`,
+    ]);
     const change = await commands.replay(name, { fromMs, dryRun });
-    return [
-      change,
-      `${name} ${dryRun ? 'would handle' : 'now handles'} its messages from ${instant(fromMs)} on again`,
-    ];
+    return [change, effectOf(dryRun)];
   };
 }

@@ -51,7 +51,7 @@ async function told(line: string, more: Readonly<Record<string, string>> = {}): 
   for (const stream of [child.stdout, child.stderr])
     stream.on('data', (chunk: Buffer) => (text += chunk));
   const code = await new Promise((resolve) => child.once('close', resolve));
-  return `${code}: ${text}`;
+  return `${code}: ${text.replace(/^project .*\n/m, '')}`;
 }
 
 /** A use of each command that `--help` lists; that of `emulator` runs already. */
@@ -73,8 +73,8 @@ const uses: readonly (readonly [string, string])[] = [
   ['doctor', 'error  queue projects/shop/locations/local/queues/q: Queue q is missing'],
   ['status', '1: project shop (emulator)'],
   ['message invoice-9', '1: Nothing is stored under invoice-9'],
-  ['restored', 'Recorded the restore at'],
-  ['erase --key invoice-9', '0: This database holds no body'],
+  ['restored', 'holds no toolkit records'],
+  ['erase --key invoice-9', 'holds no toolkit records'],
   ['consumer remove crm', 'holds nothing of consumer crm'],
   ['subscriptions pause crm', 'subscription "crm" does not exist'],
   ['migrate --print', 'CREATE SCHEMA "pubsub_toolkit"'],

@@ -21,7 +21,7 @@ export type DatabaseCall = { [One in Name]: Invocation<One> }[Name];
  * database at DATABASE_URL is down or full. That Firestore may belong to another service, so a call
  * that writes needs a subject, and a call that only reads does not.
  */
-export function needsSubject({ name, verb, flags }: DatabaseCall): boolean {
+export function needsSubject({ name, verb, flags, operator }: DatabaseCall): boolean {
   if ('dry-run' in flags && flags['dry-run']) return false;
   switch (name) {
     case 'subscriptions':
@@ -29,19 +29,20 @@ export function needsSubject({ name, verb, flags }: DatabaseCall): boolean {
       return true;
     case 'erase':
     case 'consumer':
-      return flags.yes;
+      return flags.yes || operator?.ask !== undefined;
     case 'dead-letters':
       return verb !== 'groups' && verb !== 'list' && verb !== 'show';
     // `message --retry` writes, but fails by itself if it finds no message.
     case 'message':
     case 'status':
       return false;
-    // These commands may write, but are older than the support for Postgres. A script that runs them
-    // may set DATABASE_URL for its own data, and may cancel an unknown id or relay an empty outbox.
     case 'relay':
+      return true;
     case 'redrive':
+      return !flags.list;
     case 'fifo':
+      return verb !== 'blocked' && verb !== 'status';
     case 'delay':
-      return false;
+      return verb === 'cancel' || verb === 'reschedule' || verb === 'repair';
   }
 }

@@ -43,7 +43,10 @@ const json = {
 } as const;
 const repeatable = { type: 'string', multiple: true } as const;
 
+const yes = { type: 'boolean', about: 'do not ask for confirmation in a terminal' } as const;
+
 const databaseFlags = {
+  project: { type: 'string', value: 'ID', about: 'or GOOGLE_CLOUD_PROJECT: the project' },
   'database-url': {
     type: 'string',
     value: 'URL',
@@ -203,6 +206,7 @@ const redriveFlags = {
     about: 'or STORE: the store of the dedup records',
     choices: ['firestore', 'redis', 'two-tier', 'postgres'],
   },
+  yes,
   ...databaseFlags,
   force: {
     type: 'boolean',
@@ -255,7 +259,10 @@ const deadLetterFlags = {
     type: 'boolean',
     about: 'print how many dead letters are selected, and change nothing',
   },
-  yes: { type: 'boolean', about: 'confirm discarding by a filter, which cannot be undone' },
+  yes: {
+    type: 'boolean',
+    about: 'discard without a question; a script needs it to discard by a filter',
+  },
   body: { type: 'boolean', about: 'also print the body and the attributes' },
   ...databaseFlags,
   json,
@@ -264,7 +271,8 @@ const deadLetterFlags = {
 const removalFlags = {
   yes: {
     type: 'boolean',
-    about: 'make the changes, which cannot be undone; the default is a preview',
+    about:
+      'make the changes, which cannot be undone; the default is a preview, and a question in a terminal',
   },
   ...databaseFlags,
   json,
@@ -333,6 +341,7 @@ const fifoFlags = {
     about:
       'also print the message of the last error, if the service stores it; it may hold user data',
   },
+  yes,
   ...databaseFlags,
   json,
 } as const satisfies Flags;
@@ -358,6 +367,7 @@ const delayFlags = {
     value: 'N',
     about: 'refuse if the message no longer has the generation that get or list showed',
   },
+  yes,
   ...databaseFlags,
   json,
 } as const satisfies Flags;
@@ -588,6 +598,7 @@ const subscriptionFlags = {
     about: 'the time of the first message, such as 2026-01-31T09:30:00Z; required',
   },
   'dry-run': { type: 'boolean', about: 'check the command, and change nothing' },
+  yes,
   ...databaseFlags,
   json,
 } as const satisfies Flags;
@@ -730,6 +741,7 @@ Exit code 0: the database is current; 2: it could not run, or the schema is newe
         value: 'TIME',
         about: "also seek this database's subscriptions to this time before the backup",
       },
+      yes,
       ...databaseFlags,
       json,
     },
@@ -987,13 +999,13 @@ Exit code 0: done, or a preview; 1: it refused, or records were left; 2: it coul
       ),
       'skip-lost': subscriptionVerb(
         'lets all streams continue past messages that the subscription has lost',
-        ['before', 'dry-run'],
+        ['before', 'dry-run', 'yes'],
         'It also applies to streams that continue much later. A skipped message that still arrives becomes a dead letter. It is safe to interrupt and repeat; repeat it if a message was being published at the time of the loss.',
         ['pubsub-toolkit subscriptions skip-lost crm', 'after a purge, expiry or recreation'],
       ),
       replay: subscriptionVerb(
         'handles the messages from a time on again, once each and in order',
-        ['from', 'dry-run'],
+        ['from', 'dry-run', 'yes'],
         'The topic or the subscription must retain acked messages, and you need roles/pubsub.editor. It seeks the subscription after 15 seconds; if it is interrupted before then, run it again with the same --from time, or streams can stall. Each run is a new replay.',
         ['pubsub-toolkit subscriptions replay crm --from 2026-01-31T09:30:00Z', 'after a bug fix'],
       ),
@@ -1034,7 +1046,7 @@ Exit code 0: done, or a preview; 1: it refused, or records were left; 2: it coul
       ),
       skip: fifoVerb(
         'skips the next sequence number; its message becomes a dead letter',
-        ['number', 'all', 'cause', 'dry-run', 'dead-letter-topic', 'force'],
+        ['number', 'all', 'cause', 'dry-run', 'dead-letter-topic', 'force', 'yes'],
         [
           ['pubsub-toolkit streams skip order-17 --number 4', 'continue with sequence number 5'],
           [
@@ -1047,7 +1059,7 @@ Exit code 0: done, or a preview; 1: it refused, or records were left; 2: it coul
       ),
       reset: fifoVerb(
         'moves a stream to the start of a new epoch, or past a sequence number',
-        ['epoch', 'to', 'force'],
+        ['epoch', 'to', 'force', 'yes'],
         [
           [
             'pubsub-toolkit streams reset order-17 --consumer billing',
@@ -1061,7 +1073,7 @@ Exit code 0: done, or a preview; 1: it refused, or records were left; 2: it coul
       ),
       replay: fifoVerb(
         'rewinds a stream; then seek the subscription to redeliver its messages',
-        ['from', 'force'],
+        ['from', 'force', 'yes'],
         [
           [
             'pubsub-toolkit streams replay order-17 --from 4 --consumer billing',
@@ -1107,7 +1119,7 @@ Exit code 0: done, or a preview; 1: it refused, or records were left; 2: it coul
       ),
       cancel: delayVerb(
         'cancels a delayed message',
-        ['generation'],
+        ['generation', 'yes'],
         [['pubsub-toolkit delay cancel reminder-4', 'it is never published']],
         `${delayReached} Exit code 1: the command was refused.`,
         '<id>',

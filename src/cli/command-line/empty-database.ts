@@ -1,7 +1,10 @@
+import { unknownNameText } from '../../runtime/admin/known-names.ts';
 import type { Config } from '../../runtime/config/config.ts';
 import { isFirestoreByDefault } from '../../runtime/config/decide-database.ts';
 import { isDataInFirestore, type OpenRuntime } from '../../runtime/open.ts';
 import type { Environment } from '../../shared/core/options.ts';
+import type { DatabaseCall } from './decide-fallback.ts';
+import { unknownNameOf } from './unknown-name.ts';
 import { commandLog, withRuntime } from './with-runtime.ts';
 
 /** Explains an empty result to a user who may have forgotten DATABASE_URL. It never rejects. */
@@ -21,11 +24,16 @@ export async function warnIfEmpty(
 
 /** `withRuntime` for a command that shows or changes the stored data of services. */
 export function withStoredData<T>(
+  call: DatabaseCall,
   config: Config,
   environment: Environment,
   run: (runtime: OpenRuntime) => Promise<T>,
 ): Promise<T> {
   return withRuntime(config, async (runtime) => {
+    await runtime.store();
+    // The command itself reports an invalid name or a failed read.
+    const unknown = await unknownNameOf(runtime, call).catch(() => undefined);
+    if (unknown) call.operator?.warnOfUnknown(unknown, unknownNameText(unknown));
     const result = await run(runtime);
     const isEmpty = async () =>
       (await runtime.registry(1)).services.length === 0 &&

@@ -1,4 +1,5 @@
 import type { CommandName, commands, Flag, Flags } from './definitions.ts';
+import type { Operator } from './operator.ts';
 
 type FlagValue<F extends Flag> = F extends { type: 'boolean' }
   ? boolean
@@ -15,4 +16,6 @@ export type Invocation<Name extends CommandName> = {
     : string | undefined;
   readonly operands: readonly string[];
   readonly flags: FlagValues<(typeof commands)[Name]['flags']>;
+  /** Added by `runCli`. */
+  readonly operator?: Operator;
 };

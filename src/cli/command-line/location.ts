@@ -4,6 +4,7 @@ import {
   publicUrlOf,
 } from '../../runtime/config/decide-database.ts';
 import { quoted } from '../../shared/core/quoted.ts';
+import type { PlaceFlags } from './database-flags.ts';
 
 /**
  * What a printed command needs beyond the variables of the shell, to reach the same data as the
@@ -18,11 +19,9 @@ export type Location = {
 export const urlWordOf = ({ url }: PostgresAddress, given: DatabaseFlags): string =>
   given.url === undefined ? '"$DATABASE_URL"' : quoted(publicUrlOf(url) ?? 'URL');
 
-export const databaseWordsOf = (
-  address: PostgresAddress | undefined,
-  given: DatabaseFlags,
-): string =>
+export const databaseWordsOf = (address: PostgresAddress | undefined, given: PlaceFlags): string =>
   [
+    ...(given.project === undefined ? [] : [`--project ${given.project}`]),
     ...(address && given.url !== undefined ? [`--database-url ${urlWordOf(address, given)}`] : []),
     ...(address && given.schema !== undefined ? [`--database-schema ${address.schema}`] : []),
   ].join(' ');

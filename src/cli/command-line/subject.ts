@@ -1,14 +1,16 @@
 import { defaultDeadLetterSubscription } from '../../runtime/admin/dead-letter-topics.ts';
 import { removalPartsOf } from '../../runtime/admin/erase.ts';
+import { hasOutboxEntries, unknownConsumer } from '../../runtime/admin/known-names.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { selectionOf } from '../../shared/failures/dead-letters/filter.ts';
 import { findGroup } from '../../shared/failures/dead-letters/groups.ts';
 import { eraseMessages } from '../../shared/operations/erase/erase.ts';
-import { type Removal, totalOf } from '../../shared/operations/erase/pass.ts';
+import { hasRecords } from '../../shared/operations/erase/pass.ts';
 import { removeConsumer } from '../../shared/operations/erase/remove-consumer.ts';
 import type { DatabaseCall } from './decide-fallback.ts';
 import type { Invocation } from './invocation.ts';
+import { unknownNameOf } from './unknown-name.ts';
 
 const preview = { isPreview: true };
 
@@ -29,12 +31,26 @@ export async function hasSubject(runtime: OpenRuntime, call: DatabaseCall): Prom
       return call.verb === 'import'
         ? knowsDeadLetterTopic(runtime, call.flags.subscription)
         : hasDeadLetters(runtime, call);
+    case 'relay':
+      return hasOutboxEntries(runtime);
+    case 'redrive': {
+      const { CONSUMER } = runtime.config.settings;
+      return CONSUMER
+        ? !(await unknownConsumer(runtime, CONSUMER))
+        : knowsDeadLetterTopic(runtime, call.flags.subscription);
+    }
+    case 'fifo':
+      return operand || runtime.config.settings.CONSUMER
+        ? !(await unknownNameOf(runtime, call))
+        : hasBlockedStreams(runtime, call);
+    case 'delay':
+      return operand
+        ? !(await unknownNameOf(runtime, call))
+        : (await (await runtime.store()).inspect.begin().pendingDelays(1)).rows.length > 0;
     default:
       return false;
   }
 }
-
-const hasRecords = (removal: Removal): boolean => totalOf(removal) > 0 || removal.left.length > 0;
 
 /** @param given the name of a subscription or a consumer */
 async function isRegistered(runtime: OpenRuntime, given: string | undefined): Promise<boolean> {
@@ -43,6 +59,15 @@ async function isRegistered(runtime: OpenRuntime, given: string | undefined): Pr
   return subscriptions.some(
     ({ name, consumer }) => name === shortName(given) || consumer === given,
   );
+}
+
+async function hasBlockedStreams(
+  { bulkCommands }: OpenRuntime,
+  { verb, flags: { cause } }: Invocation<'fifo'>,
+): Promise<boolean> {
+  // Without a name, the streams of any other service would match, and a skip is final.
+  if (verb === 'skip' && cause === undefined) return false;
+  return (await bulkCommands.plan(verb === 'skip' ? verb : 'resume', { cause })).streams.length > 0;
 }
 
 async function knowsDeadLetterTopic(runtime: OpenRuntime, subscription: string | undefined) {

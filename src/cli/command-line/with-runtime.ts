@@ -6,6 +6,7 @@ import type { Environment } from '../../shared/core/options.ts';
 import { databaseFlagsOf } from './database-flags.ts';
 import { type DatabaseCall, needsSubject } from './decide-fallback.ts';
 import { stderrLog } from './log.ts';
+import { whereOf } from './place.ts';
 
 /** Warnings go to standard error, beside the command's own output. */
 export const commandLog = (projectId?: string) => stderrLog('warn', projectId);
@@ -16,7 +17,7 @@ const withoutProbes = (config: Config): Config => ({
 });
 
 /**
- * The configuration of a command, on the database that its flags and variables choose. Its runtime
+ * The opening step of a command: chooses the database by flags and variables, and names it. The runtime
  * fills the other missing settings from the registry: see `resolveSettings`. A dry run writes no
  * probe record.
  * @throws INVALID_SETTINGS, STORE_UNAVAILABLE
@@ -44,6 +45,7 @@ export async function commandConfig(
     await withRegisteredProject(environment, postgres, commandLog()),
     { postgres },
   );
+  call.operator?.announce(whereOf(config));
   return 'dry-run' in flags && flags['dry-run'] ? withoutProbes(config) : config;
 }
 

@@ -28,6 +28,7 @@ import { withStoredData } from '../command-line/empty-database.ts';
 import { UsageError } from '../command-line/failure.ts';
 import type { Invocation } from '../command-line/invocation.ts';
 import { resolveConsumer } from '../command-line/named-consumer.ts';
+import { confirm } from '../command-line/operator.ts';
 import { checkSubscriptionFlag } from '../command-line/subscription-flag.ts';
 import { commandConfig } from '../command-line/with-runtime.ts';
 import { withHeader } from '../redrive/command.ts';
@@ -62,7 +63,7 @@ export async function runDeadLetters(
 ): Promise<number> {
   const run = runners[call.verb](call, context);
   const config = await commandConfig('redrive', call, context.environment);
-  return withStoredData(config, context.environment, async (runtime) => {
+  return withStoredData(call, config, context.environment, async (runtime) => {
     const { consumer: given, subscription } = call.flags;
     const consumer = given && (await resolveConsumer(runtime, given));
     if (!given || consumer === given) return run(runtime);
@@ -219,7 +220,11 @@ const changing =
         );
         return 0;
       }
-      if (isListed && selected > 0 && !yes)
+      const isConfirmed =
+        verb === 'discard' &&
+        selected > 0 &&
+        (await confirm(call, () => [`This would discard ${lettersText(selected)}.`]));
+      if (isListed && selected > 0 && !yes && !isConfirmed)
         throw new UsageError(
           `this would discard ${lettersText(selected)}, which cannot be undone; add --yes to confirm`,
         );

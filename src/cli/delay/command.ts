@@ -6,6 +6,7 @@ import type { Environment } from '../../shared/core/options.ts';
 import { isOnTime } from '../../shared/delay/status.ts';
 import { withStoredData } from '../command-line/empty-database.ts';
 import type { Invocation } from '../command-line/invocation.ts';
+import { confirm } from '../command-line/operator.ts';
 import { commandConfig } from '../command-line/with-runtime.ts';
 import { type ConnectedCommand, delayCommandOf } from './input.ts';
 import {
@@ -46,9 +47,20 @@ export async function runDelay(
     return plan.isEnough ? 0 : 1;
   }
   const config = await commandConfig('delayCommand', invocation, environment);
-  return withStoredData(config, environment, async (runtime) => {
+  return withStoredData(invocation, config, environment, async (runtime) => {
     const delays = await runtime.delays.commands();
     await checkSettings(command.verb, runtime);
+    if (command.verb === 'cancel')
+      await confirm(invocation, async () => {
+        const delayed = await delays.get(command.id);
+        if (!delayed)
+          return [
+            'This would cancel 0 stored messages, and discard a message that arrives with this id.',
+          ];
+        return delayed.state === 'pending'
+          ? ['This would cancel 1 delayed message:', lineOfDelayed(delayed)]
+          : [];
+      });
     const exitCode = await execute(command, delays, report);
     if ('id' in command) {
       const { afterCancel, afterMiss } = runtime.delays.idWarnings;

@@ -170,4 +170,4 @@ export const refusals = {
 export const lineOfTooLate = (id: string): string => `${refusals.tooLate(id)}; it will not recur`;
 
 export const lineOfCancelled = (id: string, wasKnown: boolean): string =>
-  `${quoted(id)}: cancelled${wasKnown ? '' : '; the id was unknown, and a message that was already published under it is discarded when it arrives at the delay function; a message that was published directly to a route cannot be cancelled'}`;
+  `${quoted(id)}: ${wasKnown ? 'cancelled' : 'no stored message was changed; the id was unknown, and a message that was already published under it is discarded when it arrives at the delay function; a message that was published directly to a route cannot be cancelled'}`;

@@ -10,21 +10,14 @@ import { UsageError } from '../command-line/failure.ts';
 import type { Invocation } from '../command-line/invocation.ts';
 import { databaseWordsOf } from '../command-line/location.ts';
 import { ownPackage } from '../command-line/package-folder.ts';
+import { placeLine, whereOf } from '../command-line/place.ts';
 import { printable } from '../command-line/printable.ts';
 import { commandLog } from '../command-line/with-runtime.ts';
 import { diagnose, isLocal } from './decide.ts';
 import { checkedIn, hasFoundNothing } from './decide-checked.ts';
 import { targetOf } from './decide-target.ts';
 import { gatherFacts } from './gather.ts';
-import {
-  checkedLines,
-  exitCodeOf,
-  locatedResult,
-  placeLine,
-  problemLines,
-  summaryLines,
-  whereOf,
-} from './lines.ts';
+import { checkedLines, exitCodeOf, locatedResult, problemLines, summaryLines } from './lines.ts';
 import { postgresTargetOf } from './read-postgres.ts';
 import { soundSettings } from './sound-settings.ts';
 import { readTerraformOutput } from './terraform-output.ts';
@@ -44,7 +37,7 @@ const locationVariables = [
  * @returns the exit code: 1 if there is a finding, 2 if nothing could be checked
  */
 export async function runDoctor(
-  { flags }: Invocation<'doctor'>,
+  { flags, operator }: Invocation<'doctor'>,
   shell: Environment,
   print: (line: string) => void,
   say: (step: string) => void,
@@ -103,6 +96,7 @@ export async function runDoctor(
   const judged = hasFoundNothing(facts) ? { ...outcome, checked: [] } : outcome;
   const config = configOf('doctor', sound.environment, { postgres: postgres?.address });
   const place = whereOf(config);
+  operator?.announce(place);
   const lines = () => [
     placeLine(place),
     ...problemLines(outcome),

@@ -1,6 +1,4 @@
 import { styleText } from 'node:util';
-import type { Config } from '../../runtime/config/config.ts';
-import { publicUrlOf } from '../../runtime/config/decide-database.ts';
 import { type Location, located } from '../command-line/location.ts';
 import { printable } from '../command-line/printable.ts';
 import { fixLines } from './diagnosis-lines.ts';
@@ -17,38 +15,6 @@ const colours = {
 /** Coloured on a terminal, and not where NO_COLOR is set. */
 export const coloured = (level: keyof typeof colours): string =>
   styleText(colours[level], level, { stream: process.stdout });
-
-/** The project and database that a command looks at. It holds no password. */
-export function whereOf({ projectId, settings, postgres, emulators }: Config) {
-  const database = postgres
-    ? {
-        kind: 'Postgres',
-        name: publicUrlOf(postgres.url) ?? 'DATABASE_URL',
-        schema: postgres.schema,
-      }
-    : { kind: 'Firestore', name: settings.FIRESTORE_DATABASE, prefix: settings.COLLECTION_PREFIX };
-  return {
-    project: projectId,
-    database,
-    isEmulator: Boolean(emulators.pubsub || (!postgres && emulators.firestore)),
-  };
-}
-
-export type Where = ReturnType<typeof whereOf>;
-
-export function placeLine({
-  project,
-  database: { kind, name, schema, prefix },
-  isEmulator,
-}: Where): string {
-  const parts = [
-    `project ${project}${isEmulator ? ' (emulator)' : ''}`,
-    `${kind} database ${name}`,
-    schema && `schema ${schema}`,
-    prefix && `prefix ${prefix}`,
-  ];
-  return printable(parts.filter(Boolean).join(', '));
-}
 
 /** Makes the toolkit's commands in an outcome reach the data that was checked. */
 export function locatedResult<Part extends CheckResult>(outcome: Part, location: Location): Part {

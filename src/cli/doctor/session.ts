@@ -23,7 +23,7 @@ export async function withShell<T>(
   });
   const config = 'consumer' in flags ? await withNamedConsumer(given, flags) : given;
   const location = { flags: databaseWordsOf(config.postgres, databaseFlagsOf(flags)) };
-  return withStoredData(config, environment, (runtime) =>
+  return withStoredData(call, config, environment, (runtime) =>
     run(runtime, { projectId: config.projectId, tasksEmulator: config.emulators.tasks, location }),
   );
 }

@@ -25,7 +25,7 @@ const [unimplemented, unavailable, unauthenticated] = [12, 14, 16];
 
 /** Applies the toolkit's indexes, index exemptions and TTL policies, or prints them. */
 export async function migrateFirestore(
-  { flags }: Invocation<'migrate'>,
+  { flags, operator }: Invocation<'migrate'>,
   environment: Environment,
   print: (line: string) => void,
 ): Promise<void> {
@@ -45,6 +45,11 @@ export async function migrateFirestore(
     );
 
   checkTarget(target);
+  operator?.announce({
+    project: projectId,
+    database: { kind: 'Firestore', name: database, prefix },
+    isEmulator: Boolean(emulator),
+  });
   const report = (line: string) => (flags.json ? undefined : print(printable(line)));
   report(
     `project ${projectId}${emulator ? ' (emulator)' : ''}, Firestore database ${database}${prefix && `, collection prefix ${prefix}`}`,

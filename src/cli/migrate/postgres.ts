@@ -1,4 +1,4 @@
-import { postgresAddressOf, schemaOf } from '../../runtime/config/decide-database.ts';
+import { postgresAddressOf, publicUrlOf, schemaOf } from '../../runtime/config/decide-database.ts';
 import { postgresOf } from '../../runtime/open.ts';
 import { migrationScript } from '../../shared/backends/postgres/migrations/migration-sql.ts';
 import { latestVersion } from '../../shared/backends/postgres/migrations/migrations.ts';
@@ -10,7 +10,7 @@ import { commandLog } from '../command-line/with-runtime.ts';
 
 /** Brings the toolkit's schema to the version of this package, or prints the SQL that does. */
 export async function migratePostgres(
-  { flags }: Invocation<'migrate'>,
+  { flags, operator }: Invocation<'migrate'>,
   environment: Environment,
   print: (line: string) => void,
 ): Promise<void> {
@@ -32,6 +32,11 @@ export async function migratePostgres(
     databaseFlags,
     'migrate without --firestore, --database-url or --print',
   );
+  operator?.announce({
+    project: environment.GOOGLE_CLOUD_PROJECT ?? '',
+    database: { kind: 'Postgres', name: publicUrlOf(address.url) ?? 'DATABASE_URL', schema },
+    isEmulator: Boolean(environment.PUBSUB_EMULATOR_HOST),
+  });
   const store = (await postgresOf(address)).openStore({ system, log: commandLog() });
   try {
     const before = (await store.inspect.health?.())?.version;

@@ -17,6 +17,7 @@ import { forEachDeadLetter, type RedriveSelection } from '../../shared/failures/
 import type { DeadLetterSubscription } from '../../shared/failures/redrive/subscription.ts';
 import type { Invocation } from '../command-line/invocation.ts';
 import { withNamedConsumer } from '../command-line/named-consumer.ts';
+import { confirm } from '../command-line/operator.ts';
 import { commandConfig, withRuntime } from '../command-line/with-runtime.ts';
 import { isChosen, type RedriveCommand, redriveCommandOf } from './input.ts';
 import { header, jsonOf, listHeader, listRowOf, rowOf } from './table.ts';
@@ -61,6 +62,22 @@ export async function runRedrive(
       messageIds,
       limit,
     };
+    if (as)
+      await confirm(invocation, async () => {
+        const effect = `This would ${as === 'keep-old' ? 'discard' : 'publish again'}`;
+        if (invocation.flags.force || !setup || warningOfHiding(setup) !== undefined)
+          return [
+            `${effect} the selected dead letters of ${name}. They were not counted, because a read may delay them or use a delivery attempt.`,
+          ];
+        const deadLetters = await withStore(
+          runtime,
+          deadLetterSubscription(await runtime.pubsub(), name),
+          deadLetterTopic,
+        );
+        const count = await forEachDeadLetter({ ...selection, deadLetters }, async () => false);
+        found = 0;
+        return [`${effect} the selected dead letters of ${name}. Selected now: ${count}.`];
+      });
     const show = withHeader(print, json ? undefined : header);
     const counts = as
       ? await runtime.redrive({

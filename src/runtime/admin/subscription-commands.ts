@@ -23,6 +23,7 @@ import { takesProductionPaths } from '../config/emulation.ts';
 import type { RunningSubscription } from '../consume/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { pauseRefusalOf } from './decide-pause.ts';
+import { maxListed, refuseEmptyDatabase, unknownNameText } from './known-names.ts';
 import { checkProject, pubsubNameOf } from './subscription-projects.ts';
 import { wakeSubscription } from './wake-subscription.ts';
 
@@ -74,14 +75,14 @@ export function createSubscriptionCommands(
     const { warning, consumer: amongSeveral } = await checkProject(context, running, given);
     const warnings = warning ? [warning] : [];
     if (consumers.length === 0 && !mayBeGone) {
-      const known = subscriptions.slice(0, 10).map((one) => one.name || one.consumer);
+      const known = [...new Set(subscriptions.map((one) => one.name || one.consumer))];
       if (await resources.isDeleted(given))
         throw new ToolkitError(
           'NOT_FOUND',
-          `subscription ${JSON.stringify(given)} does not exist${known.length > 0 ? `; this database knows ${JSON.stringify(known)}` : ''}`,
+          `subscription ${JSON.stringify(given)} does not exist${known.length > 0 ? `; this database knows ${JSON.stringify(known.slice(0, maxListed))}` : ''}`,
         );
       warnings.push(
-        `no worker of ${name} has registered in this database, and only workers that use this database follow the command; check the database with pubsub-toolkit status`,
+        `no worker of ${name} has registered in this database, and only workers that use this database follow the command; check the database with pubsub-toolkit status (${unknownNameText({ kind: 'subscription', name, known })})`,
       );
     }
     for (const worker of registered) {
@@ -164,6 +165,9 @@ export function createSubscriptionCommands(
   };
 
   return {
+    /** The consumers of a subscription; none if this database does not know the subscription. */
+    consumersOf: async (subscription: string) => (await find(subscription, true)).consumers,
+
     /** @throws NOT_FOUND, INVALID_SETTINGS, STORE_UNAVAILABLE */
     async pause(subscription: string): Promise<PauseChange> {
       const [found, nowMs] = await Promise.all([find(subscription), storeNowMs()]);
@@ -209,6 +213,7 @@ export function createSubscriptionCommands(
       ]);
       const lostBeforeMs = beforeMs ?? Math.ceil(nowMs);
       checkPast('before', lostBeforeMs, nowMs);
+      if (consumers.length === 0) await refuseEmptyDatabase(context);
       const isChanged =
         !dryRun && (await change(name, (directive) => ({ ...directive, lostBeforeMs })));
       const cursors = withStoreTimeouts((await context.store()).cursors, clock, storeTimeoutMs);
@@ -240,11 +245,12 @@ export function createSubscriptionCommands(
       given: string,
       { fromMs, dryRun }: { readonly fromMs: number } & DryRun,
     ): Promise<SubscriptionChange> {
-      const [{ name, warnings, pubsubName }, nowMs] = await Promise.all([
+      const [{ name, consumers, warnings, pubsubName }, nowMs] = await Promise.all([
         find(given),
         storeNowMs(),
       ]);
       checkPast('from', fromMs, nowMs);
+      if (consumers.length === 0) await refuseEmptyDatabase(context);
       const subscription = await pubsubName();
       const facts = factsOf(await resources.settings(subscription));
       const refusal = replayRefusalOf(facts, fromMs, clock.nowMs());

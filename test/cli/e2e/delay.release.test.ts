@@ -19,7 +19,7 @@ import { silentLog } from '../../../src/testing/doubles.ts';
 import { type Inbox, listenTo } from '../../support/clients/received.ts';
 import { firestoreClient } from '../../support/clients/targets.ts';
 import { longProbe } from '../../support/data/long-probe.ts';
-import { runCommand } from '../../support/processes/command.ts';
+import { onlyPlace, runCommand } from '../../support/processes/command.ts';
 import { type Backend, startBackend } from '../../support/servers/backend.ts';
 import { patientSystem as system } from '../../support/time/patient-system.ts';
 
@@ -150,7 +150,7 @@ describe('pubsub-toolkit delay', () => {
       expect.stringMatching(
         /^queue .*\/q: paused\nmessages: 1 pending, 0 being published, 0 published, 0 cancelled; 1 overdue\nsince 20.*:00:00\.000Z: 0 published\n$/,
       ),
-      '',
+      expect.stringMatching(onlyPlace),
     ]);
     expect(await told(['repair'])).toMatchObject([
       0,

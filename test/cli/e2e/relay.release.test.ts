@@ -13,6 +13,7 @@ import { firestoreClient } from '../../support/clients/targets.ts';
 import { longProbe } from '../../support/data/long-probe.ts';
 import { databaseEnvironment, onPostgres } from '../../support/databases/database-under-test.ts';
 import { type StoreUnderTest, storeUnderTest } from '../../support/databases/store-under-test.ts';
+import { onlyPlace } from '../../support/processes/command.ts';
 import { type Backend, startBackend } from '../../support/servers/backend.ts';
 import { patientSystem as system } from '../../support/time/patient-system.ts';
 import { hangMs } from '../../support/time/until.ts';
@@ -102,7 +103,7 @@ describe('pubsub-toolkit relay', () => {
     await vi.waitFor(() => expect(received).toContain('3 c'), hangMs);
     await vi.waitFor(() => expect(lines).toHaveLength(3), hangMs);
     child.kill('SIGTERM');
-    expect([await exitOf(child), errors]).toEqual([0, []]);
+    expect([await exitOf(child), errors]).toEqual([0, [expect.stringMatching(onlyPlace)]]);
     expect(
       lines.map((line) => JSON.parse(line).relay).filter((relay) => relay !== 'running'),
     ).toEqual([
@@ -117,12 +118,17 @@ describe('pubsub-toolkit relay', () => {
   test('--once makes one pass, and fails where something could not be published', async () => {
     await leave('s2', 'orders', 'd');
     const good = start(['--once']);
-    expect([await exitOf(good.child), good.errors]).toEqual([0, []]);
+    expect([await exitOf(good.child), good.errors]).toEqual([
+      0,
+      [expect.stringMatching(onlyPlace)],
+    ]);
     expect(good.lines).toEqual(['published 1, failed 0, dead 0, of 1 streams']);
     await leave('s3', 'no-such-topic', 'e');
     const bad = start(['--once', '--json']);
     expect(await exitOf(bad.child)).toBe(1);
-    expect(bad.lines).toEqual(['{"relay":{"published":0,"failed":1,"dead":0,"streams":1}}']);
+    expect(bad.lines.map((line) => JSON.parse(line).relay)).toEqual([
+      { published: 0, failed: 1, dead: 0, streams: 1 },
+    ]);
     expect(bad.errors.join('\n')).toContain('entry not published');
   });
 

@@ -330,6 +330,7 @@ describe('the commands', () => {
     );
     expect((await command('dead-letters retry --all --dry-run --json')).last()).toEqual({
       deadLetters: { selected: 3 },
+      place: expect.anything(),
     });
     expect([
       (await command(`dead-letters discard ${id}`)).code,

@@ -86,7 +86,7 @@ test('redrive lists a message that Pub/Sub dead-lettered, and runs it once after
     letter: { reason: 'deliveries', source, key: 'order-17', attempts: 5 },
   });
   expect([counts, shown]).toEqual([
-    '{"redrive":{"accepted":0,"kept":0,"left":1}}',
+    expect.stringContaining('{"redrive":{"accepted":0,"kept":0,"left":1},"place":'),
     expect.not.stringContaining('EUR'),
   ]);
 

@@ -11,7 +11,7 @@ import { silentLog } from '../../../src/testing/doubles.ts';
 import { firestoreClient } from '../../support/clients/targets.ts';
 import { databaseEnvironment } from '../../support/databases/database-under-test.ts';
 import { type StoreUnderTest, storeUnderTest } from '../../support/databases/store-under-test.ts';
-import { commandOutput, runCommand } from '../../support/processes/command.ts';
+import { commandOutput, onlyPlace, runCommand } from '../../support/processes/command.ts';
 import { type Backend, startBackend } from '../../support/servers/backend.ts';
 import { patientSystem as system } from '../../support/time/patient-system.ts';
 
@@ -113,7 +113,7 @@ test('redrive --as accept-new runs the conflicting message once, and a copy of t
     'accept-new',
     ...one,
   );
-  expect([code, errors]).toEqual([0, '']);
+  expect([code, errors]).toEqual([0, expect.stringMatching(onlyPlace)]);
   expect(out).toMatch(/ accepted\n\{"redrive":\{"accepted":1,"kept":0,"left":0\}\}\n$/);
   expect(out).not.toContain('payload');
   await expect.poll(() => verdicts).toEqual(['processed', 'conflict', 'processed']);
@@ -185,6 +185,6 @@ test('redrive reports a missing subscription and exits with 1', async () => {
   const [code, out, errors] = await command('--subscription', 'no-such', '--as', 'keep-old');
   expect([code, out]).toEqual([1, '']);
   expect(errors).toMatch(
-    /^pubsub-toolkit redrive: cannot pull dead letters from projects\/ptk-redrive\/subscriptions\/no-such: 5 NOT_FOUND: .*\n$/,
+    /^project .*\npubsub-toolkit redrive: cannot pull dead letters from projects\/ptk-redrive\/subscriptions\/no-such: 5 NOT_FOUND: .*\n$/,
   );
 });

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { SubscribeOptions } from '../../../src/connect/api.ts';
-import { runCommand } from '../../support/processes/command.ts';
+import { onlyPlace, runCommand } from '../../support/processes/command.ts';
 import { searchSize } from '../../support/runner/seed.ts';
 import { minute, openStage, type Stage } from '../../support/setups/incident-setup.ts';
 
@@ -31,7 +31,7 @@ const recoveries: readonly Recovery[] = [
       expect([code, printed.split('\n').at(-2), errors], printed).toEqual([
         0,
         `Resumed ${manyStreams} streams.`,
-        '',
+        expect.stringMatching(onlyPlace),
       ]);
     },
   },

@@ -49,3 +49,6 @@ export async function runInProcess(args: readonly string[], variables: Variables
 /** The lines that a command prints in this process. */
 export const commandOutput = async (args: readonly string[], variables: Variables) =>
   (await linesOf(args, variables)).lines;
+
+/** The standard error of a command that has only named its project and database. */
+export const onlyPlace = /^project .* database .*\n?$/;

@@ -173,3 +173,6 @@ export async function untilClean(
     return { counts, left: [...result.left, ...more] };
   }
 }
+
+export const hasRecords = (removal: Removal): boolean =>
+  totalOf(removal) > 0 || removal.left.length > 0;

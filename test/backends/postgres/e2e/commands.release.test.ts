@@ -27,7 +27,7 @@ import {
   schemaOf,
   testPool,
 } from '../../../support/databases/postgres-schemas.ts';
-import { runCommand } from '../../../support/processes/command.ts';
+import { onlyPlace, runCommand } from '../../../support/processes/command.ts';
 import { openNetwork } from '../../../support/servers/network.ts';
 
 const url = inject('postgresUrl');
@@ -119,9 +119,9 @@ describe('migrate', () => {
     });
     expect(again).toEqual([
       0,
-      JSON.stringify({
-        migrate: { schema, version: latestVersion, previousVersion: latestVersion },
-      }),
+      expect.stringContaining(
+        JSON.stringify({ schema, version: latestVersion, previousVersion: latestVersion }),
+      ),
     ]);
   });
 
@@ -149,7 +149,9 @@ describe('migrate', () => {
     await query(migrationScript(second.schema, 2));
     expect(await second.run(['migrate', '--json'])).toEqual([
       0,
-      JSON.stringify({ migrate: { schema: second.schema, version: 2, previousVersion: 2 } }),
+      expect.stringContaining(
+        JSON.stringify({ schema: second.schema, version: 2, previousVersion: 2 }),
+      ),
     ]);
   });
 
@@ -212,7 +214,11 @@ describe('the choice of the database', () => {
       expect.stringContaining('npx pubsub-toolkit migrate'),
     ]);
     expect(emulator.firestore.documentReads()).toBeGreaterThan(before);
-    expect(await runCommand(blocked, { ...env, STORE: 'firestore' })).toEqual([0, none, '']);
+    expect(await runCommand(blocked, { ...env, STORE: 'firestore' })).toEqual([
+      0,
+      none,
+      expect.stringMatching(onlyPlace),
+    ]);
     expect(await query(`select from pg_namespace where nspname = '${schema}'`)).toEqual([]);
   });
 
@@ -226,7 +232,7 @@ describe('the choice of the database', () => {
     const ptk = await connect({ projectId, emulator, log: silentLog });
     await ptk.publish('calls', { text: 'a', delayMs: 3_600_000 }).finally(ptk.close);
     await expect.poll(page).not.toContain('DATABASE_URL');
-    expect(await warnings()).toBe('');
+    expect(await warnings()).toMatch(onlyPlace);
   });
 
   test('where Postgres is asked for, a missing schema is an error that names the command', async () => {
@@ -280,7 +286,7 @@ describe('the choice of the database', () => {
     await expectResults(await fullUrl(), {
       'fifo blocked': 0,
       'subscriptions pause other': refused,
-      'relay --once': 0,
+      'relay --once': refused,
     });
     const down = await silentUrl();
     await expectResults(down, {
@@ -296,7 +302,7 @@ describe('the choice of the database', () => {
       'erase --key other --yes': refused,
       'erase --key b --yes': 0,
       'consumer remove other --yes': refused,
-      'delay cancel other': 0,
+      'delay cancel other': refused,
       'message other --retry': 1,
       restored: refused,
     });
@@ -322,15 +328,23 @@ describe('the choice of the database', () => {
     };
     const [noFirestore, noPg] = [without(/@google-cloud.firestore/), without(/^pg$/)];
     const install = expect.stringContaining('npm install pg');
-    expect(await runCommand(blocked, noFirestore)).toEqual([0, none, '']);
+    expect(await runCommand(blocked, noFirestore)).toEqual([
+      0,
+      none,
+      expect.stringMatching(onlyPlace),
+    ]);
     expect(await runCommand(['doctor'], noFirestore)).toEqual([
       0,
       expect.not.stringContaining('Firestore'),
-      '',
+      expect.stringMatching(onlyPlace),
     ]);
     expect(await runCommand([...blocked, ...flags], noPg)).toEqual([1, '', install]);
     expect(await runCommand(blocked, noPg)).toEqual([0, none, install]);
-    expect(await runCommand(['doctor'], noPg)).toEqual([1, install, '']);
+    expect(await runCommand(['doctor'], noPg)).toEqual([
+      1,
+      install,
+      expect.stringMatching(onlyPlace),
+    ]);
   });
 });
 

@@ -1,0 +1,31 @@
+import type { UnknownName } from '../../runtime/admin/known-names.ts';
+import type { Where } from './place.ts';
+
+/** What a command tells and asks its user, apart from its result. */
+export type Operator = {
+  /** Names the project and database on standard error, and in each later line of JSON. */
+  announce(place: Where): void;
+  warnOfUnknown(name: UnknownName, text: string): void;
+  /** Shows the effects and asks whether to continue. Absent without a terminal, and with `--yes` or `--dry-run`. */
+  readonly ask: ((effects: readonly string[]) => Promise<boolean>) | undefined;
+};
+
+/** The user did not answer yes. */
+export class Declined extends Error {}
+
+/**
+ * In a terminal, asks before a change that cannot be undone.
+ * @param preview describes the effects; without any, nothing is asked
+ * @returns whether the user was asked and has agreed
+ * @throws Declined
+ */
+export async function confirm(
+  { operator }: { readonly operator?: Operator },
+  preview: () => readonly string[] | Promise<readonly string[]>,
+): Promise<boolean> {
+  if (!operator?.ask) return false;
+  const effects = await preview();
+  if (effects.length === 0) return false;
+  if (await operator.ask(effects)) return true;
+  throw new Declined('Nothing was changed.');
+}

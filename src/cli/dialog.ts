@@ -1,0 +1,71 @@
+import { createInterface } from 'node:readline';
+import type { Operator } from './command-line/operator.ts';
+import { placeLine } from './command-line/place.ts';
+import { printable } from './command-line/printable.ts';
+import type { Progress } from './progress.ts';
+
+export type DialogPorts = {
+  /** Writes a line to standard error. */
+  readonly note?: ((line: string) => void) | undefined;
+  /** Resolves to the user's answer. Absent without a terminal. */
+  readonly prompt?: ((question: string) => Promise<string>) | undefined;
+};
+
+type Options = Readonly<Record<'isJson' | 'mayAsk' | 'showsPlace', boolean>>;
+
+/**
+ * The `Operator` of one command, and a `print` that adds the place to each line of JSON.
+ * @param options `showsPlace`: the command's own output names the place on the same screen
+ */
+export function createDialog(
+  progress: Progress,
+  { note, prompt }: DialogPorts,
+  { isJson, mayAsk, showsPlace }: Options,
+) {
+  let added: object | undefined;
+  const tell = (line: string) => {
+    progress.clear();
+    note?.(printable(line));
+  };
+  const ask = async (effects: readonly string[]) => {
+    for (const line of effects) tell(line);
+    const answer = await progress.suspend(async () =>
+      prompt?.('This cannot be undone. Continue? [y/N] '),
+    );
+    return /^y(es)?$/i.test(answer?.trim() ?? '');
+  };
+  const operator: Operator = {
+    announce(place) {
+      added = { place };
+      if (!showsPlace) tell(placeLine(place));
+    },
+    warnOfUnknown(unknown, text) {
+      added = { ...added, unknown };
+      tell(`warning: ${text}`);
+    },
+    ask: prompt && mayAsk ? ask : undefined,
+  };
+  const print = (line: string) =>
+    progress.print(
+      isJson && added && line.startsWith('{')
+        ? printable(JSON.stringify({ ...JSON.parse(line), ...added }))
+        : line,
+    );
+  return { operator, print, tell };
+}
+
+/** Ctrl-C and the end of the input are an empty answer. */
+export function promptOnTerminal(question: string): Promise<string> {
+  const lines = createInterface({ input: process.stdin, output: process.stderr });
+  return new Promise((resolve) => {
+    const unanswered = () => {
+      process.stderr.write('\n');
+      resolve('');
+    };
+    lines.once('close', unanswered);
+    lines.question(question, (answer) => {
+      lines.off('close', unanswered).close();
+      resolve(answer);
+    });
+  });
+}
