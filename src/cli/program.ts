@@ -119,6 +119,7 @@ export async function runCli(
     showsPlace: Boolean(
       ports.prompt &&
         !flags.json &&
+        !flags.live &&
         (flags.firestore || ['doctor', 'status'].includes(invocation.name)),
     ),
   });

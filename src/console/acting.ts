@@ -1,3 +1,5 @@
+import { knowsDeadLetterTopic } from '../runtime/admin/dead-letter-topics.ts';
+import { knowsStream } from '../runtime/admin/known-names.ts';
 import { errorCodeOf, textOf } from '../shared/core/errors.ts';
 import type { Log } from '../shared/core/ports.ts';
 import { type Caller, mayAct } from './guard.ts';
@@ -17,11 +19,26 @@ const actionIn = (form: URLSearchParams): string => form.get('action') ?? '';
 export const isAllowed = ({ access }: Caller, form: URLSearchParams): boolean =>
   looks.has(actionIn(form)) || mayAct(access, actionIn(form));
 
+/** Most actions change only a record that they have read. These actions accept any name. */
+async function hasSubject({ runtime }: View, form: URLSearchParams): Promise<boolean> {
+  const field = (name: string) => form.get(name) ?? '';
+  if (['letters.import', 'letters.redrive'].includes(actionIn(form)))
+    return knowsDeadLetterTopic(runtime, field('subscription').trim() || undefined);
+  if (['fifo.skip', 'fifo.reset', 'fifo.replay'].includes(actionIn(form)))
+    return knowsStream(runtime, { consumer: field('consumer'), stream: field('stream') });
+  return true;
+}
+
+const fallbackRefusal =
+  'Nothing was changed: the database at DATABASE_URL could not be reached, and Firestore does not know this name. Restart the console when Postgres is back, or set STORE=firestore.';
+
 /** Runs the action of a form. */
 export async function acted(view: View, form: URLSearchParams): Promise<ActionResult> {
   const act = actions.get(actionIn(form)) ?? looks.get(actionIn(form));
   if (!act) return { kind: 'refused', text: 'Unknown action.' };
   try {
+    if (view.isFallback && !(await hasSubject(view, form)))
+      return { kind: 'refused', text: fallbackRefusal };
     return await act(view, form);
   } catch (error) {
     const isOfForm = ['MALFORMED_MESSAGE', 'INVALID_SETTINGS'].includes(errorCodeOf(error) ?? '');

@@ -32,7 +32,14 @@ export async function openConnection({
   databaseFlags,
 }: ConnectionParts): Promise<Connection> {
   const environment = { ...given, ...emulator?.env };
-  const postgres = database ? undefined : await choosePostgres(environment, databaseFlags, log);
+  let isFallback = false;
+  const mayFallBack = async () => {
+    isFallback = true;
+    return true;
+  };
+  const postgres = database
+    ? undefined
+    : await choosePostgres(environment, databaseFlags, log, mayFallBack);
   const inProject = {
     ...environment,
     GOOGLE_CLOUD_PROJECT: await findProject(
@@ -42,7 +49,7 @@ export async function openConnection({
   const config = configOf('console', inProject, { relay: false, database, postgres });
   const runtime = openRuntime(config, { log, emulator, database });
   // The next request opens another one.
-  return connectionOf(runtime, { environment, database, log, emulator }).catch(
+  return connectionOf(runtime, { environment, database, log, emulator }, isFallback).catch(
     async (error: unknown) => {
       await runtime.close().catch(() => {});
       throw error;
@@ -53,6 +60,7 @@ export async function openConnection({
 async function connectionOf(
   runtime: OpenRuntime,
   { environment, database, log, emulator }: ConnectionParts,
+  isFallback: boolean,
 ): Promise<Connection> {
   const { config } = runtime;
   const { settings, projectId: project, isEmulated } = config;
@@ -71,6 +79,7 @@ async function connectionOf(
     : { database: FIRESTORE_DATABASE, prefix: COLLECTION_PREFIX, unit: 'document' as const };
   return {
     place: { kind: isEmulated ? 'emulator' : 'project', project, ...where },
+    isFallback,
     sources: await sourcesOf(runtime, {}),
     delays: await delaysOf(runtime),
     runtime,

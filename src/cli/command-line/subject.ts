@@ -1,4 +1,4 @@
-import { defaultDeadLetterSubscription } from '../../runtime/admin/dead-letter-topics.ts';
+import { knowsDeadLetterTopic } from '../../runtime/admin/dead-letter-topics.ts';
 import { removalPartsOf } from '../../runtime/admin/erase.ts';
 import { hasOutboxEntries, unknownConsumer } from '../../runtime/admin/known-names.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
@@ -68,12 +68,6 @@ async function hasBlockedStreams(
   // Without a name, the streams of any other service would match, and a skip is final.
   if (verb === 'skip' && cause === undefined) return false;
   return (await bulkCommands.plan(verb === 'skip' ? verb : 'resume', { cause })).streams.length > 0;
-}
-
-async function knowsDeadLetterTopic(runtime: OpenRuntime, subscription: string | undefined) {
-  const name = subscription ?? (await defaultDeadLetterSubscription(runtime));
-  const [{ topic }] = await runtime.broker.subscription(name).getMetadata();
-  return (await runtime.registry()).deadLetterTopics.includes(topic ?? '');
 }
 
 async function hasDeadLetters(

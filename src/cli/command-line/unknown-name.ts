@@ -1,5 +1,10 @@
 import { findConsumers } from '../../runtime/admin/find-consumer.ts';
-import { maxListed, type UnknownName, unknownConsumer } from '../../runtime/admin/known-names.ts';
+import {
+  knowsStream,
+  maxListed,
+  type UnknownName,
+  unknownConsumer,
+} from '../../runtime/admin/known-names.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { selectionOf } from '../../shared/failures/dead-letters/filter.ts';
@@ -37,10 +42,9 @@ export async function unknownNameOf(runtime: OpenRuntime, call: DatabaseCall): F
 async function unknownStream(runtime: OpenRuntime, stream: string): Finding {
   const queries = (await runtime.store()).inspect.begin();
   const places = (await findConsumers(runtime)).map((consumer) => ({ consumer, stream }));
-  if (places.length > 0 && (await queries.progress(places)).some(Boolean)) return undefined;
   const known = new Set<string>();
   for (const place of places) {
-    if ((await queries.countParked(place, 1)).count > 0) return undefined;
+    if (await knowsStream(runtime, place)) return undefined;
     if (known.size > maxListed) continue;
     for (const row of (await queries.cursors(place.consumer, '', maxListed + 1)).rows)
       known.add(row.stream);

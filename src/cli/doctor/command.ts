@@ -60,6 +60,7 @@ export async function runDoctor(
   };
   if (live)
     return (await import('./live.ts')).runLive({
+      operator,
       flags,
       environment,
       scope,

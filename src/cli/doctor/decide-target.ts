@@ -6,6 +6,7 @@ import type { DeployedFunction, TerraformOutput } from './terraform-output.ts';
 type Flags = {
   readonly subscription: readonly string[];
   readonly consumer: string | undefined;
+  readonly project?: string | undefined;
   readonly live: boolean;
 };
 
@@ -29,7 +30,7 @@ const withoutRedis = (variables: Environment): Environment =>
 export function targetOf(
   shell: Environment,
   output: TerraformOutput | undefined,
-  { subscription: named, consumer: name, live }: Flags,
+  { subscription: named, consumer: name, project, live }: Flags,
 ): Target {
   const deployed = output?.functions ?? [];
   const namesake =
@@ -49,6 +50,7 @@ export function targetOf(
     ...(output?.variables ?? first?.variables),
     ...(first && !isOfOneFunction && { CONSUMER: undefined, SUBSCRIPTION: undefined }),
     ...(consumer !== undefined && { CONSUMER: consumer }),
+    ...(project !== undefined && { GOOGLE_CLOUD_PROJECT: project }),
   };
   const kinds = new Set((functions.length > 0 ? functions : deployed).map(({ kind }) => kind));
   const scope = first ? scopeOf(given, [...kinds], first.kind) : scopeOf(given);

@@ -10,7 +10,9 @@ import { system, waitAtMost } from '../../shared/core/time.ts';
 import { UsageError } from '../command-line/failure.ts';
 import type { Invocation } from '../command-line/invocation.ts';
 import type { Location } from '../command-line/location.ts';
+import type { Operator } from '../command-line/operator.ts';
 import { ownPackage } from '../command-line/package-folder.ts';
+import { whereOf } from '../command-line/place.ts';
 import { printable } from '../command-line/printable.ts';
 import { nameIn, placeOf, reachOf } from './ask.ts';
 import { redisOf, servicesOf, settingsOf } from './decide.ts';
@@ -32,6 +34,7 @@ import type { DeployedFunction } from './terraform-output.ts';
 
 export type LiveCall = {
   readonly flags: Invocation<'doctor'>['flags'];
+  readonly operator?: Operator | undefined;
   readonly environment: Environment;
   readonly scope: Scope;
   readonly functions: readonly DeployedFunction[];
@@ -56,6 +59,7 @@ const silent = { debug() {}, info() {}, warn() {}, error() {} };
  * @returns the exit code: 1 if a step failed, 2 if it was interrupted
  */
 export async function runLive({
+  operator,
   flags,
   environment: given,
   scope,
@@ -97,6 +101,7 @@ export async function runLive({
     ...clients,
     log: silent,
   });
+  operator?.announce(whereOf(runtime.config));
   const admin = cloudAdmin({ ...place, credentials: identity?.headers });
   const live: Live = {
     place,

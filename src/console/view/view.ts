@@ -28,6 +28,8 @@ export type Place = {
 /** The services that pages and actions work with. */
 export type Connection = {
   readonly place: Place;
+  /** Firestore is used only because the database at DATABASE_URL was down or full. */
+  readonly isFallback?: boolean;
   readonly sources: Sources;
   readonly runtime: OpenRuntime;
   readonly pubsub: PubSub;

@@ -1,3 +1,4 @@
+import type { ConsumerStream } from '../../shared/backends/store/inspection.ts';
 import { invalid } from '../../shared/core/errors.ts';
 import { quoted } from '../../shared/core/quoted.ts';
 import { consumersIn } from '../../shared/operations/diagnosis/read-consumers.ts';
@@ -77,4 +78,11 @@ export async function refuseEmptyDatabase(
       ? 'this Postgres database holds no toolkit records, so nothing was changed; check DATABASE_URL and DATABASE_SCHEMA'
       : `the Firestore database of project ${projectId} holds no toolkit records, so nothing was changed; check the project, FIRESTORE_DATABASE and COLLECTION_PREFIX. If your service uses Postgres, set DATABASE_URL`,
   );
+}
+
+/** Whether a consumer has a position or a parked message in a stream. */
+export async function knowsStream({ store }: Parts, place: ConsumerStream): Promise<boolean> {
+  const queries = (await store()).inspect.begin();
+  const [cursor] = await queries.progress([place]);
+  return cursor !== undefined || (await queries.countParked(place, 1)).count > 0;
 }

@@ -229,7 +229,7 @@ describe('the output of pubsub-toolkit delay', () => {
   test('of a cancellation and of rejected commands', () => {
     expect(lineOfCancelled('a', true)).toBe('"a": cancelled');
     expect(lineOfCancelled('a', false)).toMatch(
-      /^"a": cancelled; the id was unknown, and a message that was already published under it is discarded/,
+      /^"a": no stored message was changed; the id was unknown, and a message that was already published under it is discarded/,
     );
     expect(Object.values(refusals).map((refusal) => refusal('a'))).toEqual([
       'refused: no delayed message has the id "a"',
