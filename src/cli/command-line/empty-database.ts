@@ -30,9 +30,7 @@ export function withStoredData<T>(
   run: (runtime: OpenRuntime) => Promise<T>,
 ): Promise<T> {
   return withRuntime(config, async (runtime) => {
-    await runtime.store();
-    // The command itself reports an invalid name or a failed read.
-    const unknown = await unknownNameOf(runtime, call).catch(() => undefined);
+    const unknown = await unknownNameOf(runtime, call);
     if (unknown) call.operator?.warnOfUnknown(unknown, unknownNameText(unknown));
     const result = await run(runtime);
     const isEmpty = async () =>

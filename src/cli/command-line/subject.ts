@@ -1,6 +1,7 @@
+import { consumersNamed } from './decide-consumer.ts';
 import { knowsDeadLetterTopic } from '../../runtime/admin/dead-letter-topics.ts';
 import { removalPartsOf } from '../../runtime/admin/erase.ts';
-import { hasOutboxEntries, unknownConsumer } from '../../runtime/admin/known-names.ts';
+import { hasOutboxEntries, knowsStream } from '../../runtime/admin/known-names.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { selectionOf } from '../../shared/failures/dead-letters/filter.ts';
@@ -10,7 +11,7 @@ import { hasRecords } from '../../shared/operations/erase/pass.ts';
 import { removeConsumer } from '../../shared/operations/erase/remove-consumer.ts';
 import type { DatabaseCall } from './decide-fallback.ts';
 import type { Invocation } from './invocation.ts';
-import { unknownNameOf } from './unknown-name.ts';
+import { unknownNameOf, unknownOwner } from './unknown-name.ts';
 
 const preview = { isPreview: true };
 
@@ -36,13 +37,11 @@ export async function hasSubject(runtime: OpenRuntime, call: DatabaseCall): Prom
     case 'redrive': {
       const { CONSUMER } = runtime.config.settings;
       return CONSUMER
-        ? !(await unknownConsumer(runtime, CONSUMER))
+        ? !(await unknownOwner(runtime, CONSUMER))
         : knowsDeadLetterTopic(runtime, call.flags.subscription);
     }
     case 'fifo':
-      return operand || runtime.config.settings.CONSUMER
-        ? !(await unknownNameOf(runtime, call))
-        : hasBlockedStreams(runtime, call);
+      return hasStreams(runtime, call);
     case 'delay':
       return operand
         ? !(await unknownNameOf(runtime, call))
@@ -61,10 +60,16 @@ async function isRegistered(runtime: OpenRuntime, given: string | undefined): Pr
   );
 }
 
-async function hasBlockedStreams(
-  { bulkCommands }: OpenRuntime,
-  { verb, flags: { cause } }: Invocation<'fifo'>,
-): Promise<boolean> {
+async function hasStreams(runtime: OpenRuntime, call: Invocation<'fifo'>): Promise<boolean> {
+  const { bulkCommands, config } = runtime;
+  const { verb, operands: [stream], flags: { cause, subscription } } = call;
+  const owner = subscription ?? config.settings.CONSUMER;
+  if (owner && stream) {
+    const [consumer = owner] = consumersNamed(owner, (await runtime.registry()).subscriptions);
+    return knowsStream(runtime, { consumer, stream });
+  }
+  if (owner) return !(await unknownOwner(runtime, owner));
+  if (stream) return !(await unknownNameOf(runtime, call));
   // Without a name, the streams of any other service would match, and a skip is final.
   if (verb === 'skip' && cause === undefined) return false;
   return (await bulkCommands.plan(verb === 'skip' ? verb : 'resume', { cause })).streams.length > 0;

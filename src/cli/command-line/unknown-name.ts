@@ -1,3 +1,4 @@
+import { consumersNamed } from './decide-consumer.ts';
 import { findConsumers } from '../../runtime/admin/find-consumer.ts';
 import {
   knowsStream,
@@ -17,18 +18,16 @@ type Finding = Promise<UnknownName | undefined>;
 export async function unknownNameOf(runtime: OpenRuntime, call: DatabaseCall): Finding {
   const [operand] = call.operands;
   const { CONSUMER } = runtime.config.settings;
-  const ofConsumer = async (name: string | undefined) =>
-    name ? unknownConsumer(runtime, name) : undefined;
   switch (call.name) {
     case 'consumer':
-      return ofConsumer(operand);
+      return call.flags.force ? unknownConsumer(runtime, operand ?? '') : unknownOwner(runtime, operand);
     case 'message':
-      return ofConsumer(call.flags.consumer && CONSUMER);
+      return unknownOwner(runtime, call.flags.consumer && CONSUMER);
     case 'fifo': {
-      if (call.verb === 'blocked') return ofConsumer(call.flags.consumer && CONSUMER);
-      if (!operand) return ofConsumer(CONSUMER);
+      if (call.verb === 'blocked') return unknownOwner(runtime, call.flags.consumer && CONSUMER);
+      if (!operand) return unknownOwner(runtime, CONSUMER);
       const stream = await unknownStream(runtime, operand);
-      return stream && ((await ofConsumer(CONSUMER)) ?? stream);
+      return stream && ((await unknownOwner(runtime, CONSUMER)) ?? stream);
     }
     case 'delay':
       return operand ? unknownDelay(runtime, operand) : undefined;
@@ -37,6 +36,13 @@ export async function unknownNameOf(runtime: OpenRuntime, call: DatabaseCall): F
     default:
       return undefined;
   }
+}
+
+/** @param name of a consumer, or of its subscription */
+export async function unknownOwner(runtime: OpenRuntime, name: string | undefined): Finding {
+  if (!name) return undefined;
+  const [consumer = name] = consumersNamed(name, (await runtime.registry()).subscriptions);
+  return unknownConsumer(runtime, consumer);
 }
 
 async function unknownStream(runtime: OpenRuntime, stream: string): Finding {
@@ -72,5 +78,5 @@ async function unknownInFilter(
   const known = [...new Set(subscriptions.map((one) => one.name || one.consumer))];
   if (subscription && !known.includes(shortName(subscription)))
     return { kind: 'subscription', name: subscription, known };
-  return consumer ? unknownConsumer(runtime, consumer) : undefined;
+  return unknownOwner(runtime, consumer);
 }

@@ -128,7 +128,7 @@ const rows: readonly Row[] = [
     again: /sequence number 5/,
     asks: /past sequence number 5/,
   },
-  { line: 'fifo replay <done> --from 1', ...ofStream, again: /refused/, asks: /rewind 1 stream/ },
+  { line: 'fifo replay <done> --from 1', ...ofStream, again: /before the first message/, asks: /rewind 1 stream/ },
   {
     line: 'delay cancel <later>',
     ...ofDelay,
@@ -202,7 +202,7 @@ async function stoppedService() {
   await ptk.settled();
   await ptk.subscriptions.pause('audit');
   await ptk.firestore.runTransaction((transaction) =>
-    ptk.publish('audit', { text: 'pending' }, { transaction }),
+    ptk.publish('audit', { key: 'pending', text: 'pending' }, { transaction }),
   );
   await ptk.firestore.doc('other-ptk-dedup/a').set({});
   await ptk.close();
@@ -223,13 +223,13 @@ async function stoppedService() {
           'ptk-dead-consumer': 'billing',
         },
       }),
-    /** The version of every document. */
+    /** The version of every document, apart from the probes of write access. */
     async versions() {
       const lists = await Promise.all(
         (await db.listCollections()).map((one) => one.select().get()),
       );
       return lists.flatMap(({ docs }) =>
-        docs.map((one) => `${one.ref.path} ${one.updateTime.valueOf()}`),
+        docs.filter(({ id }) => !id.startsWith('ptk-check~')).map((one) => `${one.ref.path} ${one.updateTime.valueOf()}`),
       );
     },
     /** With an answer, the command runs as in a terminal. Returns all output and the outcome. */
