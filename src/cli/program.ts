@@ -1,6 +1,6 @@
-import { withProjectFlag } from './command-line/database-flags.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { system } from '../shared/core/time.ts';
+import { withProjectFlag } from './command-line/database-flags.ts';
 import {
   type CommandName,
   commandKeyOf,

@@ -1,4 +1,3 @@
-import { consumersNamed } from './decide-consumer.ts';
 import { knowsDeadLetterTopic } from '../../runtime/admin/dead-letter-topics.ts';
 import { removalPartsOf } from '../../runtime/admin/erase.ts';
 import { hasOutboxEntries, knowsStream } from '../../runtime/admin/known-names.ts';
@@ -9,6 +8,7 @@ import { findGroup } from '../../shared/failures/dead-letters/groups.ts';
 import { eraseMessages } from '../../shared/operations/erase/erase.ts';
 import { hasRecords } from '../../shared/operations/erase/pass.ts';
 import { removeConsumer } from '../../shared/operations/erase/remove-consumer.ts';
+import { consumersNamed } from './decide-consumer.ts';
 import type { DatabaseCall } from './decide-fallback.ts';
 import type { Invocation } from './invocation.ts';
 import { unknownNameOf, unknownOwner } from './unknown-name.ts';
@@ -62,7 +62,11 @@ async function isRegistered(runtime: OpenRuntime, given: string | undefined): Pr
 
 async function hasStreams(runtime: OpenRuntime, call: Invocation<'fifo'>): Promise<boolean> {
   const { bulkCommands, config } = runtime;
-  const { verb, operands: [stream], flags: { cause, subscription } } = call;
+  const {
+    verb,
+    operands: [stream],
+    flags: { cause, subscription },
+  } = call;
   const owner = subscription ?? config.settings.CONSUMER;
   if (owner && stream) {
     const [consumer = owner] = consumersNamed(owner, (await runtime.registry()).subscriptions);

@@ -1,4 +1,3 @@
-import { consumersNamed } from './decide-consumer.ts';
 import { findConsumers } from '../../runtime/admin/find-consumer.ts';
 import {
   knowsStream,
@@ -9,6 +8,7 @@ import {
 import type { OpenRuntime } from '../../runtime/open.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { selectionOf } from '../../shared/failures/dead-letters/filter.ts';
+import { consumersNamed } from './decide-consumer.ts';
 import type { DatabaseCall } from './decide-fallback.ts';
 import type { Invocation } from './invocation.ts';
 
@@ -20,7 +20,9 @@ export async function unknownNameOf(runtime: OpenRuntime, call: DatabaseCall): F
   const { CONSUMER } = runtime.config.settings;
   switch (call.name) {
     case 'consumer':
-      return call.flags.force ? unknownConsumer(runtime, operand ?? '') : unknownOwner(runtime, operand);
+      return call.flags.force
+        ? unknownConsumer(runtime, operand ?? '')
+        : unknownOwner(runtime, operand);
     case 'message':
       return unknownOwner(runtime, call.flags.consumer && CONSUMER);
     case 'fifo': {

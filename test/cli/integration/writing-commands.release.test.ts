@@ -128,7 +128,12 @@ const rows: readonly Row[] = [
     again: /sequence number 5/,
     asks: /past sequence number 5/,
   },
-  { line: 'fifo replay <done> --from 1', ...ofStream, again: /before the first message/, asks: /rewind 1 stream/ },
+  {
+    line: 'fifo replay <done> --from 1',
+    ...ofStream,
+    again: /before the first message/,
+    asks: /rewind 1 stream/,
+  },
   {
     line: 'delay cancel <later>',
     ...ofDelay,
@@ -229,7 +234,9 @@ async function stoppedService() {
         (await db.listCollections()).map((one) => one.select().get()),
       );
       return lists.flatMap(({ docs }) =>
-        docs.filter(({ id }) => !id.startsWith('ptk-check~')).map((one) => `${one.ref.path} ${one.updateTime.valueOf()}`),
+        docs
+          .filter(({ id }) => !id.startsWith('ptk-check~'))
+          .map((one) => `${one.ref.path} ${one.updateTime.valueOf()}`),
       );
     },
     /** With an answer, the command runs as in a terminal. Returns all output and the outcome. */
