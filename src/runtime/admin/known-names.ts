@@ -1,7 +1,7 @@
 import type { ConsumerStream } from '../../shared/backends/store/inspection.ts';
 import { invalid } from '../../shared/core/errors.ts';
 import { quoted } from '../../shared/core/quoted.ts';
-import { consumersIn } from '../../shared/operations/diagnosis/read-consumers.ts';
+import { searchConsumers } from '../../shared/operations/diagnosis/read-consumers.ts';
 import type { RuntimeContext } from '../context/context.ts';
 
 type Parts = Pick<RuntimeContext, 'store' | 'registry'>;
@@ -28,12 +28,12 @@ async function knownConsumers({ store, registry }: Parts): Promise<string[]> {
   const queries = (await store()).inspect.begin();
   const [{ subscriptions }, stored, retries, letters] = await Promise.all([
     registry(),
-    consumersIn(queries),
+    searchConsumers(queries, [], maxScanned),
     queries.storedRetries(maxScanned),
     queries.deadLetters({ state: 'dead' }, maxScanned),
   ]);
   const owners = [...subscriptions, ...retries, ...letters.rows];
-  return [...new Set([...stored, ...owners.flatMap(({ consumer }) => consumer || [])])].sort();
+  return [...new Set([...stored.rows, ...owners.flatMap(({ consumer }) => consumer || [])])].sort();
 }
 
 /** @returns `undefined` if the database knows the consumer */
