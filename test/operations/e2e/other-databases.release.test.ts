@@ -264,7 +264,7 @@ test('restored --seek never acks a message that is still waiting', async () => {
 
 test('restored --seek rejects a wrong time, and says when it finds no subscription', async () => {
   const stage = await openStage(minute);
-  await stage.start();
+  await publish(await stage.start(), 'placed');
   await expect(stage.cli('restored', '--seek', 'yesterday')).rejects.toThrow('--seek is');
   await expect(stage.cli('restored', '--seek', '2999-01-01T00:00:00Z')).rejects.toThrow('future');
   expect(await stage.cli('restored', '--seek', new Date().toISOString())).toEqual({

@@ -189,6 +189,9 @@ describe('migrate', () => {
 
 describe('the choice of the database', () => {
   const blocked = ['fifo', 'blocked', '--consumer', 'billing'];
+  const withoutConsumers = expect.stringMatching(
+    /^project .*\nwarning: .*known consumers: none\n$/,
+  );
   const none = expect.stringMatching(/^no stream is blocked/);
 
   test.each([blocked, ['delay', 'status'], ['relay', '--once']])(
@@ -217,7 +220,7 @@ describe('the choice of the database', () => {
     expect(await runCommand(blocked, { ...env, STORE: 'firestore' })).toEqual([
       0,
       none,
-      expect.stringMatching(onlyPlace),
+      withoutConsumers,
     ]);
     expect(await query(`select from pg_namespace where nspname = '${schema}'`)).toEqual([]);
   });
@@ -328,11 +331,7 @@ describe('the choice of the database', () => {
     };
     const [noFirestore, noPg] = [without(/@google-cloud.firestore/), without(/^pg$/)];
     const install = expect.stringContaining('npm install pg');
-    expect(await runCommand(blocked, noFirestore)).toEqual([
-      0,
-      none,
-      expect.stringMatching(onlyPlace),
-    ]);
+    expect(await runCommand(blocked, noFirestore)).toEqual([0, none, withoutConsumers]);
     expect(await runCommand(['doctor'], noFirestore)).toEqual([
       0,
       expect.not.stringContaining('Firestore'),
