@@ -23,7 +23,7 @@ export const pictureSources: string = at('docs/images/console.json');
 const common = ['look.css', 'layout.ts', 'view/parts.ts'];
 
 const files: Readonly<Record<Pictured, readonly string[]>> = {
-  overview: ['overview', 'subscriptions', '../view/activity'],
+  overview: ['overview', 'overview-groups', 'subscriptions', '../view/activity'],
   'dead-letters': ['letters-overview'],
   stream: ['stream'],
   message: ['message'],

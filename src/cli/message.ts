@@ -1,3 +1,4 @@
+import { retryGroup } from '../runtime/admin/retry-group.ts';
 import { sourcesOf } from '../runtime/admin/sources.ts';
 import type { OpenRuntime } from '../runtime/open.ts';
 import type { Problem } from '../shared/core/diagnosis.ts';
@@ -21,6 +22,7 @@ export async function runMessage(
 ) {
   const { flags, operands } = call;
   const [key = ''] = operands;
+  if (flags.cause !== undefined) return runGroupRetry(call, flags.cause, environment, print);
   if (key === '') throw new UsageError('message needs the key of a message, or a delay id');
   if (flags.retry && flags.stream !== undefined)
     throw new UsageError(
@@ -58,6 +60,27 @@ export async function runMessage(
       ],
     );
     return told.length === 0 ? 1 : 0;
+  });
+}
+
+/** @returns the exit code: 1 unless the whole group was retried */
+function runGroupRetry(
+  call: Invocation<'message'>,
+  cause: string,
+  environment: Environment,
+  print: (line: string) => void,
+): Promise<number> {
+  const { flags, operands } = call;
+  if (!flags.retry || operands.length > 0 || flags.stream !== undefined)
+    throw new UsageError('--cause needs --retry, and takes neither a key nor --stream');
+  return withShell('statusCommand', call, environment, async (runtime) => {
+    const consumer = runtime.config.settings.CONSUMER;
+    if (consumer === '') throw new UsageError('--cause needs --consumer');
+    const result = await retryGroup(runtime, await sourcesOf(runtime), { consumer, cause });
+    print(
+      flags.json ? JSON.stringify({ message: { consumer, cause, retry: result } }) : result.text,
+    );
+    return result.requested > 0 && result.unchanged === 0 && !result.isMore ? 0 : 1;
   });
 }
 

@@ -3,13 +3,13 @@ import type { Count } from '../shared/backends/store/inspection.ts';
 import type { Environment } from '../shared/core/options.ts';
 import type { Counts, Overview, OverviewRow } from '../shared/operations/overview/overview.ts';
 import { readOverview } from '../shared/operations/overview/read.ts';
-import { retiredAs, type Standing } from '../shared/operations/services/standing.ts';
+import { retiredAs } from '../shared/operations/services/standing.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { placeLine, whereOf } from './command-line/place.ts';
 import { printable } from './command-line/printable.ts';
 import { decideAttention } from './doctor/decide-attention.ts';
 import { exitCodeOf, locatedResult, problemLines, summaryLines } from './doctor/lines.ts';
-import { readAttention } from './doctor/read-attention.ts';
+import { type Attention, readAttention } from './doctor/read-attention.ts';
 import { withShell } from './doctor/session.ts';
 import { ageText } from './redrive/table.ts';
 
@@ -52,11 +52,7 @@ export function runStatus(
     else {
       const table = attention.isEmpty
         ? []
-        : [
-            '',
-            ...tableLines(rows, attention.only ? undefined : totals, attention.standing, nowMs),
-            '',
-          ];
+        : ['', ...tableLines(rows, attention.only ? undefined : totals, attention, nowMs), ''];
       for (const line of [
         placeLine(place),
         ...table,
@@ -77,6 +73,7 @@ const header = [
   'parked',
   'delayed',
   'dead letters',
+  'blocked',
   'oldest',
   'last handled',
   'service last seen',
@@ -91,11 +88,14 @@ const countCells = ({ running, retrying, parked, delayed, deadLetters }: Counts)
 function tableLines(
   rows: readonly OverviewRow[],
   totals: Counts | undefined,
-  { retired, pauses }: Standing,
+  { standing: { retired, pauses }, blocked }: Attention,
   nowMs: number,
 ): string[] {
   const cellsOf = (row: OverviewRow) => {
-    const { name, registered, oldestAtMs } = row;
+    const { name, registered } = row;
+    const streams = blocked?.filter(({ consumer }) => consumer === row.consumer);
+    // The longest blocked stream is listed first.
+    const times = [row.oldestAtMs, streams?.[0]?.sinceMs].filter((atMs) => atMs !== undefined);
     const handledAtMs = registered?.activity?.lastHandledAtMs;
     const pause = pauses.find((one) => one.consumer === row.consumer && one.subscription === name);
     const state = [
@@ -109,7 +109,8 @@ function tableLines(
       printable(name),
       registered?.topic.split('/').at(-1) || '?',
       ...countCells(row),
-      oldestAtMs === undefined ? '-' : ageText(nowMs - oldestAtMs),
+      String(streams?.length ?? '?'),
+      times.length === 0 ? '-' : ageText(nowMs - Math.min(...times)),
       handledAtMs === undefined
         ? registered?.activity
           ? '-'
@@ -123,7 +124,7 @@ function tableLines(
   const table = [
     header,
     ...rows.map(cellsOf),
-    ...(totals ? [['total', '', ...countCells(totals)]] : []),
+    ...(totals ? [['total', '', ...countCells(totals), String(blocked?.length ?? '?')]] : []),
   ];
   const widths = header.map((_, column) =>
     Math.max(...table.map((cells) => cells[column]?.length ?? 0)),

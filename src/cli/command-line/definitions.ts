@@ -696,7 +696,7 @@ Exit code 0: no problem in what was checked; 1: a problem was found; 2: it could
   },
   message: {
     about: 'shows why the message with a key or delay id is waiting, or retries it now',
-    operands: '<key>',
+    operands: '[key]',
     flags: {
       consumer: { type: 'string', value: 'NAME', about: 'or CONSUMER: only this consumer' },
       subscription: subscriptionOfConsumer,
@@ -704,6 +704,11 @@ Exit code 0: no problem in what was checked; 1: a problem was found; 2: it could
       retry: {
         type: 'boolean',
         about: 'run the next attempt of a failed message without a stream now',
+      },
+      cause: {
+        type: 'string',
+        value: 'ID',
+        about: 'with --retry and --consumer, in place of a key: retry the group that status prints',
       },
       ...databaseFlags,
       json,

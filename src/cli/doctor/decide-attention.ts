@@ -3,6 +3,10 @@ import { failureLine } from '../../shared/core/errors.ts';
 import { quoted } from '../../shared/core/quoted.ts';
 import type { DeadLetterGroup } from '../../shared/failures/dead-letters/causes.ts';
 import { importWarning, reasonSentence } from '../../shared/failures/dead-letters/explanations.ts';
+import {
+  groupRetries,
+  type RetryGroup,
+} from '../../shared/operations/diagnosis/decide-retry-groups.ts';
 import { describeUnowned } from '../../shared/operations/diagnosis/describe-unowned.ts';
 import { sinkAdviceOf } from '../../shared/operations/diagnosis/sink-advice.ts';
 import { titles } from '../../shared/operations/diagnosis/titles.ts';
@@ -154,9 +158,14 @@ function whatOf(problem: Problem): string {
 const mostNamed = 5;
 
 /** @param isCut there are more problems with this cause than were read */
-function findingOf(first: Problem, all: readonly Problem[], isCut: boolean, shell: Shell): Finding {
+function findingOf(
+  first: Problem,
+  all: readonly Problem[],
+  isCut: boolean,
+  shell: Shell,
+  what = whatOf(first),
+): Finding {
   const { state, cause, summary } = first.diagnosis;
-  const what = whatOf(first);
   const { command = inspectionOf(first), otherCommands } = commandsOf(first, shell);
   const subjects = [...new Set(all.map(subjectText))].filter((subject) => subject !== what);
   const named = [
@@ -173,6 +182,16 @@ function findingOf(first: Problem, all: readonly Problem[], isCut: boolean, shel
   return { level, what, why: summary, command, otherCommands, details, ...first };
 }
 
+function findingOfRetries(group: RetryGroup, isCut: boolean, shell: Shell): Finding {
+  const { consumer, cause, first, problems, canRetry } = group;
+  return {
+    ...findingOf(first, problems, isCut, shell, `retries of ${quoted(consumer)}`),
+    why: `${isCut ? 'at least ' : ''}${problems.length} messages are retrying for the same cause. The first: ${first.diagnosis.summary}`,
+    ...(canRetry && { command: toolkitCommand('message --retry', { cause, consumer }) }),
+    problems,
+  };
+}
+
 function problemsOf(
   { problems: { groups, notChecked }, blocked, blockedSamples = [], registry }: Attention,
   isAsked: IsAsked,
@@ -185,7 +204,8 @@ function problemsOf(
     .map((problem) => ({ ...problem, diagnosis: withoutErrorDetails(problem.diagnosis) }));
   const folded = foldBlocked(blocked?.filter(isAsked) ?? [], problems);
   const gapped = foldMissing(folded.others, registry.subscriptions);
-  const alike = Map.groupBy(gapped.others, (problem) => {
+  const retries = groupRetries(gapped.others);
+  const alike = Map.groupBy(retries.others, (problem) => {
     const what = whatOf(problem);
     return JSON.stringify([
       what,
@@ -214,6 +234,7 @@ function problemsOf(
     findings: withResumeAll([
       ...folded.findings,
       ...gapped.findings,
+      ...retries.groups.map((group) => findingOfRetries(group, isCut(group.first), shell)),
       ...[...alike.values()].flatMap((all) =>
         all[0] ? [findingOf(all[0], all, isCut(all[0]), shell)] : [],
       ),

@@ -48,10 +48,14 @@ export function groupCards(view: View, shown: BlockedGroups): Html | undefined {
   return html`
 <div class="offer" id="all-blocked"><span><b>${counted}</b>${note}</span>
 <div class="buttons">${partial && form({ action: 'fifo.countBlocked', label: 'Count all', fields: {} }, 'quiet')}${(isAnyResumed || partial) && bulkButton(view, 'resume', 'Resume all', {})}</div></div>
-${groups.map((group) => card(view, group, shown))}`;
+${groups.map((group) => blockedCard(view, group, shown))}`;
 }
 
-function card(view: View, group: BlockedGroup, { partial, nowMs }: BlockedGroups): Html {
+export function blockedCard(
+  view: View,
+  group: BlockedGroup,
+  { partial, nowMs }: BlockedGroups,
+): Html {
   const { consumer, cause, count, oldestAtMs, examples } = group;
   const { summary, advice } = blockExplanations[cause.reason];
   const buttons = (['resume', 'skip'] as const)

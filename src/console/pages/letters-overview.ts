@@ -58,7 +58,7 @@ ${topicNotices(view, checks)}
 <li>Retrying ${countCell(retrying, { href: listOf('retrying'), tone: 'wait' })}</li>
 <li>Groups${(isMore || after !== null) && ' on this page'} ${countCell({ count: groups.length, isMore: false })}</li>
 </ul>
-${cards(view, found)}
+${letterCards(view, found)}
 ${total.count === 0 && empty(none)}
 ${pager(path, query, next && encodeGroup(next))}
 ${isMore && !next && html`<p class="cut">Some dead letters are in none of these groups. <a href="${listOf('dead')}">List all</a></p>`}
@@ -97,7 +97,7 @@ function unsplit({ id, count, failure, detail }: DeadLetterGroup): Html {
 const mostCausesOfKey = 10;
 
 /** The largest causes of each key, and then a line for each key that has more. */
-function cards(view: View, found: DeadLetterGroups): Html {
+export function letterCards(view: View, found: DeadLetterGroups): Html {
   const keys = [...Map.groupBy(found.groups, ({ id }) => id).values()];
   const shown = new Set(keys.flatMap((causes) => causes.slice(0, mostCausesOfKey)));
   const further = keys.map((causes) => {

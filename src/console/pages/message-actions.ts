@@ -1,3 +1,4 @@
+import { retryGroup } from '../../runtime/admin/retry-group.ts';
 import { type Failure, malformed } from '../../shared/core/errors.ts';
 import { isNestedDeeper } from '../../shared/core/json.ts';
 import { readMessage } from '../../shared/operations/diagnosis/read-message.ts';
@@ -116,5 +117,11 @@ const retryNow: Action = async ({ runtime }, form) => {
   };
 };
 
-export const messageActions = { 'message.retry': retryNow };
+const retryAll: Action = async ({ runtime, sources }, form) => {
+  const group = { consumer: form.get('consumer') ?? '', cause: form.get('cause') ?? '' };
+  const { text, ...counts } = await retryGroup(runtime, sources, group);
+  return { kind: counts.requested > 0 ? 'done' : 'nothing', text, about: { ...group, ...counts } };
+};
+
+export const messageActions = { 'message.retry': retryNow, 'message.retryAll': retryAll };
 export const messageLooks = { 'message.body': showBody, 'message.error': showError };

@@ -20,12 +20,14 @@ import { readTopicChecks } from '../reads/dead-letter-topics.ts';
 import { type CountedGroup, countedGroups } from '../reads/decide-problems.ts';
 import { readServices, readSubscriptions, readUnownedWork } from '../reads/overview.ts';
 import { readRegistered } from '../reads/registered.ts';
+import type { BlockedGroups } from '../reads/streams.ts';
 import { toneOf } from '../view/diagnosis.ts';
 import { type Html, html } from '../view/html.ts';
 import { count, distance, linkTo, named, plural, shortCount } from '../view/parts.ts';
-import { problemTable } from '../view/problems.ts';
 import { stateBadge } from '../view/states.ts';
-import type { Page, Section } from '../view/view.ts';
+import type { Page, Section, View } from '../view/view.ts';
+import { letterCards } from './letters-overview.ts';
+import { groupedProblems, readCauseGroups } from './overview-groups.ts';
 import { pauseActions } from './pause-actions.ts';
 import { subscriptionTable } from './subscriptions.ts';
 
@@ -39,6 +41,8 @@ type Finding = {
 };
 type NotChecked = ProblemsReport['notChecked'];
 
+const pageReads = 300;
+
 const page: Page = async (view, query) => {
   const { registry, whyUnread } = await view.read(readRegistered);
   const [overview, problems, topics, unowned, standing, badges] = await Promise.all([
@@ -49,12 +53,22 @@ const page: Page = async (view, query) => {
     view.read(readServices),
     view.read(readBadges),
   ]);
+  const { blocked, letters } = await readCauseGroups(
+    view,
+    { blocked: badges.blocked?.count ?? 0, letters: overview.totals.deadLetters?.count ?? 0 },
+    [registry, overview, problems, unowned, standing, badges].reduce(
+      (left, { reads }) => left - reads,
+      pageReads,
+    ),
+  );
   const findings = [
     stoppedServices(registry, standing, overview.nowMs),
     pausedSubscriptions(standing),
     unownedWork(unowned.work),
-    ...countedGroups(problems.groups, badges).map((group) => groupOf(group, problems.nowMs)),
-    deadLetters(overview, topics),
+    ...countedGroups(problems.groups, badges).map((group) =>
+      groupOf(view, group, blocked, problems.nowMs),
+    ),
+    deadLetters(overview, topics, letters && letterCards(view, letters)),
   ].filter((finding) => finding !== undefined);
   const notChecked = [
     ...problems.notChecked,
@@ -110,11 +124,21 @@ const lists: Partial<Record<Cause, Parameters<typeof linkTo>[1] & { readonly pat
   overdue: { path: 'delayed' },
 };
 
-function groupOf({ cause, problems, isMore, title, total }: CountedGroup, nowMs: number): Finding {
+function groupOf(
+  view: View,
+  group: CountedGroup,
+  blocked: BlockedGroups | undefined,
+  nowMs: number,
+): Finding {
+  const { cause, problems, isMore, title, total } = group;
+  const { list, hasCards } = groupedProblems(view, group, blocked, nowMs);
+  const cut = hasCards
+    ? 'There may be other causes'
+    : `Showing the first ${problems.length}${total ? '' : '; there may be more'}`;
   const { path, ...query } = lists[cause] ?? { path: 'streams' };
   const advice = [...new Set(problems.map(({ diagnosis }) => diagnosis.advice))];
-  const panel = html`${advice.length === 1 && html`<span class="hint">${advice}</span>`}
-${problemTable(problems, nowMs)}${isMore && html`<p class="cut">Showing the first ${problems.length}${total ? '' : '; there may be more'}. ${linkTo(path, query, 'Open the full list')}</p>`}`;
+  const panel = html`${!hasCards && advice.length === 1 && html`<span class="hint">${advice}</span>`}
+${list}${isMore && html`<p class="cut">${cut}. ${linkTo(path, query, 'Open the full list')}</p>`}`;
   const tone = problems[0] ? toneOf(problems[0].diagnosis) : 'bad';
   return {
     id: cause,
@@ -189,6 +213,7 @@ function unownedWork(work: readonly UnownedWork[]): Finding | undefined {
 function deadLetters(
   { totals: { deadLetters: stored = { count: 0, isMore: false } } }: Overview,
   topics: readonly TopicCheck[],
+  cards: Html | undefined,
 ): Finding | undefined {
   const waiting = topics.filter((topic) => topic.kind === 'waiting');
   if (stored.count === 0 && waiting.length === 0) return undefined;
@@ -197,7 +222,7 @@ function deadLetters(
       html` Subscription ${named(subscription)} holds at least ${plural(atLeast, 'dead letter')} to import.`,
   );
   const panel = html`<span class="hint">${stored.count > 0 && `Stored: ${count(stored)}.`}${onTopics} They are not retried automatically.
-${linkTo('dead-letters', {}, 'Retry or discard them')}</span>`;
+${linkTo('dead-letters', {}, 'Retry or discard them')}</span>${cards}`;
   // Pub/Sub does not count its backlog.
   const amount = [stored.count > 0 && shortCount(stored), waiting.length > 0 && 'some on a topic'];
   return {

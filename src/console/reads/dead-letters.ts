@@ -41,6 +41,10 @@ export const readGroups = (
     after,
   });
 
+/** The first few groups, for the overview. */
+export const readFirstGroups = (sources: Sources, reads: number): Promise<DeadLetterGroups> =>
+  readDeadLetterGroups(sources, { mostGroups: 5, reads, scans: scansOf(sources) });
+
 /**
  * `latest`: of the group's key, if that has letters. `startedAtMs`: the store's clock before anything
  * else was read.

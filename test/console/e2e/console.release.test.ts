@@ -24,6 +24,48 @@ const shows = (page: Page, check: () => Promise<void>) =>
 const textOf = async (page: Page, selector = 'main') =>
   (await page.locator(selector).allInnerTexts()).join('\n');
 
+test('after an outage, the overview has one card for each group, and its button recovers the group', async () => {
+  const ptk = await connectedAnew();
+  let isDown = true;
+  let handled = 0;
+  const start = async (name: string, attempts: number, streams: number, plain: number) => {
+    const handle = () => {
+      if (isDown) throw new RangeError(secret);
+      handled += 1;
+    };
+    await ptk.subscribe(name, handle, {
+      topic: name,
+      retry: { attempts, minMs: 3_000_000, maxMs: 3_600_000 },
+    });
+    await ptk.publish(
+      name,
+      range(1, streams + plain).map((n) => ({
+        key: `${name}-${n}`,
+        text: '',
+        ...(n <= streams && { stream: `${name}-${n}` }),
+      })),
+    );
+    await ptk.settled();
+  };
+  await start('billing', 1, 9, 5);
+  const { url } = await consoleOf(ptk);
+  const page = await open(url);
+  expect(await textOf(page)).not.toContain('too many to check');
+  await start('crm', 5, 2, 4);
+  await shows(page, async () => expect(await textOf(page, '.group .size')).toBe('9\n6\n5'));
+  expect(await page.content()).not.toContain(secret);
+
+  isDown = false;
+  await page.getByRole('button', { name: 'Retry these now' }).click();
+  expect(await textOf(page, '.outcome')).toContain('for 6 of 6 messages');
+  for (const name of ['Resume these streams', 'Retry all']) {
+    await page.goto(url);
+    await page.getByRole('button', { name }).click();
+    await page.getByRole('button', { name: 'Confirm' }).click();
+  }
+  await vi.waitFor(() => expect(handled).toBe(20), hangMs);
+});
+
 describe('a blocked stream', () => {
   test('is listed on the overview, and Retry resumes the stream once its handler is fixed', async () => {
     const ptk = await connectedAnew();

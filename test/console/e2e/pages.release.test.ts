@@ -139,7 +139,7 @@ describe('during an outage', () => {
     ]);
     expect(overview.texts('section', 'why')).toEqual([
       expect.stringMatching(/^Failing messages 1.*invoice-9.*caused by ECONNREFUSED/s),
-      expect.stringMatching(/^Dead letters 12/),
+      expect.stringMatching(/^Dead letters 12.*malformed.*Retry all/s),
     ]);
     expect(overview.links.slice(1, 5).map(({ text }) => text)).toEqual([
       'Failures 1',
@@ -152,7 +152,7 @@ describe('during an outage', () => {
       counts.map(async (link) => (await fetchPage(link.url)).texts('main').join()),
     );
     expect(lists).toEqual(
-      ['invoice-9', 'junk-7', 'call-17'].map((key) => expect.stringContaining(key)),
+      ['invoice-9', 'junk-7', 'call-17', 'junk-7'].map((key) => expect.stringContaining(key)),
     );
     expect((await fetchPage(`${url}message?key=junk-7`)).texts('section', 'why')).toEqual([
       expect.stringContaining('is a dead letter'),

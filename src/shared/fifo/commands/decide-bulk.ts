@@ -63,14 +63,18 @@ function reasonOf({ reason, lane, isRestore, untilMs }: Blocked): BlockReason | 
   return untilMs === undefined ? 'new-epoch' : undefined;
 }
 
+/** Errors that differ only in their message or stack have the same id. */
+export function causeIdOf(reason: string, failure: Failure | undefined): string {
+  const { name = '', code = '', causes = [], place = '' } = failure ?? {};
+  return hash(JSON.stringify([reason, name, code, causes, place])).slice(0, 12);
+}
+
 /** `undefined` for a stream that follows a newer epoch by itself. */
 export function blockCauseOf(blocked: Blocked): BlockCause | undefined {
   const reason = reasonOf(blocked);
   if (!reason) return undefined;
   const failure = blocked.failure ? withoutDetails(blocked.failure) : undefined;
-  const { name = '', code = '', causes = [], place = '' } = failure ?? {};
-  const id = hash(JSON.stringify([reason, name, code, causes, place])).slice(0, 12);
-  return { id, reason, failure };
+  return { id: causeIdOf(reason, failure), reason, failure };
 }
 
 export function blockedStreamOf(

@@ -150,8 +150,10 @@ async function readStreams(
     const names = await originsWithCursor(reading.queries, owner);
     areRunningWhole = await diagnoseAll(names.map((stream) => ({ ...owner, stream })));
   }
-  // Finding a stream takes about a third of the reads that diagnosing it does.
-  const parked = await streamsWithParked(reading.queries, Math.floor(readsLeft() / 3));
+  // Finding a stream takes about a third of the reads that diagnosing it does. The search also
+  // finds the streams that are already diagnosed, at two reads each.
+  const share = Math.floor(readsLeft() / 3);
+  const parked = await streamsWithParked(reading.queries, share + Math.min(2 * seen.size, share));
   if ((await diagnoseAll(parked.rows)) && !parked.isMore && areRunningWhole) return problems;
   notChecked.set('more streams with parked or failing messages', tooMany);
   for (const { diagnosis } of problems) if (diagnosis.state !== 'blocked') cut.add(diagnosis.cause);
