@@ -241,7 +241,7 @@ export async function checkDeadLetterTopics(
 
 /** Whether a subscription reads the dead-letter topic of a registered service. */
 export async function knowsDeadLetterTopic(
-  runtime: TopicContext,
+  runtime: TopicContext & Pick<RuntimeContext, 'broker'>,
   subscription: string | undefined,
 ) {
   const name = subscription ?? (await defaultDeadLetterSubscription(runtime));
