@@ -123,7 +123,7 @@ const stores = {
 };
 
 /**
- * The time and memory that `fifo resume --all` takes for `--streams`, against a tenth of them. A run
+ * The time and memory that `streams resume --all` takes for `--streams`, against a tenth of them. A run
  * measures one `--store`, because a process keeps the memory that it has used.
  */
 export const benchmark: Benchmark = async (args) => {

@@ -2,22 +2,22 @@ import { createServer } from 'node:http';
 import { listenerOf } from '../console/console.ts';
 import type { Access } from '../console/guard.ts';
 import { identityProxy } from '../console/identity-proxy.ts';
-import { decideDatabase } from '../runtime/config/decide-database.ts';
+import { type DatabaseFlags, decideDatabase } from '../runtime/config/decide-database.ts';
 import { textOf } from '../shared/core/errors.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { databaseFlagsOf } from './command-line/database-flags.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { stderrLog } from './command-line/log.ts';
+import { type Where, whereIn } from './command-line/place.ts';
 
 type Values = Invocation<'console'>['flags'];
 
 /**
- * Serves the console until SIGTERM or SIGINT. Its address is printed at once; Google's clients are
- * loaded with the first page.
+ * Serves the console until SIGTERM or SIGINT. Google's clients are loaded with the first page.
  */
 export async function runConsole(
-  { flags }: Invocation<'console'>,
+  { flags, operator }: Invocation<'console'>,
   environment: Environment,
   print: (line: string) => void,
 ): Promise<void> {
@@ -54,6 +54,7 @@ export async function runConsole(
     );
     server.listen(port, flags.host, resolve);
   });
+  operator?.announce(await placeOf(environment, databaseFlags));
   const address = server.address();
   const host = flags.host.includes(':') ? `[${flags.host}]` : flags.host;
   const url = `http://${host}:${typeof address === 'object' && address ? address.port : port}/`;
@@ -66,6 +67,20 @@ export async function runConsole(
     for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => resolve());
   });
   server.closeAllConnections();
+}
+
+/** The console starts during an outage too, and its first page reports failures and warnings. */
+async function placeOf(environment: Environment, flags: DatabaseFlags): Promise<Where> {
+  const choice = decideDatabase(environment, flags);
+  if (choice.database === 'firestore') return whereIn(environment, undefined);
+  const { choosePostgres, withRegisteredProject } = await import('../runtime/choose-database.ts');
+  const log = stderrLog('error');
+  try {
+    const postgres = await choosePostgres(environment, flags, log);
+    return whereIn(await withRegisteredProject(environment, postgres, log), postgres);
+  } catch {
+    return whereIn(environment, choice.address);
+  }
 }
 
 const loopback = ['127.0.0.1', 'localhost', '::1'];

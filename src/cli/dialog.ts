@@ -9,6 +9,8 @@ export type DialogPorts = {
   readonly note?: ((line: string) => void) | undefined;
   /** Resolves to the user's answer. Absent without a terminal. */
   readonly prompt?: ((question: string) => Promise<string>) | undefined;
+  /** Receives the members that the JSON of a failure must have too. */
+  readonly onMembers?: ((members: object) => void) | undefined;
 };
 
 type Options = Readonly<Record<'isJson' | 'mayAsk' | 'showsPlace', boolean>>;
@@ -19,10 +21,14 @@ type Options = Readonly<Record<'isJson' | 'mayAsk' | 'showsPlace', boolean>>;
  */
 export function createDialog(
   progress: Progress,
-  { note, prompt }: DialogPorts,
+  { note, prompt, onMembers }: DialogPorts,
   { isJson, mayAsk, showsPlace }: Options,
 ) {
   let added: object | undefined;
+  const add = (members: object) => {
+    added = { ...added, ...members };
+    onMembers?.(added);
+  };
   const tell = (line: string) => {
     progress.clear();
     note?.(printable(line));
@@ -36,11 +42,11 @@ export function createDialog(
   };
   const operator: Operator = {
     announce(place) {
-      added = { place };
+      add({ place });
       if (!showsPlace) tell(placeLine(place));
     },
     warnOfUnknown(unknown, text) {
-      added = { ...added, unknown };
+      add({ unknown });
       tell(`warning: ${text}`);
     },
     ask: prompt && mayAsk ? ask : undefined,

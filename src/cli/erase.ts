@@ -149,8 +149,9 @@ export async function runConsumer(call: Invocation<'consumer'>, context: Context
   if (extra !== undefined) throw new UsageError('remove takes the name of one consumer');
   let isConfirmed = flags.yes;
   const { consumer, removal } = await withParts(call, context, async (parts, runtime) => {
-    // A repeated forced removal must not reach the consumer that has taken over the subscription.
-    const consumer = flags.force ? given : await resolveConsumer(runtime, given);
+    // A repeated removal must not reach the consumer that has taken over the subscription, so a
+    // subscription's name works only where the user sees the consumer first.
+    const consumer = flags.yes ? given : await resolveConsumer(runtime, given);
     const remove = () =>
       removeConsumer(parts, consumer, { isPreview: !isConfirmed, force: flags.force });
     const first = await remove();
@@ -174,9 +175,14 @@ export async function runConsumer(call: Invocation<'consumer'>, context: Context
     ...indented(notReached.consumer),
     ...(obstacles.length > 0 ? ['The consumer may still be in use:'] : []),
     ...indented(obstacles.map(obstacleText)),
+    ...(isPreview && consumer !== given
+      ? [
+          `${quoted(given)} is a subscription. With --yes, pass the consumer's name, ${quoted(consumer)}.`,
+        ]
+      : []),
     ...(isRefused
       ? [
-          `Nothing was changed. --force${consumer === given ? '' : ` with the name ${quoted(consumer)}`} removes it anyway; a consumer that still runs may then handle messages twice, and its streams may stall.`,
+          `Nothing was changed. --force removes it anyway; a consumer that still runs may then handle messages twice, and its streams may stall.`,
         ]
       : isPreview
         ? [confirmation(removal, 'delete them')]

@@ -15,7 +15,12 @@ import { createDialog, type DialogPorts, promptOnTerminal } from './dialog.ts';
 import { parseCommandLine, verbFirst } from './parser.ts';
 import { createProgress, type Progress } from './progress.ts';
 
-type Context = Progress & { readonly args: readonly string[]; readonly environment: Environment };
+type Context = Progress & {
+  readonly args: readonly string[];
+  readonly environment: Environment;
+  /** Prints a line of JSON without adding the place. */
+  readonly printExactly: (line: string) => void;
+};
 /** A runner resolves to its exit code; anything but a number means 0. */
 type Runners = {
   readonly [Name in CommandName]: (
@@ -58,9 +63,9 @@ const runners: Runners = {
   delay: async (call, { environment, print }) =>
     (await import('./delay/command.ts')).runDelay(call, environment, print),
   plan: async (call, { print }) => (await import('./plan/command.ts')).runPlan(call, print),
-  relay: async (call, { environment, print, begin }) => {
+  relay: async (call, { environment, print, printExactly, begin }) => {
     if (call.flags.once) begin('relay: publishing what the outbox holds');
-    return (await import('./relay.ts')).runRelay(call, environment, print);
+    return (await import('./relay.ts')).runRelay(call, environment, print, printExactly);
   },
   completion: async (call) => (await import('./completion.ts')).runCompletion(call),
 };
@@ -129,6 +134,7 @@ export async function runCli(
       {
         ...progress,
         print: dialog.print,
+        printExactly: progress.print,
         args,
         environment: withProjectFlag(environment, flags.project),
       },
@@ -165,14 +171,16 @@ export async function main(
   const prompt =
     terminal && process.stdout.isTTY && process.stdin.isTTY ? promptOnTerminal : undefined;
   const note = (line: string) => void process.stderr.write(`${line}\n`);
-  const options = { terminal, overrides, note, prompt };
+  const members = {};
+  const onMembers = (added: object) => void Object.assign(members, added);
+  const options = { terminal, overrides, note, prompt, onMembers };
   const code = await runCli(args, process.env, console.log, options).catch((error: unknown) => {
     const [name = ''] = verbFirst(args);
     const failure = failureOf(error);
     // Only a usage error has line breaks of its own.
     const lines = failure.code === 'USAGE' ? failure.message.split('\n') : [failure.message];
     if (args.slice(0, args.indexOf('--') >>> 0).includes('--json'))
-      console.log(printable(JSON.stringify({ error: failure })));
+      console.log(printable(JSON.stringify({ error: failure, ...members })));
     else
       console.error(
         `pubsub-toolkit${definitionOf(name) ? ` ${name}` : ''}: ${lines.map(printable).join('\n')}`,

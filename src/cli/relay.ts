@@ -14,6 +14,7 @@ export async function runRelay(
   call: Invocation<'relay'>,
   environment: Environment,
   print: (line: string) => void,
+  printExactly: (line: string) => void,
 ): Promise<number> {
   const { once, json } = call.flags;
   const config = await commandConfig('relay', call, environment);
@@ -32,7 +33,8 @@ export async function runRelay(
     const background = await runBackground(report);
     await new Promise<void>((resolve) => {
       for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => resolve());
-      print(json ? JSON.stringify({ relay: 'running' }) : 'the relay is running');
+      // Scripts wait for this exact line.
+      printExactly(json ? JSON.stringify({ relay: 'running' }) : 'the relay is running');
     });
     await background.stop();
     return 0;

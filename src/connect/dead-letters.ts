@@ -9,6 +9,7 @@ import {
   selectionOf,
 } from '../shared/failures/dead-letters/filter.ts';
 import type { Toolkit } from './api.ts';
+import { warnIfUnknown } from './unknown-name.ts';
 
 const unavailable = (error: unknown) =>
   Promise.reject(new ToolkitError('STORE_UNAVAILABLE', textOf(error), error));
@@ -28,6 +29,7 @@ export function deadLetterCallsOf<Transaction>(
         'dead letters are not stored without a database: create a Firestore database and grant access to it, or use deadLetterTopic',
       );
     await checkDeadLetterProject(runtime, subscription, selection, purpose);
+    if (purpose === 'change') await warnIfUnknown(runtime, selection.query);
     return deadLetterCommands();
   };
   const changing = (name: 'retry' | 'discard') => async (idOrFilter: string | DeadLetterFilter) => {

@@ -1,5 +1,4 @@
 import { notWokenText } from '../runtime/admin/blocked-streams.ts';
-import { unknownConsumer, unknownNameText } from '../runtime/admin/known-names.ts';
 import type { RunningSubscription } from '../runtime/consume/subscription.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import { ToolkitError } from '../shared/core/errors.ts';
@@ -12,13 +11,10 @@ type Asked = {
 
 /** `streams.resumeAll`. @throws INVALID_SETTINGS, STORE_UNAVAILABLE */
 export async function resumeAll(
-  runtime: Pick<Runtime, 'bulkCommands' | 'log' | 'store' | 'registry'>,
+  { bulkCommands, log }: Pick<Runtime, 'bulkCommands' | 'log'>,
   { consumer, cause, own }: Asked,
 ): Promise<number> {
-  const { bulkCommands, log } = runtime;
   const plan = await bulkCommands.plan('resume', { consumer, cause });
-  const unknown = !own && plan.streams.length === 0 && (await unknownConsumer(runtime, consumer));
-  if (unknown) log.warn({ consumer }, unknownNameText(unknown));
   let firstFailure = '';
   const { changed, failed, held, pending, notWoken } = await bulkCommands.run(plan, {
     own,

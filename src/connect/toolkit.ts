@@ -32,6 +32,7 @@ import { resumeAll } from './resume-all.ts';
 import { retryPolicyOf } from './retry-option.ts';
 import { subscriptionCallsOf } from './subscriptions.ts';
 import { topicCallOf } from './topic.ts';
+import { warnIfUnknown } from './unknown-name.ts';
 
 /** @throws INVALID_SETTINGS */
 export const configOfOptions = (
@@ -249,8 +250,10 @@ function streamsOf<Transaction>(runtime: Runtime<Transaction>, warn: Warn): Tool
   const commandsOf = async (subscription: string) => {
     const { here, consumer } = await resolveSubscription(runtime, subscription);
     const sweep = here?.sweep;
+    const known = consumer ?? (await registeredConsumerOf(subscription));
+    if (known === undefined) await warnIfUnknown(runtime, { consumer: shortName(subscription) });
     return streamCommands(
-      consumer ?? (await registeredConsumerOf(subscription)) ?? shortName(subscription),
+      known ?? shortName(subscription),
       { options: here?.fifoOptions ?? {}, ...(sweep ? { sweep } : { bring: redeliver }) },
       here?.name ?? subscription,
       here?.startAt,
@@ -298,11 +301,7 @@ function streamsOf<Transaction>(runtime: Runtime<Transaction>, warn: Warn): Tool
         const known = named ?? (await registeredConsumerOf(subscription));
         const consumer = known ?? shortName(subscription);
         const count = await resumeAll(runtime, { consumer, cause, own });
-        if (count === 0 && known === undefined)
-          runtime.log.warn(
-            { subscription: consumer },
-            'no stream was resumed, and no subscription or consumer of this name is registered in this database; check the name',
-          );
+        if (count === 0 && known === undefined) await warnIfUnknown(runtime, { consumer });
         return count;
       });
     },

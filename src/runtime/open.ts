@@ -201,7 +201,11 @@ export const postgresOf = ({ url, schema }: PostgresAddress): Promise<Database<u
   postgresAt(url, { schema });
 
 /** @throws without the client package, credentials or a response */
-export async function isDataInFirestore(config: Config, probeSettings: Settings): Promise<boolean> {
+export async function isDataInFirestore(
+  config: Config,
+  probeSettings: Settings,
+  collections?: readonly string[],
+): Promise<boolean> {
   const address = databaseOf(config);
   if (!address.emulatorHost) {
     const { PubSub } = await loadClient('pubsub', () => import('@google-cloud/pubsub'));
@@ -209,7 +213,7 @@ export async function isDataInFirestore(config: Config, probeSettings: Settings)
     await probe(probeSettings, machine.clock, 'Firestore', checking);
   }
   const db = (await loadFirestore(false))(address);
-  const reading = hasToolkitData(db, config.settings.COLLECTION_PREFIX);
+  const reading = hasToolkitData(db, config.settings.COLLECTION_PREFIX, collections);
   return closingAfter(db, probe(probeSettings, machine.clock, 'Firestore', reading));
 }
 

@@ -791,7 +791,7 @@ Exit code 0: done, or a preview; 1: records were left, for example to a running 
           'deletes the stored messages, cursors, dedup records and registrations of a consumer',
         operands: '<name>',
         flags: consumerFlags,
-        notes: `Without --force, the name may also be that of the consumer's subscription. It refuses while a subscription of the consumer exists, or if a worker was seen in the last 15 minutes. It stops if the consumer stores something while it runs. It is safe to repeat and to interrupt. ${reached(...database)}
+        notes: `Without --yes, the name may also be that of the consumer's subscription. It refuses while a subscription of the consumer exists, or if a worker was seen in the last 15 minutes. It stops if the consumer stores something while it runs. It is safe to repeat and to interrupt. ${reached(...database)}
 Exit code 0: done, or a preview; 1: it refused, or records were left; 2: it could not run.`,
         examples: [
           ['pubsub-toolkit consumer remove crm --yes', 'after its subscription was deleted'],

@@ -30,7 +30,8 @@ export function withStoredData<T>(
   run: (runtime: OpenRuntime) => Promise<T>,
 ): Promise<T> {
   return withRuntime(config, async (runtime) => {
-    const unknown = await unknownNameOf(runtime, call);
+    // The check is only advice, so a missing index must not stop the command.
+    const unknown = await unknownNameOf(runtime, call).catch(() => undefined);
     if (unknown) call.operator?.warnOfUnknown(unknown, unknownNameText(unknown));
     const result = await run(runtime);
     const isEmpty = async () =>

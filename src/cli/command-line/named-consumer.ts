@@ -1,7 +1,7 @@
+import { knownConsumers } from '../../runtime/admin/known-names.ts';
 import type { Config } from '../../runtime/config/config.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
 import { quoted } from '../../shared/core/quoted.ts';
-import { consumersIn } from '../../shared/operations/diagnosis/read-consumers.ts';
 import { consumersNamed, consumersOfSubscription } from './decide-consumer.ts';
 import { UsageError } from './failure.ts';
 import { withRuntime } from './with-runtime.ts';
@@ -21,8 +21,7 @@ function onlyConsumer(given: string, found: readonly string[]): string {
 export async function resolveConsumer(runtime: OpenRuntime, given: string): Promise<string> {
   const { subscriptions } = await runtime.registry();
   if (consumersNamed(given, subscriptions).includes(given)) return given;
-  const stored = await consumersIn((await runtime.store()).inspect.begin());
-  return onlyConsumer(given, consumersNamed(given, subscriptions, [...stored]));
+  return onlyConsumer(given, consumersNamed(given, subscriptions, await knownConsumers(runtime)));
 }
 
 async function resolveSubscription(runtime: OpenRuntime, given: string): Promise<string> {

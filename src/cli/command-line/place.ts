@@ -1,9 +1,15 @@
 import type { Config } from '../../runtime/config/config.ts';
-import { publicUrlOf } from '../../runtime/config/decide-database.ts';
+import { type PostgresAddress, publicUrlOf } from '../../runtime/config/decide-database.ts';
+import { type Environment, trimAndUnquote } from '../../shared/core/options.ts';
 import { printable } from './printable.ts';
 
+type Located = Pick<Config, 'projectId' | 'postgres'> & {
+  readonly settings: Pick<Config['settings'], 'FIRESTORE_DATABASE' | 'COLLECTION_PREFIX'>;
+  readonly emulators: Pick<Config['emulators'], 'pubsub' | 'firestore'>;
+};
+
 /** The project and database that a command looks at. It holds no password. */
-export function whereOf({ projectId, settings, postgres, emulators }: Config) {
+export function whereOf({ projectId, settings, postgres, emulators }: Located) {
   const database = postgres
     ? {
         kind: 'Postgres',
@@ -19,6 +25,21 @@ export function whereOf({ projectId, settings, postgres, emulators }: Config) {
 }
 
 export type Where = ReturnType<typeof whereOf>;
+
+/** `whereOf` for a command that has no runtime, or could not open its database. */
+export const whereIn = (environment: Environment, postgres: PostgresAddress | undefined): Where =>
+  whereOf({
+    projectId: trimAndUnquote(environment.GOOGLE_CLOUD_PROJECT),
+    postgres,
+    settings: {
+      FIRESTORE_DATABASE: trimAndUnquote(environment.FIRESTORE_DATABASE) || '(default)',
+      COLLECTION_PREFIX: trimAndUnquote(environment.COLLECTION_PREFIX),
+    },
+    emulators: {
+      pubsub: environment.PUBSUB_EMULATOR_HOST,
+      firestore: environment.FIRESTORE_EMULATOR_HOST,
+    },
+  });
 
 export function placeLine({
   project,

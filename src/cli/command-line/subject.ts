@@ -1,7 +1,7 @@
 import { knowsDeadLetterTopic } from '../../runtime/admin/dead-letter-topics.ts';
 import { removalPartsOf } from '../../runtime/admin/erase.ts';
-import { hasOutboxEntries, knowsStream } from '../../runtime/admin/known-names.ts';
-import type { OpenRuntime } from '../../runtime/open.ts';
+import { knowsStream } from '../../runtime/admin/known-names.ts';
+import { isDataInFirestore, type OpenRuntime } from '../../runtime/open.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { selectionOf } from '../../shared/failures/dead-letters/filter.ts';
 import { findGroup } from '../../shared/failures/dead-letters/groups.ts';
@@ -18,6 +18,8 @@ const preview = { isPreview: true };
 /** Whether a database has what a call would change. It only reads. */
 export async function hasSubject(runtime: OpenRuntime, call: DatabaseCall): Promise<boolean> {
   const [operand = ''] = call.operands;
+  const hasAny = (...collections: string[]) =>
+    isDataInFirestore(runtime.config, runtime.config.settings, collections);
   switch (call.name) {
     case 'subscriptions':
       return isRegistered(runtime, operand);
@@ -32,8 +34,9 @@ export async function hasSubject(runtime: OpenRuntime, call: DatabaseCall): Prom
       return call.verb === 'import'
         ? knowsDeadLetterTopic(runtime, call.flags.subscription)
         : hasDeadLetters(runtime, call);
+    // An outbox is usually empty, so the traces of earlier messages count too.
     case 'relay':
-      return hasOutboxEntries(runtime);
+      return hasAny('ptk-outbox', 'ptk-streams', 'ptk-delays');
     case 'redrive': {
       const { CONSUMER } = runtime.config.settings;
       return CONSUMER
@@ -43,9 +46,7 @@ export async function hasSubject(runtime: OpenRuntime, call: DatabaseCall): Prom
     case 'fifo':
       return hasStreams(runtime, call);
     case 'delay':
-      return operand
-        ? !(await unknownNameOf(runtime, call))
-        : (await (await runtime.store()).inspect.begin().pendingDelays(1)).rows.length > 0;
+      return operand ? !(await unknownNameOf(runtime, call)) : hasAny('ptk-delays');
     default:
       return false;
   }

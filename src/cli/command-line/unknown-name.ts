@@ -4,13 +4,11 @@ import {
   maxListed,
   type UnknownName,
   unknownConsumer,
+  unknownInFilter,
 } from '../../runtime/admin/known-names.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
-import { shortName } from '../../shared/core/names.ts';
-import { selectionOf } from '../../shared/failures/dead-letters/filter.ts';
 import { consumersNamed } from './decide-consumer.ts';
 import type { DatabaseCall } from './decide-fallback.ts';
-import type { Invocation } from './invocation.ts';
 
 type Finding = Promise<UnknownName | undefined>;
 
@@ -18,23 +16,26 @@ type Finding = Promise<UnknownName | undefined>;
 export async function unknownNameOf(runtime: OpenRuntime, call: DatabaseCall): Finding {
   const [operand] = call.operands;
   const { CONSUMER } = runtime.config.settings;
+  const ifUnknown = async (consumer: string | undefined) =>
+    consumer ? unknownConsumer(runtime, consumer) : undefined;
   switch (call.name) {
     case 'consumer':
-      return call.flags.force
-        ? unknownConsumer(runtime, operand ?? '')
-        : unknownOwner(runtime, operand);
+      return call.flags.yes ? ifUnknown(operand) : unknownOwner(runtime, operand);
     case 'message':
-      return unknownOwner(runtime, call.flags.consumer && CONSUMER);
+      return ifUnknown(call.flags.consumer && CONSUMER);
     case 'fifo': {
-      if (call.verb === 'blocked') return unknownOwner(runtime, call.flags.consumer && CONSUMER);
-      if (!operand) return unknownOwner(runtime, CONSUMER);
+      if (call.verb === 'blocked') return ifUnknown(call.flags.consumer && CONSUMER);
+      if (!operand) return ifUnknown(CONSUMER);
       const stream = await unknownStream(runtime, operand);
-      return stream && ((await unknownOwner(runtime, CONSUMER)) ?? stream);
+      return stream && ((await ifUnknown(CONSUMER)) ?? stream);
     }
     case 'delay':
       return operand ? unknownDelay(runtime, operand) : undefined;
-    case 'dead-letters':
-      return call.verb === 'import' ? undefined : unknownInFilter(runtime, call);
+    case 'dead-letters': {
+      if (call.verb === 'import') return undefined;
+      const { subscription, consumer } = call.flags;
+      return (await unknownInFilter(runtime, { subscription })) ?? unknownOwner(runtime, consumer);
+    }
     default:
       return undefined;
   }
@@ -65,20 +66,4 @@ async function unknownDelay(runtime: OpenRuntime, name: string): Finding {
   if (await queries.delayById(name)) return undefined;
   const { rows } = await queries.pendingDelays(maxListed + 1);
   return { kind: 'delay id', name, known: rows.flatMap(({ id }) => id ?? []) };
-}
-
-async function unknownInFilter(
-  runtime: OpenRuntime,
-  { flags: { subscription, consumer } }: Invocation<'dead-letters'>,
-): Finding {
-  if (!subscription && !consumer) return undefined;
-  // Dead letters outlive the registrations of their workers.
-  const { query } = selectionOf('dead-letters', { subscription, consumer, state: 'dead' });
-  const { rows } = await (await runtime.store()).inspect.begin().deadLetters(query, 1);
-  if (rows.length > 0) return undefined;
-  const { subscriptions } = await runtime.registry();
-  const known = [...new Set(subscriptions.map((one) => one.name || one.consumer))];
-  if (subscription && !known.includes(shortName(subscription)))
-    return { kind: 'subscription', name: subscription, known };
-  return unknownOwner(runtime, consumer);
 }

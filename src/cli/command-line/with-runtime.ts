@@ -1,12 +1,13 @@
 import { choosePostgres, withRegisteredProject } from '../../runtime/choose-database.ts';
 import { type Config, configOf } from '../../runtime/config/config.ts';
+import { decideDatabase } from '../../runtime/config/decide-database.ts';
 import type { Program } from '../../runtime/config/settings.ts';
 import { type OpenRuntime, openRuntime } from '../../runtime/open.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import { databaseFlagsOf } from './database-flags.ts';
 import { type DatabaseCall, needsSubject } from './decide-fallback.ts';
 import { stderrLog } from './log.ts';
-import { whereOf } from './place.ts';
+import { whereIn, whereOf } from './place.ts';
 
 /** Warnings go to standard error, beside the command's own output. */
 export const commandLog = (projectId?: string) => stderrLog('warn', projectId);
@@ -39,7 +40,11 @@ export async function commandConfig(
     databaseFlagsOf(flags),
     commandLog(),
     mayFallBack,
-  );
+  ).catch((error: unknown) => {
+    const tried = decideDatabase(environment, databaseFlagsOf(flags));
+    if (tried.database === 'postgres') call.operator?.announce(whereIn(environment, tried.address));
+    throw error;
+  });
   const config = configOf(
     program,
     await withRegisteredProject(environment, postgres, commandLog()),

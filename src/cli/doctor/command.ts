@@ -76,6 +76,9 @@ export async function runDoctor(
   const sound = soundSettings(
     await withRegisteredProject(environment, postgres?.address, commandLog()),
   );
+  const config = configOf('doctor', sound.environment, { postgres: postgres?.address });
+  const place = whereOf(config);
+  operator?.announce(place);
   const facts = await gatherFacts({
     sound,
     scope,
@@ -95,9 +98,6 @@ export async function runDoctor(
   const diagnosis = locatedResult(diagnose(facts), location);
   const outcome = { ...diagnosis, checked: checkedIn(facts, diagnosis.findings) };
   const judged = hasFoundNothing(facts) ? { ...outcome, checked: [] } : outcome;
-  const config = configOf('doctor', sound.environment, { postgres: postgres?.address });
-  const place = whereOf(config);
-  operator?.announce(place);
   const lines = () => [
     placeLine(place),
     ...problemLines(outcome),

@@ -16,6 +16,7 @@ import { UsageError } from '../command-line/failure.ts';
 import { readIndexFile } from '../command-line/index-file.ts';
 import type { Invocation } from '../command-line/invocation.ts';
 import { ownPackage } from '../command-line/package-folder.ts';
+import { whereIn } from '../command-line/place.ts';
 import { printable } from '../command-line/printable.ts';
 import { applyIndexFile } from './apply.ts';
 import { isTransient } from './decide.ts';
@@ -45,11 +46,7 @@ export async function migrateFirestore(
     );
 
   checkTarget(target);
-  operator?.announce({
-    project: projectId,
-    database: { kind: 'Firestore', name: database, prefix },
-    isEmulator: Boolean(emulator),
-  });
+  operator?.announce(whereIn(environment, undefined));
   const report = (line: string) => (flags.json ? undefined : print(printable(line)));
   report(
     `project ${projectId}${emulator ? ' (emulator)' : ''}, Firestore database ${database}${prefix && `, collection prefix ${prefix}`}`,

@@ -1,4 +1,4 @@
-import { postgresAddressOf, publicUrlOf, schemaOf } from '../../runtime/config/decide-database.ts';
+import { postgresAddressOf, schemaOf } from '../../runtime/config/decide-database.ts';
 import { postgresOf } from '../../runtime/open.ts';
 import { migrationScript } from '../../shared/backends/postgres/migrations/migration-sql.ts';
 import { latestVersion } from '../../shared/backends/postgres/migrations/migrations.ts';
@@ -6,6 +6,7 @@ import type { Environment } from '../../shared/core/options.ts';
 import { system } from '../../shared/core/time.ts';
 import { databaseFlagsOf } from '../command-line/database-flags.ts';
 import type { Invocation } from '../command-line/invocation.ts';
+import { whereIn } from '../command-line/place.ts';
 import { commandLog } from '../command-line/with-runtime.ts';
 
 /** Brings the toolkit's schema to the version of this package, or prints the SQL that does. */
@@ -32,11 +33,7 @@ export async function migratePostgres(
     databaseFlags,
     'migrate without --firestore, --database-url or --print',
   );
-  operator?.announce({
-    project: environment.GOOGLE_CLOUD_PROJECT ?? '',
-    database: { kind: 'Postgres', name: publicUrlOf(address.url) ?? 'DATABASE_URL', schema },
-    isEmulator: Boolean(environment.PUBSUB_EMULATOR_HOST),
-  });
+  operator?.announce(whereIn(environment, address));
   const store = (await postgresOf(address)).openStore({ system, log: commandLog() });
   try {
     const before = (await store.inspect.health?.())?.version;

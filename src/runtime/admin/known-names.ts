@@ -1,5 +1,6 @@
 import type { ConsumerStream } from '../../shared/backends/store/inspection.ts';
 import { invalid } from '../../shared/core/errors.ts';
+import { shortName } from '../../shared/core/names.ts';
 import { quoted } from '../../shared/core/quoted.ts';
 import { searchConsumers } from '../../shared/operations/diagnosis/read-consumers.ts';
 import type { RuntimeContext } from '../context/context.ts';
@@ -24,7 +25,7 @@ export function unknownNameText({ kind, name, known }: UnknownName): string {
 }
 
 /** The consumers that are registered or have stored records, sorted. */
-async function knownConsumers({ store, registry }: Parts): Promise<string[]> {
+export async function knownConsumers({ store, registry }: Parts): Promise<string[]> {
   const queries = (await store()).inspect.begin();
   const [{ subscriptions }, stored, retries, letters] = await Promise.all([
     registry(),
@@ -41,11 +42,35 @@ export async function unknownConsumer(
   parts: Parts,
   name: string,
 ): Promise<UnknownName | undefined> {
+  if ((await parts.registry()).subscriptions.some(({ consumer }) => consumer === name))
+    return undefined;
   const known = await knownConsumers(parts);
   return known.includes(name) ? undefined : { kind: 'consumer', name, known };
 }
 
-export async function hasOutboxEntries({ store }: Parts): Promise<boolean> {
+/** @returns `undefined` if the database knows the names in a filter for dead letters */
+export async function unknownInFilter(
+  parts: Parts,
+  {
+    subscription,
+    consumer,
+  }: { readonly [Name in 'subscription' | 'consumer']?: string | undefined },
+): Promise<UnknownName | undefined> {
+  if (subscription) {
+    const name = shortName(subscription);
+    const { subscriptions } = await parts.registry();
+    const known = [...new Set(subscriptions.map((one) => one.name || one.consumer))];
+    // Dead letters outlive the registrations of their workers.
+    const queries = (await parts.store()).inspect.begin();
+    const isKnown =
+      known.includes(name) ||
+      (await queries.deadLetters({ state: 'dead', subscription: name }, 1)).rows.length > 0;
+    if (!isKnown) return { kind: 'subscription', name: subscription, known };
+  }
+  return consumer ? unknownConsumer(parts, consumer) : undefined;
+}
+
+async function hasOutboxEntries({ store }: Parts): Promise<boolean> {
   const queries = (await store()).inspect.begin();
   return (await queries.dueEntries(queries.nowMs() + outboxHorizonMs, 1)).rows.length > 0;
 }

@@ -120,7 +120,8 @@ test('console starts without a reachable database, and pages report the outage w
       ? { DATABASE_URL: `postgres://127.0.0.1:${network.port}/shop` }
       : { FIRESTORE_EMULATOR_HOST: `127.0.0.1:${network.port}` },
   );
-  const { console: told } = JSON.parse(line);
+  const { console: told, place } = JSON.parse(line);
+  expect(place.database.kind).toBe(onPostgres ? 'Postgres' : 'Firestore');
   expect(told).toEqual({ url: expect.any(String), access: 'read' });
   const response = await fetch(told.url);
   expect([response.status, await response.text()]).toEqual([

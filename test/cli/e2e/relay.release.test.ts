@@ -102,6 +102,7 @@ describe('pubsub-toolkit relay', () => {
     await leave('s1', 'orders', 'c');
     await vi.waitFor(() => expect(received).toContain('3 c'), hangMs);
     await vi.waitFor(() => expect(lines).toHaveLength(3), hangMs);
+    expect(lines).toContain('{"relay":"running"}');
     child.kill('SIGTERM');
     expect([await exitOf(child), errors]).toEqual([0, [expect.stringMatching(onlyPlace)]]);
     expect(

@@ -3,7 +3,7 @@
 import { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { commands, definitionOf } from '../../../src/cli/command-line/definitions.ts';
+import { commands, definitionOf, shownNameOf } from '../../../src/cli/command-line/definitions.ts';
 import { runCli } from '../../../src/cli/program.ts';
 import { connect } from '../../../src/connect/connect.ts';
 import { consoleHandler } from '../../../src/console/console.ts';
@@ -11,12 +11,27 @@ import { type Emulator, startEmulator } from '../../../src/emulator/server.ts';
 import { deadLetter, retry } from '../../../src/entry/index.ts';
 import { pubsubSettings } from '../../../src/shared/backends/google/broker.ts';
 import { textOf } from '../../../src/shared/core/errors.ts';
+import { retryCauseOf } from '../../../src/shared/operations/diagnosis/decide-retry-groups.ts';
+import type { MessageHistory } from '../../../src/shared/operations/diagnosis/read-message.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { longProbe } from '../../support/data/long-probe.ts';
 import { newProjectId } from '../../support/data/unique-names.ts';
+import {
+  databaseEnvironment,
+  databaseOptions,
+  onFirestore,
+  onPostgres,
+} from '../../support/databases/database-under-test.ts';
+import {
+  migrateSchemaOf,
+  rowVersionsOf,
+  schemaOf,
+  testPool,
+} from '../../support/databases/postgres-schemas.ts';
 import { openNetwork } from '../../support/servers/network.ts';
 import { queueOf } from '../../support/setups/connected.ts';
 import { serve } from '../../support/setups/running-console.ts';
+import { useInterruptions } from '../support/interruption.ts';
 
 type Row = {
   /** A mistake replaces the name in angle brackets. */
@@ -31,11 +46,25 @@ type Row = {
   readonly asks?: RegExp;
   /** The command stores its request even for an unknown name. */
   readonly storesAhead?: true;
+  /** The output while Postgres is down, if it is not the usual error. */
+  readonly down?: RegExp;
+  /** A command that reads, and what it prints only after the change. */
+  readonly effect?: readonly [line: string, output: RegExp];
+  /** A second run would have to wait for a lease, so the interruption loses only one response. */
+  readonly takesLease?: true;
+  /** The command finds nothing to write. */
+  readonly isIdle?: true;
+  /** The command is interrupted on a database that was never set up. */
+  readonly setsUp?: true;
 };
 
 const refused = /failed: .*holds no toolkit records/;
 const ofSubscription = { typo: /knows .*billing/, foreign: /failed: .*is not consumed/ };
-const ofStream = { empty: /known streams: none/, typo: /known streams: blocked, done/ };
+const ofStream = {
+  takesLease: true as const,
+  empty: /known streams: none/,
+  typo: /known streams: blocked, done/,
+};
 const ofConsumer = { empty: /known consumers: none/, typo: /known consumers: .*billing/ };
 const ofDelay = { empty: /known delay ids: none/, typo: /known delay ids: later/ };
 const ofLetters = {
@@ -43,7 +72,10 @@ const ofLetters = {
   typo: /known subscriptions: .*billing/,
   foreign: /failed: .*would select/,
   again: /No dead letter matches/,
+  effect: ['dead-letters list', /0 dead letters/] as const,
 };
+const unblocked = ['streams blocked', /no stream is blocked/] as const;
+const skipped = ['streams status blocked', /number 1 .* 1 skipped/] as const;
 const notFound = /failed: .*(NOT_FOUND|does not exist)/;
 
 const rows: readonly Row[] = [
@@ -66,12 +98,14 @@ const rows: readonly Row[] = [
     empty: /Imported 0/,
     typo: notFound,
     again: /Imported 0/,
+    effect: ['dead-letters list', /conflict/],
   },
   {
     line: 'subscriptions pause <billing>',
     ...ofSubscription,
     empty: /stored for workers that start/,
     again: /paused already/,
+    effect: ['status', /^billing .*paused/m],
     storesAhead: true,
   },
   {
@@ -79,6 +113,7 @@ const rows: readonly Row[] = [
     ...ofSubscription,
     empty: /known subscriptions: none/,
     again: /was not paused/,
+    effect: ['status', /^audit (?!.*paused)/m],
   },
   {
     line: 'subscriptions skip-lost <billing>',
@@ -98,12 +133,14 @@ const rows: readonly Row[] = [
     empty: refused,
     typo: /holds no body/,
     again: /holds no body/,
+    effect: ['erase --key dead', /holds no body/],
     asks: /dead letters: 1/,
   },
   {
     line: 'consumer remove <billing> --force',
     ...ofConsumer,
     again: /holds nothing/,
+    effect: ['consumer remove billing', /holds nothing/],
     asks: /cursors: 2/,
   },
   { line: 'dead-letters retry --subscription <billing>', ...ofLetters },
@@ -112,53 +149,102 @@ const rows: readonly Row[] = [
     ...ofLetters,
     asks: /discard 1 dead letter/,
   },
-  { line: 'message <retrying> --retry', empty: /refused/, typo: /refused/, again: /requested/ },
-  { line: 'fifo resume <blocked>', ...ofStream, again: /exit 0/ },
-  { line: 'fifo resume --all --consumer <billing>', ...ofConsumer, again: /No blocked stream/ },
-  { line: 'fifo skip <blocked> --number 1', ...ofStream, again: /refused/, asks: /skip 1 message/ },
   {
-    line: 'fifo skip --all --consumer <billing>',
+    line: 'message <retrying> --retry',
+    empty: /refused/,
+    typo: /refused/,
+    again: /requested/,
+    down: /refused: No consumer/,
+  },
+  {
+    line: 'message --retry --cause CAUSE --consumer <billing>',
+    ...ofConsumer,
+    again: /No retrying message|of 1 message/,
+    down: /No retrying message/,
+  },
+  { line: 'streams resume <blocked>', ...ofStream, again: /exit 0/, effect: unblocked },
+  {
+    line: 'streams resume --all --consumer <billing>',
+    ...ofConsumer,
+    again: /No blocked stream/,
+    takesLease: true,
+    effect: unblocked,
+  },
+  {
+    line: 'streams skip <blocked> --number 1',
+    ...ofStream,
+    again: /refused/,
+    asks: /skip 1 message/,
+    effect: skipped,
+  },
+  {
+    line: 'streams skip --all --consumer <billing>',
     ...ofConsumer,
     again: /No blocked stream/,
     asks: /message of 1 stream/,
+    takesLease: true,
+    effect: skipped,
   },
   {
-    line: 'fifo reset <done> --to 5',
+    line: 'streams reset <done> --to 5',
     ...ofStream,
     again: /sequence number 5/,
     asks: /past sequence number 5/,
+    effect: ['streams status done', /Position: sequence number 5/],
   },
   {
-    line: 'fifo replay <done> --from 1',
+    line: 'streams replay <done> --from 1',
     ...ofStream,
     again: /before the first message/,
     asks: /rewind 1 stream/,
+    effect: ['streams status done', /before the first message/],
   },
   {
     line: 'delay cancel <later>',
     ...ofDelay,
     again: /cancelled/,
     asks: /cancel 1 delayed/,
+    effect: ['delay get later', /cancelled/],
     storesAhead: true,
   },
-  { line: 'delay reschedule <later> --at PT2H', ...ofDelay, again: /exit 0/ },
-  { line: 'delay repair', empty: /no service is registered/, again: /0 tasks recreated/ },
-  { line: 'relay --once', empty: /published 0/, again: /published 0/ },
+  {
+    line: 'delay reschedule <later> --at PT2H',
+    ...ofDelay,
+    again: /exit 0/,
+    effect: ['delay get later --json', /"generation":[2-9]/],
+  },
+  {
+    line: 'delay repair',
+    empty: onPostgres ? /0 tasks recreated/ : /no service is registered/,
+    again: /0 tasks recreated/,
+    isIdle: true,
+  },
+  { line: 'relay --once', empty: /published 0/, again: /published 0/, takesLease: true },
+  onPostgres
+    ? { line: 'migrate', empty: /up to date/, again: /up to date/, setsUp: true }
+    : {
+        line: 'migrate --firestore',
+        empty: /was updated/,
+        again: /up to date/,
+        down: /Firestore database/,
+        setsUp: true,
+      },
 ];
 
 /** These commands change no record of a service, or serve requests. */
 const others = [
-  ...['doctor', 'status', 'migrate', 'dev', 'emulator', 'console', 'demo', 'plan', 'completion'],
+  ...['doctor', 'status', 'dev', 'emulator', 'console', 'demo', 'plan', 'completion'],
   ...[
     'dead-letters groups',
     'dead-letters list',
     'dead-letters show',
-    'fifo blocked',
-    'fifo status',
+    'streams blocked',
+    'streams status',
   ],
   ...['delay status', 'delay list', 'delay get', 'delay plan'],
 ];
 
+const interrupted = useInterruptions();
 let emulator: Emulator;
 let down: { DATABASE_URL: string };
 const closers: (() => unknown)[] = [];
@@ -183,6 +269,7 @@ async function stoppedService() {
     log: silentLog,
     relay: false,
     queues: [queueOf(projectId)],
+    ...databaseOptions(projectId),
   });
   for (const name of ['billing', 'audit', 'letters']) {
     await ptk.pubsub.createTopic(name);
@@ -206,12 +293,23 @@ async function stoppedService() {
   await ptk.publish('billing', { id: 'later', text: 'later', delayMs: 3_600_000 });
   await ptk.settled();
   await ptk.subscriptions.pause('audit');
-  await ptk.firestore.runTransaction((transaction) =>
-    ptk.publish('audit', { key: 'pending', text: 'pending' }, { transaction }),
-  );
-  await ptk.firestore.doc('other-ptk-dedup/a').set({});
+  const leave = (transaction: unknown) =>
+    ptk.publish(
+      'audit',
+      { key: 'pending', text: 'pending' },
+      { transaction: transaction as never },
+    );
+  if (onPostgres) {
+    const client = await testPool().connect();
+    await client.query('begin');
+    await leave(client);
+    await client.query('commit');
+    client.release();
+  } else await ptk.firestore.runTransaction(leave);
   await ptk.close();
   const db = new Firestore({ projectId, host: emulator.firestore.address, ssl: false });
+  await db.doc('other-ptk-dedup/a').set({});
+  if (onPostgres) await migrateSchemaOf(`${projectId}-empty`);
   const publisher = new PubSub(pubsubSettings(projectId, emulator.pubsub.address));
   closers.push(
     () => db.terminate(),
@@ -219,6 +317,9 @@ async function stoppedService() {
   );
   return {
     projectId,
+    /** The variables of a database that no service has used. */
+    unused: (name: string) =>
+      onPostgres ? databaseEnvironment(`${projectId}-${name}`) : { COLLECTION_PREFIX: `${name}-` },
     addLetter: () =>
       publisher.topic('letters').publishMessage({
         data: Buffer.from('x'),
@@ -228,16 +329,18 @@ async function stoppedService() {
           'ptk-dead-consumer': 'billing',
         },
       }),
-    /** The version of every document, apart from the probes of write access. */
+    /** The version of every record, apart from the probes of write access. */
     async versions() {
       const lists = await Promise.all(
         (await db.listCollections()).map((one) => one.select().get()),
       );
-      return lists.flatMap(({ docs }) =>
-        docs
-          .filter(({ id }) => !id.startsWith('ptk-check~'))
-          .map((one) => `${one.ref.path} ${one.updateTime.valueOf()}`),
+      const documents = lists.flatMap(({ docs }) =>
+        docs.map((one) => `${one.ref.path} ${one.updateTime.valueOf()}`),
       );
+      const schemas = onPostgres ? [projectId, `${projectId}-empty`] : [];
+      return [documents, ...(await Promise.all(schemas.map(rowVersionsOf)))]
+        .flat()
+        .filter((line) => !line.includes('ptk-check~'));
     },
     /** With an answer, the command runs as in a terminal. Returns all output and the outcome. */
     async run(line: string, variables = {}, answer?: string) {
@@ -251,6 +354,7 @@ async function stoppedService() {
         ...emulator.env,
         ...longProbe,
         GOOGLE_CLOUD_PROJECT: 'unused',
+        ...databaseEnvironment(projectId),
         ...variables,
       };
       const end = await runCli(args, environment, note, { note, prompt }).then(
@@ -262,11 +366,22 @@ async function stoppedService() {
   };
 }
 
+async function withCause(line: string, run: (line: string) => Promise<string>): Promise<string> {
+  if (!line.includes('CAUSE')) return line;
+  const [, json = ''] = (await run('message retrying --json')).split('\n');
+  const causes = JSON.parse(json).message.lives.flatMap(
+    ({ diagnosis }: MessageHistory) => retryCauseOf(diagnosis) ?? [],
+  );
+  return line.replace('CAUSE', causes[0]);
+}
+
 test('every command has a row, or is listed as changing no records', () => {
-  const names = Object.keys(commands).flatMap((name) => {
-    const { verbs, needsVerb } = definitionOf(name) ?? {};
-    return needsVerb ? Object.keys(verbs ?? {}).map((verb) => `${name} ${verb}`) : name;
-  });
+  const names = Object.keys(commands)
+    .map(shownNameOf)
+    .flatMap((name) => {
+      const { verbs, needsVerb } = definitionOf(name) ?? {};
+      return needsVerb ? Object.keys(verbs ?? {}).map((verb) => `${name} ${verb}`) : name;
+    });
   const withoutRow = names.filter(
     (name) => !rows.some(({ line }) => `${line} `.startsWith(`${name} `)),
   );
@@ -275,8 +390,9 @@ test('every command has a row, or is listed as changing no records', () => {
 
 describe.concurrent('a command survives mistakes, an interruption and a second run', () => {
   test.for(rows)('$line', async (row, { expect }) => {
-    const { projectId, run, versions, addLetter } = await stoppedService();
-    const script = row.asks ? `${row.line} --yes` : row.line;
+    const { projectId, run, versions, addLetter, unused } = await stoppedService();
+    const line = await withCause(row.line, run);
+    const script = row.asks ? `${line} --yes` : line;
     const expectOutput = async (
       what: string,
       output: RegExp,
@@ -290,15 +406,17 @@ describe.concurrent('a command survives mistakes, an interruption and a second r
       return text;
     };
     const { storesAhead = false } = row;
-    const onEmpty = await expectOutput('wrong database', row.empty, storesAhead, script, {
-      COLLECTION_PREFIX: 'empty-',
-    });
-    expect
-      .soft(onEmpty.split('\n')[0])
-      .toBe(`project ${projectId} (emulator), Firestore database (default), prefix empty-`);
+    const onEmpty = await expectOutput(
+      'wrong database',
+      row.empty,
+      storesAhead,
+      script,
+      unused('empty'),
+    );
+    expect.soft(onEmpty).toMatch(new RegExp(`^project ${projectId} .* database .*empty-?\n`));
     await expectOutput(
       'Postgres is down',
-      /cannot be reached|refused: No consumer/,
+      row.down ?? /Postgres database .*\nfailed: .*cannot be reached/,
       false,
       script,
       { ...down, COLLECTION_PREFIX: 'other-' },
@@ -314,41 +432,71 @@ describe.concurrent('a command survives mistakes, an interruption and a second r
     }
     await addLetter();
     if (row.asks) {
-      const declined = await expectOutput('declined', row.asks, false, row.line, {}, '');
+      const declined = await expectOutput('declined', row.asks, false, line, {}, '');
       expect.soft(declined).toMatch(/Continue.*\nNothing was changed.\nexit 1$/);
     }
-    // The response to the first write is lost.
-    const endFault = emulator.faults.add({
-      kind: 'answer-lost',
-      rpc: 'Firestore.Commit',
-      resource: `${projectId}/`,
-      times: 1,
-    });
-    const first = await run(`${row.line} --json`, {}, 'y').finally(endFault);
-    expect.soft(first).toContain(`"place":{"project":"${projectId}"`);
-    expect.soft(first).toMatch(/exit 0$/);
-    expect.soft(first).not.toContain('does not know');
-    expect.soft(first.includes('Continue?')).toBe(row.asks !== undefined);
-    expect.soft(await run(script, {}, 'n'), 'second run').toMatch(row.again);
+    const expectEffect = async (what: string, isExpected: boolean) => {
+      if (!row.effect) return;
+      const text = await run(row.effect[0]);
+      expect.soft(row.effect[1].test(text), `${what}: ${text}`).toBe(isExpected);
+    };
+    await expectEffect('before the command', false);
+    const variables = row.setsUp && unused('new');
+    const { output, hasWritten } = await interrupted(
+      onPostgres ? schemaOf(projectId) : `${projectId}/`,
+      row.takesLease === true,
+      () => run(line, variables, 'y'),
+    );
+    expect.soft(hasWritten, output).toBe(!row.isIdle);
+    expect.soft(output).not.toContain('does not know');
+    expect.soft(output.includes('Continue?')).toBe(row.asks !== undefined);
+    if (output.endsWith('exit 0')) await expectEffect('a claimed success', true);
+    // With --yes, a terminal's answer is not needed.
+    expect
+      .soft(await run(`${script} --json`, variables, 'n'), 'after the interruption')
+      .toContain(`"place":{"project":"${projectId}"`);
+    await expectEffect('after the interruption', true);
+    expect.soft(await run(script, variables), 'second run').toMatch(row.again);
+    await expectEffect('second run', true);
   });
 });
 
-test('while Postgres is down, commands and the console change only what Firestore knows', async () => {
-  const { projectId, run } = await stoppedService();
-  for (const line of ['fifo resume blocked', 'delay repair', 'delay cancel later', 'relay --once'])
-    expect.soft(await run(line, down)).toMatch(/exit 0$/);
-  const environment = { ...emulator.env, ...longProbe, ...down, GOOGLE_CLOUD_PROJECT: projectId };
-  const url = await serve(consoleHandler({ environment, log: silentLog }));
-  const post = async (form: string) =>
-    (
-      await fetch(url, {
-        method: 'POST',
-        headers: { 'sec-fetch-site': 'same-origin' },
-        body: new URLSearchParams(form),
-      })
-    ).text();
-  const refusal = 'Firestore does not know this name';
-  expect(await post('action=letters.import&subscription=letters')).toContain(refusal);
-  expect(await post('action=fifo.reset&consumer=billing&stream=other')).toContain(refusal);
-  expect(await post('action=fifo.reset&consumer=billing&stream=done')).not.toContain(refusal);
+test('code lists the known names for a mistyped name', async () => {
+  const { projectId } = await stoppedService();
+  const warnings: string[] = [];
+  const log = { ...silentLog, warn: (_: object, text: string) => void warnings.push(text) };
+  const ptk = await connect({ projectId, emulator, log, ...databaseOptions(projectId) });
+  closers.push(() => ptk.close());
+  expect(await ptk.streams.resumeAll('biling')).toBe(0);
+  expect(await ptk.streams.resume('biling', 'blocked')).toMatchObject({ kind: 'refused' });
+  expect(await ptk.deadLetters.discard({ subscription: 'biling' })).toBe(0);
+  expect(warnings).toEqual(Array(3).fill(expect.stringMatching(/biling; known .*billing/)));
 });
+
+// Only Firestore is a database to fall back to.
+if (onFirestore)
+  test('while Postgres is down, commands and the console change only what Firestore knows', async () => {
+    const { projectId, run } = await stoppedService();
+    for (const line of [
+      'streams resume blocked',
+      'delay cancel later',
+      'delay repair',
+      'relay --once',
+      'relay --once',
+    ])
+      expect.soft(await run(line, down)).toMatch(/exit 0$/);
+    const environment = { ...emulator.env, ...longProbe, ...down, GOOGLE_CLOUD_PROJECT: projectId };
+    const url = await serve(consoleHandler({ environment, log: silentLog }));
+    const post = async (form: string) =>
+      (
+        await fetch(url, {
+          method: 'POST',
+          headers: { 'sec-fetch-site': 'same-origin' },
+          body: new URLSearchParams(form),
+        })
+      ).text();
+    const refusal = 'Firestore does not know this name';
+    expect(await post('action=letters.import&subscription=letters')).toContain(refusal);
+    expect(await post('action=fifo.reset&consumer=billing&stream=other')).toContain(refusal);
+    expect(await post('action=fifo.reset&consumer=billing&stream=done')).not.toContain(refusal);
+  });

@@ -239,5 +239,5 @@ test("commands accept a subscription's name for its consumer", async () => {
   expect(await json('fifo skip --all --consumer crm')).toMatchObject({ changed: 1 });
   expect(await text('dead-letters list --consumer crm --json')).toContain('"key":"k"');
   expect(await text('consumer remove crm')).toContain('the records of consumer billing');
-  expect(await text('consumer remove crm --force')).toContain('nothing of consumer crm');
+  expect(await text('consumer remove crm --force --yes')).toContain('nothing of consumer crm');
 });

@@ -7,8 +7,6 @@ import { imports, type Tier, tierOf } from './tiers.ts';
 export const firestoreOnly: Readonly<Record<string, string>> = {
   'test/execution/integration/contention.test.ts': 'Only Firestore gives a transaction a priority',
   'test/connect/integration/production.long.test.ts': 'Production mode changes nothing in Postgres',
-  'test/cli/integration/writing-commands.release.test.ts':
-    'Firestore is the database to which a command can fall back',
   'test/console/integration/indexes.test.ts': 'On Postgres a migration creates every index',
   'test/console/integration/size.release.test.ts':
     'It counts billed reads; size.long.test.ts has the plans of Postgres',
@@ -61,6 +59,7 @@ export const storeDependent: readonly string[] = [
   'test/outbox/integration/flush-epochs.test.ts',
   'test/fifo/integration/inbox-fifo-repeated-commits.test.ts',
   // Commands.
+  'test/cli/integration/writing-commands.release.test.ts',
   'test/cli/e2e/doctor-live-steps.release.test.ts',
   'test/cli/e2e/console.release.test.ts',
   'test/operations/e2e/consumer-remove.release.test.ts',

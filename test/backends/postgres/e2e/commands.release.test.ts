@@ -313,6 +313,19 @@ describe('the choice of the database', () => {
     await expectResults(down, { 'consumer remove calls --yes --force': 0 });
   });
 
+  test('a failure in JSON names the project and the database that could not be reached', async () => {
+    const { env, projectId } = project();
+    const [, line] = await runCommand([...blocked, '--json'], {
+      ...env,
+      DATABASE_URL: await silentUrl(),
+    });
+    expect(JSON.parse(line)).toMatchObject({
+      error: { code: 'STORE_UNAVAILABLE' },
+      place: { project: projectId, database: { kind: 'Postgres' } },
+    });
+    expect(line).not.toMatch(/:\w+@/);
+  });
+
   test('an unreachable database is an error without its password if Firestore holds no toolkit data', async () => {
     const { run, env } = project();
     const failing = run(blocked, { ...env, DATABASE_URL: await silentUrl() });
