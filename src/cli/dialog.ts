@@ -1,4 +1,5 @@
 import { createInterface } from 'node:readline';
+import { commandKeyOf } from './command-line/definitions.ts';
 import type { Operator } from './command-line/operator.ts';
 import { placeLine } from './command-line/place.ts';
 import { printable } from './command-line/printable.ts';
@@ -54,11 +55,20 @@ export function createDialog(
   const print = (line: string) =>
     progress.print(
       isJson && added && line.startsWith('{')
-        ? printable(JSON.stringify({ ...JSON.parse(line), ...added }))
+        ? printable(JSON.stringify({ ...parsed(line), ...added }))
         : line,
     );
   return { operator, print, tell };
 }
+
+/** Scripts look for `fifo` in the suggested commands, so JSON keeps that name of `streams`. */
+const parsed = (line: string): object =>
+  JSON.parse(line, /^\{"(doctor|status|message)"/.test(line) ? withEarlierName : undefined);
+
+const withEarlierName = (key: string, value: unknown) =>
+  key === 'command' && typeof value === 'string'
+    ? value.replace(/(?<=npx pubsub-toolkit )\S+/, commandKeyOf)
+    : value;
 
 /** Ctrl-C and the end of the input are an empty answer. */
 export function promptOnTerminal(question: string): Promise<string> {

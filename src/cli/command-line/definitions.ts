@@ -1020,7 +1020,7 @@ Exit code 0: done, or a preview; 1: it refused, or records were left; 2: it coul
     shownAs: 'streams',
     about: 'shows why an ordered stream is waiting, and unblocks it',
     notes:
-      'The earlier name of this command, `fifo`, works too. With either name, the key of the JSON output is `fifo`.',
+      'The earlier name of this command, `fifo`, works too. JSON output always has `fifo`, as its key and in suggested commands.',
     needsVerb: true,
     flags: fifoFlags,
     examples: [

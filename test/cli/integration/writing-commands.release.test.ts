@@ -8,7 +8,7 @@ import { runCli } from '../../../src/cli/program.ts';
 import { connect } from '../../../src/connect/connect.ts';
 import { consoleHandler } from '../../../src/console/console.ts';
 import { type Emulator, startEmulator } from '../../../src/emulator/server.ts';
-import { deadLetter, retry } from '../../../src/entry/index.ts';
+import { deadLetter } from '../../../src/entry/index.ts';
 import { pubsubSettings } from '../../../src/shared/backends/google/broker.ts';
 import { textOf } from '../../../src/shared/core/errors.ts';
 import { retryCauseOf } from '../../../src/shared/operations/diagnosis/decide-retry-groups.ts';
@@ -28,6 +28,7 @@ import {
   schemaOf,
   testPool,
 } from '../../support/databases/postgres-schemas.ts';
+import { searchSize } from '../../support/runner/seed.ts';
 import { openNetwork } from '../../support/servers/network.ts';
 import { queueOf } from '../../support/setups/connected.ts';
 import { serve } from '../../support/setups/running-console.ts';
@@ -56,6 +57,10 @@ type Row = {
   readonly isIdle?: true;
   /** The command is interrupted on a database that was never set up. */
   readonly setsUp?: true;
+  /** The command writes through the admin API, so it is interrupted at this output instead. */
+  readonly stopsAt?: RegExp;
+  /** The service copies its dead letters to the topic `letters`. */
+  readonly readsCopies?: true;
 };
 
 const refused = /failed: .*holds no toolkit records/;
@@ -87,10 +92,11 @@ const rows: readonly Row[] = [
     asks: /may be rewound: 2/,
   },
   {
-    line: 'redrive --subscription <letters> --as keep-old --key x --limit 1',
-    empty: /"kept":0/,
+    line: 'redrive --subscription <letters> --as accept-new --key dead --limit 1',
+    empty: /"accepted":0/,
     typo: notFound,
-    again: /"kept":0/,
+    again: /"accepted":0/,
+    readsCopies: true,
     asks: /Selected now: 1/,
   },
   {
@@ -126,7 +132,7 @@ const rows: readonly Row[] = [
     line: 'restored --seek TIME',
     empty: refused,
     again: /0 resumed/,
-    asks: /deliver again from .*: 2/,
+    asks: /deliver again from .*: 3/,
   },
   {
     line: 'erase --key <dead>',
@@ -157,7 +163,7 @@ const rows: readonly Row[] = [
     down: /refused: No consumer/,
   },
   {
-    line: 'message --retry --cause CAUSE --consumer <billing>',
+    line: 'message --retry --cause CAUSE --consumer <mail>',
     ...ofConsumer,
     again: /No retrying message|of 1 message/,
     down: /No retrying message/,
@@ -221,12 +227,19 @@ const rows: readonly Row[] = [
   },
   { line: 'relay --once', empty: /published 0/, again: /published 0/, takesLease: true },
   onPostgres
-    ? { line: 'migrate', empty: /up to date/, again: /up to date/, setsUp: true }
+    ? {
+        line: 'migrate',
+        down: /failed: .*ECONNREFUSED/,
+        empty: /up to date/,
+        again: /up to date/,
+        setsUp: true,
+      }
     : {
         line: 'migrate --firestore',
         empty: /was updated/,
         again: /up to date/,
         down: /Firestore database/,
+        stopsAt: /creating the TTL/,
         setsUp: true,
       },
 ];
@@ -261,33 +274,37 @@ afterAll(async () => {
 });
 
 /** A stopped service with work for every command. The prefix `other-` holds an unrelated record. */
-async function stoppedService() {
+async function stoppedService({ readsCopies }: Partial<Row> = {}) {
   const projectId = newProjectId();
   const ptk = await connect({
     projectId,
     emulator,
     log: silentLog,
     relay: false,
+    ...(readsCopies && { deadLetterTopic: 'letters' }),
     queues: [queueOf(projectId)],
     ...databaseOptions(projectId),
   });
-  for (const name of ['billing', 'audit', 'letters']) {
+  for (const name of ['billing', 'audit', 'mail', 'letters']) {
     await ptk.pubsub.createTopic(name);
     await ptk.pubsub.createSubscription(name, name, { retainAckedMessages: true });
   }
   const time = new Date().toISOString();
   await ptk.subscribe('audit', () => {});
+  await ptk.subscribe('mail', () => Promise.reject(new Error('down')), {
+    retry: { minMs: 600_000 },
+  });
+  await ptk.publish('mail', { key: 'retrying', text: 'retrying' });
   await ptk.subscribe(
     'billing',
     (message) => {
       if (message.text() === 'blocked') throw new Error('down');
-      if (message.text() === 'retrying') return retry({ delayMs: 3_600_000 });
       return message.text() === 'dead' ? deadLetter('invalid') : undefined;
     },
     { fifo: { maxAttempts: 1 } },
   );
   await ptk.publish('billing', [
-    ...['dead', 'retrying'].map((key) => ({ key, text: key })),
+    { key: 'dead', text: 'dead' },
     ...['blocked', 'done'].map((key) => ({ key, text: key, stream: key })),
   ]);
   await ptk.publish('billing', { id: 'later', text: 'later', delayMs: 3_600_000 });
@@ -315,20 +332,25 @@ async function stoppedService() {
     () => db.terminate(),
     () => publisher.close(),
   );
+  const letters = publisher.subscription('letters');
+  // The copy stays hidden until `addLetter`.
+  if (readsCopies) await letters.seek(new Date());
   return {
     projectId,
     /** The variables of a database that no service has used. */
     unused: (name: string) =>
       onPostgres ? databaseEnvironment(`${projectId}-${name}`) : { COLLECTION_PREFIX: `${name}-` },
     addLetter: () =>
-      publisher.topic('letters').publishMessage({
-        data: Buffer.from('x'),
-        attributes: {
-          'ptk-key': 'x',
-          'ptk-dead-reason': 'conflict',
-          'ptk-dead-consumer': 'billing',
-        },
-      }),
+      readsCopies
+        ? letters.seek(new Date(time))
+        : publisher.topic('letters').publishMessage({
+            data: Buffer.from('x'),
+            attributes: {
+              'ptk-key': 'x',
+              'ptk-dead-reason': 'conflict',
+              'ptk-dead-consumer': 'billing',
+            },
+          }),
     /** The version of every record, apart from the probes of write access. */
     async versions() {
       const lists = await Promise.all(
@@ -343,9 +365,12 @@ async function stoppedService() {
         .filter((line) => !line.includes('ptk-check~'));
     },
     /** With an answer, the command runs as in a terminal. Returns all output and the outcome. */
-    async run(line: string, variables = {}, answer?: string) {
+    async run(line: string, variables = {}, answer?: string, stopsAt?: RegExp) {
       const lines: string[] = [];
-      const note = (text: string) => void lines.push(text);
+      const note = (text: string): undefined => {
+        if (stopsAt?.test(text)) throw new Error('interrupted');
+        lines.push(text);
+      };
       const prompt =
         answer === undefined ? undefined : async (question: string) => note(question) ?? answer;
       const args =
@@ -388,9 +413,15 @@ test('every command has a row, or is listed as changing no records', () => {
   expect(withoutRow.sort()).toEqual(others.toSorted());
 });
 
+/** A release alternates the rows between the databases, and a search runs every row on both. */
+const tested = searchSize<readonly Row[]>({
+  usual: rows.filter(({ setsUp }, index) => setsUp || index % 2 === (onPostgres ? 0 : 1)),
+  search: rows,
+});
+
 describe.concurrent('a command survives mistakes, an interruption and a second run', () => {
-  test.for(rows)('$line', async (row, { expect }) => {
-    const { projectId, run, versions, addLetter, unused } = await stoppedService();
+  test.for(tested)('$line', async (row, { expect }) => {
+    const { projectId, run, versions, addLetter, unused } = await stoppedService(row);
     const line = await withCause(row.line, run);
     const script = row.asks ? `${line} --yes` : line;
     const expectOutput = async (
@@ -445,9 +476,10 @@ describe.concurrent('a command survives mistakes, an interruption and a second r
     const { output, hasWritten } = await interrupted(
       onPostgres ? schemaOf(projectId) : `${projectId}/`,
       row.takesLease === true,
-      () => run(line, variables, 'y'),
+      () => run(line, variables, 'y', row.stopsAt),
     );
-    expect.soft(hasWritten, output).toBe(!row.isIdle);
+    if (row.stopsAt) expect.soft(output).toMatch(/failed: .*interrupted/);
+    else expect.soft(hasWritten, output).toBe(!row.isIdle);
     expect.soft(output).not.toContain('does not know');
     expect.soft(output.includes('Continue?')).toBe(row.asks !== undefined);
     if (output.endsWith('exit 0')) await expectEffect('a claimed success', true);

@@ -16,7 +16,8 @@ export function useInterruptions() {
       const text = planned.size > 0 && writeOf(args);
       // A probe of write access is not an effect.
       const isEffect = text && !text.includes('ptk-check');
-      const plan = isEffect && [...planned].find(([name]) => text.includes(name))?.[1];
+      const plan =
+        isEffect && [...planned].find(([name]) => new RegExp(`${name}(?!\\d)`).test(text))?.[1];
       if (!plan || (plan.hasBegun && plan.isBrief)) return send.apply(this, args);
       const sent = plan.hasBegun ? undefined : send.apply(this, args);
       plan.hasBegun = true;
@@ -35,12 +36,6 @@ export function useInterruptions() {
     const text = JSON.stringify(args);
     return /(insert into|delete from|update \S+\.|create schema)/i.test(text) && text;
   });
-  // Firestore's admin API.
-  intercept(
-    globalThis,
-    'fetch',
-    ([url, init]) => /POST|PATCH/.test((init as RequestInit | undefined)?.method ?? '') && `${url}`,
-  );
 
   /**
    * The first write reaches the database, but its response is lost, and later writes fail.
