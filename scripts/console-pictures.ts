@@ -23,7 +23,13 @@ export const pictureSources: string = at('docs/images/console.json');
 const common = ['look.css', 'layout.ts', 'view/parts.ts'];
 
 const files: Readonly<Record<Pictured, readonly string[]>> = {
-  overview: ['overview', 'overview-groups', 'subscriptions', '../view/activity'],
+  overview: [
+    'overview',
+    'overview-groups',
+    'subscriptions',
+    '../view/activity',
+    '../view/group-card',
+  ],
   'dead-letters': ['letters-overview'],
   stream: ['stream'],
   message: ['message'],

@@ -1,6 +1,7 @@
 import { sourcesOf } from '../runtime/admin/sources.ts';
 import type { Count } from '../shared/backends/store/inspection.ts';
 import type { Environment } from '../shared/core/options.ts';
+import { oldestWithBlocked } from '../shared/operations/overview/decide-wait.ts';
 import type { Counts, Overview, OverviewRow } from '../shared/operations/overview/overview.ts';
 import { readOverview } from '../shared/operations/overview/read.ts';
 import { retiredAs } from '../shared/operations/services/standing.ts';
@@ -36,12 +37,15 @@ export function runStatus(
     const all = [...first.rows];
     for (let page: Overview = first; page.next !== undefined; all.push(...page.rows))
       page = await readOverview(sources, { registry, reads, after: page.next });
-    const rows = all.filter(
-      ({ consumer }) =>
-        (attention.only?.includes(consumer) ?? true) && !attention.unknown.includes(consumer),
-    );
+    const rows = all
+      .filter(
+        ({ consumer }) =>
+          (attention.only?.includes(consumer) ?? true) && !attention.unknown.includes(consumer),
+      )
+      .map((row) => withBlocked(row, attention));
     const outcome = locatedResult(decideAttention(attention, shell), location);
-    const { totals, nowMs } = first;
+    const { nowMs } = first;
+    const totals = { ...first.totals, blocked: lengthOf(attention.blocked) };
     const place = whereOf(config);
     if (flags.json)
       print(
@@ -65,6 +69,17 @@ export function runStatus(
   });
 }
 
+type BlockedCount = { readonly blocked: Count | undefined };
+type StatusRow = OverviewRow & BlockedCount;
+
+const lengthOf = (streams: Attention['blocked']): Count | undefined =>
+  streams && { count: streams.length, isMore: false };
+
+function withBlocked(row: OverviewRow, { blocked }: Attention): StatusRow {
+  const own = blocked?.filter(({ consumer }) => consumer === row.consumer);
+  return { ...row, blocked: lengthOf(own), oldestAtMs: oldestWithBlocked(row, own ?? []) };
+}
+
 const header = [
   'subscription',
   'topic',
@@ -82,20 +97,24 @@ const header = [
 /** `?` is a count that cannot be read, and `+` a lower bound. */
 const countText = (counted: Count | undefined): string =>
   counted ? `${counted.count}${counted.isMore ? '+' : ''}` : '?';
-const countCells = ({ running, retrying, parked, delayed, deadLetters }: Counts) =>
-  [running, retrying, parked, delayed, deadLetters].map(countText);
+const countCells = ({
+  running,
+  retrying,
+  parked,
+  delayed,
+  deadLetters,
+  blocked,
+}: Counts & BlockedCount) =>
+  [running, retrying, parked, delayed, deadLetters, blocked].map(countText);
 
 function tableLines(
-  rows: readonly OverviewRow[],
-  totals: Counts | undefined,
-  { standing: { retired, pauses }, blocked }: Attention,
+  rows: readonly StatusRow[],
+  totals: (Counts & BlockedCount) | undefined,
+  { standing: { retired, pauses } }: Attention,
   nowMs: number,
 ): string[] {
-  const cellsOf = (row: OverviewRow) => {
-    const { name, registered } = row;
-    const streams = blocked?.filter(({ consumer }) => consumer === row.consumer);
-    // The longest blocked stream is listed first.
-    const times = [row.oldestAtMs, streams?.[0]?.sinceMs].filter((atMs) => atMs !== undefined);
+  const cellsOf = (row: StatusRow) => {
+    const { name, registered, oldestAtMs } = row;
     const handledAtMs = registered?.activity?.lastHandledAtMs;
     const pause = pauses.find((one) => one.consumer === row.consumer && one.subscription === name);
     const state = [
@@ -109,8 +128,7 @@ function tableLines(
       printable(name),
       registered?.topic.split('/').at(-1) || '?',
       ...countCells(row),
-      String(streams?.length ?? '?'),
-      times.length === 0 ? '-' : ageText(nowMs - Math.min(...times)),
+      oldestAtMs === undefined ? '-' : ageText(nowMs - oldestAtMs),
       handledAtMs === undefined
         ? registered?.activity
           ? '-'
@@ -124,7 +142,7 @@ function tableLines(
   const table = [
     header,
     ...rows.map(cellsOf),
-    ...(totals ? [['total', '', ...countCells(totals), String(blocked?.length ?? '?')]] : []),
+    ...(totals ? [['total', '', ...countCells(totals)]] : []),
   ];
   const widths = header.map((_, column) =>
     Math.max(...table.map((cells) => cells[column]?.length ?? 0)),

@@ -1,19 +1,14 @@
+import { mostExamples } from '../../shared/core/cause-groups.ts';
 import { type Problem, stateOfCause } from '../../shared/core/diagnosis.ts';
-import { failureLine } from '../../shared/core/errors.ts';
 import { quoted } from '../../shared/core/quoted.ts';
 import type { DeadLetterGroup } from '../../shared/failures/dead-letters/causes.ts';
-import { importWarning, reasonSentence } from '../../shared/failures/dead-letters/explanations.ts';
-import {
-  groupRetries,
-  type RetryGroup,
-} from '../../shared/operations/diagnosis/decide-retry-groups.ts';
+import { importWarning } from '../../shared/failures/dead-letters/explanations.ts';
+import { groupProblems, isGroupCut } from '../../shared/operations/diagnosis/decide-groups.ts';
 import { describeUnowned } from '../../shared/operations/diagnosis/describe-unowned.ts';
-import { sinkAdviceOf } from '../../shared/operations/diagnosis/sink-advice.ts';
 import { titles } from '../../shared/operations/diagnosis/titles.ts';
 import type { PauseVerdict } from '../../shared/operations/services/decide-pause.ts';
 import { retiredAs, retiredText } from '../../shared/operations/services/standing.ts';
-import { commandOfGroup } from '../dead-letters/command-of-group.ts';
-import { lettersText, unsplitText } from '../dead-letters/lines.ts';
+import { lettersText } from '../dead-letters/lines.ts';
 import {
   commandsOf,
   inspectionOf,
@@ -21,11 +16,10 @@ import {
   type Shell,
   toolkitCommand,
 } from './action-commands.ts';
-import { foldBlocked, withResumeAll } from './blocked-groups.ts';
 import { withRetiredConsumers } from './decide-retired.ts';
 import { detailsOf, instant, subjectText, withoutErrorDetails } from './diagnosis-lines.ts';
 import { type Checked, type CheckResult, type Finding, merged } from './facts.ts';
-import { foldMissing } from './missing-groups.ts';
+import { findingOfGroup, findingOfLetters, withResumeAll } from './group-findings.ts';
 import type { Attention } from './read-attention.ts';
 
 /** Turns diagnoses, dead letters and signs of life into findings. It judges no message itself. */
@@ -155,23 +149,16 @@ function whatOf(problem: Problem): string {
   return state === 'delayed' ? delayed : subjectText(problem);
 }
 
-const mostNamed = 5;
-
 /** @param isCut there are more problems with this cause than were read */
-function findingOf(
-  first: Problem,
-  all: readonly Problem[],
-  isCut: boolean,
-  shell: Shell,
-  what = whatOf(first),
-): Finding {
+function findingOf(first: Problem, all: readonly Problem[], isCut: boolean, shell: Shell): Finding {
+  const what = whatOf(first);
   const { state, cause, summary } = first.diagnosis;
   const { command = inspectionOf(first), otherCommands } = commandsOf(first, shell);
   const subjects = [...new Set(all.map(subjectText))].filter((subject) => subject !== what);
   const named = [
-    ...subjects.slice(0, mostNamed),
-    ...(subjects.length > mostNamed
-      ? [isCut ? 'more' : `${subjects.length - mostNamed} more`]
+    ...subjects.slice(0, mostExamples),
+    ...(subjects.length > mostExamples
+      ? [isCut ? 'more' : `${subjects.length - mostExamples} more`]
       : []),
   ];
   const details = [
@@ -182,18 +169,14 @@ function findingOf(
   return { level, what, why: summary, command, otherCommands, details, ...first };
 }
 
-function findingOfRetries(group: RetryGroup, isCut: boolean, shell: Shell): Finding {
-  const { consumer, cause, first, problems, canRetry } = group;
-  return {
-    ...findingOf(first, problems, isCut, shell, `retries of ${quoted(consumer)}`),
-    why: `${isCut ? 'at least ' : ''}${problems.length} messages are retrying for the same cause. The first: ${first.diagnosis.summary}`,
-    ...(canRetry && { command: toolkitCommand('message --retry', { cause, consumer }) }),
-    problems,
-  };
-}
-
 function problemsOf(
-  { problems: { groups, notChecked }, blocked, blockedSamples = [], registry }: Attention,
+  {
+    problems: { groups, notChecked, nowMs },
+    retrying,
+    blocked,
+    blockedSamples = [],
+    registry,
+  }: Attention,
   isAsked: IsAsked,
   shell: Shell,
 ): CheckResult {
@@ -202,10 +185,14 @@ function problemsOf(
     .concat(blockedSamples)
     .filter(isAsked)
     .map((problem) => ({ ...problem, diagnosis: withoutErrorDetails(problem.diagnosis) }));
-  const folded = foldBlocked(blocked?.filter(isAsked) ?? [], problems);
-  const gapped = foldMissing(folded.others, registry.subscriptions);
-  const retries = groupRetries(gapped.others);
-  const alike = Map.groupBy(retries.others, (problem) => {
+  const grouped = groupProblems({
+    problems,
+    blocked: blocked?.filter(isAsked),
+    retrying: retrying?.rows.filter(isAsked),
+    registered: registry.subscriptions,
+    nowMs,
+  });
+  const alike = Map.groupBy(grouped.others, (problem) => {
     const what = whatOf(problem);
     return JSON.stringify([
       what,
@@ -232,9 +219,9 @@ function problemsOf(
       : [{ what, found: gaps.length > 0 ? `${found}, as far as checked` : found }];
   return {
     findings: withResumeAll([
-      ...folded.findings,
-      ...gapped.findings,
-      ...retries.groups.map((group) => findingOfRetries(group, isCut(group.first), shell)),
+      ...grouped.groups.map((group) =>
+        findingOfGroup(group, isGroupCut(group, groups, retrying), shell),
+      ),
       ...[...alike.values()].flatMap((all) =>
         all[0] ? [findingOf(all[0], all, isCut(all[0]), shell)] : [],
       ),
@@ -242,7 +229,7 @@ function problemsOf(
     notChecked: gaps,
     checked: [
       ...sound(relay, 'no outbox message is overdue', (one) => whatOf(one) === relay),
-      ...(folded.findings.length > 0
+      ...(grouped.groups.some(({ cause }) => cause.kind === 'blocked')
         ? []
         : sound('streams', 'none is blocked or stuck', ({ stream }) => stream)),
       ...sound(
@@ -252,38 +239,6 @@ function problemsOf(
       ),
       ...sound(delayed, 'none is overdue', ({ diagnosis }) => diagnosis.state === 'delayed'),
     ],
-  };
-}
-
-function findingOfGroup(group: DeadLetterGroup): Finding {
-  const { subscription, consumer, reason, count, failure, oldestAtMs } = group;
-  // A retry runs the second of two messages with one key.
-  const needsDecision = reason === 'conflict' || reason === 'abandoned';
-  return {
-    level: 'error',
-    what: `dead letters of ${subscription ? quoted(subscription) : 'unpublished messages'}`,
-    why: `${lettersText(count)} (${reason}). ${reasonSentence(reason)}`,
-    details: [
-      `since ${instant(oldestAtMs)}`,
-      ...(failure ? [`Last error: ${failureLine(failure)}`] : []),
-      ...sinkAdviceOf(failure),
-      ...(group.cause === undefined
-        ? [`Not one group: ${unsplitText(group)}. \`dead-letters groups\` splits them.`]
-        : []),
-      needsDecision
-        ? 'Look at each, then retry or discard it. A retry can repeat an effect.'
-        : 'Fix the cause, then retry them.',
-    ],
-    command: commandOfGroup(needsDecision ? 'list' : 'retry', group),
-    otherCommands: (needsDecision
-      ? (['retry', 'discard'] as const)
-      : (['list', 'discard'] as const)
-    ).map((action) => ({
-      action,
-      command: commandOfGroup(action, group),
-    })),
-    consumer,
-    deadLetters: { reason, ...count },
   };
 }
 
@@ -299,7 +254,7 @@ const unfinished = (count: DeadLetterGroup['count']) => ({
 });
 
 function lettersOf({ letters, topics, problems }: Attention, isAsked: IsAsked): CheckResult {
-  const findings = letters?.groups.filter(isAsked).map(findingOfGroup) ?? [];
+  const findings = letters?.groups.filter(isAsked).map(findingOfLetters) ?? [];
   const more = {
     what: 'more dead letters',
     why: 'the list is truncated, or its index is missing',

@@ -179,6 +179,7 @@ export type Finding = Partial<Problem> & {
    * subject and diagnosis of the first.
    */
   readonly problems?: readonly Problem[];
+  readonly retries?: { readonly cause: string; readonly count: number };
   readonly blockedStreams?: {
     readonly cause: string;
     readonly reason: string;

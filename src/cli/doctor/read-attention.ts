@@ -2,6 +2,7 @@ import { checkDeadLetterTopics, type TopicCheck } from '../../runtime/admin/dead
 import { sourcesOf } from '../../runtime/admin/sources.ts';
 import { retentionReaderOf } from '../../runtime/admin/subscription-projects.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
+import type { LimitedRows, RetryingRow } from '../../shared/backends/store/inspection.ts';
 import { missingCauses, type Problem, type ProblemGroup } from '../../shared/core/diagnosis.ts';
 import { memoized } from '../../shared/core/lazy.ts';
 import { shortName } from '../../shared/core/names.ts';
@@ -19,6 +20,10 @@ import {
   readProblems,
   thorough,
 } from '../../shared/operations/diagnosis/read-problems.ts';
+import {
+  listRetrying,
+  mostGroupedRetries,
+} from '../../shared/operations/diagnosis/read-retrying.ts';
 import { diagnoseStream } from '../../shared/operations/diagnosis/read-stream.ts';
 import { readUnowned, type UnownedReport } from '../../shared/operations/diagnosis/read-unowned.ts';
 import type { Sources } from '../../shared/operations/diagnosis/sources.ts';
@@ -34,6 +39,8 @@ export type Attention = {
   readonly blocked?: readonly BlockedStream[] | undefined;
   /** One stream of each group of blocked streams that `problems` has not reached. */
   readonly blockedSamples?: readonly Problem[];
+  /** Read only if `problems` has not reached every failing message. */
+  readonly retrying?: LimitedRows<RetryingRow> | undefined;
   /** Absent where dead letters are not stored. */
   readonly letters: Pick<DeadLetterGroups, 'groups' | 'total' | 'retrying' | 'isMore'> | undefined;
   readonly topics: readonly TopicCheck[];
@@ -166,8 +173,12 @@ export async function readAttention(
     letters?.groups ?? [],
   ];
   const blocked = await readBlocked(sources);
+  const hasMoreFailures = problems.groups.some(
+    ({ cause, isMore }) => isMore && cause === 'handler-failed',
+  );
   return {
     problems,
+    retrying: hasMoreFailures ? await listRetrying(sources, mostGroupedRetries) : undefined,
     blocked,
     blockedSamples: await readBlockedSamples(sources, blocked ?? [], problems),
     letters,

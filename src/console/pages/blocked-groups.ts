@@ -8,9 +8,10 @@ import {
 import { listBlocked } from '../../shared/operations/diagnosis/read-blocked.ts';
 import type { BlockedGroups } from '../reads/streams.ts';
 import { confirmButton } from '../view/confirm.ts';
-import { failureLine, sinkAdvice } from '../view/failure.ts';
+import { sinkAdvice } from '../view/failure.ts';
+import { groupCard } from '../view/group-card.ts';
 import { type Html, html } from '../view/html.ts';
-import { distance, form, grouped, linkTo, named, plural, streamLink } from '../view/parts.ts';
+import { distance, form, grouped, linkTo, named, plural } from '../view/parts.ts';
 import type { Action, View } from '../view/view.ts';
 
 const labels: Readonly<Record<BulkVerb, string>> = {
@@ -54,27 +55,26 @@ ${groups.map((group) => blockedCard(view, group, shown))}`;
 export function blockedCard(
   view: View,
   group: BlockedGroup,
-  { partial, nowMs }: BlockedGroups,
+  { partial, nowMs }: Omit<BlockedGroups, 'groups'>,
 ): Html {
-  const { consumer, cause, count, oldestAtMs, examples } = group;
+  const { consumer, cause, oldestAtMs, examples } = group;
   const { summary, advice } = blockExplanations[cause.reason];
   const buttons = (['resume', 'skip'] as const)
     .filter((verb) => !exclusionOf(verb, cause.reason, true))
     .map((verb) => bulkButton(view, verb, labels[verb], { consumer, cause: cause.id }, 'quiet'));
-  const streams = examples.map(
-    (stream, index) => html`${index > 0 && ', '}${streamLink(stream, consumer)}`,
+  const members = examples.map((stream) => ({ stream }));
+  return groupCard(
+    { ...group, members },
+    {
+      tone: 'bad',
+      label: cause.reason,
+      size: partial && html`<span class="size" title="Not counted yet">…</span>`,
+      text: html`${sinkAdvice(cause.failure)}
+<div>${summary} ${advice}</div>`,
+      footer: html`Cause ${named(cause.id)} · first blocked ${distance(oldestAtMs, nowMs)}`,
+      buttons: html`${buttons}`,
+    },
   );
-  return html`
-<section class="why bad group" id="cause ${cause.id} ${consumer}">
-${partial ? html`<span class="size" title="Not counted yet">…</span>` : html`<span class="size">${grouped(count)}</span>`}
-<div>
-<h2>${named(consumer)} <span class="badge bad">${cause.reason}</span></h2>
-${cause.failure && html`<div>${failureLine(cause.failure)}</div>`}${sinkAdvice(cause.failure)}
-<div>${summary} ${advice}</div>
-<small>Cause ${named(cause.id)} · first blocked ${distance(oldestAtMs, nowMs)} · ${streams}${count > examples.length && ', …'}</small>
-</div>
-<div class="buttons">${buttons}</div>
-</section>`;
 }
 
 /** Reads every blocked cursor, which is more than a page that refreshes may read. */

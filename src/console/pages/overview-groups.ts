@@ -1,92 +1,50 @@
-import type { DeadLetterGroups } from '../../shared/failures/dead-letters/groups.ts';
-import {
-  groupRetries,
-  mostListedSingly,
-  type RetryGroup,
-} from '../../shared/operations/diagnosis/decide-retry-groups.ts';
-import { countedInOneRead } from '../../shared/operations/overview/decide.ts';
-import { readFirstGroups } from '../reads/dead-letters.ts';
-import type { CountedGroup } from '../reads/decide-problems.ts';
-import { type BlockedGroups, readBlockedGroups } from '../reads/streams.ts';
-import { failureLine } from '../view/failure.ts';
+import { type CauseGroup, canRetryGroup } from '../../shared/operations/diagnosis/decide-groups.ts';
+import { adviceOfGroup } from '../../shared/operations/diagnosis/describe-groups.ts';
+import type { Overview } from '../../shared/operations/overview/overview.ts';
+import type { CauseLists } from '../reads/cause-lists.ts';
+import { printedCommand } from '../view/command.ts';
+import { groupCard } from '../view/group-card.ts';
 import { type Html, html } from '../view/html.ts';
-import { button, distance, keyLink, named, streamLink } from '../view/parts.ts';
-import { problemTable } from '../view/problems.ts';
+import { button, count, distance, grouped, named } from '../view/parts.ts';
 import type { View } from '../view/view.ts';
 import { blockedCard } from './blocked-groups.ts';
 
-/** The reads for the groups of one kind, and what their counts may add. */
-const groupReads = 40;
-const countReads = 15;
-/** Dead letters that take several reads to count can cost this much to group. */
-const manyLettersReads = 90;
-const mostNamed = 5;
-
-type Causes = {
-  readonly blocked: BlockedGroups | undefined;
-  readonly letters: DeadLetterGroups | undefined;
-};
-
-/** Groups the blocked streams and the dead letters, as far as the page has reads to spare. */
-export async function readCauseGroups(
+/** @param isCut the group may have more members than were read */
+export function causeCard(
   view: View,
-  counts: { readonly blocked: number; readonly letters: number },
-  spareReads: number,
-): Promise<Causes> {
-  const blocked =
-    counts.blocked > mostListedSingly && spareReads >= groupReads + countReads
-      ? await view.read(readBlockedGroups, groupReads)
-      : undefined;
-  const needed = counts.letters < countedInOneRead ? groupReads + countReads : manyLettersReads;
-  const letters =
-    counts.letters > mostListedSingly && spareReads - (blocked?.reads ?? 0) >= needed
-      ? await view.read(readFirstGroups, groupReads)
-      : undefined;
-  return { blocked, letters };
-}
-
-/** A card for each consumer and cause, and a table of the problems that are in no group. */
-export function groupedProblems(
-  view: View,
-  { problems, isMore }: CountedGroup,
-  blocked: BlockedGroups | undefined,
-  nowMs: number,
-): { readonly list: Html; readonly hasCards: boolean } {
-  const own = blocked?.groups.filter(({ cause }) =>
-    problems.some(({ diagnosis }) => diagnosis.cause === cause.reason),
-  );
-  if (blocked && own?.length)
-    return { list: html`${own.map((group) => blockedCard(view, group, blocked))}`, hasCards: true };
-  const { groups, others } = groupRetries(problems);
-  return {
-    list: html`${groups.map((group) => retryCard(view, group, isMore, nowMs))}${others.length > 0 && problemTable(others, nowMs)}`,
-    hasCards: groups.length > 0,
-  };
-}
-
-function retryCard(view: View, group: RetryGroup, isMore: boolean, nowMs: number): Html {
-  const { consumer, cause, first, problems, canRetry } = group;
-  const { state, failure, advice, sinceMs = nowMs } = first.diagnosis;
-  const examples = problems
-    .slice(0, mostNamed)
-    .map(
-      ({ stream, key = '' }, index) =>
-        html`${index > 0 && ', '}${stream === undefined ? keyLink(key) : streamLink(stream, consumer)}`,
-    );
+  group: CauseGroup,
+  isCut: boolean,
+  { blocked }: CauseLists,
+  { rows, nowMs }: Overview,
+): Html {
+  const { consumer, cause, oldestAtMs, members } = group;
+  if (cause.kind === 'blocked') {
+    const examples = members.flatMap(({ stream }) => stream ?? []);
+    return blockedCard(view, { ...group, cause, examples }, { partial: blocked?.partial, nowMs });
+  }
+  const size = isCut && html`<span class="size">${grouped(group.count)}+</span>`;
+  const advice = html`<div>${adviceOfGroup(group).join(' ')}</div>`;
+  const since = distance(oldestAtMs, nowMs);
+  if (cause.kind === 'missing')
+    return groupCard(group, {
+      tone: 'bad',
+      label: 'missing',
+      size,
+      text: html`${advice}<div>To skip the messages: ${printedCommand('subscriptions skip-lost', cause.subscription)}</div>`,
+      footer: html`Began ${since}`,
+    });
+  const all = isCut && rows.find((row) => row.consumer === consumer)?.retrying;
   const deed = {
     action: 'message.retryAll',
     label: 'Retry these now',
-    fields: { consumer, cause },
+    fields: { consumer, cause: cause.id },
   };
-  return html`
-<section class="why wait group" id="${state} ${cause} ${consumer}">
-<span class="size">${problems.length}${isMore && '+'}</span>
-<div>
-<h2>${named(consumer)} <span class="badge wait">${state}</span></h2>
-${failure && html`<div>${failureLine(failure)}</div>`}
-<div>${advice}</div>
-<small>Cause ${named(cause)} · began ${distance(sinceMs, nowMs)} · ${examples}${problems.length > mostNamed && ', …'}</small>
-</div>
-<div class="buttons">${canRetry && button(view, deed, 'quiet')}</div>
-</section>`;
+  return groupCard(group, {
+    tone: 'wait',
+    label: 'retrying',
+    size,
+    text: html`${advice}${all && all.count > group.count && html`<div>This consumer has <b>${count(all)}</b> retrying messages. Only the first messages were compared here; a retry also finds the others with this cause.</div>`}`,
+    footer: html`Cause ${named(cause.id)} · began ${since}`,
+    buttons: html`${canRetryGroup(group) && button(view, deed, 'quiet')}`,
+  });
 }

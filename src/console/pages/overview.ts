@@ -1,6 +1,10 @@
 import type { TopicCheck } from '../../runtime/admin/dead-letter-topics.ts';
 import type { Cause } from '../../shared/core/diagnosis.ts';
-import { quoted } from '../../shared/core/quoted.ts';
+import {
+  type CauseGroup,
+  groupProblems,
+  isGroupCut,
+} from '../../shared/operations/diagnosis/decide-groups.ts';
 import type { UnownedWork } from '../../shared/operations/diagnosis/decide-unowned.ts';
 import { describeUnowned } from '../../shared/operations/diagnosis/describe-unowned.ts';
 import {
@@ -16,18 +20,20 @@ import {
   type Standing,
 } from '../../shared/operations/services/standing.ts';
 import { readBadges } from '../reads/badges.ts';
+import { readCauseLists } from '../reads/cause-lists.ts';
 import { readTopicChecks } from '../reads/dead-letter-topics.ts';
-import { type CountedGroup, countedGroups } from '../reads/decide-problems.ts';
+import { type Panel, panelsOf } from '../reads/decide-problems.ts';
 import { readServices, readSubscriptions, readUnownedWork } from '../reads/overview.ts';
 import { readRegistered } from '../reads/registered.ts';
-import type { BlockedGroups } from '../reads/streams.ts';
+import { printedCommand } from '../view/command.ts';
 import { toneOf } from '../view/diagnosis.ts';
 import { type Html, html } from '../view/html.ts';
 import { count, distance, linkTo, named, plural, shortCount } from '../view/parts.ts';
+import { problemTable } from '../view/problems.ts';
 import { stateBadge } from '../view/states.ts';
-import type { Page, Section, View } from '../view/view.ts';
+import type { Page, Section } from '../view/view.ts';
 import { letterCards } from './letters-overview.ts';
-import { groupedProblems, readCauseGroups } from './overview-groups.ts';
+import { causeCard } from './overview-groups.ts';
 import { pauseActions } from './pause-actions.ts';
 import { subscriptionTable } from './subscriptions.ts';
 
@@ -53,22 +59,31 @@ const page: Page = async (view, query) => {
     view.read(readServices),
     view.read(readBadges),
   ]);
-  const { blocked, letters } = await readCauseGroups(
+  const listed = await readCauseLists(
     view,
-    { blocked: badges.blocked?.count ?? 0, letters: overview.totals.deadLetters?.count ?? 0 },
+    badges,
     [registry, overview, problems, unowned, standing, badges].reduce(
       (left, { reads }) => left - reads,
       pageReads,
     ),
   );
+  const grouped = groupProblems({
+    problems: problems.groups.flatMap((group) => group.problems),
+    blocked: listed.blocked?.streams,
+    retrying: listed.retrying?.rows,
+    registered: registry.subscriptions,
+    nowMs: problems.nowMs,
+  });
+  const cardOf = (group: CauseGroup) =>
+    causeCard(view, group, isGroupCut(group, problems.groups, listed.retrying), listed, overview);
   const findings = [
     stoppedServices(registry, standing, overview.nowMs),
     pausedSubscriptions(standing),
     unownedWork(unowned.work),
-    ...countedGroups(problems.groups, badges).map((group) =>
-      groupOf(view, group, blocked, problems.nowMs),
+    ...panelsOf(problems.groups, grouped, badges).map((panel) =>
+      findingOf(panel, panel.groups.map(cardOf), problems.nowMs),
     ),
-    deadLetters(overview, topics, letters && letterCards(view, letters)),
+    deadLetters(overview, topics, listed.letters && letterCards(view, listed.letters)),
   ].filter((finding) => finding !== undefined);
   const notChecked = [
     ...problems.notChecked,
@@ -124,27 +139,24 @@ const lists: Partial<Record<Cause, Parameters<typeof linkTo>[1] & { readonly pat
   overdue: { path: 'delayed' },
 };
 
-function groupOf(
-  view: View,
-  group: CountedGroup,
-  blocked: BlockedGroups | undefined,
+function findingOf(
+  { cause, problems, groups, others, isMore, title, total }: Panel,
+  cards: readonly Html[],
   nowMs: number,
 ): Finding {
-  const { cause, problems, isMore, title, total } = group;
-  const { list, hasCards } = groupedProblems(view, group, blocked, nowMs);
-  const cut = hasCards
-    ? 'There may be other causes'
-    : `Showing the first ${problems.length}${total ? '' : '; there may be more'}`;
+  const shown = groups.reduce((sum, { count }) => sum + count, others.length);
+  const isCut = isMore && (!total || total.isMore || shown < total.count);
+  const cut = `Showing the first ${shown}${total ? '' : '; there may be more'}`;
   const { path, ...query } = lists[cause] ?? { path: 'streams' };
   const advice = [...new Set(problems.map(({ diagnosis }) => diagnosis.advice))];
-  const panel = html`${!hasCards && advice.length === 1 && html`<span class="hint">${advice}</span>`}
-${list}${isMore && html`<p class="cut">${cut}. ${linkTo(path, query, 'Open the full list')}</p>`}`;
+  const panel = html`${cards.length === 0 && advice.length === 1 && html`<span class="hint">${advice}</span>`}
+${cards}${others.length > 0 && problemTable(others, nowMs)}${isCut && html`<p class="cut">${cut}. ${linkTo(path, query, 'Open the full list')}</p>`}`;
   const tone = problems[0] ? toneOf(problems[0].diagnosis) : 'bad';
   return {
     id: cause,
     tone,
     title,
-    amount: total ? shortCount(total) : `first ${problems.length}`,
+    amount: total ? shortCount(total) : `first ${shown}`,
     panel,
   };
 }
@@ -186,7 +198,7 @@ function retiredServices({ retired }: Standing, nowMs: number): Html | false {
     .filter(({ isRemovable }) => isRemovable)
     .map(
       (one) =>
-        html`<li>${named(one.name)}, last seen ${distance(one.lastSeenAtMs, nowMs)}: ${retiredText(one)}. To remove its registration and its data: <code>pubsub-toolkit consumer remove ${one.consumer.startsWith('-') && '-- '}${quoted(one.consumer)}</code></li>`,
+        html`<li>${named(one.name)}, last seen ${distance(one.lastSeenAtMs, nowMs)}: ${retiredText(one)}. To remove its registration and its data: ${printedCommand('consumer remove', one.consumer)}</li>`,
     );
   return (
     items.length > 0 &&

@@ -1,4 +1,5 @@
 import type { ProblemGroup } from '../../shared/core/diagnosis.ts';
+import { oldestWithBlocked } from '../../shared/operations/overview/decide-wait.ts';
 import type { Overview, OverviewRow } from '../../shared/operations/overview/overview.ts';
 import { retiredAs, type Standing } from '../../shared/operations/services/standing.ts';
 import { activityChart } from '../view/activity.ts';
@@ -34,7 +35,10 @@ const columns = [
   numberColumn('Parked', meanings.parked),
   numberColumn('Delayed', 'Delayed messages for its topic'),
   numberColumn('Dead letters'),
-  numberColumn('Oldest', 'Age of the oldest running, retrying or parked message'),
+  numberColumn(
+    'Oldest',
+    'Age of the oldest running, retrying or parked message, or blocked stream',
+  ),
   'Last handled',
   'Service last seen',
   '',
@@ -67,10 +71,15 @@ function rowOf(
   standing: Standing,
   nowMs: number,
 ): Row {
-  const { consumer, name, registered, oldestAtMs } = row;
-  const worst = groups
+  const { consumer, name, registered } = row;
+  const diagnoses = groups
     .flatMap(({ problems }) => problems)
-    .find((problem) => problem.consumer === consumer);
+    .flatMap((problem) => (problem.consumer === consumer ? problem.diagnosis : []));
+  const [worst] = diagnoses;
+  const oldestAtMs = oldestWithBlocked(
+    row,
+    diagnoses.filter(({ state }) => state === 'blocked'),
+  );
   const isRetired =
     registered !== undefined && retiredAs(standing.retired, registered) !== undefined;
   const pause = standing.pauses.find(
@@ -81,7 +90,7 @@ function rowOf(
     (registered?.status === 'down' &&
       !isRetired &&
       stateBadge('blocked', { label: 'no service' })) ||
-    (worst && diagnosisBadge(worst.diagnosis)) ||
+    (worst && diagnosisBadge(worst)) ||
     (Boolean(row.deadLetters?.count) &&
       stateBadge('dead', { label: 'dead letters', isProblem: true }));
   const details = [

@@ -1,5 +1,11 @@
 import type { Count } from '../../shared/backends/store/inspection.ts';
-import { type Cause, type ProblemGroup, stateOfCause } from '../../shared/core/diagnosis.ts';
+import {
+  type Cause,
+  type Problem,
+  type ProblemGroup,
+  stateOfCause,
+} from '../../shared/core/diagnosis.ts';
+import type { CauseGroup } from '../../shared/operations/diagnosis/decide-groups.ts';
 import { titles } from '../../shared/operations/diagnosis/titles.ts';
 import type { Badges } from './badges.ts';
 
@@ -51,4 +57,32 @@ export function countedGroups(
     const listed = { count: group.problems.length, isMore: false };
     return { ...group, title: titles[group.cause], total: group.isMore ? undefined : listed };
   });
+}
+
+/** A panel of the overview: its groups, and the problems that are in no group. */
+export type Panel = CountedGroup & {
+  readonly groups: readonly CauseGroup[];
+  readonly others: readonly Problem[];
+};
+
+/** Puts each group into the panel of its cause, also if none of its members was diagnosed. */
+export function panelsOf(
+  diagnosed: readonly ProblemGroup[],
+  { groups, others }: Pick<Panel, 'groups' | 'others'>,
+  badges: Parameters<typeof countedGroups>[1],
+): Panel[] {
+  const undiagnosed = [...new Set(groups.map(({ cause }) => cause.reason))]
+    .filter((cause) => !diagnosed.some((one) => one.cause === cause))
+    .map((cause) => ({ cause, problems: [], isMore: true }));
+  const counted = countedGroups([...diagnosed, ...undiagnosed], badges);
+  const panelOf = ({ cause: { reason } }: CauseGroup) =>
+    counted.find(({ cause }) => cause === reason) ??
+    counted.find(({ cause }) => stateOfCause[cause] === stateOfCause[reason]);
+  return counted
+    .map((panel) => ({
+      ...panel,
+      groups: groups.filter((group) => panelOf(group) === panel),
+      others: panel.problems.filter((problem) => others.includes(problem)),
+    }))
+    .filter((panel) => panel.groups.length + panel.others.length > 0);
 }

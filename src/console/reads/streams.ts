@@ -100,11 +100,11 @@ const rescanEveryMs = 900_000;
 export async function readBlockedGroups(
   sources: Sources,
   reads: number,
-): Promise<ReadResult & BlockedGroups> {
+): Promise<ReadResult & BlockedGroups & { readonly streams: readonly BlockedStream[] }> {
   const queries = sources.store.inspect.begin();
   const count = () => queries.countBlocked(maxCounted);
   const all = await count();
-  if (!all?.count) return { groups: [], ...queries.summary() };
+  if (!all?.count) return { groups: [], streams: [], ...queries.summary() };
   const { summary, rows, isWhole } = await continueScan<BlockedRow, readonly BlockedStream[]>(
     scansOf(sources),
     {
@@ -118,7 +118,7 @@ export async function readBlockedGroups(
     reads - Math.floor(all.count / countedInOneRead),
   );
   const partial = isWhole ? undefined : { all, compared: Math.min(rows, all.count) };
-  return { groups: groupBlocked(summary), partial, ...queries.summary() };
+  return { groups: groupBlocked(summary), streams: summary, partial, ...queries.summary() };
 }
 
 /** @returns `undefined` if a later version wrote the cursor */

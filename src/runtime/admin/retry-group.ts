@@ -4,13 +4,14 @@ import { quoted } from '../../shared/core/quoted.ts';
 import { forEachConcurrently } from '../../shared/core/time.ts';
 import type { FifoCommands } from '../../shared/fifo/commands/commands.ts';
 import type { FifoCommandParts } from '../../shared/fifo/commands/context.ts';
-import { retryCauseOf } from '../../shared/operations/diagnosis/decide-retry-groups.ts';
+import { retryCauseOf } from '../../shared/operations/diagnosis/decide-groups.ts';
 import { readProblems } from '../../shared/operations/diagnosis/read-problems.ts';
+import { mostGroupedRetries } from '../../shared/operations/diagnosis/read-retrying.ts';
 import { diagnoseStream } from '../../shared/operations/diagnosis/read-stream.ts';
 import type { Sources } from '../../shared/operations/diagnosis/sources.ts';
 import type { createRetryNow } from './retry-now.ts';
 
-const depth = { rows: 5_000, reads: 100_000, tasks: 1 };
+const depth = { rows: mostGroupedRetries, reads: 100_000, tasks: 1 };
 const messagesAtOnce = 8;
 
 type RetryParts = {
@@ -46,7 +47,7 @@ export async function retryGroup(
   const { groups } = await readProblems(sources, depth);
   const selected = groups
     .flatMap(({ problems }) => problems)
-    .filter((one) => one.consumer === consumer && retryCauseOf(one.diagnosis) === cause);
+    .filter((one) => one.consumer === consumer && retryCauseOf(one.diagnosis)?.id === cause);
 
   const request = async ({ stream, key = '', diagnosis }: Problem): Promise<boolean> => {
     const { action, attempts, sequence } = diagnosis;
@@ -55,7 +56,7 @@ export async function retryGroup(
       return (await runtime.retryNow({ consumer, key, attempts })).outcome === 'requested';
     // The stream may have been blocked or diverted since it was listed.
     const now = await diagnoseStream(sources, consumer, stream);
-    if (retryCauseOf(now) !== cause || now.sequence !== sequence) return false;
+    if (retryCauseOf(now)?.id !== cause || now.sequence !== sequence) return false;
     return (await commands.resume(stream)).kind === 'done';
   };
   let requested = 0;

@@ -1,10 +1,11 @@
 import { expect, test } from 'vitest';
 import type { Invocation } from '../../../src/cli/command-line/invocation.ts';
-import { foldBlocked } from '../../../src/cli/doctor/blocked-groups.ts';
+import { findingOfGroup } from '../../../src/cli/doctor/group-findings.ts';
 import { bulkVerbOf } from '../../../src/cli/fifo-bulk.ts';
 import { parseCommandLine } from '../../../src/cli/parser.ts';
 import type { Problem } from '../../../src/shared/core/diagnosis.ts';
 import { blockedStreamOf } from '../../../src/shared/fifo/commands/decide-bulk.ts';
+import { groupProblems } from '../../../src/shared/operations/diagnosis/decide-groups.ts';
 
 test.each([
   ['resume s --all', 'either a stream or --all'],
@@ -31,10 +32,14 @@ test('doctor has one finding for a group, and keeps the diagnosis of a single st
   const many = Array.from({ length: 150 }, (_, n) => blockedBy('Timeout', `s${n}`));
   const problemOf = (stream: string) =>
     ({ consumer: 'crm', stream, diagnosis: { state: 'blocked' } }) as Problem;
-  const { findings, others } = foldBlocked(
-    [...many, blockedBy('TypeError', 'single'), blockedBy('RangeError', 'undiagnosed')],
-    ['s0', 's1', 'single'].map(problemOf),
-  );
+  const { groups, others } = groupProblems({
+    blocked: [...many, blockedBy('TypeError', 'single'), blockedBy('RangeError', 'undiagnosed')],
+    problems: ['s0', 's1', 'single'].map(problemOf),
+    registered: [],
+    nowMs: 0,
+  });
+  const shell = { projectId: 'shop', tasksEmulator: undefined };
+  const findings = groups.map((group) => findingOfGroup(group, false, shell));
   expect(others).toEqual([problemOf('single')]);
   expect(findings).toMatchObject([
     {

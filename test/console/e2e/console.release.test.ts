@@ -51,19 +51,19 @@ test('after an outage, the overview has one card for each group, and its button 
   const { url } = await consoleOf(ptk);
   const page = await open(url);
   expect(await textOf(page)).not.toContain('too many to check');
-  await start('crm', 5, 2, 4);
-  await shows(page, async () => expect(await textOf(page, '.group .size')).toBe('9\n6\n5'));
+  await start('crm', 5, 8, 8);
+  await shows(page, async () => expect(await textOf(page, '.group .size')).toBe('9\n16\n5'));
   expect(await page.content()).not.toContain(secret);
 
   isDown = false;
   await page.getByRole('button', { name: 'Retry these now' }).click();
-  expect(await textOf(page, '.outcome')).toContain('for 6 of 6 messages');
+  expect(await textOf(page, '.outcome')).toContain('for 16 of 16 messages');
   for (const name of ['Resume these streams', 'Retry all']) {
     await page.goto(url);
     await page.getByRole('button', { name }).click();
     await page.getByRole('button', { name: 'Confirm' }).click();
   }
-  await vi.waitFor(() => expect(handled).toBe(20), hangMs);
+  await vi.waitFor(() => expect(handled).toBe(30), hangMs);
 });
 
 describe('a blocked stream', () => {

@@ -50,6 +50,10 @@ describe.each(['subscribe', 'receive'] as const)('with %s', (way) => {
       { count: 3, cause: { failure: { name: 'TypeError' } } },
       { count: 2, cause: { failure: { name: 'RangeError' } } },
     ]);
+    expect(JSON.parse((await cli('status --json')).lines.join('')).status).toMatchObject({
+      subscriptions: [{ blocked: { count: 5 } }],
+      totals: { blocked: { count: 5 } },
+    });
     const [down, bad] = groups.map(({ cause }: { cause: { id: string } }) => cause.id);
     expect((await cli(`streams blocked --cause ${bad}`)).lines).toEqual([
       expect.stringMatching(/^bad-.: blocked/),
@@ -86,6 +90,51 @@ describe.each(['subscribe', 'receive'] as const)('with %s', (way) => {
     expect(await operator.streams.resumeAll('crm')).toBe(5);
     await expect.poll(() => service.handled).toHaveLength(6);
   });
+});
+
+test('status counts a group of retries beyond its diagnoses, and its command retries only that group', async () => {
+  const ptk = await connectedAnew();
+  const handled: string[] = [];
+  let isDown = true;
+  const handle = (message: { text(): string }) => {
+    if (isDown) throw message.text() === 'down' ? new TypeError('down') : new RangeError('bad');
+    handled.push(message.text());
+  };
+  await ptk.subscribe('crm', handle, {
+    topic: 'orders',
+    retry: { attempts: 5, minMs: 3_000_000, maxMs: 3_600_000 },
+  });
+  await ptk.publish(
+    'orders',
+    Array.from({ length: 108 }, (_, n) => ({
+      key: `k${n}`,
+      text: n < 4 ? 'bad' : 'down',
+      ...(n % 10 === 0 && { stream: `s${n}` }),
+    })),
+  );
+  await ptk.settled();
+  const { findings } = JSON.parse((await cli('status --json')).lines.join('')).status;
+  expect(findings).toMatchObject([{ retries: { count: 104 } }, { retries: { count: 4 } }]);
+
+  isDown = false;
+  const command = findings[1].command.replace('npx pubsub-toolkit ', '');
+  expect(await cli(command)).toEqual({
+    code: 0,
+    lines: ['Requested the next attempt for 4 of 4 messages.'],
+  });
+  await expect.poll(() => handled).toEqual(['bad', 'bad', 'bad', 'bad']);
+  await ptk.settled();
+  expect(await cli(command)).toEqual({
+    code: 1,
+    lines: [expect.stringContaining('No retrying message of consumer crm')],
+  });
+  for (const [line, why] of [
+    [command.replace(' --retry', ''), '--cause needs --retry'],
+    [`${command} k1`, 'neither a key nor --stream'],
+    [command.replace(' --consumer crm', ''), '--cause needs --consumer'],
+    ['message --retry --cause timeout --consumer crm', '12 hexadecimal digits'],
+  ])
+    await expect(cli(line)).rejects.toThrow(why);
 });
 
 test('a skip for several consumers is rejected', async () => {

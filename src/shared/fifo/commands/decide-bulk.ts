@@ -1,6 +1,6 @@
+import { causeIdOf, groupByCause, mostExamples } from '../../core/cause-groups.ts';
 import type { Cause } from '../../core/diagnosis.ts';
 import { type Failure, withoutDetails } from '../../core/errors.ts';
-import { hash } from '../../core/message.ts';
 import type { Blocked, Cursor } from '../cursor.ts';
 
 // How blocked streams are grouped, and which of them a command for many streams may change.
@@ -63,12 +63,6 @@ function reasonOf({ reason, lane, isRestore, untilMs }: Blocked): BlockReason | 
   return untilMs === undefined ? 'new-epoch' : undefined;
 }
 
-/** Errors that differ only in their message or stack have the same id. */
-export function causeIdOf(reason: string, failure: Failure | undefined): string {
-  const { name = '', code = '', causes = [], place = '' } = failure ?? {};
-  return hash(JSON.stringify([reason, name, code, causes, place])).slice(0, 12);
-}
-
 /** `undefined` for a stream that follows a newer epoch by itself. */
 export function blockCauseOf(blocked: Blocked): BlockCause | undefined {
   const reason = reasonOf(blocked);
@@ -95,24 +89,12 @@ export const isSelected = (
   (one.cause.id === cause || one.cause.reason === cause) &&
   one.sinceMs <= untilMs;
 
-const mostExamples = 5;
-
 /** The largest group first. */
-export function groupBlocked(streams: readonly BlockedStream[]): BlockedGroup[] {
-  const alike = Map.groupBy(streams, ({ cause, consumer }) => `${cause.id} ${consumer}`);
-  return [...alike]
-    .sort(([a, one], [b, other]) => other.length - one.length || (a < b ? -1 : 1))
-    .flatMap(([, all]) =>
-      all.slice(0, 1).map(({ consumer, cause, sinceMs }) => ({
-        consumer,
-        cause,
-        count: all.length,
-        oldestAtMs: all.reduce((least, one) => Math.min(least, one.sinceMs), sinceMs),
-        latestAtMs: all.reduce((most, one) => Math.max(most, one.sinceMs), sinceMs),
-        examples: all.slice(0, mostExamples).map(({ stream }) => stream),
-      })),
-    );
-}
+export const groupBlocked = (streams: readonly BlockedStream[]): BlockedGroup[] =>
+  groupByCause(streams).map(({ members, ...group }) => ({
+    ...group,
+    examples: members.slice(0, mostExamples).map(({ stream }) => stream),
+  }));
 
 /**
  * Why a command leaves the streams that are blocked for this reason; `undefined` if it changes

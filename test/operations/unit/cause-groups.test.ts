@@ -1,7 +1,14 @@
 import { expect, test } from 'vitest';
+import type { RetryingRow } from '../../../src/shared/backends/store/inspection.ts';
 import type { Problem } from '../../../src/shared/core/diagnosis.ts';
-import { groupRetries } from '../../../src/shared/operations/diagnosis/decide-retry-groups.ts';
+import {
+  canRetryGroup,
+  groupProblems,
+} from '../../../src/shared/operations/diagnosis/decide-groups.ts';
 import { described, type Finding } from '../../../src/shared/operations/diagnosis/describe.ts';
+
+const groupsOf = (problems: Problem[], retrying: RetryingRow[] = []) =>
+  groupProblems({ problems, retrying, registered: [], nowMs: 0 });
 
 const failing = (
   count: number,
@@ -24,13 +31,13 @@ const failing = (
   }));
 
 test('retries are grouped by consumer and error, whatever their stream, attempts and error message', () => {
-  const { groups, others } = groupRetries([
+  const { groups, others } = groupsOf([
     ...failing(4, 'crm', 'TypeError', { action: undefined }),
     ...failing(60, 'crm', 'Error'),
     ...failing(1, 'crm', 'Error', { cause: 'running' }),
     ...failing(5, 'mail', 'Error'),
   ]);
-  expect(groups.map((one) => [one.consumer, one.problems.length, one.canRetry])).toEqual([
+  expect(groups.map((one) => [one.consumer, one.problems.length, canRetryGroup(one)])).toEqual([
     ['crm', 61, true],
     ['mail', 5, true],
     ['crm', 4, false],
@@ -43,5 +50,21 @@ test('a few retries, and blocked streams with the same error, keep their own dia
     ...failing(3, 'crm', 'Error'),
     ...failing(9, 'crm', 'Error', { cause: 'attempts-exhausted' }),
   ];
-  expect(groupRetries(others)).toEqual({ groups: [], others });
+  expect(groupsOf(others)).toEqual({ groups: [], others });
+});
+
+test('listed retries join the diagnosed retries, and each message or stream counts once', () => {
+  const failure = { name: 'Error', code: '', place: '' };
+  const listed = [
+    { key: 'k0' },
+    { key: 'k1', stream: 'the published name of s1' },
+    { key: 'a' },
+    { key: 'b1', stream: 'batch' },
+    { key: 'b2', stream: 'batch' },
+    { key: 'planned', failure: undefined },
+  ].map((row) => ({ consumer: 'crm', failure, firstSeenAtMs: 0, ...row }) as RetryingRow);
+  const { groups } = groupsOf(failing(2, 'crm', 'Error'), listed);
+  expect(groups.map(({ members }) => members.map(({ key }) => key))).toEqual([
+    ['k0', 'k1', 'a', 'b1'],
+  ]);
 });

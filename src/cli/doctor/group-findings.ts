@@ -1,0 +1,130 @@
+import { mostExamples } from '../../shared/core/cause-groups.ts';
+import { failureLine } from '../../shared/core/errors.ts';
+import { quoted } from '../../shared/core/quoted.ts';
+import type { DeadLetterGroup } from '../../shared/failures/dead-letters/causes.ts';
+import { reasonSentence } from '../../shared/failures/dead-letters/explanations.ts';
+import { blockExplanations } from '../../shared/fifo/commands/block-explanations.ts';
+import { type CauseGroup, canRetryGroup } from '../../shared/operations/diagnosis/decide-groups.ts';
+import { adviceOfGroup } from '../../shared/operations/diagnosis/describe-groups.ts';
+import { sinkAdviceOf } from '../../shared/operations/diagnosis/sink-advice.ts';
+import { commandOfGroup } from '../dead-letters/command-of-group.ts';
+import { lettersText, unsplitText } from '../dead-letters/lines.ts';
+import { commandsOf, inspectionOf, type Shell, toolkitCommand } from './action-commands.ts';
+import { commandsOfGroup, streamsText } from './blocked-groups.ts';
+import { instant, subjectText } from './diagnosis-lines.ts';
+import type { Finding } from './facts.ts';
+
+/** @param isCut the group may have more members than were read */
+export function findingOfGroup(group: CauseGroup, isCut: boolean, shell: Shell): Finding {
+  const { consumer, cause, count, oldestAtMs, members, problems } = group;
+  const named = members
+    .slice(0, mostExamples)
+    .map((one) => (cause.kind === 'retrying' ? subjectText(one) : quoted(one.stream ?? '')));
+  const more = count > named.length ? [`${count - named.length} more`] : [];
+  const { why, ...remedy } = remedyOf(group, shell);
+  return {
+    ...remedy,
+    why: isCut ? `at least ${why}` : why,
+    details: [
+      `Affected: ${[...named, ...more].join(', ')}`,
+      `since ${instant(oldestAtMs)}`,
+      ...(cause.failure ? [`Last error: ${failureLine(cause.failure)}`] : []),
+      ...adviceOfGroup(group),
+    ],
+    ...problems[0],
+    problems,
+    consumer,
+  };
+}
+
+function remedyOf(group: CauseGroup, shell: Shell): Finding {
+  const { consumer, cause, count } = group;
+  const [first] = group.problems;
+  const inspection = first ? inspectionOf(first) : toolkitCommand('status');
+  switch (cause.kind) {
+    case 'blocked':
+      return {
+        level: cause.reason === 'diverted' ? 'warning' : 'error',
+        what: `blocked streams of ${quoted(consumer)}`,
+        why: `${streamsText(count)} (${cause.reason}). ${blockExplanations[cause.reason].summary}`,
+        ...commandsOfGroup({ consumer, cause }),
+        blockedStreams: { cause: cause.id, reason: cause.reason, count },
+      };
+    case 'missing': {
+      const skip = toolkitCommand('subscriptions skip-lost', {}, cause.subscription);
+      // A restore of this database looks the same, and then a seek recovers the messages.
+      const isUnseen = cause.reason === 'publisher-unseen';
+      return {
+        level: 'error',
+        what: `missing messages of ${quoted(consumer)}`,
+        why: `${count} streams wait for a message that has not arrived.`,
+        command: isUnseen ? inspection : skip,
+        otherCommands: [
+          isUnseen ? { action: 'skip', command: skip } : { action: 'status', command: inspection },
+        ],
+      };
+    }
+    case 'retrying':
+      return {
+        level: 'warning',
+        what: `retries of ${quoted(consumer)}`,
+        why: `${count} messages ${cause.failure ? 'failed with the same error and are being retried' : 'wait for their next attempt'}.`,
+        command: canRetryGroup(group)
+          ? toolkitCommand('message --retry', { cause: cause.id, consumer })
+          : ((first && commandsOf(first, shell).command) ?? inspection),
+        otherCommands: [],
+        retries: { cause: cause.id, count },
+      };
+  }
+}
+
+export function findingOfLetters(group: DeadLetterGroup): Finding {
+  const { subscription, consumer, reason, count, failure, oldestAtMs } = group;
+  // A retry runs the second of two messages with one key.
+  const needsDecision = reason === 'conflict' || reason === 'abandoned';
+  return {
+    level: 'error',
+    what: `dead letters of ${subscription ? quoted(subscription) : 'unpublished messages'}`,
+    why: `${lettersText(count)} (${reason}). ${reasonSentence(reason)}`,
+    details: [
+      `since ${instant(oldestAtMs)}`,
+      ...(failure ? [`Last error: ${failureLine(failure)}`] : []),
+      ...sinkAdviceOf(failure),
+      ...(group.cause === undefined
+        ? [`Not one group: ${unsplitText(group)}. \`dead-letters groups\` splits them.`]
+        : []),
+      needsDecision
+        ? 'Look at each, then retry or discard it. A retry can repeat an effect.'
+        : 'Fix the cause, then retry them.',
+    ],
+    command: commandOfGroup(needsDecision ? 'list' : 'retry', group),
+    otherCommands: (needsDecision
+      ? (['retry', 'discard'] as const)
+      : (['list', 'discard'] as const)
+    ).map((action) => ({
+      action,
+      command: commandOfGroup(action, group),
+    })),
+    consumer,
+    deadLetters: { reason, ...count },
+  };
+}
+
+/**
+ * One outage can block streams with several errors. The first finding about such streams of a
+ * consumer then also offers the command that resumes them all.
+ */
+export function withResumeAll(findings: readonly Finding[]): Finding[] {
+  const exhausted = findings.filter(
+    ({ blockedStreams, diagnosis, stream }) =>
+      (blockedStreams?.reason ?? (stream && diagnosis?.cause)) === 'attempts-exhausted',
+  );
+  const ofConsumer = Map.groupBy(exhausted, ({ consumer }) => consumer);
+  return findings.map((finding) => {
+    const { consumer, otherCommands = [] } = finding;
+    const [first, second] = ofConsumer.get(consumer) ?? [];
+    if (finding !== first || !second) return finding;
+    const command = toolkitCommand('streams resume', { all: true, consumer });
+    return { ...finding, otherCommands: [{ action: 'resume-all', command }, ...otherCommands] };
+  });
+}

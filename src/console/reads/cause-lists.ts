@@ -1,0 +1,59 @@
+import type { LimitedRows, RetryingRow } from '../../shared/backends/store/inspection.ts';
+import type { DeadLetterGroups } from '../../shared/failures/dead-letters/groups.ts';
+import { quick } from '../../shared/operations/diagnosis/read-problems.ts';
+import {
+  listRetrying,
+  retryListOverhead,
+} from '../../shared/operations/diagnosis/read-retrying.ts';
+import { countedInOneRead } from '../../shared/operations/overview/decide.ts';
+import type { View } from '../view/view.ts';
+import type { Badges } from './badges.ts';
+import { readFirstGroups } from './dead-letters.ts';
+import { readBlockedGroups } from './streams.ts';
+
+/** A list is absent if it is too short to need groups, or the page has no reads left for it. */
+export type CauseLists = {
+  readonly blocked: Awaited<ReturnType<typeof readBlockedGroups>> | undefined;
+  readonly letters: DeadLetterGroups | undefined;
+  readonly retrying: LimitedRows<RetryingRow> | undefined;
+};
+
+/** How many blocked streams, and how many dead letters, one refresh compares. */
+const scanReads = 40;
+/** What counting adds to a scan: of a short list, and of a list that takes several reads to count. */
+const countReads = { short: 5, blocked: 15, letters: 50 };
+
+/** Round limits let the viewers of a page share their cached reads. */
+const rounded = (reads: number): number => reads - (reads % 5);
+
+/**
+ * The lists that the overview groups, the most urgent first, within `spareReads`.
+ * @throws STORE_UNAVAILABLE
+ */
+export async function readCauseLists(
+  view: Pick<View, 'read'>,
+  badges: Badges,
+  spareReads: number,
+): Promise<CauseLists> {
+  const counts = { blocked: badges.blocked.count, letters: badges.deadLetters?.count ?? 0 };
+  let left = spareReads;
+  const limitOf = (list: keyof typeof counts) =>
+    counts[list] > 1
+      ? Math.min(
+          scanReads,
+          rounded(left - countReads[counts[list] < countedInOneRead ? 'short' : list]),
+        )
+      : 0;
+  const blocked =
+    limitOf('blocked') > 0 ? await view.read(readBlockedGroups, limitOf('blocked')) : undefined;
+  left -= blocked?.reads ?? 0;
+  const letters =
+    limitOf('letters') === scanReads ? await view.read(readFirstGroups, scanReads) : undefined;
+  left -= letters?.reads ?? 0;
+  const rows = rounded(left - retryListOverhead);
+  const retrying =
+    Math.min(badges.retrying?.count ?? 0, rows) > quick.rows
+      ? await view.read(listRetrying, rows)
+      : undefined;
+  return { blocked, letters, retrying };
+}
