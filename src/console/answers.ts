@@ -29,41 +29,42 @@ export function createAnswers(
   const known = new Map<unknown, Map<string, Shared>>();
   let movingUntilMs = Number.NEGATIVE_INFINITY;
 
-  /** The answer that another viewer has just got, at no cost, or else a new one. */
+  /**
+   * The answer that another viewer has just got, at no cost, or else a new one. A shared answer keeps
+   * its `reads`, so that a page divides its limit in the same way for every viewer.
+   */
   async function shared<A extends ReadResult>(
     of: unknown,
     asked: string,
     ask: () => Promise<A>,
+    onAnswer: (answer: ReadResult) => void,
   ): Promise<A> {
     const nowMs = clock.monotonicMs();
     const ofFunction = known.get(of) ?? new Map<string, Shared>();
     for (const [key, { untilMs }] of ofFunction) if (untilMs <= nowMs) ofFunction.delete(key);
     const there = ofFunction.get(asked);
-    if (there) return { ...((await there.answer) as A), reads: 0 };
-    const answer = ask();
-    if (!isFree) {
+    const answer = (there?.answer as Promise<A> | undefined) ?? ask();
+    if (!there && !isFree) {
       const forMs = nowMs < movingUntilMs ? sharedWhileMovingMs : sharedMs;
       known.set(of, ofFunction.set(asked, { untilMs: nowMs + forMs, answer }));
       // A store that was unavailable may answer the next viewer.
       answer.catch(() => ofFunction.delete(asked));
     }
-    return answer;
+    const result = await answer;
+    onAnswer(there ? { ...result, reads: 0 } : result);
+    return result;
   }
 
   return {
     reader(onAnswer) {
-      const counted = <A extends ReadResult>(answer: A): A => {
-        onAnswer(answer);
-        return answer;
-      };
-      const opened = lazy(() => shared(readSources, '', readSources).then(counted));
+      const opened = lazy(() => shared(readSources, '', readSources, onAnswer));
       // The menu and the page may ask for the same.
       const own = new Map<unknown, Map<string, Promise<ReadResult>>>();
       return (of, ...given) => {
         const [asked, ofFunction] = [JSON.stringify(given), own.get(of) ?? new Map()];
         const ask = async () => of((await opened()).sources, ...given);
         if (!ofFunction.has(asked))
-          own.set(of, ofFunction.set(asked, shared(of, asked, ask).then(counted)));
+          own.set(of, ofFunction.set(asked, shared(of, asked, ask, onAnswer)));
         return ofFunction.get(asked);
       };
     },

@@ -43,7 +43,7 @@ export function causeCard(
     tone: 'wait',
     label: 'retrying',
     size,
-    text: html`${advice}${all && all.count > group.count && html`<div>This consumer has <b>${count(all)}</b> retrying messages. Only the first messages were compared here; a retry also finds the others with this cause.</div>`}`,
+    text: html`${advice}${all && all.count > group.count && html`<div>This consumer has <b>${count(all)}</b> retrying messages. A retry also finds those with this cause that were not counted here.</div>`}`,
     footer: html`Cause ${named(cause.id)} · began ${since}`,
     buttons: html`${canRetryGroup(group) && button(view, deed, 'quiet')}`,
   });

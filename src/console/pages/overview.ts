@@ -20,7 +20,7 @@ import {
   type Standing,
 } from '../../shared/operations/services/standing.ts';
 import { readBadges } from '../reads/badges.ts';
-import { readCauseLists } from '../reads/cause-lists.ts';
+import { depthFor, readCauseLists } from '../reads/cause-lists.ts';
 import { readTopicChecks } from '../reads/dead-letter-topics.ts';
 import { type Panel, panelsOf } from '../reads/decide-problems.ts';
 import { readServices, readSubscriptions, readUnownedWork } from '../reads/overview.ts';
@@ -47,24 +47,25 @@ type Finding = {
 };
 type NotChecked = ProblemsReport['notChecked'];
 
-const pageReads = 300;
+/** The limit of 300, less a reserve, because some reads are only estimated. */
+const pageReads = 285;
 
 const page: Page = async (view, query) => {
   const { registry, whyUnread } = await view.read(readRegistered);
-  const [overview, problems, topics, unowned, standing, badges] = await Promise.all([
+  const badges = await view.read(readBadges);
+  const [overview, problems, topics, unowned, standing] = await Promise.all([
     view.read(readSubscriptions, query.get('after') ?? undefined),
-    view.read(readProblems),
+    view.read(readProblems, depthFor(badges)),
     readTopicChecks(view, registry),
     view.read(readUnownedWork),
     view.read(readServices),
-    view.read(readBadges),
   ]);
   const listed = await readCauseLists(
     view,
     badges,
     [registry, overview, problems, unowned, standing, badges].reduce(
       (left, { reads }) => left - reads,
-      pageReads,
+      pageReads - topics.length,
     ),
   );
   const grouped = groupProblems({

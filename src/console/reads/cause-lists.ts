@@ -23,6 +23,10 @@ const scanReads = 40;
 /** What counting adds to a scan: of a short list, and of a list that takes several reads to count. */
 const countReads = { short: 5, blocked: 15, letters: 50 };
 
+/** With many retries, a few diagnoses give way to the list, which covers more messages for its reads. */
+export const depthFor = ({ retrying }: Badges): typeof quick =>
+  (retrying?.count ?? 0) > scanReads ? { ...quick, reads: 100 } : quick;
+
 /** Round limits let the viewers of a page share their cached reads. */
 const rounded = (reads: number): number => reads - (reads % 5);
 
