@@ -46,6 +46,7 @@ export function createDialog(
       add({ place });
       if (!showsPlace) tell(placeLine(place));
     },
+    tell,
     warnOfUnknown(unknown, text) {
       add({ unknown });
       tell(`warning: ${text}`);

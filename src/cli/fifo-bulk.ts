@@ -11,6 +11,7 @@ import {
   isCauseName,
 } from '../shared/fifo/commands/decide-bulk.ts';
 import { UsageError } from './command-line/failure.ts';
+import { untilInterrupted } from './command-line/interruption.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { confirm } from './command-line/operator.ts';
 import { groupLine, streamsText } from './doctor/blocked-groups.ts';
@@ -85,19 +86,6 @@ export async function runFifoBulk(
   for (const line of json ? [JSON.stringify({ fifo: answer })] : summaryOf(plan, outcome, dryRun))
     print(line);
   return isIncomplete(dryRun ? { ...outcome, held: 0 } : outcome) ? 1 : 0;
-}
-
-const signals = ['SIGINT', 'SIGTERM'] as const;
-
-/** The first signal lets the work end, so that no stream stays leased. A second ends the process. */
-async function untilInterrupted<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
-  const interrupted = new AbortController();
-  const stop = () => {
-    for (const signal of signals) process.off(signal, stop);
-    interrupted.abort();
-  };
-  for (const signal of signals) process.on(signal, stop);
-  return work(interrupted.signal).finally(stop);
 }
 
 /** Only for a stream that needs the operator's attention. */

@@ -1,10 +1,12 @@
-import type { SubscriptionChange } from '../runtime/admin/subscription-commands.ts';
+import { countHandledSince } from '../runtime/admin/count-handled.ts';
+import type { SubscriptionChange } from '../runtime/admin/subscription-steps.ts';
 import type { OpenRuntime } from '../runtime/open.ts';
 import { pastTimestampOf } from '../shared/core/due.ts';
 import { textOf } from '../shared/core/errors.ts';
 import { idRule, subscriptionName } from '../shared/core/names.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { UsageError } from './command-line/failure.ts';
+import { untilInterrupted } from './command-line/interruption.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { confirm } from './command-line/operator.ts';
 import { instant } from './doctor/diagnosis-lines.ts';
@@ -41,14 +43,6 @@ export async function runSubscriptions(
 
 const warningLines = ({ warnings }: SubscriptionChange) =>
   warnings.map((warning) => `warning: ${warning}`);
-
-const maxCounted = 1_000;
-
-async function streamCountOf(runtime: OpenRuntime, consumers: readonly string[]): Promise<string> {
-  const queries = (await runtime.store()).inspect.begin();
-  const pages = await Promise.all(consumers.map((one) => queries.cursors(one, '', maxCounted)));
-  return `${pages.flatMap(({ rows }) => rows).length}${pages.some(({ isMore }) => isMore) ? '+' : ''}`;
-}
 
 function actOf(call: Invocation<'subscriptions'>, name: string): Act {
   const { verb, flags } = call;
@@ -103,19 +97,51 @@ function actOf(call: Invocation<'subscriptions'>, name: string): Act {
     };
   }
   const fromMs = timeOf('from');
+  if (flags.cancel && fromMs !== undefined) throw new UsageError('pass either --from or --cancel');
+  if (flags.cancel) return cancelReplay(call, name);
   if (fromMs === undefined) throw new UsageError('replay needs --from');
-  return async (commands, runtime) => {
-    const consumers = await commands.consumersOf(name);
-    const effectOf = (isPreview: boolean) =>
-      consumers.length > 0
-        ? `${name} ${isPreview ? 'would handle' : 'now handles'} its messages from ${instant(fromMs)} on again`
-        : `Pub/Sub ${isPreview ? 'would redeliver' : 'redelivers'} the messages of ${name}, but no worker is known to replay them: workers of another database drop them as duplicates`;
-    await confirm(call, async () => [
-      ...warningLines(await commands.replay(name, { fromMs, dryRun: true })),
-      effectOf(true),
-      `Streams that may be rewound: ${await streamCountOf(runtime, consumers)}. Pub/Sub cannot count the messages beforehand.`,
-    ]);
-    const change = await commands.replay(name, { fromMs, dryRun });
-    return [change, effectOf(dryRun)];
-  };
+  return replay(call, name, fromMs);
 }
+
+const cancelReplay =
+  ({ flags }: Invocation<'subscriptions'>, name: string): Act =>
+  async (commands) => {
+    const dryRun = flags['dry-run'];
+    const change = await commands.cancelReplay(name, { dryRun });
+    if (!change.wasRunning) return [change, `no replay of ${name} is running`];
+    return [
+      change,
+      `the replay of ${name} ${dryRun ? 'would be' : 'is'} cancelled: within ten seconds its remaining messages are duplicates again, and its streams continue where they were`,
+    ];
+  };
+
+const replay =
+  (call: Invocation<'subscriptions'>, name: string, fromMs: number): Act =>
+  async (commands, runtime) => {
+    const consumers = await commands.consumersOf(name);
+    const unknown = (verb: string) =>
+      `Pub/Sub ${verb} the messages of ${name}, but no worker is known to replay them: workers of another database drop them as duplicates`;
+    const preview = async () => {
+      const change = await commands.replay(name, { fromMs, dryRun: true });
+      if (consumers.length === 0) return [change, unknown('would redeliver')] as const;
+      const { messages, streams, isMore } = await countHandledSince(runtime, consumers, fromMs);
+      const more = isMore ? '+' : '';
+      const text = `${name} would handle its messages from ${instant(fromMs)} on again. Messages that this database has recorded since then: ${messages}${more}. Streams: ${streams}${more}.`;
+      return [change, text] as const;
+    };
+    if (call.flags['dry-run']) return preview();
+    await confirm(call, () => preview().then(([change, text]) => [...warningLines(change), text]));
+    const onStored = (waitMs: number) =>
+      call.operator?.tell(
+        `Waiting ${Math.round(waitMs / 1_000)} seconds until every worker knows of the replay. Ctrl-C cancels it.`,
+      );
+    const change = await untilInterrupted((signal) =>
+      commands.replay(name, { fromMs, signal, onStored }),
+    );
+    return [
+      change,
+      consumers.length === 0
+        ? unknown('redelivers')
+        : `${name} now handles its messages from ${instant(fromMs)} on again, as far as Pub/Sub has retained them; status shows the result, and --cancel stops the replay`,
+    ];
+  };

@@ -628,7 +628,8 @@ export type Toolkit<Transaction = FirestoreTransaction> = {
      * It takes 15 seconds. On an embedded emulator, in the default mode or in manual time, it takes
      * five seconds of real time, so raise the timeout of such a test.
      * @throws INVALID_SETTINGS if Pub/Sub does not retain the messages; IN_PROGRESS if a later replay
-     * replaces this replay; SERVICE_UNAVAILABLE if Pub/Sub fails: call it again with the same `from`
+     * replaces this replay; REFUSED if an operator cancels it; SERVICE_UNAVAILABLE if Pub/Sub fails:
+     * call it again with the same `from`
      */
     replay(subscription: string, how: { readonly from: Date | string | number }): Promise<void>;
   };

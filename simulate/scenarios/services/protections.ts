@@ -46,7 +46,7 @@ export const servicesProtections: readonly Protection[] = [
   { name: 'parking a failed message does not replace another parked message', bug: force(true) },
   {
     name: 'a run continues only with a message that names its predecessor',
-    bug: setValue('() => true'),
+    bug: setValue('true'),
   },
   {
     name: 'a rolled-back message keeps its dead letter when it guards its replacement',

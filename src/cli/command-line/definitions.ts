@@ -595,8 +595,9 @@ const subscriptionFlags = {
   from: {
     type: 'string',
     value: 'TIME',
-    about: 'the time of the first message, such as 2026-01-31T09:30:00Z; required',
+    about: 'the time of the first message, such as 2026-01-31T09:30:00Z; required without --cancel',
   },
+  cancel: { type: 'boolean', about: 'stop the running replay' },
   'dry-run': { type: 'boolean', about: 'check the command, and change nothing' },
   yes,
   ...databaseFlags,
@@ -1010,8 +1011,8 @@ Exit code 0: done, or a preview; 1: it refused, or records were left; 2: it coul
       ),
       replay: subscriptionVerb(
         'handles the messages from a time on again, once each and in order',
-        ['from', 'dry-run', 'yes'],
-        'The topic or the subscription must retain acked messages, and you need roles/pubsub.editor. It seeks the subscription after 15 seconds; if it is interrupted before then, run it again with the same --from time, or streams can stall. Each run is a new replay.',
+        ['from', 'cancel', 'dry-run', 'yes'],
+        'The topic or the subscription must retain acked messages, and you need roles/pubsub.editor. It seeks the subscription after 15 seconds, and Ctrl-C cancels it until then. Each run is a new replay.',
         ['pubsub-toolkit subscriptions replay crm --from 2026-01-31T09:30:00Z', 'after a bug fix'],
       ),
     },

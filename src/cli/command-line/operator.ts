@@ -5,6 +5,8 @@ import type { Where } from './place.ts';
 export type Operator = {
   /** Names the project and database on standard error, and in each later line of JSON. */
   announce(place: Where): void;
+  /** Writes a line to standard error. */
+  tell(line: string): void;
   warnOfUnknown(name: UnknownName, text: string): void;
   /** Shows the effects and asks whether to continue. Absent without a terminal, and with `--yes` or `--dry-run`. */
   readonly ask: ((effects: readonly string[]) => Promise<boolean>) | undefined;

@@ -1,21 +1,16 @@
-import { factsOf } from '../../shared/backends/transports/subscription.ts';
-import { invalid, ToolkitError, textOf } from '../../shared/core/errors.ts';
+import { invalid, ToolkitError } from '../../shared/core/errors.ts';
 import { logFailure } from '../../shared/core/log-failure.ts';
 import { fullSubscriptionName } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
-import { forEachConcurrently, pause, withStoreTimeouts } from '../../shared/core/time.ts';
+import { forEachConcurrently, withStoreTimeouts } from '../../shared/core/time.ts';
 import {
-  checkNotReplaced,
   type Directive,
   effectiveWithinMs,
-  isSameDirective,
   paused,
   resumed,
-  withReplay,
 } from '../../shared/fifo/directives/decide.ts';
 import { changeDirective } from '../../shared/fifo/directives/store.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
-import { replayRefusalOf, replayWaitsOf, seekMarginMs } from '../../shared/fifo/replay/decide.ts';
 import { functionKindOf, kindOfName } from '../../shared/operations/services/decide-function.ts';
 import type { RegisteredSubscription } from '../../shared/operations/services/registry.ts';
 import type { WakeDelays } from '../background/wake-ups.ts';
@@ -24,16 +19,10 @@ import type { RunningSubscription } from '../consume/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { pauseRefusalOf } from './decide-pause.ts';
 import { maxListed, refuseEmptyDatabase, unknownNameText } from './known-names.ts';
+import { createReplayCommands } from './replay-commands.ts';
 import { checkProject, pubsubNameOf } from './subscription-projects.ts';
+import type { DryRun, SubscriptionChange } from './subscription-steps.ts';
 import { wakeSubscription } from './wake-subscription.ts';
-
-/** `warnings` name the workers that cannot follow the command, and the fix. */
-export type SubscriptionChange = {
-  readonly subscription: string;
-  /** False for a repeated pause or resume, and for a dry run. */
-  readonly isChanged: boolean;
-  readonly warnings: readonly string[];
-};
 
 export type PauseChange = SubscriptionChange & {
   /**
@@ -42,8 +31,6 @@ export type PauseChange = SubscriptionChange & {
    */
   readonly reach: 'all' | 'unconfirmed' | 'later';
 };
-
-type DryRun = { readonly dryRun?: boolean | undefined };
 
 const storeTimeoutMs = fifoOptions.storeTimeoutMs.default;
 /** An operator's clock may be this far ahead. */
@@ -61,7 +48,7 @@ export function createSubscriptionCommands(
   delays: WakeDelays,
   running: ReadonlySet<RunningSubscription>,
 ) {
-  const { broker, resources, system, log } = context;
+  const { resources, system, log } = context;
   const { clock } = system;
 
   /** A mistyped name must not look like a pause. @throws NOT_FOUND, INVALID_SETTINGS */
@@ -124,9 +111,9 @@ export function createSubscriptionCommands(
   /** @returns whether anything has changed; the subscriptions of this process then know of it */
   const change = async (name: string, next: (directive: Directive) => Directive) => {
     const parts = { store: (await context.store()).relayLeases, system, storeTimeoutMs };
-    const { before, after } = await changeDirective(parts, name, next);
+    const changed = await changeDirective(parts, name, next);
     await context.directives.read();
-    return !isSameDirective(before, after);
+    return changed !== undefined;
   };
 
   /** @returns whether every worker runs its stored work at once */
@@ -148,20 +135,30 @@ export function createSubscriptionCommands(
   };
 
   /**
-   * In manual time, Postgres orders the statements of a millisecond by microseconds. Once those are
-   * used up, a replayed run cannot be told from an earlier run.
-   * @throws INVALID_SETTINGS
+   * Lets a sweep check the streams with parked messages once all workers know of a change.
+   * @param aheadMs streams that are postponed for longer are left out
+   * @returns the number of those streams
    */
-  const checkOrdersWrites = (name: string, atMs: number): void => {
-    const isManual = context.emulator !== undefined && 'advance' in context.emulator.time;
-    if (
-      isManual &&
-      context.config.database === 'postgres' &&
-      Math.round((atMs % 1) * 1_000) === 999
-    )
-      throw invalid(
-        `${name} cannot be replayed yet: Postgres has used all 1,000 timestamps of this millisecond of manual time; call time.advance(1) first`,
+  const sweepWaiting = async (
+    consumers: readonly string[],
+    nowMs: number,
+    aheadMs: number,
+    dryRun = false,
+  ) => {
+    const cursors = withStoreTimeouts((await context.store()).cursors, clock, storeTimeoutMs);
+    let waiting = 0;
+    const waitMs = takesProductionPaths(context) ? effectiveWithinMs : 0;
+    const dueAtMs = Math.floor(Math.min(nowMs, clock.nowMs())) + waitMs;
+    for (const consumer of consumers)
+      await forEachConcurrently(
+        streamsAtOnce,
+        cursors.due(consumer, Math.max(nowMs, clock.nowMs()) + aheadMs),
+        async (lowest) => {
+          waiting += 1;
+          if (!dryRun && lowest.dueAtMs > dueAtMs) await cursors.postpone(lowest, dueAtMs);
+        },
       );
+    return waiting;
   };
 
   return {
@@ -216,19 +213,7 @@ export function createSubscriptionCommands(
       if (consumers.length === 0) await refuseEmptyDatabase(context);
       const isChanged =
         !dryRun && (await change(name, (directive) => ({ ...directive, lostBeforeMs })));
-      const cursors = withStoreTimeouts((await context.store()).cursors, clock, storeTimeoutMs);
-      let waiting = 0;
-      const waitMs = takesProductionPaths(context) ? effectiveWithinMs : 0;
-      const dueAtMs = Math.floor(Math.min(nowMs, clock.nowMs())) + waitMs;
-      for (const consumer of consumers)
-        await forEachConcurrently(
-          streamsAtOnce,
-          cursors.due(consumer, Math.max(nowMs, clock.nowMs()) + postponedMs),
-          async (lowest) => {
-            waiting += 1;
-            if (!dryRun && lowest.dueAtMs > dueAtMs) await cursors.postpone(lowest, dueAtMs);
-          },
-        );
+      const waiting = await sweepWaiting(consumers, nowMs, postponedMs, dryRun);
       if (!dryRun) {
         log.info({ subscription: name, lostBeforeMs }, 'lost messages skipped by an operator');
         await wake(name, consumers);
@@ -236,59 +221,6 @@ export function createSubscriptionCommands(
       return { subscription: name, isChanged, warnings, beforeMs: lostBeforeMs, waiting };
     },
 
-    /**
-     * Handles the messages from a time on again. Once the workers know of the replay, it seeks the
-     * subscription.
-     * @throws NOT_FOUND, INVALID_SETTINGS, IN_PROGRESS, STORE_UNAVAILABLE, SERVICE_UNAVAILABLE
-     */
-    async replay(
-      given: string,
-      { fromMs, dryRun }: { readonly fromMs: number } & DryRun,
-    ): Promise<SubscriptionChange> {
-      const [{ name, consumers, warnings, pubsubName }, nowMs] = await Promise.all([
-        find(given),
-        storeNowMs(),
-      ]);
-      checkPast('from', fromMs, nowMs);
-      if (consumers.length === 0) await refuseEmptyDatabase(context);
-      const subscription = await pubsubName();
-      const facts = factsOf(await resources.settings(subscription));
-      const refusal = replayRefusalOf(facts, fromMs, clock.nowMs());
-      if (refusal !== undefined) throw invalid(`${name} cannot be replayed: ${refusal}`);
-      if (dryRun) return { subscription: name, isChanged: false, warnings };
-      // A seek acks every earlier message, so it must not start after the backlog does.
-      const backlogMs = await broker.backlogStartMs?.(subscription).catch((error: unknown) => {
-        throw new ToolkitError(
-          'SERVICE_UNAVAILABLE',
-          `${name} was not replayed, because a snapshot must show where its backlog starts. That needs roles/pubsub.editor, and a backlog younger than 7 days: ${textOf(error)}`,
-          error,
-        );
-      });
-      const isEmbedded = context.emulator !== undefined && !takesProductionPaths(context);
-      const { knownAfterMs, seekAfterMs } = replayWaitsOf(isEmbedded);
-      const atMs = await storeNowMs();
-      checkOrdersWrites(name, atMs);
-      const replay = { fromMs, atMs, untilMs: Math.max(atMs, clock.nowMs()) + knownAfterMs };
-      await change(name, (directive) => withReplay(directive, replay));
-      log.info({ subscription: name, fromMs }, 'replay requested by an operator');
-      if (seekAfterMs > 0) await pause(clock, seekAfterMs);
-      await broker
-        .seek(subscription, Math.min(fromMs, backlogMs ?? fromMs) - seekMarginMs)
-        .catch((error: unknown) => {
-          throw new ToolkitError(
-            'SERVICE_UNAVAILABLE',
-            `the seek failed, and streams that receive new messages wait for it; run the replay again: ${textOf(error)}`,
-            error,
-          );
-        });
-      // Even a replaced replay must seek, because streams may already wait for its messages.
-      await context.directives.read();
-      checkNotReplaced(context.directives.of(name), replay);
-      if (context.directives.hasFailed())
-        warnings.push(
-          'the database could not be read after the seek, so another replay may have replaced this replay; if another was requested meanwhile, run this replay again when the other has ended',
-        );
-      return { subscription: name, isChanged: true, warnings };
-    },
+    ...createReplayCommands(context, { find, storeNowMs, checkPast, change, wake, sweepWaiting }),
   };
 }

@@ -31,7 +31,7 @@ export function startSubscriptionSources(
   transport: Transport,
 ) {
   const { waits, sweep, described, membership } = consuming;
-  const { sources, add, stop } = startSources([]);
+  const { sources, add, stop } = startSources([consuming.replayReports]);
   const { clock } = context.system;
   const storeSystem = () => withStoreClock(context.store.current()?.retries ?? {}, context.system);
   const deadLetters = new Set<DueSource>();

@@ -56,7 +56,9 @@ export function createControls(
   let stopFollowing = () => {};
   const activity = createWorkerActivity(system.clock);
   const scope = captureScope();
-  const directive = () => directives.of(subscription || consumer.name);
+  const directiveName = subscription || consumer.name;
+  const directive = () => directives.of(directiveName);
+  let unpausedAtMs = system.clock.nowMs();
   const isPausedForAll = () => directive().pausedMs !== undefined;
 
   /** The worker runs only if neither its program nor an operator has paused it. */
@@ -66,6 +68,7 @@ export function createControls(
     isPaused = mustPause;
     admission.setPaused(isPaused);
     if (!isPaused) {
+      unpausedAtMs = system.clock.nowMs();
       transport?.resume();
       log.info({ subscription }, 'resumed');
       return;
@@ -84,6 +87,9 @@ export function createControls(
     activity,
     /** What operators have ordered, as far as this process knows. */
     directive,
+    directiveName,
+    /** The time since the start, or since the end of the latest pause. */
+    unpausedMs: () => system.clock.nowMs() - unpausedAtMs,
     isPausedForAll,
     /**
      * Follows the stored pause from now on, until `close`.

@@ -12,7 +12,7 @@ import { isFailure } from '../../shared/core/retry-policy.ts';
 import { decideAction } from '../../shared/execution/decide-action.ts';
 import { finish } from '../../shared/execution/finish.ts';
 import type { RetryPlan } from '../../shared/execution/retry-plan.ts';
-import { type Directive, wasPaused } from '../../shared/fifo/directives/decide.ts';
+import { type Directive, type Replay, wasPaused } from '../../shared/fifo/directives/decide.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { type DeadLetterRoute, noTopic } from '../context/dead-letters.ts';
 import { waitUntilDue } from './early-messages.ts';
@@ -23,8 +23,8 @@ type DeliveryParts = Pick<Expiry, 'isExpiring' | 'mayExpire'> & {
   readonly plan: RetryPlan;
   readonly layers: VerdictHandler;
   readonly retries: Pick<ReturnType<typeof createRetries>, 'queueOf' | 'store'>;
-  /** Lets a replayed message run again. @returns a nack if it must be redelivered first */
-  readonly prepareReplay: (message: Message) => Promise<Verdict | undefined> | undefined;
+  /** Lets a replayed message without a stream run again. Absent without deduplication. */
+  readonly reopenKey?: ((message: Message, replay: Replay) => Promise<void>) | undefined;
   readonly directive: () => Directive;
   readonly mustAvoidNack: (message: Message) => boolean;
   readonly deadLetters: DeadLetterRoute;
@@ -49,7 +49,7 @@ export function createDelivery(
   { system, log, directives }: Pick<RuntimeContext, 'system' | 'log' | 'directives'>,
   parts: DeliveryParts,
 ) {
-  const { plan, layers, retries, prepareReplay, directive, deadLetters } = parts;
+  const { plan, layers, retries, directive, deadLetters } = parts;
 
   const unlessUndeliverable = async (message: Message, verdict: Verdict): Promise<Verdict> => {
     if (verdict.kind !== 'deadLetter' || !(await deadLetters.refuses())) return verdict;
@@ -64,8 +64,14 @@ export function createDelivery(
   /** Whether a message may belong to a replay that was unknown when it arrived. */
   const mayMissReplay = async ({ reason }: Verdict, { replay }: Directive): Promise<boolean> => {
     const failures = await directives.confirm();
-    if (directive().replay?.atMs !== replay?.atMs) return true;
+    if ((directive().replay ?? replay)?.atMs !== replay?.atMs) return true;
     return reason === 'old' ? failures > 0 : isBrief(failures);
+  };
+
+  /** A stream applies a replay itself, when the message asks for its turn. */
+  const prepareReplay = (message: Message) => {
+    const { replay } = directive();
+    return replay && !parts.isInStream(message) ? parts.reopenKey?.(message, replay) : undefined;
   };
 
   /** @throws STORE_UNAVAILABLE */
@@ -75,11 +81,11 @@ export function createDelivery(
       throw new ToolkitError('STORE_UNAVAILABLE', 'could not check for a replay');
     const known = directive();
     const preparing = prepareReplay(message);
+    if (preparing) await preparing;
     const refusal =
-      (preparing && (await preparing)) ??
-      (parts.rejectsEarly && hasDueTime(message)
+      parts.rejectsEarly && hasDueTime(message)
         ? await waitUntilDue(system.clock, message, context)
-        : undefined);
+        : undefined;
     const verdict = refusal ?? (await layers(message, context));
     const hasNotRun =
       verdict.kind === 'ack' && ['old', 'duplicate', 'parked'].includes(verdict.reason);
@@ -140,7 +146,7 @@ export function createDelivery(
     const preparing = prepareReplay(message)?.catch(verdictOfError);
     return unlessUndeliverable(
       message,
-      (preparing && (await preparing)) ?? (await layers(message, context)),
+      (preparing && (await preparing)) || (await layers(message, context)),
     );
   };
   return { fromBroker, fromStore };

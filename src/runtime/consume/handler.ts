@@ -1,4 +1,4 @@
-import { hasDueTime, type Message } from '../../shared/core/message.ts';
+import { hasDueTime } from '../../shared/core/message.ts';
 import { runLimitOf } from '../../shared/dedup/dedup.ts';
 import { outboxSender } from '../../shared/dedup/inbox.ts';
 import {
@@ -42,14 +42,15 @@ export async function executorOf<Transaction>(
     send: (draft: SentMessage, source) =>
       write(transaction, consumer, () => sentMessage(draft, consumer, source)),
   });
+  const outboxParts = store && { streams: store.streams, system, log };
   const all: ExecutorOptions = {
     limit: runLimitOf({ consumer }, dedup),
     pool: store?.handlerSlots,
     senderOf:
-      store &&
+      outboxParts &&
       (config.preset.sendsByPublish
         ? byPublish
-        : outboxSender({ consumer, outbox: createOutbox({ streams: store.streams, system }) })),
+        : outboxSender({ consumer, outbox: createOutbox(outboxParts) })),
     trustsErrorCodes: config.preset.trustsErrorCodes,
     errorDetails: errorDetails ?? config.errorDetails,
     ...options,
@@ -75,10 +76,11 @@ export function inputBy(
   { system: { clock }, config, log }: Pick<RuntimeContext, 'system' | 'config' | 'log'>,
   { schema, deliverEarly, holdUntil }: InputRules,
   followsPolicy: boolean,
-  onRun?: (message: Message) => void,
+  onRun: (job: Job) => void,
 ): NonNullable<ExecutorOptions['prepare']> {
-  const inputOf = ({ message, key, context }: Job) => {
-    onRun?.(message);
+  const inputOf = (job: Job) => {
+    onRun(job);
+    const { message, key, context } = job;
     const isDeadLetter = context.deliverySource === 'deadLetter';
     // A sink may forward a retried dead letter, and the next consumer has passed its sequence number.
     const isUnnumbered = config.preset.isFunction && isDeadLetter;

@@ -18,6 +18,7 @@ import {
 import type { BatchLimits } from '../../shared/fifo/batch/options.ts';
 import type { Handover } from '../../shared/fifo/options.ts';
 import type { Sweep } from '../../shared/fifo/parking/sweep-stream.ts';
+import { reopenKey } from '../../shared/fifo/replay/reopen.ts';
 import type { WorkerActivity } from '../../shared/operations/services/activity.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { deadLettersOf, retryPartsOf } from '../context/dead-letters.ts';
@@ -31,7 +32,7 @@ import { type Hooks, hooksOf } from './hooks.ts';
 import { warnIfKeyStoreChanged } from './key-store-check.ts';
 import { type ConsumerConfig, createConsumer, type FifoConfig, keyLayerOf } from './layers.ts';
 import { withLazyStreams } from './lazy-streams.ts';
-import { replayPreparationOf } from './replay.ts';
+import { createReplayProgress } from './replay-progress.ts';
 import { messageExpiryOf, noExpiry } from './retention.ts';
 import { createRetries } from './retries.ts';
 import { createShadow } from './shadow.ts';
@@ -237,6 +238,7 @@ export async function openSubscriptionConsumer<Transaction>(
     ...(shadow && { keys: shadow.keys }),
   };
 
+  const replay = createReplayProgress(context, controls, given.isPushed);
   const executor = await executorOf(context, resolved, parts, {
     ...hooks,
     countsNacks: plan.backOff !== undefined,
@@ -260,7 +262,10 @@ export async function openSubscriptionConsumer<Transaction>(
     count: controls.activity.count,
     isBatched: batch !== undefined,
     ...(timeoutMs !== undefined && { limit: { ms: timeoutMs, graceMs: 0, option: 'timeoutMs' } }),
-    prepare: inputBy(context, config, plan.deliveryAttempts !== undefined, shadow?.checkKeys),
+    prepare: inputBy(context, config, plan.deliveryAttempts !== undefined, (job) => {
+      shadow?.checkKeys(job.message);
+      replay.onRun(job);
+    }),
     trace: context.tracing.processing(name, batch !== undefined),
     track: context.forwarding.handling,
   });
@@ -312,12 +317,12 @@ export async function openSubscriptionConsumer<Transaction>(
       ? deliveryAttempt > 0 || known?.deadLetterTopic !== undefined
       : isLastDelivery;
   };
-  const prepareReplay = replayPreparationOf(context, resolved, keyed.keys);
+  const { store: keyStore, rules: keyRules } = keyed.keys;
   const delivery = createDelivery(context, {
-    prepareReplay(message) {
-      const { replay } = controls.directive();
-      return replay && prepareReplay(message, replay);
-    },
+    reopenKey:
+      keyStore &&
+      ((...call) =>
+        reopenKey({ ...dedup, store: keyStore, system: context.system }, keyRules, ...call)),
     directive: controls.directive,
     mustAvoidNack,
     layers,
@@ -341,7 +346,8 @@ export async function openSubscriptionConsumer<Transaction>(
       activity: controls.activity,
     },
     /** Takes the deliveries of the transport. */
-    deliver: delivery.fromBroker,
+    deliver: replay.watching(delivery.fromBroker),
+    replayReports: replay.source,
     sweep: layers.sweep,
     membership: rules?.receives?.membership,
     handsOver: handover.applies,
@@ -358,7 +364,7 @@ export async function openSubscriptionConsumer<Transaction>(
     shadowCounts: () => shadow?.counts(),
     /** Runs the messages that are waiting for a retry. */
     storedRetries: {
-      handle: delivery.fromStore,
+      handle: replay.watching(delivery.fromStore),
       deadLetters,
       leaseMs,
       sweep: async (stream: string, slots: SweepPlaces) => layers.sweep?.(stream, slots),

@@ -3,7 +3,7 @@ import { malformed } from '../../shared/core/errors.ts';
 import { attribute, fittingKey } from '../../shared/core/message.ts';
 import { senderNameOf, sentKeyOf } from '../../shared/dedup/senders.ts';
 import type { SendSource } from '../../shared/execution/sends.ts';
-import { withAttributes, withSender } from '../../shared/outbox/decide.ts';
+import { asReplayed, withAttributes, withSender } from '../../shared/outbox/decide.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { type Outgoing, withoutExtraFields } from '../context/message.ts';
 import { type Prepared, prepareMessage } from '../context/prepare.ts';
@@ -77,12 +77,14 @@ export function createSentMessages(
   return (
     given: SentMessage,
     consumer: string,
-    { message, idempotencyKey, sentBefore }: SendSource,
+    { message, idempotencyKey, sentBefore, isReplayed }: SendSource,
   ): Prepared => {
     const one = prepare(given, sentKeyOf(idempotencyKey, sentBefore), consumer);
-    return given.key === undefined
-      ? { ...one, unnumbered: withSender(one.unnumbered, senderNameOf(consumer, message)) }
-      : one;
+    const named =
+      given.key === undefined
+        ? withSender(one.unnumbered, senderNameOf(consumer, message))
+        : one.unnumbered;
+    return { ...one, unnumbered: isReplayed ? asReplayed(named) : named };
   };
 }
 

@@ -77,7 +77,11 @@ export function createTransactionWriter<Transaction>(
     const delayed = group.flatMap(({ delay }) => delay ?? []);
     refuseSameId(delayed);
     const later = delayed.length > 0 ? await delays() : undefined;
-    const collection = collectedIn(transaction, { streams, system, origin }, sender);
+    const collection = collectedIn(
+      transaction,
+      { streams, system, origin, log: context.log },
+      sender,
+    );
     const ids = delayed.map(({ id }) => id);
     const looked = (await later?.look(transaction, ids)) ?? [];
     const planned = group.map(({ unnumbered, delay }) => {
@@ -208,7 +212,7 @@ export function createTransactionWriter<Transaction>(
     const writeInstead = (other: Prepared) => write(transaction, topic, [other], sender);
     const writing = (isDerived ? write : writeForwarding)(transaction, topic, [one], sender);
     const [published = { key }] = await writing.catch(async (error: unknown) => {
-      // In a replayed stream, the handler may derive the same key for other data.
+      // Once a dedup record has expired, the handler may derive the same key for other data.
       if (errorCodeOf(error) === 'KEY_CONFLICT' && isDerived)
         return writeInstead({ ...one, unnumbered: keyedBy(sender, one.unnumbered) });
       if (stream === '' || errorCodeOf(error) !== 'MALFORMED_MESSAGE') throw error;

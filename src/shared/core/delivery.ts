@@ -294,6 +294,8 @@ export type DeliveryContext = Context & {
   readonly deliveryOrdering?: 'none' | 'key' | 'stream';
   /** Only find out whether the message is a duplicate. A message that would run is nacked. */
   readonly checkOnly?: boolean;
+  /** The message was finished before, and runs again because an operator has replayed it. */
+  readonly isReplayed?: boolean;
   /**
    * Set for a stored retry: the time from which its age counts against the subscription's
    * retention.
@@ -368,6 +370,7 @@ const internalFields = [
   'deliverySource',
   'deliveryOrdering',
   'checkOnly',
+  'isReplayed',
   'agedFromMs',
   'original',
   'heldMs',

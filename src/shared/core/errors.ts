@@ -412,3 +412,10 @@ export function unknownCommit(database: string, cause: unknown): ToolkitError {
 export function rethrowUnless(error: unknown, code: ErrorCode): void {
   if (errorCodeOf(error) !== code) throw error;
 }
+
+/** `withoutDetails` for a record that may hold a failure. */
+export function withoutFailureDetails<Holder extends { readonly failure?: Failure }>(
+  holder: Holder,
+): Holder {
+  return holder.failure ? { ...holder, failure: withoutDetails(holder.failure) } : holder;
+}

@@ -183,3 +183,7 @@ export async function publishTombstone(
     );
   }
 }
+
+/** The warning of the outbox or subscriber that drops a changed message from a replayed handler. */
+export const droppedResend =
+  'message from a replayed handler dropped, because its key was already sent; to send a correction, give it a new key';

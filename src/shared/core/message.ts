@@ -33,6 +33,7 @@ export type OutgoingMessage = {
 export const attribute = {
   key: 'ptk-key',
   sender: 'ptk-sender',
+  replayed: 'ptk-replayed',
   stream: 'ptk-stream',
   sequence: 'ptk-seq',
   epoch: 'ptk-epoch',

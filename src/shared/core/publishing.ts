@@ -88,7 +88,12 @@ export function drafted(
   if (key.trim() === '' || !key.isWellFormed())
     throw malformed('the key of the message is empty or not a well-formed string');
   const due = dueOf({ attributes: given, publishTimeMs: nowMs });
-  const { [attribute.delayMs]: _, [attribute.numberedOnce]: __, ...attributes } = given;
+  const {
+    [attribute.delayMs]: _delayMs,
+    [attribute.numberedOnce]: _numberedOnce,
+    [attribute.replayed]: _replayed,
+    ...attributes
+  } = given;
   const message = {
     data,
     attributes: {

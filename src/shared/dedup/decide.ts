@@ -72,6 +72,11 @@ export type DedupRecord = Phased & {
    * `firstSeenAtMs`.
    */
   readonly startedAtMs?: number;
+  /**
+   * Equals `firstSeenAtMs` once a replay has reopened the record. Any other value is left over from
+   * an expired record.
+   */
+  readonly replayOf?: number;
   /** The process of a long run, for an operator: host name and pid, and the Cloud Run revision. */
   readonly process?: string;
 };
@@ -154,6 +159,9 @@ export type ClaimDecision =
 /** A store may still return a record whose TTL has expired. */
 export const isWithinTtl = ({ record, writtenAtMs, nowMs }: Stored<DedupRecord>): boolean =>
   nowMs < writtenAtMs + record.ttlMs;
+
+export const isReopened = ({ replayOf, firstSeenAtMs }: DedupRecord): boolean =>
+  replayOf === firstSeenAtMs;
 
 export const hasUsedAttempts = ({ maxAttempts }: Claim, attempts: number): boolean =>
   maxAttempts > 0 && attempts >= maxAttempts;
@@ -362,11 +370,12 @@ function running(
 }
 
 const carriedOver = (
-  { runId, startedAtMs, failure, givenUp, retrying }: Partial<DedupRecord>,
+  { runId, startedAtMs, failure, givenUp, retrying, replayOf }: Partial<DedupRecord>,
   claim: Claim,
 ): Partial<DedupRecord> => ({
   ...((runId !== claim.runId || startedAtMs !== undefined) && { startedAtMs: claim.seenAtMs }),
   ...(failure && { failure }),
+  ...(replayOf !== undefined && { replayOf }),
   ...(givenUp && { givenUp: null }),
   ...(retrying !== undefined && { retrying }),
 });

@@ -8,7 +8,13 @@ import { versionOrAbsent } from '../core/records.ts';
 import type { RetryPolicy } from '../core/retry-policy.ts';
 import { asPublicLayer, createExecutor, type UserHandler } from '../execution/executor.ts';
 import type { Sender } from '../execution/sends.ts';
-import { derivedBy, type Outbox, type OutboxDraft, type Sent } from '../outbox/outbox.ts';
+import {
+  derivedBy,
+  type Outbox,
+  type OutboxDraft,
+  type Sent,
+  sentInReplay,
+} from '../outbox/outbox.ts';
 import { createTransactionalRun, strategyOf } from './commit.ts';
 import type { DedupRecord } from './decide.ts';
 import { runLimitOf } from './dedup.ts';
@@ -167,14 +173,19 @@ export const outboxSender =
   (transaction: Transaction): Sender => {
     const outgoing = outbox?.within(transaction, consumer);
     return {
-      async send(draft: WithBody<OutboxDraft>, { message, idempotencyKey, sentBefore }) {
+      async send(
+        draft: WithBody<OutboxDraft>,
+        { message, idempotencyKey, sentBefore, isReplayed },
+      ) {
         if (!outgoing) throw invalid('a handler that sends needs an inbox with an outbox');
         const derived = {
           ...draft,
           key: sentKeyOf(idempotencyKey, sentBefore),
           [derivedBy]: senderNameOf(consumer, message),
         };
-        return outgoing.send(draft.key === undefined ? derived : draft).catch(failOwnCall);
+        const keyed = draft.key === undefined ? derived : draft;
+        const sent = isReplayed ? { ...keyed, [sentInReplay]: true } : keyed;
+        return outgoing.send(sent).catch(failOwnCall);
       },
       write: async () => outgoing?.write(),
     };

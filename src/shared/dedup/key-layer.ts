@@ -34,7 +34,7 @@ import {
 import type { Executor } from '../execution/executor.ts';
 import type { Outcome } from '../execution/job.ts';
 import { basicRetryPlan, type RetryPlan } from '../execution/retry-plan.ts';
-import { type DedupRecord, decideClaim, type Retrying } from './decide.ts';
+import { type DedupRecord, decideClaim, isReopened, type Retrying } from './decide.ts';
 import { claimedBy, isNumberedOnce, type KeyRules } from './identity.ts';
 import { joinRun, waitForRun } from './join.ts';
 import { dedupOptions } from './options.ts';
@@ -237,7 +237,12 @@ export function createKeyLayer(
       key: claim.key,
       context: extendContext(
         context,
-        { attempt, idempotencyKey, fence: lease?.fence ?? context.fence },
+        {
+          attempt,
+          idempotencyKey,
+          fence: lease?.fence ?? context.fence,
+          ...(lease && isReopened(lease.record()) && { isReplayed: true }),
+        },
         signal,
       ),
       holds: turn ? [turn.hold, ...own] : own,

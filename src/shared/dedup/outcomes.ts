@@ -9,7 +9,7 @@ import {
   type Telemetry,
   type Verdict,
 } from '../core/delivery.ts';
-import { tombstoneOf, tombstoneOfReceived } from '../core/forwarded-messages.ts';
+import { droppedResend, tombstoneOf, tombstoneOfReceived } from '../core/forwarded-messages.ts';
 import {
   attribute,
   logIdsOf,
@@ -137,6 +137,10 @@ export function verdictOfRefusal(
     case 'duplicate':
       return duplicateOf(parts, outcome.record, delivery);
     case 'conflict':
+      if (attribute.replayed in delivery.message.attributes) {
+        parts.telemetry.log.warn({ key: claim.key, ...logIdsOf(delivery.message) }, droppedResend);
+        return duplicateOf(parts, outcome.record, delivery);
+      }
       parts.telemetry.count('ptk.dedup.conflicts');
       return deadLetter('conflict', evidence(parts, outcome.record, delivery), claim.key);
     case 'abandoned':

@@ -7,6 +7,7 @@ export type SendSource = {
   readonly message: Message;
   readonly idempotencyKey: string;
   readonly sentBefore: number;
+  readonly isReplayed?: boolean | undefined;
 };
 
 /** Writes a handler's messages into its transaction. */
@@ -28,6 +29,7 @@ export function createSends(sender: Sender, jobOf: (source?: Message) => Job) {
       message: job.message,
       idempotencyKey: job.context.idempotencyKey ?? '',
       sentBefore,
+      isReplayed: job.context.isReplayed,
     });
   };
   return {

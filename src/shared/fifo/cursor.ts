@@ -77,6 +77,17 @@ export type Recent = {
   readonly publishedMs?: number;
 };
 
+/** Where a cursor stood before a replay, until it has returned there (**wire**, protocol 11.5). */
+export type Rewind = Pick<Cursor, 'last' | 'skipped' | 'source'> & {
+  /** The cursor's epoch and round after the rewind. Earlier versions change both and keep this. */
+  readonly epoch: number;
+  readonly round: number;
+  /** The `atMs` of the subscription's replay; absent for the replay of a single stream. */
+  readonly replayMs?: number;
+  /** The rest of the former state, until a handler starts. */
+  readonly undo?: Pick<Cursor, 'round' | 'started' | 'attempts' | 'blocked' | 'unrecorded'>;
+};
+
 /** A consumer's position in a stream (**wire**). */
 export type Cursor = Phased & {
   /** Format version. */
@@ -159,6 +170,7 @@ export type Cursor = Phased & {
    * replayed message has arrived.
    */
   readonly replay?: { readonly atMs: number; readonly last: number; readonly isFinal: boolean };
+  readonly rewind?: Rewind | null;
 };
 
 /**
@@ -272,6 +284,7 @@ function remembered(before: readonly Recent[], done: readonly Recent[]): readonl
 export const advancedTo = (cursor: Cursor, last: number, recent: readonly Recent[]): Cursor => ({
   ...cursor,
   ...withPhase(cursor, '', undefined),
+  ...(cursor.rewind && last >= cursor.rewind.last && { rewind: null }),
   last,
   attempts: 0,
   recent: remembered(cursor.recent, recent).slice(-maxRecent),
@@ -513,17 +526,6 @@ export const withRestoreConfirmed = ({ source }: Cursor): Pick<Cursor, 'source'>
   source?.restore
     ? { source: { ...source, restore: { ...source.restore, isConfirmed: true } } }
     : {};
-
-/** Rewinds the cursor so that messages from `from` are handled again. */
-export const replayedFrom = (cursor: Cursor, writeId: string, from: number): Cursor => ({
-  ...resumed(cursor, writeId),
-  last: from - 1,
-  start: Math.min(cursor.start, from),
-  round: cursor.round + 1,
-  ...(cursor.unrecorded && { unrecorded: 0 }),
-  skipped: cursor.skipped.filter((seq) => seq < from),
-  recent: cursor.recent.filter(({ seq }) => seq < from),
-});
 
 /**
  * Moves the cursor to `last` within its epoch. Sequence numbers in between are recorded as skipped,

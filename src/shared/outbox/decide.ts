@@ -593,6 +593,12 @@ export const withSender = (unnumbered: Unnumbered, sender: string): Unnumbered =
   message: withAttributes(unnumbered.message, { [attribute.sender]: sender }),
 });
 
+/** Marks what a handler sends in a replay: a duplicate if its key was sent, whatever its data. */
+export const asReplayed = (unnumbered: Unnumbered): Unnumbered => ({
+  ...unnumbered,
+  message: withAttributes(unnumbered.message, { [attribute.replayed]: 'true' }),
+});
+
 /** The message under a key that only this consumer derives. */
 export function keyedBy(consumer: string, unnumbered: Unnumbered): Unnumbered {
   const key = fittingKey(`${consumer}/${unnumbered.key}`);

@@ -1,4 +1,5 @@
 import { malformed, ToolkitError } from '../core/errors.ts';
+import { droppedResend } from '../core/forwarded-messages.ts';
 import { checkParts } from '../core/guards.ts';
 import { warnOfIgnored } from '../core/ignored-members.ts';
 import { attribute, dataFingerprintOf, documentId, encodeName } from '../core/message.ts';
@@ -7,6 +8,7 @@ import type { Log, System } from '../core/ports.ts';
 import { type Draft, drafted, type WithBody } from '../core/publishing.ts';
 import { withStoreClock } from '../core/time.ts';
 import {
+  asReplayed,
   type CounterState,
   type Entry,
   inStreamOfTopic,
@@ -51,6 +53,8 @@ export type Sent = { readonly key: string };
 
 /** The property by which an inbox names the sender of a draft whose key it has derived. */
 export const derivedBy = Symbol('sender');
+/** The property by which an inbox marks the draft of a replayed handler. */
+export const sentInReplay = Symbol('replayed');
 
 /**
  * A message's id in the map that `write` returns. A delayed message gets a new sequence number each
@@ -135,7 +139,8 @@ export function createOutbox<Transaction>(parts: OutboxParts<Transaction>): Outb
         async send(draft) {
           const name: string | undefined = Reflect.get(draft, derivedBy);
           const prepared = prepareUnsequenced(draft, parts);
-          const unnumbered = name === undefined ? prepared : withSender(prepared, name);
+          const named = name === undefined ? prepared : withSender(prepared, name);
+          const unnumbered = sentInReplay in draft ? asReplayed(named) : named;
           const isRolledBack = calls().watchRollback?.();
           await calls().run(
             isRolledBack
@@ -292,6 +297,7 @@ type Collected = {
 type CollectionParts<Transaction> = OutboxParts<Transaction> & {
   /** Set by `connect`, whose stream names may also be used on several topics. */
   readonly origin?: StreamOrigin<Transaction>;
+  readonly log?: Log;
 };
 
 /**
@@ -308,7 +314,7 @@ const counterWrites = new WeakMap<object, Map<string, number>>();
  */
 export function collectedIn<Transaction>(
   transaction: Transaction,
-  { streams, system, origin }: CollectionParts<Transaction>,
+  { streams, system, origin, log }: CollectionParts<Transaction>,
   sender = '',
 ) {
   const { clock } = withStoreClock(streams, system);
@@ -359,7 +365,13 @@ export function collectedIn<Transaction>(
         continue;
       }
       const refusal = refusalOf(entry) ?? keyConflictOf(first, unnumbered);
-      if (refusal) throw refusal;
+      // Protection: a replayed send with other data does not fail.
+      const isDropped =
+        entry &&
+        refusal?.code !== 'RECORD_UNREADABLE' &&
+        attribute.replayed in unnumbered.message.attributes;
+      if (refusal && !isDropped) throw refusal;
+      if (refusal) log?.warn({ key: unnumbered.key, stream }, droppedResend);
       if (entry?.state === 'pending') foundPending.push(entry);
       if (entry) entries.set(id, entry);
       else collected.fresh.set(id, unnumbered);

@@ -8,7 +8,6 @@ import {
   inEpoch,
   keptFor,
   placedAt,
-  replayedFrom,
   type StartAt,
   skippedNext,
   withLeaseReleased,
@@ -18,6 +17,7 @@ import { decideSequence } from '../../../src/shared/fifo/decide-sequence.ts';
 import { resumeWarningOf } from '../../../src/shared/fifo/decide-state.ts';
 import { earlyRetryMs } from '../../../src/shared/fifo/parking/decide-wait.ts';
 import { decideNewEpoch } from '../../../src/shared/fifo/reconcile/decide.ts';
+import { replayedFrom } from '../../../src/shared/fifo/replay/rewind.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 
 const cursor = (changes: Partial<Cursor> = {}): Cursor => ({

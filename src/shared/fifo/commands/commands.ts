@@ -8,12 +8,12 @@ import {
   freshCursor,
   inEpoch,
   placedAt,
-  replayedFrom,
   resumed,
   skippedNext,
 } from '../cursor.ts';
 import { readCursor, readParked } from '../cursor-access.ts';
 import { resumeWarningOf } from '../decide-state.ts';
+import { replayedFrom } from '../replay/rewind.ts';
 import { decideSkipAfterRestore } from '../restore/decide-restore.ts';
 import type { StreamPosition } from '../store.ts';
 import { asideNameOf, cursorNameOf, cursorNamesOf } from '../stream-names.ts';

@@ -1,4 +1,3 @@
-import { ToolkitError } from '../../core/errors.ts';
 import type { RelayLease } from '../../outbox/decide.ts';
 
 /** A replay of a subscription (**wire**, protocol 11.4). Times are by the store's clock. */
@@ -9,6 +8,18 @@ export type Replay = {
   readonly atMs: number;
   /** By this time every worker knows of the replay. The seek comes later. */
   readonly untilMs: number;
+  /** Whether a message of the replayed time has arrived. Absent if version 0.4.0 began the replay. */
+  readonly hasMessages?: boolean;
+  /** When a worker last reported progress. */
+  readonly progressMs?: number;
+  /** When a worker found that the progress had stopped. */
+  readonly quietMs?: number;
+};
+
+export type EndedReplay = Pick<Replay, 'fromMs' | 'atMs'> & {
+  readonly endedMs: number;
+  /** `empty`: Pub/Sub redelivered no message of the replayed time. */
+  readonly result: 'finished' | 'empty' | 'cancelled';
 };
 
 /** What operators have ordered for all workers of a subscription (**wire**, protocol 11). */
@@ -19,7 +30,11 @@ export type Directive = {
   readonly resumedMs?: number;
   /** Messages that were published before this time, and have not arrived, will never arrive. */
   readonly lostBeforeMs?: number;
+  /** The replay that is running. */
   readonly replay?: Replay;
+  readonly endedReplay?: EndedReplay;
+  /** The `atMs` of the latest cancelled replay. The replays before it are withdrawn too. */
+  readonly cancelledReplayMs?: number;
 };
 
 /** The directives of all subscriptions of a database (**wire**). It is stored with the relays. */
@@ -42,13 +57,6 @@ export function directivesIn(record: DirectivesRecord | undefined): ReadonlyMap<
   return new Map(listed.map(({ name, ...directive }) => [name, directive]));
 }
 
-export const isSameDirective = (one: Directive, other: Directive): boolean =>
-  one.pausedMs === other.pausedMs &&
-  one.resumedMs === other.resumedMs &&
-  one.lostBeforeMs === other.lostBeforeMs &&
-  one.replay?.atMs === other.replay?.atMs &&
-  one.replay?.fromMs === other.replay?.fromMs;
-
 /** A repeated pause keeps its start. */
 export const paused = (directive: Directive, nowMs: number): Directive => ({
   pausedMs: nowMs,
@@ -57,24 +65,6 @@ export const paused = (directive: Directive, nowMs: number): Directive => ({
 
 export const resumed = ({ pausedMs, ...directive }: Directive, nowMs: number): Directive =>
   pausedMs === undefined ? directive : { ...directive, resumedMs: nowMs };
-
-/**
- * @throws IN_PROGRESS if a later replay is stored, because workers follow only the latest replay
- */
-export function checkNotReplaced(directive: Directive, { atMs }: Replay): void {
-  const storedMs = directive.replay?.atMs ?? 0;
-  if (storedMs > atMs)
-    throw new ToolkitError(
-      'IN_PROGRESS',
-      `another replay was requested at ${new Date(storedMs).toISOString()}, and has replaced this replay; if you still need this replay, run it again when the other has ended`,
-    );
-}
-
-/** @throws IN_PROGRESS if a later replay was stored first */
-export function withReplay(directive: Directive, replay: Replay): Directive {
-  checkNotReplaced(directive, replay);
-  return { ...directive, replay };
-}
 
 /** Whether a pause may have left stored messages behind. */
 export const wasPaused = ({ pausedMs, resumedMs }: Directive): boolean =>

@@ -12,7 +12,7 @@ import {
 } from './decide.ts';
 
 type DirectiveSource = {
-  readonly relayLeases?: Pick<RecordStore<DirectivesRecord>, 'get'> | undefined;
+  readonly relayLeases?: RecordStore<DirectivesRecord> | undefined;
   readonly watchRelayLease?: WatchRelayLease | undefined;
 };
 
@@ -124,6 +124,8 @@ export function followDirectives({ store, system: { clock }, log }: FollowParts)
 
   return {
     of: (name: string): Directive => directives.get(name) ?? noDirective,
+    /** The collection of the record; `undefined` while this process has no database. */
+    records: async () => (await store())?.relayLeases,
     /** Reads the record now. It never rejects. */
     read: (): Promise<void> => reading?.then(read) ?? read(),
     /**

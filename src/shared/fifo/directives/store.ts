@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import {
   refuseUnreadable,
   type StoreParts,
@@ -10,28 +11,28 @@ import {
   type DirectivesRecord,
   directivesIn,
   directivesKey,
-  isSameDirective,
   noDirective,
 } from './decide.ts';
 
 /**
  * Changes the directive of one subscription, and leaves the others as they are. An empty directive
  * is removed.
- * @returns the directive before and after the change
+ * @param change also receives the store's time, or the local time if there is no record yet
+ * @returns the new directive; `undefined` if nothing has changed
  * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE
  */
 export async function changeDirective(
   parts: StoreParts<DirectivesRecord>,
   name: string,
-  change: (directive: Directive) => Directive,
-): Promise<{ readonly before: Directive; readonly after: Directive }> {
+  change: (directive: Directive, nowMs: number) => Directive,
+): Promise<Directive | undefined> {
   for (;;) {
     const current = await settledGet(parts, directivesKey);
     if (current) refuseUnreadable(current.record, 'the record of paused subscriptions');
     const all = new Map(directivesIn(current?.record));
     const before = all.get(name) ?? noDirective;
-    const after = change(before);
-    if (isSameDirective(before, after)) return { before, after };
+    const after = change(before, Math.floor(current?.nowMs ?? parts.system.clock.nowMs()));
+    if (isDeepStrictEqual(before, after)) return undefined;
     if (Object.keys(after).length > 0) all.set(name, after);
     else all.delete(name);
     const record: DirectivesRecord = {
@@ -44,6 +45,6 @@ export async function changeDirective(
     };
     const expected = versionOrAbsent(current);
     const put = await settledPut(parts, directivesKey, record, expected, 'forever');
-    if (put.kind === 'applied') return { before, after };
+    if (put.kind === 'applied') return after;
   }
 }

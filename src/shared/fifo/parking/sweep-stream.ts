@@ -10,7 +10,8 @@ import { restOfWaitMs } from '../decide.ts';
 import { noDirective, outsidePauseMs } from '../directives/decide.ts';
 import { createCloseGap, missingMs, reportIfStuck } from '../gaps/gaps.ts';
 import { isLateMessage, runParkedLateMessage } from '../gaps/late-messages.ts';
-import type { TurnWait } from '../reconcile/reconcile.ts';
+import type { TurnWait } from '../reconcile/rare-case.ts';
+import { awaitsReplay } from '../replay/decide-replay.ts';
 import { nextAsideCheckMs } from '../restore/decide-restore.ts';
 import { createMisplaced, type Redeliver } from '../restore/misplaced.ts';
 import { otherNameOf } from '../restore/origins.ts';
@@ -253,6 +254,7 @@ export function createStreamSweep(engine: StreamEngine, redeliver: Redeliver) {
     // The message at the head is too large to be parked, and waits elsewhere.
     const restMs = restOfWaitMs(cursor) ?? 0;
     if (restMs > 0) return restMs;
+    if (cursor && awaitsReplay(cursor.record, engine.directive?.() ?? noDirective)) return;
     counts.gaps += 1;
     if (wait.hasMovedCursor) return;
     if (waitingMs < gapTimeoutMs) return reportIfStuck(engine, stream, cursor);

@@ -6,7 +6,7 @@ import { readCursor, readParked } from '../cursor-access.ts';
 import { streamLeaseRemainingMs, waitBecause } from '../decide.ts';
 import type { FifoLayer } from '../options.ts';
 import { moveAside } from '../reconcile/decide.ts';
-import type { TurnWait } from '../reconcile/reconcile.ts';
+import type { TurnWait } from '../reconcile/rare-case.ts';
 import type { Turn } from '../run/claim.ts';
 import { notRun } from '../run/guard.ts';
 import type { StreamPosition } from '../store.ts';

@@ -1,58 +1,28 @@
-import type { Stored } from '../../core/ports.ts';
 import { pause } from '../../core/time.ts';
-import type { Arrival } from '../arrival.ts';
-import { type Cursor, cursorOf, originOf, resumed } from '../cursor.ts';
+import { cursorOf, originOf, resumed } from '../cursor.ts';
 import { sweepSoon, writeCursor } from '../cursor-access.ts';
-import { type StreamWait, streamLeaseRemainingMs, waitBecause } from '../decide.ts';
+import { streamLeaseRemainingMs, waitBecause } from '../decide.ts';
 import { schemaAttribute, skipRefused } from '../gaps/refused.ts';
 import type { FifoLayer } from '../options.ts';
 import { park } from '../parking/park.ts';
-import { replayStepBeforeRun } from '../replay/decide-replay.ts';
 import { confirmsRestore } from '../restore/decide-restore.ts';
 import { meetNewEpoch, unfinishedFormerNameOf, warnOfShortRetention } from '../restore/epochs.ts';
 import { continueForgotten, createCursor, otherNameOf } from '../restore/origins.ts';
-import type { Positioned } from '../stream-item.ts';
-import type { Move, TurnDecision } from './decide.ts';
-
-/** A message that asks for its turn, and the cursor as it was last read. */
-type Request = Positioned & {
-  readonly arrival: Arrival;
-  readonly current: Stored<Cursor> | undefined;
-  readonly runId: string;
-  /** For how long a sweep has found the message waiting. */
-  readonly waitingMs: number | undefined;
-  /** Previews the second stage, because some cases concern only an early or a runnable message. */
-  decide(): TurnDecision;
-};
-
-/** A wait, with what was found out on the way. */
-export type TurnWait = StreamWait & {
-  /** Whether a run holds the stream of an early message. */
-  readonly isHeld?: boolean;
-  /** The cursor was just moved or unblocked, perhaps up to a parked message. */
-  readonly hasMovedCursor?: boolean;
-  /** The missing sequence number may be skipped later. */
-  readonly isUndecided?: boolean;
-  /** With `renamed`: the name under which earlier messages are parked. */
-  readonly formerName?: string;
-};
-
-/** Nothing means that the case does not apply. After `moved`, the cursor is read again too. */
-type Reconciled = 'reread' | 'moved' | TurnWait | Move | undefined;
-type RareCase = (layer: FifoLayer, request: Request) => Promise<Reconciled>;
+import type { RareCase, Reconciled, TurnRequest } from './rare-case.ts';
+import { replay } from './replay.ts';
 
 /**
  * The first stage of a turn: the rare cases that need reads or writes of their own, in order. The
  * `decide.ts` beside this file has the others, including the rewind after a restore.
  */
-export async function reconcile(layer: FifoLayer, request: Request): Promise<Reconciled> {
+export async function reconcile(layer: FifoLayer, request: TurnRequest): Promise<Reconciled> {
   for (const rareCase of [
     furtherOrigin,
+    replay,
     confirmedRestore,
     firstSeen,
     newEpoch,
     unreachablePredecessor,
-    replay,
     formerName,
   ]) {
     const result = await rareCase(layer, request);
@@ -132,17 +102,6 @@ const unreachablePredecessor: RareCase = async (
   const result = await layer.passOver?.attempt(position, current, waitingMs);
   if (result === 'undecided') return { ...decision, isUndecided: true };
   return result === 'changed' ? 'moved' : undefined;
-};
-
-/** A replayed stream is still looking for its first replayed message. */
-const replay: RareCase = async (layer, { position, arrival, current, runId, decide }) => {
-  if (!current?.record.replay || decide().kind !== 'process') return;
-  const step = replayStepBeforeRun(current, arrival, layer.directive?.().replay, runId);
-  if (step?.kind !== 'rewind') return step && waitBecause('retry', step.retryAfterMs);
-  const put = await writeCursor(layer, position.stream, step.write, current);
-  return put.kind === 'applied'
-    ? { ...waitBecause('early'), delta: position.seq - step.write.last, hasMovedCursor: true }
-    : 'reread';
 };
 
 /** A stream that has expired may continue under another name (protocol 4.16). */

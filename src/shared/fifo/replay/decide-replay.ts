@@ -1,4 +1,4 @@
-import type { SequenceRef, StreamSource } from '../../core/message.ts';
+import { attribute, type Message, type StreamSource } from '../../core/message.ts';
 import type { Stored } from '../../core/ports.ts';
 import { stampMs } from '../../outbox/decide-source.ts';
 import type { Arrival } from '../arrival.ts';
@@ -6,21 +6,44 @@ import {
   type Cursor,
   freed,
   freshCursor,
-  replayedFrom,
+  hasHeadArrived,
+  originOf,
+  type Rewind,
   type StartAt,
   sourceOf,
 } from '../cursor.ts';
-import { type Replay, rereadMs } from '../directives/decide.ts';
+import type { Directive, Replay } from '../directives/decide.ts';
 import { mayBeForgotten } from '../gaps/decide-missing.ts';
+import { isReplayCancelled } from './decide-progress.ts';
+import { isUntouched, replayedFrom, rewindOf } from './rewind.ts';
 
-export type SourcedRef = SequenceRef & { readonly source: StreamSource };
+// What the replay of a subscription means for one stream (protocol 11.5).
 
-/**
- * Whether a message may be the first of its stream to arrive in a replay. A later message runs only
- * after its predecessor, which has rewound the stream.
- */
-export const mayRewind = ({ stamp, previous = 0 }: StreamSource, replay: Replay): boolean =>
-  stampMs(stamp) >= replay.fromMs && stampMs(previous) <= replay.untilMs;
+/** What a message shows of its stream's part in the running replay. */
+export type Candidate = Pick<Arrival, 'epoch' | 'sequence'> & {
+  readonly replay: Replay;
+  readonly source: StreamSource;
+  /** Whether the message was numbered, or released after a delay, from the replayed time on. */
+  readonly isIncluded: boolean;
+  /** The highest earlier sequence number that may be included. */
+  readonly earlier: number | undefined;
+};
+
+/** @returns `undefined` if no replay is running, or the message has no source */
+export function candidateOf(
+  { attributes, publishTimeMs = 0 }: Message,
+  { epoch, sequence, source }: Arrival,
+  { replay }: Directive,
+): Candidate | undefined {
+  if (!replay || !source) return undefined;
+  const { stamp, previous = 0, late, dueAtMs } = source;
+  const isDelayed = dueAtMs !== undefined || attribute.delayCount in attributes;
+  // Protection: a replay includes a delayed message by its publish time.
+  const timeMs = Math.max(stampMs(stamp), isDelayed ? publishTimeMs : 0);
+  const delayed = late && late.untilMs >= replay.fromMs ? late.seq : undefined;
+  const earlier = stampMs(previous) >= replay.fromMs ? sequence - 1 : delayed;
+  return { epoch, sequence, source, replay, isIncluded: timeMs >= replay.fromMs, earlier };
+}
 
 /**
  * The cursor in which a stream without a cursor records the replay. Without that record, a copy of
@@ -28,7 +51,7 @@ export const mayRewind = ({ stamp, previous = 0 }: StreamSource, replay: Replay)
  * @returns `undefined` if the stream may start elsewhere
  */
 export function firstCursorOf(
-  { epoch, sequence, source }: SourcedRef,
+  { epoch, sequence, source }: Candidate,
   startAt: StartAt,
   nowMs: number,
 ): Cursor | undefined {
@@ -37,79 +60,113 @@ export function firstCursorOf(
   return freshCursor(epoch, startAt);
 }
 
-/**
- * Whether a stream has found its first replayed message, or has moved on since it was rewound. A
- * worker that was frozen may still act on a replay that a later replay has replaced.
- */
-export function needsNoRewind({ replay, last }: Cursor, { atMs }: Replay): boolean {
-  if (!replay || replay.atMs < atMs) return false;
-  return replay.atMs > atMs || replay.isFinal || last > replay.last;
+/** Whether a stream is still looking for its first replayed message. */
+const isSearching = ({ replay, last }: Cursor): boolean =>
+  replay !== undefined && !replay.isFinal && last <= replay.last;
+
+/** Whether a message must pass `rewoundForReplay` before its stream decides on it. */
+export function mayRewind(cursor: Cursor, candidate: Candidate): boolean {
+  const { epoch, sequence, source, replay, isIncluded, earlier } = candidate;
+  if (epoch !== cursor.epoch || (originOf(cursor) ?? source.origin) !== source.origin) return false;
+  const markedMs = cursor.replay?.atMs ?? 0;
+  // A worker that was frozen may still act on a replay that a later replay has replaced.
+  if (markedMs > replay.atMs || (markedMs === replay.atMs && !isSearching(cursor))) return false;
+  // A later message is the duplicate of a new message, and was not redelivered by the seek.
+  if (sequence <= cursor.last) return isIncluded && stampMs(source.stamp) <= replay.untilMs;
+  // A later message runs only after its predecessor, which has rewound the stream.
+  return (isIncluded || earlier !== undefined) && stampMs(source.previous ?? 0) <= replay.untilMs;
 }
 
 /**
- * Moves a cursor back for a replayed message. Messages arrive in any order, and each knows only
- * when its predecessor was numbered. So the cursor is kept before the predecessor of every message
- * that has arrived, and nothing runs until the first replayed message has come.
- * @param first the first replayed sequence number, if the publisher's outbox has told it
+ * Moves a cursor back for a replayed message. Messages arrive in any order, and each knows only of
+ * one earlier message. So the cursor is kept before that message, and nothing runs until the first
+ * replayed message has come.
+ * @returns `undefined` if the cursor needs no change
  */
 export function rewoundForReplay(
   cursor: Cursor,
-  { sequence, source }: Pick<SourcedRef, 'sequence' | 'source'>,
-  replay: Replay,
+  { sequence, earlier, replay: { atMs, fromMs } }: Candidate,
   writeId: string,
-  first?: number,
 ): Cursor | undefined {
-  if (needsNoRewind(cursor, replay)) return undefined;
-  // The copy of a new message, which a worker handled before it knew of the replay.
-  if (sequence <= cursor.last && stampMs(source.stamp) > replay.untilMs) return undefined;
-  const hasEarlier = stampMs(source.previous ?? 0) >= replay.fromMs;
   // Protection: a replayed stream waits for its first replayed message.
-  const wanted = first ?? (hasEarlier ? sequence - 1 : sequence);
-  const isBegun = cursor.replay?.atMs === replay.atMs;
+  const wanted = earlier ?? sequence;
+  const isBegun = cursor.replay?.atMs === atMs;
   const handled = isBegun ? undefined : sourceOf(cursor);
-  // Parked messages would move the stream on, as if it had found its first replayed message.
-  // An early message rewinds a stream that has handled a replayed one.
-  const limit = handled && stampMs(handled.stamp) >= replay.fromMs ? handled.seq : cursor.last + 1;
+  // Version 0.4.0 would run the next message if that is parked.
+  const limit = handled && stampMs(handled.stamp) >= fromMs ? handled.seq : cursor.last + 1;
   const from = Math.min(Math.max(Math.min(wanted, limit), cursor.start), cursor.last + 1);
-  const isFinal = first !== undefined || !hasEarlier || from === cursor.start;
-  const marked = { replay: { atMs: replay.atMs, last: from - 1, isFinal } };
+  const isFinal = earlier === undefined || from === cursor.start;
+  const replay = { atMs, last: from - 1, isFinal };
+  if (from <= cursor.last)
+    return { ...replayedFrom(cursor, writeId, from, atMs), started: 0, replay };
   // A stream that has handled none of these messages stays as it is, even if it is blocked.
-  if (from > cursor.last)
-    return isBegun && !isFinal ? undefined : { ...freed(cursor, writeId), ...marked };
-  return { ...replayedFrom(cursor, writeId, from), started: 0, ...marked };
+  return isBegun && !isFinal ? undefined : { ...freed(cursor, writeId), replay };
+}
+
+/** The rewind that a cursor must undo, because an operator has cancelled its replay. */
+export function cancelledRewindOf(cursor: Cursor, directive: Directive): Rewind | undefined {
+  const rewind = rewindOf(cursor);
+  // Protection: a cancelled replay runs no further message.
+  return rewind?.replayMs && isReplayCancelled(directive, rewind.replayMs) ? rewind : undefined;
+}
+
+/** Whether a run must end before a message, so that a replay can move the cursor. */
+export function interruptsRun(
+  held: Cursor,
+  message: Message,
+  arrival: Arrival,
+  directive: Directive,
+): boolean {
+  const candidate = candidateOf(message, arrival, directive);
+  return (
+    cancelledRewindOf(held, directive) !== undefined ||
+    (candidate !== undefined && mayRewind(held, candidate))
+  );
+}
+
+/** Whether the next message of a stream is expected from the running replay, and so is not missing. */
+export const awaitsReplay = (cursor: Cursor, { replay }: Directive): boolean =>
+  replay !== undefined && rewindOf(cursor)?.replayMs !== undefined && !hasHeadArrived(cursor);
+
+const latestReplayMs = ({ replay, endedReplay }: Directive): number =>
+  (replay ?? endedReplay)?.atMs ?? 0;
+
+/**
+ * The highest sequence number that a rewound stream may pass without running its message again:
+ * because the replay does not include that message, or has ended without it.
+ */
+export function lastOmittedOf(
+  cursor: Cursor,
+  rewind: Rewind,
+  { epoch, sequence }: Arrival,
+  candidate: Candidate | undefined,
+  directive: Directive,
+): number | undefined {
+  if (!rewind.replayMs || epoch !== cursor.epoch || hasHeadArrived(cursor)) return undefined;
+  const isOver = !directive.replay && latestReplayMs(directive) >= rewind.replayMs;
+  const isNextIncluded =
+    candidate?.replay.atMs === rewind.replayMs &&
+    candidate.source.previous !== undefined &&
+    (candidate.earlier ?? 0) <= cursor.last;
+  if (!isOver && !isNextIncluded) return undefined;
+  // A later message announced this message as delayed, but it was published before the replayed time.
+  const isTooOld = candidate?.isIncluded === false && isUntouched(cursor, rewind);
+  // Protection: a replay passes only messages that were handled before.
+  const last = Math.min(
+    isTooOld && sequence === cursor.last + 1 ? sequence : sequence - 1,
+    rewind.last,
+  );
+  return last > cursor.last ? last : undefined;
 }
 
 /** The workers of a renamed subscription never learn of the old subscription's replay. */
 const unknownReplayMs = 300_000;
 
-/**
- * What must happen instead of the run of a stream's next message, while the stream is looking for
- * its first replayed message. A parked message was never checked against the replay, and a run
- * would leave earlier messages out of the replay.
- * @param known the latest replay that this worker knows of
- */
-export function replayStepBeforeRun(
-  { record: cursor, writtenAtMs, nowMs }: Stored<Cursor>,
-  { epoch, sequence, source }: Arrival,
-  known: Replay | undefined,
-  writeId: string,
-):
-  | { readonly kind: 'rewind'; readonly write: Cursor }
-  | { readonly kind: 'waiting'; readonly retryAfterMs: number }
-  | undefined {
-  const { replay, last } = cursor;
-  if (!replay || replay.isFinal || last > replay.last) return undefined;
-  if (!source || epoch !== cursor.epoch || sequence !== last + 1) return undefined;
-  if (!known || known.atMs < replay.atMs)
-    return nowMs - writtenAtMs < unknownReplayMs
-      ? { kind: 'waiting', retryAfterMs: rereadMs }
-      : undefined;
-  // The earlier messages of a replaced replay are acked as duplicates, so they will not come.
-  if (known.atMs > replay.atMs || !mayRewind(source, known)) return undefined;
-  const write = rewoundForReplay(cursor, { sequence, source }, known, writeId);
-  return write && write.last < last ? { kind: 'rewind', write } : undefined;
-}
-
-/** A run ends the search for good, even if a command or a new epoch lowers `last` afterwards. */
-export const withSearchEnded = ({ replay }: Cursor): Pick<Cursor, 'replay'> | undefined =>
-  replay?.isFinal === false ? { replay: { ...replay, isFinal: true } } : undefined;
+/** Whether a run could leave earlier messages out of a replay that its worker does not know yet. */
+export const awaitsDirective = (
+  { record, writtenAtMs, nowMs }: Stored<Cursor>,
+  directive: Directive,
+): boolean =>
+  isSearching(record) &&
+  latestReplayMs(directive) < (record.replay?.atMs ?? 0) &&
+  nowMs - writtenAtMs < unknownReplayMs;

@@ -63,6 +63,7 @@ export function reopenedForReplay(
     state: 'failed',
     attempts: 0,
     result: null,
+    replayOf: record.firstSeenAtMs,
     ...(record.givenUp && { givenUp: null }),
   };
 }

@@ -95,6 +95,7 @@ export function rewoundTo(cursor: Cursor, { epoch, sequence, source }: Stamped):
     ...cursor,
     ...withoutWait(cursor),
     ...withPhase(cursor, '', undefined),
+    ...(cursor.rewind && { rewind: null }),
     ...(!isSameEpoch && { prevEpoch: 0, prevLast: 0 }),
     epoch,
     last,

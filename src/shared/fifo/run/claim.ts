@@ -9,7 +9,7 @@ import { type Cursor, cursorKeyOf, withLeaseReleased } from '../cursor.ts';
 import { writeCursor } from '../cursor-access.ts';
 import type { Process } from '../decide.ts';
 import type { FifoLayer } from '../options.ts';
-import { withSearchEnded } from '../replay/decide-replay.ts';
+import { withRunStarted } from '../replay/rewind.ts';
 import type { Positioned } from '../stream-item.ts';
 import type { LeaseRequest } from './decide-claim.ts';
 
@@ -43,7 +43,7 @@ export async function claimStream(
   const key = cursorKeyOf(layer.consumer, stream);
   const record = withClockRevision(layer, {
     ...inPhase(claimed, phaseOfRun(claimed) ?? phaseOfNextRun(layer)),
-    ...withSearchEnded(claimed),
+    ...withRunStarted(claimed),
   });
   const put = await writeCursor(layer, stream, record, current).catch((error: unknown) => {
     if (errorCodeOf(error) === 'STORE_UNAVAILABLE')

@@ -8,6 +8,7 @@ import { crashesOf } from '../../execution/decide.ts';
 import type { Hold } from '../../execution/job.ts';
 import { type Cursor, failed, highestTouchedSequence, withLeaseReleased } from '../cursor.ts';
 import type { FifoLayer } from '../options.ts';
+import { rewindOf } from '../replay/rewind.ts';
 import type { StreamPosition } from '../store.ts';
 import type { StreamItem } from '../stream-item.ts';
 import { crashLimitOf, type Turn } from './claim.ts';
@@ -62,6 +63,7 @@ export async function runStream(
   const { isBatched } = layer.dedup.executor;
   const { lease, position } = turn;
   const { round, commanded = 0, ...cursor } = lease.record();
+  const replayedTo = rewindOf(lease.record())?.last ?? 0;
   const touched = Math.max(highestTouchedSequence(turn.before?.record ?? {}), commanded);
   // After a restore, a guard at this position may be another message, which is a dead letter.
   // Protection: a rolled-back message keeps its dead letter when it guards its replacement.
@@ -93,6 +95,7 @@ export async function runStream(
         attempt: index === 0 ? attempts + 1 : 1,
         scope: item.delivery?.context.scope,
         ...(round > 0 && { round }),
+        ...(item.position.seq <= replayedTo && { isReplayed: true }),
       }),
       {
         hold: index === 0 ? hold : { ...hold, phase: undefined, isLastAttempt: false, crashes: 0 },

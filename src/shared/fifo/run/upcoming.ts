@@ -1,9 +1,11 @@
 import type { Message } from '../../core/message.ts';
 import { validWorkOf } from '../../dedup/identity.ts';
 import { arrivalOf } from '../arrival.ts';
+import { noDirective } from '../directives/decide.ts';
 import type { FifoLayer } from '../options.ts';
 import { hasParkedCopy } from '../parking/conflicts.ts';
 import { continuesRun } from '../reconcile/decide.ts';
+import { interruptsRun } from '../replay/decide-replay.ts';
 import type { StreamPosition } from '../store.ts';
 import type { StreamItem, WorkLimit } from '../stream-item.ts';
 import type { Turn } from './claim.ts';
@@ -37,9 +39,13 @@ export function createUpcoming(
       const last = items.at(-1);
       if (!last || items.length !== index) return items[index];
       const position = after(last);
-      // Protection: a run continues only with a message that names its predecessor.
-      const accepts = (message: Message) =>
-        continuesRun(turn.lease.record(), last.arrival, arrivalOf(message, position));
+      const accepts = (message: Message) => {
+        const [held, arrival] = [turn.lease.record(), arrivalOf(message, position)];
+        // Protection: a run ends when a replay begins.
+        if (interruptsRun(held, message, arrival, layer.directive?.() ?? noDirective)) return false;
+        // Protection: a run continues only with a message that names its predecessor.
+        return continuesRun(held, last.arrival, arrival);
+      };
       const next = await prefetcher.next(position, guard, accepts, mayRead(layer, isInTransaction));
       if (next) items.push(identified(next));
       return items[index];

@@ -1,5 +1,5 @@
 import type { StoredEntry } from '../../backends/store/rows.ts';
-import type { Failure } from '../../core/errors.ts';
+import { type Failure, withoutFailureDetails } from '../../core/errors.ts';
 import { userAttributesOf } from '../../core/forwarded-messages.ts';
 import { tryParseJson } from '../../core/json.ts';
 import {
@@ -142,12 +142,6 @@ export function erasedDelay(
 const hasDetails = (failure: Failure | undefined): boolean =>
   failure?.message !== undefined || failure?.stack !== undefined;
 
-const withoutDetails = <Holder extends { readonly failure?: Failure }>(holder: Holder): Holder => {
-  if (!holder.failure) return holder;
-  const { message: _, stack: __, ...failure } = holder.failure;
-  return { ...holder, failure };
-};
-
 /** A note of a long transaction has the state `open`. */
 export const isRunning = (stored: Stored<DedupRecord>): boolean =>
   ['running', 'open'].includes(stored.record.state) && isLeased(stored);
@@ -168,7 +162,7 @@ export function erasedRun({
   if (!isOpen && !hasDetails(failure) && (result ?? '[]') === '[]') return undefined;
   if (state !== 'running' && nowMs >= writtenAtMs + ttlMs) return 'remove';
   return {
-    ...withoutDetails(record),
+    ...withoutFailureDetails(record),
     result: null,
     // A run that has outlived its lease can still record its end, and the lease is not restarted.
     ...(state === 'running' ? { leaseMs: 0 } : { rev: rev + 1 }),
@@ -197,8 +191,8 @@ export function erasedCursor(
   if (!resumes && !quotes(tried) && !quotes(blocked)) return undefined;
   return {
     ...cursor,
-    ...(tried && quotes(tried) && { tried: withoutDetails(tried) }),
-    ...(blocked && quotes(blocked) && { blocked: withoutDetails(blocked) }),
+    ...(tried && quotes(tried) && { tried: withoutFailureDetails(tried) }),
+    ...(blocked && quotes(blocked) && { blocked: withoutFailureDetails(blocked) }),
     // An expired lease counts as a crash, so it is kept unless the message is gone.
     ...(resumes
       ? {

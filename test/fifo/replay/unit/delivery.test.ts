@@ -2,8 +2,9 @@ import { expect, test } from 'vitest';
 import { createDelivery } from '../../../../src/runtime/consume/delivery.ts';
 import { ack, nack } from '../../../../src/shared/core/delivery.ts';
 import { basicRetryPlan } from '../../../../src/shared/execution/retry-plan.ts';
-import { noDirective, withReplay } from '../../../../src/shared/fifo/directives/decide.ts';
+import { noDirective } from '../../../../src/shared/fifo/directives/decide.ts';
 import { followDirectives } from '../../../../src/shared/fifo/directives/follow.ts';
+import { withReplay } from '../../../../src/shared/fifo/replay/decide-progress.ts';
 import { silentLog } from '../../../../src/testing/doubles.ts';
 import { context, numbered } from '../../../support/setups/memory-fifo-processes.ts';
 import { manualSystem } from '../../../support/time/manual-system.ts';
@@ -27,7 +28,6 @@ test('a worker that has failed to check for a replay moves no stream until a che
       mayExpire: () => false,
       retries: {} as never,
       deadLetters: {} as never,
-      prepareReplay: () => undefined,
       directive: () => noDirective,
       mustAvoidNack: () => false,
       isExpiring: () => false,

@@ -1,0 +1,33 @@
+import type { Message } from '../../core/message.ts';
+import { type StoreParts, settledGet, settledPut } from '../../core/records.ts';
+import type { DedupRecord } from '../../dedup/decide.ts';
+import { validWorkOf } from '../../dedup/identity.ts';
+import type { KeyLayer } from '../../dedup/key-layer.ts';
+import { dedupIdOf } from '../../dedup/run.ts';
+import { readKeyOf } from '../../dedup/senders.ts';
+import type { Replay } from '../directives/decide.ts';
+import { reopenedForReplay } from './decide.ts';
+
+/**
+ * Makes a consumer forget that it has handled a replayed message without a stream (protocol 11.4).
+ * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE
+ */
+export async function reopenKey(
+  records: StoreParts<DedupRecord>,
+  rules: KeyLayer['rules'],
+  message: Message,
+  replay: Replay,
+): Promise<void> {
+  const { publishTimeMs = 0 } = message;
+  const isIncluded = publishTimeMs >= replay.fromMs && publishTimeMs <= replay.untilMs;
+  const work = isIncluded && validWorkOf(message, rules);
+  if (!work) return;
+  const { consumer } = rules;
+  const id = dedupIdOf({ consumer, key: await readKeyOf(records, consumer, message, work.key) });
+  for (let current = await settledGet(records, id); current; ) {
+    const write = reopenedForReplay(current, work, replay, records.system.randomId());
+    if (!write) return;
+    const put = await settledPut(records, id, write, current.version, write.ttlMs);
+    current = put.kind === 'outdated' ? put.current : undefined;
+  }
+}
