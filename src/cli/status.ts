@@ -4,7 +4,8 @@ import type { Environment } from '../shared/core/options.ts';
 import { oldestWithBlocked } from '../shared/operations/overview/decide-wait.ts';
 import type { Counts, Overview, OverviewRow } from '../shared/operations/overview/overview.ts';
 import { readOverview } from '../shared/operations/overview/read.ts';
-import { retiredAs } from '../shared/operations/services/standing.ts';
+import { replayLabels } from '../shared/operations/services/decide-replay.ts';
+import { replayOf, retiredAs } from '../shared/operations/services/standing.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { placeLine, whereOf } from './command-line/place.ts';
 import { printable } from './command-line/printable.ts';
@@ -110,19 +111,25 @@ const countCells = ({
 function tableLines(
   rows: readonly StatusRow[],
   totals: (Counts & BlockedCount) | undefined,
-  { standing: { retired, pauses } }: Attention,
+  { standing }: Attention,
   nowMs: number,
 ): string[] {
+  const { retired, pauses } = standing;
   const cellsOf = (row: StatusRow) => {
     const { name, registered, oldestAtMs } = row;
     const handledAtMs = registered?.activity?.lastHandledAtMs;
     const pause = pauses.find((one) => one.consumer === row.consumer && one.subscription === name);
+    const replay = replayOf(standing, row);
     const state = [
       registered && retiredAs(retired, registered) ? 'retired' : registered?.status,
       pause &&
         (pause.sinceMs === undefined
           ? 'a worker is paused'
           : `paused for ${ageText(nowMs - pause.sinceMs)}`),
+      replay &&
+        (replay.state === 'running'
+          ? `replaying for ${ageText(nowMs - replay.sinceMs)}`
+          : `${replayLabels[replay.state]} ${ageText(nowMs - replay.sinceMs)} ago`),
     ];
     return [
       printable(name),

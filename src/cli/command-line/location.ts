@@ -29,6 +29,6 @@ export const databaseWordsOf = (address: PostgresAddress | undefined, given: Pla
 /** Adds the location to a command of the toolkit, and leaves any other as it is. */
 export const located = (command: string, { variables, flags }: Location): string =>
   command.replace(
-    /^(\w+=\w+ )?npx pubsub-toolkit ((streams|delay|dead-letters|consumer) )?[\w-]+/,
+    /^(\w+=\w+ )?npx pubsub-toolkit ((streams|delay|dead-letters|consumer|subscriptions) )?[\w-]+/,
     (words) => [variables, words, flags].filter(Boolean).join(' '),
   );

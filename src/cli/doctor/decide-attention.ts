@@ -7,6 +7,11 @@ import { groupProblems, isGroupCut } from '../../shared/operations/diagnosis/dec
 import { describeUnowned } from '../../shared/operations/diagnosis/describe-unowned.ts';
 import { titles } from '../../shared/operations/diagnosis/titles.ts';
 import type { PauseVerdict } from '../../shared/operations/services/decide-pause.ts';
+import {
+  cancelReplayWords,
+  deservesWarning,
+  type ReplayVerdict,
+} from '../../shared/operations/services/decide-replay.ts';
 import { retiredAs, retiredText } from '../../shared/operations/services/standing.ts';
 import { lettersText } from '../dead-letters/lines.ts';
 import {
@@ -30,6 +35,7 @@ export function decideAttention(attention: Attention, shell: Shell): Required<Ch
   const all = merged([
     servicesOf(attention, isAsked),
     { findings: attention.standing.pauses.filter(isAsked).map(findingOfPause) },
+    ...attention.standing.replays.filter(isAsked).map(resultOfReplay),
     unownedOf(attention, isAsked),
     problemsOf(attention, isAsked, shell),
     lettersOf(attention, isAsked),
@@ -120,6 +126,15 @@ const findingOfPause = ({
       ? toolkitCommand('status')
       : toolkitCommand('subscriptions resume', {}, subscription),
 });
+
+/** A replay needs no operator, so it does not change the exit code. */
+function resultOfReplay(replay: ReplayVerdict): CheckResult {
+  const { subscription, consumer, state, summary, advice: details } = replay;
+  const what = `replay of ${quoted(subscription)}`;
+  if (!deservesWarning(replay)) return { checked: [{ what, found: summary }] };
+  const command = toolkitCommand(state === 'running' ? cancelReplayWords(subscription) : 'status');
+  return { notes: [{ level: 'warning', what, why: summary, consumer, details, command }] };
+}
 
 function unownedOf({ unowned }: Attention, isAsked: IsAsked): CheckResult {
   const findings = unowned?.work.filter(isAsked).map((work): Finding => {

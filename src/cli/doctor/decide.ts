@@ -294,10 +294,11 @@ function attentionOf({ attention, without, topics, place }: Facts): Part {
     );
     return { notChecked: [...absent, ...stored, ...unpulled(topics)] };
   }
-  const { findings, notChecked } = decideAttention(attention.value, shellOf(place));
+  const { findings, notChecked, notes } = decideAttention(attention.value, shellOf(place));
   // A deployment without the outbox lacks the indexes of its lists.
   return {
     findings,
+    notes,
     notChecked: [
       ...absent,
       ...notChecked.filter(({ what }) => !(without.outbox && what === 'some lists')),

@@ -27,6 +27,7 @@ export function locatedResult<Part extends CheckResult>(outcome: Part, location:
     ...outcome,
     findings: (outcome.findings ?? []).map(add),
     notChecked: (outcome.notChecked ?? []).map(add),
+    ...(outcome.notes && { notes: outcome.notes.map(add) }),
   };
 }
 

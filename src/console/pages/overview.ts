@@ -13,6 +13,10 @@ import {
 } from '../../shared/operations/diagnosis/read-problems.ts';
 import { titles } from '../../shared/operations/diagnosis/titles.ts';
 import type { Overview } from '../../shared/operations/overview/overview.ts';
+import {
+  cancelReplayWords,
+  deservesWarning,
+} from '../../shared/operations/services/decide-replay.ts';
 import type { Registry } from '../../shared/operations/services/registry.ts';
 import {
   retiredAs,
@@ -80,6 +84,7 @@ const page: Page = async (view, query) => {
   const findings = [
     stoppedServices(registry, standing, overview.nowMs),
     pausedSubscriptions(standing),
+    replayedSubscriptions(standing),
     unownedWork(unowned.work),
     ...panelsOf(problems.groups, grouped, badges).map((panel) =>
       findingOf(panel, panel.groups.map(cardOf), problems.nowMs),
@@ -190,6 +195,22 @@ function pausedSubscriptions({ pauses }: Standing): Finding | undefined {
     title: 'Paused subscriptions',
     amount: String(pauses.length),
     tone: pauses.some(({ level }) => level === 'error') ? 'bad' : 'wait',
+    panel: html`<ul>${items}</ul>`,
+  };
+}
+
+function replayedSubscriptions(standing: Standing): Finding | undefined {
+  const replays = standing.replays.filter(deservesWarning);
+  if (replays.length === 0) return undefined;
+  const items = replays.map(
+    ({ subscription, state, summary, advice }) =>
+      html`<li>${named(subscription)}: ${summary}. <span class="hint">${advice.join(' ')}</span>${state === 'running' && html`<br><code>pubsub-toolkit ${cancelReplayWords(subscription)}</code>`}</li>`,
+  );
+  return {
+    id: 'replays',
+    title: 'Replays',
+    amount: String(replays.length),
+    tone: 'wait',
     panel: html`<ul>${items}</ul>`,
   };
 }

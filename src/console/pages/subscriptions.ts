@@ -1,7 +1,8 @@
 import type { ProblemGroup } from '../../shared/core/diagnosis.ts';
 import { oldestWithBlocked } from '../../shared/operations/overview/decide-wait.ts';
 import type { Overview, OverviewRow } from '../../shared/operations/overview/overview.ts';
-import { retiredAs, type Standing } from '../../shared/operations/services/standing.ts';
+import { replayLabels } from '../../shared/operations/services/decide-replay.ts';
+import { replayOf, retiredAs, type Standing } from '../../shared/operations/services/standing.ts';
 import { activityChart } from '../view/activity.ts';
 import { type Html, html, link } from '../view/html.ts';
 import {
@@ -85,6 +86,7 @@ function rowOf(
   const pause = standing.pauses.find(
     (one) => one.consumer === consumer && one.subscription === name,
   );
+  const replay = replayOf(standing, row);
   const activity = registered?.activity;
   const problem =
     (registered?.status === 'down' &&
@@ -101,6 +103,10 @@ function rowOf(
   const states = [
     isRetired && stateBadge('skipped', { label: 'retired' }),
     pause && stateBadge('paused', pause.sinceMs === undefined ? { label: 'worker paused' } : {}),
+    replay &&
+      stateBadge(replay.state === 'running' ? 'pending' : 'skipped', {
+        label: replayLabels[replay.state],
+      }),
     // The problems are cut to a few rows, and the count is not.
     problem || (Boolean(row.retrying?.count) && stateBadge('retrying')),
   ];

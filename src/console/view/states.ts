@@ -42,6 +42,7 @@ const causeLabels: Partial<Record<Diagnosis['cause'], string>> = {
   'queue-purged': 'task missing',
   unpublished: 'unpublished',
   parked: 'parked',
+  replaying: 'replaying',
   'refused-by-topic': 'refused',
   diverted: 'diverted',
   'set-aside': 'set aside',

@@ -52,6 +52,7 @@ export const stateOfCause = {
   parked: 'pending',
   'not-swept': 'pending',
   paused: 'pending',
+  replaying: 'pending',
   'epoch-ending': 'pending',
   'set-aside': 'pending',
   'not-delivered': 'missing',
@@ -124,6 +125,8 @@ export type Diagnosis = {
    * own `pause()`.
    */
   readonly pause?: { readonly subscription: string; readonly sinceMs?: number };
+  /** For `replaying`: the subscription whose replay has rewound the stream. */
+  readonly replay?: { readonly subscription: string; readonly isRunning: boolean };
   /** For `filtered`: the filter of the subscription. */
   readonly filter?: string;
   /**

@@ -11,7 +11,7 @@ import { type Emulator, startEmulator } from '../../../src/emulator/server.ts';
 import { deadLetter } from '../../../src/entry/index.ts';
 import { pubsubSettings } from '../../../src/shared/backends/google/broker.ts';
 import { textOf } from '../../../src/shared/core/errors.ts';
-import { retryCauseOf } from '../../../src/shared/operations/diagnosis/decide-retry-groups.ts';
+import { retryCauseOf } from '../../../src/shared/operations/diagnosis/decide-groups.ts';
 import type { MessageHistory } from '../../../src/shared/operations/diagnosis/read-message.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { longProbe } from '../../support/data/long-probe.ts';
@@ -395,7 +395,7 @@ async function withCause(line: string, run: (line: string) => Promise<string>): 
   if (!line.includes('CAUSE')) return line;
   const [, json = ''] = (await run('message retrying --json')).split('\n');
   const causes = JSON.parse(json).message.lives.flatMap(
-    ({ diagnosis }: MessageHistory) => retryCauseOf(diagnosis) ?? [],
+    ({ diagnosis }: MessageHistory) => retryCauseOf(diagnosis)?.id ?? [],
   );
   return line.replace('CAUSE', causes[0]);
 }

@@ -51,7 +51,7 @@ const nothing: Attention = {
   letters: { groups: [], total: none, retrying: none, isMore: false },
   topics: [],
   registry: { subscriptions: [registered('billing')], unreadable: 0, isMore: false },
-  standing: { retired: [], pauses: [] },
+  standing: { retired: [], pauses: [], replays: [] },
   only: undefined,
   unknown: [],
   isEmpty: false,

@@ -1,4 +1,4 @@
-/** Activity, pauses and stopped services, as the commands and the console show them. */
+/** Activity, pauses, replays and stopped services, as the commands and the console show them. */
 
 import { expect, test } from 'vitest';
 import { runCli } from '../../../src/cli/program.ts';
@@ -117,4 +117,57 @@ test('a stopped service is an error for as long as its subscription exists', asy
   const { markup } = await fetchPage(url);
   expect(markup).not.toContain('Subscriptions without a service');
   expect(markup).toContain('consumer remove crm');
+});
+
+test('a replay is shown everywhere, explains a rewound stream, and says when it brought nothing', async () => {
+  const { ptk, pass, open } = await shop();
+  await pass(minute);
+  const from = new Date(emulator().time.nowMs());
+  await ptk.publish('orders', { stream: 's', key: 'first', text: 'first' });
+  await pass(minute);
+  // Pub/Sub has already deleted the first message.
+  await ptk.pubsub.subscription('crm').setMetadata({ retainAckedMessages: true });
+  let hasReturned = false;
+  const call = ptk.subscriptions.replay('crm', { from }).finally(() => {
+    hasReturned = true;
+  });
+  await expect
+    .poll(() =>
+      emulator()
+        .time.advance(1_000)
+        .then(() => hasReturned),
+    )
+    .toBe(true);
+  await call;
+  await ptk.publish('orders', { stream: 's', key: 'second', text: 'second' });
+  const passMinutes = async (count: number) => {
+    for (let n = 0; n < count; n++) await pass(minute);
+  };
+  await passMinutes(7);
+
+  const { url } = await open();
+  const shown = async () => [
+    (await command('status')).text,
+    (await command('doctor')).text,
+    (await fetchPage(url)).texts('main').join(),
+  ];
+  const cancel = 'pubsub-toolkit subscriptions replay crm --cancel';
+  for (const text of await shown()) expect(text).toContain(cancel);
+  expect(JSON.parse((await command('status --json')).text).status).toMatchObject({
+    subscriptions: [{ registered: { replay: { fromMs: from.getTime() } } }],
+    notes: [{ what: 'replay of crm' }],
+    findings: [],
+  });
+  expect((await command('streams status s')).text).toContain('in the replay of subscription crm');
+
+  const located = JSON.parse((await command(`status --json --project ${ptk.projectId}`)).text);
+  expect(located.status.notes[0].command).toContain(
+    `subscriptions replay --project ${ptk.projectId} crm`,
+  );
+
+  await passMinutes(10);
+  for (const text of await shown()) {
+    expect(text).toContain('Pub/Sub redelivered no message');
+    expect(text).not.toContain(cancel);
+  }
 });

@@ -123,6 +123,7 @@ describe('a silent service', () => {
     expect(await standingOf(deleted, { ...down, pausedSinceMs: 1 })).toMatchObject({
       retired: [{ why: 'deleted', isRemovable: true }],
       pauses: [],
+      replays: [],
     });
   });
 
@@ -137,4 +138,19 @@ describe('a silent service', () => {
       { name: 'crm', isRemovable: false },
     ]);
   });
+});
+
+test('a replay of version 0.4.0, which never ends, is shown for only a day', async () => {
+  const replayed = (name: string, agoMs: number, more = {}) => ({
+    name,
+    consumer: name,
+    replay: { fromMs: 0, atMs: nowMs - agoMs, untilMs: nowMs - agoMs, ...more },
+  });
+  const all = [
+    replayed('recent', 60_000),
+    replayed('old', 86_400_000),
+    replayed('long', 86_400_000, { hasMessages: true }),
+  ];
+  const { replays } = await readStanding(all.map(registered), async () => undefined, nowMs);
+  expect(replays.map(({ subscription }) => subscription)).toEqual(['recent', 'long']);
 });

@@ -44,6 +44,7 @@ const cursorFields = [
   'started',
   'tried',
   'skipped',
+  'rewind',
 ];
 const messageFields = [
   'message.messageId',

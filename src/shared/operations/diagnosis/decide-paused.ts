@@ -32,6 +32,7 @@ function afterPause(finding: Finding, resumedForMs: number): Finding {
 /** A pause looks like each of these: nothing is delivered, swept or retried. */
 const explainedByPause: ReadonlySet<Cause> = new Set([
   'undelivered',
+  'replaying',
   'parked',
   'not-swept',
   'not-delivered',

@@ -17,6 +17,7 @@ import { missingMs } from '../../fifo/gaps/gaps.ts';
 import type { Parked } from '../../fifo/store.ts';
 import { isCounterOf } from '../../outbox/decide.ts';
 import { withPauses } from './decide-paused.ts';
+import { withReplay } from './decide-replaying.ts';
 import { described, type Finding, parkedUnread } from './describe.ts';
 import type {
   DelayFacts,
@@ -157,14 +158,9 @@ function ofStream(facts: StreamFacts): Finding {
       : isSeen && !isRolledBack
         ? ofAbsentHead(facts)
         : ofUnseenHead(facts, epoch, seq);
-  return absent
-    ? {
-        sequence: seq,
-        epoch,
-        ...absent,
-        hasNewerEpoch: cursor?.record.blocked?.untilMs !== undefined,
-      }
-    : { cause: 'unknown', level: 'ok', isStream: true };
+  if (!absent) return { cause: 'unknown', level: 'ok', isStream: true };
+  const hasNewerEpoch = cursor?.record.blocked?.untilMs !== undefined;
+  return withReplay({ sequence: seq, epoch, ...absent, hasNewerEpoch }, facts);
 }
 
 /**

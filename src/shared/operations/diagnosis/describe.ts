@@ -1,5 +1,6 @@
 import { type Cause, type Diagnosis, formatInstant, stateOfCause } from '../../core/diagnosis.ts';
 import { shortName } from '../../core/names.ts';
+import { cancelReplayWords } from '../services/decide-replay.ts';
 import { sinkAdviceOf } from './sink-advice.ts';
 
 type Decided = Omit<Diagnosis, 'state' | 'cause' | 'level' | 'summary' | 'advice'>;
@@ -237,6 +238,16 @@ const texts: Readonly<
     `${subject} waits because subscription ${finding.pause?.subscription} is paused.`,
     untilResumed(finding),
   ],
+  replaying: ({ replay }, subject) =>
+    replay?.isRunning
+      ? [
+          `${subject} waits for its redelivery in the replay of subscription ${replay.subscription}.`,
+          `The stream continues when the message arrives or the replay ends. To cancel the replay, run pubsub-toolkit ${cancelReplayWords(replay.subscription)}.`,
+        ]
+      : [
+          `${subject} was not redelivered before the replay of subscription ${replay?.subscription} ended.`,
+          'The stream continues by itself with its new messages.',
+        ],
   'not-swept': (_, subject) => [
     `${subject} is next, and no sweep has checked the stream.`,
     'Check that the service is running. A push service or a function needs a scheduled tick or sweep.',

@@ -1,4 +1,5 @@
 import type { CounterRow, DelayRow, EntryRow, ParkedRow } from '../../backends/store/inspection.ts';
+import type { Diagnosis } from '../../core/diagnosis.ts';
 import type { Failure } from '../../core/errors.ts';
 import type { SequenceRef } from '../../core/message.ts';
 import type { QueueState, Stored } from '../../core/ports.ts';
@@ -69,6 +70,8 @@ type MessageRecords = PauseFacts & {
 export type StreamFacts = MessageRecords & {
   readonly of: 'stream';
   readonly limits: Limits;
+  /** The running or latest replay of the consumer's subscriptions. */
+  readonly replay?: Diagnosis['replay'] | undefined;
   /** The counter of that name in this database. It may be another publisher's. */
   readonly counter?:
     | (Pick<CounterRow, 'next' | 'epoch' | 'origin'> & Partial<Pick<CounterRow, 'topic'>>)

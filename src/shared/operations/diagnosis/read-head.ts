@@ -12,6 +12,7 @@ import { type Cursor, cursorKeyOf, cursorOf } from '../../fifo/cursor.ts';
 import { fifoOptions } from '../../fifo/options.ts';
 import { asideNameOf, isAsideName, publishedNameOf } from '../../fifo/stream-names.ts';
 import { diagnose, nextOf, seesPublisher } from './decide.ts';
+import { replayFactsOf } from './decide-replaying.ts';
 import type { StreamFacts } from './facts.ts';
 import { readDelayAt } from './read-delay.ts';
 import { parkedAhead } from './read-parked.ts';
@@ -48,11 +49,13 @@ export async function readHead(
   owner: ConsumerStream,
   parkedLimit = 1,
 ): Promise<Head> {
-  const [head, pausesOf] = await Promise.all([
+  const [head, pausesOf, registered = []] = await Promise.all([
     readRecords(reading, owner, parkedLimit),
     reading.pauses(),
+    reading.sources.registered?.(),
   ]);
-  return { ...head, ...pausesOf(owner.consumer) };
+  const replay = replayFactsOf(registered.filter(({ consumer }) => consumer === owner.consumer));
+  return { ...head, ...pausesOf(owner.consumer), replay };
 }
 
 async function readRecords(

@@ -33,7 +33,7 @@ export type Sources = {
    * name for one that is not known.
    */
   topicsOf?(consumer: string): Promise<readonly string[]>;
-  /** The registered subscriptions, for their pauses. */
+  /** The registered subscriptions, for their pauses and replays. */
   registered?(): Promise<readonly RegisteredSubscription[]>;
   /** A consumer's settings that differ from the defaults. */
   limitsOf?(consumer: string): Partial<Limits>;

@@ -26,6 +26,7 @@ export const titles: Readonly<Record<Cause, string>> = {
   'dead-letter': 'Dead letters',
   'retry-requested': 'Requested retries',
   paused: 'Messages of paused subscriptions',
+  replaying: 'Streams that wait for a replay',
   parked: 'Parked messages',
   undelivered: 'Messages not delivered yet',
   releasing: 'Delayed messages being released',

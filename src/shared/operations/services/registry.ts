@@ -11,6 +11,8 @@ import {
   type DirectivesRecord,
   directivesIn,
   directivesKey,
+  type EndedReplay,
+  type Replay,
 } from '../../fifo/directives/decide.ts';
 import { registrationIn, registrationRetentionMs, silentAfterMs } from './decide.ts';
 import { activityIn, writerStateIn } from './decide-activity.ts';
@@ -39,6 +41,10 @@ export type RegisteredSubscription = SubscriptionRegistration &
     readonly pausedSinceMs: number | undefined;
     /** When its latest pause ended. */
     readonly resumedAtMs?: number | undefined;
+    /** Its running replay. */
+    readonly replay?: Replay | undefined;
+    /** Its latest replay that has ended. */
+    readonly endedReplay?: EndedReplay | undefined;
     /** Whether the worker that wrote the registration last has paused itself. */
     readonly isWorkerPaused: boolean;
     /**
@@ -122,6 +128,8 @@ export async function readRegistry(
       const flow = {
         pausedSinceMs: directive?.pausedMs,
         resumedAtMs: directive?.resumedMs,
+        replay: directive?.replay,
+        endedReplay: directive?.endedReplay,
         isWorkerPaused: writer?.isPaused ?? false,
         activity: writer && { lastHandledAtMs: lastHandledMs || undefined, buckets },
       };

@@ -1,4 +1,5 @@
 import { decidePause, type PauseVerdict, pauseOf } from './decide-pause.ts';
+import { decideReplay, type ReplayVerdict } from './decide-replay.ts';
 import type { RegisteredSubscription } from './registry.ts';
 
 /** A registration that no service will renew. */
@@ -13,6 +14,7 @@ export type Retired = Pick<RegisteredSubscription, 'consumer' | 'name' | 'lastSe
 export type Standing = {
   readonly retired: readonly Retired[];
   readonly pauses: readonly PauseVerdict[];
+  readonly replays: readonly ReplayVerdict[];
 };
 
 /** `undefined` if the subscription may not be read. */
@@ -24,6 +26,12 @@ export const retiredAs = (
   retired: readonly Retired[],
   { consumer, name }: Pick<Retired, 'consumer' | 'name'>,
 ): Retired | undefined => retired.find((one) => one.consumer === consumer && one.name === name);
+
+export const replayOf = (
+  { replays }: Standing,
+  { consumer, name }: Pick<RegisteredSubscription, 'consumer' | 'name'>,
+): ReplayVerdict | undefined =>
+  replays.find((one) => one.consumer === consumer && one.subscription === name);
 
 /**
  * Asks Pub/Sub only about the subscriptions that are paused or whose service is silent. One that
@@ -52,6 +60,7 @@ export async function readStanding(
     pauses: current.flatMap(
       ({ one, found }) => decidePause(one, found === 'missing' ? undefined : found, nowMs) ?? [],
     ),
+    replays: current.flatMap(({ one }) => decideReplay(one, nowMs) ?? []),
   };
 }
 
