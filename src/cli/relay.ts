@@ -1,4 +1,5 @@
 import type { BackgroundPass } from '../runtime/background/background.ts';
+import { logFailure } from '../shared/core/log-failure.ts';
 import type { Environment } from '../shared/core/options.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { commandConfig, withRuntime } from './command-line/with-runtime.ts';
@@ -16,20 +17,25 @@ export async function runRelay(
   print: (line: string) => void,
   printExactly: (line: string) => void,
 ): Promise<number> {
-  const { once, json } = call.flags;
+  const { once, json, 'allow-project': allowed } = call.flags;
   const config = await commandConfig('relay', call, environment);
   const report = (pass: BackgroundPass) =>
     print(json ? JSON.stringify({ relay: pass }) : lineOf(pass));
-  return withRuntime(config, async ({ pubsub, relayOnce, runBackground, delays }) => {
+  return withRuntime(config, async (runtime) => {
+    const { pubsub, relayOnce, runBackground, delays, projectGuard, log } = runtime;
     // Loading the client blocks the process, so with little CPU it would make the database calls of
     // a pass time out.
     await pubsub();
+    if (allowed.length > 0) await projectGuard.allow(allowed);
     if (once) {
       const pass = await (await relayOnce())({ signal: new AbortController().signal });
       const { done, failed } = await (await delays.storedSource()).runDue();
       report({ ...pass, published: pass.published + done, failed: pass.failed + failed });
       return pass.failed + failed + (pass.tasks?.failed ?? 0) > 0 ? 1 : 0;
     }
+    // A relay has no registration that shows since when its project uses the database.
+    if (config.postgres)
+      await projectGuard.join().catch(logFailure(log, 'debug', 'project not recorded'));
     const background = await runBackground(report);
     await new Promise<void>((resolve) => {
       for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => resolve());

@@ -1,7 +1,13 @@
+import type { Uncovered } from '../runtime/admin/decide-seek.ts';
 import { refuseEmptyDatabase } from '../runtime/admin/known-names.ts';
 import { type ResumedStreams, resumeAfterRestore } from '../runtime/admin/restored.ts';
-import { type Seek, seekToBackup } from '../runtime/admin/seek-to-backup.ts';
-import { pubsubNameOf } from '../runtime/admin/subscription-projects.ts';
+import {
+  planSeek,
+  refuseTimeAfterBackup,
+  type Seek,
+  seekToBackup,
+  subscriptionsToSeek,
+} from '../runtime/admin/seek-to-backup.ts';
 import { decideDatabase } from '../runtime/config/decide-database.ts';
 import type { OpenRuntime } from '../runtime/open.ts';
 import { pastTimestampOf } from '../shared/core/due.ts';
@@ -10,6 +16,7 @@ import type { Environment } from '../shared/core/options.ts';
 import { quoted } from '../shared/core/quoted.ts';
 import { system } from '../shared/core/time.ts';
 import type { Repaired } from '../shared/delay/repair.ts';
+import type { RegisteredSubscription } from '../shared/operations/services/registry.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { located } from './command-line/location.ts';
@@ -37,23 +44,33 @@ export async function runRestored(
   print: (line: string) => void,
 ): Promise<number> {
   const { flags } = call;
-  const seekMs = flags.seek === undefined ? undefined : seekTimeOf(flags.seek);
+  const seekMs =
+    flags.seek === undefined || flags.seek === 'earliest' ? undefined : seekTimeOf(flags.seek);
   return withShell('restoredCommand', call, environment, async (runtime, shell) => {
     if (!runtime.config.postgres) rejectFallback(environment);
     await refuseEmptyDatabase(runtime);
-    const subscriptions = await subscriptionsOf(runtime);
-    if (seekMs !== undefined)
-      await confirm(call, () => [
-        `This would record a restore. Subscriptions that would deliver again from ${instant(seekMs)}: ${subscriptions.length}`,
-        ...fixLines({ details: subscriptions }),
+    const registered = await subscriptionsToSeek(runtime);
+    const subscriptions = [...registered.keys()];
+    const plan = () => Promise.all([...registered].map((one) => planSeek(runtime, one, seekMs)));
+    if (flags.seek !== undefined) {
+      if (subscriptions.length > 0 && !environment.GOOGLE_CLOUD_PROJECT?.trim())
+        checkInferredProject(
+          runtime,
+          seekMs !== undefined || flags.yes || Boolean(call.operator?.ask),
+        );
+      await confirm(call, async () => [
+        `This would record a restore. Subscriptions that would deliver again from ${seekMs === undefined ? 'the earliest safe time' : instant(seekMs)}: ${subscriptions.length}`,
+        ...fixLines({ details: (await plan()).map(previewOf) }),
       ]);
+    }
+    if (seekMs !== undefined) await refuseTimeAfterBackup(runtime, subscriptions, seekMs);
     const { id: origin, restoredAtMs = 0 } = await (await runtime.origin()).confirmRestore();
     const { resumed, refused } = await resumeAfterRestore(runtime);
     const { repaired, why, hasFailed } = await repairDelays(runtime);
     const seeks =
-      seekMs === undefined
+      flags.seek === undefined
         ? undefined
-        : await Promise.all(subscriptions.map((name) => seekToBackup(runtime, name, seekMs)));
+        : await Promise.all((await plan()).map((one) => seekToBackup(runtime, one)));
     const hasSeekFailed = seeks?.some((seek) => 'reason' in seek) ?? false;
     const toRun = (what: string, words: string, given = {}): Remaining => ({
       what,
@@ -69,7 +86,9 @@ export async function runRestored(
           'dead-letters list',
         ),
       // A plain seek would ack the backlog that this command has declined to pass.
-      hasSeekFailed && toRun(afterFailedSeek, 'restored', { seek: flags.seek }),
+      hasSeekFailed &&
+        toRun(afterFailedSeek, 'restored', { seek: seekMs === undefined || flags.seek }),
+      ...(seeks ? [...registered].flatMap(keysElsewhere) : []),
       seeks ? otherSeeks : remainingSeeks(runtime, subscriptions),
     ].filter((step) => step !== false);
     const answer = { origin, restoredAtMs, resumed, refused, repaired, seeks, remaining };
@@ -117,10 +136,25 @@ async function repairDelays(runtime: OpenRuntime): Promise<Repair> {
   }
 }
 
-async function subscriptionsOf(runtime: OpenRuntime): Promise<string[]> {
-  const named = (await runtime.registry()).subscriptions.filter(({ name }) => name !== '');
-  return [...new Set(await Promise.all(named.map((one) => pubsubNameOf(runtime, one))))];
+/** A dump names the project of the original database, also in a restore drill. */
+function checkInferredProject(
+  { config: { projectId }, log }: OpenRuntime,
+  mayContinue: boolean,
+): void {
+  const text = `the project ${projectId} was taken from the database, so --seek acts on the subscriptions of ${projectId} even if this database is a copy; pass --project to name the project`;
+  if (!mayContinue) throw invalid(`${text}. Nothing was changed`);
+  log.warn({}, text);
 }
+
+const keysElsewhere = ([name, { keys }]: [string, RegisteredSubscription]): Remaining[] =>
+  keys === 'database'
+    ? []
+    : [
+        {
+          what: `${name} keeps dedup records in ${keys === 'custom' ? 'a custom store' : 'Redis'}. Restore that store to the same time, or the messages that were handled after the backup count as duplicates.`,
+          commands: [],
+        },
+      ];
 
 const afterFailedSeek =
   'Fix the cause of each failed seek, and run this command again. If Pub/Sub no longer has the messages, `subscriptions skip-lost NAME` lets the streams continue without them. If a subscription is no longer needed, run `consumer remove`.';
@@ -130,18 +164,36 @@ const otherSeeks: Remaining = {
   commands: [],
 };
 
-/** Only the operator knows when the backup was taken. */
 const remainingSeeks = ({ config }: OpenRuntime, registered: readonly string[]): Remaining => ({
-  what: 'If this database was restored, seek each subscription that uses it to BACKUP_TIME, a time before the backup, such as 2026-01-31T04:00:00Z; `restored --seek TIME` does that for all that are listed here. The subscription or its topic must retain acked messages.',
+  what: 'If this database was restored, seek each subscription that uses it to BACKUP_TIME, a time before the backup, such as 2026-01-31T04:00:00Z; `restored --seek` needs no time, and seeks all that are listed here. The subscription or its topic must retain acked messages.',
   commands: registered.map(seekCommandFor(config.projectId, config.emulators.pubsub)),
 });
+
+const limitTexts: Record<Uncovered['limit'], string> = {
+  retention: "they are beyond Pub/Sub's retention",
+  dedup: 'their dedup records may have expired',
+  firstUse: 'the consumer had no dedup records in this database yet',
+};
+
+function reachOf({ toMs, uncovered }: Extract<Seek, { toMs: number }>): string {
+  if (!uncovered) return `from ${instant(toMs)}`;
+  const { beforeMs, limit, lastSeenAtMs } = uncovered;
+  const loss =
+    lastSeenAtMs === undefined
+      ? 'That matters only if they were still waiting at the time of the backup'
+      : `This database last saw the consumer at ${instant(lastSeenAtMs)}, so the messages between these times may be lost`;
+  return `from ${instant(beforeMs)}. Earlier messages are not covered, because ${limitTexts[limit]}. ${loss}.`;
+}
+
+const previewOf = (seek: Seek): string =>
+  `${seek.subscription}: ${'reason' in seek ? `the seek would fail: ${seek.reason}` : reachOf(seek)}`;
 
 function linesOfSeeks(seeks: readonly Seek[]): string[] {
   if (seeks.length === 0)
     return ['No subscription is registered in this database, so --seek has changed nothing.'];
   const details = seeks.map(
     (seek) =>
-      `${seek.subscription}: ${'reason' in seek ? `the seek failed: ${seek.reason}` : `delivers again from ${instant(seek.toMs)}`}`,
+      `${seek.subscription}: ${'reason' in seek ? `the seek failed: ${seek.reason}` : `delivers again ${reachOf(seek)}`}`,
   );
   return ['Subscriptions:', ...fixLines({ details })];
 }

@@ -118,6 +118,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
       context.meter.close(),
       gauges.close(),
       registration.close(),
+      context.projectGuard.saving(),
       publishing.close().finally(background.stop).finally(delays.close),
     ]);
     await ports.close?.();

@@ -473,6 +473,12 @@ export const planFlags = {
 } as const satisfies Flags;
 
 const relayFlags = {
+  'allow-project': {
+    ...repeatable,
+    value: 'PROJECT',
+    about:
+      'permanently confirm that this database is not a copy, so that this project may publish the stored messages of PROJECT',
+  },
   once: {
     type: 'boolean',
     about: 'run one pass and exit; the exit code is 1 if a message could not be published',
@@ -745,20 +751,19 @@ Exit code 0: the database is current; 2: it could not run, or the schema is newe
       seek: {
         type: 'string',
         value: 'TIME',
-        about: "also seek this database's subscriptions to this time before the backup",
+        bare: 'earliest',
+        about:
+          "also seek this database's subscriptions, as far back as Pub/Sub's retention and the dedup records allow, or to this time before the backup",
       },
       yes,
       ...databaseFlags,
       json,
     },
-    notes: `It records the restore for the subscribers of this database's streams, resumes the streams in this database that a restore has blocked, and recreates missing tasks as delay repair does. With --seek, it seeks each registered subscription, but never past a message that is still unacked; that needs roles/pubsub.editor. It then prints what remains. It is safe to repeat and to interrupt. ${delayMakes}
+    notes: `It records the restore for the subscribers of this database's streams, resumes the streams in this database that a restore has blocked, and recreates missing tasks as delay repair does. With --seek, it seeks each registered subscription, but never past a message that is still unacked; that needs roles/pubsub.editor. It refuses a time that is provably after the backup. It then prints what remains. It is safe to repeat and to interrupt. ${delayMakes}
 Exit code 0: done; 1: a stream was not resumed, a task was not recreated or a seek failed, so fix the cause and run it again; 2: it could not run.`,
     examples: [
       ['pubsub-toolkit restored', "on a restored publisher's database, or a blocked subscriber's"],
-      [
-        'pubsub-toolkit restored --seek 2026-01-31T09:00:00Z',
-        "on a restored subscriber's database",
-      ],
+      ['pubsub-toolkit restored --seek --project shop', "on a restored subscriber's database"],
     ],
     activity: 'resuming streams and checking delayed messages',
   },

@@ -33,6 +33,7 @@ export function diagnose(facts: Facts): Diagnosis {
     facts.postgres && facts.place.postgres
       ? decidePostgres(facts.postgres, facts.place.postgres, isLocal(facts.place))
       : {},
+    { findings: facts.heldWork ?? [] },
     topicsOf(facts),
     subscriptionsOf(facts),
     decideIndexes(facts.indexes),

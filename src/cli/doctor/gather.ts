@@ -26,6 +26,7 @@ import { consumingOf, hasVariablesOf } from './decide-consuming.ts';
 import { isReadable } from './decide-postgres.ts';
 import type { Scope } from './decide-scope.ts';
 import type { Facts, Place, Reach, Subscription, Told } from './facts.ts';
+import { heldWorkFindings } from './held-work.ts';
 import { readAttention } from './read-attention.ts';
 import { fieldsOf, indexesOf } from './read-indexes.ts';
 import { type PostgresTarget, readPostgres } from './read-postgres.ts';
@@ -168,8 +169,12 @@ export async function gatherFacts({
       ...needs.filter(({ isForLetters }) => isForLetters).map(({ name }) => name),
       ...current.flatMap(({ deadLetterTopic }) => nameIn(deadLetterTopic, place) || []),
     ]);
+    const held = hasDatabase
+      ? await told(place, () => heldWorkFindings(runtime, 'value' in outbox ? outbox.value : []))
+      : unread;
     return {
       place: where,
+      ...('value' in held && { heldWork: held.value }),
       settings: [
         ...functions.flatMap(({ name, sound: { wrong } }) =>
           wrong.map((one) => ({ ...one, why: `${one.why} (function ${name})` })),

@@ -1,6 +1,7 @@
 import type { PubSub } from '@google-cloud/pubsub';
 import { deadLetterSubscription } from '../../shared/backends/google/dead-letter-subscription.ts';
 import { codeOf, grpcCode } from '../../shared/backends/google/grpc.ts';
+import { isHeld } from '../../shared/core/denials.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { logFailure } from '../../shared/core/log-failure.ts';
 import { delayConsumer } from '../../shared/core/names.ts';
@@ -25,7 +26,8 @@ import type { deadLetterCommandsOf } from './dead-letter-commands.ts';
 // The root module alerts while a function's dead-letter subscription has a backlog, so the copy of
 // a resolved dead letter must leave that subscription. No other subscription is read.
 
-type Context = DeadLetterContext & { pubsub(): Promise<PubSub> };
+type Context = DeadLetterContext &
+  Pick<RuntimeContext, 'projectGuard'> & { pubsub(): Promise<PubSub> };
 
 /** How long pulls must return nothing before a subscription counts as empty. */
 const waitMs = 3_000;
@@ -41,8 +43,10 @@ async function cleanUp(context: Context, topic: string, forMs: number): Promise<
   const subscription = topic.replace('/topics/', '/subscriptions/');
   try {
     const copies = deadLetterSubscription(await context.pubsub(), subscription, { waitMs });
-    return await ackResolvedCopies(await letterStorePartsOf(context), copies, forMs);
+    const parts = await letterStorePartsOf(context);
+    return await context.projectGuard.actOn(topic, () => ackResolvedCopies(parts, copies, forMs));
   } catch (error) {
+    if (isHeld(error)) return 0;
     context.log[codeOf(Object(error).cause) === grpcCode.notFound ? 'debug' : 'warn'](
       { subscription, reason: textOf(error) },
       'copies of resolved dead letters were not acked, so their alert may continue; check that this account has roles/pubsub.subscriber on the subscription',

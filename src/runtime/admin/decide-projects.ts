@@ -1,6 +1,4 @@
-/** The project of a full resource name; `undefined` for a short name. */
-export const projectOf = (name: string): string | undefined =>
-  /^projects\/([^/]+)\//.exec(name)?.[1];
+import { projectOf } from '../../shared/core/names.ts';
 
 const hasProjectNumber = (name: string): boolean => /^\d+$/.test(projectOf(name) ?? '');
 

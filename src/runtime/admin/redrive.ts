@@ -68,7 +68,8 @@ export async function redrivePartsOf(
       if (typeof store === 'string')
         return { kind: 'refused', why: `its stream is not known: ${store}` };
       sendNext ??= createSendNext({ streams: store.streams, publisher, system, log });
-      return await sendNext(next);
+      const send = sendNext;
+      return await context.projectGuard.actOn(next.topic, () => send(next));
     },
   };
 }

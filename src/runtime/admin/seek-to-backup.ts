@@ -1,42 +1,117 @@
 import { factsOf } from '../../shared/backends/transports/subscription.ts';
-import { textOf } from '../../shared/core/errors.ts';
+import { invalid, textOf } from '../../shared/core/errors.ts';
+import { logFailure } from '../../shared/core/log-failure.ts';
+import { fullSubscriptionName } from '../../shared/core/message.ts';
+import { fifoOptions } from '../../shared/fifo/options.ts';
 import { replayRefusalOf, seekMarginMs } from '../../shared/fifo/replay/decide.ts';
+import { silentAfterMs } from '../../shared/operations/services/decide.ts';
+import type { RegisteredSubscription } from '../../shared/operations/services/registry.ts';
 import type { RuntimeContext } from '../context/context.ts';
+import { type ConsumerEvidence, decideSeek, type SeekPlan } from './decide-seek.ts';
+import { pubsubNameOf, recordedSubscriptions } from './subscription-projects.ts';
 
-type Parts = Pick<RuntimeContext, 'broker' | 'resources' | 'system' | 'log'>;
+type Parts = Pick<
+  RuntimeContext,
+  'broker' | 'resources' | 'system' | 'log' | 'config' | 'store' | 'registry'
+>;
 
 /** The time from which a subscription delivers again, or why its seek failed. */
-export type Seek = { readonly subscription: string } & (
-  | { readonly toMs: number }
-  | { readonly reason: string }
-);
+export type Seek = { readonly subscription: string } & SeekPlan;
 
-/**
- * Has Pub/Sub deliver again what a restored database has forgotten. Unlike a replay, it leaves
- * deduplication on, so it is safe to repeat. It never rejects.
- */
-export async function seekToBackup(
-  { broker, resources, system, log }: Parts,
+const maxConsumers = 200;
+
+/** The latest registration of each subscription, by its name in Pub/Sub. */
+export async function subscriptionsToSeek(parts: Parts) {
+  const latest = new Map<string, RegisteredSubscription>();
+  for (const one of (await parts.registry()).subscriptions) {
+    if (one.name === '') continue;
+    const name = await pubsubNameOf(parts, one);
+    if (one.lastSeenAtMs >= (latest.get(name)?.lastSeenAtMs ?? 0)) latest.set(name, one);
+  }
+  return latest;
+}
+
+async function evidenceOf(
+  parts: Parts,
   subscription: string,
-  backupMs: number,
+  { consumer, history, lastSeenAtMs, keys }: RegisteredSubscription,
+): Promise<ConsumerEvidence> {
+  // Earlier versions do not record whether the consumer deduplicates.
+  if (!history && keys === 'database') {
+    const withRecords = await (await parts.store()).inspect.begin().recordConsumers(maxConsumers);
+    if (!withRecords.includes(consumer)) return { history, lastSeenAtMs, firstUseMs: undefined };
+  }
+  const fullName = fullSubscriptionName(subscription, parts.config.projectId);
+  const recorded = await recordedSubscriptions(parts, consumer, fifoOptions.storeTimeoutMs.default);
+  const own = recorded.find(({ name }) => name === fullName);
+  const times = [own?.absentMs, own?.beganMs, history?.sinceMs].flatMap((atMs) => atMs || []);
+  const firstUseMs = times.length > 0 ? Math.floor(Math.min(...times)) : undefined;
+  return { history, lastSeenAtMs, firstUseMs };
+}
+
+/** Decides a seek, and changes nothing. It never rejects. */
+export async function planSeek(
+  parts: Parts,
+  [subscription, registered]: readonly [string, RegisteredSubscription],
+  givenMs: number | undefined,
 ): Promise<Seek> {
+  const { broker, resources, system } = parts;
   try {
-    const facts = factsOf(await resources.settings(subscription));
-    const refusal = replayRefusalOf(facts, backupMs, system.clock.nowMs());
+    const retention = factsOf(await resources.settings(subscription));
+    const nowMs = system.clock.nowMs();
+    const refusal = replayRefusalOf(retention, givenMs ?? nowMs, nowMs);
     if (refusal !== undefined) return { subscription, reason: refusal };
-    // A seek acks every earlier message, so it must not start after the backlog does.
+    const consumer = await evidenceOf(parts, subscription, registered);
     const backlogMs = await broker.backlogStartMs?.(subscription).catch((error: unknown) => {
       throw new Error(
         `cannot find the oldest unacked message. That takes a snapshot, which needs roles/pubsub.editor, and a backlog younger than 7 days: ${textOf(error)}`,
       );
     });
-    const toMs = backlogMs === undefined ? backupMs : Math.min(backupMs, backlogMs - seekMarginMs);
+    const facts = { retention, consumer, nowMs, backlogMs: backlogMs ?? Number.POSITIVE_INFINITY };
+    return { subscription, ...decideSeek(facts, givenMs) };
+  } catch (error) {
+    return { subscription, reason: textOf(error) };
+  }
+}
+
+/**
+ * Silence alone proves nothing, because the services may have been stopped before the backup. The
+ * proof is an acked message that was published during that silence, and before the given time.
+ * @throws INVALID_SETTINGS
+ */
+export async function refuseTimeAfterBackup(
+  { broker, registry, log }: Parts,
+  subscriptions: readonly string[],
+  givenMs: number,
+): Promise<void> {
+  const [latest] = (await registry()).services;
+  if (!latest || givenMs <= latest.lastSeenAtMs + silentAfterMs) return;
+  const iso = (atMs: number) => new Date(atMs).toISOString();
+  for (const subscription of subscriptions) {
+    const ackedMs = await broker
+      .firstAckedMs?.(subscription, latest.lastSeenAtMs + silentAfterMs)
+      .catch(logFailure(log, 'warn', 'the time of --seek was not checked', { subscription }));
+    if (ackedMs !== undefined && ackedMs < givenMs - seekMarginMs)
+      throw invalid(
+        `--seek is ${iso(givenMs)}, which is after the backup: this database last saw a service at ${iso(latest.lastSeenAtMs)}, and ${subscription} has since acked a message from ${iso(ackedMs)}, which would be lost. No restore was recorded. Pass --seek without a time, or check the time zone`,
+      );
+  }
+}
+
+/**
+ * Has Pub/Sub deliver again what a restored database has forgotten. Unlike a replay, it leaves
+ * deduplication on, so it is safe to repeat. It never rejects.
+ */
+export async function seekToBackup({ broker, log }: Parts, planned: Seek): Promise<Seek> {
+  if ('reason' in planned) return planned;
+  const { subscription, toMs } = planned;
+  try {
     await broker.seek(subscription, toMs);
     log.info(
       { subscription, toMs },
       'the subscription delivers its messages again after a restore',
     );
-    return { subscription, toMs };
+    return planned;
   } catch (error) {
     return { subscription, reason: textOf(error) };
   }

@@ -1,6 +1,6 @@
 import { invalid } from '../../shared/core/errors.ts';
 import { encodeName, fullSubscriptionName } from '../../shared/core/message.ts';
-import { shortName } from '../../shared/core/names.ts';
+import { projectOf, shortName } from '../../shared/core/names.ts';
 import { isReadable, settledGet } from '../../shared/core/records.ts';
 import { warnOnce } from '../../shared/core/warn-once.ts';
 import type { DeadLetterSelection } from '../../shared/failures/dead-letters/filter.ts';
@@ -11,7 +11,7 @@ import type { ReadRetention } from '../../shared/operations/services/standing.ts
 import type { RunningSubscription } from '../consume/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { deadLetterPartsOf } from '../context/dead-letters.ts';
-import { compareProjects, projectOf, unverifiedProjectWarning } from './decide-projects.ts';
+import { compareProjects, unverifiedProjectWarning } from './decide-projects.ts';
 
 // Registrations, directives and stored work identify a subscription by its short name. These
 // functions recover its project, so that a command never reaches a namesake in another project.

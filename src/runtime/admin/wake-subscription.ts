@@ -40,5 +40,6 @@ export async function wakeSubscription(
   const mayInfer = config.delays.namedQueues.length === 0 && !config.lacksTasksEmulator;
   const queues = mayInfer && service?.queues.length ? service.queues : undefined;
   const parts = { subscription, endpoint, delays, queues, timers: undefined };
-  return createWakeUps(context, parts).now();
+  const ofService = fullSubscriptionName(subscription, service?.project ?? config.projectId);
+  return context.projectGuard.actOn(ofService, createWakeUps(context, parts).now);
 }

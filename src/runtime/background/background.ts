@@ -23,7 +23,7 @@ import {
   type RuntimeRelay,
   startRuntimeRelay,
 } from '../../shared/outbox/relay.ts';
-import type { StreamStore } from '../../shared/outbox/store.ts';
+import type { PendingEntry, StreamStore } from '../../shared/outbox/store.ts';
 import { takesProductionPaths } from '../config/emulation.ts';
 import type { RunningSubscription } from '../consume/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';
@@ -58,7 +58,7 @@ export function createBackground<Transaction>(
   subscriptions: ReadonlySet<RunningSubscription>,
   gauges: DueSource,
 ) {
-  const { config, ownWrites, system, log } = context;
+  const { config, ownWrites, projectGuard, system, log } = context;
 
   const relayParts = async (tuning = config.tuning) => {
     const options = readOptions(outboxOptions, {}, tuning);
@@ -98,6 +98,9 @@ export function createBackground<Transaction>(
     ]);
     const { streams, delayTransactions } = store;
     const relayPass = createRelay(parts);
+    const isHeld = ({ entry }: PendingEntry) => projectGuard.heldFor(entry.topic) !== undefined;
+    const areUnorderedHeld = async () =>
+      (await streams.dueUnordered(system.clock.nowMs(), 1, (one) => !isHeld(one))).length === 0;
     const relay: DueSource = {
       counts: 'published',
       runDue: () =>
@@ -141,6 +144,8 @@ export function createBackground<Transaction>(
         for await (const stream of streams.dueStreams(system.clock.nowMs())) {
           // An entry in back-off blocks the later entries of its stream.
           const [lowest] = stream === '' ? [] : await streams.pending(stream, 1);
+          if (lowest ? isHeld(lowest) : projectGuard.hasHeld() && (await areUnorderedHeld()))
+            continue;
           if (!lowest || lowest.entry.nextAttemptAtMs <= system.clock.nowMs()) return true;
         }
         return relayCalls > 0;

@@ -84,6 +84,8 @@ export type RunningSubscription = {
   readonly name: string;
   readonly consumer: string;
   readonly mode: ConsumerConfig['mode'];
+  /** For how long a handled message does not run again; 0 without deduplication. */
+  readonly dedupTtlMs: number;
   /** `undefined` if the subscription may not be read. */
   readonly known?: KnownSubscription | undefined;
   /** Resolves if its settings are read only after the start. */
@@ -185,6 +187,7 @@ export async function openSubscriptionConsumer<Transaction>(
     mode: consumer.mode,
     planOf: (message) => (isInStream(message) ? undefined : plan),
   });
+  if (known?.deadLetterTopic) context.projectGuard.usesTopic(known.deadLetterTopic);
   if (route.topic !== undefined && !opensOnDemand) await resources.topic(route.topic);
   if (known) checkFits(context, name, known.facts, consumer);
   const { isExpiring, mayExpire, forgetRetention } = route.drops
@@ -341,6 +344,7 @@ export async function openSubscriptionConsumer<Transaction>(
       known,
       consumer: consumer.name,
       mode: consumer.mode,
+      dedupTtlMs: consumer.mode === 'off' || shadow ? 0 : dedup.ttlSeconds * 1_000,
       fifoOptions: consumer.fifo?.options,
       startAt: consumer.fifo?.startAt,
       activity: controls.activity,

@@ -18,6 +18,7 @@ import { resolveSettings } from '../config/resolve-settings.ts';
 import { createForwarding } from './forwarding.ts';
 import { createOwnWrites } from './own-writes.ts';
 import type { Ports } from './ports.ts';
+import { createProjectGuard } from './project-guard.ts';
 import { restoringResources } from './recreate-resources.ts';
 import { createRegistration } from './registration.ts';
 import { createStoreSetup } from './store-setup.ts';
@@ -47,8 +48,11 @@ export function createRuntimeContext<Transaction>(config: Config, ports: Ports<T
     if (config.mayCreate) await opened.migrate?.();
     await opened.checkSchema?.();
     registration.touch();
+    projectGuard.saveTopics();
     return preset.hasTimers ? ownWrites.recording(opened) : opened;
   });
+  const projectGuard = createProjectGuard(config, { store, system, log });
+  const cloud = restoringResources(config, ports);
   const redis = lazy(async () => {
     if (!ports.redis) throw invalid(`store "${keyStore}" needs redis: a connected client`);
     return ports.redis();
@@ -81,6 +85,7 @@ export function createRuntimeContext<Transaction>(config: Config, ports: Ports<T
   };
   const registration = createRegistration(config, {
     store: async () => (await storeInUse())?.services,
+    beforeReplacing: projectGuard.join,
     system,
     log,
   });
@@ -130,7 +135,18 @@ export function createRuntimeContext<Transaction>(config: Config, ports: Ports<T
     config,
     /** Names this process for an operator who must restart it. */
     processName,
-    ...restoringResources(config, ports),
+    ...cloud,
+    projectGuard,
+    publisher: projectGuard.publisher(cloud.publisher),
+    tasks: projectGuard.tasks(cloud.tasks),
+    resources: {
+      ...cloud.resources,
+      /** Every publish of this program's own code checks its topic here first. */
+      topic(name: string) {
+        projectGuard.usesTopic(name);
+        return cloud.resources.topic(name);
+      },
+    },
     system,
     log,
     emulator: ports.emulator,

@@ -35,6 +35,7 @@ type Handled = {
     readonly mode: 'lease' | 'inbox' | 'off';
     readonly fifo?: Partial<Pick<FifoParts, 'startAt' | 'options'>> | undefined;
   };
+  readonly dedupTtlMs: number;
   readonly activity?: WorkerActivity | undefined;
   readonly known?: Pick<KnownSubscription, 'topic' | 'deadLetterTopic'> | undefined;
 };
@@ -46,7 +47,7 @@ type Handled = {
  */
 export function createRegistration(
   config: Config,
-  { store, system, log }: Pick<RenewalParts, 'store' | 'system'> & { readonly log: Log },
+  { store, system, log, beforeReplacing }: Omit<RenewalParts, 'onFailure'> & { readonly log: Log },
 ) {
   const { clock } = system;
   const { projectId, keyStore, delays, deadLetterTopic } = config;
@@ -115,11 +116,20 @@ export function createRegistration(
   };
 
   /** @returns a function that ends the renewals */
-  const add = (role: Partial<Registration>, activity?: WorkerActivity): (() => void) => {
+  const add = (
+    role: Partial<Registration>,
+    activity?: WorkerActivity,
+    dedupTtlMs?: number,
+  ): (() => void) => {
     const registration = { service, subscription: null, delays: null, ...role };
     const key = registrationKeyOf(registration);
     const own = {
-      ...createRenewal(registration, { store, system, onFailure }, activity),
+      ...createRenewal(
+        registration,
+        { store, system, onFailure, beforeReplacing },
+        activity,
+        dedupTtlMs,
+      ),
       isPulled: role.subscription?.delivery === 'pull',
     };
     renewals.set(key, own);
@@ -155,7 +165,7 @@ export function createRegistration(
       return ended();
     },
     /** @returns a function to call when the subscription is closed */
-    handles({ name, delivery, consumer, known, activity }: Handled): () => void {
+    handles({ name, delivery, consumer, known, activity, dedupTtlMs }: Handled): () => void {
       const { fifo } = consumer;
       const gapTimeoutMs = fifo
         ? readOptions(fifoOptions, fifo.options, config.tuning).gapTimeoutMs
@@ -171,7 +181,7 @@ export function createRegistration(
         keys: consumer.mode === 'lease' ? leaseKeys : 'database',
         storesDeadLetters: config.preset.hasTicks || config.wakeUps.hasQueue,
       };
-      return add({ subscription }, activity);
+      return add({ subscription }, activity, dedupTtlMs);
     },
     /** Call it with each publish. */
     publishes(): void {

@@ -16,7 +16,7 @@ import { delayOptions } from '../../shared/delay/options.ts';
 import { timedPayloads } from '../../shared/delay/payloads.ts';
 import { createRelease } from '../../shared/delay/release.ts';
 import { createLateness } from '../../shared/delay/status.ts';
-import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
+import { type ReleaseTarget, readTask } from '../../shared/delay/tasks.ts';
 import { createDelaysWithin } from '../../shared/delay/transactional.ts';
 import type { DueSource } from '../../shared/execution/scheduling/due-source.ts';
 import {
@@ -110,7 +110,9 @@ export function createRuntimeDelays<Transaction>(
     return {
       release(task) {
         registration.touch();
-        return release(task);
+        // Before the claim, after which a message can no longer be cancelled.
+        const { target = '' } = readTask(task.body).body ?? {};
+        return context.projectGuard.actOn(target, () => release(task));
       },
       wake,
       queues: releasedQueues,

@@ -1,3 +1,4 @@
+import { ToolkitError } from './errors.ts';
 import { isDisabledApi, permissionDenied } from './grants.ts';
 import type { Clock, Publisher } from './ports.ts';
 
@@ -11,9 +12,22 @@ export const deniedMs = 300_000;
 export const isPermissionDenied = (error: unknown): boolean =>
   [error, Object(error).cause].some((one) => Object(one).code === permissionDenied);
 
-/** Whether another account could do the work. A disabled API denies every account. */
+/** A process has left stored work alone, because its database may be a copy of another project's. */
+export class HeldError extends ToolkitError {
+  readonly resource: string;
+
+  constructor(resource: string, message: string) {
+    super('SERVICE_UNAVAILABLE', message);
+    this.resource = resource;
+  }
+}
+
+/** Held work has its own warning, and no role would release it. */
+export const isHeld = (error: unknown): error is HeldError => error instanceof HeldError;
+
+/** Whether another account, or another project, could do the work. A disabled API denies every account. */
 export const lacksRole = (error: unknown): boolean =>
-  isPermissionDenied(error) && !isDisabledApi(error);
+  isHeld(error) || (isPermissionDenied(error) && !isDisabledApi(error));
 
 export type Denials = ReturnType<typeof createDenials>;
 

@@ -50,3 +50,7 @@ export const delayConsumer = 'ptk-delay';
 /** The functions that deliver messages to a sink. */
 export const sinkFunctions = ['dedup', 'fifo', 'route'] as const;
 export const hasSink = (program: string): boolean => sinkFunctions.some((name) => name === program);
+
+/** The project of a full resource name; `undefined` for a short name. */
+export const projectOf = (name: string): string | undefined =>
+  /^projects\/([^/]+)\//.exec(name)?.[1];

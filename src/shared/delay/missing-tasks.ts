@@ -1,5 +1,5 @@
 import { exponentialBackOff } from '../core/back-off.ts';
-import { createDenials, deniedMs, lacksRole, reportingDenials } from '../core/denials.ts';
+import { createDenials, deniedMs, isHeld, lacksRole, reportingDenials } from '../core/denials.ts';
 import { textOf } from '../core/errors.ts';
 import type { Scheduler } from '../core/ports.ts';
 import { isReadable, settledGet } from '../core/records.ts';
@@ -52,7 +52,7 @@ export function createMissingTasks(parts: MissingTasksParts) {
   const transactions = withStoreTimeouts(parts.transactions, clock, parts.storeTimeoutMs);
   const denials = createDenials(clock);
   const publisher = reportingDenials(parts.publisher, (topic, error) => {
-    if (denials.add(topic))
+    if (denials.add(topic) && !isHeld(error))
       log.warn(
         { topic, reason: textOf(error) },
         'this account may not publish to a topic, and leaves the tombstones of its delayed messages to other processes; if this service uses the topic, grant roles/pubsub.publisher on it',
@@ -129,7 +129,7 @@ export function createMissingTasks(parts: MissingTasksParts) {
       usable.delete(queue);
       const advice =
         'this account may not create the task of a delayed message, and leaves it to other processes';
-      if (denials.add(queue))
+      if (denials.add(queue) && !isHeld(error))
         log.warn(
           { queue, reason: textOf(error) },
           `${advice}; if this service uses the queue, grant roles/cloudtasks.enqueuer`,

@@ -1,5 +1,5 @@
 import { type BisectStep, bisect } from '../core/bisect.ts';
-import { type Denials, lacksRole } from '../core/denials.ts';
+import { type Denials, HeldError, lacksRole } from '../core/denials.ts';
 import { ToolkitError, textOf } from '../core/errors.ts';
 import { Lease } from '../core/lease.ts';
 import { logFailure } from '../core/log-failure.ts';
@@ -348,8 +348,10 @@ function noteDenial(
   turn.failed += 1;
   turn.error = error;
   if (!denials || denials.has(entry.topic)) return;
+  const isFirst = denials.add(entry.topic);
+  if (error instanceof HeldError) return;
   const advice = 'if this service uses the topic, grant roles/pubsub.publisher on it';
-  if (denials.add(entry.topic))
+  if (isFirst)
     log.warn(
       fields,
       `this account may not publish to a topic, and leaves its outbox entries to other relays; ${advice}`,

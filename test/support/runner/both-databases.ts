@@ -63,6 +63,7 @@ export const storeDependent: readonly string[] = [
   'test/cli/e2e/doctor-live-steps.release.test.ts',
   'test/cli/e2e/console.release.test.ts',
   'test/operations/e2e/consumer-remove.release.test.ts',
+  'test/operations/e2e/copies.release.test.ts',
   'test/operations/e2e/erase.release.test.ts',
   'test/operations/e2e/other-databases.release.test.ts',
 ];

@@ -53,6 +53,11 @@ export interface Broker {
    * Absent where a seek acks nothing.
    */
   backlogStartMs?(name: string): Promise<number>;
+  /**
+   * The publish time of the first acked message from `fromMs` on, if it precedes the backlog. It seeks
+   * there and back, so a running worker may receive such messages.
+   */
+  firstAckedMs?(name: string, fromMs: number): Promise<number | undefined>;
   /** Marks the messages that were published from this time on as not acked, and all others as acked. */
   seek(name: string, atMs: number): Promise<unknown>;
   pull(name: string): Promise<NewPull>;
@@ -72,6 +77,8 @@ export const pubsubSettings = (projectId: string, emulatorHost: string | undefin
 
 /** It counts from the publish time of the oldest message in the backlog. */
 const snapshotLifetimeMs = 7 * 86_400_000;
+/** A seek acks every earlier message, so it keeps this distance from the backlog. */
+const backlogMarginMs = 60_000;
 
 type PubsubBrokerParts = {
   readonly projectId: string;
@@ -103,6 +110,23 @@ export function pubsubBroker({
     return publisherClientOf(pubsub);
   };
   const byClient = publisherOver(() => pubsub?.projectId ?? projectId, publishing);
+  const withSnapshot = async <T>(
+    name: string,
+    use: (backlogStartMs: number, snapshot: string) => T | Promise<T>,
+  ): Promise<T> => {
+    const id = `ptk-${system.randomId()}`;
+    const [snapshot, { expireTime }] = await (await client()).subscription(name).createSnapshot(id);
+    try {
+      if (!expireTime?.seconds) throw new Error('the snapshot has no expiry time');
+      const expiryMs =
+        Number(expireTime.seconds) * 1_000 + Math.floor((expireTime.nanos ?? 0) / 1e6);
+      return await use(expiryMs - snapshotLifetimeMs, id);
+    } finally {
+      // A snapshot that is left behind expires by itself.
+      await snapshot.delete().catch(() => {});
+    }
+  };
+  const backlogStartMs = (name: string) => withSnapshot(name, (startMs) => startMs);
   return {
     publisher: rest ? restPublisher(rest, projectId, byClient) : byClient,
     getTopic: async (name) => (await client()).topic(name).getMetadata(),
@@ -129,16 +153,19 @@ export function pubsubBroker({
     setPushEndpoint: async (name, endpoint) =>
       (await client()).subscription(name).modifyPushConfig(pushConfigOf(endpoint)),
     // Only the expiry of a snapshot reveals that time.
-    async backlogStartMs(name) {
-      const subscription = (await client()).subscription(name);
-      const [snapshot, { expireTime }] = await subscription.createSnapshot(
-        `ptk-${system.randomId()}`,
-      );
-      // A snapshot that is left behind expires by itself.
-      await snapshot.delete().catch(() => {});
-      if (!expireTime?.seconds) throw new Error('the snapshot has no expiry time');
-      return Number(expireTime.seconds) * 1_000 - snapshotLifetimeMs;
-    },
+    backlogStartMs,
+    firstAckedMs: (name, fromMs) =>
+      withSnapshot(name, async (unackedMs, snapshot) => {
+        if (unackedMs <= fromMs + backlogMarginMs) return undefined;
+        const subscription = (await client()).subscription(name);
+        try {
+          await subscription.seek(new Date(fromMs));
+          const firstMs = await backlogStartMs(name);
+          return firstMs >= fromMs && firstMs < unackedMs ? firstMs : undefined;
+        } finally {
+          await subscription.seek(snapshot);
+        }
+      }),
     seek: async (name, atMs) => (await client()).subscription(name).seek(new Date(atMs)),
     async pull(name) {
       const given = await client();

@@ -78,6 +78,20 @@ export type Activity = {
   readonly buckets: readonly ActivityBucket[];
 };
 
+/** What a registration remembers across its renewals (**wire**). An unknown time is 0. */
+export type RegistrationHistory = {
+  /** When its project first wrote the registration. */
+  readonly sinceMs: number;
+  /** The lifetime of the consumer's dedup records; 0 without deduplication. */
+  readonly dedupTtlMs: number;
+  /** When that lifetime was last raised, and the shortest lifetime of the earlier records. */
+  readonly raisedMs: number;
+  readonly earlierTtlMs: number;
+  /** The latest period without renewals. */
+  readonly silentFromMs: number;
+  readonly silentUntilMs: number;
+};
+
 /**
  * A registration as it is stored (**wire**). All instances of a service share it, and the time of
  * its last write is their last heartbeat. It is not part of the consumer's record, whose write time
@@ -86,6 +100,7 @@ export type Activity = {
 export type ServiceRecord = Revised &
   Registration & {
     readonly v: 1;
+    readonly history?: RegistrationHistory;
     /** `isPaused` is about the writer alone, and holds only while `rev` is that of the record. */
     readonly activity?: Activity & { readonly rev: number; readonly isPaused: boolean };
   };

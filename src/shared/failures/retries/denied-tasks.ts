@@ -1,4 +1,4 @@
-import { createDenials, reportingDenials } from '../../core/denials.ts';
+import { createDenials, isHeld, reportingDenials } from '../../core/denials.ts';
 import { textOf } from '../../core/errors.ts';
 import type { Publisher } from '../../core/ports.ts';
 import { isReadable, settledGet } from '../../core/records.ts';
@@ -72,10 +72,15 @@ export function createDeniedTasks(parts: WaitParts) {
   return {
     isDenied: (taskBody: Uint8Array): boolean => deniedTopicOf(taskBody) !== undefined,
 
+    /** Skips the tasks of a held topic like those of a denied topic. */
+    noteIfHeld(error: unknown): void {
+      if (isHeld(error)) denials.add(error.resource);
+    },
+
     /** Wraps the publisher that releases the tasks, to learn which topics are denied. */
     observing: (publisher: Publisher): Publisher =>
       reportingDenials(publisher, (topic, error) => {
-        if (!denials.has(topic) && denials.add(topic))
+        if (!denials.has(topic) && denials.add(topic) && !isHeld(error))
           log.warn(
             { topic, reason: textOf(error) },
             'this account may not publish to a topic, and leaves its delayed messages to other processes; if this service uses the topic, grant roles/pubsub.publisher on it',

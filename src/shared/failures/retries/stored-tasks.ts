@@ -93,6 +93,7 @@ export function createStoredTasks(given: Omit<WaitParts, 'owner' | 'checkEveryMs
           ? nack('inProgress')
           : ack(kind === 'published' ? 'processed' : 'skipped');
       } catch (error) {
+        denied.noteIfHeld(error);
         if (denied.isDenied(data)) return leftToOthers;
         log.warn({ task: id, attempt: failures + 1, reason: textOf(error) }, 'not released');
         return nack('failed');

@@ -1,6 +1,7 @@
 import type {
   ActivityBucket,
   DelayRegistration,
+  RegistrationHistory,
   ServiceFacts,
   ServiceStore,
   SubscriptionRegistration,
@@ -16,6 +17,7 @@ import {
 } from '../../fifo/directives/decide.ts';
 import { registrationIn, registrationRetentionMs, silentAfterMs } from './decide.ts';
 import { activityIn, writerStateIn } from './decide-activity.ts';
+import { historyIn } from './decide-history.ts';
 
 /**
  * `lastSeenAtMs` is by the database's clock, and up to about five minutes behind the last activity.
@@ -37,6 +39,7 @@ export type RegisteredSubscription = SubscriptionRegistration &
      */
     readonly status: 'up' | 'idle' | 'down';
     readonly service: RegisteredService;
+    readonly history?: RegistrationHistory | undefined;
     /** Since when it is paused for all workers. */
     readonly pausedSinceMs: number | undefined;
     /** When its latest pause ended. */
@@ -126,6 +129,7 @@ export async function readRegistry(
       const { lastHandledMs, buckets } = activityIn(record);
       const directive = directives.get(subscription.name || subscription.consumer);
       const flow = {
+        history: historyIn(record),
         pausedSinceMs: directive?.pausedMs,
         resumedAtMs: directive?.resumedMs,
         replay: directive?.replay,

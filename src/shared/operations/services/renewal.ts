@@ -4,17 +4,21 @@ import { isReadable, settledGet, versionOrAbsent } from '../../core/records.ts';
 import { withTimeout } from '../../core/time.ts';
 import type { WorkerActivity } from './activity.ts';
 import {
+  registrationIn,
   registrationKeyOf,
   registrationRetentionMs,
   renewalWaitMs,
   renewEveryMs,
 } from './decide.ts';
 import { activityIn, mergedActivity, writerStateIn } from './decide-activity.ts';
+import { historyIn, nextHistory } from './decide-history.ts';
 
 export type RenewalParts = {
   /** `undefined` while this process has no database. */
   readonly store: () => Promise<RecordStore<ServiceRecord> | undefined>;
   readonly system: System;
+  /** Called before a registration of another project is replaced. */
+  readonly beforeReplacing?: (() => Promise<unknown>) | undefined;
   /** @param isRepeated the attempt before has failed too */
   onFailure(error: unknown, isRepeated: boolean): void;
 };
@@ -52,11 +56,13 @@ const takeOverMs = 120_000;
  */
 export function createRenewal(
   own: Registration,
-  { store: open, system, onFailure }: RenewalParts,
+  { store: open, system, onFailure, beforeReplacing }: RenewalParts,
   activity?: WorkerActivity,
+  dedupTtlMs = 0,
 ): Renewal {
   const { clock } = system;
   const key = registrationKeyOf(own);
+  const { project } = own.service;
   let isRegistered = false;
   /** By the wall clock, which runs while a process is frozen, and which manual time moves. */
   let last = { atMs: 0, waitMs: 0 };
@@ -98,18 +104,23 @@ export function createRenewal(
       const stored = await settledGet({ store, system, storeTimeoutMs }, key);
       const waitMs = waitAfter(stored);
       // The worker that this one replaces may have been paused.
-      const isStale = !isRegistered && writerStateIn(stored?.record)?.isPaused === true;
+      const wasPaused = writerStateIn(stored?.record)?.isPaused === true;
+      const isTtlShorter = dedupTtlMs < (historyIn(stored?.record)?.dedupTtlMs ?? 0);
+      const isStale = !isRegistered && (wasPaused || isTtlShorter);
       const mustWrite = (isReporting || isStale) && isReadable(Object(stored?.record));
       isRegistered ||= waitMs > 0;
       if (waitMs > 0 && !mustWrite) return waitMs;
       expected = stored;
     }
     for (let tries = 1; ; tries++) {
+      const replaced = registrationIn(expected?.record);
+      if (replaced && replaced.service.project !== project) await beforeReplacing?.();
+      const history = nextHistory(expected, { project, dedupTtlMs }, clock.nowMs());
       const rev = (expected?.record.rev ?? 0) + 1;
       const counts = activity?.take();
       const sum = counts && mergedActivity(activityIn(expected?.record), counts, clock.nowMs());
       const reported = sum && { activity: { ...sum, rev, isPaused } };
-      const record = { v: 1, rev, runId: group, ...own, ...reported } as const;
+      const record = { v: 1, rev, runId: group, ...own, ...reported, history } as const;
       const keepMs = registrationRetentionMs(own);
       // The counts of a write with an unknown outcome are dropped, so that none is added twice.
       const put = store.put(key, record, versionOrAbsent(expected), keepMs);

@@ -1,0 +1,28 @@
+import type { OpenRuntime } from '../../runtime/open.ts';
+import { heldAdvice, heldReason } from '../../shared/operations/services/decide-sharing.ts';
+import { toolkitCommand } from './action-commands.ts';
+import type { Finding } from './facts.ts';
+
+const maxDelays = 50;
+
+/** A warning for each project whose outbox entries or delayed messages this project holds. */
+export async function heldWorkFindings(
+  { store, projectGuard, config: { projectId } }: OpenRuntime,
+  outboxTopics: readonly string[],
+): Promise<Finding[]> {
+  if ((await projectGuard.read()).length < 2) return [];
+  const { rows } = await (await store()).inspect.begin().pendingDelays(maxDelays);
+  const topics = new Set([...outboxTopics, ...rows.map(({ target }) => target)]);
+  return [...Map.groupBy(topics, projectGuard.heldFor)].flatMap(([original, held]) => {
+    if (original === undefined) return [];
+    const flags = { once: true, project: projectId, 'allow-project': original } as const;
+    return {
+      level: 'warning',
+      what: `stored work of project ${original}`,
+      why: `messages for ${held.join(', ')} are held, because ${heldReason(original, projectId)}`,
+      details: [`${heldAdvice(toolkitCommand('relay', flags))}.`],
+      // The confirmation must not be the line that an operator pastes without reading.
+      command: toolkitCommand('status'),
+    };
+  });
+}

@@ -1,0 +1,163 @@
+/** Restored and copied databases. To another project, a database whose services have stopped is a copy. */
+
+import { Firestore } from '@google-cloud/firestore';
+import { expect, onTestFinished, test } from 'vitest';
+import { runCli } from '../../../src/cli/program.ts';
+import type { ConnectOptions, Toolkit } from '../../../src/connect/api.ts';
+import { silentLog } from '../../../src/testing/doubles.ts';
+import { onFirestore, onPostgres } from '../../support/databases/database-under-test.ts';
+import { schemaOf, testPool } from '../../support/databases/postgres-schemas.ts';
+import { storedIn } from '../../support/databases/stored-rows.ts';
+import { queueOf } from '../../support/setups/connected.ts';
+import { minute, openStage, type Stage } from '../../support/setups/incident-setup.ts';
+
+const backlogOf = ({ emulator, projectId }: Stage) =>
+  emulator.pubsub
+    .messages(`projects/${projectId}/subscriptions/billing`)
+    .map(({ message }) => Buffer.from(message.data).toString())
+    .sort();
+
+/** A service of the project `staging`, on the stage's database. */
+function startStaging(stage: Stage, options: ConnectOptions = {}) {
+  const { projectId, emulator } = stage;
+  const firestore = new Firestore({ projectId, host: emulator.firestore.address, ssl: false });
+  onTestFinished(() => firestore.terminate());
+  return stage.service({}, { projectId: 'staging', ...(onFirestore && { firestore }), ...options });
+}
+
+/** Commits a message to the outbox, and leaves it to a relay. */
+async function store(ptk: Toolkit, topic: string, key: string, more = {}) {
+  const publish = (transaction: never) =>
+    ptk.publish(topic, { key, text: key, ...more }, { transaction });
+  if (onFirestore) return void (await ptk.firestore.runTransaction(publish as never));
+  const client = await testPool().connect();
+  await client.query('BEGIN');
+  await publish(client as never);
+  await client.query('COMMIT');
+  client.release();
+}
+
+async function stoppedProduction() {
+  const stage = await openStage(30 * minute);
+  const production = await stage.service({}, { relay: false });
+  await store(production, 'orders', 'plain');
+  await store(production, 'orders', 'ordered', { stream: 'order-17' });
+  await store(production, 'orders', 'later', { id: 'later', delayMs: 2 * minute });
+  await production.close();
+  await stage.advance(minute);
+  return stage;
+}
+
+test("a copy holds the original's work and does its own, also after a restart", async () => {
+  const stage = await stoppedProduction();
+  await (await startStaging(stage)).close();
+  const warnings: string[] = [];
+  const warn = (_: object, text: string) => void warnings.push(text);
+  const staging = await startStaging(stage, { log: { ...silentLog, warn, error: warn } });
+  await store(staging, 'orders', 'own');
+  await stage.advance(3 * minute);
+  await staging.settled();
+  expect([stage.effects, backlogOf(stage)]).toEqual([['own'], []]);
+  expect(await staging.delays.get('later')).toMatchObject({ state: 'pending' });
+  expect(warnings).toEqual([expect.stringContaining(`--allow-project ${stage.projectId}`)]);
+  await staging.close();
+});
+
+test('a copy creates no task in a queue of the original', async () => {
+  const stage = await openStage(30 * minute);
+  const production = await stage.service({}, { relay: false, queues: [queueOf(stage.projectId)] });
+  await store(production, 'orders', 'later', { delayMs: 60 * minute });
+  await production.close();
+  await stage.advance(minute);
+  const staging = await startStaging(stage, { queues: [queueOf('staging')] });
+  await staging.tick();
+  const { projectId } = stage;
+  const place = { projectId, ...(onFirestore && { firestore: staging.firestore }) };
+  expect(await storedIn(place as Toolkit, 'untasked').count()).toBe(1);
+  await staging.close();
+});
+
+test('a later write of the other project shows that the database is shared', async () => {
+  const stage = await stoppedProduction();
+  await (await startStaging(stage)).close();
+  await stage.advance(minute / 2);
+  await (await stage.service({}, { relay: false })).close();
+  const staging = await startStaging(stage);
+  await staging.settled();
+  expect(backlogOf(stage)).toEqual(['ordered', 'plain']);
+  await staging.close();
+});
+
+test("a project's message for a topic of an idle project is relayed after a restart", async () => {
+  const stage = await openStage(30 * minute);
+  await (await stage.service()).close();
+  await stage.advance(minute);
+  const writer = await startStaging(stage, { relay: false });
+  await store(writer, `projects/${stage.projectId}/topics/orders`, 'across');
+  await writer.close();
+  const relay = await startStaging(stage);
+  await relay.settled();
+  expect(backlogOf(stage)).toEqual(['across']);
+  await relay.close();
+});
+
+// On Firestore, the project of a command also selects its database.
+if (onPostgres) {
+  test('relay holds the work until the fix that doctor names is run', async () => {
+    const stage = await stoppedProduction();
+    await stage.catchUp();
+    const relay = (...more: string[]) => stage.cli('relay', '--once', '--project', 'ops', ...more);
+    expect([(await relay()).code, backlogOf(stage)]).toEqual([1, []]);
+    await expect(relay('--allow-project', 'typo')).rejects.toThrow(stage.projectId);
+    const { text } = await stage.cli('doctor', '--project', 'ops');
+    await stage.run(/`(npx [^`]*--allow-project[^`]*)`/.exec(text)?.[1] ?? 'false');
+    expect(backlogOf(stage)).toEqual(['later', 'ordered', 'plain']);
+  });
+
+  test('a central relay keeps serving services of 0.4.0', async () => {
+    const stage = await stoppedProduction();
+    await testPool().query(
+      `update ${schemaOf(stage.projectId)}.services set record = (record::jsonb - 'history')::text`,
+    );
+    await stage.cli('relay', '--once', '--project', 'ops');
+    expect(backlogOf(stage)).toEqual(['later', 'ordered', 'plain']);
+  });
+
+  test('restored --seek in a script does not take the project from the database', async () => {
+    const { environment } = await stoppedProduction();
+    await expect(
+      runCli(['restored', '--seek'], { ...environment, GOOGLE_CLOUD_PROJECT: '' }, () => {}),
+    ).rejects.toThrow('pass --project');
+  });
+}
+
+test('restored --seek refuses a time after the backup, and needs no time', async () => {
+  const stage = await openStage(120 * minute);
+  const elsewhere = await stage.startElsewhere();
+  await elsewhere.pubsub.createTopic('orders');
+  await elsewhere.pubsub.createSubscription('orders', 'billing', { retainAckedMessages: true });
+  const handleWith = async (ptk: Toolkit, key: string) => {
+    const worker = await ptk.subscribe('billing', stage.charge);
+    await ptk.publish('orders', { key, text: key });
+    await ptk.settled();
+    await worker.close();
+    await stage.advance(30 * minute);
+  };
+  await handleWith(elsewhere, 'before-first-use');
+  const billing = await stage.start();
+  await handleWith(billing, 'recorded');
+  await billing.close();
+  const whileStopped = new Date(stage.time.nowMs() - minute).toISOString();
+  await handleWith(elsewhere, 'forgotten');
+  const tooLate = new Date(stage.time.nowMs()).toISOString();
+  await stage.catchUp();
+
+  await expect(stage.cli('restored', '--seek', tooLate)).rejects.toThrow('after the backup');
+  expect(backlogOf(stage)).toEqual([]);
+  expect((await stage.cli('restored', '--seek', whileStopped)).code).toBe(0);
+  expect(await stage.cli('restored', '--seek')).toEqual({
+    code: 0,
+    text: expect.stringContaining('Earlier messages are not covered'),
+  });
+  expect(backlogOf(stage)).toEqual(['forgotten', 'recorded']);
+});
