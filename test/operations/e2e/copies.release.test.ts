@@ -137,18 +137,16 @@ test('restored --seek refuses a time after the backup, and needs no time', async
   await elsewhere.pubsub.createTopic('orders');
   await elsewhere.pubsub.createSubscription('orders', 'billing', { retainAckedMessages: true });
   const handleWith = async (ptk: Toolkit, key: string) => {
-    const worker = await ptk.subscribe('billing', stage.charge);
+    await ptk.subscribe('billing', stage.charge);
     await ptk.publish('orders', { key, text: key });
     await ptk.settled();
-    await worker.close();
+    await ptk.close();
     await stage.advance(30 * minute);
   };
   await handleWith(elsewhere, 'before-first-use');
-  const billing = await stage.start();
-  await handleWith(billing, 'recorded');
-  await billing.close();
+  await handleWith(await stage.start(), 'recorded');
   const whileStopped = new Date(stage.time.nowMs() - minute).toISOString();
-  await handleWith(elsewhere, 'forgotten');
+  await handleWith(await stage.startElsewhere(), 'forgotten');
   const tooLate = new Date(stage.time.nowMs()).toISOString();
   await stage.catchUp();
 
