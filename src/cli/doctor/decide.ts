@@ -282,7 +282,7 @@ export const shellOf = ({ projectId, emulators }: Place): Shell => ({
   tasksEmulator: emulators.tasks,
 });
 
-function attentionOf({ attention, without, topics, place }: Facts): Part {
+function attentionOf({ attention, without, topics, place, heldWork = [] }: Facts): Part {
   const absent = Object.entries({ outbox: without.outbox, streams: without.streams }).flatMap(
     ([what, why]) => (why ? [{ what, why }] : []),
   );
@@ -296,9 +296,12 @@ function attentionOf({ attention, without, topics, place }: Facts): Part {
     return { notChecked: [...absent, ...stored, ...unpulled(topics)] };
   }
   const { findings, notChecked, notes } = decideAttention(attention.value, shellOf(place));
+  // Held messages become overdue, and the usual fix would not publish them.
+  const isHeld = ({ topic = '', consumer }: Pick<Finding, 'topic' | 'consumer'>) =>
+    !consumer && heldWork.some(({ heldTopics }) => heldTopics.includes(topic));
   // A deployment without the outbox lacks the indexes of its lists.
   return {
-    findings,
+    findings: findings.filter((one) => ![one, ...(one.problems ?? [])].every(isHeld)),
     notes,
     notChecked: [
       ...absent,

@@ -154,7 +154,7 @@ export type Facts = {
   readonly attemptLimits?: readonly { readonly queue: string; readonly maxAttempts: number }[];
   /** The queues that never drop a task. */
   readonly unlimitedQueues?: readonly string[];
-  readonly heldWork?: readonly Finding[];
+  readonly heldWork?: readonly (Finding & { readonly heldTopics: readonly string[] })[];
   readonly retryQueues?: readonly RetryQueue[];
   readonly usesRedis: boolean;
 };

@@ -1,7 +1,7 @@
 import type { OpenRuntime } from '../../runtime/open.ts';
 import { heldAdvice, heldReason } from '../../shared/operations/services/decide-sharing.ts';
 import { toolkitCommand } from './action-commands.ts';
-import type { Finding } from './facts.ts';
+import type { Facts } from './facts.ts';
 
 const maxDelays = 50;
 
@@ -9,7 +9,7 @@ const maxDelays = 50;
 export async function heldWorkFindings(
   { store, projectGuard, config: { projectId } }: OpenRuntime,
   outboxTopics: readonly string[],
-): Promise<Finding[]> {
+): Promise<NonNullable<Facts['heldWork']>> {
   if ((await projectGuard.read()).length < 2) return [];
   const { rows } = await (await store()).inspect.begin().pendingDelays(maxDelays);
   const topics = new Set([...outboxTopics, ...rows.map(({ target }) => target)]);
@@ -20,6 +20,7 @@ export async function heldWorkFindings(
       level: 'warning',
       what: `stored work of project ${original}`,
       why: `messages for ${held.join(', ')} are held, because ${heldReason(original, projectId)}`,
+      heldTopics: held,
       details: [`${heldAdvice(toolkitCommand('relay', flags))}.`],
       // The confirmation must not be the line that an operator pastes without reading.
       command: toolkitCommand('status'),

@@ -110,6 +110,7 @@ if (onPostgres) {
     expect([(await relay()).code, backlogOf(stage)]).toEqual([1, []]);
     await expect(relay('--allow-project', 'typo')).rejects.toThrow(stage.projectId);
     const { text } = await stage.cli('doctor', '--project', 'ops');
+    expect(text).not.toMatch(/^error +(delayed|outbox)/m);
     await stage.run(/`(npx [^`]*--allow-project[^`]*)`/.exec(text)?.[1] ?? 'false');
     expect(backlogOf(stage)).toEqual(['later', 'ordered', 'plain']);
   });
