@@ -69,12 +69,14 @@ export async function runFifo(
         return 0;
       }
       const commands = await commandsFor(await findConsumer(runtime, stream));
-      const effect = irreversibleEffectOf(invocation);
-      if (effect)
-        await confirm(invocation, async () => [
-          ...statusLinesOf(shown(await commands.status(stream)), undefined),
-          `This would ${effect}.`,
-        ]);
+      if (verb !== 'status' && verb !== 'resume')
+        await confirm(invocation, async () => {
+          const status = shown(await commands.status(stream));
+          return [
+            ...statusLinesOf(status, undefined),
+            `This would ${effectOf(invocation, status)}.`,
+          ];
+        });
       const answer = await act(commands, runtime.config.settings.CONSUMER !== '');
       if (answer.kind === 'refused') {
         report({ refused: answer.reason }, [`refused: ${answer.reason}`]);
@@ -97,13 +99,20 @@ export async function runFifo(
   );
 }
 
-function irreversibleEffectOf({ verb, flags }: Invocation<'fifo'>): string | undefined {
+/** What `skip`, `replay` or `reset` does to a stream. */
+function effectOf({ verb, flags }: Invocation<'fifo'>, status: StreamStatus): string {
+  const { last, epoch, blocked, lowestParked, parked } = status;
   if (verb === 'skip') return `skip 1 message, sequence number ${flags.number}`;
   if (verb === 'replay')
-    return `rewind 1 stream, so that its messages from sequence number ${flags.from} on can run again`;
-  if (verb !== 'reset') return undefined;
-  const epoch = flags.epoch === undefined ? '' : ` of epoch ${flags.epoch}`;
-  return `move 1 stream ${flags.to === undefined ? `to the start${epoch || ' of a new epoch'}` : `past sequence number ${flags.to}${epoch}`}, without handling earlier messages`;
+    return `rewind the stream to sequence number ${flags.from}. Messages that can run again: ${Math.max(0, last - Number(flags.from) + 1)}`;
+  const to = Number(flags.to ?? 0);
+  const target = Number(flags.epoch ?? blocked?.epoch ?? Math.max(lowestParked?.epoch ?? 0, epoch));
+  const move = `move the stream ${to === 0 ? 'to the start' : `past sequence number ${to}`} of epoch ${target}`;
+  if (target !== epoch)
+    return `${move}, and skip every earlier message. Parked messages that may be skipped: ${parked}`;
+  return to < last
+    ? `${move}. Messages that must be delivered again: ${last - to}`
+    : `${move}. Messages that are skipped: ${to - last}`;
 }
 
 const blockedOf = ({ consumer, stream, blocked }: StreamStatus) =>

@@ -74,7 +74,11 @@ export async function runRedrive(
           deadLetterSubscription(await runtime.pubsub(), name),
           deadLetterTopic,
         );
-        const count = await forEachDeadLetter({ ...selection, deadLetters }, async () => false);
+        let count = 0;
+        await forEachDeadLetter({ ...selection, deadLetters }, async () => {
+          count += 1;
+          return false;
+        });
         found = 0;
         return [`${effect} the selected dead letters of ${name}. Selected now: ${count}.`];
       });

@@ -92,7 +92,7 @@ const rows: readonly Row[] = [
     asks: /may be rewound: 2/,
   },
   {
-    line: 'redrive --subscription <letters> --as accept-new --key dead --limit 1',
+    line: 'redrive --subscription <letters> --as accept-new --key dead',
     empty: /"accepted":0/,
     typo: notFound,
     again: /"accepted":0/,
@@ -195,14 +195,14 @@ const rows: readonly Row[] = [
     line: 'streams reset <done> --to 5',
     ...ofStream,
     again: /sequence number 5/,
-    asks: /past sequence number 5/,
+    asks: /past sequence number 5 .* skipped: 4/,
     effect: ['streams status done', /Position: sequence number 5/],
   },
   {
     line: 'streams replay <done> --from 1',
     ...ofStream,
     again: /before the first message/,
-    asks: /rewind 1 stream/,
+    asks: /can run again: 1/,
     effect: ['streams status done', /before the first message/],
   },
   {
@@ -340,17 +340,13 @@ async function stoppedService({ readsCopies }: Partial<Row> = {}) {
     /** The variables of a database that no service has used. */
     unused: (name: string) =>
       onPostgres ? databaseEnvironment(`${projectId}-${name}`) : { COLLECTION_PREFIX: `${name}-` },
-    addLetter: () =>
-      readsCopies
-        ? letters.seek(new Date(time))
-        : publisher.topic('letters').publishMessage({
-            data: Buffer.from('x'),
-            attributes: {
-              'ptk-key': 'x',
-              'ptk-dead-reason': 'conflict',
-              'ptk-dead-consumer': 'billing',
-            },
-          }),
+    async addLetter() {
+      if (readsCopies) await letters.seek(new Date(time));
+      await publisher.topic('letters').publishMessage({
+        data: Buffer.from('x'),
+        attributes: { 'ptk-key': 'x', 'ptk-dead-reason': 'conflict' },
+      });
+    },
     /** The version of every record, apart from the probes of write access. */
     async versions() {
       const lists = await Promise.all(
