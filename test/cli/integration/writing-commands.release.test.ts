@@ -61,6 +61,8 @@ type Row = {
   readonly stopsAt?: RegExp;
   /** The service copies its dead letters to the topic `letters`. */
   readonly readsCopies?: true;
+  /** A replay of `audit` is running. */
+  readonly needsReplay?: true;
 };
 
 const refused = /failed: .*holds no toolkit records/;
@@ -242,6 +244,14 @@ const rows: readonly Row[] = [
         stopsAt: /creating the TTL/,
         setsUp: true,
       },
+  {
+    line: 'subscriptions replay <audit> --cancel',
+    ...ofSubscription,
+    empty: refused,
+    again: /no replay of audit/,
+    effect: ['subscriptions replay audit --cancel --dry-run', /no replay of audit/],
+    needsReplay: true,
+  },
 ];
 
 /** These commands change no record of a service, or serve requests. */
@@ -274,7 +284,7 @@ afterAll(async () => {
 });
 
 /** A stopped service with work for every command. The prefix `other-` holds an unrelated record. */
-async function stoppedService({ readsCopies }: Partial<Row> = {}) {
+async function stoppedService({ readsCopies, needsReplay }: Partial<Row> = {}) {
   const projectId = newProjectId();
   const ptk = await connect({
     projectId,
@@ -308,8 +318,10 @@ async function stoppedService({ readsCopies }: Partial<Row> = {}) {
     ...['blocked', 'done'].map((key) => ({ key, text: key, stream: key })),
   ]);
   await ptk.publish('billing', { id: 'later', text: 'later', delayMs: 3_600_000 });
+  if (needsReplay) await ptk.publish('audit', { key: 'seen', text: 'seen' });
   await ptk.settled();
   await ptk.subscriptions.pause('audit');
+  if (needsReplay) await ptk.subscriptions.replay('audit', { from: new Date(time) });
   const leave = (transaction: unknown) =>
     ptk.publish(
       'audit',
