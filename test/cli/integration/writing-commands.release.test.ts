@@ -91,7 +91,7 @@ const rows: readonly Row[] = [
     ...ofSubscription,
     empty: refused,
     again: /now handles/,
-    asks: /may be rewound: 2/,
+    asks: /since then: 2. Streams: 2/,
   },
   {
     line: 'redrive --subscription <letters> --as accept-new --key dead',
@@ -428,7 +428,8 @@ const tested = searchSize<readonly Row[]>({
 });
 
 describe.concurrent('a command survives mistakes, an interruption and a second run', () => {
-  test.for(tested)('$line', async (row, { expect }) => {
+  // Each of three replays waits for the workers in real time.
+  test.for(tested)('$line', { timeout: 300_000 }, async (row, { expect }) => {
     const { projectId, run, versions, addLetter, unused } = await stoppedService(row);
     const line = await withCause(row.line, run);
     const script = row.asks ? `${line} --yes` : line;
