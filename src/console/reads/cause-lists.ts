@@ -6,9 +6,9 @@ import {
   retryListOverhead,
 } from '../../shared/operations/diagnosis/read-retrying.ts';
 import { countedInOneRead } from '../../shared/operations/overview/decide.ts';
-import type { View } from '../view/view.ts';
 import type { Badges } from './badges.ts';
 import { readFirstGroups } from './dead-letters.ts';
+import type { PageReader } from './registered.ts';
 import { readBlockedGroups } from './streams.ts';
 
 /** A list is absent if it is too short to need groups, or the page has no reads left for it. */
@@ -35,7 +35,7 @@ const rounded = (reads: number): number => reads - (reads % 5);
  * @throws STORE_UNAVAILABLE
  */
 export async function readCauseLists(
-  view: Pick<View, 'read'>,
+  view: { readonly read: PageReader },
   badges: Badges,
   spareReads: number,
 ): Promise<CauseLists> {

@@ -17,6 +17,12 @@ export type PageSources = Sources &
     };
   };
 
+/** Calls a function of this folder with a page's sources. */
+export type PageReader = <Given extends readonly unknown[], A extends ReadResult>(
+  of: (sources: PageSources, ...given: Given) => Promise<A>,
+  ...given: Given
+) => Promise<A>;
+
 /** `whyUnread`: the registry could not be read, and stands here as an empty one. */
 type Registered = { readonly registry: Registry; readonly whyUnread: string | undefined };
 

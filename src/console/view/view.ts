@@ -8,10 +8,10 @@ import type { Count } from '../../shared/backends/store/inspection.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import type { Log, Publisher, System } from '../../shared/core/ports.ts';
 import type { CheckedDelays } from '../../shared/delay/client.ts';
-import type { ReadResult, Sources } from '../../shared/operations/diagnosis/sources.ts';
+import type { Sources } from '../../shared/operations/diagnosis/sources.ts';
 import type { Badges } from '../reads/badges.ts';
 import type { Body } from '../reads/body.ts';
-import type { PageSources } from '../reads/registered.ts';
+import type { PageReader } from '../reads/registered.ts';
 import type { ErrorDetails } from './failure.ts';
 import type { Html } from './html.ts';
 
@@ -54,10 +54,7 @@ export type View = Connection & {
    * What a function of `reads/` answers: `await view.read(readStream, consumer, stream)`. Its reads
    * are added to the page's.
    */
-  read<Given extends readonly unknown[], A extends ReadResult>(
-    of: (sources: PageSources, ...given: Given) => Promise<A>,
-    ...given: Given
-  ): Promise<A>;
+  readonly read: PageReader;
   /** Whether a page may offer to show payloads. */
   readonly showsPayloads: boolean;
   /**
