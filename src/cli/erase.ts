@@ -1,6 +1,7 @@
 import { removalPartsOf } from '../runtime/admin/erase.ts';
 import { refuseEmptyDatabase } from '../runtime/admin/known-names.ts';
 import type { OpenRuntime } from '../runtime/open.ts';
+import { lazy } from '../shared/core/lazy.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { quoted } from '../shared/core/quoted.ts';
 import type { Obstacle } from '../shared/operations/erase/decide-retired.ts';
@@ -40,8 +41,8 @@ const elsewhere = [
 ];
 const notReached = {
   erase: [
-    "Pub/Sub's backlog and retained messages: a message that was not handled yet can still arrive, and be stored again",
-    "with a key from a consumer's key rule, a message that this consumer has not tried yet: use the publisher's key, or --stream",
+    "Pub/Sub's backlog and retained messages, until they expire; the low-level API and workers before version 0.5.0 do not drop them",
+    "with a key from a consumer's key rule, a stored message that this consumer has not tried yet: use the publisher's key, or --stream",
     'dead-letter and diversion topics',
     'the bodies of Cloud Tasks tasks, until they run; they publish no cancelled message',
     'what handlers have written, and the messages that they have sent under other keys',
@@ -81,9 +82,9 @@ function countLines({ counts, left }: Removal, heading: string, none: string): s
   ];
 }
 
-const confirmation = (removal: Removal, what: string): string =>
+const confirmation = (removal: Removal): string =>
   hasRecords(removal)
-    ? `Nothing was changed. Add --yes to ${what}, which cannot be undone.`
+    ? 'Nothing was changed. Add --yes to delete them, which cannot be undone.'
     : 'Nothing was changed.';
 
 function targetOf({ key, stream }: Invocation<'erase'>['flags']): EraseTarget {
@@ -103,28 +104,29 @@ export async function runErase(call: Invocation<'erase'>, context: Context): Pro
   const target = targetOf(flags);
   const what = 'key' in target ? `key ${quoted(target.key)}` : `stream ${quoted(target.stream)}`;
   let isPreview = !flags.yes;
-  const erasure = await withParts(call, context, async (parts, runtime) => {
-    const first = await eraseMessages(parts, target, { isPreview });
-    if (!hasRecords(first)) {
-      await refuseEmptyDatabase(runtime);
-      return first;
-    }
-    const effects = () => countLines(first, `This would erase the data of ${what} in:`, '');
-    if (!(await confirm(call, effects))) return first;
-    isPreview = false;
-    return eraseMessages(parts, target, { isPreview });
-  });
-  const lines = [
+  const effectsOf = (removal: Removal) => [
     ...countLines(
-      erasure,
+      removal,
       `${isPreview ? 'This would erase' : 'Erased'} the data of ${what} in:`,
       `This database holds no body, attribute, result or error details of ${what}.`,
     ),
+    `If Pub/Sub delivers an earlier message of that ${'key' in target ? 'key' : 'stream or ordering key'}, the workers of this database ${isPreview ? 'would ' : ''}drop it. New messages still run.`,
+  ];
+  const erasure = await withParts(call, context, async (parts, runtime) => {
+    const preview = lazy(() => eraseMessages(parts, target, { isPreview: true }));
+    await refuseEmptyDatabase(runtime).catch(async (error: unknown) => {
+      if (!hasRecords(await preview())) throw error;
+    });
+    if (await confirm(call, async () => effectsOf(await preview()))) isPreview = false;
+    return isPreview ? preview() : eraseMessages(parts, target, { isPreview });
+  });
+  const lines = [
+    ...effectsOf(erasure),
     ...(erasure.streams.length > 0 ? [`Streams: ${erasure.streams.map(quoted).join(', ')}`] : []),
     'Keys, stream names, ids and digests stay, so that a handled message is not handled again.',
     'Out of reach:',
     ...indented(notReached.erase),
-    ...(isPreview ? [confirmation(erasure, 'erase it')] : []),
+    ...(isPreview ? ['Nothing was changed. Add --yes to erase it, which cannot be undone.'] : []),
   ];
   const answer = { ...target, isPreview, ...erasure, notReached: notReached.erase };
   for (const line of flags.json ? [JSON.stringify({ erase: answer })] : lines) context.print(line);
@@ -185,7 +187,7 @@ export async function runConsumer(call: Invocation<'consumer'>, context: Context
           `Nothing was changed. --force removes it anyway; a consumer that still runs may then handle messages twice, and its streams may stall.`,
         ]
       : isPreview
-        ? [confirmation(removal, 'delete them')]
+        ? [confirmation(removal)]
         : []),
   ];
   const answer = { consumer, isPreview, ...removal, notReached: notReached.consumer };

@@ -774,11 +774,11 @@ Exit code 0: done; 1: a stream was not resumed, a task was not recreated or a se
       stream: {
         ...repeatable,
         value: 'STREAM',
-        about: 'all messages of this stream, for all consumers, topics and origins',
+        about: 'all messages of this stream or ordering key, for all consumers, topics and origins',
       },
       ...removalFlags,
     },
-    notes: `It removes bodies, attributes, results and error details. A message that has not run yet is dropped, and its stream or ordering key continues without it. The output lists what is out of reach, such as Pub/Sub's backlog. It reads every record, at least twice if it changes any, and is safe to repeat and to interrupt. ${reached(...database)}
+    notes: `It removes bodies, attributes, results and error details. A message that has not run yet is dropped, and its stream or ordering key continues without it. No seek or replay brings an erased message back. The output lists what is out of reach, such as backups. It reads every record, at least twice if it changes any, and is safe to repeat and to interrupt. ${reached(...database)}
 Exit code 0: done, or a preview; 1: records were left, for example to a running handler, so run it again; 2: it could not run.`,
     examples: [
       ['pubsub-toolkit erase --stream customer-7', 'shows what would be erased'],

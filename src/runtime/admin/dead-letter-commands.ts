@@ -34,7 +34,7 @@ export const deadLetterCommandsOf = (
   subscriptions: ReadonlySet<RunningSubscription>,
 ) =>
   lazy(async () => {
-    const { streams, inspect } = await context.store();
+    const { streams, inspect, relayLeases: marks } = await context.store();
     const onRequested = (owner: RetryOwner) =>
       [...subscriptions]
         .find(
@@ -48,6 +48,7 @@ export const deadLetterCommandsOf = (
     const commands = createDeadLetterCommands({
       ...parts,
       inspect,
+      marks,
       republish,
       newRetrier,
       onRequested,

@@ -2,6 +2,7 @@ import { textOf } from '../../shared/core/errors.ts';
 import { memoized } from '../../shared/core/lazy.ts';
 import { documentId, hash, type KeyOf } from '../../shared/core/message.ts';
 import { consumerScope } from '../../shared/dedup/run.ts';
+import { createDiscardMarks } from '../../shared/failures/dead-letters/discarded.ts';
 import { withStoredLetters } from '../../shared/failures/dead-letters/redriven.ts';
 import { keyOfDeadLetter } from '../../shared/failures/redrive/parse.ts';
 import {
@@ -40,9 +41,17 @@ export async function runRedrive(
   const parts = await redrivePartsOf(context, consumer, keyOf);
   if (!(await context.storesDeadLetters().catch(() => false)))
     return redrive({ ...request, ...parts });
-  const deadLetters = withStoredLetters(await letterStorePartsOf(context), request.deadLetters, {
+  const letters = await letterStorePartsOf(context);
+  const deadLetters = withStoredLetters(letters, request.deadLetters, {
     topic,
     isLooking: request.dryRun,
+    markDiscarded:
+      request.as === 'keep-old'
+        ? createDiscardMarks(
+            { ...letters, records: parts.store },
+            (await context.store()).relayLeases,
+          )
+        : undefined,
   });
   return redrive({ ...request, ...parts, deadLetters, stored: deadLetters.stored });
 }

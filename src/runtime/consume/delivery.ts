@@ -1,4 +1,5 @@
 import {
+  ack,
   type DeliveryContext,
   extendContext,
   nack,
@@ -16,12 +17,14 @@ import { type Directive, type Replay, wasPaused } from '../../shared/fifo/direct
 import type { RuntimeContext } from '../context/context.ts';
 import { type DeadLetterRoute, noTopic } from '../context/dead-letters.ts';
 import { waitUntilDue } from './early-messages.ts';
+import type { createRemovalFilter } from './removed-messages.ts';
 import type { Expiry } from './retention.ts';
 import type { createRetries } from './retries.ts';
 
 type DeliveryParts = Pick<Expiry, 'isExpiring' | 'mayExpire'> & {
   readonly plan: RetryPlan;
   readonly layers: VerdictHandler;
+  readonly removals: ReturnType<typeof createRemovalFilter>;
   readonly retries: Pick<ReturnType<typeof createRetries>, 'queueOf' | 'store'>;
   /** Lets a replayed message without a stream run again. Absent without deduplication. */
   readonly reopenKey?: ((message: Message, replay: Replay) => Promise<void>) | undefined;
@@ -49,10 +52,13 @@ export function createDelivery(
   { system, log, directives }: Pick<RuntimeContext, 'system' | 'log' | 'directives'>,
   parts: DeliveryParts,
 ) {
-  const { plan, layers, retries, directive, deadLetters } = parts;
+  const { plan, removals, retries, directive, deadLetters } = parts;
 
   const unlessUndeliverable = async (message: Message, verdict: Verdict): Promise<Verdict> => {
-    if (verdict.kind !== 'deadLetter' || !(await deadLetters.refuses())) return verdict;
+    if (verdict.kind !== 'deadLetter') return verdict;
+    // A dead letter that cannot be checked is kept, because its message may be about to expire.
+    if (await removals.isRemoved(message).catch(() => false)) return ack('superseded');
+    if (!(await deadLetters.refuses())) return verdict;
     const { reason, detail } = verdict;
     log.error(
       { ...logIdsOf(message), reason, detail },
@@ -68,11 +74,14 @@ export function createDelivery(
     return reason === 'old' ? failures > 0 : isBrief(failures);
   };
 
-  /** A stream applies a replay itself, when the message asks for its turn. */
-  const prepareReplay = (message: Message) => {
+  /** @throws STORE_UNAVAILABLE, RECORD_UNREADABLE */
+  const layers = removals.before((message, context) => {
     const { replay } = directive();
-    return replay && !parts.isInStream(message) ? parts.reopenKey?.(message, replay) : undefined;
-  };
+    // A stream applies a replay itself, when the message asks for its turn.
+    const reopening =
+      replay && !parts.isInStream(message) ? parts.reopenKey?.(message, replay) : undefined;
+    return reopening?.then(() => parts.layers(message, context)) ?? parts.layers(message, context);
+  });
 
   /** @throws STORE_UNAVAILABLE */
   const runLayers: VerdictHandler = async (message, context) => {
@@ -80,8 +89,6 @@ export function createDelivery(
     if (directives.hasFailed() && parts.isInStream(message) && isBrief(await directives.confirm()))
       throw new ToolkitError('STORE_UNAVAILABLE', 'could not check for a replay');
     const known = directive();
-    const preparing = prepareReplay(message);
-    if (preparing) await preparing;
     const refusal =
       parts.rejectsEarly && hasDueTime(message)
         ? await waitUntilDue(system.clock, message, context)
@@ -125,7 +132,8 @@ export function createDelivery(
         wasPaused: wasPaused(directive()),
       });
       verdict = await finish(action, {
-        store: () => retries.store(message, action, queue, context.heldMs?.()),
+        store: async () =>
+          retries.store(await removals.storable(message), action, queue, context.heldMs?.()),
       });
     } catch (error) {
       log.warn(
@@ -142,12 +150,7 @@ export function createDelivery(
     return unlessUndeliverable(message, verdict);
   };
 
-  const fromStore: VerdictHandler = async (message, context) => {
-    const preparing = prepareReplay(message)?.catch(verdictOfError);
-    return unlessUndeliverable(
-      message,
-      (preparing && (await preparing)) || (await layers(message, context)),
-    );
-  };
+  const fromStore: VerdictHandler = async (message, context) =>
+    unlessUndeliverable(message, await layers(message, context).catch(verdictOfError));
   return { fromBroker, fromStore };
 }

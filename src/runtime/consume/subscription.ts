@@ -32,6 +32,7 @@ import { type Hooks, hooksOf } from './hooks.ts';
 import { warnIfKeyStoreChanged } from './key-store-check.ts';
 import { type ConsumerConfig, createConsumer, type FifoConfig, keyLayerOf } from './layers.ts';
 import { withLazyStreams } from './lazy-streams.ts';
+import { createRemovalFilter } from './removed-messages.ts';
 import { createReplayProgress } from './replay-progress.ts';
 import { messageExpiryOf, noExpiry } from './retention.ts';
 import { createRetries } from './retries.ts';
@@ -277,6 +278,7 @@ export async function openSubscriptionConsumer<Transaction>(
   const mayBeDelayed = plan.redelivery === 'delayed' || plan.redelivery === 'unknown';
   const keepCopy =
     mayBeDelayed && context.config.deadLetters.records && !shadow ? waits.keepCopy : undefined;
+  const removals = createRemovalFilter(context, resolved);
   const keyed = await keyLayerOf(
     { ...context, meter: shadow?.meter ?? context.meter },
     resolved,
@@ -284,6 +286,7 @@ export async function openSubscriptionConsumer<Transaction>(
     {
       plan,
       batch,
+      isRemoved: removals.isRemoved,
       retryNow: hasStoredWork ? { subscription: owner.subscription, keepCopy } : {},
       isExpiring(message, { agedFromMs }) {
         // A stored message does not age during a pause.
@@ -329,6 +332,7 @@ export async function openSubscriptionConsumer<Transaction>(
     directive: controls.directive,
     mustAvoidNack,
     layers,
+    removals,
     retries: waits,
     deadLetters,
     plan,

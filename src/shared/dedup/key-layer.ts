@@ -11,6 +11,7 @@ import {
   notHandled,
   telemetry,
   type VerdictHandler,
+  verdictOfError,
   waitOf,
 } from '../core/delivery.ts';
 import { errorCodeOf, textOf } from '../core/errors.ts';
@@ -114,6 +115,8 @@ export type KeyLayerOptions = {
   readonly plan?: RetryPlan;
   /** Whether the subscription's retention ends before a failed message can run again. */
   readonly isExpiring?: (message: Message, context: DeliveryContext) => boolean;
+  /** Whether an operator has erased or discarded a message that was given up. */
+  readonly isRemoved?: (message: Message) => Promise<boolean>;
 };
 
 type KeyDelivery = DedupDelivery & {
@@ -257,6 +260,9 @@ export function createKeyLayer(
     };
   };
 
+  const refusalIfRemoved = (message: Message) =>
+    more.isRemoved?.(message).then((isRemoved) => isRemoved && ack('superseded'), verdictOfError);
+
   const attempt = async (
     delivery: KeyDelivery,
     lease: HeldKey | undefined,
@@ -268,6 +274,9 @@ export function createKeyLayer(
     // The lease of an enclosing stream may have expired while the key was being claimed.
     if (context.deliveryOrdering === 'stream' && !turn && hasLostLease(context.signal))
       return { value: notStarted, state: 'released' };
+    const wasGivenUp = lease?.record().givenUp === null && !turn && !context.original;
+    const refusal = wasGivenUp && (await refusalIfRemoved(message));
+    if (refusal) return { value: outcomeOf(refusal), state: 'released', givenUp: true };
     const job = jobOf(delivery, lease, idempotencyKey);
     delivery.job = job;
     const outcome = await strategy

@@ -17,7 +17,7 @@ const position = ['v', 'stream', 'epoch', 'seq'];
 const inMessage = (...fields: string[]) => fields.map((field) => `message.${field}`);
 const entryHead = [
   ...[...position, 'state', 'key', 'topic', 'messageId', 'dueAt', 'attributes'],
-  ...inMessage('attributes'),
+  ...inMessage('attributes', 'orderingKey'),
 ];
 const parkedHead = [
   ...[...position, 'consumer', 'reason', 'parkedAt', 'dueAt'],

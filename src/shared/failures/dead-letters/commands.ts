@@ -1,12 +1,16 @@
 import type { Failure } from '../../core/errors.ts';
 import type { Message } from '../../core/message.ts';
+import type { RecordStore } from '../../core/ports.ts';
+import { isLeased } from '../../core/records.ts';
 import { forEachConcurrently } from '../../core/time.ts';
 import { type DeadLetterInfo, parseDeadLetter } from '../redrive/parse.ts';
 import type { Reason } from '../redrive/reasons.ts';
+import type { RemovalMark } from '../removed/decide.ts';
 import type { CauseRange } from './causes.ts';
 import { alreadyClaimedReason, lockDeadLetter, updateDeadLetter } from './changes.ts';
 import { asOriginal, asTopicLetter } from './copies.ts';
 import { closed, isOfRelease, queueNameOf, retryRequested } from './decide.ts';
+import { createDiscardMarks } from './discarded.ts';
 import type { DeadLetterSelection } from './filter.ts';
 import type { DeadLetterInspection } from './inspection.ts';
 import { extendBody, type Loaded, loadMessage } from './messages.ts';
@@ -67,6 +71,7 @@ type CommandParts = DeadLetterParts & {
   readonly inspect: DeadLetterInspection;
   readonly republish: Republish;
   readonly newRetrier: () => Retrier;
+  readonly marks: RecordStore<RemovalMark>;
   /** Called for each retry that was requested. */
   readonly onRequested: (owner: RetryOwner) => unknown;
 };
@@ -152,11 +157,20 @@ export function createDeadLetterCommands(parts: CommandParts) {
     };
   };
 
-  // Protection: a discarded dead letter does not run.
-  const discard: Act = async (seen, batch) =>
-    (await updateDeadLetter(parts, seen, ({ record }) => ({ ...closed(record), batch })))
-      ? { kind: 'discarded' }
-      : taken;
+  const discarding = (): Act => {
+    const markDiscarded = createDiscardMarks(parts, parts.marks);
+    return async (seen, batch) => {
+      if (isLeased(seen)) return taken;
+      // Protection: a seek does not bring a discarded message back.
+      await markDiscarded(seen);
+      // Protection: a discarded dead letter does not run.
+      const isClosed = await updateDeadLetter(parts, seen, ({ record }) => ({
+        ...closed(record),
+        batch,
+      }));
+      return isClosed ? { kind: 'discarded' } : taken;
+    };
+  };
 
   async function* chosen({
     of,
@@ -177,7 +191,7 @@ export function createDeadLetterCommands(parts: CommandParts) {
 
   /** @returns how many it retried or discarded */
   const work = async (verb: DeadLetterAction, given: DeadLetterCommandWork): Promise<number> => {
-    const act = verb === 'retry' ? retrying() : discard;
+    const act = verb === 'retry' ? retrying() : discarding();
     /**
      * The last dead letter in progress per stream, ordering key or key. Retries must be requested
      * in order.

@@ -62,8 +62,11 @@ export function decideRecord(
     return undefined;
   const before = current?.record;
   const earlier = before?.state === 'dead' ? before : undefined;
+  // A discard covers the copies up to the stored copy.
+  const isOlderCopy = (letter.message?.publishTimeMs ?? 0) < (earlier?.message?.publishTimeMs ?? 0);
   return {
     ...letter,
+    ...(earlier && isOlderCopy && { message: earlier.message }),
     v: 1,
     rev: before ? before.rev + 1 : firstRev(letter.deadAtMs),
     runId: '',

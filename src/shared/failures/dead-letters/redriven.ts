@@ -11,6 +11,7 @@ import type {
 } from '../redrive/subscription.ts';
 import { alreadyClaimedReason, type EndHold, lockDeadLetter } from './changes.ts';
 import { asTopicLetter, importIdOf, onceIdOf, recordIdOfCopy } from './copies.ts';
+import type { MarkDiscarded } from './discarded.ts';
 import { loadMessage } from './messages.ts';
 import type { LetterStoreParts } from './parts.ts';
 import { selected } from './selecting.ts';
@@ -64,6 +65,8 @@ type StoreRules = {
   readonly topic: string | undefined;
   /** Nothing is acked. */
   readonly isLooking: boolean;
+  /** Set if resolving a dead letter discards it. */
+  readonly markDiscarded?: MarkDiscarded | undefined;
 };
 
 /**
@@ -74,7 +77,7 @@ type StoreRules = {
 export function withStoredLetters(
   parts: LetterStoreParts,
   subscription: DeadLetterSubscription,
-  { topic, isLooking }: StoreRules,
+  { topic, isLooking, markDiscarded }: StoreRules,
 ): DeadLetterSubscription & { readonly stored: StoredLetters } {
   /** Records by the message id of the dead letter that was returned. */
   const records = new Map<string, ListedDeadLetter>();
@@ -162,6 +165,7 @@ export function withStoredLetters(
         if (!end) return alreadyClaimedReason;
         revisions.set(found.id, found.record.rev);
         holds.set(messageId, async (isResolved) => {
+          if (isResolved) await markDiscarded?.(found);
           await end(isResolved);
           if (isResolved) closedIds.add(found.id);
         });

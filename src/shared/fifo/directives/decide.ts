@@ -35,6 +35,8 @@ export type Directive = {
   readonly endedReplay?: EndedReplay;
   /** The `atMs` of the latest cancelled replay. The replays before it are withdrawn too. */
   readonly cancelledReplayMs?: number;
+  /** A message that was published by this time may have been erased or discarded (protocol 12.6). */
+  readonly removedUntilMs?: number;
 };
 
 /** The directives of all subscriptions of a database (**wire**). It is stored with the relays. */
@@ -43,6 +45,9 @@ export type DirectivesRecord = RelayLease & {
 };
 
 export const directivesKey = 'ptk-directives';
+
+/** The name of the directive that `erase` writes, which applies to every subscription. */
+export const allSubscriptions = '*';
 
 export const noDirective: Directive = {};
 

@@ -11,6 +11,7 @@ import { afterIds, type Listed } from '../../fifo/retention/stream-records.ts';
 import { originPrefixOf, publishedNameOf } from '../../fifo/stream-names.ts';
 import { erasedCursor } from './decide.ts';
 import type { Selection } from './decide-selection.ts';
+import type { ErasureMarks } from './erasure-marks.ts';
 import {
   callTimeoutMs,
   inUse,
@@ -51,6 +52,7 @@ export async function eraseInCursors(
   parts: ContinueParts,
   pass: Pass,
   selection: Selection,
+  marks: ErasureMarks | undefined,
 ): Promise<void> {
   const { store, system } = parts;
   const records = store.streamRecords.cursors;
@@ -62,6 +64,7 @@ export async function eraseInCursors(
       decodeName(id.slice(id.indexOf('~') + 1)),
     ];
     const cursor = cursorOf(listed.record, id);
+    marks?.noteCursor(listed, stream);
     const { epoch } = cursor;
     const isErased = (sequence: number) =>
       [stream, publishedNameOf(stream)].some((name) =>

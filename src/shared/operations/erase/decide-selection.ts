@@ -1,5 +1,6 @@
 import { attribute, hash, type Message, type SequenceRef } from '../../core/message.ts';
 import { shortName } from '../../core/names.ts';
+import { erasableKeysOf } from '../../failures/removed/decide.ts';
 import { publishedNameOf } from '../../fifo/stream-names.ts';
 import { streamOfTopic } from '../../outbox/decide.ts';
 
@@ -12,13 +13,10 @@ export type Clues = {
   readonly key?: string | undefined;
   readonly attributes?: Message['attributes'] | undefined;
   readonly messageId?: string | undefined;
+  readonly orderingKey?: string | undefined;
   readonly seqRef?: SequenceRef | null | undefined;
 };
 
-/** An occurrence of a schedule has the schedule's key and its due time. */
-const occurrence = /@\d{4}-\d\d-\d\dT[\d:.]{12}Z$/;
-/** A key that `send` derived is deduplicated under its sender if another sender owns it. */
-const sender = /^[^/]+@[^/]+\/(?=.*>\d+$)/s;
 const forwarder = /~[\da-f]{12}$/;
 
 export type Selection = ReturnType<typeof createSelection>;
@@ -45,9 +43,7 @@ export function createSelection(target: EraseTarget, topics: readonly string[] =
   // The dead letter of a rejected entry has the entry's id, and may have no sequence number.
   const entryPrefixes = named.map((name) => `${hash(name)}~`);
   const isKey = (key: string | undefined): boolean =>
-    'key' in target &&
-    key !== undefined &&
-    [key, key.replace(occurrence, ''), key.replace(sender, '')].includes(target.key);
+    'key' in target && key !== undefined && erasableKeysOf(key).includes(target.key);
 
   const streams = new Set<string>();
   const learned = new Set<string>();
@@ -63,11 +59,13 @@ export function createSelection(target: EraseTarget, topics: readonly string[] =
      * record may name no stream */
     has(clues: Clues, outlivesStream = false): boolean {
       const { consumer, key, attributes = {}, messageId, seqRef } = clues;
+      const hasOrderingKey = 'stream' in target && clues.orderingKey === target.stream;
       const stream = seqRef?.stream ?? attributes[attribute.stream];
       const event = attributes['ce-id'] && `${attributes['ce-source']} ${attributes['ce-id']}`;
       const byId = consumer && messageId ? linkOf('id', consumer, messageId) : undefined;
       const isSelected =
         isStream(stream) ||
+        hasOrderingKey ||
         entryPrefixes.some((prefix) => messageId?.startsWith(prefix)) ||
         [key, attributes[attribute.key] ?? event].some(isKey) ||
         (byId !== undefined && learned.has(byId)) ||
@@ -75,12 +73,14 @@ export function createSelection(target: EraseTarget, topics: readonly string[] =
       if (!isSelected) return false;
       if (stream) streams.add(stream);
       // A stream may have any number of messages, and its records name it.
-      if ('key' in target && byId) learned.add(byId);
-      if ('key' in target && seqRef) learned.add(positionOf(consumer, seqRef));
+      if (!isStream(stream) && byId) learned.add(byId);
+      if (!isStream(stream) && seqRef) learned.add(positionOf(consumer, seqRef));
       if (outlivesStream && key !== undefined) learned.add(linkOf('key', consumer, key));
       return true;
     },
 
+    /** Whether all messages of a stream are selected. */
+    isStream,
     hasPosition: (consumer: string, position: SequenceRef): boolean =>
       isStream(position.stream) || learned.has(positionOf(consumer, position)),
     /** The names under which cursors may belong to selected messages. */

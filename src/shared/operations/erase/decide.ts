@@ -2,18 +2,14 @@ import type { StoredEntry } from '../../backends/store/rows.ts';
 import { type Failure, withoutFailureDetails } from '../../core/errors.ts';
 import { userAttributesOf } from '../../core/forwarded-messages.ts';
 import { tryParseJson } from '../../core/json.ts';
-import {
-  attribute,
-  filterAttributes,
-  type Message,
-  type OutgoingMessage,
-} from '../../core/message.ts';
+import { attribute, filterAttributes, type Message } from '../../core/message.ts';
 import type { Stored } from '../../core/ports.ts';
 import { isLeased } from '../../core/records.ts';
 import type { DedupRecord } from '../../dedup/decide.ts';
 import { cancelled, freed, isActive } from '../../delay/decide.ts';
 import type { DelayRecord, PendingTombstone } from '../../delay/ledger.ts';
 import type { StoredMessage } from '../../failures/dead-letters/store.ts';
+import { bareTombstoneOf } from '../../failures/removed/decide.ts';
 import type { RetryRecord } from '../../failures/retries/store.ts';
 import { type Cursor, isDiverted, withoutWait } from '../../fifo/cursor.ts';
 import type { Parked } from '../../fifo/store.ts';
@@ -23,32 +19,11 @@ import { isErasedEntry } from '../../outbox/decide.ts';
 
 type Attributes = Message['attributes'];
 
-/** The value of `ptk-tombstone`. */
-export const erasedReason = 'erased';
-
 const hasUserAttributes = (attributes: Attributes | undefined): boolean =>
   Object.keys(userAttributesOf(attributes ?? {})).length > 0;
 
 const isBareTombstone = (attributes: Attributes | undefined): boolean =>
   attributes?.[attribute.tombstone] !== undefined && !hasUserAttributes(attributes);
-
-const ofPosition: readonly string[] = [
-  attribute.key,
-  attribute.stream,
-  attribute.epoch,
-  attribute.sequence,
-  attribute.source,
-  attribute.originTime,
-];
-
-/** Takes a message's place in its stream, and has nothing of its content. */
-export const bareTombstoneOf = (attributes: Attributes): OutgoingMessage => ({
-  data: new Uint8Array(),
-  attributes: {
-    ...filterAttributes(attributes, (name) => ofPosition.includes(name)),
-    [attribute.tombstone]: erasedReason,
-  },
-});
 
 /**
  * The attributes that a tombstone needs to pass the same filters as its message.

@@ -1,6 +1,7 @@
 import type { StoredEntry } from '../../backends/store/rows.ts';
 import { rethrowUnless, textOf } from '../../core/errors.ts';
 import { tombstoneFor } from '../../core/forwarded-messages.ts';
+import { tryParseJson } from '../../core/json.ts';
 import { memoized } from '../../core/lazy.ts';
 import {
   attribute,
@@ -19,20 +20,14 @@ import { type DelayRecord, type PendingTombstone, packedOf } from '../../delay/l
 import { unpack } from '../../delay/payloads.ts';
 import { readTask } from '../../delay/tasks.ts';
 import { loadMessage } from '../../failures/dead-letters/messages.ts';
+import { bareTombstoneOf, erasedReason } from '../../failures/removed/decide.ts';
 import type { RetryRecord } from '../../failures/retries/store.ts';
 import type { Listed } from '../../fifo/retention/stream-records.ts';
 import { carriedBy } from '../../outbox/decide.ts';
 import { outboxOptions } from '../../outbox/options.ts';
 import { isPermanentPublishError } from '../../outbox/publishing.ts';
 import { delayedKeepMs } from '../../outbox/store.ts';
-import {
-  bareTombstoneOf,
-  entryHoldsData,
-  erasedDelay,
-  erasedEntry,
-  erasedReason,
-  routingAttributesOf,
-} from './decide.ts';
+import { entryHoldsData, erasedDelay, erasedEntry, routingAttributesOf } from './decide.ts';
 import type { Selection } from './decide-selection.ts';
 import {
   callTimeoutMs,
@@ -99,6 +94,7 @@ export function createPublisherErasure(parts: PublisherParts, selection: Selecti
     selection.has({
       key,
       attributes: message?.attributes,
+      orderingKey: message?.orderingKey,
       seqRef: stream === '' ? undefined : { stream, epoch, sequence },
     });
 
@@ -160,10 +156,16 @@ export function createPublisherErasure(parts: PublisherParts, selection: Selecti
       },
     );
 
-  const planOfDelay = (listed: Listed<DelayRecord>): Plan => {
+  const orderingKeyOf = async ({ message, payload }: DelayRecord): Promise<string | undefined> => {
+    const head = payload && (await timed(parts, store.scans.payloads).firstLine(payload.id));
+    return Object(head ? tryParseJson(head) : message).orderingKey;
+  };
+
+  const planOfDelay = async (listed: Listed<DelayRecord>): Promise<Plan> => {
     const { record, version } = listed;
+    const orderingKey = isActive(record) ? await orderingKeyOf(record) : undefined;
     const isSelected = ({ key, seqRef }: Pick<DelayRecord, 'key' | 'seqRef'>) =>
-      selection.has({ key, seqRef });
+      selection.has({ key, seqRef, orderingKey });
     const erased = erasedDelay(listed, isSelected, system.randomId());
     if (!erased) return undefined;
     if (isLeased(listed)) return inUse;
@@ -198,8 +200,8 @@ export function createPublisherErasure(parts: PublisherParts, selection: Selecti
       if (!message) return undefined;
       const loaded = await loadMessage(payloads, message);
       const { body } = readTask(Buffer.from(loaded.message.data).toString());
-      const attributes = body && 'message' in body ? body.message.attributes : undefined;
-      if (!body || !selection.has({ key: body.key, attributes })) return undefined;
+      const { attributes, orderingKey } = body && 'message' in body ? body.message : {};
+      if (!body || !selection.has({ key: body.key, attributes, orderingKey })) return undefined;
       const entry = body.ledger && (await getEntry(ledger, body.ledger.id))?.record;
       const isNeeded = entry && isActive(entry) && entry.generation === body.ledger?.generation;
       if (isNeeded && !pass.isPreview) return inUse;

@@ -30,6 +30,7 @@ import {
 import { erasedParked, erasedRetry, erasedRun, isRunning } from './decide.ts';
 import { createSelection, type EraseTarget } from './decide-selection.ts';
 import { createPublisherErasure, type PublisherParts } from './erase-published.ts';
+import { openErasureMarks } from './erasure-marks.ts';
 import {
   closingOf,
   inUse,
@@ -55,7 +56,7 @@ const attributesIn = (message: StoredMessage | null): Message['attributes'] =>
 
 /**
  * Removes the bodies, attributes, results and error details of the messages with a key, or of a
- * stream, from every record of a store (protocol 12). It is safe to interrupt and to repeat.
+ * stream or ordering key, from every record of a store (protocol 12). It is safe to interrupt and to repeat.
  * @throws MALFORMED_MESSAGE for an invalid key or stream; STORE_UNAVAILABLE, RECORD_UNREADABLE
  */
 export async function eraseMessages(
@@ -70,6 +71,7 @@ export async function eraseMessages(
   const { subscriptionsOf, topics } = await readNames(parts, target);
   const selection = createSelection(target, topics);
   const published = createPublisherErasure(parts, selection);
+  const marks = isPreview ? undefined : await openErasureMarks(parts, target, selection);
   const leftBehind = new Set<string>();
   const unparked = new Map<string, Unparked>();
 
@@ -78,6 +80,7 @@ export async function eraseMessages(
     const { key, messageId, seqRef } = record;
     const consumer = consumerIn(id) ?? '';
     if (!selection.has({ consumer, key, messageId, seqRef })) return undefined;
+    marks?.noteMessage(listed, messageId);
     for (const payload of retryPayloadsOf(record, consumer, subscriptionsOf.get(consumer) ?? []))
       leftBehind.add(payload);
     if (isRunning(listed)) return inUse;
@@ -88,15 +91,17 @@ export async function eraseMessages(
     return erased && (async () => 'version' in (await timed(parts, { write: put }).write(erased)));
   };
 
-  const planOfParked = async ({ id, record, version }: Listed<Parked>): Promise<Plan> => {
+  const planOfParked = async (listed: Listed<Parked>): Promise<Plan> => {
+    const { id, record, version } = listed;
     const { consumer, stream, epoch, seq, message } = record;
-    const { attributes, messageId, subscription } = message;
+    const { attributes, messageId, orderingKey, subscription } = message;
     const seqRef = {
       stream: attributes[attribute.stream] ?? publishedNameOf(stream),
       epoch,
       sequence: seq,
     };
-    if (!selection.has({ consumer, attributes, messageId, seqRef })) return undefined;
+    if (!selection.has({ consumer, attributes, messageId, orderingKey, seqRef })) return undefined;
+    marks?.noteMessage(listed, messageId);
     const cursorKey = cursorKeyOf(consumer, stream);
     const erased = erasedParked(record);
     if (erased || !unparked.has(cursorKey))
@@ -129,28 +134,27 @@ export async function eraseMessages(
         return put.kind === 'applied';
       };
     };
-    const clues = { consumer, attributes: attributesIn(message), messageId: message.messageId };
+    const clues = { ...message, consumer, attributes: attributesIn(message) };
     const plan =
       consumer === releaseConsumer
         ? await published.planOfTask(record, pass, remove)
         : selection.has(clues)
           ? planOfMessage(erasedRetry(record, message, clues.attributes))
           : undefined;
+    if (plan) marks?.noteMessage(listed, message.messageId);
     return plan && isLeased(listed) ? inUse : plan;
   };
 
   const hasLetter = ({ consumer, key, stream, epoch, seq, message }: DeadLetterRecord) => {
     const seqRef = stream === '' ? undefined : { stream, epoch, sequence: seq };
     const attributes = attributesIn(message);
-    return selection.has(
-      { consumer, key, attributes, messageId: message?.messageId, seqRef },
-      true,
-    );
+    return selection.has({ ...message, consumer, key, attributes, seqRef }, true);
   };
 
   const planOfLetter = (listed: Listed<DeadLetterRecord>): Plan => {
     const { record } = listed;
     if (!hasLetter(record) || record.state === 'closed') return undefined;
+    marks?.noteMessage(listed, record.message?.messageId);
     if (isLeased(listed)) return inUse;
     const close = closingOf(parts, listed);
     return async () => {
@@ -159,6 +163,8 @@ export async function eraseMessages(
     };
   };
 
+  // From now on, workers store no further copies.
+  await marks?.write();
   const removal = await untilClean(parts, isPreview, async (pass) => {
     await pass.each('deadLetters', scans.deadLetters, planOfLetter);
     await pass.each('dedup', scans.dedup, planOfRun);
@@ -171,17 +177,18 @@ export async function eraseMessages(
     await removePayloads(parts, pass, {
       known: leftBehind,
       hasLetter,
-      hasCopy: (id, { attributes, messageId = '', subscription = '' }) =>
-        selection.has({ attributes }) ||
+      hasCopy: (id, { attributes, orderingKey, messageId = '', subscription = '' }) =>
+        selection.has({ attributes, orderingKey }) ||
         [...subscriptionsOf.keys()].some(
           (consumer) =>
             id === copyIdOf({ consumer, subscription: shortName(subscription) }, { messageId }) &&
             selection.has({ consumer, messageId }),
         ),
-      hasDelayed: isDelayLeft ? undefined : ({ attributes }) => selection.has({ attributes }),
+      hasDelayed: isDelayLeft ? undefined : (head) => selection.has(head),
     });
-    await eraseInCursors(parts, pass, selection);
+    await eraseInCursors(parts, pass, selection, marks);
   });
+  await marks?.write();
   if (!isPreview) await continueWork(parts, unparked.values());
   const streams = [...selection.streams].filter((name) => !name.startsWith('ptk-ordering-key~'));
   return { ...removal, streams: streams.sort() };

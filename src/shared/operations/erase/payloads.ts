@@ -8,8 +8,10 @@ import { retryIdOf } from '../../failures/retries/decide.ts';
 import { orphanAfterMs } from './decide.ts';
 import { type Pass, type Plan, partsFor, type RemovalParts, timed } from './pass.ts';
 
-/** The first line of a copy, or of a delayed message, which has only `attributes`. */
-export type PayloadHead = Partial<Pick<Message, 'attributes' | 'messageId' | 'subscription'>>;
+/** The first line of a copy, or of a delayed message, which has no id or subscription. */
+export type PayloadHead = Partial<
+  Pick<Message, 'attributes' | 'orderingKey' | 'messageId' | 'subscription'>
+>;
 
 type PayloadChoice = {
   /** Ids of payloads whose records are gone. */

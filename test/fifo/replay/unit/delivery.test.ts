@@ -27,6 +27,7 @@ test('a worker that has failed to check for a replay moves no stream until a che
       isOrdered: () => false,
       mayExpire: () => false,
       retries: {} as never,
+      removals: createRemovalFilter({ system, log, directives }, { dedup: {} } as never),
       deadLetters: {} as never,
       directive: () => noDirective,
       mustAvoidNack: () => false,

@@ -1,0 +1,94 @@
+import { ack, type VerdictHandler } from '../../shared/core/delivery.ts';
+import {
+  isTombstone,
+  logIdsOf,
+  type Message,
+  validSequenceRefOf,
+} from '../../shared/core/message.ts';
+import { shortName } from '../../shared/core/names.ts';
+import { validWorkOf } from '../../shared/dedup/identity.ts';
+import { deadLetterIdOf } from '../../shared/failures/dead-letters/decide.ts';
+import {
+  bareTombstoneOf,
+  erasureMarkIdsOf,
+  isRemovedBy,
+  markIdOf,
+  publishClockMarginMs,
+} from '../../shared/failures/removed/decide.ts';
+import { readMark } from '../../shared/failures/removed/marks.ts';
+import { allSubscriptions } from '../../shared/fifo/directives/decide.ts';
+import type { RuntimeContext } from '../context/context.ts';
+import type { ResolvedConsumer } from './layers.ts';
+
+const asTombstone = (message: Message): Message => ({
+  ...message,
+  ...bareTombstoneOf(message.attributes),
+});
+
+/** Drops the redeliveries of messages that an operator has erased or discarded (protocol 12.6). */
+export function createRemovalFilter(
+  { system, log, directives }: Pick<RuntimeContext, 'system' | 'log' | 'directives'>,
+  { name: consumer, keys = {}, dedup: { storeTimeoutMs }, fifo, lease }: ResolvedConsumer,
+) {
+  /** Later messages cost no read. */
+  const isAnnounced = (name: string, { publishTimeMs = Number.POSITIVE_INFINITY }: Message) =>
+    publishTimeMs <= (directives.of(name).removedUntilMs ?? -1);
+  const mayBeRemoved = (message: Message): boolean =>
+    isAnnounced(allSubscriptions, message) || isAnnounced(shortName(message.subscription), message);
+
+  /** @throws STORE_UNAVAILABLE, RECORD_UNREADABLE */
+  const markOf = async (message: Message) => {
+    const store = mayBeRemoved(message) && !isTombstone(message) && (await directives.records());
+    if (!store) return undefined;
+    const matching = async (id: string, limitMs?: number) => {
+      const mark = (await readMark({ store, system, storeTimeoutMs }, id))?.record;
+      return mark && isRemovedBy(mark, message, limitMs) ? mark : undefined;
+    };
+    const subscription = shortName(message.subscription);
+    const erasures = isAnnounced(allSubscriptions, message)
+      ? erasureMarkIdsOf(message, validWorkOf(message, keys)?.key)
+      : [];
+    // The clocks that `erase` has read may have been ahead.
+    const limitMs = system.clock.nowMs() - publishClockMarginMs;
+    const marks = await Promise.all([
+      isAnnounced(subscription, message)
+        ? matching(markIdOf('letter', deadLetterIdOf({ consumer, subscription }, message)))
+        : undefined,
+      ...erasures.map((id) => matching(id, limitMs)),
+    ]);
+    const mark = marks.find((one) => one !== undefined);
+    if (mark)
+      log.info({ subscription, ...logIdsOf(message) }, 'erased or discarded message dropped');
+    return mark;
+  };
+
+  /**
+   * Checks a message that is, or was, a dead letter. This worker may not know yet of a command that
+   * has just ended.
+   * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE
+   */
+  const isRemoved = async (message: Message): Promise<boolean> => {
+    await directives.read();
+    return (await markOf(message)) !== undefined;
+  };
+
+  return {
+    isRemoved,
+    /** What is stored of a message that must wait: only its tombstone if it is removed. */
+    storable: async (message: Message): Promise<Message> =>
+      validSequenceRefOf(message) && (await markOf(message)) ? asTombstone(message) : message,
+    /** @returns a handler that throws STORE_UNAVAILABLE and RECORD_UNREADABLE */
+    before(layers: VerdictHandler): VerdictHandler {
+      const checked: VerdictHandler = async (message, context) => {
+        const mark = await markOf(message);
+        if (!mark) return layers(message, context);
+        // This or a downstream stream would wait for the sequence number.
+        const isAwaited = (fifo || lease?.tombstones) && validSequenceRefOf(message);
+        return isAwaited && !mark.sharesNumber
+          ? layers(asTombstone(message), context)
+          : ack('superseded');
+      };
+      return (message, context) => (mayBeRemoved(message) ? checked : layers)(message, context);
+    },
+  };
+}

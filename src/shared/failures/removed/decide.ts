@@ -1,0 +1,130 @@
+import { attribute, filterAttributes, hash, keyOrIdOf, type Message, type OutgoingMessage, senderOf, streamSourceOf } from '../../core/message.ts';
+import type { DedupRecord } from '../../dedup/decide.ts';
+import { isSameNumber } from '../../dedup/outcomes.ts';
+import { keyUnderSender } from '../../dedup/senders.ts';
+import type { RelayLease } from '../../outbox/decide.ts';
+import type { DeadLetterRecord } from '../dead-letters/store.ts';
+
+// Pub/Sub may still have a message that an operator has erased or discarded. A removal mark tells
+// its redelivery from a new message with the same key or stream (protocol 12.6).
+
+/** Which of the messages under a mark's id are removed (**wire**). */
+export type Removed = {
+  /** Those that were published before this time. */
+  readonly beforeMs: number;
+  /** Later messages that the database already knew of. */
+  readonly messageIds: readonly string[];
+  /** The same for streams without dedup records: the stamps that cursors had reached. */
+  readonly stamps?: readonly { readonly stream: string; readonly origin: string; readonly stamp: number }[];
+  /** The message's sequence number belongs to another message, so no tombstone may take it. */
+  readonly sharesNumber?: boolean;
+};
+
+/** It is stored with the relays. */
+export type RemovalMark = RelayLease & Partial<Removed>;
+
+/** Pub/Sub retains a message for at most 31 days. */
+export const markKeepMs = 32 * 86_400_000;
+
+/** How far a clock may differ from Pub/Sub's, without a new message counting as erased. */
+export const publishClockMarginMs = 1_000;
+
+/** Keeps a mark well below the size limit of a document. */
+const maxListed = 2_000;
+
+export const markIdOf = (kind: 'key' | 'stream' | 'letter', name: string): string =>
+  `ptk-removed~${kind}~${hash(name)}`;
+
+/** An occurrence of a schedule has the schedule's key and its due time. */
+const occurrence = /@\d{4}-\d\d-\d\dT[\d:.]{12}Z$/;
+
+/** A key that `send` derived is deduplicated under its sender if another sender owns it. */
+const sender = /^[^/]+@[^/]+\/(?=.*>\d+$)/s;
+
+/** The values of `erase --key` that select a key. */
+export const erasableKeysOf = (key: string): string[] => [key, key.replace(occurrence, ''), key.replace(sender, '')];
+
+/**
+ * The ids of the marks that `erase` may have written for a message.
+ * @param ruleKey its key under the consumer's key rule
+ */
+export function erasureMarkIdsOf(message: Message, ruleKey: string | undefined): string[] {
+  const key = keyOrIdOf(message);
+  const sentBy = senderOf(message, key);
+  const keys = [key, ruleKey ?? key, sentBy ? keyUnderSender(sentBy, key) : key].flatMap(erasableKeysOf);
+  const streams = [message.attributes[attribute.stream] || [], message.orderingKey || []].flat();
+  return [...new Set([...keys.map((one) => markIdOf('key', one)), ...streams.map((one) => markIdOf('stream', one))])];
+}
+
+/** @param limitMs a message from this time on is removed only if the mark lists it */
+export function isRemovedBy(
+  { beforeMs = 0, messageIds = [], stamps = [] }: RemovalMark,
+  message: Message,
+  limitMs = beforeMs,
+): boolean {
+  const { publishTimeMs = Number.POSITIVE_INFINITY, messageId, attributes } = message;
+  // Protection: a message that is published after a removal runs.
+  const isEarlier = publishTimeMs < Math.min(beforeMs, limitMs);
+  if (isEarlier || (messageId !== '' && messageIds.includes(messageId))) return true;
+  const source = streamSourceOf(message);
+  return stamps.some(
+    ({ stream, origin, stamp }) => stream === attributes[attribute.stream] && origin === source?.origin && source.stamp <= stamp,
+  );
+}
+
+/** A mark only grows, so commands can be repeated and can run concurrently. */
+export const withRemoved = (mark: RemovalMark | undefined, more: Removed, opId: string): RemovalMark => ({
+  v: 1,
+  rev: (mark?.rev ?? 0) + 1,
+  runId: '',
+  opId,
+  leaseMs: 0,
+  beforeMs: Math.max(mark?.beforeMs ?? 0, more.beforeMs),
+  messageIds: [...new Set([...(mark?.messageIds ?? []), ...more.messageIds])].slice(-maxListed),
+  stamps: [...(mark?.stamps ?? []), ...(more.stamps ?? [])].slice(-maxListed / 10),
+  sharesNumber: Boolean(mark?.sharesNumber || more.sharesNumber),
+});
+
+/**
+ * What the discard of a dead letter removes: its message and the earlier copies. A later copy may be
+ * the operator's own republish, which is still in the backlog.
+ * @param ofKey the dedup record of its key
+ */
+export function removedByDiscard(
+  { reason, stream, epoch, seq: sequence }: DeadLetterRecord,
+  { messageId, publishTimeMs = 0 }: Pick<Message, 'messageId' | 'publishTimeMs'>,
+  ofKey: DedupRecord | undefined,
+  nowMs: number,
+): Removed {
+  const hasOwnNumber =
+    reason === 'conflict' ? ofKey !== undefined && !isSameNumber(ofKey.seqRef, { stream, epoch, sequence }) : reason !== 'sequenceReused';
+  return {
+    // In manual time, a new message can follow within the same millisecond.
+    beforeMs: nowMs >= publishTimeMs + 1 ? publishTimeMs + 1 : publishTimeMs,
+    messageIds: [messageId],
+    sharesNumber: stream !== '' && !hasOwnNumber,
+  };
+}
+
+/** The value of `ptk-tombstone`. */
+export const erasedReason = 'erased';
+
+const ofPosition: readonly string[] = [
+  attribute.key,
+  attribute.stream,
+  attribute.epoch,
+  attribute.sequence,
+  attribute.source,
+  attribute.originTime,
+  attribute.delayCount,
+];
+
+/** Takes a message's place in its stream, and has nothing of its content. */
+export const bareTombstoneOf = (attributes: Message['attributes']): OutgoingMessage => ({
+  data: new Uint8Array(),
+  attributes: {
+    ...filterAttributes(attributes, (name) => ofPosition.includes(name)),
+    [attribute.tombstone]: erasedReason,
+  },
+});
+
