@@ -61,6 +61,8 @@ export type Subscription = {
   /** Its dead-letter policy removes a message after so many deliveries. */
   readonly maxDeliveryAttempts?: number | undefined;
   readonly retainsAcked?: boolean;
+  /** A seek brings back no message that was published before this time. */
+  readonly retainedFromMs?: number;
 };
 
 /** After so many deliveries a nacked message has a longer back-off. */
@@ -267,7 +269,7 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
       for (const subscription of subscriptions)
         if (subscription.name === name)
           for (const published of log)
-            if (published.publishTimeMs >= fromMs) take(subscription, published);
+            if (published.publishTimeMs >= Math.max(fromMs, subscription.retainedFromMs ?? 0)) take(subscription, published);
     },
     keyOf: (stream, seq) =>
       log

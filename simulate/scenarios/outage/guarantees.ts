@@ -4,19 +4,19 @@ import { hasNoCopies, isCalm } from '../../engine/fault-plan.ts';
 import { minute, startMs } from '../basic/plan.ts';
 import { wasTroubled } from '../retries/outcome.ts';
 import { commandOf, type Effect, effectsOf, type Outcome, type Run } from './outcome.ts';
-import type { Item } from './plan.ts';
+import type { Act, Item } from './plan.ts';
 
 /** A pause or a replay is known to every worker after this time. */
 const effectiveMs = 10_000;
 
-function isErased(outcome: Outcome, { id, stream, atMs }: Item): boolean {
+function isErased(outcome: Outcome, { id, stream, atMs, isByOperator }: Item): boolean {
   const { target } = outcome.plan.setup.acts.find((act) => act.kind === 'erase') ?? {};
-  if (!target || atMs > (commandOf(outcome, 'erase')?.doneAtMs ?? 0)) return false;
+  if (!target || isByOperator || atMs > (commandOf(outcome, 'erase')?.doneAtMs ?? 0)) return false;
   return 'key' in target ? target.key === id : target.stream === stream;
 }
 
 const isLost = (outcome: Outcome, item: Item) =>
-  item.isRejected || outcome.purged.has(item.id) || isErased(outcome, item);
+  item.isRejected || item.isDeclined || outcome.purged.has(item.id) || isErased(outcome, item);
 
 /** Without the effects that a fault may have caused to be repeated. */
 const distinct = ({ plan }: Outcome, effects: readonly Effect[]): Effect[] =>
@@ -31,7 +31,9 @@ function allowedEffects(outcome: Outcome, item: Item): number {
   const fromMs = replayedFromMs(outcome);
   if (!replay || item.atMs > replay.doneAtMs) return 1;
   const isEarlier = outcome.published.every(({ id, atMs }) => id !== item.id || atMs < fromMs);
-  return isEarlier ? 1 : 1 + replay.tries;
+  // A message behind a delayed message was handled later than it was published.
+  const isHeldBack = outcome.plan.items.some(({ stream, delayMs }) => delayMs && stream === item.stream);
+  return isEarlier && !isHeldBack ? 1 : 1 + replay.tries;
 }
 
 const replayedFromMs = ({ plan }: Outcome): number =>
@@ -54,6 +56,18 @@ function onceEach(outcome: Outcome) {
   });
 }
 
+/** Whether the replay of a stream may leave out messages that had been handled. */
+const mayOmit = (outcome: Outcome, stream: string | undefined): boolean =>
+  outcome.plan.setup.retainedFromMs > 0 ||
+  commandOf(outcome, 'cancelReplay') !== undefined ||
+  outcome.plan.items.some(
+    (item) => item.stream === stream && (item.delayMs || (commandOf(outcome, 'replay') && isErased(outcome, item))),
+  );
+
+const hasGap = (seqs: readonly number[]): boolean =>
+  seqs.at(-1) !== Math.max(...seqs) ||
+  pairsOf(seqs).some(([before, after]) => seqs.some((seq) => seq > before && seq < after));
+
 /** A stream goes back only in a replay, and then runs all its later messages again. */
 function inOrder(outcome: Outcome) {
   const { effects, published, plan } = outcome;
@@ -74,8 +88,7 @@ function inOrder(outcome: Outcome) {
       const back = pairsOf(all).filter(([before, after]) => after.seq < before.seq);
       const isWrong =
         back.length > (replay?.tries ?? 0) ||
-        seqs.at(-1) !== Math.max(...seqs) ||
-        pairsOf(seqs).some(([before, after]) => seqs.some((seq) => seq > before && seq < after));
+        (!mayOmit(outcome, stream) && hasGap(seqs));
       return isWrong && `stream ${stream} was handled in the order ${seqs}`;
     }),
     each(
@@ -130,11 +143,12 @@ function pauseHolds(outcome: Outcome) {
 /** The messages from the replayed time on that were done before the command must run again. */
 function runsAgain(outcome: Outcome) {
   const replay = commandOf(outcome, 'replay');
-  if (!replay) return together();
+  if (!replay || commandOf(outcome, 'cancelReplay')) return together();
   const settledMs = replay.beganAtMs - outcome.plan.setup.leaseMs;
   const replayed = outcome.plan.items.filter(
     (item) =>
-      item.atMs >= replayedFromMs(outcome) &&
+      item.atMs + (item.delayMs ?? 0) >= Math.max(replayedFromMs(outcome), outcome.plan.setup.retainedFromMs) &&
+      !isErased(outcome, item) &&
       (item.stream === undefined || replay.passed.includes(item.id)) &&
       effectsOf(outcome, item).some(({ atMs }) => atMs < settledMs),
   );
@@ -143,6 +157,40 @@ function runsAgain(outcome: Outcome) {
     (item) =>
       effectsOf(outcome, item).every(({ atMs }) => atMs < replay.beganAtMs) &&
       `${item.id} was not replayed`,
+  );
+}
+
+/** The effects of the runs that began after a command, in workers that knew of the command. */
+const effectsAfter = (outcome: Outcome, kind: Act['kind']): Effect[] =>
+  distinct(outcome, outcome.effects).filter(
+    (effect) => effect.beganAtMs > (commandOf(outcome, kind)?.doneAtMs ?? Number.POSITIVE_INFINITY) + effectiveMs && !wasCutOff(effect),
+  );
+
+/** Stored work does not run ahead of the replay, and then again within it. */
+const onceAfterCommand = (outcome: Outcome) =>
+  each([...Map.groupBy(effectsAfter(outcome, 'replay'), ({ id }) => id)], ([id, { length }]) => length > 1 && `${id} was handled ${length} times after the command`);
+
+/** A message without a stream may have been reopened before, and a waiting run may still start. */
+const stopsWhenCancelled = (outcome: Outcome) =>
+  each(
+    [...Map.groupBy(effectsAfter(outcome, 'cancelReplay').filter(({ id }) => commandOf(outcome, 'replay')?.passed.includes(id)), ({ stream }) => stream)],
+    ([stream, { length }]) => length > 1 && `stream ${stream} replayed ${length} messages after the cancellation`,
+  );
+
+const sendsOnce = ({ sent }: Outcome) =>
+  each([...Map.groupBy(new Set(sent), (text) => text.split(' ')[0])], ([id, { length }]) => length > 1 && `${id} sent ${length} different messages under one key`);
+
+function staysRemoved(outcome: Outcome) {
+  const { plan, discarded, runs, letters } = outcome;
+  const doneAtMs = commandOf(outcome, 'discard')?.doneAtMs;
+  if (doneAtMs === undefined) return together();
+  return each(
+    plan.items.filter((item) => discarded.has(item.id) || isErased(outcome, item)),
+    ({ id }) => {
+      const later = runs.filter((run) => run.id === id && run.beganAtMs > doneAtMs);
+      if (later.some((run) => !wasCutOff(run))) return `${id} ran after it was removed`;
+      return isCalm(plan) && letters.some((letter) => letter.id === id) && `${id} is a dead letter again`;
+    },
   );
 }
 
@@ -167,7 +215,6 @@ function restsWhileBlocked({ plan, runs, streamWritesAtMs }: Outcome) {
   });
 }
 
-/** A copy that Pub/Sub still holds is out of the command's reach. */
 function staysErased(outcome: Outcome) {
   const doneAtMs = commandOf(outcome, 'erase')?.doneAtMs ?? 0;
   const parked = outcome.plan.items.filter(
@@ -232,7 +279,13 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
   },
   {
     row: 'After `subscriptions.replay` each message from that time on runs once more, in order',
-    check: (outcome) => together(recovered('replay', outcome), runsAgain(outcome)),
+    check: (outcome) => together(recovered('replay', outcome), runsAgain(outcome), onceAfterCommand(outcome)),
+  },
+  { row: 'After `subscriptions replay --cancel` no stream replays further messages', check: stopsWhenCancelled },
+  { row: 'A replayed `send` under a used key is a duplicate', check: sendsOnce },
+  {
+    row: 'No seek or replay revives an erased or discarded message, and a new publish runs',
+    check: (outcome) => together(staysRemoved(outcome), recovered('erasure', outcome)),
   },
   { row: 'After `erase` a parked message does not run', check: staysErased },
   { row: '`consumer remove` changes nothing while the consumer is in use', check: refusesInUse },

@@ -1,3 +1,4 @@
+import type { DeadLetterRecord } from '../../../src/shared/failures/dead-letters/store.ts';
 import type { Toolkit } from '../../../src/connect/api.ts';
 import { removalPartsOf } from '../../../src/runtime/admin/erase.ts';
 import { type Cursor, cursorKeyOf } from '../../../src/shared/fifo/cursor.ts';
@@ -11,7 +12,7 @@ import { type Command, idOf } from './outcome.ts';
 import { type Act, subscriptionName as name } from './plan.ts';
 import { performRemoval, type Retired, startConsumer } from './retired-consumer.ts';
 import type { World } from './run.ts';
-import { type Connection, connectTo, type Give } from './workers.ts';
+import { type Connection, connectTo, type Give, publish } from './workers.ts';
 
 /** About how many calls the longer commands make. */
 const callsOf: Partial<Record<Act['kind'], number>> = {
@@ -124,6 +125,19 @@ async function perform(world: World, act: Act, retired: Retired | undefined): Pr
         subscriptions.replay(path, { from: startMs + act.fromMs }),
       );
       break;
+    case 'cancelReplay':
+      await repeat((_, { subscriptionCommands }) => subscriptionCommands.cancelReplay(path));
+      break;
+    case 'seek':
+      broker.seek(path);
+      break;
+    case 'discard':
+      await repeat(({ deadLetters }) => deadLetters.discard({ subscription: name }));
+      for (const { key, state } of world.all<DeadLetterRecord>('ptk-dead-letters')) if (state === 'closed') seen.discarded.add(key);
+      break;
+    case 'publish':
+      await Promise.all(world.plan.items.filter((item) => item.isByOperator).map((item) => publish(world, item)));
+      break;
     case 'erase':
       await repeat((_, runtime) => erase(runtime, act.target));
       break;
@@ -151,6 +165,8 @@ export async function operate(world: World): Promise<void> {
   const retired = plan.setup.aim === 'removal' ? startConsumer(world, false) : undefined;
   for (const act of plan.setup.acts) {
     await time.pause(act.atMs - sinceMs());
+    // A copy that first arrives after a discard may be a republish, and runs.
+    while (plan.setup.aim === 'erasure' && act.kind === 'erase' && world.broker.waiting() > 0) await time.pause(minute);
     world.resumeTrouble(Math.max(plan.troubledMs - sinceMs(), 2 * minute));
     await perform(world, act, retired);
   }

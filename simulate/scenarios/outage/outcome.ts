@@ -52,6 +52,8 @@ export type Seen = {
   readonly commands: Command[];
   /** The ids of the messages that a purge has removed. */
   readonly purged: Set<string>;
+  /** The ids of the messages whose dead letters were discarded. */
+  readonly discarded: Set<string>;
   /** When cursors or parked messages were written. */
   readonly streamWritesAtMs: number[];
   /** When streams were blocked, once a minute. */
@@ -67,6 +69,7 @@ export const nothingSeen = (): Seen => ({
   machines: [],
   commands: [],
   purged: new Set(),
+  discarded: new Set(),
   streamWritesAtMs: [],
   blockedAtMs: [],
   rejectedWakeUpsAtMs: [],
@@ -77,6 +80,8 @@ export type Outcome = Seen & {
   readonly plan: Plan;
   /** The topic's messages in its order, with copies. */
   readonly published: readonly { readonly id: string; readonly atMs: number }[];
+  /** What handlers have sent: the id of their message, and the number of their run. */
+  readonly sent: readonly string[];
   /** Stored by the toolkit, or removed by the dead-letter policy (reason `policy`). */
   readonly letters: readonly { readonly id: string; readonly reason: string }[];
   readonly left: Readonly<Record<string, number>>;

@@ -10,16 +10,24 @@ import { minute } from '../basic/plan.ts';
 
 export const subscriptionName = 'crm';
 
-/** A message. Its body and key are its id. */
+/** A message. Its body is its id, and so is its key by default. */
 export type Item = {
   readonly id: string;
   readonly atMs: number;
+  readonly key?: string;
   readonly stream?: string;
+  readonly delayMs?: number;
   readonly orderingKey?: string;
   /** Pub/Sub delivers it this much later than others. */
   readonly lateMs?: number;
+  /** The same once a replay has begun. */
+  readonly replayLateMs?: number;
   /** Its topic rejects it for good. */
   readonly isRejected?: true;
+  /** Its handler makes it a dead letter, until an operator has discarded that. */
+  readonly isDeclined?: true;
+  /** The operator publishes it, with the act `publish`. */
+  readonly isByOperator?: true;
 };
 
 /** The steps that remove a second consumer of the topic, and then use its name again. */
@@ -35,6 +43,7 @@ export type Act = { readonly atMs: number } & (
   | { readonly kind: 'pause' | 'resume' }
   | { readonly kind: 'purge' | 'skipLost' }
   | { readonly kind: 'replay'; readonly fromMs: number }
+  | { readonly kind: 'cancelReplay' | 'seek' | 'discard' | 'publish' }
   | { readonly kind: 'erase'; readonly target: EraseTarget }
   | RemovalAct
   /** From now on, whenever a stream is blocked. */
@@ -42,7 +51,7 @@ export type Act = { readonly atMs: number } & (
 );
 
 export type Setup = {
-  readonly aim: 'outage' | 'pause' | 'purge' | 'replay' | 'removal';
+  readonly aim: 'outage' | 'pause' | 'purge' | 'replay' | 'removal' | 'erasure';
   readonly delivery: 'pull' | 'push';
   readonly transaction: boolean;
   readonly concurrency: number | undefined;
@@ -52,7 +61,12 @@ export type Setup = {
   readonly maxDeliveryAttempts: number | undefined;
   readonly leaseMs: number;
   readonly storeTimeoutMs: number;
-  /** Until then every handler fails. */
+  /** Pub/Sub has retained the acked messages from this time on. */
+  readonly retainedFromMs: number;
+  /** Whether each run sends a message, under the same key but with other data. */
+  readonly sends: boolean;
+  /** Between these times every handler fails. */
+  readonly downFromMs: number;
   readonly downUntilMs: number;
   /** The chance that a command's process is killed. The operator then repeats the command. */
   readonly killedCommands: number;
@@ -62,9 +76,8 @@ export type Setup = {
 export type Plan = TroubledPlan & { readonly setup: Setup; readonly items: readonly Item[] };
 
 /** `busyAtMs`: when bursts of messages begin. `more`: further messages. */
-type Incident = Pick<Setup, 'aim' | 'acts'> & {
+type Incident = Pick<Setup, 'aim' | 'acts'> & Partial<Pick<Setup, 'downFromMs' | 'downUntilMs' | 'retainedFromMs'>> & {
   readonly busyAtMs: readonly number[];
-  readonly downUntilMs?: number;
   readonly more?: readonly Item[];
 };
 
@@ -121,12 +134,46 @@ function purge({ below, pick, isBelow }: Choices): Incident {
 function replay({ below, pick, isBelow }: Choices): Incident {
   const atMs = 3 * minute;
   const act: Act = { kind: 'replay', atMs, fromMs: pick(0, minute, 100_000) };
+  const acts: Act[] = [act, ...(isBelow(0.2) ? [{ kind: 'cancelReplay', atMs: atMs + below(30_000) } as const] : [])];
+  const isPaused = isBelow(0.4);
+  const resume: Act = { kind: 'resume', atMs: atMs + pick(1, 1, 20) * minute };
+  const delayed: Item[] = [
+    { id: 'e1', atMs: 5_000, stream: 'w', delayMs: 2 * minute },
+    { id: 'e2', atMs: pick(20_000, 150_000, 5 * minute), stream: 'w' },
+  ];
+  // Its replay takes longer than workers wait for a first message.
+  const trickle = [1, 2, 3].map((n) => ({ id: `f${n}`, atMs: 2 * minute, replayLateMs: n * 7 * minute }));
   return {
     aim: 'replay',
     busyAtMs: [below(50_000), minute + below(minute), atMs - 10_000 + below(40_000)],
-    acts: isBelow(0.75)
-      ? [act]
-      : [{ kind: 'pause', atMs: atMs - 20_000 }, act, { kind: 'resume', atMs: atMs + minute }],
+    acts: isPaused ? [{ kind: 'pause', atMs: atMs - 20_000 }, ...acts, resume] : acts,
+    // The failures leave stored retries and parked messages.
+    ...(isPaused && isBelow(0.6) && { downFromMs: 90_000, downUntilMs: atMs }),
+    ...(isBelow(0.25) && { retainedFromMs: pick(90_000, atMs) }),
+    more: pick([], [], delayed, trickle),
+  };
+}
+
+/** Pub/Sub redelivers what an operator has discarded and erased, and the names are used again. */
+function erasure({ below, pick }: Choices): Incident {
+  const atMs = 8 * minute;
+  const target = pick<EraseTarget>({ stream: 's' }, { key: 'a1' }, { key: 'g1' });
+  return {
+    aim: 'erasure',
+    busyAtMs: [below(minute), minute + below(minute)],
+    acts: [
+      { kind: 'erase', atMs, target },
+      { kind: 'discard', atMs },
+      { kind: 'publish', atMs },
+      pick<Act>({ kind: 'seek', atMs: atMs + below(minute) }, { kind: 'replay', atMs, fromMs: 0 }),
+    ],
+    more: [
+      { id: 'g1', atMs: below(minute), isDeclined: true },
+      { id: 'g2', atMs: below(minute), isDeclined: true },
+      { id: 'g3', atMs: minute, stream: 't', isDeclined: true },
+      { id: 'h1', atMs, key: 'g1', isByOperator: true },
+      { id: 'h2', atMs, stream: 's', isByOperator: true },
+    ],
   };
 }
 
@@ -179,9 +226,12 @@ function itemsOf(choices: Choices, { aim, acts: [first], busyAtMs }: Incident): 
 
 export function planOf(seed: number): Plan {
   const { some, pick, isBelow, below } = choicesOf(seed, 'setup');
-  const drawn = pick(outage, pause, purge, replay);
+  const drawn = pick(outage, pause, purge, replay, replay, erasure);
   const incident = (seed % 8 === 2 ? removal : drawn)(choicesOf(seed, 'incident'));
-  const { aim, acts, downUntilMs = 0 } = incident;
+  const { aim, acts, downFromMs = 0, downUntilMs = 0, retainedFromMs = 0 } = incident;
+  const delivery = pick('pull', 'push');
+  // This scenario's queue calls only receivers, and no release service.
+  const more = incident.more?.filter(({ delayMs }) => !delayMs || delivery === 'pull') ?? [];
   const places = some(2, 3, (place) => place);
   const troubles = troublesOf(choicesOf(seed, 'troubles'), places, troubledMs);
   // Half of the disasters strike within seconds of a command.
@@ -193,12 +243,15 @@ export function planOf(seed: number): Plan {
   const leaseMs = pick(10_000, 60_000);
   return {
     ...troubled,
-    items: [...itemsOf(choicesOf(seed, 'items'), incident), ...(incident.more ?? [])],
+    items: [...itemsOf(choicesOf(seed, 'items'), incident), ...more],
     setup: {
       aim,
       acts,
       downUntilMs,
-      delivery: pick('pull', 'push'),
+      downFromMs,
+      retainedFromMs,
+      sends: aim === 'replay' && isBelow(0.5),
+      delivery,
       transaction: isBelow(0.5),
       concurrency: pick(undefined, undefined, 1),
       onPoison: acts.some(({ kind }) => kind === 'unblock') ? 'block' : 'retry',

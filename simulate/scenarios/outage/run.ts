@@ -1,19 +1,19 @@
+import type { DirectivesRecord } from '../../../src/shared/fifo/directives/decide.ts';
 import { basename } from 'node:path';
 import type { DeadLetterRecord } from '../../../src/shared/failures/dead-letters/store.ts';
 import { watchEffects } from '../../checks/exactly-once.ts';
 import { createStage, type Stage } from '../../engine/environment.ts';
 import { isCalm } from '../../engine/fault-plan.ts';
 import { type Strike, strikesOn } from '../../engine/process-faults.ts';
-import { untilDone } from '../../engine/retry-until-done.ts';
 import { createQueue, type Queue, type Releaser } from '../../fakes/cloud-tasks.ts';
 import { type Broker, createBroker } from '../../fakes/pubsub.ts';
 import { minute, startMs } from '../basic/plan.ts';
 import { endpointOf, post } from '../serverless/callers.ts';
 import { subscriptionPath, topicPath } from '../teams/names.ts';
 import { blockedIn, operate } from './operator.ts';
-import { type Command, effectsOf, idOf, nothingSeen, type Outcome, type Seen } from './outcome.ts';
+import { type Command, commandOf, effectsOf, idOf, nothingSeen, type Outcome, type Seen } from './outcome.ts';
 import { type Item, type Plan, subscriptionName } from './plan.ts';
-import { startWorker, type Worker } from './workers.ts';
+import { openIn, publish, startWorker, type Worker } from './workers.ts';
 
 export type World = Stage & {
   readonly plan: Plan;
@@ -27,11 +27,9 @@ export type World = Stage & {
 };
 
 /** Work that is unfinished this long after the last planned event is stuck. */
-const longestMinutes = 45;
+const longestMinutes = 60;
 /** Long enough for a lease to expire and a late call to arrive. */
 const quietMinutes = 2;
-
-const openIn = ({ workers }: World) => workers.filter((worker) => worker.isOpen());
 
 const wakeUpsTo = ({ seen, sinceMs, tell }: World, { machine, request }: Worker): Releaser => ({
   machine,
@@ -69,28 +67,17 @@ function createWorld(plan: Plan, isTold: boolean): World {
     hidesAttempts: maxDeliveryAttempts === undefined,
     isOrdered: plan.items.some(({ orderingKey }) => orderingKey),
     retainsAcked: true,
-    lateMsOf: ({ data }) => world.items.get(Buffer.from(data).toString())?.lateMs ?? 0,
+    retainedFromMs: startMs + plan.setup.retainedFromMs,
+    lateMsOf({ data }) {
+      const { lateMs = 0, replayLateMs = lateMs } = world.items.get(Buffer.from(data).toString()) ?? {};
+      return commandOf(world.seen, 'replay') ? replayLateMs : lateMs;
+    },
   });
   watchEffects(world, world.seen);
   for (const collection of ['ptk-cursors', 'ptk-parked'])
     world.documents.onCommit(collection, () => world.seen.streamWritesAtMs.push(sinceMs()));
   for (const place of plan.skewsMs.keys()) workers.push(startWorker(world, place));
   return world;
-}
-
-async function publish(world: World, { id, stream, orderingKey, isRejected }: Item): Promise<void> {
-  await untilDone(
-    world,
-    `publisher of ${id}`,
-    () => openIn(world),
-    async ({ toolkit, machine }) => {
-      world.tell(() => `${machine.name}: publishes ${id} ${stream ?? orderingKey ?? ''}`);
-      await toolkit.publish('orders', { key: id, text: id, stream, orderingKey }).catch((error) => {
-        if (!isRejected || !['MALFORMED_MESSAGE', 'REFUSED'].includes(error.code)) throw error;
-      });
-    },
-  );
-  world.seen.accepted.set(id, world.sinceMs());
 }
 
 /**
@@ -103,7 +90,7 @@ function tickIfNeeded(world: World): void {
   const left = leftIn(world);
   const isHandled = plan.items.every((item) => effectsOf(seen, item).length > 0);
   const mayNotHaveWoken = ({ kind, failures }: Command) =>
-    (kind === 'unblock' || kind === 'erase') && (failures > 0 || !isCalm(plan));
+    ['unblock', 'erase', 'replay'].includes(kind) && (failures > 0 || !isCalm(plan));
   const isNeeded =
     left['messages in the outbox'] > 0 ||
     seen.commands.some(mayNotHaveWoken) ||
@@ -121,6 +108,7 @@ const leftIn = (world: World) => ({
   'parked messages': world.all('ptk-parked').length,
   'stored retries': world.all('ptk-retries').length,
   'blocked streams': blockedIn(world),
+  'running replays': world.all<DirectivesRecord>('ptk-relays').filter(({ subscriptions }) => subscriptions?.some(({ replay }) => replay)).length,
 });
 
 /** An incident hits one subscription, and an operator recovers from it while faults continue. */
@@ -128,7 +116,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   const world = createWorld(plan, isTold);
   const { time, seen, broker, sinceMs, story, misfortunes } = world;
   for (const one of plan.disasters) time.at(startMs + one.atMs, () => world.strike(one));
-  for (const item of plan.items) time.at(startMs + item.atMs, () => void publish(world, item));
+  for (const item of plan.items) if (!item.isByOperator) time.at(startMs + item.atMs, () => void publish(world, item));
   let isOperating = true;
   void operate(world).then(() => (isOperating = false));
   const plannedMs = Math.max(
@@ -152,10 +140,12 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     published: broker.log
       .filter(({ topic }) => basename(topic) === 'orders')
       .map((one) => ({ id: idOf(one), atMs: one.publishTimeMs - startMs })),
+    sent: broker.log.filter(({ topic }) => basename(topic) === 'payments').map(idOf),
     letters: [
       ...broker.forwarded.map((one) => ({ id: idOf(one), reason: 'policy' })),
       ...world
         .all<DeadLetterRecord>('ptk-dead-letters')
+        .filter(({ state }) => state !== 'closed')
         .map(({ key, reason }) => ({ id: key, reason })),
     ],
   };

@@ -23,6 +23,11 @@ export const situations: Readonly<Record<string, (outcome: Outcome) => number>> 
   'a removed consumer had dead letters': removedFrom('ptk-dead-letters/'),
   'a pause is killed and repeated': killsOf('pause'),
   'a replay is killed and repeated': killsOf('replay'),
+  'a replay is cancelled': (outcome) => commandOf(outcome, 'cancelReplay')?.tries ?? 0,
+  'a replay meets stored work after a pause': ({ plan }) => Number(plan.setup.downFromMs > 0),
+  'the history of a replay is missing': ({ plan }) => Number(plan.setup.retainedFromMs > 0),
+  'handlers send messages in a replay': ({ sent }) => sent.length,
+  'Pub/Sub redelivers a discarded message': ({ discarded }) => discarded.size,
   'pushes continue under a dead-letter policy during a pause': ({ plan: { setup } }) =>
     Number(setup.delivery === 'push' && setup.maxDeliveryAttempts !== undefined),
   'a stream continues past a purged message': ({ plan, purged, effects }) =>

@@ -1,3 +1,4 @@
+import type { SentMessage } from '../../../src/runtime/publish/send.ts';
 import type { Transaction } from '@google-cloud/firestore';
 import type { Toolkit } from '../../../src/connect/api.ts';
 import type { Delivered } from '../../../src/runtime/context/message.ts';
@@ -15,7 +16,8 @@ import { type Host, hostOf } from '../../toolkit/ports.ts';
 import { gapTimeoutMs, maxExtensionMs, queue as queueName } from '../../toolkit/settings.ts';
 import { post } from '../serverless/callers.ts';
 import { subscriptionPath } from '../teams/names.ts';
-import { subscriptionName } from './plan.ts';
+import { untilDone } from '../../engine/retry-until-done.ts';
+import { type Item, subscriptionName } from './plan.ts';
 import type { World } from './run.ts';
 
 export type Worker = Placed & {
@@ -50,14 +52,14 @@ export type Connection = ReturnType<typeof connectTo>;
 /** What an operator's process does. */
 export type Give = (toolkit: Toolkit, runtime: Connection['runtime']) => Promise<unknown>;
 
-type Given = { readonly signal: AbortSignal; readonly transaction?: Transaction };
+type Given = { readonly signal: AbortSignal; readonly transaction?: Transaction; send?(message: SentMessage): Promise<unknown> };
 
 /** It takes time, fails while its downstream service is down, and its process may be stopped. */
 function handlerOf(world: World, { machine, firestore }: Host, place: number) {
   const { plan, seen, sinceMs, isTroubled, tell } = world;
   const dice = world.diceOf(`handler in ${machine.name}`);
   const mayStop = handlerStops(world, { machine, place }, dice);
-  return async (message: Delivered, { signal, transaction }: Given) => {
+  return async (message: Delivered, { signal, transaction, send }: Given) => {
     const run = {
       id: message.text(),
       subscriber: { name: subscriptionName, transaction: plan.setup.transaction },
@@ -72,16 +74,20 @@ function handlerOf(world: World, { machine, firestore }: Host, place: number) {
     say('begins');
     const isSlow = isTroubled() && dice.strikes('slow handler', plan.handler.slow);
     await pause(machine.system.clock, dice.below(isSlow ? 10_000 : 1_500));
-    if (sinceMs() < plan.setup.downUntilMs) {
+    if (world.items.get(run.id)?.isDeclined && !seen.discarded.has(run.id)) return machine.library.deadLetter('refused', 'declined');
+    if (sinceMs() >= plan.setup.downFromMs && sinceMs() < plan.setup.downUntilMs) {
       say('fails on');
       throw new Error('the downstream service is down');
     }
     await mayStop('before its effect');
     signal.throwIfAborted();
+    const payment = { topic: 'payments', key: `${run.id} paid`, stream: `of ${run.id}` };
+    if (plan.setup.sends) await send?.({ ...payment, text: `${run.id} ${index}` });
     say('has handled');
     if (transaction) transaction.set(firestore.doc(`${effectsCollection}/${index}`), { index });
     else seen.effects.push({ ...run, atMs: sinceMs() });
     await mayStop('after its effect');
+    return undefined;
   };
 }
 
@@ -143,3 +149,21 @@ export function startWorker(world: World, place: number): Worker {
     },
   };
 }
+
+export const openIn = ({ workers }: World) => workers.filter((worker) => worker.isOpen());
+
+export async function publish(world: World, { id, key = id, stream, orderingKey, delayMs, isRejected }: Item): Promise<void> {
+  await untilDone(
+    world,
+    `publisher of ${id}`,
+    () => openIn(world),
+    async ({ toolkit, machine }) => {
+      world.tell(() => `${machine.name}: publishes ${id} ${stream ?? orderingKey ?? ''}`);
+      await toolkit.publish('orders', { key, text: id, stream, orderingKey, delayMs }).catch((error) => {
+        if (!isRejected || !['MALFORMED_MESSAGE', 'REFUSED'].includes(error.code)) throw error;
+      });
+    },
+  );
+  world.seen.accepted.set(id, world.sinceMs());
+}
+

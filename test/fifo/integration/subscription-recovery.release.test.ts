@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { runCli } from '../../../src/cli/program.ts';
 import type { Toolkit } from '../../../src/connect/api.ts';
 import { manualTime } from '../../../src/entry/emulator.ts';
+import { silentLog } from '../../../src/testing/doubles.ts';
 import { served } from '../../support/clients/pushes.ts';
 import { onPostgres } from '../../support/databases/database-under-test.ts';
 import { splitBetweenDatabases } from '../../support/databases/split-variants.ts';
@@ -85,8 +86,9 @@ describe('skipLost', () => {
 });
 
 describe('replay', () => {
-  async function retaining(settings: object = { retainAckedMessages: true }) {
-    const ptk = await connectedAnew();
+  async function retaining(settings: object = { retainAckedMessages: true }, warnings: string[] = []) {
+    const log = { ...silentLog, warn: (_: object, text: string) => void warnings.push(text) };
+    const ptk = await connectedAnew({ log });
     await ptk.pubsub.createTopic('orders');
     await ptk.pubsub.createSubscription('orders', 'crm', settings);
     return ptk;
@@ -198,6 +200,51 @@ describe('replay', () => {
       await ptk.settled();
       expect(got).toEqual(['s1', 's1']);
     });
+
+  test('drops a changed send under a used key, and publishes a send under a new key', async () => {
+    const warnings: string[] = [];
+    const ptk = await retaining(undefined, warnings);
+    const { got, handle } = recorder();
+    await ptk.subscribe('shipping', handle, { topic: 'payments' });
+    let text = 'wrong';
+    await ptk.subscribe(
+      'crm',
+      async ({ key }, { send }) => {
+        for (const named of [{}, { key: `${key}/a` }, { stream: key }, { stream: key, key: `${key}/b` }])
+          await send({ topic: 'payments', text, ...named });
+        if (text === 'right') await send({ topic: 'payments', key: `${key}/fix`, text: 'fix' });
+      },
+      { transaction: true },
+    );
+    const from = now();
+    await pass(ptk, 1_000);
+    await ptk.publish('orders', [...inStream('s', 's1'), { key: 'plain', text: 'plain' }]);
+    await pass(ptk, minute);
+    expect(got.splice(0)).toHaveLength(8);
+    text = 'right';
+    await ptk.subscriptions.replay('crm', { from });
+    await pass(ptk, minute);
+    expect([got, await ptk.deadLetters.count()]).toEqual([['fix', 'fix'], 0]);
+    expect(warnings).toContainEqual(expect.stringContaining('give it a new key'));
+  });
+
+  test('ends with a warning if Pub/Sub has retained nothing, and its streams continue', async () => {
+    const warnings: string[] = [];
+    const ptk = await retaining({}, warnings);
+    const { got, handle } = recorder();
+    await ptk.subscribe('crm', handle);
+    const from = now();
+    await pass(ptk, 1_000);
+    await ptk.publish('orders', inStream('s', 's1', 's2'));
+    await pass(ptk, minute);
+    await ptk.pubsub.subscription('crm').setMetadata({ retainAckedMessages: true });
+    await ptk.subscriptions.replay('crm', { from });
+    await pass(ptk, minute);
+    await ptk.publish('orders', inStream('s', 's3'));
+    await pass(ptk, 20 * minute, 10);
+    expect(got).toEqual(['s1', 's2', 's3']);
+    expect(warnings).toContainEqual(expect.stringContaining('replay ended without a message'));
+  });
 
   test('keeps a backlog that is older than the replay', async () => {
     const ptk = await retaining();

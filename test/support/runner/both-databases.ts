@@ -65,6 +65,7 @@ export const storeDependent: readonly string[] = [
   'test/operations/e2e/consumer-remove.release.test.ts',
   'test/operations/e2e/copies.release.test.ts',
   'test/operations/e2e/erase.release.test.ts',
+  'test/operations/e2e/removed-messages.release.test.ts',
   'test/operations/e2e/other-databases.release.test.ts',
 ];
 

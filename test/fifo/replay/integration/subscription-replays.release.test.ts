@@ -1,4 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { runCli } from '../../../../src/cli/program.ts';
 import { connect } from '../../../../src/connect/connect.ts';
 import { startEmulator } from '../../../../src/entry/emulator.ts';
 import { silentLog } from '../../../../src/testing/doubles.ts';
@@ -38,7 +39,7 @@ async function withHeldSeeks({ production } = { production: true }) {
         }),
       );
     });
-  return { emulator, ptk, log, requestReplay };
+  return { emulator, ptk, log, hold, requestReplay };
 }
 
 const unchecked = expect.stringContaining('another replay may have replaced this replay');
@@ -69,4 +70,23 @@ test('on an embedded emulator, a replay also gives pull workers time to learn of
   expect(backlog()).toBe(0);
   await finish();
   expect(backlog()).toBe(1);
+});
+
+test.each(['Ctrl-C', '--cancel'])('%s withdraws a replay before its seek', async (how) => {
+  const { emulator, ptk, hold } = await withHeldSeeks();
+  await (await ptk.subscribe('crm', () => {})).close();
+  await ptk.pubsub.topic('orders').publishMessage({ json: {} });
+  await ptk.pubsub.subscription('crm').seek(new Date(Date.now() + 60_000));
+  const lines: string[] = [];
+  const environment = { ...emulator.env, GOOGLE_CLOUD_PROJECT: 'shop' };
+  const replay = (...flags: string[]) =>
+    runCli(['subscriptions', 'replay', 'crm', ...flags], environment, (line) => void lines.push(line));
+  const waiting = new Promise<() => void>((resolve) => hold.mockImplementationOnce(resolve));
+  const exit = replay('--from', new Date(Date.now() - 60_000).toISOString());
+  const endWait = await waiting;
+  if (how === 'Ctrl-C') process.listeners('SIGINT').at(-1)?.('SIGINT');
+  else await replay('--cancel').then(endWait);
+  expect([await exit, lines.at(-1)]).toEqual([2, expect.stringContaining('was cancelled')]);
+  expect(emulator.pubsub.backlog('projects/shop/subscriptions/crm')).toBe(0);
+  expect([await replay('--cancel'), lines.at(-1)]).toEqual([0, 'no replay of crm is running']);
 });

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { createRemovalFilter } from '../../../../src/runtime/consume/removed-messages.ts';
 import { createDelivery } from '../../../../src/runtime/consume/delivery.ts';
 import { ack, nack } from '../../../../src/shared/core/delivery.ts';
 import { basicRetryPlan } from '../../../../src/shared/execution/retry-plan.ts';

@@ -1,0 +1,112 @@
+import { expect, test } from 'vitest';
+import { deadLetter, retry } from '../../../src/entry/index.ts';
+import { minute } from '../../support/setups/incident-setup.ts';
+import { control, day, marked, openErasing, secret } from '../support/erase-setup.ts';
+import { placesWith } from '../support/raw-database.ts';
+
+/** The handler declines or postpones a message if its key says so, until `recover`. */
+async function openRetaining(settings: object = {}) {
+  const stage = await openErasing(10 * minute);
+  const [ptk, operator] = [await stage.start(), await stage.start()];
+  await ptk.pubsub.createTopic('orders');
+  await ptk.pubsub.createSubscription('orders', 'crm', { retainAckedMessages: true, ...settings });
+  const ran: string[] = [];
+  let hasBug = true;
+  const worker = await ptk.subscribe('crm', (message) => {
+    if (hasBug && message.key.startsWith('declined')) return deadLetter('declined');
+    if (hasBug && message.key.startsWith('waits')) return retry({ delayMs: day });
+    return void ran.push(`${message.key} ${message.text()}`);
+  });
+  const from = new Date(stage.time.nowMs());
+  await stage.advance(minute);
+  const settling = (work: Promise<unknown>) => work.then(() => ptk.settled());
+  return {
+    ...stage,
+    ptk,
+    operator,
+    worker,
+    ran,
+    recover() {
+      hasBug = false;
+      ran.length = 0;
+    },
+    async publish(...messages: object[]) {
+      for (const message of messages) await settling(ptk.publish('orders', message as never));
+    },
+    seek: () => settling(ptk.pubsub.subscription('crm').seek(from)),
+    async replay() {
+      await stage.beforeFix();
+      await settling(ptk.subscriptions.replay('crm', { from }));
+    },
+  };
+}
+
+test('discarded messages and their copies stay discarded, and the originals of conflicts are replayed', async () => {
+  const { ptk, operator, publish, advance, recover, seek, replay, ran } = await openRetaining();
+  await publish({ key: 'declined', text: 'a' }, { key: 'reused', text: 'first' });
+  await advance(1_000);
+  await publish(
+    { key: 'declined', text: 'a' },
+    { key: 'reused', text: 'second' },
+    { key: 'declined-in-stream', stream: 's', text: 'a' },
+    { key: 'reused', stream: 's', text: 'third' },
+    { key: 'next', stream: 's', text: 'a' },
+  );
+  expect(await operator.deadLetters.discard({ subscription: 'crm' })).toBe(4);
+  recover();
+  await seek();
+  expect([ran, await ptk.deadLetters.count()]).toEqual([[], 0]);
+  await replay();
+  expect([ran.sort(), await ptk.deadLetters.count()]).toEqual([['next a', 'reused first'], 0]);
+});
+
+test('a message that is published again runs, before or directly after the discard', async () => {
+  const { ptk, worker, publish, advance, recover, ran } = await openRetaining();
+  await publish({ key: 'declined-1', text: 'a' });
+  await advance(1_000);
+  await publish({ key: 'declined-2', text: 'a' });
+  worker.pause();
+  recover();
+  await publish({ key: 'declined-1', text: 'a' });
+  await ptk.deadLetters.discard({ key: 'declined-2' });
+  await publish({ key: 'declined-2', text: 'a' });
+  await advance(minute);
+  await ptk.deadLetters.discard({ key: 'declined-1' });
+  worker.resume();
+  await advance(minute);
+  await ptk.settled();
+  expect(ran.sort()).toEqual(['declined-1 a', 'declined-2 a']);
+});
+
+test.each(['stream', 'orderingKey'])(
+  'no seek or replay revives an erased %s, and its new messages run',
+  async (field) => {
+    const { ptk, publish, erase, recover, seek, replay, ran } = await openRetaining({
+      enableMessageOrdering: field === 'orderingKey',
+    });
+    await publish(
+      ...['done', 'declined', 'waits', 'queued'].map((key) => marked(secret, { key, [field]: 'c7' })),
+      marked(control, { key: 'other', [field]: 'c7@example.com' }),
+    );
+    await ptk.publish('orders', marked(secret, { key: 'later', delayMs: day, [field]: 'c7' }));
+    await erase('--stream', 'c7', '--yes');
+    recover();
+    await publish({ key: 'new', text: 'a', [field]: 'c7' });
+    await seek();
+    expect(ran.splice(0)).toEqual(['new a']);
+    await replay();
+    expect(ran.sort()).toEqual(['new a', `other ${control}`]);
+    expect(await placesWith(ptk, secret)).toEqual([]);
+  },
+);
+
+test('erase tells the messages of its last moment from those that follow it', async () => {
+  const { publish, catchUp, cli, recover, seek, ran } = await openRetaining();
+  await catchUp();
+  await publish({ key: 'declined', text: 'old' });
+  expect((await cli('erase', '--key', 'declined', '--yes')).code).toBe(0);
+  recover();
+  await seek();
+  await publish({ key: 'declined', text: 'new' });
+  expect(ran).toEqual(['declined new']);
+});
