@@ -110,11 +110,11 @@ export function createReplayCommands(context: RuntimeContext, steps: Subscriptio
       const [found, nowMs] = await Promise.all([find(given), storeNowMs()]);
       const { name, consumers, warnings } = found;
       steps.checkPast('from', fromMs, nowMs);
-      if (consumers.length === 0) await refuseEmptyDatabase(context);
       const subscription = await found.pubsubName();
       const facts = factsOf(await resources.settings(subscription));
       const refusal = replayRefusalOf(facts, fromMs, clock.nowMs());
       if (refusal !== undefined) throw invalid(`${name} cannot be replayed: ${refusal}`);
+      if (consumers.length === 0) await refuseEmptyDatabase(context);
       if (dryRun) return { subscription: name, isChanged: false, warnings };
 
       const seekToMs = await seekTimeOf(subscription, fromMs);

@@ -12,11 +12,13 @@ const time = manualTime();
 const { connectedAnew } = connections({ time });
 const [secret, day] = ['SECRET-MARKER-1', 86_400_000];
 
-/** The same ports in a process that dies right after its first write. */
+/** The same ports in a process that dies right after its first write to a message. */
 function dying<Ports extends object>(ports: Ports, state = { isDead: false }): Ports {
   return new Proxy({} as Ports, {
     get(_, name) {
       const member: unknown = Reflect.get(ports, name);
+      // Every run writes its marks again.
+      if (name === 'relayLeases') return member;
       if (typeof member !== 'function')
         return Object(member) === member ? dying(Object(member), state) : member;
       return (...args: unknown[]) => {

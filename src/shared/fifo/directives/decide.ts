@@ -62,6 +62,12 @@ export function directivesIn(record: DirectivesRecord | undefined): ReadonlyMap<
   return new Map(listed.map(({ name, ...directive }) => [name, directive]));
 }
 
+const sortedJsonOf = (directive: Directive): string =>
+  JSON.stringify(Object.entries(directive).sort(([a], [b]) => (a < b ? -1 : 1)));
+
+export const isSameDirective = (one: Directive, other: Directive): boolean =>
+  sortedJsonOf(one) === sortedJsonOf(other);
+
 /** A repeated pause keeps its start. */
 export const paused = (directive: Directive, nowMs: number): Directive => ({
   pausedMs: nowMs,

@@ -1,4 +1,3 @@
-import { isDeepStrictEqual } from 'node:util';
 import {
   refuseUnreadable,
   type StoreParts,
@@ -11,6 +10,7 @@ import {
   type DirectivesRecord,
   directivesIn,
   directivesKey,
+  isSameDirective,
   noDirective,
 } from './decide.ts';
 
@@ -32,7 +32,7 @@ export async function changeDirective(
     const all = new Map(directivesIn(current?.record));
     const before = all.get(name) ?? noDirective;
     const after = change(before, Math.floor(current?.nowMs ?? parts.system.clock.nowMs()));
-    if (isDeepStrictEqual(before, after)) return undefined;
+    if (isSameDirective(before, after)) return undefined;
     if (Object.keys(after).length > 0) all.set(name, after);
     else all.delete(name);
     const record: DirectivesRecord = {

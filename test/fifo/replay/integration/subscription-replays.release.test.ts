@@ -26,6 +26,7 @@ async function withHeldSeeks({ production } = { production: true }) {
   });
   await ptk.pubsub.createTopic('orders');
   await ptk.pubsub.createSubscription('orders', 'crm', { retainAckedMessages: true });
+  await (await ptk.subscribe('crm', () => {})).close();
 
   /** Resolves once the replay is stored, to a function that lets the replay finish. */
   const requestReplay = (agoMs: number) =>
@@ -74,19 +75,22 @@ test('on an embedded emulator, a replay also gives pull workers time to learn of
 
 test.each(['Ctrl-C', '--cancel'])('%s withdraws a replay before its seek', async (how) => {
   const { emulator, ptk, hold } = await withHeldSeeks();
-  await (await ptk.subscribe('crm', () => {})).close();
   await ptk.pubsub.topic('orders').publishMessage({ json: {} });
   await ptk.pubsub.subscription('crm').seek(new Date(Date.now() + 60_000));
   const lines: string[] = [];
   const environment = { ...emulator.env, GOOGLE_CLOUD_PROJECT: 'shop' };
   const replay = (...flags: string[]) =>
-    runCli(['subscriptions', 'replay', 'crm', ...flags], environment, (line) => void lines.push(line));
+    runCli(
+      ['subscriptions', 'replay', 'crm', ...flags],
+      environment,
+      (line) => void lines.push(line),
+    );
   const waiting = new Promise<() => void>((resolve) => hold.mockImplementationOnce(resolve));
   const exit = replay('--from', new Date(Date.now() - 60_000).toISOString());
   const endWait = await waiting;
   if (how === 'Ctrl-C') process.listeners('SIGINT').at(-1)?.('SIGINT');
   else await replay('--cancel').then(endWait);
-  expect([await exit, lines.at(-1)]).toEqual([2, expect.stringContaining('was cancelled')]);
+  await expect(exit).rejects.toThrow('was cancelled');
   expect(emulator.pubsub.backlog('projects/shop/subscriptions/crm')).toBe(0);
   expect([await replay('--cancel'), lines.at(-1)]).toEqual([0, 'no replay of crm is running']);
 });
