@@ -143,6 +143,7 @@ const rows: readonly Row[] = [
     again: /holds no body/,
     effect: ['erase --key dead', /holds no body/],
     asks: /dead letters: 1/,
+    storesAhead: true,
   },
   {
     line: 'consumer remove <billing> --force',
@@ -449,7 +450,7 @@ describe.concurrent('a command survives mistakes, an interruption and a second r
     const onEmpty = await expectOutput(
       'wrong database',
       row.empty,
-      storesAhead,
+      storesAhead && row.empty !== refused,
       script,
       unused('empty'),
     );
