@@ -108,7 +108,10 @@ const cancelReplay =
   async (commands) => {
     const dryRun = flags['dry-run'];
     const change = await commands.cancelReplay(name, { dryRun });
-    if (!change.wasRunning) return [change, `no replay of ${name} is running`];
+    const rest = change.isChanged
+      ? '; any messages of the last replay that are still blocked or retrying are duplicates again'
+      : '';
+    if (!change.wasRunning) return [change, `no replay of ${name} is running${rest}`];
     return [
       change,
       `the replay of ${name} ${dryRun ? 'would be' : 'is'} cancelled: within ten seconds its remaining messages are duplicates again, and its streams continue where they were`,

@@ -79,7 +79,7 @@ export function createReplayCommands(context: RuntimeContext, steps: Subscriptio
     );
     if (isChanged) log.info({ subscription: name }, 'replay cancelled by an operator');
     // An interrupted call may have stored the cancellation, and left the streams waiting.
-    if (isChanged || directives.of(name).endedReplay?.result === 'cancelled') {
+    if (isChanged || directives.of(name).cancelledReplayMs) {
       await steps.sweepWaiting(consumers, nowMs, longestPostponementMs);
       await wake(name, consumers);
     }
@@ -115,6 +115,11 @@ export function createReplayCommands(context: RuntimeContext, steps: Subscriptio
       const refusal = replayRefusalOf(facts, fromMs, clock.nowMs());
       if (refusal !== undefined) throw invalid(`${name} cannot be replayed: ${refusal}`);
       if (consumers.length === 0) await refuseEmptyDatabase(context);
+      await directives.read();
+      if (directives.of(name).replay?.hasMessages)
+        warnings.push(
+          `this replay replaces a replay of ${name} that has not ended yet, and a cancellation stops both`,
+        );
       if (dryRun) return { subscription: name, isChanged: false, warnings };
 
       const seekToMs = await seekTimeOf(subscription, fromMs);
@@ -168,7 +173,7 @@ export function createReplayCommands(context: RuntimeContext, steps: Subscriptio
         subscription: found.name,
         isChanged,
         warnings: found.warnings,
-        wasRunning: isChanged || isRunning,
+        wasRunning: isRunning,
       };
     },
   };

@@ -48,6 +48,7 @@ export function createControls(
   const { rate, calls } = admission;
   const subscription = shortName(name);
   const batches = new Set<Batches>();
+  const onDirectives = new Set<() => void>();
   const onPause = new Set<(none: undefined) => void>();
   let isPaused = false;
   let isClosing = false;
@@ -88,6 +89,8 @@ export function createControls(
     /** What operators have ordered, as far as this process knows. */
     directive,
     directiveName,
+    /** Each is called after a change of the directives, until `close`. */
+    onDirectives,
     /** The time since the start, or since the end of the latest pause. */
     unpausedMs: () => system.clock.nowMs() - unpausedAtMs,
     isPausedForAll,
@@ -96,7 +99,9 @@ export function createControls(
      * @param isWatching by a listener, instead of the reads of requests
      */
     follow(isWatching: boolean): void {
-      stopFollowing = directives.onChange(() => scope.runInAsyncScope(applyPause), isWatching);
+      stopFollowing = directives.onChange(() => {
+        for (const apply of [applyPause, ...onDirectives]) scope.runInAsyncScope(apply);
+      }, isWatching);
       applyPause();
     },
     isClosing: () => isClosing,

@@ -20,6 +20,8 @@ import { waitUntilDue } from './early-messages.ts';
 import type { createRemovalFilter } from './removed-messages.ts';
 import type { Expiry } from './retention.ts';
 import type { createRetries } from './retries.ts';
+import type { QueuePosition } from '../../shared/failures/retries/record.ts';
+import { replayedPositionOf } from '../../shared/failures/retries/decide.ts';
 
 type DeliveryParts = Pick<Expiry, 'isExpiring' | 'mayExpire'> & {
   readonly plan: RetryPlan;
@@ -27,7 +29,7 @@ type DeliveryParts = Pick<Expiry, 'isExpiring' | 'mayExpire'> & {
   readonly removals: ReturnType<typeof createRemovalFilter>;
   readonly retries: Pick<ReturnType<typeof createRetries>, 'queueOf' | 'store'>;
   /** Lets a replayed message without a stream run again. Absent without deduplication. */
-  readonly reopenKey?: ((message: Message, replay: Replay) => Promise<void>) | undefined;
+  readonly reopenKey?: ((message: Message, replay: Replay) => Promise<boolean>) | undefined;
   readonly directive: () => Directive;
   readonly mustAvoidNack: (message: Message) => boolean;
   readonly deadLetters: DeadLetterRoute;
@@ -101,6 +103,16 @@ export function createDelivery(
     return verdict;
   };
 
+  /** In a replay, a message that runs again goes before the stored messages of its ordering key. */
+  const placeIn = async (queue: QueuePosition, message: Message): Promise<QueuePosition> => {
+    const { replay } = directive();
+    if (!replay) return queue;
+    const front = (await parts.reopenKey?.(message, replay)) && {
+      position: replayedPositionOf(message, replay),
+    };
+    return { ...queue, inReplay: { replayMs: replay.atMs, ...front } };
+  };
+
   const fromBroker: VerdictHandler = async (message, context: DeliveryContext) => {
     void directives.check();
     const isInStream = parts.isInStream(message);
@@ -133,7 +145,12 @@ export function createDelivery(
       });
       verdict = await finish(action, {
         store: async () =>
-          retries.store(await removals.storable(message), action, queue, context.heldMs?.()),
+          retries.store(
+            await removals.storable(message),
+            action,
+            queue && (await placeIn(queue, message)),
+            context.heldMs?.(),
+          ),
       });
     } catch (error) {
       log.warn(

@@ -4,6 +4,7 @@ import {
   logIdsOf,
   type Message,
   validSequenceRefOf,
+  attribute,
 } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { validWorkOf } from '../../shared/dedup/identity.ts';
@@ -14,11 +15,15 @@ import {
   isRemovedBy,
   markIdOf,
   publishClockMarginMs,
+  markedTimeOf,
+  resendMarkIdOf,
 } from '../../shared/failures/removed/decide.ts';
 import { readMark } from '../../shared/failures/removed/marks.ts';
 import { allSubscriptions } from '../../shared/fifo/directives/decide.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { ResolvedConsumer } from './layers.ts';
+import type { LocalDeliveries } from '../../shared/fifo/parking/local-deliveries.ts';
+import { logFailure } from '../../shared/core/log-failure.ts';
 
 const asTombstone = (message: Message): Message => ({
   ...message,
@@ -31,8 +36,8 @@ export function createRemovalFilter(
   { name: consumer, keys = {}, dedup: { storeTimeoutMs }, fifo, lease }: ResolvedConsumer,
 ) {
   /** Later messages cost no read. */
-  const isAnnounced = (name: string, { publishTimeMs = Number.POSITIVE_INFINITY }: Message) =>
-    publishTimeMs <= (directives.of(name).removedUntilMs ?? -1);
+  const isAnnounced = (name: string, message: Message) =>
+    markedTimeOf(message) <= (directives.of(name).removedUntilMs ?? -1);
   const mayBeRemoved = (message: Message): boolean =>
     isAnnounced(allSubscriptions, message) || isAnnounced(shortName(message.subscription), message);
 
@@ -54,6 +59,9 @@ export function createRemovalFilter(
       isAnnounced(subscription, message)
         ? matching(markIdOf('letter', deadLetterIdOf({ consumer, subscription }, message)))
         : undefined,
+      isAnnounced(subscription, message) && attribute.replayed in message.attributes
+        ? matching(resendMarkIdOf(subscription, message))
+        : undefined,
       ...erasures.map((id) => matching(id, limitMs)),
     ]);
     const mark = marks.find((one) => one !== undefined);
@@ -72,11 +80,27 @@ export function createRemovalFilter(
     return (await markOf(message)) !== undefined;
   };
 
+  /** What is kept of a message that must wait: only its tombstone if it is removed. */
+  const storable = async (message: Message): Promise<Message> => {
+    const mark = validSequenceRefOf(message) && (await markOf(message));
+    return mark && !mark.sharesNumber ? asTombstone(message) : message;
+  };
+
   return {
     isRemoved,
-    /** What is stored of a message that must wait: only its tombstone if it is removed. */
-    storable: async (message: Message): Promise<Message> =>
-      validSequenceRefOf(message) && (await markOf(message)) ? asTombstone(message) : message,
+    storable,
+    /** @returns a listener for the directives, which applies each erasure to waiting deliveries */
+    following(replaceMessages: LocalDeliveries['replaceMessages']): () => void {
+      let knownMs = directives.of(allSubscriptions).removedUntilMs;
+      return () => {
+        const { removedUntilMs } = directives.of(allSubscriptions);
+        if (removedUntilMs === knownMs) return;
+        knownMs = removedUntilMs;
+        replaceMessages(storable).catch(
+          logFailure(log, 'warn', 'waiting messages not checked for an erasure; run erase again'),
+        );
+      };
+    },
     /** @returns a handler that throws STORE_UNAVAILABLE and RECORD_UNREADABLE */
     before(layers: VerdictHandler): VerdictHandler {
       const checked: VerdictHandler = async (message, context) => {

@@ -39,6 +39,7 @@ import { createRetries } from './retries.ts';
 import { createShadow } from './shadow.ts';
 import { checkFits, lifetimesFor } from './subscription-checks.ts';
 import { streamRulesOf } from './subscription-streams.ts';
+import { isReplayCancelled } from '../../shared/fifo/replay/decide-progress.ts';
 
 /** The interface that `settled` needs from a running subscription. */
 export type SubscriptionWork = {
@@ -224,12 +225,14 @@ export async function openSubscriptionConsumer<Transaction>(
       (await waits.wake(stream, waitFor(0))) && ((await given.wakeOthers?.()) ?? true),
   };
   const { concurrency, maxExtensionMs } = readOptions(pullOptions, config.pull);
-  const fifo = rules && {
+  const removals = createRemovalFilter(context, consumer);
+  const fifo: FifoConfig | undefined = rules && {
     ...rules,
     extensionMs: maxExtensionMs,
     wake: hasStoredWork ? waits.wake : undefined,
     directive: controls.directive,
     onHolds,
+    onDeliveries: (replace) => controls.onDirectives.add(removals.following(replace)),
     handover,
     isExpiring: (message: Message) => isExpiring(message, true),
   };
@@ -278,7 +281,6 @@ export async function openSubscriptionConsumer<Transaction>(
   const mayBeDelayed = plan.redelivery === 'delayed' || plan.redelivery === 'unknown';
   const keepCopy =
     mayBeDelayed && context.config.deadLetters.records && !shadow ? waits.keepCopy : undefined;
-  const removals = createRemovalFilter(context, resolved);
   const keyed = await keyLayerOf(
     { ...context, meter: shadow?.meter ?? context.meter },
     resolved,
@@ -287,6 +289,7 @@ export async function openSubscriptionConsumer<Transaction>(
       plan,
       batch,
       isRemoved: removals.isRemoved,
+      isReplayCancelled: (atMs) => isReplayCancelled(controls.directive(), atMs),
       retryNow: hasStoredWork ? { subscription: owner.subscription, keepCopy } : {},
       isExpiring(message, { agedFromMs }) {
         // A stored message does not age during a pause.
@@ -373,6 +376,7 @@ export async function openSubscriptionConsumer<Transaction>(
     /** Runs the messages that are waiting for a retry. */
     storedRetries: {
       handle: replay.watching(delivery.fromStore),
+      replay: () => controls.directive().replay,
       deadLetters,
       leaseMs,
       sweep: async (stream: string, slots: SweepPlaces) => layers.sweep?.(stream, slots),

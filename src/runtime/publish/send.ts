@@ -77,14 +77,14 @@ export function createSentMessages(
   return (
     given: SentMessage,
     consumer: string,
-    { message, idempotencyKey, sentBefore, isReplayed }: SendSource,
+    { message, idempotencyKey, sentBefore, replayedFromMs }: SendSource,
   ): Prepared => {
     const one = prepare(given, sentKeyOf(idempotencyKey, sentBefore), consumer);
     const named =
       given.key === undefined
         ? withSender(one.unnumbered, senderNameOf(consumer, message))
         : one.unnumbered;
-    return { ...one, unnumbered: isReplayed ? asReplayed(named) : named };
+    return { ...one, unnumbered: asReplayed(named, replayedFromMs) };
   };
 }
 

@@ -202,12 +202,20 @@ export function createTransactionWriter<Transaction>(
       return group.map(({ unnumbered: { key } }, index) => ({ ...published[index], key }));
     });
 
+  const isErasedResend = async (transaction: Transaction, { delay, unnumbered }: Prepared) => {
+    if (!delay || !(attribute.replayed in unnumbered.message.attributes)) return false;
+    const [found] = await (await delays()).look(transaction, [delay.id]);
+    const { state, erasedKey } = found?.stored?.record ?? {};
+    return state === 'cancelled' && erasedKey === unnumbered.key;
+  };
+
   const writeSent = async (
     transaction: Transaction,
     sender: string,
     one: Prepared,
   ): Promise<Published> => {
     const { topic, stream, key } = one.unnumbered;
+    if (await isErasedResend(transaction, one)) return { key };
     const isDerived = one.unnumbered.sender !== undefined;
     const writeInstead = (other: Prepared) => write(transaction, topic, [other], sender);
     const writing = (isDerived ? write : writeForwarding)(transaction, topic, [one], sender);

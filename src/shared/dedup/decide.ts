@@ -72,11 +72,17 @@ export type DedupRecord = Phased & {
    * `firstSeenAtMs`.
    */
   readonly startedAtMs?: number;
-  /**
-   * Equals `firstSeenAtMs` once a replay has reopened the record. Any other value is left over from
-   * an expired record.
-   */
-  readonly replayOf?: number;
+  /** Set once a replay has reopened the record; see `reopeningOf`. */
+  readonly replay?: {
+    readonly atMs: number;
+    readonly untilMs: number;
+    /** False if the message had been given up. */
+    readonly wasDone: boolean;
+    /** If this differs from `firstSeenAtMs`, the field is left over from an expired record. */
+    readonly seenMs: number;
+  };
+  /** Stored with the details of a failure, so that `erase` finds them. */
+  readonly orderingKey?: string;
   /** The process of a long run, for an operator: host name and pid, and the Cloud Run revision. */
   readonly process?: string;
 };
@@ -160,8 +166,8 @@ export type ClaimDecision =
 export const isWithinTtl = ({ record, writtenAtMs, nowMs }: Stored<DedupRecord>): boolean =>
   nowMs < writtenAtMs + record.ttlMs;
 
-export const isReopened = ({ replayOf, firstSeenAtMs }: DedupRecord): boolean =>
-  replayOf === firstSeenAtMs;
+export const reopeningOf = ({ replay, firstSeenAtMs }: DedupRecord): DedupRecord['replay'] =>
+  replay?.seenMs === firstSeenAtMs ? replay : undefined;
 
 export const hasUsedAttempts = ({ maxAttempts }: Claim, attempts: number): boolean =>
   maxAttempts > 0 && attempts >= maxAttempts;
@@ -271,12 +277,13 @@ export type Release = {
   /** Absent if what the record says of the next attempt still holds. */
   readonly retrying?: Retrying | null | undefined;
   readonly givenUp?: boolean;
+  readonly orderingKey?: string;
 };
 
 /** The record that frees a key. A wait extends the TTL, so that the attempt count survives. */
 export function releasedRecord(
   record: DedupRecord,
-  { failure, wait, retrying, givenUp }: Release,
+  { failure, wait, retrying, givenUp, orderingKey }: Release,
   nowMs: number,
 ): DedupRecord {
   // The run's transaction seemed to fail, but has committed.
@@ -288,6 +295,7 @@ export function releasedRecord(
     attempts: failure || record.state === 'failed' ? record.attempts : record.attempts - 1,
     ...(failure && { failure: { ...failure, failedAtMs: nowMs }, ...withoutCrashes(record) }),
     ...(retrying !== undefined && { retrying }),
+    ...(orderingKey && failure?.message !== undefined && { orderingKey }),
     ...(givenUp && { givenUp, retrying: null }),
     ...(wait && {
       wait: { ...wait, rev: record.rev },
@@ -370,12 +378,13 @@ function running(
 }
 
 const carriedOver = (
-  { runId, startedAtMs, failure, givenUp, retrying, replayOf }: Partial<DedupRecord>,
+  { runId, startedAtMs, failure, givenUp, retrying, replay, orderingKey }: Partial<DedupRecord>,
   claim: Claim,
 ): Partial<DedupRecord> => ({
   ...((runId !== claim.runId || startedAtMs !== undefined) && { startedAtMs: claim.seenAtMs }),
   ...(failure && { failure }),
-  ...(replayOf !== undefined && { replayOf }),
+  ...(replay && { replay }),
+  ...(orderingKey && { orderingKey }),
   ...(givenUp && { givenUp: null }),
   ...(retrying !== undefined && { retrying }),
 });

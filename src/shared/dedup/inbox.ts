@@ -175,7 +175,7 @@ export const outboxSender =
     return {
       async send(
         draft: WithBody<OutboxDraft>,
-        { message, idempotencyKey, sentBefore, isReplayed },
+        { message, idempotencyKey, sentBefore, replayedFromMs },
       ) {
         if (!outgoing) throw invalid('a handler that sends needs an inbox with an outbox');
         const derived = {
@@ -184,7 +184,8 @@ export const outboxSender =
           [derivedBy]: senderNameOf(consumer, message),
         };
         const keyed = draft.key === undefined ? derived : draft;
-        const sent = isReplayed ? { ...keyed, [sentInReplay]: true } : keyed;
+        const sent =
+          replayedFromMs === undefined ? keyed : { ...keyed, [sentInReplay]: replayedFromMs };
         return outgoing.send(sent).catch(failOwnCall);
       },
       write: async () => outgoing?.write(),

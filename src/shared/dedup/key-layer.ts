@@ -11,7 +11,6 @@ import {
   notHandled,
   telemetry,
   type VerdictHandler,
-  verdictOfError,
   waitOf,
 } from '../core/delivery.ts';
 import { errorCodeOf, textOf } from '../core/errors.ts';
@@ -35,7 +34,7 @@ import {
 import type { Executor } from '../execution/executor.ts';
 import type { Outcome } from '../execution/job.ts';
 import { basicRetryPlan, type RetryPlan } from '../execution/retry-plan.ts';
-import { type DedupRecord, decideClaim, isReopened, type Retrying } from './decide.ts';
+import { type DedupRecord, decideClaim, reopeningOf, type Retrying } from './decide.ts';
 import { claimedBy, isNumberedOnce, type KeyRules } from './identity.ts';
 import { joinRun, waitForRun } from './join.ts';
 import { dedupOptions } from './options.ts';
@@ -63,6 +62,7 @@ import {
 import { createSenderKeys } from './senders.ts';
 import { isCaught, reportShadowed, shadowKeyOf } from './shadow.ts';
 import type { KeyJob, Strategy, StreamTurn } from './strategy.ts';
+import { type Withdrawals, endIfWithdrawn } from './withdrawals.ts';
 
 export type DedupParts = LayerParts &
   Effects &
@@ -102,7 +102,7 @@ export type DedupParts = LayerParts &
 const openTimeoutMs = 3_000;
 
 /** What only the runtime sets. */
-export type KeyLayerOptions = {
+export type KeyLayerOptions = Withdrawals & {
   readonly strategy?: Strategy | undefined;
   /**
    * In shadow mode, a copy waits for the run before it, because only a finished run tells a
@@ -115,8 +115,6 @@ export type KeyLayerOptions = {
   readonly plan?: RetryPlan;
   /** Whether the subscription's retention ends before a failed message can run again. */
   readonly isExpiring?: (message: Message, context: DeliveryContext) => boolean;
-  /** Whether an operator has erased or discarded a message that was given up. */
-  readonly isRemoved?: (message: Message) => Promise<boolean>;
 };
 
 type KeyDelivery = DedupDelivery & {
@@ -244,7 +242,7 @@ export function createKeyLayer(
           attempt,
           idempotencyKey,
           fence: lease?.fence ?? context.fence,
-          ...(lease && isReopened(lease.record()) && { isReplayed: true }),
+          ...(lease && reopeningOf(lease.record()) && { isReplayed: true }),
         },
         signal,
       ),
@@ -260,9 +258,6 @@ export function createKeyLayer(
     };
   };
 
-  const refusalIfRemoved = (message: Message) =>
-    more.isRemoved?.(message).then((isRemoved) => isRemoved && ack('superseded'), verdictOfError);
-
   const attempt = async (
     delivery: KeyDelivery,
     lease: HeldKey | undefined,
@@ -274,9 +269,10 @@ export function createKeyLayer(
     // The lease of an enclosing stream may have expired while the key was being claimed.
     if (context.deliveryOrdering === 'stream' && !turn && hasLostLease(context.signal))
       return { value: notStarted, state: 'released' };
-    const wasGivenUp = lease?.record().givenUp === null && !turn && !context.original;
-    const refusal = wasGivenUp && (await refusalIfRemoved(message));
-    if (refusal) return { value: outcomeOf(refusal), state: 'released', givenUp: true };
+    const checking =
+      lease && !turn && !context.original && endIfWithdrawn(more, lease.record(), message);
+    const withdrawn = checking && (await checking);
+    if (withdrawn) return withdrawn;
     const job = jobOf(delivery, lease, idempotencyKey);
     delivery.job = job;
     const outcome = await strategy
@@ -332,7 +328,15 @@ export function createKeyLayer(
       attempt,
       hasFailed: failure !== undefined,
     });
-    return { value, state: 'released', failure, wait, retrying, givenUp };
+    return {
+      value,
+      state: 'released',
+      failure,
+      wait,
+      retrying,
+      givenUp,
+      orderingKey: message.orderingKey,
+    };
   };
   /** Runs the handler at most once per delivery, with or without a claim. */
   const attemptOnce = (

@@ -56,6 +56,8 @@ export type DelayRecord = Revised & {
   readonly v: 1;
   readonly id: string;
   readonly state: 'pending' | 'releasing' | 'fired' | 'cancelled';
+  /** The key of a message that `erase` has cancelled, which a replayed `send` must not store again. */
+  readonly erasedKey?: string;
   /** Incremented with each new due time. A task releases only its own generation. */
   readonly generation: number;
   /** A random id that distinguishes this entry from a deleted entry with the same delay id. */

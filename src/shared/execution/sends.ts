@@ -7,7 +7,8 @@ export type SendSource = {
   readonly message: Message;
   readonly idempotencyKey: string;
   readonly sentBefore: number;
-  readonly isReplayed?: boolean | undefined;
+  /** Set in a replay: the publish time of `message`. */
+  readonly replayedFromMs?: number | undefined;
 };
 
 /** Writes a handler's messages into its transaction. */
@@ -29,7 +30,7 @@ export function createSends(sender: Sender, jobOf: (source?: Message) => Job) {
       message: job.message,
       idempotencyKey: job.context.idempotencyKey ?? '',
       sentBefore,
-      isReplayed: job.context.isReplayed,
+      replayedFromMs: job.context.isReplayed ? (job.message.publishTimeMs ?? 0) : undefined,
     });
   };
   return {

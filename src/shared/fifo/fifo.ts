@@ -89,6 +89,7 @@ export function createFifoHandler(parts: RuntimeFifoParts & Pick<FifoLayer, 'fen
   };
   // Validate the consumer name now instead of on the first message.
   cursorKeyOf(parts.consumer, 'any');
+  parts.onDeliveries?.(deliveries.replaceMessages);
 
   return (run: RunStream, dedup: KeyLayer): FifoHandler => {
     const layer: FifoLayer = {

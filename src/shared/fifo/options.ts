@@ -178,6 +178,8 @@ export type RuntimeFifoParts = FifoParts & {
   readonly retryPlan?: RetryPlan;
   /** What operators have ordered for the subscription. */
   readonly directive?: (() => Directive) | undefined;
+  /** Receives the function by which an erasure reaches the deliveries that wait in memory. */
+  readonly onDeliveries?: (replaceMessages: LocalDeliveries['replaceMessages']) => void;
   /** The pull's `maxExtensionMs`. */
   readonly extensionMs?: number;
 };

@@ -594,10 +594,13 @@ export const withSender = (unnumbered: Unnumbered, sender: string): Unnumbered =
 });
 
 /** Marks what a handler sends in a replay: a duplicate if its key was sent, whatever its data. */
-export const asReplayed = (unnumbered: Unnumbered): Unnumbered => ({
-  ...unnumbered,
-  message: withAttributes(unnumbered.message, { [attribute.replayed]: 'true' }),
-});
+export const asReplayed = (unnumbered: Unnumbered, fromMs: number | undefined): Unnumbered =>
+  fromMs === undefined
+    ? unnumbered
+    : {
+        ...unnumbered,
+        message: withAttributes(unnumbered.message, { [attribute.replayed]: String(fromMs) }),
+      };
 
 /** The message under a key that only this consumer derives. */
 export function keyedBy(consumer: string, unnumbered: Unnumbered): Unnumbered {

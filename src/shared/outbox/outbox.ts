@@ -140,7 +140,7 @@ export function createOutbox<Transaction>(parts: OutboxParts<Transaction>): Outb
           const name: string | undefined = Reflect.get(draft, derivedBy);
           const prepared = prepareUnsequenced(draft, parts);
           const named = name === undefined ? prepared : withSender(prepared, name);
-          const unnumbered = sentInReplay in draft ? asReplayed(named) : named;
+          const unnumbered = asReplayed(named, Reflect.get(draft, sentInReplay));
           const isRolledBack = calls().watchRollback?.();
           await calls().run(
             isRolledBack

@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { runCli } from '../../../src/cli/program.ts';
 import type { Toolkit } from '../../../src/connect/api.ts';
 import { manualTime } from '../../../src/entry/emulator.ts';
+import { retry } from '../../../src/entry/index.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { served } from '../../support/clients/pushes.ts';
 import { onPostgres } from '../../support/databases/database-under-test.ts';
@@ -86,7 +87,10 @@ describe('skipLost', () => {
 });
 
 describe('replay', () => {
-  async function retaining(settings: object = { retainAckedMessages: true }, warnings: string[] = []) {
+  async function retaining(
+    settings: object = { retainAckedMessages: true },
+    warnings: string[] = [],
+  ) {
     const log = { ...silentLog, warn: (_: object, text: string) => void warnings.push(text) };
     const ptk = await connectedAnew({ log });
     await ptk.pubsub.createTopic('orders');
@@ -210,7 +214,12 @@ describe('replay', () => {
     await ptk.subscribe(
       'crm',
       async ({ key }, { send }) => {
-        for (const named of [{}, { key: `${key}/a` }, { stream: key }, { stream: key, key: `${key}/b` }])
+        for (const named of [
+          {},
+          { key: `${key}/a` },
+          { stream: key },
+          { stream: key, key: `${key}/b` },
+        ])
           await send({ topic: 'payments', text, ...named });
         if (text === 'right') await send({ topic: 'payments', key: `${key}/fix`, text: 'fix' });
       },
@@ -244,6 +253,45 @@ describe('replay', () => {
     await pass(ptk, 20 * minute, 10);
     expect(got).toEqual(['s1', 's2', 's3']);
     expect(warnings).toContainEqual(expect.stringContaining('replay ended without a message'));
+  });
+
+  /** Messages 1 and 2 of an ordering key are handled, and 3 and 4 are stored until the fix. */
+  async function withStoredQueue() {
+    const ptk = await retaining({ retainAckedMessages: true, enableMessageOrdering: true });
+    const state = { waiting: 'k3', got: [] as string[] };
+    await ptk.subscribe('crm', ({ key }) =>
+      key === state.waiting ? retry({ delayMs: 2 * minute }) : void state.got.push(key),
+    );
+    const from = now();
+    await pass(ptk, 1_000);
+    await ptk.publish(
+      'orders',
+      [1, 2, 3, 4].map((n) => ({ key: `k${n}`, orderingKey: 'k', text: 'a' })),
+    );
+    await pass(ptk, minute);
+    await ptk.subscriptions.pause('crm');
+    await pass(ptk, 5 * minute);
+    expect(state.got.splice(0)).toEqual(['k1', 'k2']);
+    await ptk.subscriptions.replay('crm', { from });
+    return { ptk, state };
+  }
+
+  test('runs before the stored messages of an ordering key', async () => {
+    const { ptk, state } = await withStoredQueue();
+    state.waiting = '';
+    await ptk.subscriptions.resume('crm');
+    await pass(ptk, 10_000);
+    expect(state.got).toEqual(['k1', 'k2', 'k3', 'k4']);
+  });
+
+  test('can be cancelled after its last delivery, while its messages wait for a retry', async () => {
+    const { ptk, state } = await withStoredQueue();
+    state.waiting = 'k1';
+    await ptk.subscriptions.resume('crm');
+    await pass(ptk, 3 * minute, 3);
+    await runCli(['subscriptions', 'replay', 'crm', '--cancel'], environment(), () => {});
+    await pass(ptk, 5 * minute, 5);
+    expect(state.got).toEqual(['k3', 'k4']);
   });
 
   test('keeps a backlog that is older than the replay', async () => {

@@ -85,7 +85,9 @@ test.each(['stream', 'orderingKey'])(
       enableMessageOrdering: field === 'orderingKey',
     });
     await publish(
-      ...['done', 'declined', 'waits', 'queued'].map((key) => marked(secret, { key, [field]: 'c7' })),
+      ...['done', 'declined', 'waits', 'queued'].map((key) =>
+        marked(secret, { key, [field]: 'c7' }),
+      ),
       marked(control, { key: 'other', [field]: 'c7@example.com' }),
     );
     await ptk.publish('orders', marked(secret, { key: 'later', delayMs: day, [field]: 'c7' }));
@@ -109,4 +111,31 @@ test('erase tells the messages of its last moment from those that follow it', as
   await seek();
   await publish({ key: 'declined', text: 'new' });
   expect(ran).toEqual(['declined new']);
+});
+
+test('a replayed sender revives neither a discarded nor an erased message', async () => {
+  const { ptk, time, advance, erase, beforeFix, recover, ran } = await openRetaining();
+  await ptk.pubsub.createTopic('carts');
+  await ptk.pubsub.createSubscription('carts', 'checkout', { retainAckedMessages: true });
+  let runs = 0;
+  await ptk.subscribe(
+    'checkout',
+    async (_, { send }) => {
+      await send({ topic: 'orders', key: 'declined', text: `run ${++runs}` });
+      await send({ topic: 'orders', key: 'waits', text: 'a' });
+      await send({ topic: 'orders', key: 'later', text: secret, delayMs: day });
+    },
+    { transaction: true },
+  );
+  const from = time.nowMs();
+  await ptk.publish('carts', { text: 'a' });
+  await advance(minute);
+  await ptk.settled();
+  await ptk.deadLetters.discard({ key: 'declined' });
+  for (const key of ['waits', 'later']) await erase('--key', key, '--yes');
+  recover();
+  await beforeFix();
+  await ptk.subscriptions.replay('checkout', { from });
+  await ptk.settled();
+  expect([runs, ran, await placesWith(ptk, secret)]).toEqual([2, [], []]);
 });

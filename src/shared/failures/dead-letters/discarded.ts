@@ -1,7 +1,7 @@
-import { instantMsOf } from '../../core/message.ts';
+import { instantMsOf, type Message, attribute } from '../../core/message.ts';
 import type { RecordStore } from '../../core/ports.ts';
 import { deadLetterPolicyAttributes } from '../redrive/parse.ts';
-import { markIdOf, type RemovalMark, removedByDiscard } from '../removed/decide.ts';
+import { markIdOf, type RemovalMark, removedByDiscard, resendMarkIdOf } from '../removed/decide.ts';
 import { announceMarks, writeMark } from '../removed/marks.ts';
 import { asOriginal } from './copies.ts';
 import { deadLetterIdOf } from './decide.ts';
@@ -9,6 +9,7 @@ import { loadMessage } from './messages.ts';
 import type { DeadLetterParts } from './parts.ts';
 import { readRun } from './record.ts';
 import type { DeadLetterRecord, ListedDeadLetter, StoredMessage } from './store.ts';
+import { tryParseJson } from '../../core/json.ts';
 
 export type MarkDiscarded = (letter: ListedDeadLetter) => Promise<void>;
 
@@ -59,6 +60,12 @@ export function createDiscardMarks(
       markIdOf('letter', original ? deadLetterIdOf(record, original) : id),
       removed,
     );
+    const attributes: Message['attributes'] = Object(tryParseJson(stored.attributes));
+    if (attribute.key in attributes)
+      await writeMark(marks, resendMarkIdOf(subscription, { attributes }), {
+        ...removed,
+        sharesNumber: false,
+      });
     await announce(subscription, Math.max(removed.beforeMs, stored.publishTimeMs));
   };
 }

@@ -1,4 +1,13 @@
-import { attribute, filterAttributes, hash, keyOrIdOf, type Message, type OutgoingMessage, senderOf, streamSourceOf } from '../../core/message.ts';
+import {
+  attribute,
+  filterAttributes,
+  hash,
+  keyOrIdOf,
+  type Message,
+  type OutgoingMessage,
+  senderOf,
+  streamSourceOf,
+} from '../../core/message.ts';
 import type { DedupRecord } from '../../dedup/decide.ts';
 import { isSameNumber } from '../../dedup/outcomes.ts';
 import { keyUnderSender } from '../../dedup/senders.ts';
@@ -15,7 +24,11 @@ export type Removed = {
   /** Later messages that the database already knew of. */
   readonly messageIds: readonly string[];
   /** The same for streams without dedup records: the stamps that cursors had reached. */
-  readonly stamps?: readonly { readonly stream: string; readonly origin: string; readonly stamp: number }[];
+  readonly stamps?: readonly {
+    readonly stream: string;
+    readonly origin: string;
+    readonly stamp: number;
+  }[];
   /** The message's sequence number belongs to another message, so no tombstone may take it. */
   readonly sharesNumber?: boolean;
 };
@@ -32,7 +45,7 @@ export const publishClockMarginMs = 1_000;
 /** Keeps a mark well below the size limit of a document. */
 const maxListed = 2_000;
 
-export const markIdOf = (kind: 'key' | 'stream' | 'letter', name: string): string =>
+export const markIdOf = (kind: 'key' | 'stream' | 'letter' | 'resend', name: string): string =>
   `ptk-removed~${kind}~${hash(name)}`;
 
 /** An occurrence of a schedule has the schedule's key and its due time. */
@@ -42,7 +55,11 @@ const occurrence = /@\d{4}-\d\d-\d\dT[\d:.]{12}Z$/;
 const sender = /^[^/]+@[^/]+\/(?=.*>\d+$)/s;
 
 /** The values of `erase --key` that select a key. */
-export const erasableKeysOf = (key: string): string[] => [key, key.replace(occurrence, ''), key.replace(sender, '')];
+export const erasableKeysOf = (key: string): string[] => [
+  key,
+  key.replace(occurrence, ''),
+  key.replace(sender, ''),
+];
 
 /**
  * The ids of the marks that `erase` may have written for a message.
@@ -51,10 +68,37 @@ export const erasableKeysOf = (key: string): string[] => [key, key.replace(occur
 export function erasureMarkIdsOf(message: Message, ruleKey: string | undefined): string[] {
   const key = keyOrIdOf(message);
   const sentBy = senderOf(message, key);
-  const keys = [key, ruleKey ?? key, sentBy ? keyUnderSender(sentBy, key) : key].flatMap(erasableKeysOf);
+  const keys = [key, ruleKey ?? key, sentBy ? keyUnderSender(sentBy, key) : key].flatMap(
+    erasableKeysOf,
+  );
   const streams = [message.attributes[attribute.stream] || [], message.orderingKey || []].flat();
-  return [...new Set([...keys.map((one) => markIdOf('key', one)), ...streams.map((one) => markIdOf('stream', one))])];
+  return [
+    ...new Set([
+      ...keys.map((one) => markIdOf('key', one)),
+      ...streams.map((one) => markIdOf('stream', one)),
+    ]),
+  ];
 }
+
+/**
+ * The time that marks are compared with. What a replayed handler sends is not a new publish, so it
+ * counts from before the message that the handler received.
+ */
+export const markedTimeOf = ({
+  attributes,
+  publishTimeMs = Number.POSITIVE_INFINITY,
+}: Message): number =>
+  Math.min(publishTimeMs, (Number(attributes[attribute.replayed]) || Number.POSITIVE_INFINITY) - 1);
+
+/** The mark of a discarded key. Only a replayed `send` reads it, because its data may have changed. */
+export const resendMarkIdOf = (
+  subscription: string,
+  { attributes }: Pick<Message, 'attributes'>,
+): string =>
+  markIdOf(
+    'resend',
+    JSON.stringify([subscription, attributes[attribute.key], attributes[attribute.sender]]),
+  );
 
 /** @param limitMs a message from this time on is removed only if the mark lists it */
 export function isRemovedBy(
@@ -62,18 +106,23 @@ export function isRemovedBy(
   message: Message,
   limitMs = beforeMs,
 ): boolean {
-  const { publishTimeMs = Number.POSITIVE_INFINITY, messageId, attributes } = message;
+  const { messageId, attributes } = message;
   // Protection: a message that is published after a removal runs.
-  const isEarlier = publishTimeMs < Math.min(beforeMs, limitMs);
+  const isEarlier = markedTimeOf(message) < Math.min(beforeMs, limitMs);
   if (isEarlier || (messageId !== '' && messageIds.includes(messageId))) return true;
   const source = streamSourceOf(message);
   return stamps.some(
-    ({ stream, origin, stamp }) => stream === attributes[attribute.stream] && origin === source?.origin && source.stamp <= stamp,
+    ({ stream, origin, stamp }) =>
+      stream === attributes[attribute.stream] && origin === source?.origin && source.stamp <= stamp,
   );
 }
 
 /** A mark only grows, so commands can be repeated and can run concurrently. */
-export const withRemoved = (mark: RemovalMark | undefined, more: Removed, opId: string): RemovalMark => ({
+export const withRemoved = (
+  mark: RemovalMark | undefined,
+  more: Removed,
+  opId: string,
+): RemovalMark => ({
   v: 1,
   rev: (mark?.rev ?? 0) + 1,
   runId: '',
@@ -91,16 +140,21 @@ export const withRemoved = (mark: RemovalMark | undefined, more: Removed, opId: 
  * @param ofKey the dedup record of its key
  */
 export function removedByDiscard(
-  { reason, stream, epoch, seq: sequence }: DeadLetterRecord,
+  { reason, stream, epoch, seq: sequence, imported }: DeadLetterRecord,
   { messageId, publishTimeMs = 0 }: Pick<Message, 'messageId' | 'publishTimeMs'>,
   ofKey: DedupRecord | undefined,
   nowMs: number,
 ): Removed {
   const hasOwnNumber =
-    reason === 'conflict' ? ofKey !== undefined && !isSameNumber(ofKey.seqRef, { stream, epoch, sequence }) : reason !== 'sequenceReused';
+    reason === 'conflict'
+      ? ofKey !== undefined && !isSameNumber(ofKey.seqRef, { stream, epoch, sequence })
+      : reason !== 'sequenceReused';
+  // In manual time, a new message can follow within the same millisecond.
+  const copiesBeforeMs = nowMs >= publishTimeMs + 1 ? publishTimeMs + 1 : publishTimeMs;
+  // A republish would have a new sequence number, so every copy under this number is covered.
+  const hasPassed = stream !== '' && !imported;
   return {
-    // In manual time, a new message can follow within the same millisecond.
-    beforeMs: nowMs >= publishTimeMs + 1 ? publishTimeMs + 1 : publishTimeMs,
+    beforeMs: hasPassed ? Math.max(Math.ceil(nowMs) + 1, copiesBeforeMs) : copiesBeforeMs,
     messageIds: [messageId],
     sharesNumber: stream !== '' && !hasOwnNumber,
   };
@@ -127,4 +181,3 @@ export const bareTombstoneOf = (attributes: Message['attributes']): OutgoingMess
     [attribute.tombstone]: erasedReason,
   },
 });
-

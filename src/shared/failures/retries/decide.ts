@@ -4,6 +4,7 @@ import { backOffAfter, defaultBackOff, isFailure } from '../../core/retry-policy
 import { endOfWait } from '../../core/wait.ts';
 import { dedupOptions } from '../../dedup/options.ts';
 import { redeliveryMs } from '../../dedup/retrying.ts';
+import type { Replay } from '../../fifo/directives/decide.ts';
 import type { RetryOwner } from '../dead-letters/store.ts';
 import type { RetryRecord } from './store.ts';
 
@@ -117,3 +118,30 @@ const takeOverCheckMs = 60_000;
  */
 export const takeOverCheckAtMs = (dueAtMs: number, checkedAtMs: number): number =>
   Math.max(dueAtMs, checkedAtMs) + takeOverCheckMs;
+
+/** The position at the end of a queue. The lower half of the range is for replayed messages. */
+export const positionAfter = (last: RetryRecord | undefined): number =>
+  Math.max(last?.position ?? 0, 2 ** 52) + 1;
+
+/**
+ * The position of a replayed message in its queue. It was finished before any message that is stored
+ * for its first run. Messages of one publish have consecutive ids.
+ */
+export function replayedPositionOf(
+  { publishTimeMs = 0, messageId }: Message,
+  { fromMs }: Replay,
+): number {
+  const id = Number(messageId.replace(/\D/g, '').slice(-6));
+  return Math.floor(publishTimeMs - fromMs) * 1e6 + id;
+}
+
+/** Whether the message of a queue waits for its redelivery, which follows its replayed predecessors. */
+export const awaitsRedelivery = (
+  { queue, message, replayMs }: RetryRecord,
+  replay: Replay | undefined,
+): boolean =>
+  replay !== undefined &&
+  queue !== '' &&
+  replayMs !== replay.atMs &&
+  (message?.publishTimeMs ?? 0) >= replay.fromMs &&
+  (message?.publishTimeMs ?? 0) <= replay.untilMs;

@@ -9,6 +9,7 @@ import {
   refuseUnreadable,
   settledPut,
   versionOrAbsent,
+  settledGet,
 } from '../../core/records.ts';
 import { endOfWait, type Wait } from '../../core/wait.ts';
 import { storeMessage } from '../dead-letters/messages.ts';
@@ -20,12 +21,18 @@ import {
   retryIdOf,
   timerIdOf,
   withCheck,
+  positionAfter,
 } from './decide.ts';
 import { bodyKeepMs, type WaitParts } from './parts.ts';
 import type { RetryRecord } from './store.ts';
 
 /** Where a message of an ordering key goes: behind `last`, or to the head of an empty queue. */
-export type QueuePosition = { readonly queue: string; readonly last: RetryRecord | undefined };
+export type QueuePosition = {
+  readonly queue: string;
+  readonly last: RetryRecord | undefined;
+  /** Set during a replay. `position` replaces the end of the queue. */
+  readonly inReplay?: Pick<RetryRecord, 'replayMs'> & { readonly position?: number };
+};
 
 /** The id of a stored record, and when it is due. */
 export type Recorded = { readonly id: string; readonly dueAtMs: number };
@@ -81,6 +88,13 @@ export async function recordWait(
 ): Promise<Recorded> {
   const { id, record: asked, earlier } = await recordOnce(parts, message, verdict, place);
   for (let current = earlier; current; ) {
+    if (asked.replayMs && current.record.replayMs !== asked.replayMs && !isLeased(current)) {
+      refuseUnreadable(current.record, `the retry ${id}`);
+      // A queued record starts as soon as it is first and its own wait is over.
+      await updateRetry(parts, id, current, { replayMs: asked.replayMs, isQueued: true });
+      current = await settledGet(parts, id);
+      continue;
+    }
     const { record } = current;
     if (asked.isQueued || !(record.waitsUntilMs > asked.waitsUntilMs + sameWaitMs))
       return { id, dueAtMs: record.dueAtMs };
@@ -125,7 +139,8 @@ export async function recordOnce(
     ...schedule,
     ...withCheck(schedule.dueAtMs, nowMs + parts.checkEveryMs),
     waitsUntilMs: place?.last ? 0 : schedule.dueAtMs,
-    ...(place && { queue: place.queue, position: (place.last?.position ?? 0) + 1 }),
+    ...(place && { queue: place.queue, position: positionAfter(place.last) }),
+    ...place?.inReplay,
     message: await storeMessage(
       payloads,
       `retry-${id}`,

@@ -1,3 +1,4 @@
+import type { Replay } from '../../fifo/directives/decide.ts';
 import { publishDeadLetter } from '../../core/dead-letter-log.ts';
 import {
   anySignal,
@@ -36,6 +37,7 @@ import {
   queuedSlackMs,
   rescheduledRetry,
   withCheck,
+  awaitsRedelivery,
 } from './decide.ts';
 import { bodyKeepMs, type WaitParts } from './parts.ts';
 import { updateRetry } from './record.ts';
@@ -48,6 +50,8 @@ type RetryHandlers = {
   readonly sweep: (stream: string, scope: Scope) => Promise<unknown>;
   readonly deadLetters: DeadLetters;
   readonly leaseMs: number;
+  /** The running replay of the subscription. */
+  readonly replay?: () => Replay | undefined;
 };
 
 type RunParts = WaitParts & RetryHandlers & Run;
@@ -87,10 +91,14 @@ async function claim(parts: RunParts, id: string): Promise<Claimed> {
     const first = record.queue === '' ? undefined : await store.endOf(record.queue, 'first');
     // Protection: the stored messages of an ordering key run in order.
     const ahead = first?.id === id ? undefined : first?.record;
-    const isWaiting = ahead !== undefined || record.waitsUntilMs > nowMs;
+    const waitsUntilMs = Math.max(
+      record.waitsUntilMs,
+      awaitsRedelivery(record, parts.replay?.()) ? nowMs + queuedSlackMs : 0,
+    );
+    const isWaiting = ahead !== undefined || waitsUntilMs > nowMs;
     const place = {
       isQueued: ahead !== undefined,
-      dueAtMs: ahead ? queuedDueAtMs(ahead, nowMs) : record.waitsUntilMs,
+      dueAtMs: ahead ? queuedDueAtMs(ahead, nowMs) : waitsUntilMs,
     };
     if (isWaiting && record.checkFromMs > nowMs)
       return (isDue || !ahead) && setDue(parts, id, current, place);

@@ -3,7 +3,7 @@ import type { RetryOwner, RetryWatches, StoredMessage } from '../dead-letters/st
 
 /**
  * An acked message that waits for its next attempt, or the timer of a stream whose parked message
- * does (**wire**). Every field but `isCopy` is always present.
+ * does (**wire**). Every field but the last two is always present.
  */
 export type RetryRecord = RetryOwner & {
   readonly v: 1;
@@ -43,6 +43,8 @@ export type RetryRecord = RetryOwner & {
    * `agedFromMs`.
    */
   readonly isCopy?: true;
+  /** The `atMs` of the replay during which Pub/Sub last delivered this message of a queue. */
+  readonly replayMs?: number;
 };
 
 type ListedRetry = Stored<RetryRecord> & { readonly id: string };

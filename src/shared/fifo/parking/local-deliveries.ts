@@ -3,7 +3,7 @@ import type { DeliveryContext, ReleasableSlot, Verdict } from '../../core/delive
 import type { Message } from '../../core/message.ts';
 import { sizeOf } from '../../core/message-limits.ts';
 import type { Clock, Stored } from '../../core/ports.ts';
-import { requestRunMs } from '../../core/time.ts';
+import { requestRunMs, forEachConcurrently } from '../../core/time.ts';
 import type { Arrival } from '../arrival.ts';
 import type { Cursor } from '../cursor.ts';
 import { canClaimWithCachedCursor } from '../run/decide-claim.ts';
@@ -47,7 +47,8 @@ const pollMs = 250;
 /** A new worker does not know of other workers yet, so its first four polls come sooner. */
 const firstPollsMs = [10, 20, 40, 80];
 
-type Entered = LocalDelivery & {
+type Entered = Omit<LocalDelivery, 'message'> & {
+  message: Message;
   state: 'deciding' | 'waiting' | 'taken';
   isWoken: boolean;
   wakeUp: () => void;
@@ -77,6 +78,7 @@ const maxParkedBytes = 1_048_576;
 const parkableBytes = 1_000_000;
 /** How many recently parked sequence numbers a process remembers. */
 const rememberedParked = 2_000;
+const replacedAtOnce = 20;
 /** How many stream cursors a process caches. */
 const rememberedCursors = 2_000;
 
@@ -318,6 +320,13 @@ export function createLocalDeliveries(
           )
             endHold(one);
       }
+    },
+    /** Replaces the messages of deliveries, for example with tombstones, before they run or are parked. */
+    replaceMessages(replace: (message: Message) => Promise<Message>): Promise<unknown> {
+      const all = [...streams.values()].flatMap(({ deliveries }) => [...deliveries]);
+      return forEachConcurrently(replacedAtOnce, all, async (delivery) => {
+        delivery.message = await replace(delivery.message);
+      });
     },
     /** Called before this process parks a message. */
     noteParked({ stream, seq }: StreamPosition): void {

@@ -40,8 +40,12 @@ function ended(directive: Directive, result: EndedReplay['result'], endedMs: num
   };
 }
 
-export const withReplayCancelled = (directive: Directive, nowMs: number): Directive =>
-  ended(directive, 'cancelled', nowMs);
+/** A replay that has finished may still block a stream, or wait for a retry. */
+export function withReplayCancelled(directive: Directive, nowMs: number): Directive {
+  const { replay, endedReplay } = directive;
+  if (replay || endedReplay?.result !== 'finished') return ended(directive, 'cancelled', nowMs);
+  return { ...directive, cancelledReplayMs: endedReplay.atMs };
+}
 
 /** In manual time, a running replay can have the same time as a cancelled replay. */
 export const isReplayCancelled = ({ replay, cancelledReplayMs = 0 }: Directive, atMs: number) =>
@@ -49,10 +53,11 @@ export const isReplayCancelled = ({ replay, cancelledReplayMs = 0 }: Directive, 
 
 /**
  * Whether the end of a delivery counts as progress. A message that is nacked again and again must
- * not keep the replay running, unless Pub/Sub holds later messages of its ordering key back.
+ * not keep the replay running, unless its store is down, or Pub/Sub holds later messages of its
+ * ordering key back.
  */
 export const isProgress = ({ orderingKey }: Message, { kind, reason }: Verdict): boolean =>
-  kind !== 'nack' || (orderingKey !== '' && reason !== 'early');
+  kind !== 'nack' || reason === 'storeUnavailable' || (orderingKey !== '' && reason !== 'early');
 
 /** What a worker has seen of a replay since its last report. */
 export type ReplayReport = Pick<Replay, 'atMs'> &

@@ -1,5 +1,11 @@
 import type { Stored } from '../../core/ports.ts';
-import { type Content, type DedupRecord, formatFault, isSameContent } from '../../dedup/decide.ts';
+import {
+  type Content,
+  type DedupRecord,
+  formatFault,
+  isSameContent,
+  reopeningOf,
+} from '../../dedup/decide.ts';
 import { effectiveWithinMs, type Replay, rereadMs } from '../directives/decide.ts';
 
 /** The seek begins this much earlier, because the publisher's database has its own clock. */
@@ -40,6 +46,10 @@ export function replayRefusalOf(
 const isWrittenAfter = ({ writtenAtMs, preciseWrittenAtMs }: Stored<unknown>, atMs: number) =>
   preciseWrittenAtMs === undefined ? writtenAtMs >= atMs : preciseWrittenAtMs > atMs;
 
+/** Redis has its own clock, so a record also names the replay that has reopened it. */
+const hasRunIn = (current: Stored<DedupRecord>, atMs: number): boolean =>
+  isWrittenAfter(current, atMs) || reopeningOf(current.record)?.atMs === atMs;
+
 /**
  * The write that lets a replayed message without a stream run again. The record of that run is
  * newer than the replay, so further copies are duplicates.
@@ -47,11 +57,11 @@ const isWrittenAfter = ({ writtenAtMs, preciseWrittenAtMs }: Stored<unknown>, at
 export function reopenedForReplay(
   current: Stored<DedupRecord> | undefined,
   content: Content,
-  { atMs }: Replay,
+  { atMs, untilMs }: Replay,
   runId: string,
 ): DedupRecord | undefined {
   // Protection: a replay runs a message once.
-  if (!current || isWrittenAfter(current, atMs)) return undefined;
+  if (!current || hasRunIn(current, atMs)) return undefined;
   const { record } = current;
   const isFinished = record.state === 'done' || (record.state === 'failed' && record.givenUp);
   if (!isFinished || formatFault(record) !== undefined || !isSameContent(record, content))
@@ -63,7 +73,7 @@ export function reopenedForReplay(
     state: 'failed',
     attempts: 0,
     result: null,
-    replayOf: record.firstSeenAtMs,
+    replay: { atMs, untilMs, wasDone: record.state === 'done', seenMs: record.firstSeenAtMs },
     ...(record.givenUp && { givenUp: null }),
   };
 }

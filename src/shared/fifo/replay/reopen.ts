@@ -1,6 +1,6 @@
 import type { Message } from '../../core/message.ts';
 import { type StoreParts, settledGet, settledPut } from '../../core/records.ts';
-import type { DedupRecord } from '../../dedup/decide.ts';
+import { type DedupRecord, reopeningOf } from '../../dedup/decide.ts';
 import { validWorkOf } from '../../dedup/identity.ts';
 import type { KeyLayer } from '../../dedup/key-layer.ts';
 import { dedupIdOf } from '../../dedup/run.ts';
@@ -10,6 +10,7 @@ import { reopenedForReplay } from './decide.ts';
 
 /**
  * Makes a consumer forget that it has handled a replayed message without a stream (protocol 11.4).
+ * @returns whether the replay has reopened its key, now or earlier
  * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE
  */
 export async function reopenKey(
@@ -17,17 +18,19 @@ export async function reopenKey(
   rules: KeyLayer['rules'],
   message: Message,
   replay: Replay,
-): Promise<void> {
+): Promise<boolean> {
   const { publishTimeMs = 0 } = message;
   const isIncluded = publishTimeMs >= replay.fromMs && publishTimeMs <= replay.untilMs;
   const work = isIncluded && validWorkOf(message, rules);
-  if (!work) return;
+  if (!work) return false;
   const { consumer } = rules;
   const id = dedupIdOf({ consumer, key: await readKeyOf(records, consumer, message, work.key) });
   for (let current = await settledGet(records, id); current; ) {
     const write = reopenedForReplay(current, work, replay, records.system.randomId());
-    if (!write) return;
+    if (!write) return reopeningOf(current.record)?.atMs === replay.atMs;
     const put = await settledPut(records, id, write, current.version, write.ttlMs);
-    current = put.kind === 'outdated' ? put.current : undefined;
+    if (put.kind === 'applied') return true;
+    ({ current } = put);
   }
+  return false;
 }

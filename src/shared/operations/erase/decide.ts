@@ -109,7 +109,9 @@ export function erasedDelay(
   const cancels = isActive(record) && isSelected(record);
   const isErased = (one: PendingTombstone) => one.attributes !== undefined && isSelected(one);
   if (!cancels && !record.owed.some(isErased)) return undefined;
-  const changed = cancels ? cancelled(freed(record), nowMs, opId) : freed(record, { opId });
+  const changed = cancels
+    ? { ...cancelled(freed(record), nowMs, opId), erasedKey: record.key }
+    : freed(record, { opId });
   const bare = ({ attributes: _, ...one }: PendingTombstone) => one;
   return { ...changed, owed: changed.owed.map((one) => (isErased(one) ? bare(one) : one)) };
 }

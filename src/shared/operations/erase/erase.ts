@@ -77,9 +77,9 @@ export async function eraseMessages(
 
   const planOfRun = (listed: Listed<DedupRecord>): Plan => {
     const { id, record, version } = listed;
-    const { key, messageId, seqRef } = record;
+    const { key, messageId, orderingKey, seqRef } = record;
     const consumer = consumerIn(id) ?? '';
-    if (!selection.has({ consumer, key, messageId, seqRef })) return undefined;
+    if (!selection.has({ consumer, key, messageId, orderingKey, seqRef })) return undefined;
     marks?.noteMessage(listed, messageId);
     for (const payload of retryPayloadsOf(record, consumer, subscriptionsOf.get(consumer) ?? []))
       leftBehind.add(payload);
