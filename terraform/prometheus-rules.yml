@@ -12,9 +12,7 @@ groups:
   - name: pubsub-toolkit
     rules:
       - alert: PtkBlockedStreams
-        expr: >-
-          last_over_time(max by (database, database_name, subscription)
-          (ptk_subscription_blocked >= 0 or {__name__="ptk.subscription.blocked"} >= 0)[10m:]) > 0
+        expr: last_over_time(max by (database, database_name, subscription) (ptk_subscription_blocked >= 0 or {__name__="ptk.subscription.blocked"} >= 0)[10m:]) > 0
         labels:
           severity: critical
         annotations:
@@ -22,9 +20,7 @@ groups:
           description: Their later messages wait in the database. `npx pubsub-toolkit doctor` shows each cause, and the command that resumes its streams once it is fixed.
 
       - alert: PtkDeadLetters
-        expr: >-
-          last_over_time(max by (database, database_name, subscription)
-          (ptk_subscription_dead_letters >= 0 or {__name__="ptk.subscription.dead_letters"} >= 0)[10m:]) > 0
+        expr: last_over_time(max by (database, database_name, subscription) (ptk_subscription_dead_letters >= 0 or {__name__="ptk.subscription.dead_letters"} >= 0)[10m:]) > 0
         labels:
           severity: critical
         annotations:
@@ -32,9 +28,7 @@ groups:
           description: List them with `npx pubsub-toolkit dead-letters list`, fix the cause, then retry or discard them.
 
       - alert: PtkOldWait
-        expr: >-
-          last_over_time(max by (database, database_name, subscription)
-          (ptk_subscription_oldest_wait_seconds >= 0 or {__name__="ptk.subscription.oldest_wait_seconds"} >= 0)[10m:]) > 3600
+        expr: last_over_time(max by (database, database_name, subscription) (ptk_subscription_oldest_wait_seconds >= 0 or {__name__="ptk.subscription.oldest_wait_seconds"} >= 0)[10m:]) > 3600
         for: 5m
         labels:
           severity: warning
@@ -43,9 +37,7 @@ groups:
           description: It is retrying or parked, so Pub/Sub's backlog may not show it. `npx pubsub-toolkit doctor` explains why it waits.
 
       - alert: PtkOldOutbox
-        expr: >-
-          last_over_time(max by (database, database_name)
-          (ptk_outbox_oldest_age_seconds >= 0 or {__name__="ptk.outbox.oldest_age_seconds"} >= 0)[10m:]) > 600
+        expr: last_over_time(max by (database, database_name) (ptk_outbox_oldest_age_seconds >= 0 or {__name__="ptk.outbox.oldest_age_seconds"} >= 0)[10m:]) > 600
         for: 5m
         labels:
           severity: critical
@@ -54,9 +46,7 @@ groups:
           description: No relay is running, or it cannot publish to a topic. `npx pubsub-toolkit doctor` shows the entries and the reason.
 
       - alert: PtkOverdueDelays
-        expr: >-
-          last_over_time(max by (database, database_name)
-          (ptk_delay_overdue_seconds >= 0 or {__name__="ptk.delay.overdue_seconds"} >= 0)[10m:]) > 600
+        expr: last_over_time(max by (database, database_name) (ptk_delay_overdue_seconds >= 0 or {__name__="ptk.delay.overdue_seconds"} >= 0)[10m:]) > 600
         for: 5m
         labels:
           severity: critical
@@ -65,9 +55,7 @@ groups:
           description: Their queue or relay has stopped, or they cannot be published. `npx pubsub-toolkit doctor` shows the messages and the reason.
 
       - alert: PtkLongPause
-        expr: >-
-          last_over_time(max by (database, database_name, subscription)
-          (ptk_subscription_paused_seconds >= 0 or {__name__="ptk.subscription.paused_seconds"} >= 0)[10m:]) > 43200
+        expr: last_over_time(max by (database, database_name, subscription) (ptk_subscription_paused_seconds >= 0 or {__name__="ptk.subscription.paused_seconds"} >= 0)[10m:]) > 43200
         labels:
           severity: warning
         annotations:
