@@ -77,7 +77,7 @@ export function checkedLines({ checked = [] }: CheckResult): string[] {
  * there
  */
 export function summaryLines(
-  { findings, notChecked, checked }: Required<CheckResult>,
+  { findings, notes, notChecked, checked }: Required<CheckResult>,
   isLocal: boolean,
   isReadable = false,
 ): string[] {
@@ -91,6 +91,9 @@ export function summaryLines(
             'If Terraform manages a resource or a setting, change its inputs instead: the next apply undoes a manual fix.',
           ]),
     ];
+  // A note about a consumer concerns its messages, unlike advice on the database's settings.
+  if (checked.length > 0 && notes.some(({ consumer }) => consumer !== undefined))
+    return [`no error was found, but read the warnings above${left}`];
   if (checked.length > 0) return [`nothing is wrong with what was checked${left}`];
   if (isReadable)
     return [

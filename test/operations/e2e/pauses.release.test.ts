@@ -169,5 +169,6 @@ test('a replay is shown everywhere, explains a rewound stream, and says when it 
   for (const text of await shown()) {
     expect(text).toContain('Pub/Sub redelivered no message');
     expect(text).not.toContain(cancel);
+    expect(text).not.toContain('nothing is wrong');
   }
 });
