@@ -9,6 +9,7 @@ import type { EraseTarget } from '../shared/operations/erase/decide-selection.ts
 import { eraseMessages } from '../shared/operations/erase/erase.ts';
 import { hasRecords, type Place, places, type Removal } from '../shared/operations/erase/pass.ts';
 import { removeConsumer } from '../shared/operations/erase/remove-consumer.ts';
+import { consumersOfSubscription } from './command-line/decide-consumer.ts';
 import type { DatabaseCall } from './command-line/decide-fallback.ts';
 import { withStoredData } from './command-line/empty-database.ts';
 import { UsageError } from './command-line/failure.ts';
@@ -150,6 +151,7 @@ export async function runConsumer(call: Invocation<'consumer'>, context: Context
   const [given = '', extra] = operands;
   if (extra !== undefined) throw new UsageError('remove takes the name of one consumer');
   let isConfirmed = flags.yes;
+  let owners: readonly string[] = [];
   const { consumer, removal } = await withParts(call, context, async (parts, runtime) => {
     // A repeated removal must not reach the consumer that has taken over the subscription, so a
     // subscription's name works only where the user sees the consumer first.
@@ -157,6 +159,8 @@ export async function runConsumer(call: Invocation<'consumer'>, context: Context
     const remove = () =>
       removeConsumer(parts, consumer, { isPreview: !isConfirmed, force: flags.force });
     const first = await remove();
+    if (consumer !== given || !hasRecords(first))
+      owners = consumersOfSubscription(given, (await runtime.registry()).subscriptions);
     if (isConfirmed || first.isRefused || !hasRecords(first)) return { consumer, removal: first };
     isConfirmed = await confirm(call, () => [
       ...countLines(first, `This would delete the records of consumer ${quoted(consumer)}:`, ''),
@@ -177,16 +181,16 @@ export async function runConsumer(call: Invocation<'consumer'>, context: Context
     ...indented(notReached.consumer),
     ...(obstacles.length > 0 ? ['The consumer may still be in use:'] : []),
     ...indented(obstacles.map(obstacleText)),
-    ...(isPreview && consumer !== given
+    ...(owners.length > 0 && (isPreview || consumer === given)
       ? [
-          `${quoted(given)} is a subscription. With --yes, pass the consumer's name, ${quoted(consumer)}.`,
+          `${quoted(given)} is a subscription. With --yes, pass the consumer's name, ${owners.map(quoted).join(' or ')}.`,
         ]
       : []),
     ...(isRefused
       ? [
           `Nothing was changed. --force removes it anyway; a consumer that still runs may then handle messages twice, and its streams may stall.`,
         ]
-      : isPreview
+      : isPreview || !hasRecords(removal)
         ? [confirmation(removal)]
         : []),
   ];

@@ -144,6 +144,13 @@ test('a renamed subscription of the same consumer is not reported as retired', a
   ]);
 });
 
+test("with --yes, a subscription's name removes nothing and leads to its consumer", async () => {
+  const stage = await openStage(0);
+  await (await stage.service({ consumer: 'ledger' })).close();
+  const { text } = await stage.cli('consumer', 'remove', 'billing', '--yes', '--force');
+  expect(text).toMatch(/pass the consumer's name, ledger.\nNothing was changed.$/);
+});
+
 test("the toolkit's own consumers cannot be removed", async () => {
   const stage = await openStage(0);
   await stage.start();
