@@ -18,9 +18,10 @@ import { system } from '../shared/core/time.ts';
 import type { Repaired } from '../shared/delay/repair.ts';
 import type { RegisteredSubscription } from '../shared/operations/services/registry.ts';
 import { UsageError } from './command-line/failure.ts';
+import { untilInterrupted } from './command-line/interruption.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { located } from './command-line/location.ts';
-import { confirm } from './command-line/operator.ts';
+import { confirm, Declined } from './command-line/operator.ts';
 import { checkSettings } from './delay/command.ts';
 import { linesOfRepair } from './delay/lines.ts';
 import { toolkitCommand } from './doctor/action-commands.ts';
@@ -63,7 +64,12 @@ export async function runRestored(
         ...fixLines({ details: (await plan()).map(previewOf) }),
       ]);
     }
-    if (seekMs !== undefined) await refuseTimeAfterBackup(runtime, subscriptions, seekMs);
+    // The check seeks there and back, so Ctrl-C must wait for its end.
+    if (seekMs !== undefined)
+      await untilInterrupted(async (signal) => {
+        await refuseTimeAfterBackup(runtime, subscriptions, seekMs);
+        if (signal.aborted) throw new Declined('Nothing was changed.');
+      });
     const { id: origin, restoredAtMs = 0 } = await (await runtime.origin()).confirmRestore();
     const { resumed, refused } = await resumeAfterRestore(runtime);
     const { repaired, why, hasFailed } = await repairDelays(runtime);
@@ -175,7 +181,17 @@ const limitTexts: Record<Uncovered['limit'], string> = {
   firstUse: 'the consumer had no dedup records in this database yet',
 };
 
-function reachOf({ toMs, uncovered }: Extract<Seek, { toMs: number }>): string {
+function doubtText(toMs: number, silentSinceMs: number): string {
+  const loss =
+    toMs > silentSinceMs
+      ? 'the messages between these times are lost unless you repeat the command with an earlier time'
+      : 'repeat the command without a time, which also covers the messages that were waiting at the time of the backup';
+  return `The given time may be after the backup, because the consumer had been silent since ${instant(silentSinceMs)}. If so, ${loss}.`;
+}
+
+function reachOf({ toMs, uncovered, silentSinceMs }: Extract<Seek, { toMs: number }>): string {
+  if (silentSinceMs !== undefined)
+    return `from ${instant(toMs)}. ${doubtText(toMs, silentSinceMs)}`;
   if (!uncovered) return `from ${instant(toMs)}`;
   const { beforeMs, limit, lastSeenAtMs } = uncovered;
   const loss =

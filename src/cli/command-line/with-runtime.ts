@@ -17,6 +17,13 @@ const withoutProbes = (config: Config): Config => ({
   preset: { ...config.preset, writesProbes: false },
 });
 
+/** Whether a call may publish, seek or change a task. `restored` has a stricter check of its own. */
+const mayReachProject = (call: DatabaseCall): boolean =>
+  needsSubject(call) &&
+  call.name !== 'restored' &&
+  call.name !== 'consumer' &&
+  call.verb !== 'pause';
+
 /**
  * The opening step of a command: chooses the database by flags and variables, and names it. The runtime
  * fills the other missing settings from the registry: see `resolveSettings`. A dry run writes no
@@ -51,6 +58,11 @@ export async function commandConfig(
     { postgres },
   );
   call.operator?.announce(whereOf(config));
+  if (!environment.GOOGLE_CLOUD_PROJECT?.trim() && config.projectId && mayReachProject(call))
+    commandLog().warn(
+      {},
+      `the project ${config.projectId} was taken from the database, so this command acts on the topics, subscriptions and queues of ${config.projectId} even if this database is a copy; pass --project to name the project`,
+    );
   return 'dry-run' in flags && flags['dry-run'] ? withoutProbes(config) : config;
 }
 

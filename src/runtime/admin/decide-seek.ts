@@ -1,6 +1,7 @@
 import type { RegistrationHistory } from '../../shared/backends/store/services.ts';
 import type { SubscriptionFacts } from '../../shared/backends/transports/subscription.ts';
 import { seekMarginMs } from '../../shared/fifo/replay/decide.ts';
+import { silentAfterMs } from '../../shared/operations/services/decide.ts';
 
 /** What a restored database knows about the consumer of a subscription. */
 export type ConsumerEvidence = {
@@ -30,7 +31,12 @@ export type Uncovered = {
 };
 
 export type SeekPlan =
-  | { readonly toMs: number; readonly uncovered?: Uncovered }
+  | {
+      readonly toMs: number;
+      readonly uncovered?: Uncovered;
+      /** Set if the given time is long after this last sign of life, and so may follow the backup. */
+      readonly silentSinceMs?: number;
+    }
   | { readonly reason: string };
 
 /** Dedup records must last until the restarted service receives their messages. */
@@ -86,7 +92,11 @@ export function decideSeek(facts: SeekFacts, givenMs: number | undefined): SeekP
       seenMs === undefined || typeof coverage === 'string'
         ? givenMs
         : Math.max(seenMs - seekMarginMs, coverage.fromMs);
-    return { toMs: Math.min(givenMs, earlierMs, beforeBacklogMs) };
+    const isDoubtful = seenMs !== undefined && givenMs > seenMs + silentAfterMs;
+    return {
+      toMs: Math.min(givenMs, earlierMs, beforeBacklogMs),
+      ...(isDoubtful && { silentSinceMs: seenMs }),
+    };
   }
   if (typeof coverage === 'string')
     return { reason: `${coverage}, so messages could run twice; ${giveTime}` };

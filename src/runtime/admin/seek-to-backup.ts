@@ -2,6 +2,8 @@ import { factsOf } from '../../shared/backends/transports/subscription.ts';
 import { invalid, textOf } from '../../shared/core/errors.ts';
 import { logFailure } from '../../shared/core/log-failure.ts';
 import { fullSubscriptionName } from '../../shared/core/message.ts';
+import { shortName } from '../../shared/core/names.ts';
+import { changeDirective } from '../../shared/fifo/directives/store.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import { replayRefusalOf, seekMarginMs } from '../../shared/fifo/replay/decide.ts';
 import { silentAfterMs } from '../../shared/operations/services/decide.ts';
@@ -19,6 +21,7 @@ type Parts = Pick<
 export type Seek = { readonly subscription: string } & SeekPlan;
 
 const maxConsumers = 200;
+const storeTimeoutMs = fifoOptions.storeTimeoutMs.default;
 
 /** The latest registration of each subscription, by its name in Pub/Sub. */
 export async function subscriptionsToSeek(parts: Parts) {
@@ -42,7 +45,7 @@ async function evidenceOf(
     if (!withRecords.includes(consumer)) return { history, lastSeenAtMs, firstUseMs: undefined };
   }
   const fullName = fullSubscriptionName(subscription, parts.config.projectId);
-  const recorded = await recordedSubscriptions(parts, consumer, fifoOptions.storeTimeoutMs.default);
+  const recorded = await recordedSubscriptions(parts, consumer, storeTimeoutMs);
   const own = recorded.find(({ name }) => name === fullName);
   const times = [own?.absentMs, own?.beganMs, history?.sinceMs].flatMap((atMs) => atMs || []);
   const firstUseMs = times.length > 0 ? Math.floor(Math.min(...times)) : undefined;
@@ -93,7 +96,7 @@ export async function refuseTimeAfterBackup(
       .catch(logFailure(log, 'warn', 'the time of --seek was not checked', { subscription }));
     if (ackedMs !== undefined && ackedMs < givenMs - seekMarginMs)
       throw invalid(
-        `--seek is ${iso(givenMs)}, which is after the backup: this database last saw a service at ${iso(latest.lastSeenAtMs)}, and ${subscription} has since acked a message from ${iso(ackedMs)}, which would be lost. No restore was recorded. Pass --seek without a time, or check the time zone`,
+        `--seek is ${iso(givenMs)}, which is after the backup: this database last saw a service at ${iso(latest.lastSeenAtMs)}, and ${subscription} has since acked a message from ${iso(ackedMs)}, which would be lost. No restore was recorded. Pass --seek without a time, or a time before ${iso(latest.lastSeenAtMs)}`,
       );
   }
 }
@@ -102,10 +105,21 @@ export async function refuseTimeAfterBackup(
  * Has Pub/Sub deliver again what a restored database has forgotten. Unlike a replay, it leaves
  * deduplication on, so it is safe to repeat. It never rejects.
  */
-export async function seekToBackup({ broker, log }: Parts, planned: Seek): Promise<Seek> {
+export async function seekToBackup(
+  { broker, store, system, log }: Parts,
+  planned: Seek,
+): Promise<Seek> {
   if ('reason' in planned) return planned;
   const { subscription, toMs } = planned;
   try {
+    // Without this directive, each open dead letter in the range would get another attempt.
+    const { relayLeases, inspect } = await store();
+    const soughtMs = Math.ceil(await inspect.begin().fetchNowMs());
+    await changeDirective(
+      { store: relayLeases, system, storeTimeoutMs },
+      shortName(subscription),
+      (directive) => ({ ...directive, soughtMs }),
+    );
     await broker.seek(subscription, toMs);
     log.info(
       { subscription, toMs },

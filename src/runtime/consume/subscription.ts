@@ -37,6 +37,7 @@ import { createReplayProgress } from './replay-progress.ts';
 import { messageExpiryOf, noExpiry } from './retention.ts';
 import { createRetries } from './retries.ts';
 import { createShadow } from './shadow.ts';
+import { isSoughtDeadLetter } from './sought-dead-letters.ts';
 import { checkFits, lifetimesFor } from './subscription-checks.ts';
 import { streamRulesOf } from './subscription-streams.ts';
 import { isReplayCancelled } from '../../shared/fifo/replay/decide-progress.ts';
@@ -288,8 +289,9 @@ export async function openSubscriptionConsumer<Transaction>(
     {
       plan,
       batch,
-      isRemoved: removals.isRemoved,
       isReplayCancelled: (atMs) => isReplayCancelled(controls.directive(), atMs),
+      staysEnded: async (message) =>
+        (await removals.isRemoved(message)) || isSoughtDeadLetter(context, owner, message),
       retryNow: hasStoredWork ? { subscription: owner.subscription, keepCopy } : {},
       isExpiring(message, { agedFromMs }) {
         // A stored message does not age during a pause.

@@ -8,7 +8,7 @@ import type { WorkEnd } from './run.ts';
 /** An operator's decisions that keep a finished key from running again. */
 export type Withdrawals = {
   /** Whether a message that was given up is erased or discarded. */
-  readonly isRemoved?: (message: Message) => Promise<boolean>;
+  readonly staysEnded?: (message: Message) => Promise<boolean>;
   readonly isReplayCancelled?: (atMs: number) => boolean;
 };
 
@@ -20,7 +20,7 @@ const givenUpAgain = (verdict: Verdict): WorkEnd<Outcome> => ({
 
 /** Ends a claim without its handler, and returns the record to its state before the claim or replay. */
 export function endIfWithdrawn(
-  { isRemoved, isReplayCancelled }: Withdrawals,
+  { staysEnded, isReplayCancelled }: Withdrawals,
   claimed: DedupRecord,
   message: Message,
 ): WorkEnd<Outcome> | Promise<WorkEnd<Outcome> | undefined> | undefined {
@@ -31,7 +31,7 @@ export function endIfWithdrawn(
       : givenUpAgain(ack('duplicate'));
   // A claim sets `givenUp` from true to null.
   if (claimed.givenUp !== null) return undefined;
-  return isRemoved?.(message).then(
+  return staysEnded?.(message).then(
     (removed) => (removed ? givenUpAgain(ack('superseded')) : undefined),
     (error: unknown) => givenUpAgain(verdictOfError(error)),
   );

@@ -1,9 +1,14 @@
 /** Restored and copied databases. To another project, a database whose services have stopped is a copy. */
 
 import { Firestore } from '@google-cloud/firestore';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, inject, onTestFinished, test, vi } from 'vitest';
 import { runCli } from '../../../src/cli/program.ts';
 import type { ConnectOptions, Toolkit } from '../../../src/connect/api.ts';
+import { deadLetter } from '../../../src/entry/index.ts';
+import { redrivePartsOf } from '../../../src/runtime/admin/redrive.ts';
+import { wakeSubscription } from '../../../src/runtime/admin/wake-subscription.ts';
+import { configOf } from '../../../src/runtime/config/config.ts';
+import { openRuntime } from '../../../src/runtime/open.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { onFirestore, onPostgres } from '../../support/databases/database-under-test.ts';
 import { schemaOf, testPool } from '../../support/databases/postgres-schemas.ts';
@@ -54,7 +59,7 @@ test("a copy holds the original's work and does its own, also after a restart", 
   const warnings: string[] = [];
   const warn = (_: object, text: string) => void warnings.push(text);
   const staging = await startStaging(stage, { log: { ...silentLog, warn, error: warn } });
-  await store(staging, 'orders', 'own');
+  await store(staging, 'orders', 'own', { stream: 'order-17' });
   await stage.advance(3 * minute);
   await staging.settled();
   expect([stage.effects, backlogOf(stage)]).toEqual([['own'], []]);
@@ -115,6 +120,30 @@ if (onPostgres) {
     expect(backlogOf(stage)).toEqual(['later', 'ordered', 'plain']);
   });
 
+  test("a command on a copy neither redrives to the original's topic nor wakes its service", async () => {
+    const stage = await openStage(30 * minute);
+    const production = await stage.start();
+    const endpoint = `http://${stage.emulator.pubsub.address}/unused`;
+    await production.receive('billing', stage.charge, { topic: 'orders', endpoint });
+    await production.close();
+    const environment = { ...stage.environment, GOOGLE_CLOUD_PROJECT: 'staging' };
+    const postgres = { url: inject('postgresUrl'), schema: schemaOf(stage.projectId) };
+    const runtime = openRuntime(configOf('subscriptionsCommand', environment, { postgres }), {
+      log: silentLog,
+    });
+    onTestFinished(() => runtime.close());
+    const { sendNext } = await redrivePartsOf(runtime, 'billing', undefined);
+    const topic = `projects/${stage.projectId}/topics/orders`;
+    const message = { data: Buffer.from('x'), attributes: {}, orderingKey: '' };
+    await expect(
+      sendNext?.({ topic, message, stream: 'order-17', deadLetterId: 'a' }),
+    ).rejects.toThrow('is held');
+    const owner = { consumer: 'billing', subscription: 'billing' };
+    await expect(wakeSubscription(runtime, runtime.delays, new Set(), owner)).rejects.toThrow(
+      'is held',
+    );
+  });
+
   test('a central relay keeps serving services of 0.4.0', async () => {
     const stage = await stoppedProduction();
     await testPool().query(
@@ -124,6 +153,14 @@ if (onPostgres) {
     expect(backlogOf(stage)).toEqual(['later', 'ordered', 'plain']);
   });
 
+  test('a command that publishes warns if it takes the project from the database', async () => {
+    const { environment } = await stoppedProduction();
+    const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+    onTestFinished(() => write.mockRestore());
+    await runCli(['relay', '--once'], { ...environment, GOOGLE_CLOUD_PROJECT: '' }, () => {});
+    expect(write.mock.calls.join()).toContain('was taken from the database');
+  });
+
   test('restored --seek in a script does not take the project from the database', async () => {
     const { environment } = await stoppedProduction();
     await expect(
@@ -131,6 +168,32 @@ if (onPostgres) {
     ).rejects.toThrow('pass --project');
   });
 }
+
+test('after restored --seek, a dead letter runs only if it is retried or published again', async () => {
+  const stage = await openStage(10 * minute);
+  const ptk = await stage.start();
+  await ptk.pubsub.createTopic('orders');
+  await ptk.pubsub.createSubscription('orders', 'billing', { retainAckedMessages: true });
+  await ptk.subscribe('billing', () => deadLetter('declined'));
+  await stage.advance(minute);
+  for (const key of ['retried', 'resent']) await ptk.publish('orders', { key, text: key });
+  await ptk.settled();
+  await ptk.close();
+  await stage.catchUp();
+  await stage.cli('restored', '--seek');
+  expect(backlogOf(stage)).toEqual(['resent', 'retried']);
+
+  const restarted = await stage.service();
+  await restarted.settled();
+  expect(stage.effects).toEqual([]);
+  const reasons: string[] = [];
+  for await (const { reason } of restarted.deadLetters.list()) reasons.push(reason);
+  expect(reasons).toEqual(['declined', 'declined']);
+  await restarted.deadLetters.retry({ key: 'retried' });
+  await restarted.publish('orders', { key: 'resent', text: 'resent' });
+  await restarted.settled();
+  expect(stage.effects.toSorted()).toEqual(['resent', 'retried']);
+});
 
 test('restored --seek refuses a time after the backup, and needs no time', async () => {
   const stage = await openStage(120 * minute);
@@ -153,7 +216,10 @@ test('restored --seek refuses a time after the backup, and needs no time', async
 
   await expect(stage.cli('restored', '--seek', tooLate)).rejects.toThrow('after the backup');
   expect(backlogOf(stage)).toEqual([]);
-  expect((await stage.cli('restored', '--seek', whileStopped)).code).toBe(0);
+  expect(await stage.cli('restored', '--seek', whileStopped)).toEqual({
+    code: 0,
+    text: expect.stringContaining('may be after the backup'),
+  });
   expect(await stage.cli('restored', '--seek')).toEqual({
     code: 0,
     text: expect.stringContaining('Earlier messages are not covered'),

@@ -65,5 +65,11 @@ test.each([
     ago(5) - 60_000,
   ],
 ])('a given time %s', (_, given, toMs) => {
-  expect(decideSeek(factsWith(given), ago(3))).toEqual({ toMs });
+  expect(decideSeek(factsWith(given), ago(3))).toMatchObject({ toMs });
+});
+
+test('a given time long after the last heartbeat is reported, also if it cannot be moved', () => {
+  const facts = factsWith({ history: { dedupTtlMs: 0 } });
+  expect(decideSeek(facts, ago(3))).toEqual({ toMs: ago(3), silentSinceMs: ago(5) });
+  expect(decideSeek(facts, ago(5) + 60_000)).toEqual({ toMs: ago(5) + 60_000 });
 });

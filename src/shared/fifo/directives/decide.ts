@@ -37,6 +37,8 @@ export type Directive = {
   readonly cancelledReplayMs?: number;
   /** A message that was published by this time may have been erased or discarded (protocol 12.6). */
   readonly removedUntilMs?: number;
+  /** When `restored` last sought the subscription. */
+  readonly soughtMs?: number;
 };
 
 /** The directives of all subscriptions of a database (**wire**). It is stored with the relays. */
@@ -76,6 +78,10 @@ export const paused = (directive: Directive, nowMs: number): Directive => ({
 
 export const resumed = ({ pausedMs, ...directive }: Directive, nowMs: number): Directive =>
   pausedMs === undefined ? directive : { ...directive, resumedMs: nowMs };
+
+/** Whether a message may be a redelivery after a restore, which no replay has asked to run again. */
+export const wasSought = ({ soughtMs = -1, replay }: Directive, publishTimeMs: number): boolean =>
+  !replay && publishTimeMs <= soughtMs;
 
 /** Whether a pause may have left stored messages behind. */
 export const wasPaused = ({ pausedMs, resumedMs }: Directive): boolean =>
