@@ -7,7 +7,7 @@ import type { WorkEnd } from './run.ts';
 
 /** An operator's decisions that keep a finished key from running again. */
 export type Withdrawals = {
-  /** Whether a message that was given up is erased or discarded. */
+  /** Whether a message that was given up gets no further attempt, for example after a discard. */
   readonly staysEnded?: (message: Message) => Promise<boolean>;
   readonly isReplayCancelled?: (atMs: number) => boolean;
 };
@@ -32,7 +32,7 @@ export function endIfWithdrawn(
   // A claim sets `givenUp` from true to null.
   if (claimed.givenUp !== null) return undefined;
   return staysEnded?.(message).then(
-    (removed) => (removed ? givenUpAgain(ack('superseded')) : undefined),
+    (stays) => (stays ? givenUpAgain(ack('superseded')) : undefined),
     (error: unknown) => givenUpAgain(verdictOfError(error)),
   );
 }
