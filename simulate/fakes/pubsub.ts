@@ -269,7 +269,8 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
       for (const subscription of subscriptions)
         if (subscription.name === name)
           for (const published of log)
-            if (published.publishTimeMs >= Math.max(fromMs, subscription.retainedFromMs ?? 0)) take(subscription, published);
+            if (published.publishTimeMs >= Math.max(fromMs, subscription.retainedFromMs ?? 0))
+              take(subscription, published);
     },
     keyOf: (stream, seq) =>
       log

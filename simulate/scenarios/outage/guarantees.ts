@@ -32,7 +32,9 @@ function allowedEffects(outcome: Outcome, item: Item): number {
   if (!replay || item.atMs > replay.doneAtMs) return 1;
   const isEarlier = outcome.published.every(({ id, atMs }) => id !== item.id || atMs < fromMs);
   // A message behind a delayed message was handled later than it was published.
-  const isHeldBack = outcome.plan.items.some(({ stream, delayMs }) => delayMs && stream === item.stream);
+  const isHeldBack = outcome.plan.items.some(
+    ({ stream, delayMs }) => delayMs && stream === item.stream,
+  );
   return isEarlier && !isHeldBack ? 1 : 1 + replay.tries;
 }
 
@@ -61,7 +63,9 @@ const mayOmit = (outcome: Outcome, stream: string | undefined): boolean =>
   outcome.plan.setup.retainedFromMs > 0 ||
   commandOf(outcome, 'cancelReplay') !== undefined ||
   outcome.plan.items.some(
-    (item) => item.stream === stream && (item.delayMs || (commandOf(outcome, 'replay') && isErased(outcome, item))),
+    (item) =>
+      item.stream === stream &&
+      (item.delayMs || (commandOf(outcome, 'replay') && isErased(outcome, item))),
   );
 
 const hasGap = (seqs: readonly number[]): boolean =>
@@ -87,8 +91,7 @@ function inOrder(outcome: Outcome) {
       const seqs = all.map(({ seq }) => seq);
       const back = pairsOf(all).filter(([before, after]) => after.seq < before.seq);
       const isWrong =
-        back.length > (replay?.tries ?? 0) ||
-        (!mayOmit(outcome, stream) && hasGap(seqs));
+        back.length > (replay?.tries ?? 0) || (!mayOmit(outcome, stream) && hasGap(seqs));
       return isWrong && `stream ${stream} was handled in the order ${seqs}`;
     }),
     each(
@@ -147,7 +150,8 @@ function runsAgain(outcome: Outcome) {
   const settledMs = replay.beganAtMs - outcome.plan.setup.leaseMs;
   const replayed = outcome.plan.items.filter(
     (item) =>
-      item.atMs + (item.delayMs ?? 0) >= Math.max(replayedFromMs(outcome), outcome.plan.setup.retainedFromMs) &&
+      item.atMs + (item.delayMs ?? 0) >=
+        Math.max(replayedFromMs(outcome), outcome.plan.setup.retainedFromMs) &&
       !isErased(outcome, item) &&
       (item.stream === undefined || replay.passed.includes(item.id)) &&
       effectsOf(outcome, item).some(({ atMs }) => atMs < settledMs),
@@ -163,22 +167,39 @@ function runsAgain(outcome: Outcome) {
 /** The effects of the runs that began after a command, in workers that knew of the command. */
 const effectsAfter = (outcome: Outcome, kind: Act['kind']): Effect[] =>
   distinct(outcome, outcome.effects).filter(
-    (effect) => effect.beganAtMs > (commandOf(outcome, kind)?.doneAtMs ?? Number.POSITIVE_INFINITY) + effectiveMs && !wasCutOff(effect),
+    (effect) =>
+      effect.beganAtMs >
+        (commandOf(outcome, kind)?.doneAtMs ?? Number.POSITIVE_INFINITY) + effectiveMs &&
+      !wasCutOff(effect),
   );
 
 /** Stored work does not run ahead of the replay, and then again within it. */
 const onceAfterCommand = (outcome: Outcome) =>
-  each([...Map.groupBy(effectsAfter(outcome, 'replay'), ({ id }) => id)], ([id, { length }]) => length > 1 && `${id} was handled ${length} times after the command`);
+  each(
+    [...Map.groupBy(effectsAfter(outcome, 'replay'), ({ id }) => id)],
+    ([id, { length }]) => length > 1 && `${id} was handled ${length} times after the command`,
+  );
 
 /** A message without a stream may have been reopened before, and a waiting run may still start. */
 const stopsWhenCancelled = (outcome: Outcome) =>
   each(
-    [...Map.groupBy(effectsAfter(outcome, 'cancelReplay').filter(({ id }) => commandOf(outcome, 'replay')?.passed.includes(id)), ({ stream }) => stream)],
-    ([stream, { length }]) => length > 1 && `stream ${stream} replayed ${length} messages after the cancellation`,
+    [
+      ...Map.groupBy(
+        effectsAfter(outcome, 'cancelReplay').filter(({ id }) =>
+          commandOf(outcome, 'replay')?.passed.includes(id),
+        ),
+        ({ stream }) => stream,
+      ),
+    ],
+    ([stream, { length }]) =>
+      length > 1 && `stream ${stream} replayed ${length} messages after the cancellation`,
   );
 
 const sendsOnce = ({ sent }: Outcome) =>
-  each([...Map.groupBy(new Set(sent), (text) => text.split(' ')[0])], ([id, { length }]) => length > 1 && `${id} sent ${length} different messages under one key`);
+  each(
+    [...Map.groupBy(new Set(sent), (text) => text.split(' ')[0])],
+    ([id, { length }]) => length > 1 && `${id} sent ${length} different messages under one key`,
+  );
 
 function staysRemoved(outcome: Outcome) {
   const { plan, discarded, runs, letters } = outcome;
@@ -189,7 +210,9 @@ function staysRemoved(outcome: Outcome) {
     ({ id }) => {
       const later = runs.filter((run) => run.id === id && run.beganAtMs > doneAtMs);
       if (later.some((run) => !wasCutOff(run))) return `${id} ran after it was removed`;
-      return isCalm(plan) && letters.some((letter) => letter.id === id) && `${id} is a dead letter again`;
+      return (
+        isCalm(plan) && letters.some((letter) => letter.id === id) && `${id} is a dead letter again`
+      );
     },
   );
 }
@@ -279,9 +302,13 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
   },
   {
     row: 'After `subscriptions.replay` each message from that time on runs once more, in order',
-    check: (outcome) => together(recovered('replay', outcome), runsAgain(outcome), onceAfterCommand(outcome)),
+    check: (outcome) =>
+      together(recovered('replay', outcome), runsAgain(outcome), onceAfterCommand(outcome)),
   },
-  { row: 'After `subscriptions replay --cancel` no stream replays further messages', check: stopsWhenCancelled },
+  {
+    row: 'After `subscriptions replay --cancel` no stream replays further messages',
+    check: stopsWhenCancelled,
+  },
   { row: 'A replayed `send` under a used key is a duplicate', check: sendsOnce },
   {
     row: 'No seek or replay revives an erased or discarded message, and a new publish runs',

@@ -1,6 +1,6 @@
-import type { DeadLetterRecord } from '../../../src/shared/failures/dead-letters/store.ts';
 import type { Toolkit } from '../../../src/connect/api.ts';
 import { removalPartsOf } from '../../../src/runtime/admin/erase.ts';
+import type { DeadLetterRecord } from '../../../src/shared/failures/dead-letters/store.ts';
 import { type Cursor, cursorKeyOf } from '../../../src/shared/fifo/cursor.ts';
 import type { EraseTarget } from '../../../src/shared/operations/erase/decide-selection.ts';
 import { eraseMessages } from '../../../src/shared/operations/erase/erase.ts';
@@ -133,10 +133,13 @@ async function perform(world: World, act: Act, retired: Retired | undefined): Pr
       break;
     case 'discard':
       await repeat(({ deadLetters }) => deadLetters.discard({ subscription: name }));
-      for (const { key, state } of world.all<DeadLetterRecord>('ptk-dead-letters')) if (state === 'closed') seen.discarded.add(key);
+      for (const { key, state } of world.all<DeadLetterRecord>('ptk-dead-letters'))
+        if (state === 'closed') seen.discarded.add(key);
       break;
     case 'publish':
-      await Promise.all(world.plan.items.filter((item) => item.isByOperator).map((item) => publish(world, item)));
+      await Promise.all(
+        world.plan.items.filter((item) => item.isByOperator).map((item) => publish(world, item)),
+      );
       break;
     case 'erase':
       await repeat((_, runtime) => erase(runtime, act.target));
@@ -166,7 +169,8 @@ export async function operate(world: World): Promise<void> {
   for (const act of plan.setup.acts) {
     await time.pause(act.atMs - sinceMs());
     // A copy that first arrives after a discard may be a republish, and runs.
-    while (plan.setup.aim === 'erasure' && act.kind === 'erase' && world.broker.waiting() > 0) await time.pause(minute);
+    while (plan.setup.aim === 'erasure' && act.kind === 'erase' && world.broker.waiting() > 0)
+      await time.pause(minute);
     world.resumeTrouble(Math.max(plan.troubledMs - sinceMs(), 2 * minute));
     await perform(world, act, retired);
   }

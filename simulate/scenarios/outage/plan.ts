@@ -76,10 +76,11 @@ export type Setup = {
 export type Plan = TroubledPlan & { readonly setup: Setup; readonly items: readonly Item[] };
 
 /** `busyAtMs`: when bursts of messages begin. `more`: further messages. */
-type Incident = Pick<Setup, 'aim' | 'acts'> & Partial<Pick<Setup, 'downFromMs' | 'downUntilMs' | 'retainedFromMs'>> & {
-  readonly busyAtMs: readonly number[];
-  readonly more?: readonly Item[];
-};
+type Incident = Pick<Setup, 'aim' | 'acts'> &
+  Partial<Pick<Setup, 'downFromMs' | 'downUntilMs' | 'retainedFromMs'>> & {
+    readonly busyAtMs: readonly number[];
+    readonly more?: readonly Item[];
+  };
 
 const troubledMs = 4 * minute;
 
@@ -134,7 +135,10 @@ function purge({ below, pick, isBelow }: Choices): Incident {
 function replay({ below, pick, isBelow }: Choices): Incident {
   const atMs = 3 * minute;
   const act: Act = { kind: 'replay', atMs, fromMs: pick(0, minute, 100_000) };
-  const acts: Act[] = [act, ...(isBelow(0.2) ? [{ kind: 'cancelReplay', atMs: atMs + below(30_000) } as const] : [])];
+  const acts: Act[] = [
+    act,
+    ...(isBelow(0.2) ? [{ kind: 'cancelReplay', atMs: atMs + below(30_000) } as const] : []),
+  ];
   const isPaused = isBelow(0.4);
   const resume: Act = { kind: 'resume', atMs: atMs + pick(1, 1, 20) * minute };
   const delayed: Item[] = [
@@ -142,7 +146,11 @@ function replay({ below, pick, isBelow }: Choices): Incident {
     { id: 'e2', atMs: pick(20_000, 150_000, 5 * minute), stream: 'w' },
   ];
   // Its replay takes longer than workers wait for a first message.
-  const trickle = [1, 2, 3].map((n) => ({ id: `f${n}`, atMs: 2 * minute, replayLateMs: n * 7 * minute }));
+  const trickle = [1, 2, 3].map((n) => ({
+    id: `f${n}`,
+    atMs: 2 * minute,
+    replayLateMs: n * 7 * minute,
+  }));
   return {
     aim: 'replay',
     busyAtMs: [below(50_000), minute + below(minute), atMs - 10_000 + below(40_000)],

@@ -37,7 +37,10 @@ export const outageProtections: readonly Protection[] = [
   { name: 'a replayed stream waits for its first replayed message', bug: setValue('sequence') },
   { name: 'a worker that may have missed a replay does not ack a finished message', bug: remove },
   { name: 'a run ends when a replay begins', bug: remove },
-  { name: 'a replay includes a delayed message by its publish time', bug: setValue('stampMs(stamp)') },
+  {
+    name: 'a replay includes a delayed message by its publish time',
+    bug: setValue('stampMs(stamp)'),
+  },
   { name: 'a replay does not end while its messages arrive', bug: force(false) },
   { name: 'a replay ends when no more messages arrive', bug: setValue('directive') },
   { name: 'a replay passes only messages that were handled before', bug: setValue('sequence - 1') },

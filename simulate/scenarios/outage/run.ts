@@ -1,6 +1,6 @@
-import type { DirectivesRecord } from '../../../src/shared/fifo/directives/decide.ts';
 import { basename } from 'node:path';
 import type { DeadLetterRecord } from '../../../src/shared/failures/dead-letters/store.ts';
+import type { DirectivesRecord } from '../../../src/shared/fifo/directives/decide.ts';
 import { watchEffects } from '../../checks/exactly-once.ts';
 import { createStage, type Stage } from '../../engine/environment.ts';
 import { isCalm } from '../../engine/fault-plan.ts';
@@ -11,7 +11,15 @@ import { minute, startMs } from '../basic/plan.ts';
 import { endpointOf, post } from '../serverless/callers.ts';
 import { subscriptionPath, topicPath } from '../teams/names.ts';
 import { blockedIn, operate } from './operator.ts';
-import { type Command, commandOf, effectsOf, idOf, nothingSeen, type Outcome, type Seen } from './outcome.ts';
+import {
+  type Command,
+  commandOf,
+  effectsOf,
+  idOf,
+  nothingSeen,
+  type Outcome,
+  type Seen,
+} from './outcome.ts';
 import { type Item, type Plan, subscriptionName } from './plan.ts';
 import { openIn, publish, startWorker, type Worker } from './workers.ts';
 
@@ -69,7 +77,8 @@ function createWorld(plan: Plan, isTold: boolean): World {
     retainsAcked: true,
     retainedFromMs: startMs + plan.setup.retainedFromMs,
     lateMsOf({ data }) {
-      const { lateMs = 0, replayLateMs = lateMs } = world.items.get(Buffer.from(data).toString()) ?? {};
+      const { lateMs = 0, replayLateMs = lateMs } =
+        world.items.get(Buffer.from(data).toString()) ?? {};
       return commandOf(world.seen, 'replay') ? replayLateMs : lateMs;
     },
   });
@@ -108,7 +117,9 @@ const leftIn = (world: World) => ({
   'parked messages': world.all('ptk-parked').length,
   'stored retries': world.all('ptk-retries').length,
   'blocked streams': blockedIn(world),
-  'running replays': world.all<DirectivesRecord>('ptk-relays').filter(({ subscriptions }) => subscriptions?.some(({ replay }) => replay)).length,
+  'running replays': world
+    .all<DirectivesRecord>('ptk-relays')
+    .filter(({ subscriptions }) => subscriptions?.some(({ replay }) => replay)).length,
 });
 
 /** An incident hits one subscription, and an operator recovers from it while faults continue. */
@@ -116,7 +127,8 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   const world = createWorld(plan, isTold);
   const { time, seen, broker, sinceMs, story, misfortunes } = world;
   for (const one of plan.disasters) time.at(startMs + one.atMs, () => world.strike(one));
-  for (const item of plan.items) if (!item.isByOperator) time.at(startMs + item.atMs, () => void publish(world, item));
+  for (const item of plan.items)
+    if (!item.isByOperator) time.at(startMs + item.atMs, () => void publish(world, item));
   let isOperating = true;
   void operate(world).then(() => (isOperating = false));
   const plannedMs = Math.max(

@@ -1,7 +1,7 @@
-import type { SentMessage } from '../../../src/runtime/publish/send.ts';
 import type { Transaction } from '@google-cloud/firestore';
 import type { Toolkit } from '../../../src/connect/api.ts';
 import type { Delivered } from '../../../src/runtime/context/message.ts';
+import type { SentMessage } from '../../../src/runtime/publish/send.ts';
 import { envelopeOf } from '../../../src/shared/backends/transports/push.ts';
 import { attribute } from '../../../src/shared/core/message.ts';
 import type { Log, Publisher } from '../../../src/shared/core/ports.ts';
@@ -9,6 +9,7 @@ import { pause } from '../../../src/shared/core/time.ts';
 import { effectsCollection } from '../../checks/exactly-once.ts';
 import type { Machine } from '../../engine/machine.ts';
 import { handlerStops, type Placed } from '../../engine/process-faults.ts';
+import { untilDone } from '../../engine/retry-until-done.ts';
 import { untilStarted } from '../../fakes/platform.ts';
 import { openOn } from '../../toolkit/connect.ts';
 import { acks } from '../../toolkit/functions.ts';
@@ -16,7 +17,6 @@ import { type Host, hostOf } from '../../toolkit/ports.ts';
 import { gapTimeoutMs, maxExtensionMs, queue as queueName } from '../../toolkit/settings.ts';
 import { post } from '../serverless/callers.ts';
 import { subscriptionPath } from '../teams/names.ts';
-import { untilDone } from '../../engine/retry-until-done.ts';
 import { type Item, subscriptionName } from './plan.ts';
 import type { World } from './run.ts';
 
@@ -52,7 +52,11 @@ export type Connection = ReturnType<typeof connectTo>;
 /** What an operator's process does. */
 export type Give = (toolkit: Toolkit, runtime: Connection['runtime']) => Promise<unknown>;
 
-type Given = { readonly signal: AbortSignal; readonly transaction?: Transaction; send?(message: SentMessage): Promise<unknown> };
+type Given = {
+  readonly signal: AbortSignal;
+  readonly transaction?: Transaction;
+  send?(message: SentMessage): Promise<unknown>;
+};
 
 /** It takes time, fails while its downstream service is down, and its process may be stopped. */
 function handlerOf(world: World, { machine, firestore }: Host, place: number) {
@@ -74,7 +78,8 @@ function handlerOf(world: World, { machine, firestore }: Host, place: number) {
     say('begins');
     const isSlow = isTroubled() && dice.strikes('slow handler', plan.handler.slow);
     await pause(machine.system.clock, dice.below(isSlow ? 10_000 : 1_500));
-    if (world.items.get(run.id)?.isDeclined && !seen.discarded.has(run.id)) return machine.library.deadLetter('refused', 'declined');
+    if (world.items.get(run.id)?.isDeclined && !seen.discarded.has(run.id))
+      return machine.library.deadLetter('refused', 'declined');
     if (sinceMs() >= plan.setup.downFromMs && sinceMs() < plan.setup.downUntilMs) {
       say('fails on');
       throw new Error('the downstream service is down');
@@ -152,18 +157,22 @@ export function startWorker(world: World, place: number): Worker {
 
 export const openIn = ({ workers }: World) => workers.filter((worker) => worker.isOpen());
 
-export async function publish(world: World, { id, key = id, stream, orderingKey, delayMs, isRejected }: Item): Promise<void> {
+export async function publish(
+  world: World,
+  { id, key = id, stream, orderingKey, delayMs, isRejected }: Item,
+): Promise<void> {
   await untilDone(
     world,
     `publisher of ${id}`,
     () => openIn(world),
     async ({ toolkit, machine }) => {
       world.tell(() => `${machine.name}: publishes ${id} ${stream ?? orderingKey ?? ''}`);
-      await toolkit.publish('orders', { key, text: id, stream, orderingKey, delayMs }).catch((error) => {
-        if (!isRejected || !['MALFORMED_MESSAGE', 'REFUSED'].includes(error.code)) throw error;
-      });
+      await toolkit
+        .publish('orders', { key, text: id, stream, orderingKey, delayMs })
+        .catch((error) => {
+          if (!isRejected || !['MALFORMED_MESSAGE', 'REFUSED'].includes(error.code)) throw error;
+        });
     },
   );
   world.seen.accepted.set(id, world.sinceMs());
 }
-

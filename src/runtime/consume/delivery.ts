@@ -13,6 +13,8 @@ import { isFailure } from '../../shared/core/retry-policy.ts';
 import { decideAction } from '../../shared/execution/decide-action.ts';
 import { finish } from '../../shared/execution/finish.ts';
 import type { RetryPlan } from '../../shared/execution/retry-plan.ts';
+import { replayedPositionOf } from '../../shared/failures/retries/decide.ts';
+import type { QueuePosition } from '../../shared/failures/retries/record.ts';
 import { type Directive, type Replay, wasPaused } from '../../shared/fifo/directives/decide.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { type DeadLetterRoute, noTopic } from '../context/dead-letters.ts';
@@ -20,8 +22,6 @@ import { waitUntilDue } from './early-messages.ts';
 import type { createRemovalFilter } from './removed-messages.ts';
 import type { Expiry } from './retention.ts';
 import type { createRetries } from './retries.ts';
-import type { QueuePosition } from '../../shared/failures/retries/record.ts';
-import { replayedPositionOf } from '../../shared/failures/retries/decide.ts';
 
 type DeliveryParts = Pick<Expiry, 'isExpiring' | 'mayExpire'> & {
   readonly plan: RetryPlan;

@@ -1,10 +1,11 @@
 import { ack, type VerdictHandler } from '../../shared/core/delivery.ts';
+import { logFailure } from '../../shared/core/log-failure.ts';
 import {
+  attribute,
   isTombstone,
   logIdsOf,
   type Message,
   validSequenceRefOf,
-  attribute,
 } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { validWorkOf } from '../../shared/dedup/identity.ts';
@@ -13,17 +14,16 @@ import {
   bareTombstoneOf,
   erasureMarkIdsOf,
   isRemovedBy,
+  markedTimeOf,
   markIdOf,
   publishClockMarginMs,
-  markedTimeOf,
   resendMarkIdOf,
 } from '../../shared/failures/removed/decide.ts';
 import { readMark } from '../../shared/failures/removed/marks.ts';
 import { allSubscriptions } from '../../shared/fifo/directives/decide.ts';
+import type { LocalDeliveries } from '../../shared/fifo/parking/local-deliveries.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { ResolvedConsumer } from './layers.ts';
-import type { LocalDeliveries } from '../../shared/fifo/parking/local-deliveries.ts';
-import { logFailure } from '../../shared/core/log-failure.ts';
 
 const asTombstone = (message: Message): Message => ({
   ...message,

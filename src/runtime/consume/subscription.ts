@@ -18,6 +18,7 @@ import {
 import type { BatchLimits } from '../../shared/fifo/batch/options.ts';
 import type { Handover } from '../../shared/fifo/options.ts';
 import type { Sweep } from '../../shared/fifo/parking/sweep-stream.ts';
+import { isReplayCancelled } from '../../shared/fifo/replay/decide-progress.ts';
 import { reopenKey } from '../../shared/fifo/replay/reopen.ts';
 import type { WorkerActivity } from '../../shared/operations/services/activity.ts';
 import type { RuntimeContext } from '../context/context.ts';
@@ -40,7 +41,6 @@ import { createShadow } from './shadow.ts';
 import { isSoughtDeadLetter } from './sought-dead-letters.ts';
 import { checkFits, lifetimesFor } from './subscription-checks.ts';
 import { streamRulesOf } from './subscription-streams.ts';
-import { isReplayCancelled } from '../../shared/fifo/replay/decide-progress.ts';
 
 /** The interface that `settled` needs from a running subscription. */
 export type SubscriptionWork = {
@@ -378,7 +378,7 @@ export async function openSubscriptionConsumer<Transaction>(
     /** Runs the messages that are waiting for a retry. */
     storedRetries: {
       handle: replay.watching(delivery.fromStore),
-      replay: () => controls.directive().replay,
+      runningReplay: () => controls.directive().replay,
       deadLetters,
       leaseMs,
       sweep: async (stream: string, slots: SweepPlaces) => layers.sweep?.(stream, slots),

@@ -34,7 +34,7 @@ import {
 import type { Executor } from '../execution/executor.ts';
 import type { Outcome } from '../execution/job.ts';
 import { basicRetryPlan, type RetryPlan } from '../execution/retry-plan.ts';
-import { type DedupRecord, decideClaim, reopeningOf, type Retrying } from './decide.ts';
+import { type DedupRecord, decideClaim, type Retrying, reopeningOf } from './decide.ts';
 import { claimedBy, isNumberedOnce, type KeyRules } from './identity.ts';
 import { joinRun, waitForRun } from './join.ts';
 import { dedupOptions } from './options.ts';
@@ -62,7 +62,7 @@ import {
 import { createSenderKeys } from './senders.ts';
 import { isCaught, reportShadowed, shadowKeyOf } from './shadow.ts';
 import type { KeyJob, Strategy, StreamTurn } from './strategy.ts';
-import { type Withdrawals, endIfWithdrawn } from './withdrawals.ts';
+import { endIfWithdrawn, type Withdrawals } from './withdrawals.ts';
 
 export type DedupParts = LayerParts &
   Effects &

@@ -1,15 +1,16 @@
-import { instantMsOf, type Message, attribute } from '../../core/message.ts';
+import { tryParseJson } from '../../core/json.ts';
+import { attribute, instantMsOf, type Message } from '../../core/message.ts';
 import type { RecordStore } from '../../core/ports.ts';
 import { deadLetterPolicyAttributes } from '../redrive/parse.ts';
-import { markIdOf, type RemovalMark, removedByDiscard, resendMarkIdOf } from '../removed/decide.ts';
+import { markIdOf, type RemovalMark, resendMarkIdOf } from '../removed/decide.ts';
 import { announceMarks, writeMark } from '../removed/marks.ts';
 import { asOriginal } from './copies.ts';
 import { deadLetterIdOf } from './decide.ts';
+import { removedByDiscard } from './decide-discard.ts';
 import { loadMessage } from './messages.ts';
 import type { DeadLetterParts } from './parts.ts';
 import { readRun } from './record.ts';
 import type { DeadLetterRecord, ListedDeadLetter, StoredMessage } from './store.ts';
-import { tryParseJson } from '../../core/json.ts';
 
 export type MarkDiscarded = (letter: ListedDeadLetter) => Promise<void>;
 

@@ -8,11 +8,8 @@ import {
   senderOf,
   streamSourceOf,
 } from '../../core/message.ts';
-import type { DedupRecord } from '../../dedup/decide.ts';
-import { isSameNumber } from '../../dedup/outcomes.ts';
 import { keyUnderSender } from '../../dedup/senders.ts';
 import type { RelayLease } from '../../outbox/decide.ts';
-import type { DeadLetterRecord } from '../dead-letters/store.ts';
 
 // Pub/Sub may still have a message that an operator has erased or discarded. A removal mark tells
 // its redelivery from a new message with the same key or stream (protocol 12.6).
@@ -133,32 +130,6 @@ export const withRemoved = (
   stamps: [...(mark?.stamps ?? []), ...(more.stamps ?? [])].slice(-maxListed / 10),
   sharesNumber: Boolean(mark?.sharesNumber || more.sharesNumber),
 });
-
-/**
- * What the discard of a dead letter removes: its message and the earlier copies. A later copy may be
- * the operator's own republish, which is still in the backlog.
- * @param ofKey the dedup record of its key
- */
-export function removedByDiscard(
-  { reason, stream, epoch, seq: sequence, imported }: DeadLetterRecord,
-  { messageId, publishTimeMs = 0 }: Pick<Message, 'messageId' | 'publishTimeMs'>,
-  ofKey: DedupRecord | undefined,
-  nowMs: number,
-): Removed {
-  const hasOwnNumber =
-    reason === 'conflict'
-      ? ofKey !== undefined && !isSameNumber(ofKey.seqRef, { stream, epoch, sequence })
-      : reason !== 'sequenceReused';
-  // In manual time, a new message can follow within the same millisecond.
-  const copiesBeforeMs = nowMs >= publishTimeMs + 1 ? publishTimeMs + 1 : publishTimeMs;
-  // A republish would have a new sequence number, so every copy under this number is covered.
-  const hasPassed = stream !== '' && !imported;
-  return {
-    beforeMs: hasPassed ? Math.max(Math.ceil(nowMs) + 1, copiesBeforeMs) : copiesBeforeMs,
-    messageIds: [messageId],
-    sharesNumber: stream !== '' && !hasOwnNumber,
-  };
-}
 
 /** The value of `ptk-tombstone`. */
 export const erasedReason = 'erased';

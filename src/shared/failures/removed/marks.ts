@@ -1,4 +1,10 @@
-import { refuseUnreadable, type StoreParts, settledGet, settledPut, versionOrAbsent } from '../../core/records.ts';
+import {
+  refuseUnreadable,
+  type StoreParts,
+  settledGet,
+  settledPut,
+  versionOrAbsent,
+} from '../../core/records.ts';
 import { changeDirective } from '../../fifo/directives/store.ts';
 import { markKeepMs, type RemovalMark, type Removed, withRemoved } from './decide.ts';
 
@@ -16,7 +22,10 @@ export async function writeMark(parts: MarkParts, id: string, removed: Removed):
   for (;;) {
     const current = await readMark(parts, id);
     const mark = withRemoved(current?.record, removed, parts.system.randomId());
-    if ((await settledPut(parts, id, mark, versionOrAbsent(current), markKeepMs)).kind === 'applied') return;
+    if (
+      (await settledPut(parts, id, mark, versionOrAbsent(current), markKeepMs)).kind === 'applied'
+    )
+      return;
   }
 }
 

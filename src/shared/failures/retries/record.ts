@@ -7,21 +7,21 @@ import {
   isLeased,
   isReadable,
   refuseUnreadable,
+  settledGet,
   settledPut,
   versionOrAbsent,
-  settledGet,
 } from '../../core/records.ts';
 import { endOfWait, type Wait } from '../../core/wait.ts';
 import { storeMessage } from '../dead-letters/messages.ts';
 import {
   copyIdOf,
   isStaleCopy,
+  positionAfter,
   queuedSlackMs,
   rescheduledRetry,
   retryIdOf,
   timerIdOf,
   withCheck,
-  positionAfter,
 } from './decide.ts';
 import { bodyKeepMs, type WaitParts } from './parts.ts';
 import type { RetryRecord } from './store.ts';

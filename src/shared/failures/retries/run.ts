@@ -1,4 +1,3 @@
-import type { Replay } from '../../fifo/directives/decide.ts';
 import { publishDeadLetter } from '../../core/dead-letter-log.ts';
 import {
   anySignal,
@@ -30,14 +29,15 @@ import {
   type Run,
   type RunEnd,
 } from '../../execution/scheduling/leased-runner.ts';
+import type { Replay } from '../../fifo/directives/decide.ts';
 import { extendBody, loadMessage } from '../dead-letters/messages.ts';
 import {
+  awaitsRedelivery,
   isStaleCopy,
   queuedDueAtMs,
   queuedSlackMs,
   rescheduledRetry,
   withCheck,
-  awaitsRedelivery,
 } from './decide.ts';
 import { bodyKeepMs, type WaitParts } from './parts.ts';
 import { updateRetry } from './record.ts';
@@ -51,7 +51,7 @@ type RetryHandlers = {
   readonly deadLetters: DeadLetters;
   readonly leaseMs: number;
   /** The running replay of the subscription. */
-  readonly replay?: () => Replay | undefined;
+  readonly runningReplay?: () => Replay | undefined;
 };
 
 type RunParts = WaitParts & RetryHandlers & Run;
@@ -93,7 +93,7 @@ async function claim(parts: RunParts, id: string): Promise<Claimed> {
     const ahead = first?.id === id ? undefined : first?.record;
     const waitsUntilMs = Math.max(
       record.waitsUntilMs,
-      awaitsRedelivery(record, parts.replay?.()) ? nowMs + queuedSlackMs : 0,
+      awaitsRedelivery(record, parts.runningReplay?.()) ? nowMs + queuedSlackMs : 0,
     );
     const isWaiting = ahead !== undefined || waitsUntilMs > nowMs;
     const place = {

@@ -3,7 +3,7 @@ import type { DeliveryContext, ReleasableSlot, Verdict } from '../../core/delive
 import type { Message } from '../../core/message.ts';
 import { sizeOf } from '../../core/message-limits.ts';
 import type { Clock, Stored } from '../../core/ports.ts';
-import { requestRunMs, forEachConcurrently } from '../../core/time.ts';
+import { forEachConcurrently, requestRunMs } from '../../core/time.ts';
 import type { Arrival } from '../arrival.ts';
 import type { Cursor } from '../cursor.ts';
 import { canClaimWithCachedCursor } from '../run/decide-claim.ts';

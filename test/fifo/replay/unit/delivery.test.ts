@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { createRemovalFilter } from '../../../../src/runtime/consume/removed-messages.ts';
 import { createDelivery } from '../../../../src/runtime/consume/delivery.ts';
+import { createRemovalFilter } from '../../../../src/runtime/consume/removed-messages.ts';
 import { ack, nack } from '../../../../src/shared/core/delivery.ts';
 import { basicRetryPlan } from '../../../../src/shared/execution/retry-plan.ts';
 import { noDirective } from '../../../../src/shared/fifo/directives/decide.ts';
