@@ -319,7 +319,7 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
     },
   },
   {
-    row: 'After `fifo replay` and a seek, each message runs again',
+    row: 'After `streams replay` and a seek, each message runs again',
     check(outcome) {
       const bills = billsOf(outcome);
       const buried = keysOf(outcome.deadLetters);

@@ -145,6 +145,11 @@ function replay({ below, pick, isBelow }: Choices): Incident {
     { id: 'e1', atMs: 5_000, stream: 'w', delayMs: 2 * minute },
     { id: 'e2', atMs: pick(20_000, 150_000, 5 * minute), stream: 'w' },
   ];
+  const withGap: Item[] = [
+    { id: 'i1', atMs: 2 * minute, stream: 'x' },
+    { id: 'i2', atMs, stream: 'x', lateMs: 20 * minute },
+    { id: 'i3', atMs: atMs + 5_000, stream: 'x' },
+  ];
   // Its replay takes longer than workers wait for a first message.
   const trickle = [1, 2, 3].map((n) => ({
     id: `f${n}`,
@@ -158,7 +163,10 @@ function replay({ below, pick, isBelow }: Choices): Incident {
     // The failures leave stored retries and parked messages.
     ...(isPaused && isBelow(0.6) && { downFromMs: 90_000, downUntilMs: atMs }),
     ...(isBelow(0.25) && { retainedFromMs: pick(90_000, atMs) }),
-    more: pick([], [], delayed, trickle),
+    more:
+      acts.length > 1
+        ? backlogBefore({ atMs: 110_000 }).map(({ lateMs: _, ...item }) => item)
+        : pick([], withGap, delayed, trickle),
   };
 }
 

@@ -18,7 +18,7 @@ export const teamsProtections: readonly Protection[] = [
   { name: 'send numbers the messages of a stream', bug: setValue('{ ...$0, stream: undefined }') },
   { name: 'send delays its message', bug: force(false) },
   { name: "the toolkit's own attributes are not forwarded", bug: force(true) },
-  { name: 'a dead letter is stored even without a topic', bug: force(false) },
+  { name: 'a dead letter is stored even without a topic', bug: setValue('false') },
   { name: 'reusing a key of a stream with different data is rejected', bug: force(true) },
   { name: 'a sweep runs only what its own subscription parked', bug: force(true) },
   { name: 'a new subscription joins existing streams', bug: setValue('false') },

@@ -57,10 +57,7 @@ export function createDelivery(
   const { plan, removals, retries, directive, deadLetters } = parts;
 
   const unlessUndeliverable = async (message: Message, verdict: Verdict): Promise<Verdict> => {
-    if (verdict.kind !== 'deadLetter') return verdict;
-    // A dead letter that cannot be checked is kept, because its message may be about to expire.
-    if (await removals.isRemoved(message).catch(() => false)) return ack('superseded');
-    if (!(await deadLetters.refuses())) return verdict;
+    if (verdict.kind !== 'deadLetter' || !(await deadLetters.refuses())) return verdict;
     const { reason, detail } = verdict;
     log.error(
       { ...logIdsOf(message), reason, detail },

@@ -183,11 +183,13 @@ export async function openSubscriptionConsumer<Transaction>(
   const plan = decideRetryPlan(context, consumer, given);
   const hasStoredWork = plan.stores !== 'nothing';
   const hasDatabase = context.config.hasDatabase || consumer.mode === 'inbox';
+  const removals = createRemovalFilter(context, consumer);
   // Protection: a function publishes its dead letters to the configured topic.
   const route = deadLettersOf(context, {
     consumer: consumer.name,
     policyTopic: known?.deadLetterTopic,
     mode: consumer.mode,
+    isRemoved: removals.isRemoved,
     planOf: (message) => (isInStream(message) ? undefined : plan),
   });
   if (known?.deadLetterTopic) context.projectGuard.usesTopic(known.deadLetterTopic);
@@ -226,7 +228,6 @@ export async function openSubscriptionConsumer<Transaction>(
       (await waits.wake(stream, waitFor(0))) && ((await given.wakeOthers?.()) ?? true),
   };
   const { concurrency, maxExtensionMs } = readOptions(pullOptions, config.pull);
-  const removals = createRemovalFilter(context, consumer);
   const fifo: FifoConfig | undefined = rules && {
     ...rules,
     extensionMs: maxExtensionMs,

@@ -72,6 +72,8 @@ type DeadLetterSource = {
   readonly mode?: 'lease' | 'inbox' | 'off';
   /** Whether the program may run with an account that can only read the database. */
   readonly mayBeReadOnly?: boolean;
+  /** Whether an operator has erased or discarded a message. */
+  readonly isRemoved?: (message: Message) => Promise<boolean>;
 };
 
 export type DeadLetterContext = Pick<
@@ -95,7 +97,7 @@ export type DeadLetterContext = Pick<
  */
 export function deadLettersOf(
   context: DeadLetterContext,
-  { consumer = '', policyTopic, planOf, mode, mayBeReadOnly }: DeadLetterSource = {},
+  { consumer = '', policyTopic, planOf, mode, mayBeReadOnly, isRemoved }: DeadLetterSource = {},
 ): DeadLetterRoute {
   const { config, publisher, log, meter } = context;
   const { clock } = context.system;
@@ -147,8 +149,11 @@ export function deadLettersOf(
       try {
         const parts = isStored && (await deadLetterPartsOf(context, isTransactional));
         // Protection: a dead letter is stored even without a topic.
-        if (parts && (await recordDeadLetter(parts, ownerOf(message), message, verdict, kept)))
-          count();
+        const isNew =
+          parts &&
+          (await recordDeadLetter(parts, ownerOf(message), message, verdict, kept, isRemoved));
+        if (isNew === 'removed') return;
+        if (isNew) count();
       } catch (error) {
         if (!isOptional || !isPermissionDenied(error)) throw error;
         log.warn({ reason: textOf(error) }, 'dead letters are not stored in the database');

@@ -21,7 +21,8 @@ import type { DeadLetterRecord, RetryOwner } from './store.ts';
 /**
  * Writes the record of a dead letter; a second call for the same message writes the same record.
  * `topic` is the full name of the topic that gets a copy, or empty.
- * @returns whether the message was not a dead letter before
+ * @param isRemoved asked if an operator has closed an earlier dead letter of the message
+ * @returns whether the message was not a dead letter before; `removed` if it must not become one
  * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE
  */
 export async function recordDeadLetter(
@@ -30,25 +31,30 @@ export async function recordDeadLetter(
   message: Message,
   verdict: DeadLetter,
   { keepMs, topic }: { readonly keepMs: number; readonly topic: string },
-): Promise<boolean> {
+  isRemoved?: (message: Message) => Promise<boolean>,
+): Promise<boolean | 'removed'> {
   const { system, payloads } = parts;
   const id = deadLetterIdOf(owner, message);
   const key = verdict.key ?? keyOrIdOf(message);
   const { stream = '', epoch = 0, sequence: seq = 0 } = validSequenceRefOf(message) ?? {};
   const identity = { ...owner, key, stream, epoch, seq };
+  const history = await historyOf(parts, identity, message, verdict);
+  const deadAtMs = system.clock.nowMs();
+  let current = await settledGet(parts, id);
+  if (current?.record.state === 'closed' && (await isRemoved?.(message))) return 'removed';
   const letter: NewDeadLetter = {
     ...identity,
     keepMs,
     topic,
     imported: false,
-    ...(await historyOf(parts, identity, message, verdict)),
+    ...history,
     opId: system.randomId(),
     reason: verdict.reason,
     detail: storedDetail(verdict.detail),
-    deadAtMs: system.clock.nowMs(),
+    deadAtMs,
     message: await storeMessage(payloads, `dead-${id}`, message, keepMs),
   };
-  for (let current = await settledGet(parts, id); ; ) {
+  for (;;) {
     if (current) refuseUnreadable(current.record, `the dead letter ${id}`);
     if (mayPrecedeRetry(current, letter.reason) && isHandled(await readRun(parts, letter), message))
       return false;

@@ -189,7 +189,9 @@ describe('when the replay has ended', () => {
 describe('a cancellation', () => {
   test('stops a stream in the middle of its replay', async () => {
     const { deliver, worker, state, runs, parked } = await handledFour();
-    state.onRun = (seq) => seq === 3 && (state.directive = cancelled);
+    state.onRun = (seq) => {
+      if (seq === 3) state.directive = cancelled;
+    };
     await deliver(5, 4, 3, 2);
     await worker.sweep('s');
     expect([runs, parked()]).toEqual([[2, 3, 5], []]);
