@@ -8,6 +8,7 @@ import { requestTimeLimit } from '../../core/time.ts';
 import { createBodyLimit } from './body-limit.ts';
 import type { DueSource, Scope } from './due-source.ts';
 import { type LimitDelay, limitImmediateRetries } from './immediate-retries.ts';
+import { createRequestPass } from './request-pass.ts';
 import { type DueWork, startDueWork } from './timer-driver.ts';
 
 /** `isNext`: the record before it in its queue has ended, so it need not be due. */
@@ -148,18 +149,7 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
     return { isChanged, ended };
   };
 
-  const runDue = () =>
-    inRequest(async (scope) => {
-      const counts = { done: 0, failed: 0 };
-      for (let isLeft = true; isLeft && scope.mayBegin(); ) {
-        const page = (await records.due(pageSize)).map((id) => begin(id, scope, counts));
-        const changes = await Promise.all(
-          page.map(({ ended, isChanged }) => ended.then(() => isChanged)),
-        );
-        isLeft = page.length === pageSize && changes.includes(true);
-      }
-      return { ...counts, more: !scope.mayBegin() };
-    });
+  const runDue = createRequestPass({ due: records.due, begin, inRequest });
 
   /** Hung handlers may never free a slot. */
   const unlessStopped = (work: Iterable<Promise<unknown>>): Promise<unknown[]> => {
