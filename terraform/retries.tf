@@ -7,6 +7,9 @@ locals {
   dedup_has_database = (!local.uses_cache || var.cache.two_tier) && lookup(var.settings.dedup, "DEDUP_MODE", "lease") != "off"
   retrying           = setunion(keys(local.routes), [for name in local.functions : name if local.stores_retries && (name == "fifo" || (name == "dedup" && local.dedup_has_database))])
 
+  # A backlog of retries may take three quarters of a function's requests. That is enough for Cloud Run to add instances, and leaves the rest to pushes.
+  retry_dispatches = { for name in local.retrying : name => min(1000, max(1, floor(0.75 * local.deployed[name].max_instances * var.functions.concurrency))) }
+
   retry_environment = {
     for name in concat(["dedup", "fifo"], keys(local.routes)) : name => merge(
       { SUBSCRIPTION = "${var.name_prefix}-${name}" },
@@ -23,10 +26,10 @@ resource "google_cloud_tasks_queue" "retries" {
   location = local.queue_region
   name     = "${var.name_prefix}-${each.key}-retries-${var.queues.generation}"
 
-  # All retries that are due in the same second share a task.
+  # All retries that are due in the same second share a task. During a backlog, the function adds tasks up to the limit of concurrent dispatches.
   rate_limits {
-    max_dispatches_per_second = 10
-    max_concurrent_dispatches = min(10, local.deployed[each.key].max_instances * var.functions.concurrency)
+    max_dispatches_per_second = min(500, max(10, local.retry_dispatches[each.key]))
+    max_concurrent_dispatches = local.retry_dispatches[each.key]
   }
 
   retry_config {

@@ -60,6 +60,11 @@ run "every_feature" {
     condition     = join(",", keys(google_cloud_tasks_queue.retries)) == "dedup,fifo" && join(",", local.scheduled.dedup) == "sweep"
     error_message = "queues: ${join(", ", keys(google_cloud_tasks_queue.retries))}"
   }
+
+  assert {
+    condition     = google_cloud_tasks_queue.retries["dedup"].rate_limits[0].max_concurrent_dispatches == 300
+    error_message = "A backlog of retries must get three quarters of the 400 requests that the function accepts."
+  }
 }
 
 run "nothing_but_what_is_asked_for" {

@@ -172,7 +172,7 @@ export function createBackground<Transaction>(
     return [
       relay,
       tasks,
-      { ...stored, runDue: () => Promise.allSettled([creating]).then(stored.runDue) },
+      { ...stored, runDue: () => Promise.allSettled([creating]).then(() => stored.runDue()) },
       expiry,
       ...streamExpiry,
       gauges,

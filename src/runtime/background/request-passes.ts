@@ -1,5 +1,6 @@
 import type { PushSlots } from '../../shared/backends/transports/push-slots.ts';
 import { logFailure } from '../../shared/core/log-failure.ts';
+import { type ExtraWakeUp, restOfRoundMs } from '../../shared/delay/decide-fan-out.ts';
 import {
   checkTimeOf,
   isEarly,
@@ -38,7 +39,7 @@ export function createRequestPasses(
 ) {
   const { config, storeSetup, log } = context;
   const { list, stop } = startSubscriptionSources(context, consuming, {
-    inRequest: slots.inRequest,
+    inRequest: slots.inPass,
     wake: (dueAtMs) => wakes.orNextTick(wakes.at(dueAtMs)),
     listenerOf: ({ run, source }) => ({
       // Protection: a stored retry gets a wake-up.
@@ -54,6 +55,24 @@ export function createRequestPasses(
   });
   let fullPassAtMs: number | undefined;
 
+  /** Creates extra wake-ups while due work waits for a slot. */
+  const runOwn = async (
+    sources: readonly DueSource[],
+    extra: ExtraWakeUp | undefined,
+    nowMs: number,
+  ): Promise<Pass> => {
+    const slotsForMs = extra && restOfRoundMs(extra, nowMs);
+    if (slotsForMs !== undefined && slotsForMs <= 0) return [];
+    let creating: Promise<void> | undefined;
+    return runSources(sources, {
+      isExtra: extra !== undefined,
+      inRequest: (run) => slots.inPass((scope) => run(scope).finally(() => creating), slotsForMs),
+      onWaiting(count) {
+        creating ??= wakes.fanOut(extra, count).finally(() => (creating = undefined));
+      },
+    });
+  };
+
   /**
    * Runs what is due, and schedules a wake-up for the next pass. `tick` runs the shared work
    * itself.
@@ -61,7 +80,8 @@ export function createRequestPasses(
   const pass = async (cause: 'tick' | 'wake', wakeUp?: WakeUp): Promise<Pass> => {
     if (!config.hasDatabase && !(await storeSetup.exists())) return [];
     const startedAtMs = await wakes.nowMs();
-    const isFull = cause === 'tick' || isFullPassDue(fullPassAtMs, startedAtMs);
+    const extra = wakeUp?.extra ? { atMs: wakeUp.atMs, extra: wakeUp.extra } : undefined;
+    const isFull = cause === 'tick' || (!extra && isFullPassDue(fullPassAtMs, startedAtMs));
     if (isFull) fullPassAtMs = startedAtMs;
     const own = (await list()).filter(({ counts }) => isFull || counts === 'retries');
     const others = isFull ? await shared() : [];
@@ -69,7 +89,9 @@ export function createRequestPasses(
     const relaying = runSources(cause === 'wake' ? others : []).catch(
       logFailure(log, 'warn', 'relay pass failed'),
     );
-    const done = (await allEnded([runSources(own), relaying.then(() => [])])).flat();
+    const done = (
+      await allEnded([runOwn(own, extra, startedAtMs), relaying.then(() => [])])
+    ).flat();
     await slots.inRequest(async () => {
       // Protection: a pass schedules a wake-up for the next retry.
       const dueAtMs = await Promise.all(

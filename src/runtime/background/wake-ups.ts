@@ -4,8 +4,19 @@ import { logFailure } from '../../shared/core/log-failure.ts';
 import { hash } from '../../shared/core/message.ts';
 import type { TaskEndpoint } from '../../shared/core/ports.ts';
 import { withStoreTimeouts } from '../../shared/core/time.ts';
-import { checkTimeOf, wakeBodyOf, wakeTimeOf } from '../../shared/delay/decide-wake-ups.ts';
+import {
+  type ExtraWakeUp,
+  extraLimitOf,
+  extraWakeUpsOf,
+} from '../../shared/delay/decide-fan-out.ts';
+import {
+  checkTimeOf,
+  type WakeUp,
+  wakeBodyOf,
+  wakeTimeOf,
+} from '../../shared/delay/decide-wake-ups.ts';
 import { taskQueueOf } from '../../shared/delay/tasks.ts';
+import { allEnded } from '../../shared/execution/scheduling/request-driver.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { RuntimeDelays } from '../delays/delays.ts';
 import type { WakeTimers } from './wake-timers.ts';
@@ -66,13 +77,17 @@ export function createWakeUps(
   });
 
   /** @returns false if there is nothing to call */
-  const create = async (scheduledForMs: number, ...salt: string[]): Promise<boolean> => {
+  const create = async (
+    wakeUp: Omit<WakeUp, 'subscription'>,
+    ...salt: (string | number)[]
+  ): Promise<boolean> => {
+    const scheduledForMs = wakeUp.atMs;
     const callTo = await endpoint();
     if (!callTo && !hasFallback) return false;
     const [{ scheduler }] = await Promise.all([delays.services(), open()]);
     const name = ['wake', scheduler.ledgerLocation, subscription, callTo?.url, scheduledForMs];
     const id = hash(JSON.stringify([...name, ...salt]));
-    const body = Buffer.from(wakeBodyOf({ subscription, atMs: scheduledForMs }));
+    const body = Buffer.from(wakeBodyOf({ subscription, ...wakeUp }));
     await scheduler.schedule({
       queue: taskQueueOf(id, queues),
       id,
@@ -92,15 +107,39 @@ export function createWakeUps(
     const atMs = wakeTimeOf(dueAtOf(nowMs), nowMs);
     timers?.at(atMs, nowMs);
     if (!hasQueue) return false;
-    if (isNameUsed) return create(atMs, context.system.randomId());
-    const creating = created.get(atMs) ?? create(atMs);
+    if (isNameUsed) return create({ atMs }, context.system.randomId());
+    const creating = created.get(atMs) ?? create({ atMs });
     created.set(atMs, creating);
     // Protection: a wake-up that could not be created is tried again.
     creating.catch(() => created.delete(atMs));
     return creating;
   };
 
+  /** A failure is not retried, because the next round replaces the task. */
+  const triedExtras = new BoundedCache<string, true>(2_000);
+  const createExtra = async (wakeUp: ExtraWakeUp): Promise<void> => {
+    const name = `${wakeUp.atMs} ${wakeUp.extra}`;
+    if (triedExtras.get(name)) return;
+    triedExtras.set(name, true);
+    await create(wakeUp, wakeUp.extra);
+  };
+
+  const fanOut = async (parent: ExtraWakeUp | undefined, waiting: number): Promise<void> => {
+    if (!hasQueue || waiting === 0) return;
+    await open();
+    const limit = extraLimitOf(queues.map(resources.dispatchLimit), !config.preset.isFunction);
+    const extras = extraWakeUpsOf(parent, Math.min(waiting, limit), await storeNowMs());
+    await allEnded(extras.map(createExtra));
+  };
+
   return {
+    /** Asks for more requests, because this many due records wait for a slot. It never rejects. */
+    fanOut: (parent: ExtraWakeUp | undefined, waiting: number): Promise<void> =>
+      fanOut(parent, waiting).catch(
+        logFailure(log, 'warn', 'extra wake-up not created; fewer instances run the backlog', {
+          subscription,
+        }),
+      ),
     /** Whether a task can reach a receiver without an endpoint, through the release service. */
     hasFallback,
     nowMs: storeNowMs,

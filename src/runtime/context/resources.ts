@@ -2,6 +2,7 @@ import { schemaSettingsOf } from '../../shared/backends/google/broker.ts';
 import { codeOf, grpcCode } from '../../shared/backends/google/grpc.ts';
 import {
   attemptLimitOf,
+  dispatchLimitOf,
   pushConfigOf,
   pushDeadline,
   type SubscriptionSettings,
@@ -172,11 +173,14 @@ export function createResources(
     return checking;
   };
 
+  const dispatchLimits = new Map<string, number | undefined>();
+
   const checkQueue = async (name: string, parent: string): Promise<void> => {
     const label = `queue ${name}`;
     // An account that may only create tasks cannot read the queue.
     const found = await lookUps.optional(label, () => tasks.getQueue(name)).catch(() => undefined);
     if (found === 'unavailable') postponed.set(label, () => checkQueue(name, parent));
+    dispatchLimits.set(name, dispatchLimitOf(found));
     const maxAttempts = attemptLimitOf(found);
     if (maxAttempts !== undefined && !isLocal) {
       const fix = `\`${gcloud.updateQueue(name, safeQueue.flags)}\` removes the limit`;
@@ -192,6 +196,9 @@ export function createResources(
 
   return {
     topic: (given: string) => topic(given),
+
+    /** How many tasks a queue dispatches concurrently, if `queue` could read that. */
+    dispatchLimit: (queue: string): number | undefined => dispatchLimits.get(queue),
 
     /** Whether a topic had a schema when it was looked up. */
     hasSchema: (fullName: string): boolean => topicsWithSchema.has(fullName),

@@ -5,18 +5,26 @@ import { hopMs } from './tasks.ts';
 // A service that has CPU only during requests cannot wait for a timer. A wake-up is a Cloud Task
 // that calls the service when stored work is due.
 
-/** The body of a wake-up (**wire**). `atMs`: when it is scheduled. */
-export type WakeUp = { readonly subscription: string; readonly atMs: number };
+/** The body of a wake-up (**wire**). `atMs`: when it is scheduled. `extra`: see `ExtraWakeUp`. */
+export type WakeUp = {
+  readonly subscription: string;
+  readonly atMs: number;
+  readonly extra?: number;
+};
 
-export const wakeBodyOf = ({ subscription, atMs }: WakeUp): string =>
-  JSON.stringify({ ptkWake: 1, subscription, atMs });
+export const wakeBodyOf = ({ subscription, atMs, extra }: WakeUp): string =>
+  JSON.stringify({ ptkWake: 1, subscription, atMs, extra });
 
 /** `undefined` for any other body. */
 export function wakeUpOf(body: string): WakeUp | undefined {
   if (!body.startsWith('{"ptkWake":')) return undefined;
-  const { subscription, atMs } = Object(tryParseJson(body));
+  const { subscription, atMs, extra } = Object(tryParseJson(body));
   if (typeof subscription !== 'string') return undefined;
-  return { subscription, atMs: typeof atMs === 'number' ? atMs : 0 };
+  return {
+    subscription,
+    atMs: typeof atMs === 'number' ? atMs : 0,
+    ...(Number.isSafeInteger(extra) && extra > 0 && { extra }),
+  };
 }
 
 /** Exceeds the clock skew between the database and Cloud Tasks. */

@@ -9,7 +9,7 @@ import { createRuntime } from '../../../src/runtime/runtime.ts';
 import { fifoService } from '../../../src/runtime/sink-services.ts';
 import { firestoreStore } from '../../../src/shared/backends/firestore/store.ts';
 import type { OutgoingMessage } from '../../../src/shared/core/message.ts';
-import type { Clock, Meter, Publisher } from '../../../src/shared/core/ports.ts';
+import type { Clock, Meter, Publisher, Scheduler } from '../../../src/shared/core/ports.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { recordingPublisher } from '../fakes/recording-publisher.ts';
 
@@ -42,6 +42,10 @@ export function virtualService({
   metadata = {} as object,
   /** The filter of every subscription. */
   accepts = (_attributes: OutgoingMessage['attributes']): boolean => true,
+  /** Gets each call that creates a task. */
+  onTask = (_task: Parameters<Scheduler['schedule']>[0]): void => {},
+  /** The settings of every queue. */
+  queue = {} as object,
 } = {}) {
   const time = virtualTime(Date.UTC(2026, 0, 1));
   const documents = createDocuments(time.nowMs);
@@ -192,7 +196,7 @@ export function virtualService({
           return [{ topic, retryPolicy, enableMessageOrdering: ordering, ...metadata }];
         }),
     });
-    const schedule = () => pause(callMs);
+    const schedule: Scheduler['schedule'] = (task) => pause(callMs).then(() => onTask(task));
     const runtime = createRuntime(config, {
       store: async () => firestoreStore(firestore, clock),
       broker: {
@@ -204,7 +208,7 @@ export function virtualService({
       } as never,
       tasks: {
         schedulerFor: () => ({ schedule }),
-        getQueue: (name: string) => lookUp(name, () => ({})),
+        getQueue: (name: string) => lookUp(name, () => [queue]),
         load: async () => {},
       } as never,
       system,
@@ -249,6 +253,7 @@ export function virtualService({
     /** As after the death of the process that had them. */
     redeliver: () => [...unacked].forEach((emit) => void emit()),
     pause: time.pause,
+    nowMs: time.nowMs,
     keys: () => topics.published.map(({ message }) => message.attributes['ptk-key']),
     /** Lets time pass until the work has ended. */
     async settled<T>(work: Promise<T>): Promise<T> {

@@ -98,3 +98,9 @@ export function attemptLimitOf(response: unknown): number | undefined {
   const maxAttempts: unknown = Object(response)[0]?.retryConfig?.maxAttempts;
   return typeof maxAttempts === 'number' && maxAttempts > 0 ? maxAttempts : undefined;
 }
+
+/** How many tasks a queue dispatches concurrently, from the response of `getQueue`. */
+export function dispatchLimitOf(response: unknown): number | undefined {
+  const limit: unknown = Object(response)[0]?.rateLimits?.maxConcurrentDispatches;
+  return typeof limit === 'number' && limit > 0 ? limit : undefined;
+}

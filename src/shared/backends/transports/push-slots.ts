@@ -10,11 +10,14 @@ export type PushSlots = ReturnType<typeof createPushSlots>;
 /** How long a handler has to stop once its signal has aborted. */
 const stopMs = 1_000;
 
+type Waiting = Set<(hasSlot: boolean) => void>;
+
 type OpenRequest = { readonly stop: AbortController; readonly reject: (error: Error) => void };
 
 /**
  * Limits how much work the requests of one push subscription do at once. No work outlives its
- * request, after which the process may have no CPU, unless `close` abandons the work.
+ * request, after which the process may have no CPU, unless `close` abandons the work. While both
+ * pushes and stored work wait, they get the free slots alternately.
  * @param during wraps each request
  */
 export function createPushSlots(
@@ -23,7 +26,9 @@ export function createPushSlots(
   pace?: Pace,
   during = <T>(request: Promise<T>) => request,
 ) {
-  const waiting = new Set<(hasSlot: boolean) => void>();
+  const pushes: Waiting = new Set();
+  const passes: Waiting = new Set();
+  let isTurnOfPass = false;
   const requests = new Map<Promise<unknown>, OpenRequest>();
   let taken = 0;
   let isPaused = false;
@@ -31,23 +36,26 @@ export function createPushSlots(
   let isDraining = false;
 
   const refuseWaiting = () => {
-    for (const admit of waiting) admit(false);
+    for (const admit of [...pushes, ...passes]) admit(false);
     admission?.watch(false);
   };
 
   const admitWaiting = () => {
-    for (const admit of waiting) {
-      if (taken >= concurrency || admission?.admits(taken) === false) break;
+    while (taken < concurrency) {
+      const waiting = pushes.size === 0 || (isTurnOfPass && passes.size > 0) ? passes : pushes;
+      const [admit] = waiting;
+      if (!admit || admission?.admits(taken) === false) break;
+      isTurnOfPass = waiting === pushes;
       taken += 1;
       admit(true);
     }
-    admission?.watch(waiting.size > 0);
+    admission?.watch(pushes.size + passes.size > 0);
   };
   // A request waits for the rate here, before it has a lease or a transaction.
   const admission = pace && createPullGate(pace, clock, admitWaiting);
 
   /** @returns whether the caller got a slot */
-  const enter = (waitMs: number): Promise<boolean> =>
+  const enter = (waiting: Waiting, waitMs: number): Promise<boolean> =>
     new Promise((resolve) => {
       const admit = (hasSlot: boolean) => {
         waiting.delete(admit);
@@ -62,6 +70,49 @@ export function createPushSlots(
   const endedWithin = (timeoutMs: number, others: readonly Promise<unknown>[] = []) =>
     waitAtMost(clock, timeoutMs, Promise.allSettled([...requests.keys(), ...others]));
 
+  const open = <T>(
+    answer: (scope: Scope) => Promise<T>,
+    waiting: Waiting,
+    runMs: number,
+    slotsForMs = runMs,
+  ): Promise<T> => {
+    const stop = new AbortController();
+    const openedAtMs = clock.monotonicMs();
+    const started = new Set<Promise<void>>();
+    let isAnswered = false;
+    const mayBegin = () =>
+      !isAnswered && !isPaused && !isClosing && clock.monotonicMs() < openedAtMs + runMs;
+    const placed = async (work: () => Promise<unknown>) => {
+      const leftMs = openedAtMs + slotsForMs - clock.monotonicMs();
+      if (!mayBegin() || leftMs <= 0 || !(await enter(waiting, leftMs))) return;
+      try {
+        await work();
+      } finally {
+        taken -= 1;
+        admitWaiting();
+      }
+    };
+    const inPlace: Scope['inPlace'] = (work) => {
+      const running = placed(work).finally(() => started.delete(running));
+      started.add(running);
+      return running;
+    };
+    const run = async () => {
+      try {
+        return await answer({ signal: stop.signal, inPlace, mayBegin });
+      } finally {
+        while (started.size > 0) await Promise.allSettled(started);
+        // Protection: no handler starts after its request is answered.
+        isAnswered = true;
+      }
+    };
+    const { promise, resolve, reject } = Promise.withResolvers<T>();
+    run().then(resolve, reject);
+    const request: Promise<T> = during(promise).finally(() => requests.delete(request));
+    requests.set(request, { stop, reject });
+    return request;
+  };
+
   return {
     /**
      * Resolves once `answer` and all work that it started have ended. Work that gets no slot in
@@ -69,42 +120,14 @@ export function createPushSlots(
      * @param waitedMs how long the request has waited already
      * @throws the error of `answer`; SERVICE_UNAVAILABLE if `close` abandons the request
      */
-    inRequest<T>(answer: (scope: Scope) => Promise<T>, waitedMs = 0): Promise<T> {
-      const stop = new AbortController();
-      const untilMs = clock.monotonicMs() + requestRunMs - waitedMs;
-      const started = new Set<Promise<void>>();
-      let isAnswered = false;
-      const mayBegin = () =>
-        !isAnswered && !isPaused && !isClosing && clock.monotonicMs() < untilMs;
-      const placed = async (work: () => Promise<unknown>) => {
-        if (!mayBegin() || !(await enter(untilMs - clock.monotonicMs()))) return;
-        try {
-          await work();
-        } finally {
-          taken -= 1;
-          admitWaiting();
-        }
-      };
-      const inPlace: Scope['inPlace'] = (work) => {
-        const running = placed(work).finally(() => started.delete(running));
-        started.add(running);
-        return running;
-      };
-      const run = async () => {
-        try {
-          return await answer({ signal: stop.signal, inPlace, mayBegin });
-        } finally {
-          while (started.size > 0) await Promise.allSettled(started);
-          // Protection: no handler starts after its request is answered.
-          isAnswered = true;
-        }
-      };
-      const { promise, resolve, reject } = Promise.withResolvers<T>();
-      run().then(resolve, reject);
-      const request: Promise<T> = during(promise).finally(() => requests.delete(request));
-      requests.set(request, { stop, reject });
-      return request;
-    },
+    inRequest: <T>(answer: (scope: Scope) => Promise<T>, waitedMs = 0): Promise<T> =>
+      open(answer, pushes, requestRunMs - waitedMs),
+    /**
+     * Like `inRequest`, for stored work.
+     * @param slotsForMs for how long the request gets further slots
+     */
+    inPass: <T>(answer: (scope: Scope) => Promise<T>, slotsForMs = requestRunMs): Promise<T> =>
+      open(answer, passes, requestRunMs, Math.min(slotsForMs, requestRunMs)),
     hasFreeSlot: () => taken < concurrency && !isPaused && !isClosing,
     isIdle: () => requests.size === 0,
     isPaused: () => isPaused,

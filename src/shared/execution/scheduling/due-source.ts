@@ -10,12 +10,21 @@ export type Scope = Required<SweepPlaces>;
 /** `failed` work stays stored. `more`: the pass was cut short. */
 export type DueResult = { readonly done: number; readonly failed: number; readonly more: boolean };
 
+/** How the pass of a receiver shares a backlog with other instances. */
+export type FanOut = {
+  /** Whether another pass has asked for this pass. */
+  readonly isExtra: boolean;
+  inRequest<T>(pass: (scope: Scope) => Promise<T>): Promise<T>;
+  /** Called repeatedly with the number of due records that wait for a slot. */
+  onWaiting(count: number): void;
+};
+
 /** One kind of stored work that becomes due. */
 export interface DueSource {
   /** The count of a tick to which `done` is added. */
   readonly counts?: 'published' | 'tasksCreated' | 'retries' | 'parked';
   /** Runs one pass, and waits for its work. */
-  runDue(): Promise<DueResult>;
+  runDue(fanOut?: FanOut): Promise<DueResult>;
   /** When a request should run the next pass; `undefined` if nothing is stored. */
   nextDueAtMs?(): Promise<number | undefined>;
   /** Starts its timers. */

@@ -149,7 +149,7 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
     return { isChanged, ended };
   };
 
-  const runDue = createRequestPass({ due: records.due, begin, inRequest });
+  const runDue = createRequestPass({ records, begin, inRequest });
 
   /** Hung handlers may never free a slot. */
   const unlessStopped = (work: Iterable<Promise<unknown>>): Promise<unknown[]> => {

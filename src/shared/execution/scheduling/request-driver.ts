@@ -1,6 +1,6 @@
 import { logFailure } from '../../core/log-failure.ts';
 import type { Clock, Log } from '../../core/ports.ts';
-import type { DueResult, DueSource } from './due-source.ts';
+import type { DueResult, DueSource, FanOut } from './due-source.ts';
 
 export type Pass = readonly (DueResult & { readonly counts: DueSource['counts'] })[];
 
@@ -11,8 +11,8 @@ export async function allEnded<T>(parts: readonly (T | Promise<T>)[]): Promise<T
   return Promise.all(parts);
 }
 
-export const runSources = (sources: readonly DueSource[]): Promise<Pass> =>
-  allEnded(sources.map(async ({ counts, runDue }) => ({ ...(await runDue()), counts })));
+export const runSources = (sources: readonly DueSource[], fanOut?: FanOut): Promise<Pass> =>
+  allEnded(sources.map(async ({ counts, runDue }) => ({ ...(await runDue(fanOut)), counts })));
 
 /** @returns whether due work is left */
 export const settleSources = async (sources: readonly DueSource[]): Promise<boolean> =>
