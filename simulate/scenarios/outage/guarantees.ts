@@ -4,7 +4,7 @@ import { hasNoCopies, isCalm } from '../../engine/fault-plan.ts';
 import { minute, startMs } from '../basic/plan.ts';
 import { wasTroubled } from '../retries/outcome.ts';
 import { commandOf, type Effect, effectsOf, type Outcome, type Run } from './outcome.ts';
-import type { Act, Item } from './plan.ts';
+import { type Act, healthyAtMs, type Item } from './plan.ts';
 
 /** A pause or a replay is known to every worker after this time. */
 const effectiveMs = 10_000;
@@ -251,6 +251,21 @@ function staysErased(outcome: Outcome) {
   );
 }
 
+/** A turn of the busy stream and the healthy messages ahead, at up to 1.5 s for each handler. */
+const longestWaitMs = 12_000;
+
+const waitsBriefly = ({ plan, published, runs }: Outcome) =>
+  each(
+    plan.setup.aim === 'backlog'
+      ? plan.items.filter(({ stream, atMs }) => atMs > healthyAtMs && stream !== 'w')
+      : [],
+    ({ id }) => {
+      const beganAtMs = runs.find((run) => run.id === id)?.beganAtMs ?? Number.POSITIVE_INFINITY;
+      const waitedMs = beganAtMs - (published.find((one) => one.id === id)?.atMs ?? 0);
+      return waitedMs > longestWaitMs && `${id} waited ${waitedMs} ms for its handler`;
+    },
+  );
+
 const refusesInUse = ({ removal }: Outcome) =>
   each(removal.inUse, ({ isRefused, deleted, lost }) => {
     if (lost.length > 0) return `a consumer in use lost ${lost}`;
@@ -313,6 +328,10 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
   {
     row: 'No seek or replay revives an erased or discarded message, and a new publish runs',
     check: (outcome) => together(staysRemoved(outcome), recovered('erasure', outcome)),
+  },
+  {
+    row: 'After the faults have stopped, a healthy message waits only seconds beside a busy stream',
+    check: (outcome) => together(waitsBriefly(outcome), recovered('backlog', outcome)),
   },
   { row: 'After `erase` a parked message does not run', check: staysErased },
   { row: '`consumer remove` changes nothing while the consumer is in use', check: refusesInUse },

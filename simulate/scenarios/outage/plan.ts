@@ -51,7 +51,7 @@ export type Act = { readonly atMs: number } & (
 );
 
 export type Setup = {
-  readonly aim: 'outage' | 'pause' | 'purge' | 'replay' | 'removal' | 'erasure';
+  readonly aim: 'outage' | 'pause' | 'purge' | 'replay' | 'removal' | 'erasure' | 'backlog';
   readonly delivery: 'pull' | 'push';
   readonly transaction: boolean;
   readonly concurrency: number | undefined;
@@ -193,6 +193,35 @@ function erasure({ below, pick }: Choices): Incident {
   };
 }
 
+/** By then every fault and its effects are over. */
+export const healthyAtMs = 15 * minute;
+
+/** One stream has a backlog during the faults, and another while healthy messages arrive. */
+function backlog({ below, pick }: Choices): Incident {
+  const burst = (stream: string, length: number, atMs: number, lateMs: number) =>
+    Array.from({ length }, (_, index) => ({
+      id: `${stream}${index + 1}`,
+      stream,
+      atMs: atMs + index * 100,
+      ...(index === 0 && { lateMs }),
+    }));
+  const healthy = [1, 2, 3, 4, 5, 6].map((n) => ({
+    id: `p${n}`,
+    atMs: healthyAtMs + 12_000 + n * 2_000,
+    ...(n % 2 === 0 && { stream: `p${n}` }),
+  }));
+  return {
+    aim: 'backlog',
+    acts: [],
+    busyAtMs: [below(minute)],
+    more: [
+      ...burst('v', 125, below(minute), pick(0, 10_000)),
+      ...burst('w', 50, healthyAtMs, 12_000),
+      ...healthy,
+    ],
+  };
+}
+
 /** During the removal, the remaining consumer is busy and has parked messages. */
 function removal({ below, isBelow }: Choices): Incident {
   const force = isBelow(0.5);
@@ -243,7 +272,9 @@ function itemsOf(choices: Choices, { aim, acts: [first], busyAtMs }: Incident): 
 export function planOf(seed: number): Plan {
   const { some, pick, isBelow, below } = choicesOf(seed, 'setup');
   const drawn = pick(outage, pause, purge, replay, replay, erasure);
-  const incident = (seed % 8 === 2 ? removal : drawn)(choicesOf(seed, 'incident'));
+  const incident = (seed % 8 === 2 ? removal : seed % 16 === 5 ? backlog : drawn)(
+    choicesOf(seed, 'incident'),
+  );
   const { aim, acts, downFromMs = 0, downUntilMs = 0, retainedFromMs = 0 } = incident;
   const delivery = pick('pull', 'push');
   // This scenario's queue calls only receivers, and no release service.
@@ -269,7 +300,7 @@ export function planOf(seed: number): Plan {
       sends: aim === 'replay' && isBelow(0.5),
       delivery,
       transaction: isBelow(0.5),
-      concurrency: pick(undefined, undefined, 1),
+      concurrency: aim === 'backlog' ? pick(1, 1, 2) : pick(undefined, undefined, 1),
       onPoison: acts.some(({ kind }) => kind === 'unblock') ? 'block' : 'retry',
       maxAttempts: aim === 'outage' ? 3 : 20,
       // Faults use delivery attempts too.

@@ -6,6 +6,7 @@ export const outageProtections: readonly Protection[] = [
   { name: 'a blocked stream retries slowly', bug: setValue('undefined') },
   { name: 'a stream that a command unblocks is swept even if the command dies', bug: remove },
   { name: 'a rejected entry keeps its body until its dead letter is stored', bug: skipAwait },
+  { name: 'a busy stream gives up its slot to other work', bug: setValue('false') },
   // Pause
   { name: 'a pause uses no delivery attempts', bug: force(false) },
   { name: 'a receiver notices a pause during a long request', bug: setValue('() => {}') },

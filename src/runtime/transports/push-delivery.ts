@@ -7,6 +7,7 @@ import {
   orderingOf,
   type VerdictHandler,
   waitOf,
+  type SlotSharing,
 } from '../../shared/core/delivery.ts';
 import { isPermissionDenied } from '../../shared/core/denials.ts';
 import { errorCodeOf, textOf } from '../../shared/core/errors.ts';
@@ -138,7 +139,7 @@ export async function openPushDelivery<Transaction>(
     known,
     passes: createRequestPasses(context, consuming, parts),
     /** @param heldMs the age of the request, which includes its wait for a concurrency slot */
-    answer: (message: Message, signal: AbortSignal, heldMs = () => 0) =>
+    answer: (message: Message, signal: AbortSignal, heldMs = () => 0, slotSharing?: SlotSharing) =>
       answerPush(
         { handle, deadLetters, log },
         message,
@@ -147,6 +148,7 @@ export async function openPushDelivery<Transaction>(
           deliveryOrdering: orderingOf(message),
           scope: captureScope(),
           heldMs,
+          slotSharing,
         }),
       ),
   };

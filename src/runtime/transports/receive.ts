@@ -174,7 +174,7 @@ export async function receive<Transaction>(
   };
 
   const take = (pushed: Message, share?: BodyShare): Promise<HttpReply> =>
-    slots.inRequest(async ({ inPlace, signal }) => {
+    slots.inRequest(async ({ inPlace, signal, slotSharing }) => {
       const receivedAtMs = system.clock.monotonicMs() - (share?.waitedMs() ?? 0);
       const heldMs = () => system.clock.monotonicMs() - receivedAtMs;
       context.registration.touch();
@@ -192,7 +192,12 @@ export async function receive<Transaction>(
       await inPlace(async () => {
         // From here on, `concurrency` limits the memory.
         share?.release();
-        result = await (isOther ? await ofOthers() : current).answer(message, signal, heldMs);
+        result = await (isOther ? await ofOthers() : current).answer(
+          message,
+          signal,
+          heldMs,
+          slotSharing,
+        );
       });
       // Parking needs no slot, and a rejected push would stall its stream for a back-off.
       const mayPark = current.handsOver(message);

@@ -286,6 +286,17 @@ export const neverThrowing =
     }
   };
 
+/** Lets long work share the concurrency slot that it holds. */
+export type SlotSharing = {
+  /** Whether other work waits for a slot. */
+  isWanted(): boolean;
+  /**
+   * Gives up the slot, and waits behind the deliveries that want a slot now.
+   * @returns false if the work got no slot again, and must end without starting a handler
+   */
+  yield(): Promise<boolean>;
+};
+
 /** What the source of a delivery tells the layers. Handlers do not see these fields. */
 export type DeliveryContext = Context & {
   /** `stream`: a stream's run or sweep has taken the message. */
@@ -310,6 +321,7 @@ export type DeliveryContext = Context & {
   readonly heldMs?: () => number;
   /** The async context of the request or caller that brought this message. */
   readonly scope?: AsyncResource;
+  readonly slotSharing?: SlotSharing | undefined;
 };
 
 /** The ordering of a delivery that no stream's run has taken. */
@@ -375,6 +387,7 @@ const internalFields = [
   'original',
   'heldMs',
   'scope',
+  'slotSharing',
 ] satisfies (keyof DeliveryContext)[];
 
 /** The part of a delivery's context that its handler sees. */

@@ -240,3 +240,6 @@ export async function forEachConcurrently<T>(
 /** Calls `work` once all pending promise callbacks have run, and before any I/O or timer. */
 export const afterMicrotasks = (work: () => void): void =>
   queueMicrotask(() => process.nextTick(work));
+
+/** A stream or queue keeps its slot for at least this long, because passing a slot on costs writes. */
+export const turnMs = 1_000;

@@ -398,6 +398,11 @@ export function createKeyLayer(
     seen?: Stored<DedupRecord>,
   ): Promise<Outcome> => {
     let result: KeyRunEnd<Outcome>;
+    // A stream has a ticket for its run, and a check for a duplicate needs no connection.
+    const mayRun = !delivery.turn && !delivery.context.checkOnly && !executor.isStopped();
+    const waiting = mayRun ? executor.takeTicket?.() : undefined;
+    const ticket = waiting && (await waiting);
+    if (waiting && !ticket) return notStarted;
     delivery.onClaimed = strategy.onClaim?.();
     try {
       result = await runUnderKey(delivery, seen);
@@ -405,6 +410,8 @@ export function createKeyLayer(
       return runWithoutStore(delivery, error);
     } finally {
       delivery.onClaimed?.();
+      if (delivery.job) ticket?.onCommit();
+      ticket?.release();
     }
     const { job } = delivery;
     if (job?.isOutdated && delivery.isOptimistic)

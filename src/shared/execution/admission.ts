@@ -15,6 +15,7 @@ import { createRate } from './rate.ts';
 import type { Semaphore } from './semaphore.ts';
 import { createSuspectTurns } from './suspects.ts';
 import { createTurns, type Turn } from './turns.ts';
+import { type Ticket, ticketsOf, grantedTicket } from './claim-tickets.ts';
 
 /**
  * An isolated run waits this long for other handlers to end, and then keeps them out for as long
@@ -278,6 +279,11 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
       if (reservedAtMs.length >= pool.free()) return 'queued';
       reservedAtMs.push(nowMs);
       return undefined;
+    },
+    /** Waits until a claim can get a connection soon. A pause or close ends the wait without a ticket. */
+    async takeTicket(pool: Semaphore): Promise<Ticket | undefined> {
+      const isGranted = await waitIn((grant) => ticketsOf(pool).acquire(refusals, grant));
+      return isGranted ? grantedTicket(pool, clock) : undefined;
     },
     /** @returns a slot, or the outcome of jobs that get none */
     acquire(

@@ -362,6 +362,8 @@ export function createExecutor(
 
   return {
     acquire,
+    /** Absent if a claim does not wait for a connection of its own. */
+    takeTicket: pool && !isBatched ? () => admission.takeTicket(pool) : undefined,
     takeSuspectTurn: admission.takeSuspectTurn,
     run,
     repeatOnConflict: createConflictRetries(parts),

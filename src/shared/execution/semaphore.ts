@@ -1,5 +1,5 @@
 /**
- * A fixed number of permits. Owners that wait take turns, so the backlog of one does not starve
+ * A number of permits. Owners that wait take turns, so the backlog of one does not starve
  * another.
  */
 export function createSemaphore(capacity: number) {
@@ -24,7 +24,18 @@ export function createSemaphore(capacity: number) {
   };
 
   return {
-    capacity,
+    get capacity() {
+      return capacity;
+    },
+    /** Holders keep their permits if the capacity shrinks. */
+    resize(next: number): void {
+      capacity = next;
+      while (taken < capacity + early && queues.size > 0) {
+        taken += 1;
+        grantNext();
+      }
+    },
+    hasWaiters: () => queues.size > 0,
     free: () => Math.max(capacity + early - taken, 0),
     /**
      * Calls `grant` once it has a permit, synchronously if possible.

@@ -5,7 +5,10 @@ import type { FifoStore, StreamPosition } from './store.ts';
 
 // Reads and writes of a consumer's cursors, by stream name. Each may throw STORE_UNAVAILABLE.
 
-type CursorAccess = StoreParts<Cursor> & { readonly consumer: string; readonly store: FifoStore };
+export type CursorAccess = StoreParts<Cursor> & {
+  readonly consumer: string;
+  readonly store: FifoStore;
+};
 
 export const readCursor = (access: CursorAccess, stream: string) =>
   settledGet(access, cursorKeyOf(access.consumer, stream));

@@ -10,7 +10,7 @@ import { deadLetterOfPassed } from './parking/conflicts.ts';
 import { nackOf } from './parking/decide-wait.ts';
 import type { LocalDelivery } from './parking/local-deliveries.ts';
 import { clearPassed, failsToPark } from './parking/park.ts';
-import { parkWaiting, releaseFollowers, waitInMemory } from './parking/wait.ts';
+import { parkWaiting, releaseFollowers, waitUnacked } from './parking/wait.ts';
 import type { Move } from './reconcile/decide.ts';
 import { type Redeliver, setAside } from './restore/misplaced.ts';
 import type { Turn } from './run/claim.ts';
@@ -30,7 +30,7 @@ async function passStages(engine: StreamEngine, delivery: LocalDelivery): Promis
     void drain(engine, { delivery, verdict }, turn);
     return delivery.answer;
   };
-  const first = await waitInMemory(engine, delivery);
+  const first = await waitUnacked(engine, delivery);
   if (!first) return delivery.answer;
   const result = first.kind === 'wait' ? await parkWaiting(engine, delivery, first) : first;
   switch (result.kind) {

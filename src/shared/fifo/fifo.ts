@@ -19,6 +19,7 @@ import { createSweep } from './parking/sweep.ts';
 import type { Sweep } from './parking/sweep-stream.ts';
 import { releaseTimedOutClaim } from './run/claim.ts';
 import { type RunStream, runWithoutTransaction } from './run/run.ts';
+import { createBacklog } from './parking/backlog.ts';
 
 export type FifoHandler = VerdictHandler & {
   /**
@@ -71,7 +72,6 @@ export function createFifoHandler(parts: RuntimeFifoParts & Pick<FifoLayer, 'fen
   const { clock } = system;
   const options = readOptions(fifoOptions, parts.options);
   const deliveries = createLocalDeliveries(clock, parts.handover?.isInKeyOrder, parts.extensionMs);
-  parts.onHolds?.(deliveries.endHolds);
   const shared = {
     ...parts,
     // The parts may be an instance of a class, whose methods a spread omits.
@@ -87,6 +87,11 @@ export function createFifoHandler(parts: RuntimeFifoParts & Pick<FifoLayer, 'fen
     telemetry: telemetry(parts),
     peers: createPeers(system, early === 'park', deliveries.handOver),
   };
+  const backlog = createBacklog(shared);
+  parts.onHolds?.(() => {
+    deliveries.endHolds();
+    backlog.endHolds();
+  });
   // Validate the consumer name now instead of on the first message.
   cursorKeyOf(parts.consumer, 'any');
   parts.onDeliveries?.(deliveries.replaceMessages);
@@ -94,6 +99,7 @@ export function createFifoHandler(parts: RuntimeFifoParts & Pick<FifoLayer, 'fen
   return (run: RunStream, dedup: KeyLayer): FifoHandler => {
     const layer: FifoLayer = {
       ...shared,
+      backlog,
       dedup,
       locksRows: dedup.rowLocks !== undefined,
       timedOutClaims: createTimedOutClaims(shared, log, releaseTimedOutClaim),

@@ -16,6 +16,7 @@ import type { Membership } from './joining/membership.ts';
 import type { LocalDeliveries } from './parking/local-deliveries.ts';
 import type { Peers } from './parking/peers.ts';
 import type { FifoStore, StreamPosition } from './store.ts';
+import type { HeldBacklog } from './parking/backlog.ts';
 
 export const fifoOptions = {
   leaseMs: {
@@ -323,5 +324,6 @@ export type FifoLayer = Omit<Options<typeof fifoOptions>, 'maxAttempts'> &
     readonly locksRows?: boolean;
     readonly deliveries: LocalDeliveries;
     readonly peers: Peers;
+    readonly backlog: HeldBacklog;
     readonly passOver?: PassOver | undefined;
   };

@@ -78,24 +78,34 @@ export async function takeTurn(
       return { hasMovedCursor, isHeld: streamLeaseRemainingMs(current) > 0, ...decision };
     if (decision.kind !== 'process') return decision;
 
-    const claim = await claimStream(
-      layer,
-      stream,
-      claimedCursor(decision.cursor, arrival, request),
-      current,
+    const { takeTicket } = layer.dedup.executor;
+    // If the cursor changes during this wait, the conditional write fails.
+    const ticket = takeTicket && (await takeTicket());
+    const releaseAndThrow = (error: unknown): never => {
+      ticket?.release();
+      throw error;
+    };
+    const claimed = claimedCursor(
+      decision.cursor,
+      arrival,
+      ticket ? { ...request, nowMs: layer.clock.nowMs() } : request,
     );
+    const claim = await claimStream(layer, stream, claimed, current).catch(releaseAndThrow);
     if (claim instanceof Lease) {
-      if (decision.isRewound) await announceRestore(layer, position, current?.record.last);
+      if (decision.isRewound)
+        await announceRestore(layer, position, current?.record.last).catch(releaseAndThrow);
       return {
         kind: 'process',
         position,
         message,
         lease: claim,
+        ticket,
         before: current,
         isParked: parked !== undefined,
       };
     }
     // Another writer came first, so its cursor decides.
+    ticket?.release();
     read = claim;
   }
 }

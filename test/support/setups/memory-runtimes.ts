@@ -10,6 +10,7 @@ import { fifoService } from '../../../src/runtime/sink-services.ts';
 import { firestoreStore } from '../../../src/shared/backends/firestore/store.ts';
 import type { OutgoingMessage } from '../../../src/shared/core/message.ts';
 import type { Clock, Meter, Publisher, Scheduler } from '../../../src/shared/core/ports.ts';
+import { createSemaphore } from '../../../src/shared/execution/semaphore.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { recordingPublisher } from '../fakes/recording-publisher.ts';
 
@@ -38,6 +39,8 @@ export function virtualService({
   duringCreation = undefined as (() => Promise<unknown>) | undefined,
   route = (pulls: number) => pulls - 1,
   random = (): number => 0.5,
+  /** Limits the transactions of each process, as a Postgres pool does. */
+  connections = 0,
   /** Replaces settings of every subscription. */
   metadata = {} as object,
   /** The filter of every subscription. */
@@ -198,7 +201,10 @@ export function virtualService({
     });
     const schedule: Scheduler['schedule'] = (task) => pause(callMs).then(() => onTask(task));
     const runtime = createRuntime(config, {
-      store: async () => firestoreStore(firestore, clock),
+      store: async () => ({
+        ...firestoreStore(firestore, clock),
+        ...(connections > 0 && { handlerSlots: createSemaphore(connections) }),
+      }),
       broker: {
         publisher: { publish },
         getTopic: (name: string) => lookUp(name, () => ({})),

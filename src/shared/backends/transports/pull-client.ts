@@ -1,5 +1,11 @@
 import type { Message as PubsubMessage } from '@google-cloud/pubsub';
-import { type Context, lazyContext, orderingOf, type ReleasableSlot } from '../../core/delivery.ts';
+import {
+  type Context,
+  lazyContext,
+  orderingOf,
+  type ReleasableSlot,
+  type SlotSharing,
+} from '../../core/delivery.ts';
 import { invalid, textOf } from '../../core/errors.ts';
 import { logFailure } from '../../core/log-failure.ts';
 import type { Message } from '../../core/message.ts';
@@ -43,6 +49,7 @@ export type PulledDelivery = {
 };
 
 export type DeliveryParts = {
+  readonly slotSharing: SlotSharing;
   readonly subscription: { readonly name: string };
   readonly clock: Clock;
   readonly maxExtensionMs: number;
@@ -120,6 +127,7 @@ export function pulledDelivery(received: PubsubMessage, parts: DeliveryParts): P
         deliveryOrdering: orderingOf(message),
         places: concurrency,
         heldMs: () => clock.monotonicMs() - receivedAtMs,
+        slotSharing: parts.slotSharing,
         aside: () => parts.releasableSlotOf(delivery),
       },
     ),

@@ -4,7 +4,7 @@ import type { PulledDelivery } from './pull-client.ts';
 
 /**
  * The fraction of the client's outstanding limit that waiting deliveries may use. The rest stays
- * free for other streams.
+ * free for other streams, unless a backlog is meant to slow the intake.
  */
 const share = 0.75;
 
@@ -53,6 +53,7 @@ export function createReleasedSlots(
     /** Each function grants a slot to a delivery, the longest-waiting first. */
     returning,
     forget,
+    isMemoryFull: () => bytes > outstanding.bytes * share,
     /** Aborts the waiting deliveries, whose handlers have not started. */
     close(why: Error): void {
       isClosing = true;

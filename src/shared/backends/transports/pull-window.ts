@@ -35,6 +35,8 @@ export type Load = {
   readonly all: number;
   /** Whether the rate would let a handler start now, and no delivery is there for it. */
   readonly isRateUnused: boolean;
+  /** Each further stream could bring as many bytes again. */
+  readonly isMemoryFull?: boolean;
 };
 
 /**
@@ -132,16 +134,16 @@ export function createWindow(parts: WindowParts) {
   const first = perSecond ? Math.min(pacedWindowOf(perSecond, maxExtensionMs), narrow) : narrow;
   const streams = createStreams(parts, first);
   const double = () => streams.widen(Math.min(streams.limit(), messages - streams.limit()));
-  const followWaiting = ({ withoutSlot }: Load) => {
+  const followWaiting = ({ withoutSlot, isMemoryFull }: Load) => {
     const needed = withoutSlot + concurrency;
     if (needed < narrow || needed < streams.limit() - streams.newestLimit())
       return streams.narrowLater();
     streams.keepWide();
-    if (needed >= streams.limit()) double();
+    if (needed >= streams.limit() && !isMemoryFull) double();
   };
-  const followRate = ({ all, busy, isRateUnused }: Load): void => {
+  const followRate = ({ all, busy, isRateUnused, isMemoryFull }: Load): void => {
     const limit = streams.limit();
-    if (isRateUnused && all >= limit) double();
+    if (isRateUnused && all >= limit && !isMemoryFull) double();
     if (busy >= limit / 2) streams.keepWide();
     else streams.narrowLater();
   };

@@ -6,6 +6,7 @@ import {
   transportVerdictOf,
   type Verdict,
   type VerdictHandler,
+  type SlotSharing,
 } from '../../core/delivery.ts';
 import { failureOf, textOf } from '../../core/errors.ts';
 import { checkedParts, checkHandler } from '../../core/guards.ts';
@@ -181,8 +182,9 @@ export function startSharedPull(
     pullOptions,
     options,
   );
-  /** In the order of their receipt. */
-  const waiting: PulledDelivery[] = [];
+  /** In the order of their receipt. A function continues work that has yielded its slot. */
+  const waiting: (PulledDelivery | ((hasSlot?: boolean) => void))[] = [];
+  let yielded = 0;
   /**
    * Running deliveries. For a lost delivery, the value cancels the timer that abandons its handler.
    */
@@ -240,7 +242,8 @@ export function startSharedPull(
   /** The number of slots that sweeps hold, and the sweep work that waits for a slot. */
   let sweepSlots = 0;
   const toSweep: (() => void)[] = [];
-  let isSweepsTurn = false;
+  /** They take turns, so that none starves another. The queue that was served last is at the end. */
+  const queues = [waiting, releasedSlots.returning, toSweep];
   let isSweeping = false;
   let isPaused = false;
   let cancelPause = () => {};
@@ -249,27 +252,24 @@ export function startSharedPull(
   /** Resolves when the pull is closing and nothing runs any more. */
   const idle = Promise.withResolvers<void>();
 
-  const taken = () => running.size - releasedSlots.waiting.size + sweepSlots;
+  const taken = () => running.size - releasedSlots.waiting.size + sweepSlots - yielded;
   /** While the pull is closing, work gets a slot only to be skipped. */
   const mayBegin = () => isClosing || (!isPaused && (admission?.admits(taken()) ?? true));
-  /**
-   * New deliveries alternate with resuming deliveries and sweep work, so that neither side starves
-   * the other.
-   */
   const nextToStart = () => {
     if (!mayBegin()) return releasedSlots.returning.shift();
-    const toResume = () => releasedSlots.returning.shift() ?? toSweep.shift();
-    return isSweepsTurn ? (toResume() ?? waiting.shift()) : (waiting.shift() ?? toResume());
+    const index = queues.findIndex(({ length }) => length > 0);
+    const next = queues[index]?.shift();
+    if (next) queues.push(...queues.splice(index, 1));
+    return next;
   };
   const fillSlots = () => {
     while (taken() < concurrency) {
       const next = nextToStart();
       if (!next) break;
-      isSweepsTurn = typeof next !== 'function';
       if (typeof next === 'function') next();
       else if (!next.isSettled) void run(next);
     }
-    const withoutSlot = releasedSlots.waiting.size + held.size + keyQueues.waiting.size;
+    const withoutSlot = releasedSlots.waiting.size + held.size + keyQueues.waiting.size + yielded;
     const isRateUnused =
       waiting.length === 0 && admission !== undefined && admission.isUnused(taken());
     intake?.adjust({
@@ -277,8 +277,9 @@ export function startSharedPull(
       busy: withoutSlot + (pace?.running() ?? 0),
       all: unsettled,
       isRateUnused,
+      isMemoryFull: releasedSlots.isMemoryFull(),
     });
-    admission?.watch(!isClosing && !isPaused && unsettled + toSweep.length > 0);
+    admission?.watch(!isClosing && !isPaused && unsettled + toSweep.length + yielded > 0);
     if (isClosing && !ending && running.size + sweepSlots === 0 && !isSweeping) idle.resolve();
   };
   const run = async (delivery: PulledDelivery) => {
@@ -326,7 +327,21 @@ export function startSharedPull(
     held.add(release);
   };
 
+  const slotSharing: SlotSharing = {
+    isWanted: () => !isPaused && !isClosing && queues.some(({ length }) => length > 0),
+    yield: () =>
+      new Promise((resolve) => {
+        yielded += 1;
+        waiting.push((hasSlot = true) => {
+          yielded -= 1;
+          resolve(hasSlot);
+        });
+        fillSlots();
+      }),
+  };
+
   const deliveryParts: DeliveryParts = {
+    slotSharing,
     subscription,
     clock,
     concurrency: Math.min(concurrency, outstanding.messages, admission?.ahead ?? concurrency),
@@ -383,6 +398,7 @@ export function startSharedPull(
   const slots: Scope = {
     signal: stopSweep.signal,
     inPlace,
+    slotSharing,
     mayBegin: () => !isPaused && !isClosing,
   };
   let sweeps: RunningWork | undefined;
@@ -414,7 +430,9 @@ export function startSharedPull(
     });
     ending = ended ?? ending;
     void closing?.closed.then(() => draining.delete(closing));
-    for (const delivery of waiting.splice(0)) decline(delivery);
+    for (const next of waiting.splice(0))
+      if (typeof next === 'function') next(false);
+      else decline(next);
     for (const release of held) release();
     releasedSlots.close(new ShutdownError(why));
     fillSlots();

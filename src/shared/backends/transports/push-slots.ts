@@ -1,4 +1,4 @@
-import { ShutdownError } from '../../core/delivery.ts';
+import { ShutdownError, type SlotSharing } from '../../core/delivery.ts';
 import { ToolkitError } from '../../core/errors.ts';
 import type { Clock } from '../../core/ports.ts';
 import { requestRunMs, waitAtMost } from '../../core/time.ts';
@@ -82,12 +82,25 @@ export function createPushSlots(
     let isAnswered = false;
     const mayBegin = () =>
       !isAnswered && !isPaused && !isClosing && clock.monotonicMs() < openedAtMs + runMs;
+    let held = 0;
+    const slotSharing: SlotSharing = {
+      isWanted: () => held > 0 && pushes.size + passes.size > 0 && mayBegin(),
+      async yield() {
+        taken -= 1;
+        const hasSlot = await enter(pushes, openedAtMs + runMs - clock.monotonicMs());
+        // `placed` releases a slot in either case.
+        if (!hasSlot) taken += 1;
+        return hasSlot;
+      },
+    };
     const placed = async (work: () => Promise<unknown>) => {
       const leftMs = openedAtMs + slotsForMs - clock.monotonicMs();
       if (!mayBegin() || leftMs <= 0 || !(await enter(waiting, leftMs))) return;
+      held += 1;
       try {
         await work();
       } finally {
+        held -= 1;
         taken -= 1;
         admitWaiting();
       }
@@ -99,7 +112,7 @@ export function createPushSlots(
     };
     const run = async () => {
       try {
-        return await answer({ signal: stop.signal, inPlace, mayBegin });
+        return await answer({ signal: stop.signal, inPlace, slotSharing, mayBegin });
       } finally {
         while (started.size > 0) await Promise.allSettled(started);
         // Protection: no handler starts after its request is answered.

@@ -1,11 +1,12 @@
 import type { SweepPlaces } from '../../core/ports.ts';
 import type { RunningWork } from './timer-driver.ts';
+import type { SlotSharing } from '../../core/delivery.ts';
 
 /**
  * The concurrency slots of a pull or of one request. Pause and close reach running work through
  * `mayBegin`.
  */
-export type Scope = Required<SweepPlaces>;
+export type Scope = Required<SweepPlaces> & { readonly slotSharing?: SlotSharing };
 
 /** `failed` work stays stored. `more`: the pass was cut short. */
 export type DueResult = { readonly done: number; readonly failed: number; readonly more: boolean };

@@ -125,11 +125,14 @@ export function createStreamSweep(engine: StreamEngine, redeliver: Redeliver) {
 
   /** Drains the stream. The sweep is the guard, and a timer replaces the guard's redelivery. */
   const run = async (sweep: StreamSweep, position: StreamPosition, turn?: Turn): Continues => {
-    const { promise: settled, resolve: settle } = Promise.withResolvers<Verdict>();
+    let verdict: Verdict = ack('parked');
+    // The sweep may pass the guard to a delivery and get it back, so its last verdict counts.
+    const settle = (given: Verdict) => {
+      verdict = given;
+    };
     const delivery = { ...sweep, position: { ...position, seq: 0 }, settle };
-    const count = await drain(engine, { delivery, verdict: ack('parked') }, turn);
+    const count = await drain(engine, { delivery, verdict }, turn);
     sweep.counts.run += count;
-    const verdict = await settled;
     if (verdict.kind !== 'nack' || !sweep.mayContinue()) return true;
     const waitMs = limitDelay(
       `${sweep.stream} ${position.seq}`,

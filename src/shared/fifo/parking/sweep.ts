@@ -10,6 +10,7 @@ import type { StreamEngine } from '../run/drain.ts';
 import type { StreamPosition } from '../store.ts';
 import type { Listed } from '../stream-item.ts';
 import { createStreamSweep, type Sweep, waitsForOperator } from './sweep-stream.ts';
+import type { DeliveryContext } from '../../core/delivery.ts';
 
 /** How many streams a sweep checks concurrently. */
 const streamsAtOnce = 16;
@@ -28,7 +29,7 @@ const lookAheadMs = 86_400_000;
 export function createSweep(
   layer: StreamEngine,
   redeliver: Redeliver,
-): (stream?: string, slots?: SweepPlaces) => Promise<Sweep> {
+): (stream?: string, slots?: SweepPlaces & Pick<DeliveryContext, 'slotSharing'>) => Promise<Sweep> {
   const { consumer, store, clock, log, sweepAfterMs, owns } = layer;
   const sweepStream = createStreamSweep(layer, redeliver);
   /** The stream at which the last sweep was interrupted. The next sweep continues after it. */
@@ -61,7 +62,7 @@ export function createSweep(
     // stream's timer continues a long backlog.
     const hasTime = slots && only === undefined ? () => true : requestTimeLimit(clock);
     const mayContinue = () => (slots?.mayBegin?.() ?? true) && hasTime() && !signal.aborted;
-    const context = { signal, deliverySource: 'stream' } as const;
+    const context = { signal, deliverySource: 'stream', slotSharing: slots?.slotSharing } as const;
     if (only !== undefined) {
       await sweepStream({ stream: only, counts, context, mayContinue });
       return counts;

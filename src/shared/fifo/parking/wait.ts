@@ -30,14 +30,49 @@ export function releaseFollowers(
 }
 
 /**
+ * `waitInMemory`, after holding a delivery for as long as it is far ahead of an advancing stream.
+ * @returns `undefined` if the delivery is settled, or a local run has taken it
+ */
+export async function waitUnacked(
+  layer: FifoLayer,
+  delivery: LocalDelivery,
+): Promise<TurnResult | undefined> {
+  const { backlog, bursts, early, holdMs, dedup } = layer;
+  const { position, context } = delivery;
+  const mayHold = bursts === 'wait' && early === 'park' && holdMs > 0 && !delivery.isMemoryWaitOver;
+  if (!mayHold || !context.aside) return waitInMemory(layer, delivery);
+  const mustHold = (delta: number) =>
+    backlog.isFarAhead(position, delta) && !dedup.executor.isStopped() && !context.signal.aborted;
+  let delta = backlog.deltaOf(position) ?? 0;
+  if (!mustHold(delta)) {
+    const result = await waitInMemory(layer, delivery);
+    if (result?.reason !== 'early' || result.hasMovedCursor || !mustHold(result.delta))
+      return result;
+    ({ delta } = result);
+  }
+  // Later deliveries must not expect this delivery to start a run.
+  delivery.isMemoryWaitOver = true;
+  releaseFollowers(layer, position);
+  const slot = context.aside();
+  slot.leave();
+  const isNear = await backlog.hold(delivery, delta);
+  await slot.back();
+  if (context.signal.aborted) return void delivery.settle(notRun);
+  delivery.isMemoryWaitOver = !isNear;
+  return waitInMemory(layer, delivery, true);
+}
+
+/**
  * Asks for the delivery's turn for up to `holdMs`, in case its predecessor is about to arrive. With
  * several workers the delivery waits only for a local run, because only a poll would show that
  * another worker has finished the predecessor.
+ * @param hasRoom the delivery already had a share of the pull's memory
  * @returns `undefined` if the delivery is settled, or a local run has taken it
  */
-export async function waitInMemory(
+async function waitInMemory(
   layer: FifoLayer,
   delivery: LocalDelivery,
+  hasRoom = false,
 ): Promise<TurnResult | undefined> {
   const { clock, deliveries, peers, holdMs } = layer;
   const { position, context } = delivery;
@@ -48,7 +83,11 @@ export async function waitInMemory(
   const sinceMs = clock.monotonicMs();
   const slot = layer.bursts === 'wait' ? context.aside?.() : undefined;
   const releasableSlot = () =>
-    slot?.hasRoom() && delivery.isInLine() && !context.signal.aborted ? slot : undefined;
+    (slot?.hasRoom() || (hasRoom && !layer.dedup.executor.isStopped())) &&
+    delivery.isInLine() &&
+    !context.signal.aborted
+      ? slot
+      : undefined;
   /**
    * A delivery may keep its slot while it waits only if the transport has a slot left for others.
    */
@@ -58,7 +97,11 @@ export async function waitInMemory(
     !context.signal.aborted;
   const leftMs = () => {
     if (delivery.isMemoryWaitOver || (peers.exist() && !delivery.staysLocal())) return 0;
-    if (!releasableSlot()) return mayKeepSlot() ? sinceMs + holdMs - clock.monotonicMs() : 0;
+    // In a backlog, deliveries that kept their slots would leave few slots for handlers.
+    if (!releasableSlot())
+      return mayKeepSlot() && !(slot && delivery.isInLine())
+        ? sinceMs + holdMs - clock.monotonicMs()
+        : 0;
     const untilMs = Math.max(sinceMs, deliveries.movedAtMs(position.stream)) + holdMs;
     return Math.min(untilMs - clock.monotonicMs(), delivery.leftMs());
   };

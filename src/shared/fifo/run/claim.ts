@@ -12,11 +12,14 @@ import type { FifoLayer } from '../options.ts';
 import { withRunStarted } from '../replay/rewind.ts';
 import type { Positioned } from '../stream-item.ts';
 import type { LeaseRequest } from './decide-claim.ts';
+import type { Ticket } from '../../execution/claim-tickets.ts';
 
 /** A stream that this process has leased, and the message to run first. */
 export type Turn = Process &
   Positioned & {
     readonly lease: Lease<Cursor>;
+    /** The run must release it. */
+    readonly ticket: Ticket | undefined;
     /** The message was parked, so later messages may be parked too. */
     readonly isParked: boolean;
     /** The cursor as it was read before the lease. */

@@ -38,6 +38,7 @@ async function planCommit(
   isInTransaction = false,
 ) {
   const { clock, passOver } = layer;
+  group.checkTurn();
   const next = await group.item(passed.length, isInTransaction);
   const guard =
     next?.delivery ?? passed.findLast(({ item }) => item.delivery)?.item.delivery ?? group.guard;

@@ -14,7 +14,7 @@ import type { StreamPosition } from '../store.ts';
 import { takeTurn } from '../turn.ts';
 import type { Turn } from './claim.ts';
 import { continueLater, type Guard, notRun } from './guard.ts';
-import type { RunStream } from './run.ts';
+import type { RunEnd, RunStream } from './run.ts';
 
 /** A fifo layer with its way to run a stream. */
 export type StreamEngine = FifoLayer & { readonly run: RunStream };
@@ -29,13 +29,14 @@ export type StreamEngine = FifoLayer & { readonly run: RunStream };
 export async function drain(engine: StreamEngine, guard: Guard, first?: Turn): Promise<number> {
   const { deliveries } = engine;
   let last = guard.delivery.position;
+  const sweep = last.seq === 0 ? guard : undefined;
   let count = 0;
   try {
     let next = first ?? (await nextTurn(engine, last, guard));
     while (next.kind === 'process') {
       const turn = next;
       const end = await deliveries.whileRunning(turn.position, () =>
-        engine.run(engine, turn, guard),
+        runTurn(engine, turn, guard, sweep),
       );
       ({ guard, last } = end);
       count += end.count;
@@ -53,6 +54,33 @@ export async function drain(engine: StreamEngine, guard: Guard, first?: Turn): P
   deliveries.wake(last.stream, (engine.passOver && deliveries.lowestAfter(last)) ?? last.seq + 1);
   releaseFollowers(engine, last);
   return count;
+}
+
+/** The stream's waiting deliveries stay in memory for this long while it waits for its next turn. */
+const longestYieldMs = 60_000;
+
+/**
+ * Runs a stream once. If it has more to do, it then waits behind other work, without its lease.
+ * @param sweep the first guard of the drain, if that is a sweep
+ */
+async function runTurn(
+  engine: StreamEngine,
+  turn: Turn,
+  before: Guard,
+  sweep: Guard | undefined,
+): Promise<RunEnd> {
+  const end = await engine.run(engine, turn, before).finally(turn.ticket?.release);
+  const guard = sweep ?? end.guard;
+  const { slotSharing } = guard.delivery.context;
+  if (!end.hasLeftWork || !slotSharing?.isWanted()) return end;
+  // A sweep keeps its slot when a delivery becomes the guard, and must not wait while it has two.
+  if (guard.delivery !== end.guard.delivery) end.guard.delivery.settle(end.guard.verdict);
+  const hasSlot = await slotSharing
+    .yield()
+    .finally(engine.deliveries.moving(end.last.stream, longestYieldMs));
+  // A stopped executor starts no handler, and the next run then hands the stream over.
+  if (hasSlot || engine.dedup.executor.isStopped()) return { ...end, guard };
+  return { ...end, guard, stop: await continueLater(engine, guard, notRun) };
 }
 
 /** @returns the turn of the stream's parked head, or else the guard's verdict */

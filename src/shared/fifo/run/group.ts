@@ -36,6 +36,8 @@ export type Group = HeadState & {
    * second connection, which a pooler may never grant.
    */
   readAhead(): Promise<unknown>;
+  /** Called before a commit. Once the run has had its turn, `item` takes no further message. */
+  checkTurn(): void;
   peek(position: StreamPosition): Message | undefined;
   /** The stream's lease, as the first message holds it. */
   readonly hold: Hold;

@@ -18,7 +18,7 @@ import { type Group, type GroupEnd, performGroup } from './group.ts';
 import { continueLater, type Guard, notRun, passGuard } from './guard.ts';
 import { createUpcoming } from './upcoming.ts';
 
-type RunEnd = {
+export type RunEnd = {
   /** The position at which the run ended. */
   readonly last: StreamPosition;
   readonly guard: Guard;
@@ -26,6 +26,8 @@ type RunEnd = {
   readonly count: number;
   /** The guard's verdict, if the stream cannot continue now. */
   readonly stop?: Verdict;
+  /** The run has ended only so that other work gets a turn. */
+  readonly hasLeftWork?: boolean;
 };
 
 /** `runStream` with one way to commit: separately, in a transaction, or in batches. */
@@ -110,6 +112,7 @@ export async function runStream(
   };
   const nextGroup = (): Group => {
     begun = 0;
+    upcoming.beginGroup();
     // A write for each message that waits for a connection would slow down every busy stream.
     const recordsStart = isBatched && Boolean(plan.backOff?.attempts);
     const hold = holdOn(lease, recordsStart, attempts + 1 === crashLimitOf(layer));
@@ -122,6 +125,7 @@ export async function runStream(
       guard: guard.delivery,
       item: (index, isInTransaction) => upcoming.take(index, guard.delivery, isInTransaction),
       readAhead: () => upcoming.readAhead(size),
+      checkTurn: () => upcoming.checkTurn(guard.delivery),
       peek: upcoming.peek,
       begin: (item) => begin(item, hold),
       isUnrecorded: completions.isUnrecorded,
@@ -138,6 +142,7 @@ export async function runStream(
         size = 1;
         continue;
       }
+      turn.ticket?.onCommit();
       guard = passGuard(guard, end);
       count += items.splice(0, end.passed.length).length;
       attempts = 0;
@@ -146,12 +151,14 @@ export async function runStream(
       if (done) {
         ({ blocked } = done);
         deliveries.noteProgress(last.stream);
-        deliveries.wake(last.stream, end.isHeld ? last.seq : last.seq + 1);
+        layer.backlog.onProgress(last);
+        const isContinued = end.isHeld || upcoming.hasLeftWork();
+        deliveries.wake(last.stream, isContinued ? last.seq : last.seq + 1);
       }
       if (end.isHeld) continue;
       const [head, ...rest] = items;
       settleExceptGuard(rest, notRun);
-      if (!end.stops || !head) return { last, guard, count };
+      if (!end.stops || !head) return { last, guard, count, hasLeftWork: upcoming.hasLeftWork() };
       return {
         last: head.position,
         guard,

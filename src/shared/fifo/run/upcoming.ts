@@ -11,6 +11,7 @@ import type { StreamItem, WorkLimit } from '../stream-item.ts';
 import type { Turn } from './claim.ts';
 import { mayHaveCopy, mayRead } from './commit.ts';
 import { createPrefetcher } from './prefetch.ts';
+import { turnMs } from '../../core/time.ts';
 
 const after = ({ position }: StreamItem): StreamPosition => ({
   ...position,
@@ -31,8 +32,23 @@ export function createUpcoming(
     work: validWorkOf(item.message, layer.dedup.rules),
   });
   const items = [identified({ ...turn, ...head })];
+  const beganMs = layer.clock.monotonicMs();
+  let isTurnOver = false;
+  let hasLeftWork = false;
   return {
     items,
+    /** See `Group.checkTurn`. */
+    checkTurn({ context }: WorkLimit): void {
+      // Protection: a busy stream gives up its slot to other work.
+      const isWanted = context.slotSharing?.isWanted() || turn.ticket?.isWanted();
+      isTurnOver = Boolean(isWanted) && layer.clock.monotonicMs() - beganMs >= turnMs;
+    },
+    /** A group that has begun may fill up. */
+    beginGroup(): void {
+      isTurnOver = false;
+    },
+    /** Whether the end of the turn has kept an available message from running. */
+    hasLeftWork: () => hasLeftWork,
     peek: prefetcher.peek,
     /** See `Group.item`. A run ends, and frees its stream, when this offers no next message. */
     async take(index: number, guard: WorkLimit, isInTransaction = false) {
@@ -40,6 +56,8 @@ export function createUpcoming(
       if (!last || items.length !== index) return items[index];
       const position = after(last);
       const accepts = (message: Message) => {
+        hasLeftWork = isTurnOver;
+        if (isTurnOver) return false;
         const [held, arrival] = [turn.lease.record(), arrivalOf(message, position)];
         // Protection: a run ends when a replay begins.
         if (interruptsRun(held, message, arrival, layer.directive?.() ?? noDirective)) return false;

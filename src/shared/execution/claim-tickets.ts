@@ -1,0 +1,56 @@
+import type { Clock } from '../core/ports.ts';
+import { createSemaphore, type Semaphore } from './semaphore.ts';
+
+// A claim is rewritten every second while it waits for a Postgres connection. So a message needs a
+// ticket for its claim, and there are only as many tickets as claims can start soon.
+
+/** Permission to hold one claim, on a key or on a stream. */
+export type Ticket = {
+  /** Whether other work waits for a ticket. */
+  isWanted(): boolean;
+  /** Called after each transaction under this ticket. */
+  onCommit(): void;
+  release(): void;
+};
+
+/** Half of the time after which a waiting claim is first renewed. */
+const quickMs = 500;
+
+/**
+ * The number of tickets after a transaction. Quick handlers get more tickets than connections, so
+ * that no connection waits for a claim.
+ * @param tookMs from the claim to the commit
+ */
+function ticketsAfter(
+  tickets: number,
+  connections: number,
+  tookMs: number,
+  hasWaiters: boolean,
+): number {
+  if (tookMs < quickMs) return tickets + Number(hasWaiters);
+  return connections + Math.floor((tickets - connections) / 2);
+}
+
+const ticketsByPool = new WeakMap<Semaphore, Semaphore>();
+
+/** The tickets that all consumers of a pool share. */
+export function ticketsOf(pool: Semaphore): Semaphore {
+  const tickets = ticketsByPool.get(pool) ?? createSemaphore(pool.capacity);
+  ticketsByPool.set(pool, tickets);
+  return tickets;
+}
+
+/** The ticket for a permit that `ticketsOf(pool)` has granted. */
+export function grantedTicket(pool: Semaphore, clock: Clock): Ticket {
+  const tickets = ticketsOf(pool);
+  let sinceMs = clock.monotonicMs();
+  return {
+    isWanted: tickets.hasWaiters,
+    onCommit() {
+      const tookMs = clock.monotonicMs() - sinceMs;
+      sinceMs += tookMs;
+      tickets.resize(ticketsAfter(tickets.capacity, pool.capacity, tookMs, tickets.hasWaiters()));
+    },
+    release: tickets.release,
+  };
+}
