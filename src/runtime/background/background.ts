@@ -181,8 +181,11 @@ export function createBackground<Transaction>(
   const sources = lazy(openSources);
 
   /** Starts all timers. @param onPass called after each pass of the relay that did something */
-  const run = async (onPass?: (pass: RelayPass) => void) =>
-    startSources(await (onPass ? openSources(onPass) : sources()));
+  const run = async (onPass?: (pass: RelayPass) => void) => {
+    // Only `pubsub-toolkit relay` runs the timers without `config.relays`.
+    if (!config.relays) context.roster.markLongLived();
+    return startSources(await (onPass ? openSources(onPass) : sources()));
+  };
   let running = lazy(run);
   /** Without timers the work is done within requests. */
   let hasTimers = config.platform.cpu !== 'requests';

@@ -20,8 +20,8 @@ export function takenOver(
   return {
     ...records,
     nextDueAtMs,
-    watch: (fromMs, onNext, onError) =>
-      records.watch(fromMs, (dueAtMs) => onNext(lookAtMs(dueAtMs)), onError),
+    watch: (fromMs, onNext, ...rest) =>
+      records.watch(fromMs, (dueAtMs) => onNext(lookAtMs(dueAtMs)), ...rest),
     // A reported time may be later than the due time, so it is not passed on as a lower bound.
     async due(limit) {
       const atMs = await nextDueAtMs();

@@ -10,6 +10,7 @@ import { notingLongRuns } from '../../shared/dedup/long-runs.ts';
 import { checkStore } from '../../shared/dedup/store-check.ts';
 import { twoTierRecordStore } from '../../shared/dedup/two-tier.ts';
 import { createIsolation } from '../../shared/execution/admission.ts';
+import { createRoster } from '../../shared/execution/scheduling/roster.ts';
 import { followDirectives } from '../../shared/fifo/directives/follow.ts';
 import { readRegistry } from '../../shared/operations/services/registry.ts';
 import { createOrigin } from '../../shared/outbox/origin.ts';
@@ -72,6 +73,12 @@ export function createRuntimeContext<Transaction>(config: Config, ports: Ports<T
   };
 
   const storeSetup = createStoreSetup(config, store, system, log);
+
+  const rosterStore = async () => {
+    if (!config.hasDatabase) await storeSetup.found;
+    const { relayLeases, watchRelayLease } = await store();
+    return { leases: relayLeases, watchLease: watchRelayLease };
+  };
 
   /**
    * Registration and directives must not load a client or query a database that the program would
@@ -192,6 +199,8 @@ export function createRuntimeContext<Transaction>(config: Config, ports: Ports<T
     registration,
     /** What operators have ordered for the subscriptions of this database. */
     directives: followDirectives({ store: storeInUse, system, log }),
+    /** Which process looks for each kind of due records. */
+    roster: createRoster(rosterStore, system, log),
     /** Reads what running services have registered. @throws STORE_UNAVAILABLE */
     registry,
     /**

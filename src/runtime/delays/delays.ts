@@ -240,6 +240,7 @@ export function createRuntimeDelays<Transaction>(
       const source = (await storedTasks()).sourceOf(
         async (task) => (await storedTaskCalls()).release(task),
         alarmOf(context, (work) => work),
+        context.roster,
       );
       return storesTasks ? source : { ...source, nextDueAtMs: async () => undefined };
     },

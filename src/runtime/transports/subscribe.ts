@@ -84,10 +84,12 @@ export async function subscribe<Transaction>(
   );
   const { slots } = pull;
   const startSweeps = withOneTimer(pull);
+  const sharing = { roster: context.roster, group: [described.consumer, described.name] };
+  context.roster.markLongLived();
   const startSources = () =>
     startSubscriptionSources(context, consuming, {
       inRequest: (pass) => pass(slots),
-      timers: { scope: slots, alarm: alarmOf(context, controls.unlessPaused) },
+      timers: { scope: slots, alarm: alarmOf(context, controls.unlessPaused), sharing },
       startSweeps,
       // During a pause or close there is no slot, and `run` only hands the message over.
       listenerOf: ({ begin, run, expect }) => ({

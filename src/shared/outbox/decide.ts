@@ -13,6 +13,7 @@ import { sizeOf } from '../core/message-limits.ts';
 import { shortName } from '../core/names.ts';
 import type { Revised, Stored, Version } from '../core/ports.ts';
 import { refuseUnreadable, unreadable } from '../core/records.ts';
+import { standbyTimes } from '../execution/scheduling/decide-duty.ts';
 import { type CounterSource, type Origin, planSources } from './decide-source.ts';
 
 /** The publisher's counter of a stream (**wire**). */
@@ -490,17 +491,12 @@ export const isInHeadStart = (entry: Pick<Entry, 'nextAttemptAtMs'>, nowMs: numb
 
 /** When a relay enters and leaves standby (protocol 3.13). */
 export const standbyRules = {
+  ...standbyTimes,
   /** Standby begins after this many needless wake-ups within `idleWakeupWindowMs`. */
   idleWakeupCount: 3,
   idleWakeupWindowMs: 10_000,
   /** Standby ends after this many sweeps of the relay. */
   sweepCount: 20,
-  /** The interval between the sweeps of all relays together. */
-  sweepEveryMs: 3_000,
-  /** Each relay sweeps at least this often, in case all others have died. */
-  longestWaitMs: 60_000,
-  /** An entry that has been due for this long is not being published by its writer. */
-  abandonedMs: 1_000,
   /** After it has published an abandoned entry, a relay listens for this long. */
   neededMs: 60_000,
   /** It listens for as long again if more than this share of its wake-ups were useful. */

@@ -65,8 +65,8 @@ export function dueByOwner(server: Server, table: DueTable) {
         await run(sql`SELECT id FROM ${table.name} WHERE ${due} ORDER BY due_at LIMIT ${limit}`)
       ).map(({ id }) => nameIn(id));
     },
-    watch: (owner: RetryOwner, onNext: OnNext, onError: OnError) =>
-      watch(ownerIdOf(owner), onNext, onError),
+    watch: (owner: RetryOwner, onNext: OnNext, onError: OnError, mayLag?: boolean) =>
+      watch(ownerIdOf(owner), onNext, onError, mayLag),
     /** Call this before writing a row that the watch must report. */
     expect: (row: RetryOwner & { readonly dueAtMs: number }) =>
       windowOf(ownerIdOf(row)).expect(row.dueAtMs),

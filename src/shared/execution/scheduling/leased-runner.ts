@@ -2,13 +2,17 @@ import type { Verdict } from '../../core/delivery.ts';
 import { textOf } from '../../core/errors.ts';
 import { type ClaimedRecord, Lease, type Leased } from '../../core/lease.ts';
 import { logFailure } from '../../core/log-failure.ts';
-import type { Log, PayloadStore, RecordStore, System } from '../../core/ports.ts';
+import type { Log, PayloadStore, RecordStore } from '../../core/ports.ts';
 import type { StoreParts } from '../../core/records.ts';
 import { requestTimeLimit } from '../../core/time.ts';
 import { createBodyLimit } from './body-limit.ts';
+import { pollMs } from './decide-duty.ts';
 import type { DueSource, Scope } from './due-source.ts';
+import { createDuty, type Sharing } from './duty.ts';
+import { createHelpingPass } from './helping-pass.ts';
 import { type LimitDelay, limitImmediateRetries } from './immediate-retries.ts';
 import { createRequestPass } from './request-pass.ts';
+import type { DueTimes } from './standby-checks.ts';
 import { type DueWork, startDueWork } from './timer-driver.ts';
 
 /** `isNext`: the record before it in its queue has ended, so it need not be due. */
@@ -24,6 +28,8 @@ export type RunEnd = {
   readonly verdict?: Verdict;
   readonly dueAtMs?: number;
   readonly next?: string | undefined;
+  /** The record stays for another attempt, which may succeed in another process. */
+  readonly hasFailed?: boolean;
 };
 
 /**
@@ -32,13 +38,11 @@ export type RunEnd = {
  */
 export type Claimed = (() => Promise<RunEnd>) | boolean;
 
-/** Stored records that each run under a lease. `system` has the store's clock. */
-export type LeasedRecords = Pick<DueWork, 'name' | 'watch' | 'isWatchPolled' | 'log'> & {
-  readonly system: System;
+/** Stored records that each run under a lease. */
+export type LeasedRecords = DueTimes & {
   readonly payloads: PayloadStore;
   /** @param fromMs records that were due earlier may be skipped */
   due(limit: number, fromMs?: number): Promise<readonly string[]>;
-  nextDueAtMs(): Promise<number | undefined>;
   claim(id: string, run: Run): Promise<Claimed>;
   /** Makes the next record of a queue due, for any process to run. */
   handOver(id: string): Promise<void>;
@@ -49,10 +53,17 @@ export type LeasedRecords = Pick<DueWork, 'name' | 'watch' | 'isWatchPolled' | '
 /** A timer on an emulator's clock, which may jump. @returns a function that cancels the timer */
 export type Alarm = (dueAtMs: number, run: () => Promise<unknown>) => () => void;
 
+type Timers = {
+  readonly scope: Scope;
+  readonly alarm: Alarm | undefined;
+  /** Ignored with an `alarm`: a standby would not notice that an emulator's clock has jumped. */
+  readonly sharing: Sharing;
+};
+
 export type Driver = {
   inRequest<T>(pass: (scope: Scope) => Promise<T>): Promise<T>;
   /** Absent if work runs only within requests. */
-  readonly timers?: { readonly scope: Scope; readonly alarm: Alarm | undefined } | undefined;
+  readonly timers?: Timers | undefined;
   /** Schedules a request for this time. */
   wake?(dueAtMs: number): Promise<void>;
 };
@@ -60,8 +71,6 @@ export type Driver = {
 export type LeasedRunner = ReturnType<typeof createLeasedRunner>;
 
 const pageSize = 100;
-/** The store reports each change, so this only covers a report that was lost. */
-const pollMs = 3_600_000;
 /**
  * For how long after a wake-up queries start at the reported due time. During a backlog, this bounds
  * the wait of a record that is stored with an earlier time.
@@ -105,6 +114,7 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
   const inFlight = new Set<Promise<unknown>>();
   const onStop = new Set<(none: []) => void>();
   let hasTimers = false;
+  let duty: ReturnType<typeof createDuty> | undefined;
   let armed: { readonly dueAtMs: number; cancel(): void } | undefined;
 
   /**
@@ -115,7 +125,7 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
     first: string,
     scope: Scope,
     counts = { done: 0, failed: 0 },
-    onClaim?: (isChanged: boolean) => void,
+    onClaim?: (claimed: Claimed) => void,
   ) => {
     const hasTime = requestTimeLimit(clock);
     for (let id: string | undefined = first; id !== undefined; ) {
@@ -123,9 +133,10 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
       const { payloads, release } = bodies.share();
       const isNext: boolean = id !== first;
       const claimed = await records.claim(id, { scope, payloads, limitDelay, isNext });
-      onClaim?.(claimed !== false);
+      onClaim?.(claimed);
       if (typeof claimed === 'boolean') return;
       const end: RunEnd = await claimed().finally(release);
+      duty?.ran(id, end.hasFailed === true);
       const count = countOf(end);
       if (count) counts[count] += 1;
       if (end.dueAtMs !== undefined) await (wake ?? expect)(end.dueAtMs);
@@ -133,10 +144,16 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
     }
   };
 
-  const begin = (id: string, scope: Scope, counts = { done: 0, failed: 0 }) => {
-    const { promise: isChanged, resolve } = Promise.withResolvers<boolean>();
-    const ended: Promise<void> = scope
-      .inPlace(async () => scope.mayBegin() && run(id, scope, counts, resolve))
+  const begin = (
+    id: string,
+    scope: Scope,
+    counts = { done: 0, failed: 0 },
+    inPlace = scope.inPlace,
+  ) => {
+    const { promise: claimed, resolve } = Promise.withResolvers<Claimed>();
+    const ended: Promise<void> = inPlace(
+      async () => scope.mayBegin() && run(id, scope, counts, resolve),
+    )
       .catch((error: unknown) => {
         counts.failed += 1;
         log.warn({ id, reason: textOf(error) }, 'retry interrupted; it will be restarted');
@@ -146,7 +163,7 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
         resolve(false);
       });
     inFlight.add(ended);
-    return { isChanged, ended };
+    return { claimed, isChanged: claimed.then((result) => result !== false), ended };
   };
 
   const runDue = createRequestPass({ records, begin, inRequest });
@@ -168,12 +185,15 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
   const pass = (fromMs?: number) =>
     (passing ??= records
       .due(pageSize, fromMs)
-      .then((ids) =>
-        unlessStopped(
+      .then(async (ids) => {
+        if (ids.length > 0) duty?.busy();
+        const changes = await unlessStopped(
           timers && hasTimers ? ids.map((id) => begin(id, timers.scope).isChanged) : [],
-        ),
-      )
-      .then((changes) => changes.includes(true))
+        );
+        const isChanged = changes.includes(true);
+        if (ids.length < pageSize || !isChanged) duty?.caughtUp();
+        return isChanged;
+      })
       .finally(() => (passing = undefined)));
 
   const settle = async (): Promise<boolean> => {
@@ -185,14 +205,17 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
         dueAtMs !== undefined &&
         dueAtMs <= clock.nowMs() + clockLagMs &&
         ((await pass()) || isShared);
-      expect(dueAtMs);
+      setAlarm(dueAtMs);
       if (!hasStarted && inFlight.size === 0) break;
       await unlessStopped(inFlight);
     }
     return false;
   };
 
-  const expect = (dueAtMs = 0): void => {
+  /** This process has stored a record. */
+  const expect = (dueAtMs: number): void => (duty ? duty.expect(dueAtMs) : setAlarm(dueAtMs));
+
+  const setAlarm = (dueAtMs = 0): void => {
     if (
       !timers?.alarm ||
       !hasTimers ||
@@ -215,7 +238,7 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
     reported = {};
     const report = (dueAtMs: number | undefined) => {
       reported = { dueAtMs };
-      expect(dueAtMs);
+      setAlarm(dueAtMs);
       onNext(dueAtMs);
     };
     return records.watch(fromMs, report, onError);
@@ -228,20 +251,39 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
     return pass(clock.monotonicMs() - reported.passAtMs < lowerBoundMs ? dueAtMs : undefined);
   };
 
+  const startOwning = () => {
+    reported = {};
+    return startDueWork({
+      name,
+      pass: passOnTimer,
+      watch,
+      isWatchExact: true,
+      isWatchPolled,
+      pollMs: () => pollMs,
+      clock,
+      log,
+    });
+  };
+
+  const dutyOf = ({ scope, sharing }: Timers) => {
+    const help = createHelpingPass({
+      scope,
+      clock,
+      pageSize,
+      due: async (limit) => (hasTimers ? records.due(limit) : []),
+      async begin(id, inPlace) {
+        const claimed = await begin(id, scope, undefined, inPlace).claimed;
+        return { isWon: typeof claimed === 'function', isChanged: claimed !== false };
+      },
+    });
+    return createDuty(records, sharing, { mayBegin: scope.mayBegin, startOwning, help });
+  };
+
   const start = () => {
     hasTimers = timers !== undefined;
-    const work =
-      timers &&
-      startDueWork({
-        name,
-        pass: passOnTimer,
-        watch,
-        isWatchExact: true,
-        isWatchPolled,
-        pollMs: () => pollMs,
-        clock,
-        log,
-      });
+    duty = timers && !timers.alarm ? dutyOf(timers) : undefined;
+    duty?.start();
+    const work = duty ?? (timers && startOwning());
     return {
       async stop() {
         hasTimers = false;

@@ -19,6 +19,7 @@ import {
   settledPut,
   versionOrAbsent,
 } from '../../core/records.ts';
+import { isFailure } from '../../core/retry-policy.ts';
 import type { DedupRecord } from '../../dedup/decide.ts';
 import { markingGivenUp } from '../../dedup/given-up.ts';
 import { decideRedrive, decideResend } from '../../dedup/redrive.ts';
@@ -72,7 +73,7 @@ export function deadLetterRetries(parts: RetryParts): LeasedRecords {
       const [id] = await store.due(owner, system.clock.nowMs() + horizonMs, 1);
       return id === undefined ? undefined : ((await settledGet(parts, id))?.record.dueAtMs ?? 0);
     },
-    watch: (_, onNext, onError) => store.watch(owner, onNext, onError),
+    watch: (_, ...rest) => store.watch(owner, ...rest),
     claim: (id, run) => claim({ ...parts, ...run, order }, id),
     async handOver(id) {
       const current = await settledGet(parts, id);
@@ -147,7 +148,7 @@ async function run(parts: RunParts, id: string, lease: Lease<DeadLetterRecord>):
       ? markingGivenUp({ ...parts, store: parts.records }, async () => dedupIdOf(record), end)
       : end();
   if ((await ending) === 'lost') return {};
-  if (last.state === 'retrying') return { dueAtMs: last.dueAtMs };
+  if (last.state === 'retrying') return { dueAtMs: last.dueAtMs, hasFailed: isFailure(verdict) };
   if (last.state === 'closed')
     parts.log.info(
       { id, ...parts.owner, key: record.key, result: verdict.reason },

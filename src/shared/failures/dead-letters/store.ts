@@ -112,12 +112,14 @@ export interface DeadLetterStore extends RecordStore<DeadLetterRecord>, RetryWat
 export interface RetryWatches {
   /**
    * Reports when the owner's earliest retry is due, immediately and on each change.
+   * @param mayLag a hint: a store that polls may leave the reports to its next poll
    * @returns a function that stops watching
    */
   watch(
     owner: RetryOwner,
     onNext: (dueAtMs: number | undefined) => void,
     onError: (error: unknown) => void,
+    mayLag?: boolean,
   ): () => void;
   /**
    * Whether the store itself polls for changes that `watch` has missed. Otherwise each idle

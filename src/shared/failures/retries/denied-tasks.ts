@@ -27,6 +27,7 @@ export function createDeniedTasks(parts: WaitParts) {
   const { store, payloads, owner, system, log } = parts;
   const denials = createDenials(system.clock);
   let latest = noneSkipped();
+  let wasAnyDenied = false;
 
   const deniedTopicOf = (taskBody: Uint8Array): string | undefined => {
     if (!denials.hasAny()) return undefined;
@@ -70,6 +71,8 @@ export function createDeniedTasks(parts: WaitParts) {
   };
 
   return {
+    /** Stays true after the denials have expired, because the next attempt usually renews them. */
+    wasAnyDenied: (): boolean => (wasAnyDenied ||= denials.hasAny()),
     isDenied: (taskBody: Uint8Array): boolean => deniedTopicOf(taskBody) !== undefined,
 
     /** Skips the tasks of a held topic like those of a denied topic. */

@@ -19,6 +19,7 @@ import {
   settledGet,
   settledPut,
 } from '../../core/records.ts';
+import { isFailure } from '../../core/retry-policy.ts';
 import { withStoreClock } from '../../core/time.ts';
 import type { Scope } from '../../execution/scheduling/due-source.ts';
 import {
@@ -66,7 +67,7 @@ export function storedRetries(given: WaitParts & RetryHandlers): LeasedRecords {
     due: (limit, fromMs) => store.due(owner, limit, fromMs),
     isWatchPolled: store.pollsWatches,
     nextDueAtMs: () => store.nextDueAtMs(owner),
-    watch: (_, onNext, onError) => store.watch(owner, onNext, onError),
+    watch: (_, ...rest) => store.watch(owner, ...rest),
     claim: (id, run) => claim({ ...parts, ...run }, id),
     async handOver(id) {
       const current = await settledGet(parts, id);
@@ -156,6 +157,7 @@ async function run(parts: RunParts, id: string, lease: Lease<RetryRecord>): Prom
       waitsUntilMs: dueAtMs,
     })),
     verdict,
+    hasFailed: isFailure(verdict),
   };
 }
 
@@ -169,7 +171,8 @@ async function sweep(parts: RunParts, id: string, lease: Lease<RetryRecord>): Pr
   await lease.drop();
   const current = await settledGet(parts, id);
   if (current?.record.runId === runId) await parts.store.remove(id, current.version);
-  return {};
+  // A timer does not say why it was set again.
+  return { hasFailed: current !== undefined && current.record.runId !== runId };
 }
 
 /** Deletes a waiting message if it has become a duplicate. */

@@ -12,6 +12,7 @@ import {
   createLeasedRunner,
   type RunEnd,
 } from '../../execution/scheduling/leased-runner.ts';
+import type { Roster } from '../../execution/scheduling/roster.ts';
 import { createLimiter } from '../../outbox/limiter.ts';
 import { retryIdOf } from './decide.ts';
 import { createDeniedTasks } from './denied-tasks.ts';
@@ -45,6 +46,8 @@ export function createStoredTasks(given: Omit<WaitParts, 'owner' | 'checkEveryMs
   const parts = { ...given, owner, checkEveryMs: 2 * hopMs };
   const { store, log } = parts;
   const denied = createDeniedTasks(parts);
+  /** Tells the running source about a task of this process. */
+  let onStored: ((dueAtMs: number) => void) | undefined;
   const find = async ({ id }: TaskName) => {
     const recordId = retryIdOf(owner, { messageId: id });
     return { recordId, stored: await settledGet(parts, recordId) };
@@ -62,6 +65,7 @@ export function createStoredTasks(given: Omit<WaitParts, 'owner' | 'checkEveryMs
         deliveryAttempt: undefined,
       };
       await recordOnce(parts, message, nackWithWait({ forMs: 0, untilMs: scheduledForMs }));
+      onStored?.(scheduledForMs);
     },
     async remove(name) {
       const { recordId, stored } = await find(name);
@@ -75,7 +79,7 @@ export function createStoredTasks(given: Omit<WaitParts, 'owner' | 'checkEveryMs
    * Dispatches due tasks. A task that fails backs off, unless its topic is denied.
    * @param release must publish through `observing`
    */
-  const sourceOf = (release: Release, alarm: Alarm | undefined): DueSource => {
+  const sourceOf = (release: Release, alarm: Alarm | undefined, roster: Roster): DueSource => {
     const handle = async (
       { messageId: id, data }: Message,
       { failures = 0, checkOnly = false },
@@ -112,7 +116,7 @@ export function createStoredTasks(given: Omit<WaitParts, 'owner' | 'checkEveryMs
       inPlace: async (work) => void (await limited(work)),
       mayBegin: () => !isStopped,
     };
-    const { source, ended } = createLeasedRunner(
+    const { source, ended, expect } = createLeasedRunner(
       {
         ...records,
         name: 'the release of delayed messages',
@@ -124,11 +128,13 @@ export function createStoredTasks(given: Omit<WaitParts, 'owner' | 'checkEveryMs
       },
       {
         inRequest: (pass) => pass({ ...scope, mayBegin: requestTimeLimit(clock) }),
-        timers: { alarm, scope },
+        timers: { alarm, scope, sharing: { roster, group: [], isRestricted: denied.wasAnyDenied } },
       },
     );
     const start = () => {
       isStopped = false;
+      // With an alarm, the watch reports every task.
+      if (!alarm) onStored = expect;
       const running = source.start();
       return {
         async stop() {

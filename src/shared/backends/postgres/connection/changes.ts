@@ -25,6 +25,8 @@ type Poll = {
 
 type Watcher<T> = {
   readonly key: string;
+  /** It needs no read after a notification, if the next poll is soon. */
+  readonly mayLag: boolean;
   onNext(value: T): void;
   onError(error: unknown): void;
   last?: { readonly value: T } | 'failed';
@@ -41,6 +43,8 @@ type PollRules = {
 
 /** The shortest time between two notifications that commits of one process cause. */
 const announceGapMs = 50;
+/** How late a report may be for a watcher that accepts a lag. */
+const longestLagMs = 10_000;
 
 /** Writes of all stores in this process, as `Store.writeCount` reports them. */
 let writes = 0;
@@ -153,6 +157,7 @@ export function createChanges(
       if (isNotified) notify();
     };
     const notify = (): void => {
+      if (pollMs <= longestLagMs && [...watchers].every(({ mayLag }) => mayLag)) return;
       if (gap) gap.isNotified = true;
       else refresh(causes.change);
       if (notifyGapMs > 0) gap ??= { isNotified: false, cancel: clock.after(notifyGapMs, endGap) };
@@ -166,8 +171,13 @@ export function createChanges(
     };
     const poll: Poll = { table, refresh, notify, stop };
 
-    return (key: string, onNext: (value: T) => void, onError: (error: unknown) => void) => {
-      const watcher = { key, onNext, onError };
+    return (
+      key: string,
+      onNext: (value: T) => void,
+      onError: (error: unknown) => void,
+      mayLag = false,
+    ) => {
+      const watcher = { key, onNext, onError, mayLag };
       watchers.add(watcher);
       polls.add(poll);
       if (listen && !isListening) driver.listen(schema, onNotification);

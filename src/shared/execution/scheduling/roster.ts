@@ -1,0 +1,148 @@
+import { logFailure } from '../../core/log-failure.ts';
+import { hash } from '../../core/message.ts';
+import type { Log, Revised, System } from '../../core/ports.ts';
+import { isReadable } from '../../core/records.ts';
+import { jittered } from '../../core/time.ts';
+import {
+  type Duty,
+  type DutyChange,
+  decideChange,
+  dutyIn,
+  standbyTimes,
+  withChanges,
+} from './decide-duty.ts';
+import { type SharedRecordParts, sharedRecords } from './shared-records.ts';
+
+/** The key of the roster among the relay leases (**wire**, protocol 8.10). */
+const rosterKey = 'ptk-roster';
+
+/** A store need report only the writes that have an `alert`. */
+type RosterRecord = Revised & { readonly alert?: string; readonly duties?: readonly Duty[] };
+type RosterStore = Pick<SharedRecordParts<RosterRecord>, 'leases' | 'watchLease'>;
+
+export type Roster = ReturnType<typeof createRoster>;
+
+/** The subscriptions that a process starts within this time share a write. */
+const gatherMs = 200;
+
+const dutiesOf = (record: RosterRecord | undefined): readonly Duty[] =>
+  record && isReadable(record) && Array.isArray(record.duties)
+    ? record.duties.filter((duty) => Array.isArray(duty?.members))
+    : [];
+
+/**
+ * A process's view of the record that lists the members of every duty. All its runners share one
+ * listener, and their changes share writes.
+ * @param open may stay pending while there is no database
+ */
+export function createRoster(open: () => Promise<RosterStore>, system: System, log: Log) {
+  const { clock } = system;
+  const observers = new Set<() => void>();
+  let processId: string | undefined;
+  const ownId = () => (processId ??= system.randomId());
+  let joined = 0;
+  let isLongLived = false;
+  let records: ReturnType<typeof sharedRecords<RosterRecord>> | undefined;
+  let stopWatch: (() => void) | undefined;
+  /** Absent while the record is not watched. */
+  let known: { readonly rev: number; readonly duties: readonly Duty[] } | undefined;
+  const pending = new Map<DutyChange, (isDone: boolean) => void>();
+  let writing = Promise.resolve();
+  let wroteAtMs = Number.NEGATIVE_INFINITY;
+  let cancelTimer: (() => void) | undefined;
+
+  const notify = () => {
+    for (const observer of [...observers]) observer();
+  };
+  const learn = (record: RosterRecord | undefined) => {
+    known = { rev: record?.rev ?? 0, duties: dutiesOf(record) };
+    notify();
+  };
+  const forget = () => {
+    known = undefined;
+    notify();
+  };
+
+  const watch = async () => {
+    const store = await open();
+    if (observers.size === 0 || stopWatch) return;
+    records = sharedRecords({ ...store, system, log }, ownId);
+    stopWatch = records.watch(rosterKey, learn, forget);
+  };
+
+  const write = async () => {
+    const [changes, waiting] = [[...pending.keys()], [...pending.values()]];
+    pending.clear();
+    let isDone = true;
+    if (changes.length > 0 && (!known || withChanges(known.duties, changes))) {
+      wroteAtMs = clock.monotonicMs();
+      const updated = await records?.update(rosterKey, (current) => {
+        const duties = withChanges(dutiesOf(current?.record), changes);
+        return duties && { alert: 'handover', duties };
+      });
+      if (known && updated?.record && updated.record.rev > known.rev) learn(updated.record);
+      isDone = updated !== undefined;
+    }
+    for (const resolve of waiting) resolve(isDone);
+  };
+
+  const flush = () => {
+    cancelTimer?.();
+    cancelTimer = undefined;
+    writing = writing.then(write);
+  };
+
+  /** @returns whether the record has the change, or does not need it */
+  const submit = (change: DutyChange): Promise<boolean> => {
+    const { promise, resolve } = Promise.withResolvers<boolean>();
+    for (const [earlier, end] of pending)
+      if (earlier.member === change.member && [earlier.kind, 'leave'].includes(change.kind)) {
+        pending.delete(earlier);
+        end(true);
+      }
+    pending.set(change, resolve);
+    const { sweepEveryMs } = standbyTimes;
+    const isFirst = change.kind === 'start' && clock.monotonicMs() - wroteAtMs > sweepEveryMs;
+    if (change.kind === 'start' || change.kind === 'fillVacancy')
+      cancelTimer ??= clock.after(isFirst ? gatherMs : jittered(system, sweepEveryMs), flush);
+    else flush();
+    return promise;
+  };
+
+  return {
+    /** Only such a process becomes an owner by starting. Any other may be a script that soon exits. */
+    markLongLived(): void {
+      if (isLongLived) return;
+      isLongLived = true;
+      notify();
+    },
+    isLongLived: () => isLongLived,
+
+    /** @param name the same in all processes that can run the same records */
+    join(name: readonly string[], onChange: () => void) {
+      const id = hash(JSON.stringify(name)).slice(0, 12);
+      const own = { id, member: hash(`${ownId()} ${++joined}`).slice(0, 8) };
+      const duty = () => known && dutyIn(known.duties, id);
+      observers.add(onChange);
+      watch().catch(logFailure(log, 'debug', 'roster not opened'));
+      return {
+        own,
+        /** `undefined` while it is unknown. */
+        duty,
+        /** Sends no request for a change that does not apply to the known duty. */
+        async change(change: DutyChange): Promise<boolean> {
+          const current = duty();
+          return current && decideChange(current, change) ? submit(change) : true;
+        },
+        async leave(): Promise<void> {
+          observers.delete(onChange);
+          await submit({ ...own, kind: 'leave' });
+          if (observers.size > 0) return;
+          stopWatch?.();
+          stopWatch = undefined;
+          known = undefined;
+        },
+      };
+    },
+  };
+}

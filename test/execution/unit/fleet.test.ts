@@ -1,0 +1,181 @@
+import { describe, expect, test } from 'vitest';
+import { retry } from '../../../src/entry/index.ts';
+import { virtualService } from '../../support/setups/memory-runtimes.ts';
+
+const delayMs = 5_000;
+/** The calls to the store between a due time and the handler. */
+const onTimeMs = 600;
+const kinds = ['retry', 'delay'] as const;
+type Kind = (typeof kinds)[number];
+
+/** Workers with delays in the database. The newest is the owner, and the oldest gets each delivery. */
+async function fleet(size: number, { handleMs = 0, concurrency = 10 } = {}) {
+  let draws = 0;
+  const service = virtualService({ route: () => 0, random: () => (++draws * 0.618034) % 1 });
+  const { settled, advance } = service;
+  const publisher = service.start({ queues: [], relay: false });
+  const dueAtMs = new Map<string, number>();
+  const runs: { readonly by: number; readonly lateMs: number }[] = [];
+  const faulty = new Set<number>();
+  const add = async (by: number) => {
+    const worker = service.start({ queues: [] });
+    const handle = async ({ key }: { key: string }) => {
+      const [atMs, nowMs] = [dueAtMs.get(key), worker.clock.nowMs()];
+      if (atMs === undefined) {
+        dueAtMs.set(key, nowMs + delayMs);
+        return retry({ delayMs });
+      }
+      runs.push({ by, lateMs: nowMs - atMs });
+      if (faulty.has(by)) throw new Error('this worker is faulty');
+      return service.pause(handleMs);
+    };
+    const options = { concurrency, retry: { attempts: 5 } };
+    const subscription = await settled(worker.ptk.subscribe('orders', handle, options));
+    await advance(400);
+    return Object.assign(worker, { subscription });
+  };
+  const workers: Awaited<ReturnType<typeof add>>[] = [];
+  while (workers.length < size) workers.push(await add(workers.length));
+  let keys = 0;
+  const send = async (kind: Kind, count = 1, gapMs = 0) => {
+    for (let sent = 0; sent < count; sent++) {
+      const key = `k${++keys}`;
+      if (kind === 'delay') dueAtMs.set(key, publisher.clock.nowMs() + delayMs);
+      void publisher.ptk.publish('orders', {
+        key,
+        text: 'a',
+        ...(kind === 'delay' && { delayMs }),
+      });
+      await advance(gapMs);
+    }
+  };
+  const reads = () => [publisher, ...workers].reduce((sum, worker) => sum + worker.reads, 0);
+  return {
+    ...service,
+    workers,
+    owner: workers.at(-1) as (typeof workers)[number],
+    add,
+    runs,
+    faulty,
+    send,
+    /** The reads until all messages have run. */
+    async readsOf(kind: Kind, count: number, gapMs: number) {
+      const [before, total] = [reads(), runs.length + count];
+      await send(kind, count, gapMs);
+      for (let seconds = 0; runs.length < total && seconds < 300; seconds++) await advance(1_000);
+      expect(runs).toHaveLength(total);
+      return reads() - before;
+    },
+    /** How late one more message runs. */
+    async lateMsOf(kind: Kind) {
+      await this.readsOf(kind, 1, 0);
+      return runs.at(-1)?.lateMs;
+    },
+  };
+}
+
+const idleMs = 600_000;
+
+describe.each(kinds)('a stored %s', (kind) => {
+  test('costs 36 workers at most twice the reads of one worker, and runs on time', async () => {
+    const costsOf = async (size: number) => {
+      const { readsOf, advance, runs } = await fleet(size);
+      const first = await readsOf(kind, 12, 300);
+      await advance(idleMs);
+      const steady = await readsOf(kind, 100, 1_000);
+      expect(Math.max(...runs.map(({ lateMs }) => lateMs))).toBeLessThan(onTimeMs);
+      return { first, steady };
+    };
+    const [one, many] = [await costsOf(1), await costsOf(36)];
+    console.log(kind, one, many);
+    expect(many.first).toBeLessThanOrEqual(2 * one.first);
+    expect(many.steady).toBeLessThanOrEqual(2 * one.steady);
+  });
+
+  test.each([
+    [1, 5_000],
+    [2, 8_000],
+    [6, 62_000],
+  ])('runs after %i of 7 idle workers have died, at most %i ms late', async (dead, lateMs) => {
+    const all = await fleet(7);
+    await all.advance(idleMs);
+    for (const worker of all.workers.slice(-dead)) worker.isDead = true;
+    expect(await all.lateMsOf(kind)).toBeLessThan(lateMs);
+    expect(await all.lateMsOf(kind)).toBeLessThan(onTimeMs);
+  });
+
+  test('runs on time after its owner has closed', async () => {
+    const all = await fleet(3);
+    await all.settled(all.owner.ptk.close());
+    expect(await all.lateMsOf(kind)).toBeLessThan(onTimeMs);
+  });
+
+  test('runs on time after the roster was deleted', async () => {
+    const all = await fleet(3);
+    await all.settled(all.owner.firestore.collection('ptk-relays').doc('ptk-roster').delete());
+    all.owner.isDead = true;
+    expect(await all.lateMsOf(kind)).toBeLessThan(onTimeMs);
+  });
+
+  test('runs on time in a worker that replaces a dead owner', async () => {
+    const all = await fleet(2);
+    all.owner.isDead = true;
+    await all.add(2);
+    expect(await all.lateMsOf(kind)).toBeLessThan(onTimeMs);
+  });
+});
+
+test('the writer of a retry runs it within seconds if all other workers have died', async () => {
+  const all = await fleet(7);
+  for (const worker of all.workers.slice(1)) worker.isDead = true;
+  expect(await all.lateMsOf('retry')).toBeLessThan(2_000);
+});
+
+test('paused workers leave a retry to the only worker that is not paused', async () => {
+  const all = await fleet(3);
+  for (const worker of all.workers.slice(1)) worker.subscription.pause();
+  expect(await all.lateMsOf('retry')).toBeLessThan(onTimeMs);
+});
+
+test('a delayed message reaches the only worker that may publish it', async () => {
+  const all = await fleet(8);
+  for (const worker of all.workers.slice(1)) worker.isDenied = true;
+  expect(await all.lateMsOf('delay')).toBeLessThan(5_000);
+});
+
+test('a faulty owner does not use up the attempts of a message', async () => {
+  const { faulty, send, advance, runs } = await fleet(3);
+  faulty.add(2);
+  await send('retry');
+  await advance(60_000);
+  expect(runs.map(({ by }) => by)).toEqual([2, 2, 1]);
+});
+
+test('a burst of retries spreads over all workers, for at most twice the reads', async () => {
+  const burst = async (size: number) => {
+    const { readsOf, runs } = await fleet(size, { handleMs: 3_000, concurrency: 5 });
+    const reads = await readsOf('retry', 300, 0);
+    const lateMs = Math.max(...runs.map((run) => run.lateMs));
+    return { reads, lateMs, workers: new Set(runs.map(({ by }) => by)).size };
+  };
+  const [one, many] = [await burst(1), await burst(12)];
+  console.log(one, many);
+  expect(many.workers).toBe(12);
+  expect(many.lateMs).toBeLessThan(one.lateMs / 8);
+  expect(many.reads).toBeLessThanOrEqual(2 * one.reads);
+});
+
+test('an idle worker on standby reads no more than the owner', async () => {
+  const { workers, owner, send, advance } = await fleet(7);
+  await send('retry');
+  await advance(3 * 3_600_000);
+  const queries = workers.map((worker) => {
+    const calls: string[] = [];
+    worker.afterCall = (what) =>
+      /ptk-(retries|dead|relays\/ptk-roster)/.test(what) && calls.push(what);
+    return calls;
+  });
+  await advance(3_600_000);
+  expect(queries[workers.indexOf(owner)]).not.toEqual([]);
+  expect(Math.max(...queries.map(({ length }) => length))).toBe(queries.at(-1)?.length);
+});
