@@ -17,6 +17,7 @@ export const retriesProtections: readonly Protection[] = [
     name: 'a stored retry is kept until its dead letter is saved',
     bug: setValue("{ kind: 'ack', reason: 'processed' }"),
   },
+  { name: 'a worker on standby runs overdue records', bug: setValue('false') },
   { name: 'a timer ends the wait of a stream', bug: setValue('true') },
   {
     name: 'a stream stops at a message that waits',

@@ -89,6 +89,7 @@ export function createOwnWrites() {
     return writes;
   };
   const both = (transaction: unknown) => [all, of(transaction)];
+  const markObservers = new Set<(id: string, dueAtMs: number) => void>();
   const untaken = new WeakMap<object, EntryRef[]>();
   const addEntry = (transaction: unknown, { state, stream, epoch, seq }: Entry, id = '') => {
     if (state !== 'pending') return;
@@ -104,6 +105,11 @@ export function createOwnWrites() {
   return {
     ...all,
     of,
+    /** Reports each mark before it is written. @returns a function that stops the reports */
+    observeMarks(observer: (id: string, dueAtMs: number) => void): () => void {
+      markObservers.add(observer);
+      return () => void markObservers.delete(observer);
+    },
     /**
      * The pending entries that were written since the last call. `of` cannot tell these apart: a
      * Postgres client carries one transaction after another.
@@ -153,6 +159,7 @@ export function createOwnWrites() {
           ...delayTransactions,
           setWithin(transaction, record, markId, dueAtMs, release) {
             for (const writes of both(transaction)) writes.addMark(markId, dueAtMs);
+            for (const observer of markObservers) observer(markId, dueAtMs);
             return delayTransactions.setWithin(transaction, record, markId, dueAtMs, release);
           },
         },

@@ -47,6 +47,7 @@ export function createRuntimeDelays<Transaction>(
   const { drainingQueues, finalTopic, targets, storesTasks } = config.delays;
   const queues = storesTasks ? [storedQueueOf(config.projectId)] : config.delays.queues;
   const releasedQueues = [...queues, ...drainingQueues];
+  const alarm = () => alarmOf(context, (work) => work);
 
   const storedTasks = lazy(async () => {
     const { storeTimeoutMs } = readOptions(delayOptions, {}, config.tuning);
@@ -161,6 +162,10 @@ export function createRuntimeDelays<Transaction>(
       transactions,
       queues: releasedQueues,
       own: context.ownWrites,
+      // A standby would not notice that an emulator's clock has jumped.
+      fleet: alarm()
+        ? undefined
+        : { roster: context.roster, observeMarks: context.ownWrites.observeMarks },
       schedulerFor: (release, queue) =>
         config.delays.mayCreateTasks || isStoredQueue(queue)
           ? schedulerOf(release, location)
@@ -239,7 +244,7 @@ export function createRuntimeDelays<Transaction>(
     async storedSource(): Promise<DueSource> {
       const source = (await storedTasks()).sourceOf(
         async (task) => (await storedTaskCalls()).release(task),
-        alarmOf(context, (work) => work),
+        alarm(),
         context.roster,
       );
       return storesTasks ? source : { ...source, nextDueAtMs: async () => undefined };

@@ -8,6 +8,7 @@ import { type RunningWork, startDueWork } from '../execution/scheduling/timer-dr
 import { markNeedsTask } from './decide.ts';
 import type { EntryParts } from './entries.ts';
 import type { DelayRecord } from './ledger.ts';
+import { type MarkFleet, startMarkDuty } from './mark-duty.ts';
 import type { ReleaseTarget } from './tasks.ts';
 import { type DelayTransactions, finishMarkedEntry, type TaskMark } from './transactional.ts';
 
@@ -17,6 +18,8 @@ type MissingTasksParts = Omit<EntryParts, 'scheduler'> & {
   readonly release: ReleaseTarget;
   /** Returns `undefined` in a process that must not call Cloud Tasks. */
   readonly schedulerFor: (release: ReleaseTarget, queue: string) => Scheduler | undefined;
+  /** Without it, this process always watches the marks. */
+  readonly fleet?: MarkFleet | undefined;
   /** The marks that this process wrote. */
   readonly own: {
     hasMarks(): boolean;
@@ -68,9 +71,11 @@ export function createMissingTasks(parts: MissingTasksParts) {
    */
   const skippedUntilMs = new Map<string, number>();
   let isReported = false;
+  let duty: ReturnType<typeof startMarkDuty> | undefined;
 
   const skip = (mark: TaskMark, forMs = deniedMs): 'failed' => {
     skippedUntilMs.set(mark.id, clock.monotonicMs() + forMs);
+    duty?.skipped();
     return 'failed';
   };
 
@@ -169,13 +174,15 @@ export function createMissingTasks(parts: MissingTasksParts) {
   const createAll = (marks: readonly TaskMark[]) =>
     Promise.all(
       marks.map((mark) =>
-        createFor(mark).catch((error: unknown) => {
-          log.warn(
-            { reason: textOf(error) },
-            'could not create the task of a delayed message; it will be retried',
-          );
-          return 'failed' as const;
-        }),
+        createFor(mark)
+          .catch((error: unknown) => {
+            log.warn(
+              { reason: textOf(error) },
+              'could not create the task of a delayed message; it will be retried',
+            );
+            return 'failed' as const;
+          })
+          .finally(() => duty?.tried(mark.id)),
       ),
     );
 
@@ -218,31 +225,45 @@ export function createMissingTasks(parts: MissingTasksParts) {
       let isAnyDue = false;
       /** Whether this process created a task the last time that it tried other processes' marks. */
       let isNeeded = false;
-      return startDueWork({
-        name: 'task creation',
-        async pass(signal) {
-          const atMs = clock.nowMs();
-          const fromMs = transactions.searchFromMs?.();
-          let marks = await openMarks(atMs, fromMs);
-          // A running publisher creates its own tasks. Other processes neither race with it nor
-          // load Cloud Tasks' client.
-          const areForeign = marks.length > 0 && !marks.some(({ id }) => own.hasMark(id));
-          if (areForeign && !isNeeded) {
-            await afterGrace(signal);
-            marks = signal.aborted ? [] : await openMarks(atMs, fromMs);
-          }
-          isAnyDue = marks.length > 0;
-          const hasCreated = !signal.aborted && (await createAll(marks)).includes('created');
-          if (areForeign) isNeeded = hasCreated;
-          return hasCreated;
-        },
-        watch: transactions.watch,
-        isWatchExact: true,
-        pollMs: () =>
-          isAnyDue ? retryMs : Math.max(Math.min(idlePollMs, nextSkippedInMs()), retryMs),
-        clock,
+      const name = 'task creation';
+      const startOwning = () =>
+        startDueWork({
+          name,
+          async pass(signal) {
+            const atMs = clock.nowMs();
+            const fromMs = transactions.searchFromMs?.();
+            let marks = await openMarks(atMs, fromMs);
+            // A running publisher creates its own tasks. Other processes neither race with it nor
+            // load Cloud Tasks' client.
+            const areForeign = marks.length > 0 && !marks.some(({ id }) => own.hasMark(id));
+            if (areForeign && !isNeeded) {
+              await afterGrace(signal);
+              marks = signal.aborted ? [] : await openMarks(atMs, fromMs);
+            }
+            isAnyDue = marks.length > 0;
+            const hasCreated = !signal.aborted && (await createAll(marks)).includes('created');
+            if (areForeign) isNeeded = hasCreated;
+            return hasCreated;
+          },
+          watch: transactions.watch,
+          isWatchExact: true,
+          pollMs: () =>
+            isAnyDue ? retryMs : Math.max(Math.min(idlePollMs, nextSkippedInMs()), retryMs),
+          clock,
+          log,
+        });
+      if (!parts.fleet) return startOwning();
+      duty = startMarkDuty(parts.fleet, {
+        name,
+        system: { ...parts.system, clock },
         log,
+        watch: transactions.watch,
+        startOwning,
+        // The owner waits for one grace period itself.
+        abandoned: () => openMarks(clock.nowMs() - 2 * graceMs),
+        create: async (marks) => (await createAll(marks)).filter((one) => one === 'created').length,
       });
+      return duty;
     },
 
     /**
@@ -263,6 +284,7 @@ export function createMissingTasks(parts: MissingTasksParts) {
           const scheduler = queues.includes(record.queue) ? schedulerOf(mark, record) : undefined;
           await finishMarkedEntry({ ...parts, transactions, scheduler }, record, mark.id);
         }
+        duty?.tried(mark.id);
         onProgress();
       };
       const results: PromiseSettledResult<void>[] = [];

@@ -2,7 +2,7 @@ import { textOf } from '../core/errors.ts';
 import { logFailure } from '../core/log-failure.ts';
 import type { PayloadStore, Stored, System } from '../core/ports.ts';
 import { withStoreClock, withStoreTimeouts } from '../core/time.ts';
-import type { DueWork } from '../execution/scheduling/timer-driver.ts';
+import type { DueTimes } from '../execution/scheduling/standby-checks.ts';
 import { allEnded } from '../outbox/transaction-calls.ts';
 import { contentOf } from './attributes.ts';
 import { cancelMarkSuffix, decideCancelWithin, decideSchedule, markNeedsTask } from './decide.ts';
@@ -84,7 +84,7 @@ export interface DelayTransactions<Transaction> {
    * Reports the earliest due time at or after `fromMs`, as `StreamStore.watch` does.
    * @returns a function that stops watching
    */
-  watch: DueWork['watch'];
+  watch: DueTimes['watch'];
 }
 
 type DelaysWithinParts<Transaction> = EntryParts & {

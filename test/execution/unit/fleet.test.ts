@@ -31,7 +31,7 @@ async function fleet(size: number, { handleMs = 0, concurrency = 10 } = {}) {
     };
     const options = { concurrency, retry: { attempts: 5 } };
     const subscription = await settled(worker.ptk.subscribe('orders', handle, options));
-    await advance(400);
+    await advance(700);
     return Object.assign(worker, { subscription });
   };
   const workers: Awaited<ReturnType<typeof add>>[] = [];
@@ -87,7 +87,6 @@ describe.each(kinds)('a stored %s', (kind) => {
       return { first, steady };
     };
     const [one, many] = [await costsOf(1), await costsOf(36)];
-    console.log(kind, one, many);
     expect(many.first).toBeLessThanOrEqual(2 * one.first);
     expect(many.steady).toBeLessThanOrEqual(2 * one.steady);
   });
@@ -143,6 +142,45 @@ test('a delayed message reaches the only worker that may publish it', async () =
   expect(await all.lateMsOf('delay')).toBeLessThan(5_000);
 });
 
+test('workers that start together write the roster only until it is full', async () => {
+  const { start, settled, advance } = virtualService();
+  const { firestore } = start();
+  for (let count = 0; count < 12; count++) {
+    void start().ptk.subscribe('orders', () => {});
+    await advance(100);
+  }
+  await advance(10_000);
+  const roster = await settled(firestore.collection('ptk-relays').doc('ptk-roster').get());
+  expect(roster.get('rev')).toBe(5);
+});
+
+test('a worker on standby creates the task of its own transaction at once', async () => {
+  const { workers, owner, settled, advance } = await fleet(3);
+  const { ptk, firestore } = workers[0] ?? owner;
+  await settled(
+    firestore.runTransaction((transaction) =>
+      ptk.publish('orders', { key: 'k', text: 'a', delayMs }, { transaction }),
+    ),
+  );
+  await advance(onTimeMs);
+  expect((await settled(firestore.collection('ptk-retries').get())).docs).toHaveLength(1);
+});
+
+test('the task of a dead publisher is created within seconds if the owner is dead too', async () => {
+  const { start, owner, settled, advance, keys } = await fleet(3);
+  await advance(idleMs);
+  const publisher = start({ queues: [], relay: false });
+  owner.isDead = true;
+  await settled(
+    publisher.firestore.runTransaction((transaction) =>
+      publisher.ptk.publish('orders', { key: 'k', text: 'a', delayMs }, { transaction }),
+    ),
+  );
+  publisher.isDead = true;
+  await advance(delayMs + 5_000);
+  expect(keys()).toEqual(['k']);
+});
+
 test('a faulty owner does not use up the attempts of a message', async () => {
   const { faulty, send, advance, runs } = await fleet(3);
   faulty.add(2);
@@ -153,13 +191,12 @@ test('a faulty owner does not use up the attempts of a message', async () => {
 
 test('a burst of retries spreads over all workers, for at most twice the reads', async () => {
   const burst = async (size: number) => {
-    const { readsOf, runs } = await fleet(size, { handleMs: 3_000, concurrency: 5 });
-    const reads = await readsOf('retry', 300, 0);
+    const { readsOf, runs } = await fleet(size, { handleMs: 5_000, concurrency: 3 });
+    const reads = await readsOf('retry', 150, 0);
     const lateMs = Math.max(...runs.map((run) => run.lateMs));
     return { reads, lateMs, workers: new Set(runs.map(({ by }) => by)).size };
   };
   const [one, many] = [await burst(1), await burst(12)];
-  console.log(one, many);
   expect(many.workers).toBe(12);
   expect(many.lateMs).toBeLessThan(one.lateMs / 8);
   expect(many.reads).toBeLessThanOrEqual(2 * one.reads);

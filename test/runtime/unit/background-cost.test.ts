@@ -118,7 +118,7 @@ describe('a fleet', () => {
   test.each<[string, string, (fleet: Fleet, ptk: Toolkit) => Promise<unknown>]>([
     [
       'a delayed message in a stream',
-      'ptk-untasked',
+      'ptk-delays',
       ({ run }, ptk) => run(ptk.publish('other', { ...later, stream: 's' })),
     ],
     [

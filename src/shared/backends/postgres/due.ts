@@ -98,7 +98,7 @@ export function dueAtCommit(server: Server, table: DueTable, isPending: Sql = al
   const [watched, searched] = [createDueWindow(server), createDueWindow(server)];
   let mayHaveEarlier = false;
 
-  const watch = (fromMs: number, onNext: OnNext, onError: OnError) => {
+  const watch = (fromMs: number, onNext: OnNext, onError: OnError, mayLag?: boolean) => {
     let window = everything;
     const read = async ({ isTimed, mayHaveChanged }: ReadCause) => {
       window = watched.next(isTimed);
@@ -119,7 +119,7 @@ export function dueAtCommit(server: Server, table: DueTable, isPending: Sql = al
       return earlierMs !== undefined && !isDue ? fromMs : dueAtMs;
     };
     const followUpMs = () => (window === everything ? undefined : watched.scanInMs());
-    return changes.watch(table.tableName, read, onNext, onError, { followUpMs });
+    return changes.watch(table.tableName, read, onNext, onError, { followUpMs }, mayLag);
   };
 
   const searchFromMs = (): number | undefined => {

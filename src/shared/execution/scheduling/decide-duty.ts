@@ -31,11 +31,13 @@ export type Duty = {
   readonly members: readonly string[];
   /** When a member last called for help, by the store's clock; 0 if none has. */
   readonly calledAtMs: number;
+  /** When the latest members started, newest first. */
+  readonly startsAtMs?: readonly number[];
 };
 
 export type DutyChange = { readonly id: string; readonly member: string } & (
-  | { readonly kind: 'start' | 'fillVacancy' | 'stepDown' | 'leave' }
-  | { readonly kind: 'call'; readonly nowMs: number }
+  | { readonly kind: 'fillVacancy' | 'stepDown' | 'leave' }
+  | { readonly kind: 'start' | 'call'; readonly nowMs: number }
   | { readonly kind: 'takeOver'; readonly nowMs: number; readonly from: string | undefined }
 );
 
@@ -61,8 +63,15 @@ export function decideChange(duty: Duty, change: DutyChange): Duty | undefined {
     applies ? { ...duty, members: next.slice(0, mostMembers) } : undefined;
   switch (change.kind) {
     // The newest process is known to be alive, and a deployment pushes out the members that died.
-    case 'start':
-      return withMembers(members[0] !== member, [member, ...others]);
+    case 'start': {
+      const nowMs = Math.floor(change.nowMs);
+      const recent = (duty.startsAtMs ?? []).filter(
+        (atMs) => Math.abs(nowMs - atMs) < sweepEveryMs,
+      );
+      const areAllNew = Math.min(recent.length, members.length) >= mostMembers;
+      const next = withMembers(members[0] !== member && !areAllNew, [member, ...others]);
+      return next && { ...next, startsAtMs: [nowMs, ...recent].slice(0, mostMembers) };
+    }
     case 'fillVacancy':
       return withMembers(!isMember && others.length > 0 && others.length < mostMembers, [
         ...others,

@@ -17,6 +17,8 @@ export type Helped = { readonly won: number; readonly lost: number; readonly isC
 
 type Runner = {
   mayBegin(): boolean;
+  /** Whether this process must watch for records of its own, whatever its rank. */
+  mustWatch?(): boolean;
   /** Watches the records, and runs each on time. */
   startOwning(): RunningWork;
   /** Claims as many due records as can start. */
@@ -49,7 +51,7 @@ export function createDuty(records: DueTimes, sharing: Sharing, runner: Runner) 
   const announceStart = async () => {
     phase = 'starting';
     for (let tries = 0; tries < startTries && canServe(); tries++)
-      if (await change({ ...own, kind: 'start' })) break;
+      if (await change({ ...own, kind: 'start', nowMs: clock.nowMs() })) break;
     if (phase === 'starting') phase = 'started';
     update();
   };
@@ -61,7 +63,7 @@ export function createDuty(records: DueTimes, sharing: Sharing, runner: Runner) 
     if (!canServe()) void change({ ...own, kind: 'leave' });
     else if (phase !== 'starting') void change({ ...own, kind: 'fillVacancy' });
     const before = seen;
-    const isAlone = !current || phase === 'starting' || isRestricted();
+    const isAlone = !current || phase === 'starting' || isRestricted() || runner.mustWatch?.();
     seen = {
       rank: isAlone ? 0 : rankOf(current, own.member),
       calledAtMs: current?.calledAtMs ?? 0,
@@ -83,6 +85,12 @@ export function createDuty(records: DueTimes, sharing: Sharing, runner: Runner) 
   const takeOver = (from: string | undefined) => {
     if (canServe() && phase !== 'starting')
       void change({ ...own, kind: 'takeOver', from, nowMs: clock.nowMs() });
+  };
+
+  /** While a duty has no members, the first process that does its work becomes the owner. */
+  const worked = () => {
+    takeOver(undefined);
+    update();
   };
 
   const call = () => {
@@ -115,9 +123,11 @@ export function createDuty(records: DueTimes, sharing: Sharing, runner: Runner) 
   };
 
   return {
-    start: update,
+    /** Starts the work of an owner or a standby. Call it again when `mustWatch` changes. */
+    update,
     busy,
     caughtUp,
+    worked,
     expect: (dueAtMs: number) => standby?.expect(dueAtMs),
 
     /** An owner steps down when a record fails twice, because the fault may be in its process. */
@@ -129,8 +139,7 @@ export function createDuty(records: DueTimes, sharing: Sharing, runner: Runner) 
         steppedDownAtMs = clock.monotonicMs();
         void change({ ...own, kind: 'stepDown' });
       }
-      takeOver(undefined);
-      update();
+      worked();
     },
 
     async stop(): Promise<void> {

@@ -282,7 +282,7 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
   const start = () => {
     hasTimers = timers !== undefined;
     duty = timers && !timers.alarm ? dutyOf(timers) : undefined;
-    duty?.start();
+    duty?.update();
     const work = duty ?? (timers && startOwning());
     return {
       async stop() {

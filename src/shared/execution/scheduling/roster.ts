@@ -1,3 +1,4 @@
+import { exponentialBackOff } from '../../core/back-off.ts';
 import { logFailure } from '../../core/log-failure.ts';
 import { hash } from '../../core/message.ts';
 import type { Log, Revised, System } from '../../core/ports.ts';
@@ -17,13 +18,19 @@ import { type SharedRecordParts, sharedRecords } from './shared-records.ts';
 const rosterKey = 'ptk-roster';
 
 /** A store need report only the writes that have an `alert`. */
-type RosterRecord = Revised & { readonly alert?: string; readonly duties?: readonly Duty[] };
+type RosterRecord = Revised & {
+  readonly v?: 1;
+  readonly alert?: string;
+  readonly duties?: readonly Duty[];
+};
 type RosterStore = Pick<SharedRecordParts<RosterRecord>, 'leases' | 'watchLease'>;
 
 export type Roster = ReturnType<typeof createRoster>;
 
-/** The subscriptions that a process starts within this time share a write. */
+/** The subscriptions that a process starts within this time share a write. It doubles with each write. */
 const gatherMs = 200;
+/** A stable fleet does not write the roster, and must not lose it. */
+const keepMs = 400 * 86_400_000;
 
 const dutiesOf = (record: RosterRecord | undefined): readonly Duty[] =>
   record && isReadable(record) && Array.isArray(record.duties)
@@ -48,8 +55,8 @@ export function createRoster(open: () => Promise<RosterStore>, system: System, l
   let known: { readonly rev: number; readonly duties: readonly Duty[] } | undefined;
   const pending = new Map<DutyChange, (isDone: boolean) => void>();
   let writing = Promise.resolve();
-  let wroteAtMs = Number.NEGATIVE_INFINITY;
-  let cancelTimer: (() => void) | undefined;
+  let writes = 0;
+  let timer: { readonly atMs: number; cancel(): void } | undefined;
 
   const notify = () => {
     for (const observer of [...observers]) observer();
@@ -66,7 +73,7 @@ export function createRoster(open: () => Promise<RosterStore>, system: System, l
   const watch = async () => {
     const store = await open();
     if (observers.size === 0 || stopWatch) return;
-    records = sharedRecords({ ...store, system, log }, ownId);
+    records = sharedRecords({ ...store, system, log }, ownId, keepMs);
     stopWatch = records.watch(rosterKey, learn, forget);
   };
 
@@ -75,7 +82,7 @@ export function createRoster(open: () => Promise<RosterStore>, system: System, l
     pending.clear();
     let isDone = true;
     if (changes.length > 0 && (!known || withChanges(known.duties, changes))) {
-      wroteAtMs = clock.monotonicMs();
+      writes += 1;
       const updated = await records?.update(rosterKey, (current) => {
         const duties = withChanges(dutiesOf(current?.record), changes);
         return duties && { alert: 'handover', duties };
@@ -87,9 +94,16 @@ export function createRoster(open: () => Promise<RosterStore>, system: System, l
   };
 
   const flush = () => {
-    cancelTimer?.();
-    cancelTimer = undefined;
+    timer?.cancel();
+    timer = undefined;
     writing = writing.then(write);
+  };
+
+  const flushWithin = (waitMs: number) => {
+    const atMs = clock.monotonicMs() + waitMs;
+    if (timer && timer.atMs <= atMs) return;
+    timer?.cancel();
+    timer = { atMs, cancel: clock.after(waitMs, flush) };
   };
 
   /** @returns whether the record has the change, or does not need it */
@@ -102,9 +116,8 @@ export function createRoster(open: () => Promise<RosterStore>, system: System, l
       }
     pending.set(change, resolve);
     const { sweepEveryMs } = standbyTimes;
-    const isFirst = change.kind === 'start' && clock.monotonicMs() - wroteAtMs > sweepEveryMs;
-    if (change.kind === 'start' || change.kind === 'fillVacancy')
-      cancelTimer ??= clock.after(isFirst ? gatherMs : jittered(system, sweepEveryMs), flush);
+    if (change.kind === 'start') flushWithin(exponentialBackOff(writes, gatherMs, sweepEveryMs));
+    else if (change.kind === 'fillVacancy') flushWithin(jittered(system, sweepEveryMs));
     else flush();
     return promise;
   };

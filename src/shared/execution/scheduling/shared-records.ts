@@ -1,10 +1,9 @@
 import { textOf } from '../../core/errors.ts';
 import type { Log, RecordStore, Revised, Stored, System } from '../../core/ports.ts';
-import { refuseUnreadable, versionOrAbsent } from '../../core/records.ts';
+import { type Formatted, refuseUnreadable, versionOrAbsent } from '../../core/records.ts';
 import { withTimeout } from '../../core/time.ts';
 import { standbyTimes } from './decide-duty.ts';
 
-const keepMs = 86_400_000;
 const writeTries = 3;
 /** These records only save time or reads, so neither a sweep nor `close` waits long for them. */
 const timeoutMs = 1_000;
@@ -26,9 +25,10 @@ export type SharedRecordParts<R extends Revised> = {
  * Free leases through which processes agree on who stands by (protocol 3.13 and 8.10). No call
  * rejects.
  */
-export function sharedRecords<R extends Revised>(
+export function sharedRecords<R extends Revised & Formatted>(
   { leases, watchLease, system, log }: SharedRecordParts<R>,
   ownId: () => string,
+  keepMs = 86_400_000,
 ) {
   return {
     /**

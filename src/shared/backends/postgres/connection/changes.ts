@@ -218,9 +218,10 @@ export function createChanges(
       onNext: (value: T) => void,
       onError: (error: unknown) => void,
       rules?: PollRules,
+      mayLag?: boolean,
     ) {
       const watch = watchKeys(table, (_, cause) => read(cause).then((value) => () => value), rules);
-      return watch('', onNext, onError);
+      return watch('', onNext, onError, mayLag);
     },
 
     stop(): void {
