@@ -20,8 +20,8 @@ export type Meters = {
 /** Statistics and the registry, which a process writes by the clock and not by the message. */
 const statistics = /ptk[-:](duplicates|lateness|services)/;
 
-/** The records in `ptk-relays` that are written for a sweep or a close, and not for a message. */
-const fleetRecords = ['ptk-sweeps', 'ptk-alert'];
+/** The records in `ptk-relays` that are written for a start, sweep or close, and not for a message. */
+const fleetRecords = ['ptk-sweeps', 'ptk-alert', 'ptk-roster'];
 
 const withTtl = indexes.fieldOverrides.filter(
   ({ ttl, collectionGroup }) => ttl && !statistics.test(collectionGroup),

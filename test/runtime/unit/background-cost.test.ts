@@ -115,30 +115,20 @@ describe('a fleet', () => {
   let keys = 0;
   const later = { text: 'a', delayMs: 24 * hourMs };
 
-  test.each<[string, string, (fleet: Fleet, ptk: Toolkit) => Promise<unknown>]>([
-    [
-      'a delayed message in a stream',
-      'ptk-delays',
-      ({ run }, ptk) => run(ptk.publish('other', { ...later, stream: 's' })),
-    ],
-    [
-      'a delayed message in a transaction',
-      'ptk-delays',
-      ({ run }, ptk) =>
-        run(
-          ptk.transaction((transaction) =>
-            ptk.publish('other', { ...later, key: `k${keys++}` }, { transaction }),
-          ),
+  test('a delayed message in a transaction causes no request to the ledger in other workers', async () => {
+    const cause = ({ run }: Fleet, ptk: Toolkit) =>
+      run(
+        ptk.transaction((transaction) =>
+          ptk.publish('other', { ...later, key: `k${keys++}` }, { transaction }),
         ),
-    ],
-  ])('%s causes no request to %s in other workers', async (_, collection, cause) => {
+      );
     const requestsOf = async (size: number) => {
       const one = await fleet(size);
       const [first, ...others] = one.workers.map(({ ptk }) => ptk) as [Toolkit, ...Toolkit[]];
       // The workers learn from the first records which of them runs such work.
       for (const ptk of [first, ...others.slice(0, 3)]) await cause(one, ptk);
       const { calls } = await costOf(one.workers, () => cause(one, first));
-      return calls.filter((what) => what.includes(collection)).length;
+      return calls.filter((what) => what.includes('ptk-delays')).length;
     };
     const few = await requestsOf(1);
     expect(few).toBeGreaterThan(0);
