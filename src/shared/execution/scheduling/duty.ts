@@ -48,6 +48,10 @@ export function createDuty(records: DueTimes, sharing: Sharing, runner: Runner) 
 
   const canServe = () => phase !== 'stopped' && runner.mayBegin() && !isRestricted();
 
+  const retire = (work: RunningWork) => {
+    stopping = Promise.all([stopping, work.stop()]).then(() => {});
+  };
+
   const announceStart = async () => {
     phase = 'starting';
     for (let tries = 0; tries < startTries && canServe(); tries++)
@@ -69,14 +73,14 @@ export function createDuty(records: DueTimes, sharing: Sharing, runner: Runner) 
       calledAtMs: current?.calledAtMs ?? 0,
     };
     if (seen.rank === 0) {
-      standby?.stop();
+      if (standby) retire(standby);
       standby = undefined;
       owning ??= runner.startOwning();
     } else if (standby) {
       if (seen.rank !== before.rank) standby.rerank(seen.rank < before.rank);
       if (seen.calledAtMs !== before.calledAtMs) standby.respond();
     } else {
-      stopping = Promise.all([stopping, owning?.stop()]).then(() => {});
+      if (owning) retire(owning);
       owning = undefined;
       standby = startStandbyChecks(records, () => seen.rank, help);
     }
@@ -145,8 +149,7 @@ export function createDuty(records: DueTimes, sharing: Sharing, runner: Runner) 
     async stop(): Promise<void> {
       phase = 'stopped';
       caughtUp();
-      standby?.stop();
-      await Promise.all([stopping, owning?.stop(), leave()]);
+      await Promise.all([stopping, standby?.stop(), owning?.stop(), leave()]);
     },
   };
 }

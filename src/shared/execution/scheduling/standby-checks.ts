@@ -42,6 +42,7 @@ export function startStandbyChecks(
   let ownAtMs = never;
   let cancel = () => {};
   let stopWatch: (() => void) | undefined;
+  let reading: Promise<number | undefined> | undefined;
   let isChecking = false;
   let isStopped = false;
 
@@ -81,7 +82,8 @@ export function startStandbyChecks(
   };
 
   const look = async () => {
-    const nextMs = await records.nextDueAtMs();
+    reading = records.nextDueAtMs();
+    const nextMs = await reading;
     // Protection: a worker on standby runs overdue records.
     const mustHelp = isOverdue(nextMs, clock.nowMs());
     const claims = mustHelp && !isStopped ? await help() : { won: 0, lost: 0 };
@@ -122,10 +124,12 @@ export function startStandbyChecks(
       if (!isPromoted && overdueAtMs === -never) checkAtMs = never;
       checkWithin(intervalMs());
     },
-    stop(): void {
+    /** Does not wait for `help`, which may never get a slot. */
+    async stop(): Promise<void> {
       isStopped = true;
       cancel();
       closeWatch();
+      await Promise.allSettled([reading]);
     },
   };
 }
