@@ -158,3 +158,19 @@ describe('retried dead letters', () => {
     expect(calls).toEqual(['m1']);
   });
 });
+
+test('a stored queue takes turns with other messages for the only slot', async () => {
+  let isFixed = false;
+  const all = workers((): unknown => (isFixed ? all.pause(2_000) : deadLetter('refused')));
+  await all.add({ concurrency: 1 });
+  await all.publish(10, { orderingKey: 'k' });
+  await all.advance(10_000);
+  isFixed = true;
+  await all.settled(all.ptk.deadLetters.retry({ consumer: 'orders' }));
+  await all.advance(5_000);
+  await all.settled(all.ptk.publish('orders', { key: 'other', text: 'other' }));
+  await all.advance(5_000);
+  expect(all.calls).toContain('other');
+  await all.advance(20_000);
+  expect(all.calls.slice(10).filter((name) => name !== 'other')).toEqual(names(10));
+});

@@ -51,7 +51,10 @@ async function fleet(size: number, { handleMs = 0, concurrency = 10 } = {}) {
   };
   const reads = () => [publisher, ...workers].reduce((sum, worker) => sum + worker.reads, 0);
   return {
-    ...service,
+    start: service.start,
+    keys: service.keys,
+    settled,
+    advance,
     workers,
     owner: workers.at(-1) as (typeof workers)[number],
     add,

@@ -22,7 +22,7 @@ const mostDuties = 1_000;
 /** Every process reads each change, so calls for help and handovers are at least this far apart. */
 export const changeGapMs = 10_000;
 /** The store reports each change, so this only covers a report that was lost. */
-export const pollMs = 3_600_000;
+export const lostReportMs = 3_600_000;
 
 /** The processes that look for one kind of due records (**wire**). */
 export type Duty = {
@@ -150,6 +150,6 @@ export function planCheck(
     return { waitMs: sinceOverdueMs < sweepEveryMs ? soonMs : intervalMs, listens: false };
   }
   // No process can run a record that stays overdue, so the wait doubles.
-  if (isOverdue(dueAtMs, nowMs)) return { waitMs: Math.min(quietMs, pollMs), listens: true };
+  if (isOverdue(dueAtMs, nowMs)) return { waitMs: Math.min(quietMs, lostReportMs), listens: true };
   return { waitMs: (dueAtMs ?? Number.POSITIVE_INFINITY) - nowMs + intervalMs, listens: true };
 }

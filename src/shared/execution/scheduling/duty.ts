@@ -1,3 +1,4 @@
+import { BoundedCache } from '../../core/bounded-cache.ts';
 import { callWaitMs, changeGapMs, rankOf, standbyTimes } from './decide-duty.ts';
 import type { Roster } from './roster.ts';
 import { type DueTimes, startStandbyChecks } from './standby-checks.ts';
@@ -43,7 +44,7 @@ export function createDuty(records: DueTimes, sharing: Sharing, runner: Runner) 
   let seen = { rank: 0, calledAtMs: 0 };
   let cancelCall: (() => void) | undefined;
   /** The records whose last run here has failed. */
-  const failed = new Set<string>();
+  const failed = new BoundedCache<string, true>(mostRemembered);
   let steppedDownAtMs = Number.NEGATIVE_INFINITY;
 
   const canServe = () => phase !== 'stopped' && runner.mayBegin() && !isRestricted();
@@ -137,8 +138,7 @@ export function createDuty(records: DueTimes, sharing: Sharing, runner: Runner) 
     /** An owner steps down when a record fails twice, because the fault may be in its process. */
     ran(id: string, hasFailed: boolean): void {
       const isRepeated = failed.delete(id) && hasFailed;
-      if (failed.size >= mostRemembered) failed.clear();
-      if (hasFailed) failed.add(id);
+      if (hasFailed) failed.set(id, true);
       if (isRepeated && canServe() && clock.monotonicMs() - steppedDownAtMs >= changeGapMs) {
         steppedDownAtMs = clock.monotonicMs();
         void change({ ...own, kind: 'stepDown' });

@@ -4,9 +4,9 @@ import { type ClaimedRecord, Lease, type Leased } from '../../core/lease.ts';
 import { logFailure } from '../../core/log-failure.ts';
 import type { Log, PayloadStore, RecordStore } from '../../core/ports.ts';
 import type { StoreParts } from '../../core/records.ts';
-import { requestTimeLimit } from '../../core/time.ts';
+import { requestTimeLimit, turnMs } from '../../core/time.ts';
 import { createBodyLimit } from './body-limit.ts';
-import { pollMs } from './decide-duty.ts';
+import { lostReportMs } from './decide-duty.ts';
 import type { DueSource, Scope } from './due-source.ts';
 import { createDuty, type Sharing } from './duty.ts';
 import { createHelpingPass } from './helping-pass.ts';
@@ -118,8 +118,8 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
   let armed: { readonly dueAtMs: number; cancel(): void } | undefined;
 
   /**
-   * Runs a record and the rest of its queue in the caller's slot. A long queue is handed over, so
-   * that other work gets the slot.
+   * Runs a record and the rest of its queue in the caller's slot. A long queue takes turns with other
+   * work, and is handed over at the time limit.
    */
   const run = async (
     first: string,
@@ -128,7 +128,12 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
     onClaim?: (claimed: Claimed) => void,
   ) => {
     const hasTime = requestTimeLimit(clock);
+    let turnEndsAtMs = clock.monotonicMs() + turnMs;
     for (let id: string | undefined = first; id !== undefined; ) {
+      if (clock.monotonicMs() >= turnEndsAtMs && scope.slotSharing?.isWanted()) {
+        if (!(await scope.slotSharing.yield())) return records.handOver(id);
+        turnEndsAtMs = clock.monotonicMs() + turnMs;
+      }
       if (!scope.mayBegin() || !hasTime()) return records.handOver(id);
       const { payloads, release } = bodies.share();
       const isNext: boolean = id !== first;
@@ -259,7 +264,7 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
       watch,
       isWatchExact: true,
       isWatchPolled,
-      pollMs: () => pollMs,
+      pollMs: () => lostReportMs,
       clock,
       log,
     });

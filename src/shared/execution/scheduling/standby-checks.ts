@@ -1,6 +1,12 @@
 import { logFailure } from '../../core/log-failure.ts';
 import type { Log, System } from '../../core/ports.ts';
-import { checkIntervalMs, isOverdue, planCheck, pollMs, standbyTimes } from './decide-duty.ts';
+import {
+  checkIntervalMs,
+  isOverdue,
+  lostReportMs,
+  planCheck,
+  standbyTimes,
+} from './decide-duty.ts';
 import type { DueWork } from './timer-driver.ts';
 
 /** The queries for the earliest due time. `system` has the store's clock. */
@@ -52,8 +58,8 @@ export function startStandbyChecks(
     cancel();
     if (isChecking || isStopped) return;
     const leftMs = Math.max(Math.ceil(checkAtMs - nowMs), 0);
-    const isSkipped = leftMs > pollMs && records.isWatchPolled;
-    cancel = clock.after(Math.min(leftMs, pollMs), () =>
+    const isSkipped = leftMs > lostReportMs && records.isWatchPolled;
+    cancel = clock.after(Math.min(leftMs, lostReportMs), () =>
       isSkipped ? checkWithin(never) : void check(),
     );
   };
