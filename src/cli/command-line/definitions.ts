@@ -413,7 +413,16 @@ export const planFlags = {
       'ledger (the default) records each delayed message in the database, no-ledger does not, and handler-less publishes without a release service',
     choices: delays,
   },
-  queues: { type: 'string', value: 'N', about: 'number of Cloud Tasks queues (default: 1)' },
+  queues: {
+    type: 'string',
+    value: 'N',
+    about: 'number of Cloud Tasks queues, or 0 for delays that wait in the database (default: 1)',
+  },
+  workers: {
+    type: 'string',
+    value: 'N',
+    about: 'number of processes that pull the subscription (default: 1)',
+  },
   store: {
     type: 'string',
     default: 'firestore',

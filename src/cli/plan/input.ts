@@ -31,7 +31,8 @@ const quantities = {
   ],
   size: [bytesOf, 0, maxMessageBytes, 'a size of at most 10MB, such as 300, 4kB or 1MiB'],
   streams: [wholeOf, 1, 1e9, 'a whole number from 1 to a billion'],
-  queues: [wholeOf, 1, 10_000, 'a whole number from 1 to 10000'],
+  queues: [wholeOf, 0, 10_000, 'a whole number from 0 to 10000'],
+  workers: [wholeOf, 1, 10_000, 'a whole number from 1 to 10000'],
   delay: [
     millisecondsOf,
     1,
@@ -115,6 +116,7 @@ export function needOf(
     bytes: read('size'),
     streams: read('streams', 1),
     queues: read('queues', 1),
+    workers: read('workers', 1),
     delayMs: read('delay'),
     keepMs: read('keep', via === 'functions' ? deployedKeepMs : ttlSeconds.default * 1_000),
     handlingMs: read('handling'),
@@ -123,6 +125,14 @@ export function needOf(
     together: read('together'),
     retries: read('retries'),
   };
+  if (via === 'functions' && load.queues === 0)
+    throw new UsageError(
+      `--queues is "${values.queues}"; the delay function needs at least 1 queue`,
+    );
+  if (via === 'functions' && values.workers !== undefined)
+    throw new UsageError(
+      `--workers is "${values.workers}", but it applies only to connect: the instances of functions follow from --rate and --handling`,
+    );
   if (load.retries > 0 && (order || via !== 'connect'))
     throw new UsageError(
       '--retries is for connect without --order: a stream parks a message that waits, and the retries of functions are not estimated',

@@ -46,7 +46,7 @@ export function limitsOf(way: Way, load: Load, usage: Usage): Limit[] {
   return [
     ...(way.order ? ofStreams(way, load, usage) : []),
     ...ofGrowingIndexes(way, load, usage),
-    ...(way.delay ? ofDelays(way, load, usage) : []),
+    ...(way.delay && load.queues > 0 ? ofDelays(way, load, usage) : []),
     limitOf(
       'pushes under way of one subscription',
       'adjustable',
@@ -98,6 +98,13 @@ function ofGrowingIndexes({ order }: Way, load: Load, usage: Usage): Limit[] {
     ),
     row('parked messages', parked, 'subscriptions'),
     row('waiting retries', writes('retries'), 'subscriptions'),
+    limitOf(
+      'writes a second of delays without a queue',
+      'guideline',
+      writes('retries/tasks'),
+      growingIndexWrites,
+      'use Cloud Tasks (--queues)',
+    ),
     row('the ledger of delays', writes('delays'), prefixes, growingIndexWrites * shards),
   ];
 }

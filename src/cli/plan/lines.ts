@@ -38,7 +38,9 @@ export function linesOf(plan: MonthPlan, pricesFile?: string): string[] {
   const assumed = [
     `${amount(load.bytes)} bytes each`,
     way.order && `${amount(load.streams)} ${load.streams === 1 ? 'stream' : 'streams'}`,
-    way.delay && `delayed by ${time(load.delayMs)}`,
+    way.delay &&
+      `delayed by ${time(load.delayMs)} ${load.queues > 0 ? 'in Cloud Tasks' : 'without a queue'}`,
+    load.workers > 1 && `${amount(load.workers)} workers`,
     `keys kept for ${time(load.keepMs)}`,
     ...(['duplicates', 'early', 'together', 'retries'] as const).map(
       (share) => load[share] > 0 && `${amount(load[share] * 100)}% ${share}`,
@@ -85,6 +87,11 @@ export function linesOf(plan: MonthPlan, pricesFile?: string): string[] {
         ]),
     '',
     `By ${source}.`,
+    ...(way.delay && way.via === 'connect' && load.queues > 0
+      ? [
+          'If you pass no queues to connect, delays wait in the database: plan that with --queues 0.',
+        ]
+      : []),
     `Excludes free tiers, network, logs, and ${way.via === 'functions' ? 'what your sink costs' : 'your own processes'}.`,
   ];
 }

@@ -3,6 +3,7 @@ import { chunkBytes, packedBytes } from '../../shared/delay/payloads.ts';
 import { hopMs } from '../../shared/delay/tasks.ts';
 import { outboxOptions } from '../../shared/outbox/options.ts';
 import { dayMs } from './quantities.ts';
+import { markerStandbyShare, standbyReads, storedWaitCounts } from './stored-waits.ts';
 import {
   type Arrival,
   type CountedWay,
@@ -24,6 +25,7 @@ export type Load = Readonly<
     | 'bytes'
     | 'streams'
     | 'queues'
+    | 'workers'
     | 'delayMs'
     | 'keepMs'
     | 'handlingMs'
@@ -75,7 +77,9 @@ export function usageOf(table: readonly CountedWay[], way: Way, load: Load): Usa
     [loneShare, instead('lone')],
     [load.early, instead('early')],
     [load.together, instead('together')],
-    [load.retries, addedByRetry(single)],
+    [load.retries, addedByRetry(table, prompt, load)],
+    // Another worker may have moved the cursor.
+    [way.order && load.workers > 1 ? 1 - load.together : 0, { 'reads ptk-cursors': 1 }],
   );
 
   const encodedBytes = Math.ceil(load.bytes / 3) * 4 + envelopeBytes;
@@ -83,42 +87,63 @@ export function usageOf(table: readonly CountedWay[], way: Way, load: Load): Usa
     delay && delay !== 'handler-less' && encodedBytes > packedBytes
       ? Math.ceil((load.bytes + envelopeBytes) / chunkBytes)
       : 0;
-  const delaying = delay ? addedByDelay(table, { ...way, delay }, load, chunks) : {};
+  const delaying = delay
+    ? forFleet(addedByDelay(table, { ...way, delay }, load, chunks), load)
+    : {};
   // Both may save the same operation.
   const counts = Object.fromEntries(
     Object.entries(weighted([1, handling], [1, delaying])).filter(([, count]) => count > 1e-9),
   );
 
+  const taskBytes = chunks > 0 ? envelopeBytes : encodedBytes;
   const bytesIn = (of: Counts, collection: string) => of[`storedBytes ptk-${collection}`] ?? 0;
   const byteMs =
     bytesIn(handling, 'dedup') * load.keepMs +
     bytesIn(delaying, 'dedup') * (delay === 'no-ledger' ? releaseKeepMs : load.keepMs) +
     bytesIn(counts, 'outbox') * outboxOptions.stubTtlSeconds.default * 1_000 +
     bytesIn(counts, 'delays') * (load.delayMs + endedKeepMs) +
+    (load.queues === 0 ? taskBytes * load.delayMs : 0) +
     (delay === 'ledger' || chunks > 0 ? load.bytes * load.delayMs : 0);
   const perMs = load.perSecond / 1_000;
   const functions = way.via === 'functions' ? [handling, ...(delay ? [delaying] : [])] : [];
   return {
     counts,
     messageBytes: Math.max(load.bytes + envelopeBytes, leastBilledBytes),
-    taskBytes: chunks > 0 ? envelopeBytes : encodedBytes,
+    taskBytes,
     storedGib: (perMs * byteMs) / gib,
     cacheGib: (perMs * total(counts, 'redisBytes') * load.keepMs) / gib / cacheFill,
     pushes: functions.map((stage) => total(stage, 'deliveries') * load.perSecond),
   };
 }
 
-/** A stored wait, and the store's operations of one more attempt. */
-function addedByRetry(single: Counts): Counts {
-  const attempt = Object.entries(single).filter(([name]) =>
-    /^(reads|writes|redisCalls)\b/.test(name),
+/** A stored wait, and the store's operations of one more attempt, which first finds its key in use. */
+function addedByRetry(table: readonly CountedWay[], way: Way, load: Load): Counts {
+  const perSecond = load.perSecond * load.retries;
+  const attempt = Object.entries(
+    weighted([1, countsOf(table, way, 'single')], [1, countsOf(table, way, 'redelivered')]),
+  ).filter(([name]) => /^(reads|writes|refused|redisCalls)\b/.test(name));
+  return weighted(
+    [1, Object.fromEntries(attempt)],
+    [1, storedWaitCounts('ptk-retries', perSecond)],
+    [standbyReads(load.workers, perSecond), { 'reads ptk-retries': 1 }],
   );
-  return {
-    ...Object.fromEntries(attempt),
-    'reads ptk-retries': 2,
-    'writes ptk-retries': 2,
-    'deletes ptk-retries': 1,
-  };
+}
+
+/**
+ * Delays were counted with one worker and a queue. Without a queue, each task is a stored wait, in
+ * an index range that no subscription shares.
+ */
+function forFleet(delaying: Counts, { queues, workers, perSecond }: Load): Counts {
+  const standby = standbyReads(workers, perSecond);
+  const markers = { 'reads ptk-untasked': markerStandbyShare * standby };
+  if (queues > 0) return weighted([1, delaying], [1, markers]);
+  const { taskCalls: _, dispatches = 0, ...others } = delaying;
+  return weighted(
+    [1, others],
+    [1, markers],
+    [dispatches, storedWaitCounts('ptk-retries/tasks', perSecond * dispatches)],
+    [standby, { 'reads ptk-retries/tasks': 1 }],
+  );
 }
 
 /**

@@ -82,6 +82,7 @@ describe('flags', () => {
     ['--delay', ['60', '1M', '1h30', 'soon']],
     ['--duplicates', ['5', '1', '101%']],
     ['--streams', ['0', '2.5']],
+    ['--workers', ['0', '2.5']],
     ['--keep', ['1s', '1y']],
     ['--store', ['postgres']],
     ['--order', ['strict']],
@@ -102,6 +103,8 @@ describe('flags', () => {
 
   test.each([
     ['--order direct --via connect', 'it needs --via functions'],
+    ['--queues 0 --via functions', 'needs at least 1 queue'],
+    ['--workers 2 --via functions', 'applies only to connect'],
     ['--order no --streams 4', '--streams has no effect'],
     ['--early 60% --together 60%', 'at most 100%'],
     ['--order compact --delay', 'plan it with --order outbox'],
@@ -148,6 +151,7 @@ describe('the monthly estimate', () => {
   test.each([
     ['--delay 1h', 2],
     ['--delay 40d', 6],
+    ['--delay 40d --queues 0', 0],
     ['--delay 1h --size 30kB', 4],
     ['--delay 1h --size 500kB', 2],
     ['--delay 25d --delay-mode handler-less --size 500kB', 42],
@@ -225,6 +229,8 @@ describe('limits', () => {
     ['--rate 1000', 'writes a second of waiting retries', undefined],
     ['--rate 1000 --delay --via functions', 'writes a second of the ledger of delays', 'ok'],
     ['--rate 5000 --delay --via functions', 'writes a second of the ledger of delays', 'over'],
+    ['--rate 300 --queues 0', 'writes a second of delays without a queue', 'over'],
+    ['--rate 300 --queues 0', 'releases a second', undefined],
     ['--rate 450 --delay', 'dispatches a second of one queue', 'near'],
     ['--rate 450 --queues 2', 'dispatches a second of one queue', 'ok'],
     ['--rate 450 --delay 20d', 'dispatches a second of one queue', 'over'],

@@ -249,6 +249,7 @@ export function virtualService({
     /** An instance of the deployed `fifo` function, without its HTTP server. */
     startFifoFunction,
     advance,
+    documents,
     warnings,
     lookUps,
     /** The key of each message that was nacked. */

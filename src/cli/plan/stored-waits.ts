@@ -1,0 +1,32 @@
+import type { Counts } from './ways.ts';
+
+// Stored retries, and delays without a queue, cost reads that depend on their rate and on the number
+// of workers. The constants are fitted to the counts of test/cli/unit/plan-fleet.release.test.ts.
+
+/**
+ * One record that is stored, claimed and deleted.
+ * @param perSecond the rate of such records
+ */
+export function storedWaitCounts(collection: string, perSecond: number): Counts {
+  // Records that are due close together share their queries and listener updates.
+  const sharedReads = 3 / (1 + perSecond / 4);
+  const readsAfterIdle = 4.5 / (1 + perSecond / 0.04);
+  return {
+    [`reads ${collection}`]: 3 + sharedReads + readsAfterIdle,
+    [`writes ${collection}`]: 2,
+    [`deletes ${collection}`]: 1,
+  };
+}
+
+/** The reads for one record in the workers that stand by. They check at intervals, until idle. */
+export function standbyReads(workers: number, perSecond: number): number {
+  const others = workers - 1;
+  if (others === 0) return 0;
+  const checksPerSecond = (2 / 3) * (1 - 2 ** -others) + 0.065 * others;
+  const checksUntilIdle = 5 + 3.5 * others;
+  const writerChecks = 0.5 * Math.min(1, others / perSecond);
+  return Math.min(checksPerSecond / perSecond, checksUntilIdle) + writerChecks;
+}
+
+/** The standby for the markers of delayed messages, as a share of `standbyReads`. */
+export const markerStandbyShare = 0.7;
