@@ -52,20 +52,21 @@ test('instances work on different parts of a large backlog, with half of the dis
   expect(Math.max(...[...fleet.tasks.values()].map(({ extra = 0 }) => extra))).toBe(30);
 });
 
-test.each([['plain messages', 1_500]] as const)(
-  'during a backlog of %s, a push starts within %d ms',
-  async (kind, limitMs) => {
-    const fleet = await pushFleet({ instances: 1 });
-    await fleet.resumeWith(lanesOf('held', 4, 25, kind));
-    await fleet.service.advance(3_000);
-    const pushedAtMs = fleet.service.nowMs();
-    void fleet.pushAll([[envelope('live')]]);
-    expect(await fleet.msUntilEnded(101)).toBeLessThan(35_000);
-    expect(Number(fleet.runs.find(({ key }) => key === 'live')?.atMs) - pushedAtMs).toBeLessThan(
-      limitMs,
-    );
-  },
-);
+test.each([
+  ['plain messages', 1_500],
+  ['ordering keys', 2_500],
+  ['streams', 2_500],
+] as const)('during a backlog of %s, a push starts within %d ms', async (kind, limitMs) => {
+  const fleet = await pushFleet({ instances: 1 });
+  await fleet.resumeWith(lanesOf('held', 4, 25, kind));
+  await fleet.service.advance(3_000);
+  const pushedAtMs = fleet.service.nowMs();
+  void fleet.pushAll([[envelope('live')]]);
+  expect(await fleet.msUntilEnded(101)).toBeLessThan(35_000);
+  expect(Number(fleet.runs.find(({ key }) => key === 'live')?.atMs) - pushedAtMs).toBeLessThan(
+    limitMs,
+  );
+});
 
 test('a slow handler does not delay the next page, even if no extra wake-up can be created', async () => {
   const handlerMs = (key: string) => (key === 'held0/1' ? 25_000 : 100);

@@ -84,10 +84,12 @@ export function createPushSlots(
       !isAnswered && !isPaused && !isClosing && clock.monotonicMs() < openedAtMs + runMs;
     let held = 0;
     const slotSharing: SlotSharing = {
-      isWanted: () => held > 0 && pushes.size + passes.size > 0 && mayBegin(),
+      // Stored work does not yield to a pass, which would claim records that another instance can run.
+      isWanted: () =>
+        held > 0 && (pushes.size > 0 || (waiting === pushes && passes.size > 0)) && mayBegin(),
       async yield() {
         taken -= 1;
-        const hasSlot = await enter(pushes, openedAtMs + runMs - clock.monotonicMs());
+        const hasSlot = await enter(waiting, openedAtMs + runMs - clock.monotonicMs());
         // `placed` releases a slot in either case.
         if (!hasSlot) taken += 1;
         return hasSlot;

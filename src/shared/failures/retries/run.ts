@@ -252,6 +252,7 @@ async function verdictOfRun(
     failures,
     agedFromMs,
     checkOnly,
+    slotSharing: parts.scope.slotSharing,
   });
   const verdict = isWhole
     ? await parts.handle(message, context)
