@@ -23,9 +23,9 @@ export function standbyReads(workers: number, perSecond: number): number {
   const others = workers - 1;
   if (others === 0) return 0;
   const checksPerSecond = (2 / 3) * (1 - 2 ** -others) + 0.065 * others;
-  const checksUntilIdle = 5 + 3.5 * others;
+  const checksUntilIdle = 5 * workers;
   const writerChecks = 0.5 * Math.min(1, others / perSecond);
-  return Math.min(checksPerSecond / perSecond, checksUntilIdle) + writerChecks;
+  return 1 / (perSecond / checksPerSecond + 1 / checksUntilIdle) + writerChecks;
 }
 
 /** The standby for the markers of delayed messages, as a share of `standbyReads`. */
