@@ -60,6 +60,8 @@ type Stream = {
   readonly deliveries: Set<Entered>;
   readonly bySeq: Map<number, readonly Entered[]>;
   runs: number;
+  /** How many of the runs wait for their next turn. */
+  yielded: number;
   /** The epoch of the latest run. */
   epoch?: number;
   aheadBytes: number;
@@ -106,6 +108,7 @@ export function createLocalDeliveries(
       deliveries: new Set<Entered>(),
       bySeq: new Map(),
       runs: 0,
+      yielded: 0,
       aheadBytes: 0,
       movedAtMs: 0,
     };
@@ -364,6 +367,16 @@ export function createLocalDeliveries(
     movedAtMs(stream: string): number {
       const { movedAtMs = 0, movingUntilMs = 0 } = streams.get(stream) ?? {};
       return Math.max(movedAtMs, Math.min(movingUntilMs, clock.monotonicMs()));
+    },
+    /** Marks a run as waiting for its next turn. @returns a function that clears the mark */
+    markYielded(name: string): () => void {
+      const stream = streamOf(name);
+      stream.yielded += 1;
+      return () => void stream.yielded--;
+    },
+    hasYielded({ stream, epoch }: StreamPosition): boolean {
+      const known = streams.get(stream);
+      return known !== undefined && known.yielded > 0 && known.epoch === epoch;
     },
     isRunning({ stream, epoch }: StreamPosition): boolean {
       const known = streams.get(stream);

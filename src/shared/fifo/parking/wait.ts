@@ -214,6 +214,8 @@ async function recheckAfterParking(
     streamLeaseRemainingMs(cursor) > 0
   )
     return parked;
+  // A second drain would give the stream a second place in the queue for slots.
+  if (layer.deliveries.hasYielded(position)) return parked;
   const turn = await takeTurn(layer, { position: head, message }, position.seq, { cursor });
   return turn.kind === 'process' ? { ...parked, drains: true, turn } : parked;
 }

@@ -40,7 +40,7 @@ export async function drain(engine: StreamEngine, guard: Guard, first?: Turn): P
       );
       ({ guard, last } = end);
       count += end.count;
-      next = end.stop ?? (await nextTurn(engine, last, guard));
+      next = end.stop ?? (await nextTurn(engine, last, end.hasLostSlot ? stopped(guard) : guard));
     }
     guard.delivery.settle(next);
   } catch (error) {
@@ -56,6 +56,12 @@ export async function drain(engine: StreamEngine, guard: Guard, first?: Turn): P
   return count;
 }
 
+/** A guard that starts no further run. */
+const stopped = (guard: Guard): Guard => ({
+  ...guard,
+  delivery: { ...guard.delivery, mayContinue: () => false },
+});
+
 /** The stream's waiting deliveries stay in memory for this long while it waits for its next turn. */
 const longestYieldMs = 60_000;
 
@@ -68,7 +74,7 @@ async function runTurn(
   turn: Turn,
   before: Guard,
   sweep: Guard | undefined,
-): Promise<RunEnd> {
+): Promise<RunEnd & { readonly hasLostSlot?: boolean }> {
   const end = await engine.run(engine, turn, before).finally(turn.ticket?.release);
   const guard = sweep ?? end.guard;
   const { slotSharing } = guard.delivery.context;
@@ -77,10 +83,11 @@ async function runTurn(
   if (guard.delivery !== end.guard.delivery) end.guard.delivery.settle(end.guard.verdict);
   const hasSlot = await slotSharing
     .yield()
+    .finally(engine.deliveries.markYielded(end.last.stream))
     .finally(engine.deliveries.moving(end.last.stream, longestYieldMs));
-  // A stopped executor starts no handler, and the next run then hands the stream over.
-  if (hasSlot || engine.dedup.executor.isStopped()) return { ...end, guard };
-  return { ...end, guard, stop: await continueLater(engine, guard, notRun) };
+  if (hasSlot) return { ...end, guard };
+  // No run may follow, even if a pause ends now. Only a nack ends a sweep.
+  return sweep ? { ...end, guard, stop: notRun } : { ...end, guard, hasLostSlot: true };
 }
 
 /** @returns the turn of the stream's parked head, or else the guard's verdict */
