@@ -1,5 +1,4 @@
 import {
-  ack,
   type DeliveryContext,
   extendContext,
   nack,

@@ -5,9 +5,9 @@ import {
   lazyContext,
   nack,
   orderingOf,
+  type SlotSharing,
   type VerdictHandler,
   waitOf,
-  type SlotSharing,
 } from '../../shared/core/delivery.ts';
 import { isPermissionDenied } from '../../shared/core/denials.ts';
 import { errorCodeOf, textOf } from '../../shared/core/errors.ts';

@@ -393,14 +393,26 @@ export function createKeyLayer(
   const isDoneByDuplicate = async ({ documentId, claim }: DedupDelivery) =>
     decideClaim(await getWithRetries(records, documentId), claim).kind === 'duplicate';
 
+  /** A stream has a ticket for its run, and a check for a duplicate needs no connection. */
+  const takeTicket = ({ turn, context }: KeyDelivery) =>
+    turn || context.checkOnly || executor.isStopped() ? undefined : executor.takeTicket?.();
+
+  const runsInShadow = (result: Parameters<typeof isCaught>[0]) =>
+    shadow && (strategy.commitsRecord ? isCaught(result) : result.kind !== 'waiting');
+
+  const attemptInShadow = (delivery: KeyDelivery) =>
+    attemptOnce(
+      delivery,
+      undefined,
+      strategy.commitsRecord ? shadowKeyOf(delivery.claim) : delivery.claim.key,
+    );
+
   const claimAndRun = async (
     delivery: KeyDelivery,
     seen?: Stored<DedupRecord>,
   ): Promise<Outcome> => {
     let result: KeyRunEnd<Outcome>;
-    // A stream has a ticket for its run, and a check for a duplicate needs no connection.
-    const mayRun = !delivery.turn && !delivery.context.checkOnly && !executor.isStopped();
-    const waiting = mayRun ? executor.takeTicket?.() : undefined;
+    const waiting = takeTicket(delivery);
     const ticket = waiting && (await waiting);
     if (waiting && !ticket) return notStarted;
     delivery.onClaimed = strategy.onClaim?.();
@@ -431,15 +443,9 @@ export function createKeyLayer(
         ? outcomeOf(nack('leaseLost'))
         : value;
     }
-    if (shadow && (strategy.commitsRecord ? isCaught(result) : result.kind !== 'waiting')) {
+    if (runsInShadow(result)) {
       reportShadowed(watched, result.kind, delivery);
-      return (
-        await attemptOnce(
-          delivery,
-          undefined,
-          strategy.commitsRecord ? shadowKeyOf(delivery.claim) : delivery.claim.key,
-        )
-      ).value;
+      return (await attemptInShadow(delivery)).value;
     }
     const outcome = outcomeOf(await verdictOfRefusal(duplicateParts, result, delivery));
     return result.kind === 'exhausted' && delivery.turn?.runsOnce

@@ -2,6 +2,7 @@ import { nackWithWait, ShutdownError, verdictOfError } from '../core/delivery.ts
 import type { Lease, Leased } from '../core/lease.ts';
 import type { Clock } from '../core/ports.ts';
 import { waitFor } from '../core/wait.ts';
+import { grantedTicket, type Ticket, ticketsOf } from './claim-tickets.ts';
 import {
   crashesOf,
   decideIsolation,
@@ -15,7 +16,6 @@ import { createRate } from './rate.ts';
 import type { Semaphore } from './semaphore.ts';
 import { createSuspectTurns } from './suspects.ts';
 import { createTurns, type Turn } from './turns.ts';
-import { type Ticket, ticketsOf, grantedTicket } from './claim-tickets.ts';
 
 /**
  * An isolated run waits this long for other handlers to end, and then keeps them out for as long

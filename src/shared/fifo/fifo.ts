@@ -13,13 +13,13 @@ import { cursorKeyOf } from './cursor.ts';
 import { createStreamDelivery } from './delivery.ts';
 import { createPassOver } from './gaps/pass-over.ts';
 import { type FifoLayer, type FifoParts, fifoOptions, type RuntimeFifoParts } from './options.ts';
+import { createBacklog } from './parking/backlog.ts';
 import { createLocalDeliveries } from './parking/local-deliveries.ts';
 import { createPeers } from './parking/peers.ts';
 import { createSweep } from './parking/sweep.ts';
 import type { Sweep } from './parking/sweep-stream.ts';
 import { releaseTimedOutClaim } from './run/claim.ts';
 import { type RunStream, runWithoutTransaction } from './run/run.ts';
-import { createBacklog } from './parking/backlog.ts';
 
 export type FifoHandler = VerdictHandler & {
   /**

@@ -13,10 +13,10 @@ import type { StreamStore } from '../outbox/store.ts';
 import type { Cursor, StartAt } from './cursor.ts';
 import type { Directive } from './directives/decide.ts';
 import type { Membership } from './joining/membership.ts';
+import type { HeldBacklog } from './parking/backlog.ts';
 import type { LocalDeliveries } from './parking/local-deliveries.ts';
 import type { Peers } from './parking/peers.ts';
 import type { FifoStore, StreamPosition } from './store.ts';
-import type { HeldBacklog } from './parking/backlog.ts';
 
 export const fifoOptions = {
   leaseMs: {

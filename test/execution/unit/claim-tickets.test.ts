@@ -30,9 +30,9 @@ async function drain(handlerMs: number, hasStreams: boolean, connections: number
   }));
   for (const name of names) await service.deliver(name, messages);
   await service.settled(allHandled.promise);
-  const tookMs = worker.clock.nowMs() - startMs;
+  const virtualMs = worker.clock.nowMs() - startMs;
   await service.advance(500);
-  return { callsPerMessage: calls / handled, tookMs };
+  return { callsPerMessage: calls / handled, virtualMs };
 }
 
 test.each([
@@ -50,5 +50,5 @@ test.each([
 
 test('the connections of quick handlers do not wait for claims', async () => {
   // Each connection has 20 commits of 20 ms, and a claim takes as long again.
-  expect((await drain(0, false, 9)).tookMs).toBeLessThanOrEqual(600);
+  expect((await drain(0, false, 9)).virtualMs).toBeLessThanOrEqual(600);
 });

@@ -1,13 +1,13 @@
 import { EventEmitter } from 'node:events';
 import type { Message as PubsubMessage, Subscription } from '@google-cloud/pubsub';
-import { startPull } from '../../../src/shared/backends/transports/pull.ts';
+import { startSharedPull } from '../../../src/shared/backends/transports/pull.ts';
 import type { Clock } from '../../../src/shared/core/ports.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import { manualSystem } from '../time/manual-system.ts';
 
-type Parts = Parameters<typeof startPull>[0];
+type Parts = Parameters<typeof startSharedPull>[0];
 
-/** What `startPull` needs of a subscription, and what became of the deliveries it emits. */
+/** What `startSharedPull` needs of a subscription, and what became of the deliveries it emits. */
 export class FakeSubscription extends EventEmitter {
   readonly name = 'projects/p/subscriptions/s';
   readonly done: string[] = [];
@@ -83,7 +83,7 @@ export function fakePull(
     record: (name, attributes) => void counted.push([name, ...Object.values(attributes)].join(' ')),
   };
   const subscription = Object.assign(fake, { _subscriber: flowControl }) as unknown as Subscription;
-  const pull = startPull({
+  const pull = startSharedPull({
     sweepsAtStart,
     subscription,
     handle,

@@ -49,7 +49,8 @@ export type PulledDelivery = {
 };
 
 export type DeliveryParts = {
-  readonly slotSharing: SlotSharing;
+  readonly isSlotWanted: SlotSharing['isWanted'];
+  yieldSlot(delivery: PulledDelivery): Promise<boolean>;
   readonly subscription: { readonly name: string };
   readonly clock: Clock;
   readonly maxExtensionMs: number;
@@ -127,7 +128,7 @@ export function pulledDelivery(received: PubsubMessage, parts: DeliveryParts): P
         deliveryOrdering: orderingOf(message),
         places: concurrency,
         heldMs: () => clock.monotonicMs() - receivedAtMs,
-        slotSharing: parts.slotSharing,
+        slotSharing: { isWanted: parts.isSlotWanted, yield: () => parts.yieldSlot(delivery) },
         aside: () => parts.releasableSlotOf(delivery),
       },
     ),

@@ -3,10 +3,10 @@ import { publishDeadLetter } from '../../core/dead-letter-log.ts';
 import {
   nack,
   ShutdownError,
+  type SlotSharing,
   transportVerdictOf,
   type Verdict,
   type VerdictHandler,
-  type SlotSharing,
 } from '../../core/delivery.ts';
 import { failureOf, textOf } from '../../core/errors.ts';
 import { checkedParts, checkHandler } from '../../core/guards.ts';
@@ -340,8 +340,18 @@ export function startSharedPull(
       }),
   };
 
+  const yielding = new Set<PulledDelivery>();
+
   const deliveryParts: DeliveryParts = {
-    slotSharing,
+    isSlotWanted: slotSharing.isWanted,
+    yieldSlot(delivery) {
+      // An abandoned delivery has no slot.
+      if (!running.has(delivery)) return Promise.resolve(false);
+      yielding.add(delivery);
+      const hasSlot = slotSharing.yield();
+      void hasSlot.then(() => yielding.delete(delivery));
+      return hasSlot;
+    },
     subscription,
     clock,
     concurrency: Math.min(concurrency, outstanding.messages, admission?.ahead ?? concurrency),
@@ -355,10 +365,7 @@ export function startSharedPull(
       meter?.record('ptk.pull.extension_ended', { why });
       log.warn({ ...logIdsOf(delivery.message), reason: reason.message }, 'delivery lost');
       if (!running.has(delivery)) return delivery.nack();
-      running.set(
-        delivery,
-        clock.after(leaveMs, () => leave(delivery)),
-      );
+      abandonLater(delivery);
     },
     onAckFailed({ message }, error) {
       meter?.record('ptk.pull.ack_failed', {});
@@ -368,7 +375,13 @@ export function startSharedPull(
       );
     },
   };
-  const leave = (delivery: PulledDelivery) => {
+  const abandonLater = (delivery: PulledDelivery): void =>
+    void running.set(
+      delivery,
+      clock.after(leaveMs, () => abandon(delivery)),
+    );
+  const abandon = (delivery: PulledDelivery) => {
+    if (yielding.has(delivery)) return abandonLater(delivery);
     running.delete(delivery);
     releasedSlots.forget(delivery);
     log.error(

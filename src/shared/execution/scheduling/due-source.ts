@@ -1,6 +1,6 @@
+import type { SlotSharing } from '../../core/delivery.ts';
 import type { SweepPlaces } from '../../core/ports.ts';
 import type { RunningWork } from './timer-driver.ts';
-import type { SlotSharing } from '../../core/delivery.ts';
 
 /**
  * The concurrency slots of a pull or of one request. Pause and close reach running work through

@@ -102,6 +102,17 @@ export function leaseOf<R extends Leased>(
 export const isRefusal = ({ reason }: Verdict, scope: Scope): boolean =>
   reason === 'inProgress' && !scope.mayBegin();
 
+/** A run that waits for a slot keeps no room for bodies, because the slot's holder may wait for it. */
+function releasingOnYield(scope: Scope, release: () => void): Scope {
+  const { slotSharing } = scope;
+  if (!slotSharing) return scope;
+  const releaseAndYield = () => {
+    release();
+    return slotSharing.yield();
+  };
+  return { ...scope, slotSharing: { ...slotSharing, yield: releaseAndYield } };
+}
+
 /**
  * Runs due records, each in a concurrency slot, on timers or within requests. Buffers one page of
  * ids.
@@ -137,7 +148,12 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
       if (!scope.mayBegin() || !hasTime()) return records.handOver(id);
       const { payloads, release } = bodies.share();
       const isNext: boolean = id !== first;
-      const claimed = await records.claim(id, { scope, payloads, limitDelay, isNext });
+      const claimed = await records.claim(id, {
+        scope: releasingOnYield(scope, release),
+        payloads,
+        limitDelay,
+        isNext,
+      });
       onClaim?.(claimed);
       if (typeof claimed === 'boolean') return;
       const end: RunEnd = await claimed().finally(release);

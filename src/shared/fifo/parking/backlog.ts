@@ -58,12 +58,13 @@ export function createBacklog(parts: BacklogParts) {
   };
 
   const pollLater = (position: StreamPosition, held: Held): void => {
-    held.cancelPoll = clock.after(held.pace.pollMs, async () => {
+    const pollNow = async () => {
       // While the store is unavailable, nothing can be parked either.
       await poll(position, held).catch(() => {});
       for (const [delivery, release] of held.releases) if (delivery.leftMs() <= 0) release(false);
       if (held.releases.size > 0) pollLater(position, held);
-    });
+    };
+    held.cancelPoll = clock.after(held.pace.pollMs, () => void pollNow());
   };
 
   return {

@@ -1,3 +1,4 @@
+import type { DeliveryContext } from '../../core/delivery.ts';
 import { textOf } from '../../core/errors.ts';
 import type { SweepPlaces } from '../../core/ports.ts';
 import { refuseUnreadable } from '../../core/records.ts';
@@ -10,7 +11,6 @@ import type { StreamEngine } from '../run/drain.ts';
 import type { StreamPosition } from '../store.ts';
 import type { Listed } from '../stream-item.ts';
 import { createStreamSweep, type Sweep, waitsForOperator } from './sweep-stream.ts';
-import type { DeliveryContext } from '../../core/delivery.ts';
 
 /** How many streams a sweep checks concurrently. */
 const streamsAtOnce = 16;

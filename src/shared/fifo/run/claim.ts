@@ -4,6 +4,7 @@ import type { Stored } from '../../core/ports.ts';
 import { firstRev, versionOrAbsent } from '../../core/records.ts';
 import type { FreeClaim } from '../../core/timed-out-claims.ts';
 import { claimLeaseMs } from '../../dedup/decide.ts';
+import type { Ticket } from '../../execution/claim-tickets.ts';
 import { inPhase, phaseOfRun } from '../../execution/decide.ts';
 import { type Cursor, cursorKeyOf, withLeaseReleased } from '../cursor.ts';
 import { writeCursor } from '../cursor-access.ts';
@@ -12,7 +13,6 @@ import type { FifoLayer } from '../options.ts';
 import { withRunStarted } from '../replay/rewind.ts';
 import type { Positioned } from '../stream-item.ts';
 import type { LeaseRequest } from './decide-claim.ts';
-import type { Ticket } from '../../execution/claim-tickets.ts';
 
 /** A stream that this process has leased, and the message to run first. */
 export type Turn = Process &

@@ -1,4 +1,5 @@
 import type { Message } from '../../core/message.ts';
+import { turnMs } from '../../core/time.ts';
 import { validWorkOf } from '../../dedup/identity.ts';
 import { arrivalOf } from '../arrival.ts';
 import { noDirective } from '../directives/decide.ts';
@@ -11,7 +12,6 @@ import type { StreamItem, WorkLimit } from '../stream-item.ts';
 import type { Turn } from './claim.ts';
 import { mayHaveCopy, mayRead } from './commit.ts';
 import { createPrefetcher } from './prefetch.ts';
-import { turnMs } from '../../core/time.ts';
 
 const after = ({ position }: StreamItem): StreamPosition => ({
   ...position,
