@@ -2,6 +2,7 @@ import type { EraseTarget } from '../../../src/shared/operations/erase/decide-se
 import {
   type Choices,
   choicesOf,
+  type Disaster,
   hasNoCopies,
   type TroubledPlan,
   troublesOf,
@@ -119,7 +120,7 @@ function purge({ below, pick, isBelow }: Choices): Incident {
     { kind: 'skipLost', atMs: atMs + below(pick(1_000, 20_000)) },
   ];
   const resumeAtMs = atMs + pick(minute, 6 * minute);
-  return {
+  const incident: Incident = {
     aim: 'purge',
     busyAtMs: [below(minute), atMs - 5_000 - below(15_000), atMs + below(pick(1, 8) * minute)],
     acts: isBelow(0.5)
@@ -130,10 +131,26 @@ function purge({ below, pick, isBelow }: Choices): Incident {
           { kind: 'resume', atMs: resumeAtMs },
         ],
   };
+  // The missing message arrives shortly after the pause.
+  const withGap: Item[] = [
+    { id: 'i1', atMs: minute, stream: 'x', lateMs: resumeAtMs - 30_000 },
+    { id: 'i2', atMs: minute + 5_000, stream: 'x' },
+  ];
+  return incident.acts === acts ? incident : { ...incident, more: pick([], withGap) };
 }
 
+const replayAtMs = 3 * minute;
+
+/** A receiver cannot read the replay, and reaches the database again during its first push. */
+const outageUntilSeek = (place: number): Disaster => ({
+  kind: 'outage',
+  place,
+  atMs: replayAtMs,
+  forMs: 15_140 + place * 20,
+});
+
 function replay({ below, pick, isBelow }: Choices): Incident {
-  const atMs = 3 * minute;
+  const atMs = replayAtMs;
   const act: Act = { kind: 'replay', atMs, fromMs: pick(0, minute, 100_000) };
   const acts: Act[] = [
     act,
@@ -248,9 +265,10 @@ const backlogBefore = ({ atMs }: Pick<Act, 'atMs'>): Item[] =>
     ...(index === 0 && { lateMs: minute - 2_000 }),
   }));
 
-function itemsOf(choices: Choices, { aim, acts: [first], busyAtMs }: Incident): Item[] {
+function itemsOf(choices: Choices, { aim, acts: [first], busyAtMs, more }: Incident): Item[] {
   const { some, pick, below, isBelow } = choices;
-  if (first && (aim === 'pause' || aim === 'replay') && isBelow(0.15)) return backlogBefore(first);
+  if (first && (aim === 'pause' || aim === 'replay') && isBelow(0.15))
+    return more?.some(({ stream }) => stream === 'v') ? [] : backlogBefore(first);
   const hasKeys = aim === 'pause' && isBelow(0.4);
   return busyAtMs.flatMap((atMs, burst) => {
     const stepMs = pick(20, 500, 3_000);
@@ -286,6 +304,8 @@ export function planOf(seed: number): Plan {
     const act = acts[below(acts.length)];
     return act && isBelow(0.5) ? { ...one, atMs: act.atMs - 2_000 + below(20_000) } : one;
   });
+  if (aim === 'replay' && delivery === 'push' && seed % 4 === 0)
+    disasters.push(...places.map(outageUntilSeek));
   const troubled = { seed, troubledMs, spared: [], ...troubles, disasters };
   const leaseMs = pick(10_000, 60_000);
   return {
