@@ -2,7 +2,6 @@ import type { EraseTarget } from '../../../src/shared/operations/erase/decide-se
 import {
   type Choices,
   choicesOf,
-  type Disaster,
   hasNoCopies,
   type TroubledPlan,
   troublesOf,
@@ -71,6 +70,8 @@ export type Setup = {
   readonly downUntilMs: number;
   /** The chance that a command's process is killed. The operator then repeats the command. */
   readonly killedCommands: number;
+  /** An idle receiver then fails to read the replay, and reaches the database during the same push. */
+  readonly outageAfterSeekMs: number;
   readonly acts: readonly Act[];
 };
 
@@ -139,18 +140,8 @@ function purge({ below, pick, isBelow }: Choices): Incident {
   return incident.acts === acts ? incident : { ...incident, more: pick([], withGap) };
 }
 
-const replayAtMs = 3 * minute;
-
-/** A receiver cannot read the replay, and reaches the database again during its first push. */
-const outageUntilSeek = (place: number): Disaster => ({
-  kind: 'outage',
-  place,
-  atMs: replayAtMs,
-  forMs: 15_140 + place * 20,
-});
-
 function replay({ below, pick, isBelow }: Choices): Incident {
-  const atMs = replayAtMs;
+  const atMs = 3 * minute;
   const act: Act = { kind: 'replay', atMs, fromMs: pick(0, minute, 100_000) };
   const acts: Act[] = [
     act,
@@ -304,8 +295,6 @@ export function planOf(seed: number): Plan {
     const act = acts[below(acts.length)];
     return act && isBelow(0.5) ? { ...one, atMs: act.atMs - 2_000 + below(20_000) } : one;
   });
-  if (aim === 'replay' && delivery === 'push' && seed % 4 === 0)
-    disasters.push(...places.map(outageUntilSeek));
   const troubled = { seed, troubledMs, spared: [], ...troubles, disasters };
   const leaseMs = pick(10_000, 60_000);
   return {
@@ -329,6 +318,8 @@ export function planOf(seed: number): Plan {
       leaseMs,
       storeTimeoutMs: leaseMs === 60_000 ? pick(1_000, 10_000) : 1_000,
       killedCommands: pick(0, 0.5, 0.7),
+      outageAfterSeekMs:
+        disasters.length > 0 && delivery === 'push' && seed % 4 === 0 ? 30 + below(60) : 0,
     },
   };
 }

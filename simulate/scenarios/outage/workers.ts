@@ -35,9 +35,18 @@ const publisherOf = ({ broker, items }: World, { library }: Machine): Publisher 
   },
 });
 
+const brokerOf = ({ broker, plan, beginOutage }: World): World['broker'] => ({
+  ...broker,
+  seek(name, fromMs) {
+    broker.seek(name, fromMs);
+    if (plan.setup.outageAfterSeekMs > 0) beginOutage(plan.setup.outageAfterSeekMs);
+  },
+});
+
 /** Connects a worker, or the process of a command. */
 export function connectTo(world: World, machine: Machine, relay: boolean) {
-  const { documents, redis, broker, queue, plan, tell } = world;
+  const { documents, redis, queue, plan, tell } = world;
+  const broker = brokerOf(world);
   const noted = (fields: object, text: string) =>
     tell(() => `${machine.name}: ${text}${'reason' in fields ? ` (${fields.reason})` : ''}`);
   const log: Log = { debug() {}, info: noted, warn: noted, error: noted };
