@@ -76,8 +76,8 @@ describe('a burst of stream messages held in memory', () => {
     const { deliver, advance, park } = pulling(flowControl);
     deliver('a', range(1, 30), Buffer.alloc(10_000));
     await advance(50);
-    // One runs, 15 wait without a place and one in its place.
-    expect(park.size).toBe(13);
+    // One delivery runs, and 15 wait without a slot.
+    expect(park.size).toBe(14);
   });
 
   test('is nacked when the pull closes', async () => {
