@@ -139,3 +139,34 @@ test('a replayed sender revives neither a discarded nor an erased message', asyn
   await ptk.settled();
   expect([runs, ran, await placesWith(ptk, secret)]).toEqual([2, [], []]);
 });
+
+test('a replay does not run a second copy of a discarded stream message', async () => {
+  const { ptk, publish, advance, recover, replay, ran } = await openRetaining();
+  const seen: Record<string, string>[] = [];
+  await ptk.subscribe('audit', ({ attributes }) => void seen.push(attributes), { topic: 'orders' });
+  await publish(...['1', 'declined', '3'].map((key) => ({ key, stream: 's', text: 'a' })));
+  await advance(5_000);
+  await ptk.pubsub
+    .topic('orders')
+    .publishMessage({ data: Buffer.from('a'), attributes: { ...seen[1] } });
+  await ptk.settled();
+  await advance(minute);
+  await ptk.deadLetters.discard({ key: 'declined' });
+  recover();
+  await replay();
+  expect(ran).toEqual(['1 a', '3 a']);
+});
+
+test('erasing an ordering key removes the error details of its discarded messages', async () => {
+  const { ptk, publish, erase } = await openRetaining();
+  await ptk.pubsub.createSubscription('orders', 'ordered', { enableMessageOrdering: true });
+  await ptk.subscribe('ordered', () => Promise.reject(new Error(secret)), {
+    retry: { attempts: 1 },
+    errorDetails: true,
+  });
+  await publish({ key: 'k', orderingKey: 'c7', text: 'a' });
+  await ptk.deadLetters.discard({ key: 'k' });
+  expect(await placesWith(ptk, secret)).not.toEqual([]);
+  await erase('--stream', 'c7', '--yes');
+  expect(await placesWith(ptk, secret)).toEqual([]);
+});
