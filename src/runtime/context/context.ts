@@ -74,7 +74,11 @@ export function createRuntimeContext<Transaction>(config: Config, ports: Ports<T
 
   const storeSetup = createStoreSetup(config, store, system, log);
 
+  /** The probes of `doctor`, which leave no record behind. */
+  const isTemporary = config.service.program === 'connect' && !config.registers;
+
   const rosterStore = async () => {
+    if (isTemporary) return undefined;
     if (!config.hasDatabase) await storeSetup.found;
     const { relayLeases, watchRelayLease } = await store();
     return { leases: relayLeases, watchLease: watchRelayLease };
@@ -168,7 +172,7 @@ export function createRuntimeContext<Transaction>(config: Config, ports: Ports<T
         log,
         retentionDays: config.streamRetentionDays,
         // The probes of `doctor --live` must leave nothing behind.
-        isTemporary: config.service.program === 'connect' && !config.registers,
+        isTemporary,
       }),
     ),
     readTerraformStore: ports.readTerraformStore,

@@ -40,9 +40,13 @@ const dutiesOf = (record: RosterRecord | undefined): readonly Duty[] =>
 /**
  * A process's view of the record that lists the members of every duty. All its runners share one
  * listener, and their changes share writes.
- * @param open may stay pending while there is no database
+ * @param open may stay pending while there is no database. Without a store, the process works alone
  */
-export function createRoster(open: () => Promise<RosterStore>, system: System, log: Log) {
+export function createRoster(
+  open: () => Promise<RosterStore | undefined>,
+  system: System,
+  log: Log,
+) {
   const { clock } = system;
   const observers = new Set<() => void>();
   let processId: string | undefined;
@@ -72,7 +76,7 @@ export function createRoster(open: () => Promise<RosterStore>, system: System, l
 
   const watch = async () => {
     const store = await open();
-    if (observers.size === 0 || stopWatch) return;
+    if (!store || observers.size === 0 || stopWatch) return;
     records = sharedRecords({ ...store, system, log }, ownId, keepMs);
     stopWatch = records.watch(rosterKey, learn, forget);
   };
