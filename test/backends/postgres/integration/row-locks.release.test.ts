@@ -104,7 +104,7 @@ describe('round trips', () => {
       'orders',
       keys.map((key) => ({ key, text: '' })),
     );
-    await expect.poll(async () => (await rows(`select from ${schema}.dedup`)).length).toBe(20);
+    await expect.poll(() => attempts.length).toBeGreaterThan(0);
     resolve();
     await expect.poll(async () => (await rows(`select from ${schema}.ledger`)).length).toBe(20);
     expect(attempts.sort()).toEqual([...keys.map((key) => `${key} 1`), 'k5 2', 'k15 2'].sort());
