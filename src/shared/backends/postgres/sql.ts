@@ -45,6 +45,10 @@ export function list(items: readonly (string | null)[]): Sql {
   return sql`${`{${quoted.join(',')}}`}::text[]`;
 }
 
+/** `list` for non-empty texts without a line break, such as JSON, whose many quotes need no escapes. */
+export const lines = (items: readonly string[]): Sql =>
+  sql`string_to_array(${items.join('\n')}, chr(10))`;
+
 /** A `timestamptz` parameter; it may be infinite. */
 export const instant = (atMs: number): Sql => sql`to_timestamp(${String(atMs)}::float8 / 1000)`;
 

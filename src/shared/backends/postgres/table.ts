@@ -7,7 +7,17 @@ import type { Written } from '../store/inspection.ts';
 import type { Row } from './connection/driver.ts';
 import { nameIn, storedName } from './decide.ts';
 import type { Server } from './server.ts';
-import { joined, list, millis, prepared, type RunStatement, raw, type Sql, sql } from './sql.ts';
+import {
+  joined,
+  lines,
+  list,
+  millis,
+  prepared,
+  type RunStatement,
+  raw,
+  type Sql,
+  sql,
+} from './sql.ts';
 
 /** A column that is derived from the record, for an index. A `time` is given in ms. */
 export type Column<R> =
@@ -75,10 +85,11 @@ export function createTable<R>(
   /** The rows as a relation `r`, and the expressions for the columns `written`. */
   const given = (writes: readonly Write<R>[], version: Version) => {
     const encoded = writes.map(({ record }) => encode(record));
+    const records = encoded.map(({ json }) => json);
     const arrays = [
       writes.map(({ id }) => storedName(id)),
       writes.map(({ expected }) => (expected === undefined ? null : storedName(expected))),
-      encoded.map(({ json }) => json),
+      records,
       encoded.map(({ body }) => body),
       writes.map(({ keepMs }) =>
         keepMs === 'forever' ? null : String(Math.min(keepMs, longestKeepMs)),
@@ -97,7 +108,7 @@ export function createTable<R>(
     const rows =
       writes.length === 1
         ? sql`(SELECT ${joined(arrays.map(([value = null]) => sql`${value}`))})`
-        : sql`unnest(${joined(arrays.map(list))})`;
+        : sql`unnest(${joined(arrays.map((array) => (array === records ? lines(records) : columnList(array))))})`;
     return { from: sql`${rows} AS r (${names})`, values, now };
   };
 
@@ -240,6 +251,10 @@ export function storedOfRow<R>(found: Found<R> | undefined): Stored<R> | undefin
     }
   );
 }
+
+/** `unnest` pads a shorter array with nulls. */
+const columnList = (values: readonly (string | null)[]): Sql =>
+  list(values.every((value) => value === null) ? [] : values);
 
 const textOfColumn = (value: string | number | null | undefined): string | null =>
   typeof value === 'string' ? storedName(value) : typeof value === 'number' ? String(value) : null;
