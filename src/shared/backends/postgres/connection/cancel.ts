@@ -38,9 +38,8 @@ export function createCanceller(own: Pool, clock: Clock, log: Log) {
   return {
     /** The server process of a connection without a pooler, once a transaction has identified it. */
     directBackendOf: (client: PoolClient) => direct.get(client),
-    /** The commands that turn the check on, once `identifyBackend` has shown that this works. */
-    checkConnection: () =>
-      checksConnection ? [`SET LOCAL client_connection_check_interval = ${checkEveryMs}`] : [],
+    /** The setting that turns the check on, once `identifyBackend` has shown that this works. */
+    checkConnection: () => checksConnection && { client_connection_check_interval: checkEveryMs },
     /** @param row the result of `identifyBackend` */
     identified(client: PoolClient, row: Row | undefined): Backend | undefined {
       checksConnection ||= Boolean(row?.checks);

@@ -17,9 +17,13 @@ export type Statement = {
  */
 export type Command = string | Statement;
 
-/** `opening` is called once there is a connection. Its commands run first, if possible with BEGIN. */
 export type Beginning = TransactionSettings & {
-  readonly opening?: () => readonly Command[] | Promise<readonly Command[]>;
+  /**
+   * Called once there is a connection. Its commands run first, if possible with BEGIN.
+   * @param limits an expression that sets the transaction's timeouts. The first command must select
+   * it, which saves a statement
+   */
+  readonly opening?: (limits: string) => readonly Command[] | Promise<readonly Command[]>;
 };
 
 /** An open transaction: a `pg` client, a PGlite transaction, or the result of an ORM adapter. */

@@ -96,15 +96,25 @@ export function poolDriver(
   const handlerSlots = handlerSlotsOf(pool, Math.max(pool.options.max - 1, 1));
   const handover = createHandover(pool, handlerSlots);
 
-  const beginOf = (owner: Owner, idleMs: number, level = isolation): Command[] => {
+  const beginOf = (owner: Owner, level = isolation): string => {
     const chosen = owner === 'toolkit' ? 'read committed' : level;
-    return [
-      // Protection: a transaction has the isolation level that was asked for.
-      chosen ? `BEGIN ISOLATION LEVEL ${chosen}` : 'BEGIN',
-      ...(idleMs > 0 ? [`SET LOCAL idle_in_transaction_session_timeout = ${idleMs}`] : []),
-      ...(owner === 'handler' ? canceller.checkConnection() : []),
-      ...(owner === 'toolkit' ? [`SELECT ${limitStatements(true)}`] : []),
-    ];
+    // Protection: a transaction has the isolation level that was asked for.
+    return chosen ? `BEGIN ISOLATION LEVEL ${chosen}` : 'BEGIN';
+  };
+
+  /** The commands that follow BEGIN. */
+  const openingOf = async (owner: Owner, idleMs: number, opening: Beginning['opening']) => {
+    const timeouts = Object.entries({
+      ...(idleMs > 0 && { idle_in_transaction_session_timeout: idleMs }),
+      ...(owner === 'handler' && canceller.checkConnection()),
+    });
+    // A query would take the transaction's snapshot before the user's first statement.
+    if (!opening && owner !== 'toolkit')
+      return timeouts.map(([name, ms]) => `SET LOCAL ${name} = ${ms}`);
+    const calls = timeouts.map(([name, ms]) => `set_config('${name}', '${ms}', true)`);
+    if (owner === 'toolkit') calls.push(limitStatements(true));
+    const limits = calls.join(' || ') || 'NULL';
+    return opening?.(limits) ?? [`SELECT ${limits}`];
   };
 
   /**
@@ -170,8 +180,10 @@ export function poolDriver(
   ) {
     const isHandler = owner === 'handler';
     const idleMs = idleLimitOf(idleTransactionTimeoutMs, handlerTimeoutMs);
-    const begin = beginOf(owner, idleMs, level);
-    const beginning = lazy(async () => [...begin, ...((await opening?.()) ?? [])]);
+    const beginning = lazy(async () => [
+      beginOf(owner, level),
+      ...(await openingOf(owner, idleMs, opening)),
+    ]);
     /** Why the connection cannot be used any more. */
     let loss: unknown;
     let isReusable = true;
@@ -233,7 +245,7 @@ export function poolDriver(
         client,
         script: async (text) => void (await send(() => client.query(text))),
         query: (statement) => send(() => execute(client, statement)),
-        opened: rows.slice(begin.length),
+        opened: rows.slice(1),
         closing: [],
       };
       const known = backend;

@@ -86,7 +86,7 @@ export function pgliteDriver<Client extends PGliteTransaction>(
         const closing: Command[] = [];
         const result = await work({
           ...session,
-          opened: await runEach(session, (await opening?.()) ?? []),
+          opened: await runEach(session, (await opening?.('NULL')) ?? []),
           closing,
         });
         await runEach(session, closing);

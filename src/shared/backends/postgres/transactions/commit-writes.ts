@@ -4,11 +4,12 @@ import type { DedupRecord } from '../../../dedup/decide.ts';
 import type { LockedRecords } from '../../../dedup/transactions.ts';
 import type { BatchWrites } from '../../../fifo/batch/store.ts';
 import type { CursorWrite } from '../../../fifo/store.ts';
+import type { Statement } from '../connection/driver.ts';
 import { sqlState, storedName } from '../decide.ts';
 import { withParking } from '../fifo.ts';
 import type { PostgresSettings } from '../options.ts';
 import { conditionalWrites } from '../records.ts';
-import { always, joined, list, prepared, raw, type Sql, sql } from '../sql.ts';
+import { always, joined, list, prepared, raw, type Sql, sql, statementOf } from '../sql.ts';
 import { hasId, newVersion, type Write } from '../table.ts';
 import type { Tables } from '../tables.ts';
 
@@ -38,30 +39,36 @@ function locking(table: Sql, rows: LockedRecords['records']): Sql {
 export const tryKeyLock = ({ schema }: PostgresSettings, documentId: string): Sql =>
   sql`pg_try_advisory_xact_lock(hashtextextended(${JSON.stringify([schema, documentId])}, 0))::text`;
 
-/**
- * Locks claimed records. `is_locked` is true if all still have their versions.
- * @param documentId a dedup record to read, whose fields are returned too
- */
+type Opening = {
+  /** See `Beginning`. */
+  readonly limits: string;
+  /** A dedup record to read, whose fields are returned too. */
+  readonly documentId?: string | undefined;
+};
+
+/** Locks claimed records. `is_locked` is true if all still have their versions. */
 export function lockStatement(
   settings: PostgresSettings,
   { dedup, cursors }: Tables,
   locked: LockedRecords,
-  documentId?: string,
-): Sql {
+  { limits, documentId }: Opening,
+): Statement {
   const counts = [
     raw('0'),
     ...(locked.records.length > 0 ? [locking(dedup.name, locked.records)] : []),
     ...(locked.cursors.length > 0 ? [locking(cursors.name, locked.cursors)] : []),
   ];
-  const isLocked = sql`(${joined(counts, ' + ')} = ${locked.records.length + locked.cursors.length})::text AS is_locked`;
+  const isLocked = sql`(${joined(counts, ' + ')} = ${locked.records.length + locked.cursors.length})::text AS is_locked, ${raw(limits)} AS limits`;
   // Otherwise version 0.3.0 would run a duplicate, and then wait for the row with its own locks held.
   // A batch takes no such locks, because the server has room for only a few thousand.
   const [only, other] = locked.records;
   const keyLock = only && !other ? tryKeyLock(settings, only.key) : raw('NULL');
-  return prepared(
-    documentId === undefined
-      ? sql`SELECT ${isLocked}, ${keyLock} AS has_key_lock`
-      : sql`SELECT ${isLocked}, ${dedup.fields()} FROM (SELECT) one LEFT JOIN ${dedup.name} t ON ${hasId([documentId])}`,
+  return statementOf(
+    prepared(
+      documentId === undefined
+        ? sql`SELECT ${isLocked}, ${keyLock} AS has_key_lock`
+        : sql`SELECT ${isLocked}, ${dedup.fields()} FROM (SELECT) one LEFT JOIN ${dedup.name} t ON ${hasId([documentId])}`,
+    ),
   );
 }
 

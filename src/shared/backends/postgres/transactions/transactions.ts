@@ -50,16 +50,10 @@ async function transact<Client extends Queryable>(
  * Locks the claimed records, and then sets a savepoint. Without it, a failed statement would free the
  * locks while its handler still runs.
  */
-async function openingOf(
-  server: Server,
-  tables: Tables,
-  lock: LockRecords | undefined,
-  documentId?: string,
-): Promise<Command[]> {
-  const locked = await lock?.();
-  const locking = locked && statementOf(lockStatement(server.settings, tables, locked, documentId));
-  return [...(locking ? [locking] : []), 'SAVEPOINT ptk_step'];
-}
+const openingOf = (limits: string, locking: Command | undefined): Command[] => [
+  locking ?? `SELECT ${limits}`,
+  'SAVEPOINT ptk_step',
+];
 
 /** A write in a savepoint to a row that was locked before it would create a multixact. */
 const releaseSavepoint = 'RELEASE ptk_step';
@@ -78,7 +72,12 @@ export const postgresTransaction =
     const isUsers = how?.isUsers ?? false;
     const beginning: BeginOptions = isUsers
       ? { owner: 'user' }
-      : { owner: 'toolkit', opening: () => [`SET LOCAL lock_timeout = ${lockTimeoutMs}`] };
+      : {
+          owner: 'toolkit',
+          opening: (limits) => [
+            `SELECT ${limits}, set_config('lock_timeout', '${lockTimeoutMs}', true)`,
+          ],
+        };
     for (let tries = 1; ; tries++) {
       const outcome = await attempt(server, beginning, ({ withLoan }) => withLoan(work), true);
       if ('result' in outcome) return outcome.result;
@@ -141,7 +140,13 @@ export function postgresBatchTransactions<Client extends Queryable>(
     allowsRenewals: true,
     rowLocks: server.claims,
     transact(ids, work, _keepMs, lock) {
-      const opening = () => openingOf(server, tables, lock);
+      const opening = async (limits: string) => {
+        const locked = await lock?.();
+        return openingOf(
+          limits,
+          locked && lockStatement(server.settings, tables, locked, { limits }),
+        );
+      };
       return transact(server, { ...settings, owner: 'handler', opening }, async (attempt) => {
         if (lock) lockedRow(attempt);
         const markers =
@@ -252,7 +257,13 @@ export function postgresFifoTransactions<Client extends Queryable>(
         const records = [...marks.values()];
         closing.push(statementOf(commitStatement(tables, { records, read }, [{ ...write, key }])));
       };
-      const opening = () => openingOf(server, tables, lock, documentId);
+      const opening = async (limits: string) => {
+        const locked = await lock?.();
+        return openingOf(
+          limits,
+          locked && lockStatement(server.settings, tables, locked, { limits, documentId }),
+        );
+      };
       const outcome = await transact(server, { ...settings, owner: 'handler', opening }, once);
       return outcome === 'committed' ? outcome : 'contended';
     },
