@@ -62,6 +62,9 @@ export type KeyedWork = Pick<Claim, 'key' | keyof Content> &
 /** A consumer's name is part of every document id and of a dead letter's attribute. */
 const consumerBytes = 256;
 
+/** Every record keeps its run id, which need only differ between the runs of one key. */
+const shortIdOf = (id: string): string => (id.length > 32 ? hash(id).slice(0, 12) : id);
+
 /**
  * Creates a consumer's claims, each with a unique run id. A key counts as new in each replay round.
  * @throws INVALID_SETTINGS if the consumer name is empty or too long
@@ -90,7 +93,7 @@ export function createClaims(
       documentId: recordIdOf(idPrefix, keyHash, round),
       keyHash,
       claim: {
-        runId: system.randomId(),
+        runId: shortIdOf(system.randomId()),
         key,
         fingerprint,
         formerFingerprints,

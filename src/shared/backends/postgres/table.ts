@@ -31,6 +31,13 @@ export type TableShape<R> = {
   readonly isLocked?: boolean;
   /** For records whose lease a row lock replaces: a condition on `t.record` that a run holds it. */
   readonly isHeld?: string;
+  /** Converts between a record and its stored form, if they differ. */
+  readonly codec?: { shortened(record: R): object; restored(stored: R): R };
+  /**
+   * For records that state their own lifetime. Rows with the same expiry share an index entry, and an
+   * update that keeps the expiry need not write an index.
+   */
+  readonly roundsExpiry?: boolean;
 };
 
 /** A record to write. An update needs `expected`. */
@@ -55,6 +62,10 @@ export type Table<R> = ReturnType<typeof createTable<R>>;
 /** About 8,000 years, which keeps every expiry within the range of `timestamptz`. */
 const longestKeepMs = 2.5e14;
 
+/** Rounds up to ten minutes, unless the row is kept for less than a day. */
+const roundedUp = (expiry: Sql): Sql =>
+  sql`CASE WHEN r.keep_ms::float8 < 86400000 THEN ${expiry} ELSE to_timestamp(ceil(date_part('epoch', ${expiry}) / 600) * 600) END`;
+
 export const newVersion = (): Version => randomUUID();
 
 /**
@@ -64,7 +75,7 @@ export const newVersion = (): Version => randomUUID();
  */
 export function createTable<R>(
   server: Server,
-  { name: tableName, columns = {}, isLocked = false, isHeld }: TableShape<R>,
+  { name: tableName, columns = {}, isLocked = false, isHeld, codec, roundsExpiry }: TableShape<R>,
 ) {
   const { clock } = server;
   const name = server.name(tableName);
@@ -84,7 +95,7 @@ export function createTable<R>(
 
   /** The rows as a relation `r`, and the expressions for the columns `written`. */
   const given = (writes: readonly Write<R>[], version: Version) => {
-    const encoded = writes.map(({ record }) => encode(record));
+    const encoded = writes.map(({ record }) => encode(codec?.shortened(record) ?? record));
     const records = encoded.map(({ json }) => json);
     const arrays = [
       writes.map(({ id }) => storedName(id)),
@@ -98,7 +109,7 @@ export function createTable<R>(
     ];
     const now = clock.now();
     const expiry = sql`${now} + r.keep_ms::float8 * interval '1 ms'`;
-    const common = sql`${version}::uuid, r.record, decode(r.body, 'base64'), ${now}, ${expiry}`;
+    const common = sql`${version}::uuid, r.record, decode(r.body, 'base64'), ${now}, ${roundsExpiry ? roundedUp(expiry) : expiry}`;
     const values = [common, ...casts];
     // These records make nothing due.
     if (!['dedup', 'duplicates', 'lateness', 'services'].includes(tableName))
@@ -138,9 +149,10 @@ export function createTable<R>(
   const found = (row: Row | undefined): Found<R> | undefined => {
     if (!row?.record) return undefined;
     const preciseMs = { createdAtMs: Number(row.created_ms), writtenAtMs: Number(row.written_ms) };
+    const record = decode<R>(tableName, row);
     return {
       id: nameIn(row.id),
-      record: decode<R>(tableName, row),
+      record: codec?.restored(record) ?? record,
       version: row.version ?? '',
       preciseMs,
       row,

@@ -1,3 +1,4 @@
+import { restored, shortened } from './finished-records.ts';
 import { keyHashOf } from '../../core/message.ts';
 import type { LongRun } from '../../dedup/long-runs.ts';
 import { isGivenUp, redeliveryMs, retryingShards } from '../../dedup/retrying.ts';
@@ -48,7 +49,7 @@ export function createTables(server: Server) {
   const table = <R>(
     name: string,
     columns: TableShape<R>['columns'] = {},
-    more: Pick<TableShape<R>, 'isLocked' | 'isHeld'> = {},
+    more: Omit<TableShape<R>, 'name' | 'columns'> = {},
   ) => createTable<R>(server, { name, columns, ...more });
   const hourly = (name: string) =>
     table<HourlyCounts>(name, { hour_at: ['time', ({ hourAtMs }) => hourAtMs] });
@@ -69,7 +70,11 @@ export function createTables(server: Server) {
         retrying_kind: ['text', (record) => retryingIn(record)?.kind ?? null],
         retrying_until: ['time', (record) => retryingIn(record)?.untilAtMs ?? null],
       },
-      { isHeld: `t.record LIKE '%"state":"running"%'` },
+      {
+        isHeld: `t.record LIKE '%"state":"running"%'`,
+        codec: { shortened, restored },
+        roundsExpiry: true,
+      },
     ),
     cursors: table<Cursor>(
       'cursors',
