@@ -1,3 +1,4 @@
+import { postgresBatchTransactions } from './transactions/key-transactions.ts';
 import { duplicatesKeepMs } from '../../dedup/duplicates.ts';
 import type { DatabaseParts, OpenedStore } from '../store/database.ts';
 import type { TransactionSettings } from '../store/store.ts';
@@ -24,7 +25,6 @@ import { postgresStreamStore } from './streams.ts';
 import { createTables } from './tables.ts';
 import { transactionScopeOf } from './transactions/transaction-scope.ts';
 import {
-  postgresBatchTransactions,
   postgresFifoTransactions,
   postgresInbox,
   postgresTransaction,

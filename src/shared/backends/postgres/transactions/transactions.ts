@@ -1,11 +1,18 @@
+import {
+  contended,
+  lockedRow,
+  nothing,
+  openingOf,
+  releaseSavepoint,
+  transact,
+} from './handler-attempt.ts';
 import { exponentialBackOff } from '../../../core/back-off.ts';
 import { jittered, pause } from '../../../core/time.ts';
 import type { InboxStore } from '../../../dedup/inbox.ts';
-import type { LockRecords } from '../../../dedup/transactions.ts';
-import type { BatchTransactions, BatchWrites } from '../../../fifo/batch/store.ts';
+import type { BatchWrites } from '../../../fifo/batch/store.ts';
 import type { FifoTransactions, Step, StreamOpening } from '../../../fifo/store.ts';
 import type { Store, TransactionSettings } from '../../store/store.ts';
-import type { Command, Queryable } from '../connection/driver.ts';
+import type { Queryable } from '../connection/driver.ts';
 import { isContention, isOutageInTransaction, postgresStoreError, sqlState } from '../decide.ts';
 import { checkedRecord, postgresRecordStore } from '../records.ts';
 import { lockTimeoutMs, type Server } from '../server.ts';
@@ -15,15 +22,10 @@ import type { Tables } from '../tables.ts';
 import { attempt, type BeginOptions, type PostgresAttempt } from './attempt.ts';
 import {
   commitStatement,
-  hasLostRace,
   lockStatement,
   type StoredDedupRecord,
   tryKeyLock,
 } from './commit-writes.ts';
-
-/** Thrown to roll a transaction back. */
-const nothing = new Error('rolled back: nothing to commit');
-const contended = new Error('rolled back: another transaction won');
 
 const transactionTries = 30;
 const longestPauseMs = 500;
@@ -31,39 +33,6 @@ const longestPauseMs = 500;
  * How long a handler waits for a lock while its transaction holds the locks of earlier messages.
  */
 const laterStepLockTimeoutMs = 20;
-
-/** Runs one attempt of a handler's transaction. */
-async function transact<Client extends Queryable>(
-  server: Server<Client>,
-  how: BeginOptions,
-  work: (attempt: PostgresAttempt<Client>) => Promise<void>,
-): Promise<'committed' | 'nothing' | 'contended'> {
-  const outcome = await attempt(server, how, work);
-  if ('result' in outcome) return 'committed';
-  const { error, state } = outcome;
-  if (error === contended || hasLostRace(error) || isContention(state)) return 'contended';
-  if (error === nothing) return 'nothing';
-  throw error;
-}
-
-/**
- * Locks the claimed records, and then sets a savepoint. Without it, a failed statement would free the
- * locks while its handler still runs.
- */
-const openingOf = (limits: string, locking: Command | undefined): Command[] => [
-  locking ?? `SELECT ${limits}`,
-  'SAVEPOINT ptk_step',
-];
-
-/** A write in a savepoint to a row that was locked before it would create a multixact. */
-const releaseSavepoint = 'RELEASE ptk_step';
-
-/** @returns the row of `lockStatement` @throws `contended` unless every record is locked */
-function lockedRow({ opened }: Pick<PostgresAttempt<unknown>, 'opened'>) {
-  const row = opened[0]?.[0];
-  if (row?.is_locked !== 'true') throw contended;
-  return row;
-}
 
 /** `Store.transaction`: it runs `work` again after a serialization failure or a deadlock. */
 export const postgresTransaction =
@@ -123,45 +92,6 @@ export function postgresInbox<Client extends Queryable>(
       if (isOwn) return transact(server, { owner: 'toolkit' }, once);
       await new Promise<void>((grant) => slots.acquire(dedup, grant));
       return transact(server, { owner: 'handler' }, once).finally(slots.release);
-    },
-  };
-}
-
-/**
- * One transaction for a handler call, with the dedup records of its messages and the cursors of
- * their streams.
- */
-export function postgresBatchTransactions<Client extends Queryable>(
-  server: Server<Client>,
-  tables: Tables,
-  settings: TransactionSettings,
-): BatchTransactions<Client> {
-  return {
-    allowsRenewals: true,
-    rowLocks: server.claims,
-    transact(ids, work, _keepMs, lock) {
-      const opening = async (limits: string) => {
-        const locked = await lock?.();
-        return openingOf(
-          limits,
-          locked && lockStatement(server.settings, tables, locked, { limits }),
-        );
-      };
-      return transact(server, { ...settings, owner: 'handler', opening }, async (attempt) => {
-        if (lock) lockedRow(attempt);
-        const markers =
-          ids.length > 0
-            ? await tables.dedup.read(ids, (select) => attempt.run(sql`${select} FOR UPDATE OF t`))
-            : [];
-        const writes = await attempt.withLoan((transaction) => work(markers, transaction));
-        if (!writes) throw nothing;
-        const read = new Map(ids.map((id, index) => [id, markers[index]]));
-        const marks = { records: writes.records, read };
-        attempt.closing.push(
-          releaseSavepoint,
-          statementOf(commitStatement(tables, marks, writes.cursors)),
-        );
-      });
     },
   };
 }
