@@ -1,3 +1,4 @@
+import { createWorkerLease } from '../../shared/dedup/deferral/worker-lease.ts';
 import type { Store, TransactionSettings } from '../../shared/backends/store/store.ts';
 import type { Handler, VerdictHandler } from '../../shared/core/delivery.ts';
 import { invalid } from '../../shared/core/errors.ts';
@@ -121,11 +122,24 @@ export async function keyLayerOf(
   const inTransaction =
     transactions && createTransactionalRun(parts, executor, transactions.batchTransactions, watch);
   const batches = batch && createBatches(parts, batch, executor, inTransaction);
+  const rowLocks = inTransaction?.rowLocks;
+  const deferral =
+    store && rowLocks?.claims && !lease?.shadow
+      ? {
+          lease: createWorkerLease({
+            ...parts,
+            executor,
+            leases: store.relayLeases,
+            leaseMs: rowLocks.leaseMs,
+          }),
+          isBatched: batch !== undefined,
+        }
+      : undefined;
   // A transaction writes its record past any cache.
   const rules = store
     ? {
         shadow: lease?.shadow ?? false,
-        store: notingLongRuns(store.records, system.clock, context.processName),
+        store: notingLongRuns(rowLocks?.claims ?? store.records, system.clock, context.processName),
       }
     : { ...lease, store: await context.records() };
   const strategy = batches?.strategy ?? (inTransaction && strategyOf(inTransaction));
@@ -136,6 +150,7 @@ export async function keyLayerOf(
     keys: createKeyLayer({ ...parts, ...rules }, executor, {
       ...more,
       strategy,
+      deferral,
       storeMeter: context.userMeter,
     }),
   };

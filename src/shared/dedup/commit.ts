@@ -11,7 +11,12 @@ import type { DedupParts } from './key-layer.ts';
 import { dedupOptions } from './options.ts';
 import type { KeyJob, Strategy } from './strategy.ts';
 import { driveTransaction, type Transact } from './transaction-driver.ts';
-import type { HandlerTransactions, HandlerWork, PendingWrite } from './transactions.ts';
+import type {
+  HandlerTransactions,
+  HandlerWork,
+  LockRecords,
+  PendingWrite,
+} from './transactions.ts';
 
 /**
  * Makes one handler call for jobs whose keys are claimed.
@@ -94,7 +99,9 @@ export function createTransactionalRun<Transaction>(
       },
       run,
       open: async (timed, lock) =>
-        isHeld ? transactions.transact(ids, timed, keepMs, lock, slot) : 'nothing',
+        isHeld
+          ? transactions.transact(ids, timed, keepMs, lock && keys.withDeferred(lock), slot)
+          : 'nothing',
       pending,
       unsuccessful,
       rereads: () => !renews && streams.length === 0,
@@ -133,7 +140,24 @@ export function createTransactionalRun<Transaction>(
 /** The dedup records of one try of a transaction. */
 function createKeyWrites(jobs: Jobs<KeyJob>, pending: PendingWrite[]) {
   const writes = new Map<KeyJob, { record: DedupRecord; readonly version: Version }>();
+  const deferred = new Map<string, DedupRecord>();
   return {
+    /** Separates the claims that are still unwritten when the transaction begins. */
+    withDeferred:
+      (lock: LockRecords): LockRecords =>
+      async () => {
+        const locked = await lock();
+        if (!locked) return undefined;
+        const records = locked.records.filter(({ version }) => version !== 'absent');
+        const written = new Set(records.map(({ key }) => key));
+        for (const { documentId, lease } of jobs)
+          if (lease && !written.has(documentId)) deferred.set(documentId, lease.record());
+        return {
+          ...locked,
+          records,
+          deferred: Array.from(deferred, ([key, claim]) => ({ key, claim })),
+        };
+      },
     /** Pauses the renewals. @returns false if another run has taken a key */
     async lock(): Promise<boolean> {
       for (const job of jobs) {
@@ -164,7 +188,9 @@ function createKeyWrites(jobs: Jobs<KeyJob>, pending: PendingWrite[]) {
       jobs.flatMap((job, index) => {
         const [write, outcome] = [writes.get(job), outcomes[index]];
         if (!write || !outcome) return [];
-        write.record = { ...write.record, state: 'done', result: job.resultOf(outcome) };
+        // After a lost response, the read must find the revision that the transaction has inserted.
+        const claim = deferred.get(job.documentId) ?? write.record;
+        write.record = { ...claim, state: 'done', result: job.resultOf(outcome) };
         // Protection: a transaction commits only if it still holds its key.
         return {
           documentId: job.documentId,

@@ -1,3 +1,5 @@
+import type { KeyDelivery } from './key-delivery.ts';
+import { type Deferral, deferringClaims } from './deferral/deferred-claims.ts';
 import {
   ack,
   anySignal,
@@ -55,7 +57,6 @@ import {
   type KeyedWork,
   type KeyRunEnd,
   type Reconcile,
-  type RecordCompletionInCursor,
   type RetryFacts,
   type WorkEnd,
 } from './run.ts';
@@ -104,6 +105,7 @@ const openTimeoutMs = 3_000;
 /** What only the runtime sets. */
 export type KeyLayerOptions = Withdrawals & {
   readonly strategy?: Strategy | undefined;
+  readonly deferral?: Deferral | undefined;
   /**
    * In shadow mode, a copy waits for the run before it, because only a finished run tells a
    * duplicate from a conflict.
@@ -115,17 +117,6 @@ export type KeyLayerOptions = Withdrawals & {
   readonly plan?: RetryPlan;
   /** Whether the subscription's retention ends before a failed message can run again. */
   readonly isExpiring?: (message: Message, context: DeliveryContext) => boolean;
-};
-
-type KeyDelivery = DedupDelivery & {
-  readonly turn: StreamTurn | undefined;
-  readonly recordInCursor?: RecordCompletionInCursor;
-  /** Runs without first writing a claim. Only the low-level inbox does that. */
-  isOptimistic: boolean;
-  /** The end of the handler's run, once it has begun. */
-  running?: Promise<WorkEnd<Outcome>> | undefined;
-  job?: KeyJob | undefined;
-  onClaimed?: (() => void) | undefined;
 };
 
 /** Runs messages once per key. Neither function rejects. */
@@ -223,7 +214,7 @@ export function createKeyLayer(
   };
 
   const jobOf = (
-    { message, context, claim, documentId, turn }: KeyDelivery,
+    { message, context, claim, documentId, turn, isDeferred }: KeyDelivery,
     lease: HeldKey | undefined,
     idempotencyKey: string | undefined,
   ): KeyJob => {
@@ -232,7 +223,7 @@ export function createKeyLayer(
     const signal = lease && (() => anySignal(context.signal, lease.signal()));
     // A crash is judged by the record's own count, which can differ from that of its stream.
     const isLastAttempt = lease?.record().attempts === claim.maxAttempts;
-    const own = lease ? [holdOn(lease, claim.maxAttempts > 0, isLastAttempt)] : [];
+    const own = lease ? [holdOn(lease, claim.maxAttempts > 0 && !isDeferred, isLastAttempt)] : [];
     return {
       message: context.original ?? message,
       key: claim.key,
@@ -359,7 +350,7 @@ export function createKeyLayer(
       'SERVICE_UNAVAILABLE',
     );
   };
-  const runUnderKey = createRunner(
+  const runner = createRunner(
     {
       ...parts,
       reconcile,
@@ -371,6 +362,7 @@ export function createKeyLayer(
     },
     attemptOnce,
   );
+  const runUnderKey = more.deferral ? deferringClaims(runner, records, more.deferral) : runner;
 
   const runWithoutDedup = async (
     delivery: KeyDelivery,

@@ -193,6 +193,7 @@ export function createRunner<
   Asked extends DedupClaim & {
     readonly recordInCursor?: RecordCompletionInCursor | undefined;
     readonly isOptimistic?: boolean;
+    readonly isDeferred?: boolean;
   },
   T,
 >(
@@ -347,7 +348,7 @@ export function createRunner<
       const record = decision.write;
       const expected = versionOrAbsent(current);
       // The first renewal, or a failure, creates the record.
-      if (asked.recordInCursor || asked.isOptimistic) {
+      if (asked.recordInCursor || asked.isOptimistic || asked.isDeferred) {
         sentAtMs = parts.system.clock.monotonicMs();
         return await held(asked, { key, record, version: expected, sentAtMs, keepMs });
       }

@@ -4,9 +4,9 @@ import { timedTransaction } from '../core/timed-transaction.ts';
 import type { Slot } from '../execution/admission.ts';
 import type { Executor } from '../execution/executor.ts';
 import type { Hold, Outcome } from '../execution/job.ts';
-import type { LockedRecords, LockRecords, PendingWrite, Transacted } from './transactions.ts';
+import type { LockRecords, PendingWrite, Transacted } from './transactions.ts';
 
-type Leases = Readonly<Record<keyof LockedRecords, readonly Hold['lease'][]>>;
+type Leases = Readonly<Record<'records' | 'cursors', readonly Hold['lease'][]>>;
 
 /** What a single message, a batch or a stream's group supplies for one try of its transaction. */
 type TransactionWork<Given extends readonly unknown[], Writes> = {

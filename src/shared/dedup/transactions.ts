@@ -1,5 +1,5 @@
 import type { LeaseLock } from '../core/lease.ts';
-import type { Stored, Version } from '../core/ports.ts';
+import type { RecordStore, Stored, Version } from '../core/ports.ts';
 import type { DedupRecord } from './decide.ts';
 
 export type Transacted = 'committed' | 'nothing' | 'contended';
@@ -26,12 +26,24 @@ export type HandlerWrites<CursorWrite> = {
 export type RowLocks = {
   /** How long a claim must last while its run has no transaction. */
   leaseMs(): number;
+  /**
+   * Set if a transaction accepts `deferred` claims. A claim through this store does not wait for such
+   * a transaction, and conflicts with a running record instead.
+   */
+  readonly claims?: RecordStore<DedupRecord> | undefined;
 };
 
 /** The records that a transaction locks as it begins. It runs only if they have these versions. */
 export type LockedRecords = Readonly<
   Record<'records' | 'cursors', readonly { readonly key: string; readonly version: Version }[]>
->;
+> & {
+  /**
+   * Claims that were not written, which `records` omits. The transaction runs only if their keys are
+   * absent, and locks each by inserting its record as done. If its work is unsuccessful, it tries to
+   * commit the claims alone.
+   */
+  readonly deferred?: readonly { readonly key: string; readonly claim: DedupRecord }[];
+};
 
 /**
  * Called once the transaction has a connection, so that leases are renewed until then.

@@ -80,6 +80,7 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
    */
   const recordingRate = perSecond === undefined ? undefined : createRate(clock, perSecond);
   const refusals = new Set<() => void>();
+  const closeListeners: (() => void)[] = [];
   /** For each slot in use, what `close` does if the handler does not stop. */
   const onCloseTimeout = new Map<Slot, () => void>();
   /** Only a consumer with transactions has them. */
@@ -251,6 +252,7 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
   return {
     rate,
     isStopped,
+    onClose: (listener: () => void) => void closeListeners.push(listener),
     takeSuspectTurn,
     /**
      * Kept by the executor. An abandoned call stays here until it returns, or until a later call
@@ -351,6 +353,7 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
       flush?.();
       state = 'closed';
       for (const refuse of refusals) refuse();
+      for (const listener of closeListeners) listener();
       if (onCloseTimeout.size === 0) return;
       cancelCloseTimeout = clock.after(timeoutMs, () => {
         for (const giveUp of onCloseTimeout.values()) giveUp();

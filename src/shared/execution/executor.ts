@@ -371,6 +371,7 @@ export function createExecutor(
     isBatched,
     limit,
     isStopped: admission.isStopped,
+    onClose: admission.onClose,
     /** Makes `close` wait for a write that is retried in the background. It must not reject. */
     trackWrite(write: Promise<unknown>): void {
       admission.lateWrites.add(write);

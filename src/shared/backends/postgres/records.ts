@@ -41,6 +41,7 @@ export function conditionalWrites<R>(
 
 /**
  * @param also further members of the `WITH` clause, in which `put` has the written ids
+ * @param lockWaitOf limits the lock wait of a write that has a statement to itself
  * @returns a function that writes a record in a statement that it may share, and resolves to its
  * new version; `undefined` after a conflict
  */
@@ -48,6 +49,7 @@ export function sharePuts<R, W extends Write<R> = Write<R>>(
   server: Server,
   table: Table<R>,
   also: (writes: readonly W[]) => Sql = () => raw(''),
+  lockWaitOf: (write: W) => Sql = () => defaultLockTimeout,
 ): (write: W) => Promise<Version | undefined> {
   const putAll = async (writes: readonly W[], condition: Sql) => {
     const version = newVersion();
@@ -62,7 +64,7 @@ export function sharePuts<R, W extends Write<R> = Write<R>>(
   };
   return shareStatements(server.system.clock, {
     sizeOf: ({ id, record }) => ({ items: 1, bytes: bodyBytesOf(record), ids: [storedName(id)] }),
-    sendAlone: async (write) => (await putAll([write], defaultLockTimeout))[0],
+    sendAlone: async (write) => (await putAll([write], lockWaitOf(write)))[0],
     sendTogether: async (writes) =>
       (await putAll(writes, sharedWait)).map((response) => ({ response })),
   });

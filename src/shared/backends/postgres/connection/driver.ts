@@ -9,6 +9,8 @@ export type Statement = {
   readonly text: string;
   readonly values: (string | null)[];
   readonly isPrepared?: true;
+  /** Its errors are expected, so it must not share a round trip with another transaction's COMMIT. */
+  readonly mayFail?: true;
 };
 
 /**
@@ -45,6 +47,11 @@ export type Session<Client> = {
   readonly opened: readonly (readonly Row[])[];
   /** Commands to run last, if possible in the round trip of COMMIT. Their errors reject the commit. */
   readonly closing: Command[];
+  /**
+   * Commands to try instead of ROLLBACK if the work rejects. They must end the transaction. Absent
+   * unless the driver `hasConcurrentTransactions`.
+   */
+  readonly undoing?: Command[] | undefined;
 };
 
 /**
@@ -85,6 +92,7 @@ export interface Driver<Client extends Queryable = Queryable> {
    */
   untimed?<T>(work: (run: RunScript) => Promise<T>): Promise<T>;
   readonly handlerSlots: Semaphore;
+  readonly hasConcurrentTransactions?: true;
   /**
    * Reports the payloads of a channel until `close`, and `undefined` whenever some may have been
    * missed. Called at most once.

@@ -57,6 +57,8 @@ export function createHandover(pool: Pool, slots: Semaphore) {
     hasOffer: () => offers.length > 0,
     /** @returns `undefined` if no connection is on offer */
     accept(successor: Omit<Successor, 'resolve'>): Promise<Begun | undefined> | undefined {
+      if (successor.beginning.some((command) => typeof command !== 'string' && command.mayFail))
+        return undefined;
       const offer = offers.shift();
       return offer && new Promise((resolve) => offer({ ...successor, resolve }));
     },

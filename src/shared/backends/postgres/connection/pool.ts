@@ -232,6 +232,12 @@ export function poolDriver(
       return isHandler && isDirect() ? handover.offer(count, end) : end();
     };
 
+    const undoing: Command[] = [];
+    const undo = () => {
+      const rollBack = () => client.query('ROLLBACK');
+      return undoing.length > 0 ? executeAll(client, undoing, false).catch(rollBack) : rollBack();
+    };
+
     let phase: 'begin' | 'work' | 'commit' = 'begin';
     let backend = isHandler ? canceller.directBackendOf(client) : undefined;
     try {
@@ -247,6 +253,7 @@ export function poolDriver(
         query: (statement) => send(() => execute(client, statement)),
         opened: rows.slice(1),
         closing: [],
+        undoing,
       };
       const known = backend;
       const isOpen = known && idleMs > 0 && (() => canceller.isAlive(known));
@@ -259,7 +266,7 @@ export function poolDriver(
       await commit(session.closing);
       return result;
     } catch (error) {
-      const rollback = send(() => client.query('ROLLBACK'), rollbackTimeoutMs).catch(onError);
+      const rollback = send<unknown>(undo, rollbackTimeoutMs).catch(onError);
       if (backend) isReusable = await canceller.cancelIfSlow(backend, rollback);
       await rollback;
       if (sqlStateOf(loss) === sqlState.idleInTransaction) throw idleError(loss);
@@ -313,6 +320,7 @@ export function poolDriver(
     },
     untimed: (work) => onUntimedConnection(ownPool(1), work),
     handlerSlots,
+    hasConcurrentTransactions: true,
     listen(channel, onPayload) {
       listener = startListener(ownPool(1), channel, onPayload, { clock, log });
     },

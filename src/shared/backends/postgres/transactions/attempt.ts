@@ -35,7 +35,7 @@ type BorrowedClient<Client> = {
 export type BeginOptions = Beginning & { readonly owner: Owner };
 
 export type PostgresAttempt<Client> = Pick<TransactionScope, 'run'> &
-  Pick<Session<Client>, 'opened' | 'closing'> & {
+  Pick<Session<Client>, 'opened' | 'closing' | 'undoing'> & {
     script(text: string): Promise<void>;
     lend(): BorrowedClient<Client>;
     /** Lends the client for the duration of `work`. */
@@ -179,6 +179,7 @@ export async function attempt<Client extends Queryable, T>(
       run,
       opened: session.opened,
       closing: session.closing,
+      undoing: session.undoing,
       lend,
       script: (text) => session.script(text).catch(failOwn),
       async withLoan(use) {

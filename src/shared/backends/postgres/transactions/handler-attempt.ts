@@ -26,17 +26,17 @@ export async function transact<Client extends Queryable>(
  * Locks the claimed records, and then sets a savepoint. Without it, a failed statement would free the
  * locks while its handler still runs.
  */
-export const openingOf = (limits: string, locking: Command | undefined): Command[] => [
-  locking ?? `SELECT ${limits}`,
+export const openingOf = (limits: string, locking: readonly Command[] = []): Command[] => [
+  ...(locking.length > 0 ? locking : [`SELECT ${limits}`]),
   'SAVEPOINT ptk_step',
 ];
 
 /** A write in a savepoint to a row that was locked before it would create a multixact. */
 export const releaseSavepoint = 'RELEASE ptk_step';
 
-/** @returns the row of `lockStatement` @throws `contended` unless every record is locked */
-export function lockedRow({ opened }: Pick<PostgresAttempt<unknown>, 'opened'>) {
-  const row = opened[0]?.[0];
+/** @returns the row of a locking statement @throws `contended` unless every record is locked */
+export function lockedRow({ opened }: Pick<PostgresAttempt<unknown>, 'opened'>, index = 0) {
+  const row = opened[index]?.[0];
   if (row?.is_locked !== 'true') throw contended;
   return row;
 }

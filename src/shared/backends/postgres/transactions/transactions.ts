@@ -191,7 +191,7 @@ export function postgresFifoTransactions<Client extends Queryable>(
         const locked = await lock?.();
         return openingOf(
           limits,
-          locked && lockStatement(server.settings, tables, locked, { limits, documentId }),
+          locked && [lockStatement(server.settings, tables, locked, { limits, documentId })],
         );
       };
       const outcome = await transact(server, { ...settings, owner: 'handler', opening }, once);

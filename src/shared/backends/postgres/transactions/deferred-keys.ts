@@ -1,0 +1,69 @@
+import type { RecordStore, Version } from '../../../core/ports.ts';
+import type { DedupRecord } from '../../../dedup/decide.ts';
+import type { Statement } from '../connection/driver.ts';
+import { sqlState, sqlStateOf } from '../decide.ts';
+import { recordStoreOver, sharePuts } from '../records.ts';
+import { defaultLockTimeout, lockTimeoutMs, type Server, sharedWait } from '../server.ts';
+import { prepared, raw, sql, statementOf } from '../sql.ts';
+import type { Write } from '../table.ts';
+import type { Tables } from '../tables.ts';
+import { tryKeyLock } from './commit-writes.ts';
+
+// A key without a claim is locked by an insert that has not committed (protocol 9.5). Other
+// transactions cannot read that row, and notice it only because their own insert waits.
+
+/** Inserts dedup records. `is_locked` is true if all were absent. */
+export function insertStatement(
+  { settings }: Server,
+  { dedup }: Tables,
+  writes: readonly Write<DedupRecord>[],
+  version: Version,
+  limits: string,
+): Statement {
+  const [only, other] = writes;
+  if (only && !other) {
+    const isFree = sql`${tryKeyLock(settings, only.id)} = 'true'`;
+    return statementOf(
+      prepared(sql`WITH put AS (${dedup.insert(writes, version, 'skip', isFree)})
+        SELECT 'true' AS is_locked, ${raw(limits)} AS limits FROM put`),
+    );
+  }
+  // The server has no room for an advisory lock on each key of a batch, so a timeout ends the wait.
+  // The handler then gets the earlier timeout back.
+  const isImpatient = raw(
+    `(SELECT set_config('lock_timeout', '${lockTimeoutMs}', true) FROM earlier) IS NOT NULL`,
+  );
+  const inserting = sql`WITH earlier AS MATERIALIZED (SELECT current_setting('lock_timeout') AS timeout),
+    put AS (${dedup.insert(writes, version, 'skip', isImpatient)})
+    SELECT (count(*) = ${writes.length})::text AS is_locked, ${raw(limits)} AS limits,
+      set_config('lock_timeout', (SELECT timeout FROM earlier), true) AS timeout FROM put`;
+  return { ...statementOf(prepared(inserting)), mayFail: true };
+}
+
+/** `RowLocks.claims`. */
+export function claimStore(server: Server, { dedup }: Tables): RecordStore<DedupRecord> {
+  const isNewClaim = ({ state }: DedupRecord, expected = 'absent') =>
+    state === 'running' && expected === 'absent';
+  const { get, put } = recordStoreOver(
+    server,
+    dedup,
+    sharePuts(server, dedup, undefined, ({ record, expected }) =>
+      isNewClaim(record, expected) ? sharedWait : defaultLockTimeout,
+    ),
+  );
+  /** Stands in for the record that another transaction has not committed yet. */
+  const lockedLike = (claim: DedupRecord) => {
+    const nowMs = server.clock.nowMs();
+    const record = { ...claim, runId: 'locked', leaseMs: server.claims.leaseMs() };
+    return { record, version: 'locked', writtenAtMs: nowMs, nowMs };
+  };
+  return {
+    get,
+    put: (id, record, expected, keepMs) =>
+      put(id, record, expected, keepMs).catch(async (error: unknown) => {
+        if (sqlStateOf(error) !== sqlState.lockNotAvailable || !isNewClaim(record, expected))
+          throw error;
+        return { conflict: (await get(id)) ?? lockedLike(record) };
+      }),
+  };
+}

@@ -1,0 +1,46 @@
+import type { DeliveryContext } from '../../core/delivery.ts';
+import type { Message } from '../../core/message.ts';
+import type { Claim } from '../decide.ts';
+
+// A transaction locks its key, so its claim only counts crashes. A busy worker therefore holds one
+// lease for all its new messages, and defers their claims: it writes a claim only if the message
+// must wait or does not succeed. If that lease expires, every earlier message may have caused the
+// crash, and is claimed first (protocol 9.5).
+
+/** A worker that defers claims, and the end of its lease by the store's clock (**wire**). */
+export type WorkerLease = { readonly id: string; readonly untilMs: number };
+
+export const renewEveryMs = 1_000;
+/** With fewer commits between two renewals, the lease saves too little. */
+export const busyCommits = 30;
+/** More than the latest expired lease is kept, because its worker may only have been slow. */
+const mostExpired = 10;
+
+/** @param own without a time, the worker gives up its lease */
+export function withWorkerLease(
+  leases: readonly WorkerLease[],
+  own: { readonly id: string; readonly untilMs: number | undefined },
+  nowMs: number,
+): WorkerLease[] {
+  const others = leases.filter(({ id }) => id !== own.id).sort((a, b) => b.untilMs - a.untilMs);
+  const kept = others.slice(
+    0,
+    others.filter(({ untilMs }) => untilMs > nowMs).length + mostExpired,
+  );
+  return own.untilMs === undefined ? kept : [{ id: own.id, untilMs: own.untilMs }, ...kept];
+}
+
+/** The end of the latest lease that has expired; 0 if there is none. */
+export const crashedAtMs = (leases: readonly WorkerLease[], nowMs: number): number =>
+  Math.max(0, ...leases.map(({ untilMs }) => (untilMs <= nowMs ? untilMs : 0)));
+
+/** Whether a delivery's first crash may go uncounted. */
+export function isDeferrable(
+  { maxAttempts, effects, execution }: Claim,
+  { deliveryAttempt = 1 }: Message,
+  { deliverySource }: DeliveryContext,
+): boolean {
+  // A push service may be frozen between requests, which would look like a crash.
+  if (deliverySource !== 'pull' || deliveryAttempt > 1) return false;
+  return maxAttempts !== 1 && effects === 'internal' && execution?.phase !== 'waiting';
+}

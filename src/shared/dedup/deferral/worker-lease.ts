@@ -1,0 +1,114 @@
+import type { LayerParts } from '../../core/delivery.ts';
+import { hash, type Message } from '../../core/message.ts';
+import type { RecordStore, Revised } from '../../core/ports.ts';
+import { untilClose } from '../../core/time.ts';
+import type { Executor } from '../../execution/executor.ts';
+import { sharedRecords } from '../../execution/scheduling/shared-records.ts';
+import {
+  busyCommits,
+  crashedAtMs,
+  renewEveryMs,
+  type WorkerLease,
+  withWorkerLease,
+} from './decide.ts';
+
+/** The busy workers of a consumer (**wire**). It is stored with the relays. */
+type WorkersRecord = Revised & { readonly v?: 1; readonly workers?: readonly WorkerLease[] };
+
+export type WorkerLeaseParts = LayerParts & {
+  readonly leases: RecordStore<WorkersRecord>;
+  readonly executor: Pick<Executor, 'trackWrite' | 'onClose'>;
+  leaseMs(): number;
+};
+
+/** Pub/Sub retains a message for at most 31 days. */
+const keepMs = 32 * 86_400_000;
+
+/** Holds a worker's lease while the worker is busy, or has a run without a claim. */
+export function createWorkerLease(parts: WorkerLeaseParts) {
+  const { consumer, system, executor } = parts;
+  const { clock } = system;
+  const key = `ptk-workers~${hash(consumer)}`;
+  const id = hash(system.randomId()).slice(0, 12);
+  const records = sharedRecords(parts, () => id, keepMs);
+  /** Set while new runs may rely on the lease. `untilMs` is monotonic. */
+  let held: { readonly untilMs: number; readonly crashedAtMs: number } | undefined;
+  let commits = { count: 0, sinceMs: clock.monotonicMs() };
+  let runs = 0;
+  let isClosed = false;
+  let holding: Promise<void> | undefined;
+  let endPause = () => {};
+
+  /** @param leaseMs absent to give up the lease */
+  const write = async (leaseMs?: number): Promise<typeof held> => {
+    const sentAtMs = clock.monotonicMs();
+    let nowMs: number | undefined;
+    const written = await records.update(key, (current) => {
+      nowMs = current?.nowMs;
+      // Only the read of a record shows the store's clock.
+      if (!current) return { workers: [] };
+      const own = { id, untilMs: leaseMs && current.nowMs + leaseMs };
+      return { workers: withWorkerLease(current.record.workers ?? [], own, current.nowMs) };
+    });
+    if (!written) return undefined;
+    if (nowMs === undefined) return write(leaseMs);
+    return {
+      untilMs: sentAtMs + (leaseMs ?? 0),
+      crashedAtMs: crashedAtMs(written.record?.workers ?? [], nowMs),
+    };
+  };
+
+  const pause = () =>
+    new Promise<void>((resolve) => {
+      const cancel = clock.after(renewEveryMs, resolve, untilClose);
+      endPause = () => resolve(cancel());
+      if (isClosed && runs === 0) endPause();
+    });
+
+  const hold = async () => {
+    for (;;) {
+      const isBusy = commits.count >= busyCommits && !isClosed;
+      commits = { count: 0, sinceMs: clock.monotonicMs() };
+      if (!isBusy) held = undefined;
+      const isLeaving = !isBusy && runs === 0;
+      const renewed = await write(isLeaving ? undefined : parts.leaseMs());
+      if (isLeaving && (renewed || isClosed)) return;
+      if (isBusy) held = renewed ?? held;
+      await pause();
+    }
+  };
+
+  /** A lease that a clean shutdown left behind would look like a crash. */
+  const leaveIfClosed = () => {
+    if (!isClosed || runs > 0 || !holding) return;
+    endPause();
+    executor.trackWrite(holding);
+  };
+  executor.onClose(() => {
+    isClosed = true;
+    leaveIfClosed();
+  });
+
+  return {
+    /** Whether the lease can stand in for the claim of a message. */
+    covers: ({ publishTimeMs = 0 }: Message): boolean =>
+      held !== undefined &&
+      !isClosed &&
+      clock.monotonicMs() < held.untilMs &&
+      publishTimeMs > held.crashedAtMs,
+    beginRun(): void {
+      runs += 1;
+    },
+    endRun(): void {
+      runs -= 1;
+      leaveIfClosed();
+    },
+    countCommit(): void {
+      if (!holding && clock.monotonicMs() - commits.sinceMs > renewEveryMs)
+        commits = { count: 0, sinceMs: clock.monotonicMs() };
+      commits.count += 1;
+      if (commits.count >= busyCommits && !isClosed)
+        holding ??= hold().finally(() => (holding = undefined));
+    },
+  };
+}
