@@ -67,7 +67,8 @@ export type Sink = Handler;
 /** `sweep` is present if the consumer keeps streams in order. */
 export type Consumer = VerdictHandler & Partial<Pick<FifoHandler, 'sweep'>>;
 
-type LayerOptions = Omit<KeyLayerOptions, 'strategy'> & {
+type LayerOptions = Omit<KeyLayerOptions, 'strategy' | 'deferral'> & {
+  readonly isPushed?: boolean | undefined;
   readonly plan: RetryPlan;
   readonly batch?: BatchLimits | undefined;
   /** What tools need to run a failed message early. */
@@ -89,7 +90,7 @@ export async function keyLayerOf(
   context: RuntimeContext,
   { name: consumer, mode, keys, lease, dedup, transactionSettings }: ResolvedConsumer,
   executor: Executor,
-  { batch, retryNow, ...more }: LayerOptions,
+  { batch, isPushed, retryNow, ...more }: LayerOptions,
 ) {
   const { system, log, meter } = context;
   const { plan } = more;
@@ -123,8 +124,9 @@ export async function keyLayerOf(
     transactions && createTransactionalRun(parts, executor, transactions.batchTransactions, watch);
   const batches = batch && createBatches(parts, batch, executor, inTransaction);
   const rowLocks = inTransaction?.rowLocks;
+  // A push service may be frozen between requests, which would look like a crash.
   const deferral =
-    store && rowLocks?.claims && !lease?.shadow
+    store && rowLocks?.claims && !lease?.shadow && !isPushed
       ? {
           lease: createWorkerLease({
             ...parts,

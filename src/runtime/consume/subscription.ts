@@ -290,6 +290,7 @@ export async function openSubscriptionConsumer<Transaction>(
     {
       plan,
       batch,
+      isPushed: given.isPushed,
       isReplayCancelled: (atMs) => isReplayCancelled(controls.directive(), atMs),
       staysEnded: async (message) =>
         (await removals.isRemoved(message)) || isSoughtDeadLetter(context, owner, message),

@@ -40,7 +40,8 @@ export function isDeferrable(
   { deliveryAttempt = 1 }: Message,
   { deliverySource }: DeliveryContext,
 ): boolean {
-  // A push service may be frozen between requests, which would look like a crash.
-  if (deliverySource !== 'pull' || deliveryAttempt > 1) return false;
+  // A stored retry or dead letter already has a record.
+  if ((deliverySource !== 'pull' && deliverySource !== 'stream') || deliveryAttempt > 1)
+    return false;
   return maxAttempts !== 1 && effects === 'internal' && execution?.phase !== 'waiting';
 }
