@@ -150,6 +150,12 @@ export class Lease<R extends Leased> {
     return this.#abort.signal;
   }
 
+  /** `signal().aborted`, without the cost of a signal. */
+  isAborted(): boolean {
+    if (this.isOver()) this.#loseToTime();
+    return this.#lostBecause !== undefined;
+  }
+
   /**
    * Whether the lease has expired by the local clock, for example after a freeze. If so, renew it
    * before starting any work.

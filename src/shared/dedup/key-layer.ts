@@ -244,6 +244,7 @@ export function createKeyLayer(
       hasOneAttempt: claim.maxAttempts === 1 || turn?.hasOneAttempt,
       lease,
       turn,
+      isAborted: () => lease?.isAborted() || (turn?.isAborted() ?? context.signal.aborted),
       resultOf: ({ returned }) =>
         replay && returned ? encodeResult(duplicateParts, returned.value, claim) : null,
     };

@@ -15,6 +15,8 @@ export type KeyJob = Job & {
    */
   isOutdated?: boolean;
   found?: Stored<DedupRecord> | undefined;
+  /** `context.signal.aborted`, without the cost of combining signals. */
+  isAborted(): boolean;
   /** The result to store for duplicates. */
   resultOf(outcome: Outcome): string | null;
 };
@@ -47,6 +49,8 @@ export type StreamTurn = {
   /** Set if the cursor is saved after each message, and so can replace the dedup record. */
   readonly cursor?: CursorTurn | undefined;
   readonly batch?: BatchOrderGate;
+  /** See `KeyJob`. */
+  isAborted(): boolean;
 };
 
 export type CursorTurn = {

@@ -42,7 +42,7 @@ export function createBatches(
   const isLeft = (entry: Entry): boolean => {
     if (entry.isEnded) return false;
     // Protection: a split batch does not continue a stream after a failure.
-    if (!entry.line?.isStopped && !entry.job.context.signal.aborted) return true;
+    if (!entry.line?.isStopped && !entry.job.isAborted()) return true;
     if (entry.line) entry.line.isStopped = true;
     void entry.end(notStarted);
     return false;

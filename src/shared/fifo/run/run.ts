@@ -107,6 +107,7 @@ export async function runStream(
         // has a new attempt.
         runsOnce: layer.plan.streamAttempts === 1 && isBatched && commanded < item.position.seq,
         cursor: completions.turnOf(item),
+        isAborted: () => lease.isAborted() || context.signal.aborted,
       },
     ];
   };
