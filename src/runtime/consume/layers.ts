@@ -67,7 +67,7 @@ export type Sink = Handler;
 /** `sweep` is present if the consumer keeps streams in order. */
 export type Consumer = VerdictHandler & Partial<Pick<FifoHandler, 'sweep'>>;
 
-type LayerOptions = Omit<KeyLayerOptions, 'strategy' | 'deferral'> & {
+type LayerOptions = Omit<KeyLayerOptions, 'strategy' | 'workerLease'> & {
   readonly isPushed?: boolean | undefined;
   readonly plan: RetryPlan;
   readonly batch?: BatchLimits | undefined;
@@ -123,25 +123,17 @@ export async function keyLayerOf(
   const inTransaction =
     transactions && createTransactionalRun(parts, executor, transactions.batchTransactions, watch);
   const batches = batch && createBatches(parts, batch, executor, inTransaction);
-  const rowLocks = inTransaction?.rowLocks;
+  const claims = inTransaction?.rowLocks?.claims;
   // A push service may be frozen between requests, which would look like a crash.
-  const deferral =
-    store && rowLocks?.claims && !lease?.shadow && !isPushed
-      ? {
-          lease: createWorkerLease({
-            ...parts,
-            executor,
-            leases: store.relayLeases,
-            leaseMs: rowLocks.leaseMs,
-          }),
-          isBatched: batch !== undefined,
-        }
+  const workerLease =
+    store && claims && !lease?.shadow && !isPushed
+      ? createWorkerLease({ ...parts, executor, leases: store.relayLeases })
       : undefined;
   // A transaction writes its record past any cache.
   const rules = store
     ? {
         shadow: lease?.shadow ?? false,
-        store: notingLongRuns(rowLocks?.claims ?? store.records, system.clock, context.processName),
+        store: notingLongRuns(claims ?? store.records, system.clock, context.processName),
       }
     : { ...lease, store: await context.records() };
   const strategy = batches?.strategy ?? (inTransaction && strategyOf(inTransaction));
@@ -152,7 +144,7 @@ export async function keyLayerOf(
     keys: createKeyLayer({ ...parts, ...rules }, executor, {
       ...more,
       strategy,
-      deferral,
+      workerLease,
       storeMeter: context.userMeter,
     }),
   };

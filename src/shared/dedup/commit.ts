@@ -100,12 +100,19 @@ export function createTransactionalRun<Transaction>(
       run,
       open: async (timed, lock) =>
         isHeld
-          ? transactions.transact(ids, timed, keepMs, lock && keys.withDeferred(lock), slot)
+          ? transactions.transact(
+              ids,
+              timed,
+              keepMs,
+              lock && keys.withDeferred(lock, executor.isBatched),
+              slot,
+            )
           : 'nothing',
       pending,
       unsuccessful,
       rereads: () => !renews && streams.length === 0,
     });
+    if (rowLocks && kind === 'rolledBack' && jobs.length > 1) await keys.renewDeferred();
     if (kind === 'contended' || kind === 'outdated') return 'contended';
     if (kind !== 'failed')
       return (kind === 'committed' && hasStarted) || (kind === 'rolledBack' && unsuccessful())
@@ -144,20 +151,26 @@ function createKeyWrites(jobs: Jobs<KeyJob>, pending: PendingWrite[]) {
   return {
     /** Separates the claims that are still unwritten when the transaction begins. */
     withDeferred:
-      (lock: LockRecords): LockRecords =>
+      (lock: LockRecords, isBatch: boolean): LockRecords =>
       async () => {
         const locked = await lock();
-        if (!locked) return undefined;
+        // Two messages of a batch have one key, so their claims must decide which of them runs.
+        if (!locked || new Set(locked.records.map(({ key }) => key)).size < locked.records.length)
+          return undefined;
         const records = locked.records.filter(({ version }) => version !== 'absent');
         const written = new Set(records.map(({ key }) => key));
         for (const { documentId, lease } of jobs)
           if (lease && !written.has(documentId)) deferred.set(documentId, lease.record());
         return {
           ...locked,
+          isBatch,
           records,
           deferred: Array.from(deferred, ([key, claim]) => ({ key, claim })),
         };
       },
+    /** After a rollback, gets the versions of the deferred claims for the next transaction. */
+    renewDeferred: () =>
+      deferred.size > 0 ? Promise.allSettled(jobs.map(({ lease }) => lease?.renew())) : undefined,
     /** Pauses the renewals. @returns false if another run has taken a key */
     async lock(): Promise<boolean> {
       for (const job of jobs) {

@@ -1,5 +1,6 @@
+import type { OwnLease } from './deferral/worker-lease.ts';
 import type { KeyDelivery } from './key-delivery.ts';
-import { type Deferral, deferringClaims } from './deferral/deferred-claims.ts';
+import { deferringClaims } from './deferral/deferred-claims.ts';
 import {
   ack,
   anySignal,
@@ -105,7 +106,8 @@ const openTimeoutMs = 3_000;
 /** What only the runtime sets. */
 export type KeyLayerOptions = Withdrawals & {
   readonly strategy?: Strategy | undefined;
-  readonly deferral?: Deferral | undefined;
+  /** Set if claims may be deferred. */
+  readonly workerLease?: OwnLease | undefined;
   /**
    * In shadow mode, a copy waits for the run before it, because only a finished run tells a
    * duplicate from a conflict.
@@ -363,7 +365,9 @@ export function createKeyLayer(
     },
     attemptOnce,
   );
-  const runUnderKey = more.deferral ? deferringClaims(runner, records, more.deferral) : runner;
+  const runUnderKey = more.workerLease
+    ? deferringClaims(runner, records, more.workerLease, executor)
+    : runner;
 
   const runWithoutDedup = async (
     delivery: KeyDelivery,

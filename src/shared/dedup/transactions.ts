@@ -43,6 +43,8 @@ export type LockedRecords = Readonly<
    * commit the claims alone.
    */
   readonly deferred?: readonly { readonly key: string; readonly claim: DedupRecord }[];
+  /** Also set for a batch of one message, whose key a larger batch may have locked. */
+  readonly isBatch?: boolean;
 };
 
 /**

@@ -1,3 +1,4 @@
+import { createFenceWatch } from './fence-watch.ts';
 import { AsyncResource } from 'node:async_hooks';
 import {
   anySignal,
@@ -121,6 +122,7 @@ export function createExecutor(
   };
   const { calls } = admission;
   const ownScope = options.scope ?? captureScope();
+  const fences = createFenceWatch();
 
   const acquire = (holds: readonly Hold[], isSingle = true) =>
     admission.acquire(holds, isSingle, pool, senderOf !== undefined);
@@ -206,6 +208,7 @@ export function createExecutor(
         },
         sends && { transaction, send: sends.send },
       );
+      if (pool) fences.watch(context);
       const handle = () => handler((isBatched ? passed : first.input) as never, context as never);
       const described = (): HandlerCall => ({
         subscription,
@@ -372,6 +375,8 @@ export function createExecutor(
     limit,
     isStopped: admission.isStopped,
     onClose: admission.onClose,
+    /** Whether a handler that runs on a pool has used its `fence`. */
+    readsFence: fences.wasRead,
     /** Makes `close` wait for a write that is retried in the background. It must not reject. */
     trackWrite(write: Promise<unknown>): void {
       admission.lateWrites.add(write);

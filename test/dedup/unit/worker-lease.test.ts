@@ -16,7 +16,6 @@ function fleet() {
       system,
       log: silentLog,
       leases: { ...store, put },
-      leaseMs: () => 3_000,
       executor: { trackWrite() {}, onClose() {} },
     });
     const work = async (seconds: number, perSecond = 2 * busyCommits) => {
@@ -51,7 +50,7 @@ test('after a crash, every worker claims the earlier messages first', async () =
   await crashed.work(1);
   crashed.isCutOff = true;
   for (const worker of [survivor, successor]) {
-    await worker.work(5);
+    await worker.work(65);
     expect([worker.covers(earlier), worker.covers(publish())]).toEqual([false, true]);
   }
 });

@@ -11,6 +11,8 @@ import type { Claim } from '../decide.ts';
 export type WorkerLease = { readonly id: string; readonly untilMs: number };
 
 export const renewEveryMs = 1_000;
+/** A lease that expires by accident only costs writes until its renewal. */
+export const workerLeaseMs = 3_000;
 /** With fewer commits between two renewals, the lease saves too little. */
 export const busyCommits = 30;
 /** More than the latest expired lease is kept, because its worker may only have been slow. */
@@ -33,6 +35,12 @@ export function withWorkerLease(
 /** The end of the latest lease that has expired; 0 if there is none. */
 export const crashedAtMs = (leases: readonly WorkerLease[], nowMs: number): number =>
   Math.max(0, ...leases.map(({ untilMs }) => (untilMs <= nowMs ? untilMs : 0)));
+
+/** How far the store's clock may be behind Pub/Sub's. */
+const clockSkewMs = 60_000;
+
+export const mayHaveCrashed = ({ publishTimeMs = 0 }: Message, crashedAtMs: number): boolean =>
+  publishTimeMs <= crashedAtMs + clockSkewMs;
 
 /** Whether a delivery's first crash may go uncounted. */
 export function isDeferrable(

@@ -1,3 +1,4 @@
+import type { Executor } from '../../execution/executor.ts';
 import type { Stored } from '../../core/ports.ts';
 import { getWithRetries, type ReadingParts } from '../../core/records.ts';
 import type { Outcome } from '../../execution/job.ts';
@@ -5,15 +6,9 @@ import type { DedupRecord } from '../decide.ts';
 import type { KeyRunEnd } from '../run.ts';
 import type { KeyDelivery } from '../key-delivery.ts';
 import { isDeferrable } from './decide.ts';
-import type { createWorkerLease } from './worker-lease.ts';
+import type { OwnLease } from './worker-lease.ts';
 
 type RunKey = (delivery: KeyDelivery, seen?: Stored<DedupRecord>) => Promise<KeyRunEnd<Outcome>>;
-
-export type Deferral = {
-  readonly lease: ReturnType<typeof createWorkerLease>;
-  /** One duplicate would split a batch, so its keys are always read first. */
-  readonly isBatched: boolean;
-};
 
 /** A duplicate costs a transaction, so keys are read first for this long after each duplicate. */
 const readFirstMs = 10_000;
@@ -26,12 +21,14 @@ const hasMissed = (end: KeyRunEnd<Outcome>): boolean =>
 export function deferringClaims(
   run: RunKey,
   records: ReadingParts<DedupRecord>,
-  { lease, isBatched }: Deferral,
+  lease: OwnLease,
+  { isBatched, readsFence }: Executor,
 ): RunKey {
   const { clock } = records.system;
   let readsUntilMs = 0;
 
   const runDeferred: RunKey = async (delivery) => {
+    // One duplicate would split a batch.
     const readsFirst = isBatched || clock.monotonicMs() < readsUntilMs;
     const found = readsFirst ? await getWithRetries(records, delivery.documentId) : undefined;
     delivery.isDeferred = !found;
@@ -44,7 +41,8 @@ export function deferringClaims(
 
   return async (delivery, seen) => {
     const { claim, message, context } = delivery;
-    if (!isDeferrable(claim, message, context)) return run(delivery, seen);
+    // Without a claim, only the workers' clocks would make a fence grow after a crash.
+    if (readsFence() || !isDeferrable(claim, message, context)) return run(delivery, seen);
     const isCovered = lease.covers(message);
     if (isCovered) lease.beginRun();
     try {

@@ -10,6 +10,8 @@ import {
   renewEveryMs,
   type WorkerLease,
   withWorkerLease,
+  workerLeaseMs,
+  mayHaveCrashed,
 } from './decide.ts';
 
 /** The busy workers of a consumer (**wire**). It is stored with the relays. */
@@ -18,17 +20,22 @@ type WorkersRecord = Revised & { readonly v?: 1; readonly workers?: readonly Wor
 export type WorkerLeaseParts = LayerParts & {
   readonly leases: RecordStore<WorkersRecord>;
   readonly executor: Pick<Executor, 'trackWrite' | 'onClose'>;
-  leaseMs(): number;
 };
 
 /** Pub/Sub retains a message for at most 31 days. */
 const keepMs = 32 * 86_400_000;
+/** In a deployment, all workers give up their leases at once. */
+const leaveTries = 3;
+
+export const workersKeyOf = (consumer: string): string => `ptk-workers~${hash(consumer)}`;
+
+export type OwnLease = ReturnType<typeof createWorkerLease>;
 
 /** Holds a worker's lease while the worker is busy, or has a run without a claim. */
 export function createWorkerLease(parts: WorkerLeaseParts) {
   const { consumer, system, executor } = parts;
   const { clock } = system;
-  const key = `ptk-workers~${hash(consumer)}`;
+  const key = workersKeyOf(consumer);
   const id = hash(system.randomId()).slice(0, 12);
   const records = sharedRecords(parts, () => id, keepMs);
   /** Set while new runs may rely on the lease. `untilMs` is monotonic. */
@@ -66,13 +73,13 @@ export function createWorkerLease(parts: WorkerLeaseParts) {
     });
 
   const hold = async () => {
-    for (;;) {
+    for (let triesLeft = leaveTries; ; ) {
       const isBusy = commits.count >= busyCommits && !isClosed;
       commits = { count: 0, sinceMs: clock.monotonicMs() };
       if (!isBusy) held = undefined;
       const isLeaving = !isBusy && runs === 0;
-      const renewed = await write(isLeaving ? undefined : parts.leaseMs());
-      if (isLeaving && (renewed || isClosed)) return;
+      const renewed = await write(isLeaving ? undefined : workerLeaseMs);
+      if (isLeaving && (renewed || (isClosed && --triesLeft === 0))) return;
       if (isBusy) held = renewed ?? held;
       await pause();
     }
@@ -91,11 +98,11 @@ export function createWorkerLease(parts: WorkerLeaseParts) {
 
   return {
     /** Whether the lease can stand in for the claim of a message. */
-    covers: ({ publishTimeMs = 0 }: Message): boolean =>
+    covers: (message: Message): boolean =>
       held !== undefined &&
       !isClosed &&
       clock.monotonicMs() < held.untilMs &&
-      publishTimeMs > held.crashedAtMs,
+      !mayHaveCrashed(message, held.crashedAtMs),
     beginRun(): void {
       runs += 1;
     },

@@ -11,7 +11,7 @@ import { stopRenewals } from '../support/busy-worker.ts';
 const { begin } = postgresConnections(reusedSchemas());
 beforeEach(stopRenewals);
 
-type Context = { transaction: pg.PoolClient; attempt: number };
+type Context = { transaction: pg.PoolClient; attempt: number; fence?: number };
 type Handle = (context: Context, key: string) => unknown;
 
 /** A worker that has become busy. Its handler writes a row for each message, and then calls `handle`. */
@@ -153,6 +153,20 @@ describe.each([
     await expect.poll(counts).toEqual({ a: 1, b: 1 });
   });
 
+  test('of two messages that arrive together under one key, only one runs', async () => {
+    const { ptk, counts } = await busyWorker(options, () => {});
+    const topic = ptk.pubsub.topic('orders');
+    await Promise.all(
+      ['x', 'y'].map((text) =>
+        topic.publishMessage({ data: Buffer.from(text), attributes: { 'ptk-key': 'a' } }),
+      ),
+    );
+    await expect
+      .poll(async () => Array.fromAsync(await ptk.deadLetters.list()))
+      .toMatchObject([{ reason: 'conflict' }]);
+    expect(await counts()).toEqual({ a: 1 });
+  });
+
   test('a limit of one attempt keeps its claims', async () => {
     const { ptk, publish, claimed } = await busyWorker(
       { ...options, retry: { attempts: 1 } },
@@ -168,4 +182,12 @@ describe.each([
     await subscription.close();
     expect(await workers()).toEqual([{ id: 'dead', untilMs: 1 }]);
   });
+});
+
+test('a handler that has read its fence gets claims again', async () => {
+  const { ptk, publish, claimed } = await busyWorker({}, ({ fence }) =>
+    expect(fence).toBeGreaterThan(0),
+  );
+  for (const key of ['a', 'b']) await publish(key).then(() => ptk.settled());
+  expect(claimed).toMatchObject({ a: [false], b: [true] });
 });

@@ -1,3 +1,4 @@
+import { pause } from '../../../core/time.ts';
 import type { RecordStore, Version } from '../../../core/ports.ts';
 import type { DedupRecord } from '../../../dedup/decide.ts';
 import type { Statement } from '../connection/driver.ts';
@@ -18,10 +19,10 @@ export function insertStatement(
   { dedup }: Tables,
   writes: readonly Write<DedupRecord>[],
   version: Version,
-  limits: string,
+  { limits, isBatch }: { readonly limits: string; readonly isBatch?: boolean | undefined },
 ): Statement {
-  const [only, other] = writes;
-  if (only && !other) {
+  const [only] = writes;
+  if (only && !isBatch) {
     const isFree = sql`${tryKeyLock(settings, only.id)} = 'true'`;
     return statementOf(
       prepared(sql`WITH put AS (${dedup.insert(writes, version, 'skip', isFree)})
@@ -40,10 +41,13 @@ export function insertStatement(
   return { ...statementOf(prepared(inserting)), mayFail: true };
 }
 
+/** One timeout may be due to another short lock, such as the lock for extending the table. */
+const lockTries = 2;
+
 /** `RowLocks.claims`. */
 export function claimStore(server: Server, { dedup }: Tables): RecordStore<DedupRecord> {
   const isNewClaim = ({ state }: DedupRecord, expected = 'absent') =>
-    state === 'running' && expected === 'absent';
+    state !== 'done' && expected === 'absent';
   const { get, put } = recordStoreOver(
     server,
     dedup,
@@ -59,11 +63,17 @@ export function claimStore(server: Server, { dedup }: Tables): RecordStore<Dedup
   };
   return {
     get,
-    put: (id, record, expected, keepMs) =>
-      put(id, record, expected, keepMs).catch(async (error: unknown) => {
-        if (sqlStateOf(error) !== sqlState.lockNotAvailable || !isNewClaim(record, expected))
-          throw error;
-        return { conflict: (await get(id)) ?? lockedLike(record) };
-      }),
+    async put(id, record, expected, keepMs) {
+      for (let tries = 1; ; tries++)
+        try {
+          return await put(id, record, expected, keepMs);
+        } catch (error) {
+          if (sqlStateOf(error) !== sqlState.lockNotAvailable || !isNewClaim(record, expected))
+            throw error;
+          const conflict = await get(id);
+          if (conflict || tries === lockTries) return { conflict: conflict ?? lockedLike(record) };
+          await pause(server.system.clock, lockTimeoutMs);
+        }
+    },
   };
 }

@@ -41,6 +41,7 @@ export function postgresBatchTransactions<Client extends Queryable>(
             : [];
         const writes = await attempt.withLoan(async (transaction) => {
           const writes = await work(markers, transaction);
+          // Never once there are writes: a claim has their revision, and would be taken for their commit.
           if (!writes) attempt.undoing?.push(...keys.commitOfClaims());
           return writes;
         });
@@ -87,7 +88,9 @@ function createKeyLocks(server: Server, tables: Tables, keepMs: number) {
         keepMs,
       }));
       if (writes.length > 0)
-        statements.push(insertStatement(server, tables, writes, version, limits));
+        statements.push(
+          insertStatement(server, tables, writes, version, { limits, isBatch: locked.isBatch }),
+        );
       return statements;
     },
     hasDeferred: () => deferred.length > 0,
