@@ -7,6 +7,7 @@ import { type Directive, noDirective, rereadMs } from '../directives/decide.ts';
 import type { FifoLayer } from '../options.ts';
 import {
   awaitsDirective,
+  awaitsNacked,
   type Candidate,
   cancelledRewindOf,
   candidateOf,
@@ -69,10 +70,11 @@ async function passOmitted(
   candidate: Candidate | undefined,
   directive: Directive,
 ): Promise<Reconciled> {
-  const { position, arrival } = request;
+  const { position, arrival, current } = request;
   const rewind = rewindOf(cursor);
   const omitted = rewind && lastOmittedOf(cursor, rewind, arrival, candidate, directive);
   if (!rewind || omitted === undefined) return;
+  if (layer.early === 'nack' && current && awaitsNacked(current, arrival, directive)) return;
   const from = cursor.last + 1;
   const to =
     position.seq === from

@@ -9,7 +9,7 @@ import type { Directive, EndedReplay, Replay } from '../directives/decide.ts';
 /** How often each worker reports on a running replay. */
 export const reportEveryMs = 60_000;
 /** Pub/Sub's longest back-off, and its longest ack deadline. */
-const confirmAfterMs = 600_000;
+export const longestRedeliveryMs = 600_000;
 
 /**
  * @throws IN_PROGRESS if a later replay is stored, because workers follow only the latest replay
@@ -84,7 +84,7 @@ export function withReport(directive: Directive, report: ReplayReport, nowMs: nu
   }
   if (pausedMs !== undefined || nowMs - sinceMs < 2 * reportEveryMs) return directive;
   if (quietMs < sinceMs) return { ...directive, replay: { ...running, quietMs: nowMs } };
-  if (nowMs - quietMs < confirmAfterMs) return directive;
+  if (nowMs - quietMs < longestRedeliveryMs) return directive;
   // Protection: a replay ends when no more messages arrive.
   return ended(directive, replay.hasMessages === false ? 'empty' : 'finished', nowMs);
 }

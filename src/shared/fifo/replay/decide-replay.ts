@@ -14,7 +14,7 @@ import {
 } from '../cursor.ts';
 import type { Directive, Replay } from '../directives/decide.ts';
 import { mayBeForgotten } from '../gaps/decide-missing.ts';
-import { isReplayCancelled } from './decide-progress.ts';
+import { isReplayCancelled, longestRedeliveryMs } from './decide-progress.ts';
 import { isUntouched, replayedFrom, rewindOf } from './rewind.ts';
 
 // What the replay of a subscription means for one stream (protocol 11.5).
@@ -157,6 +157,23 @@ export function lastOmittedOf(
     rewind.last,
   );
   return last > cursor.last ? last : undefined;
+}
+
+/**
+ * With `early: 'nack'`, nothing records which messages of an ended replay have arrived. So a stream
+ * passes a sequence number only once its message has had time to return. A message that lacks only
+ * its predecessor goes first, because a later message would pass both.
+ */
+export function awaitsNacked(
+  { record, writtenAtMs, nowMs }: Stored<Cursor>,
+  { sequence }: Arrival,
+  { replay, endedReplay }: Directive,
+): boolean {
+  if (replay || !endedReplay) return false;
+  return sequence - record.last === 2
+    ? nowMs - writtenAtMs < longestRedeliveryMs
+    : nowMs - Math.max(writtenAtMs + longestRedeliveryMs, endedReplay.endedMs) <
+        longestRedeliveryMs;
 }
 
 /** The workers of a renamed subscription never learn of the old subscription's replay. */

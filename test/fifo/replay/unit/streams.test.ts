@@ -23,8 +23,8 @@ const ended: Directive = { endedReplay: { ...replay, endedMs: 40_000, result: 'f
 const sourced = (seq: number, more = '', stamp = stampOf(seq), previous = stampOf(seq - 1)) =>
   numbered(seq, { 'ptk-source': `o=${origin} n=${seq} t=${stamp} p=${previous}${more}` });
 
-function withoutCursor() {
-  const world = fifoProcesses('park');
+function withoutCursor(early: 'park' | 'nack' = 'park') {
+  const world = fifoProcesses(early);
   const runs: number[] = [];
   const state = { directive: { replay } as Directive, onRun(_seq: number) {} };
   const parts = { options: { holdMs: 0 }, directive: () => state.directive };
@@ -51,8 +51,8 @@ const source = { origin, epoch: 100, seq: 4, stamp: stampOf(4) };
 const afterFour = { ...freshCursor(100, 1), rev: 1, last: 4, started: 4, source };
 
 /** A stream that has handled messages 1 to 4. */
-async function handledFour(more: Partial<Cursor> = {}) {
-  const world = withoutCursor();
+async function handledFour(more: Partial<Cursor> = {}, early?: 'nack') {
+  const world = withoutCursor(early);
   await world.records.put('c~s', { ...afterFour, ...more }, 'absent', 'forever');
   return world;
 }
@@ -167,6 +167,22 @@ describe('when the replay has ended', () => {
     state.directive = ended;
     await worker.sweep('s');
     expect([await deliver(3), runs, parked()]).toEqual([ack('old'), expected, []]);
+  });
+
+  test.each([
+    ['only the later messages', [5, 4, 3], [3, 4, 5]],
+    ['messages with a gap', [5, 2], [2, 5]],
+  ])('a stream that has nacked %s runs them all', async (_, retained, expected) => {
+    const { deliver, state, runs, system } = await handledFour({}, 'nack');
+    await deliver(...retained);
+    await system.time.advance(720_000);
+    const endedMs = system.clock.nowMs();
+    state.directive = { endedReplay: { ...replay, endedMs, result: 'finished' } };
+    for (let minutes = 0; minutes <= 20; minutes += 5) {
+      await deliver(...retained);
+      await system.time.advance(300_000);
+    }
+    expect(runs).toEqual(expected);
   });
 
   test('a stream still waits for a message that it has never handled', async () => {
