@@ -1,3 +1,6 @@
+import type { Transaction } from '@google-cloud/firestore';
+import type { Store } from '../../../src/shared/backends/store/store.ts';
+import type { System } from '../../../src/shared/core/ports.ts';
 import { EventEmitter } from 'node:events';
 import { virtualTime } from '../../../simulate/engine/virtual-time.ts';
 import { createDocuments, documentsClient } from '../../../simulate/fakes/firestore.ts';
@@ -47,6 +50,8 @@ export function virtualService({
   accepts = (_attributes: OutgoingMessage['attributes']): boolean => true,
   /** Gets each call that creates a task. */
   onTask = (_task: Parameters<Scheduler['schedule']>[0]): void => {},
+  /** Replaces the documents in memory. */
+  openStore = undefined as ((system: System) => Store<unknown>) | undefined,
   /** The settings of every queue. */
   queue = {} as object,
 } = {}) {
@@ -202,7 +207,8 @@ export function virtualService({
     const schedule: Scheduler['schedule'] = (task) => pause(callMs).then(() => onTask(task));
     const runtime = createRuntime(config, {
       store: async () => ({
-        ...firestoreStore(firestore, clock),
+        ...((openStore?.(system) as Store<Transaction> | undefined) ??
+          firestoreStore(firestore, clock)),
         ...(connections > 0 && { handlerSlots: createSemaphore(connections) }),
       }),
       broker: {
