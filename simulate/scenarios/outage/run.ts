@@ -1,3 +1,4 @@
+import { currentLibrary } from '../../toolkit/library.ts';
 import { basename } from 'node:path';
 import type { DeadLetterRecord } from '../../../src/shared/failures/dead-letters/store.ts';
 import type { DirectivesRecord } from '../../../src/shared/fifo/directives/decide.ts';
@@ -122,6 +123,19 @@ const leftIn = (world: World) => ({
     .filter(({ subscriptions }) => subscriptions?.some(({ replay }) => replay)).length,
 });
 
+/** Version 0.4.0 breaks the guarantees of these incidents, so its workers only leave their data. */
+const upgradeAtMs: Partial<Record<Plan['setup']['aim'], number>> = {
+  replay: 149_000,
+  erasure: 7 * minute,
+  backlog: 10 * minute,
+};
+
+function finishRollout({ rollout, workers, strike }: World): void {
+  rollout.isFinished = true;
+  for (const { machine, place } of workers)
+    if (machine.library !== currentLibrary) strike({ kind: 'restart', place, forMs: 0 }, machine);
+}
+
 /** An incident hits one subscription, and an operator recovers from it while faults continue. */
 export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   const world = createWorld(plan, isTold);
@@ -129,6 +143,8 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   for (const one of plan.disasters) time.at(startMs + one.atMs, () => world.strike(one));
   for (const item of plan.items)
     if (!item.isByOperator) time.at(startMs + item.atMs, () => void publish(world, item));
+  const upgradeMs = plan.release && upgradeAtMs[plan.setup.aim];
+  if (upgradeMs) time.at(startMs + upgradeMs, () => finishRollout(world));
   let isOperating = true;
   void operate(world).then(() => (isOperating = false));
   const plannedMs = Math.max(

@@ -1,3 +1,4 @@
+import type { RegisteredSubscription } from '../../shared/operations/services/registry.ts';
 import type { Directive } from '../../shared/fifo/directives/decide.ts';
 
 /** `warnings` name the workers that cannot follow the command, and the fix. */
@@ -19,6 +20,7 @@ export type SubscriptionSteps = {
     readonly name: string;
     readonly consumers: readonly string[];
     readonly warnings: string[];
+    readonly registered: readonly Pick<RegisteredSubscription, 'history'>[];
     pubsubName(): Promise<string>;
   }>;
   storeNowMs(): Promise<number>;
