@@ -7,10 +7,13 @@ import { commands, definitionOf, shownNameOf } from '../../../src/cli/command-li
 import { runCli } from '../../../src/cli/program.ts';
 import { connect } from '../../../src/connect/connect.ts';
 import { consoleHandler } from '../../../src/console/console.ts';
+import { manualTime } from '../../../src/emulator/core/time.ts';
 import { type Emulator, startEmulator } from '../../../src/emulator/server.ts';
 import { deadLetter } from '../../../src/entry/index.ts';
 import { pubsubSettings } from '../../../src/shared/backends/google/broker.ts';
+import { cloudTasksClient } from '../../../src/shared/backends/google/tasks-client.ts';
 import { textOf } from '../../../src/shared/core/errors.ts';
+import { graceMs } from '../../../src/shared/delay/task-checks.ts';
 import { retryCauseOf } from '../../../src/shared/operations/diagnosis/decide-groups.ts';
 import type { MessageHistory } from '../../../src/shared/operations/diagnosis/read-message.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
@@ -53,8 +56,8 @@ type Row = {
   readonly effect?: readonly [line: string, output: RegExp];
   /** A second run would have to wait for a lease, so the interruption loses only one response. */
   readonly takesLease?: true;
-  /** The command finds nothing to write. */
-  readonly isIdle?: true;
+  /** The delayed message has lost its task, and is old enough for a repair. */
+  readonly lacksTask?: true;
   /** The command is interrupted on a database that was never set up. */
   readonly setsUp?: true;
   /** The command writes through the admin API, so it is interrupted at this output instead. */
@@ -226,7 +229,8 @@ const rows: readonly Row[] = [
     line: 'delay repair',
     empty: onPostgres ? /0 tasks recreated/ : /no service is registered/,
     again: /0 tasks recreated/,
-    isIdle: true,
+    effect: ['delay status --json', /"lookedFor":1,"missing":0\}/],
+    lacksTask: true,
   },
   { line: 'relay --once', empty: /published 0/, again: /published 0/, takesLease: true },
   onPostgres
@@ -269,11 +273,13 @@ const others = [
 ];
 
 const interrupted = useInterruptions();
-let emulator: Emulator;
+let shared: Emulator;
 let down: { DATABASE_URL: string };
+const emulators: Emulator[] = [];
 const closers: (() => unknown)[] = [];
 beforeAll(async () => {
-  emulator = await startEmulator();
+  shared = await startEmulator();
+  emulators.push(shared);
   const network = await openNetwork();
   closers.push(() => network.close());
   await network.cut();
@@ -281,11 +287,14 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   await Promise.all(closers.map((close) => close()));
-  await emulator.close();
+  await Promise.all(emulators.map((emulator) => emulator.close()));
 });
 
 /** A stopped service with work for every command. The prefix `other-` holds an unrelated record. */
-async function stoppedService({ readsCopies, needsReplay }: Partial<Row> = {}) {
+async function stoppedService({ readsCopies, needsReplay, lacksTask }: Partial<Row> = {}) {
+  const past = lacksTask && (await startEmulator({ time: manualTime(Date.now() - graceMs) }));
+  if (past) emulators.push(past);
+  const emulator = past ?? shared;
   const projectId = newProjectId();
   const ptk = await connect({
     projectId,
@@ -337,6 +346,12 @@ async function stoppedService({ readsCopies, needsReplay }: Partial<Row> = {}) {
     client.release();
   } else await ptk.firestore.runTransaction(leave);
   await ptk.close();
+  if (past) {
+    await past.time.advance(graceMs + 1_000);
+    const tasks = cloudTasksClient(projectId, past.tasks.address);
+    await tasks.purgeQueue({ name: queueOf(projectId) });
+    await tasks.close();
+  }
   const db = new Firestore({ projectId, host: emulator.firestore.address, ssl: false });
   await db.doc('other-ptk-dedup/a').set({});
   if (onPostgres) await migrateSchemaOf(`${projectId}-empty`);
@@ -489,7 +504,7 @@ describe.concurrent('a command survives mistakes, an interruption and a second r
       () => run(line, variables, 'y', row.stopsAt),
     );
     if (row.stopsAt) expect.soft(output).toMatch(/failed: .*interrupted/);
-    else expect.soft(hasWritten, output).toBe(!row.isIdle);
+    else expect.soft(hasWritten, output).toBe(true);
     expect.soft(output).not.toContain('does not know');
     expect.soft(output.includes('Continue?')).toBe(row.asks !== undefined);
     if (output.endsWith('exit 0')) await expectEffect('a claimed success', true);
@@ -507,7 +522,7 @@ test('code lists the known names for a mistyped name', async () => {
   const { projectId } = await stoppedService();
   const warnings: string[] = [];
   const log = { ...silentLog, warn: (_: object, text: string) => void warnings.push(text) };
-  const ptk = await connect({ projectId, emulator, log, ...databaseOptions(projectId) });
+  const ptk = await connect({ projectId, emulator: shared, log, ...databaseOptions(projectId) });
   closers.push(() => ptk.close());
   expect(await ptk.streams.resumeAll('biling')).toBe(0);
   expect(await ptk.streams.resume('biling', 'blocked')).toMatchObject({ kind: 'refused' });
@@ -527,7 +542,7 @@ if (onFirestore)
       'relay --once',
     ])
       expect.soft(await run(line, down)).toMatch(/exit 0$/);
-    const environment = { ...emulator.env, ...longProbe, ...down, GOOGLE_CLOUD_PROJECT: projectId };
+    const environment = { ...shared.env, ...longProbe, ...down, GOOGLE_CLOUD_PROJECT: projectId };
     const url = await serve(consoleHandler({ environment, log: silentLog }));
     const post = async (form: string) =>
       (
