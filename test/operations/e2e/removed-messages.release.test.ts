@@ -1,5 +1,7 @@
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { deadLetter, retry } from '../../../src/entry/index.ts';
+import { silentLog } from '../../../src/testing/doubles.ts';
+import { createSubscription } from '../../support/setups/connected.ts';
 import { minute } from '../../support/setups/incident-setup.ts';
 import { control, day, marked, openErasing, secret } from '../support/erase-setup.ts';
 import { placesWith } from '../support/raw-database.ts';
@@ -111,6 +113,35 @@ test('erase tells the messages of its last moment from those that follow it', as
   await seek();
   await publish({ key: 'declined', text: 'new' });
   expect(ran).toEqual(['declined new']);
+});
+
+test('erase reaches a stream message that waits in memory behind a running handler', async () => {
+  const { start, catchUp, json } = await openErasing(minute);
+  const logged: string[] = [];
+  const ptk = await start({ log: { ...silentLog, info: (_, text) => void logged.push(text) } });
+  await createSubscription(ptk, 'crm', 'orders');
+  for (const key of ['slow', 'erased', 'next'])
+    await ptk.publish('orders', { key, stream: 's', text: 'a' });
+  // When this message runs, the earlier messages have arrived.
+  await ptk.publish('orders', { key: 'last', text: 'a' });
+  await catchUp();
+  const ran: string[] = [];
+  const slow = Promise.withResolvers<void>();
+  onTestFinished(() => slow.resolve());
+  await ptk.subscribe(
+    'crm',
+    async ({ key }) => {
+      ran.push(key);
+      if (key === 'slow') await slow.promise;
+    },
+    { fifo: { holdMs: 30_000 } },
+  );
+  await expect.poll(() => ran.toSorted()).toEqual(['last', 'slow']);
+  expect((await json('erase', '--key', 'erased', '--yes')).erase.counts.parked).toBe(0);
+  await expect.poll(() => logged).toContain('erased or discarded message dropped');
+  slow.resolve();
+  await ptk.settled();
+  expect(ran.slice(2)).toEqual(['next']);
 });
 
 test('a replayed sender revives neither a discarded nor an erased message', async () => {
