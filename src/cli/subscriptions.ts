@@ -107,9 +107,9 @@ const cancelReplay =
   ({ flags }: Invocation<'subscriptions'>, name: string): Act =>
   async (commands) => {
     const dryRun = flags['dry-run'];
-    const change = await commands.cancelReplay(name, { dryRun });
-    const rest = change.isChanged
-      ? '; any messages of the last replay that are still blocked or retrying are duplicates again'
+    const { wasCancellable, ...change } = await commands.cancelReplay(name, { dryRun });
+    const rest = wasCancellable
+      ? `; any messages of the last replay that are still blocked or retrying ${dryRun ? 'would be' : 'are'} duplicates again`
       : '';
     if (!change.wasRunning) return [change, `no replay of ${name} is running${rest}`];
     return [

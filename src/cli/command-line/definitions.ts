@@ -612,7 +612,11 @@ const subscriptionFlags = {
     value: 'TIME',
     about: 'the time of the first message, such as 2026-01-31T09:30:00Z; required without --cancel',
   },
-  cancel: { type: 'boolean', about: 'stop the running replay' },
+  cancel: {
+    type: 'boolean',
+    about:
+      'stop the running replay, or withdraw the blocked and retrying messages of a finished replay',
+  },
   'dry-run': { type: 'boolean', about: 'check the command, and change nothing' },
   yes,
   ...databaseFlags,

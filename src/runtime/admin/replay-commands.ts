@@ -1,7 +1,7 @@
 import { factsOf } from '../../shared/backends/transports/subscription.ts';
 import { invalid, ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { shortName } from '../../shared/core/names.ts';
-import type { Replay } from '../../shared/fifo/directives/decide.ts';
+import { isSameDirective, type Replay } from '../../shared/fifo/directives/decide.ts';
 import { replayRefusalOf, replayWaitsOf, seekMarginMs } from '../../shared/fifo/replay/decide.ts';
 import {
   checkNotReplaced,
@@ -158,14 +158,16 @@ export function createReplayCommands(context: RuntimeContext, steps: Subscriptio
 
     /**
      * Ends the running replay. Its remaining messages are duplicates again.
+     * @returns `wasCancellable`: a replay was running, or had finished and may have left messages waiting
      * @throws NOT_FOUND, INVALID_SETTINGS, STORE_UNAVAILABLE
      */
     async cancelReplay(
       given: string,
       { dryRun }: DryRun = {},
-    ): Promise<SubscriptionChange & { readonly wasRunning: boolean }> {
+    ): Promise<SubscriptionChange & Readonly<Record<'wasRunning' | 'wasCancellable', boolean>>> {
       await directives.read();
-      const isRunning = directives.of(shortName(given)).replay !== undefined;
+      const before = directives.of(shortName(given));
+      const isRunning = before.replay !== undefined;
       const found = await find(given, isRunning);
       if (found.consumers.length === 0 && !isRunning) await refuseEmptyDatabase(context);
       const isChanged = !dryRun && (await cancel(found));
@@ -174,6 +176,7 @@ export function createReplayCommands(context: RuntimeContext, steps: Subscriptio
         isChanged,
         warnings: found.warnings,
         wasRunning: isRunning,
+        wasCancellable: !isSameDirective(before, withReplayCancelled(before, clock.nowMs())),
       };
     },
   };

@@ -294,6 +294,49 @@ describe('replay', () => {
     expect(state.got).toEqual(['k3', 'k4']);
   });
 
+  // On Postgres, a command does not follow manual time.
+  if (!onPostgres)
+    test('can be cancelled after it has finished, while its messages block a stream or retry', async () => {
+      const ptk = await retaining();
+      const got: string[] = [];
+      let isFailing = false;
+      await ptk.subscribe(
+        'crm',
+        ({ key, stream }: Keyed) => {
+          if (isFailing && stream) throw new Error('down');
+          return isFailing ? retry({ delayMs: 20 * minute }) : void got.push(key);
+        },
+        { fifo: { maxAttempts: 1 } },
+      );
+      const command = async (line: string) => {
+        const lines: string[] = [];
+        await runCli(line.split(' '), environment(), (text) => lines.push(text));
+        return lines.join('\n');
+      };
+      const from = now();
+      await pass(ptk, 1_000);
+      await ptk.publish('orders', [...inStream('a', 'a1', 'a2'), { key: 'plain', text: 'plain' }]);
+      await pass(ptk, minute);
+      got.length = 0;
+      isFailing = true;
+      await ptk.subscriptions.replay('crm', { from });
+      await pass(ptk, 16 * minute, 16);
+      isFailing = false;
+      await ptk.publish('orders', inStream('a', 'a3'));
+      await ptk.settled();
+      expect([got, await command('status')]).toEqual([
+        [],
+        expect.stringMatching(/replay finished/),
+      ]);
+
+      const cancel = 'subscriptions replay crm --cancel';
+      expect.soft(await command(`${cancel} --dry-run`)).toContain('would be duplicates again');
+      expect.soft(await command(cancel)).toContain('are duplicates again');
+      await pass(ptk, 6 * minute, 2);
+      expect([got, await ptk.deadLetters.count()]).toEqual([['a3'], 0]);
+      expect(await command(`${cancel} --dry-run`)).toBe('no replay of crm is running');
+    });
+
   test('keeps a backlog that is older than the replay', async () => {
     const ptk = await retaining();
     await ptk.publish('orders', { key: 'early', text: 'early' });
