@@ -173,6 +173,12 @@ function optionOf(
     : option;
 }
 
+/** The full commands for a verb that was typed without its command. */
+const commandsWithVerb = (verb: string): string[] =>
+  Object.entries<CommandDefinition>(commands)
+    .filter(([, { verbs = {} }]) => Object.hasOwn(verbs, verb))
+    .map(([name]) => `${shownNameOf(name)} ${verb}`);
+
 /** Commander's error as one sentence. It quotes arguments, and a URL may hold a password. */
 function usageMessage({ code, message }: CommanderError, name: string): string {
   const verbs = Object.keys(definitionOf(name)?.verbs ?? {}).join(', ');
@@ -183,6 +189,9 @@ function usageMessage({ code, message }: CommanderError, name: string): string {
     .replace(/^error: /, '')
     .replace(/(:\/\/).*@/, '$1…@')
     .split('\n');
+  // The closest name may be an unrelated command: `relay` for `replay`.
+  const meant = code === 'commander.unknownCommand' ? commandsWithVerb(name) : [];
+  if (meant.length > 0) return `${problem}; did you mean ${meant.join(' or ')}?`;
   if (suggestion !== undefined) return `${problem}; ${suggestion.replace(/^\(D(.*)\)$/, 'd$1')}`;
   return code === 'commander.unknownCommand' ? `${problem}; see --help` : problem;
 }

@@ -57,6 +57,10 @@ describe('arguments', () => {
 
   test.each([
     ['emulater', "unknown command 'emulater'; did you mean emulator?"],
+    [
+      'replay crm',
+      "unknown command 'replay'; did you mean subscriptions replay or streams replay?",
+    ],
     ['fifo skipp s', "unknown command 'skipp'; did you mean skip?"],
     ['redrive --subscripton s', "unknown option '--subscripton'; did you mean --subscription?"],
   ])('%s: the error suggests the closest name', (line, why) => {
