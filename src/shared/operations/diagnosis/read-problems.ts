@@ -90,7 +90,10 @@ function grouped({ depth, cut }: Search, problems: readonly Problem[]): readonly
   });
 }
 
-const tooMany = 'there are too many to check them all';
+const whyCut = ({ reads }: Depth): string =>
+  reads < thorough.reads
+    ? 'there may be some beyond the read limit of this page; pubsub-toolkit status reads more'
+    : 'there are too many to check them all';
 
 const runStates: ReadonlySet<WaitState> = new Set(['running', 'retrying', 'hung', 'blocked']);
 
@@ -155,7 +158,7 @@ async function readStreams(
   const share = Math.floor(readsLeft() / 3);
   const parked = await streamsWithParked(reading.queries, share + Math.min(2 * seen.size, share));
   if ((await diagnoseAll(parked.rows)) && !parked.isMore && areRunningWhole) return problems;
-  notChecked.set('more streams with parked or failing messages', tooMany);
+  notChecked.set('more streams with parked or failing messages', whyCut(depth));
   for (const { diagnosis } of problems) if (diagnosis.state !== 'blocked') cut.add(diagnosis.cause);
   return problems;
 }
@@ -180,7 +183,7 @@ async function readRuns(reading: Search) {
     return diagnosis && diagnosis.state !== 'dead' ? [{ consumer, key, diagnosis }] : [];
   });
   const overdue = await readOverdueRetries(reading, rows);
-  if (overdue.isMore) notChecked.set('more stored retries', tooMany);
+  if (overdue.isMore) notChecked.set('more stored retries', whyCut(reading.depth));
   const requested = await readRequestedRetries(reading, Math.ceil(rows / 2));
   const isNew = ({ consumer, key }: Problem) =>
     !problems.some((one) => one.consumer === consumer && one.key === key);
