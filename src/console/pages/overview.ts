@@ -104,7 +104,7 @@ const page: Page = async (view, query) => {
 <h1>Overview</h1>
 <div id="now" data-live>
 ${summary(findings, notChecked)}
-${subscriptionTable(view, overview, problems.groups, standing, query)}
+${subscriptionTable(view, overview, { groups: problems.groups, blocked: listed.blocked?.streams ?? [] }, standing, query)}
 ${findings.length > 0 && html`<h2>Needs attention</h2>${panels}`}
 ${retiredServices(standing, overview.nowMs)}
 <section id="not-checked"><h2>Not checked</h2>

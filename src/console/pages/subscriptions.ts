@@ -1,4 +1,5 @@
 import type { ProblemGroup } from '../../shared/core/diagnosis.ts';
+import type { BlockedStream } from '../../shared/fifo/commands/decide-bulk.ts';
 import { oldestWithBlocked } from '../../shared/operations/overview/decide-wait.ts';
 import type { Overview, OverviewRow } from '../../shared/operations/overview/overview.ts';
 import { replayLabels } from '../../shared/operations/services/decide-replay.ts';
@@ -47,11 +48,17 @@ const columns = [
 
 const notReported = html`<span class="count zero" title="Versions up to 0.3.0 do not report this">?</span>`;
 
+/** Only the first blocked streams are diagnosed, so `blocked` may name further consumers. */
+type Found = {
+  readonly groups: readonly ProblemGroup[];
+  readonly blocked: readonly BlockedStream[];
+};
+
 /** The table of the overview. Each count links to its list. */
 export function subscriptionTable(
   view: View,
   { rows, next, nowMs }: Overview,
-  groups: readonly ProblemGroup[],
+  found: Found,
   standing: Standing,
   query: URLSearchParams,
 ): Html {
@@ -59,7 +66,7 @@ export function subscriptionTable(
     return empty('No subscriptions yet. Check the project and the database in the bar above.');
   return html`${table(
     columns,
-    rows.map((row) => rowOf(view, row, groups, standing, nowMs)),
+    rows.map((row) => rowOf(view, row, found, standing, nowMs)),
     'subscriptions',
   )}${pager('', query, next)}
 <p class="legend"><span><b>Running</b>: for 20 s or longer, or as a retry</span><span><b>Parked</b>: ${meanings.parked}</span><span><b>?</b>: could not be counted</span></p>`;
@@ -68,7 +75,7 @@ export function subscriptionTable(
 function rowOf(
   view: View,
   row: OverviewRow,
-  groups: readonly ProblemGroup[],
+  { groups, blocked }: Found,
   standing: Standing,
   nowMs: number,
 ): Row {
@@ -77,10 +84,11 @@ function rowOf(
     .flatMap(({ problems }) => problems)
     .flatMap((problem) => (problem.consumer === consumer ? problem.diagnosis : []));
   const [worst] = diagnoses;
-  const oldestAtMs = oldestWithBlocked(
-    row,
-    diagnoses.filter(({ state }) => state === 'blocked'),
-  );
+  const listed = blocked.filter((one) => one.consumer === consumer);
+  const oldestAtMs = oldestWithBlocked(row, [
+    ...listed,
+    ...diagnoses.filter(({ state }) => state === 'blocked'),
+  ]);
   const isRetired =
     registered !== undefined && retiredAs(standing.retired, registered) !== undefined;
   const pause = standing.pauses.find(
@@ -93,6 +101,7 @@ function rowOf(
       !isRetired &&
       stateBadge('blocked', { label: 'no service' })) ||
     (worst && diagnosisBadge(worst)) ||
+    (listed.length > 0 && stateBadge('blocked', { isProblem: true })) ||
     (Boolean(row.deadLetters?.count) &&
       stateBadge('dead', { label: 'dead letters', isProblem: true }));
   const details = [

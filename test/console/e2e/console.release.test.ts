@@ -50,7 +50,7 @@ test('after an outage, the overview has one card for each group, and its button 
   await start('billing', 1, 9, 5);
   const { url } = await consoleOf(ptk);
   const page = await open(url);
-  expect(await textOf(page)).not.toContain('too many to check');
+  expect(await textOf(page)).not.toContain('beyond the read limit');
   await start('crm', 5, 8, 8);
   await shows(page, async () => expect(await textOf(page, '.group .size')).toBe('9\n16\n5'));
   expect(await page.content()).not.toContain(secret);
@@ -64,6 +64,21 @@ test('after an outage, the overview has one card for each group, and its button 
     await page.getByRole('button', { name: 'Confirm' }).click();
   }
   await vi.waitFor(() => expect(handled).toBe(30), hangMs);
+});
+
+test('with many blocked streams, the overview marks each subscription, and says where to read more', async () => {
+  const ptk = await connectedAnew();
+  for (const [name, streams] of Object.entries({ billing: 30, shipping: 1 })) {
+    await ptk.subscribe(name, () => Promise.reject(new Error('down')), { retry: { attempts: 1 } });
+    await ptk.publish(
+      name,
+      range(1, streams).map((n) => ({ stream: `${name}-${n}`, text: '' })),
+    );
+    await ptk.settled();
+  }
+  const page = await open((await consoleOf(ptk)).url);
+  expect.soft(await textOf(page, 'table .state')).toBe('blocked\nblocked');
+  expect(await textOf(page, '#not-checked')).toContain('pubsub-toolkit status reads more');
 });
 
 describe('a blocked stream', () => {
