@@ -1,3 +1,4 @@
+import { workersKeyOf } from '../../dedup/deferral/worker-lease.ts';
 import { invalid } from '../../core/errors.ts';
 import { shortName } from '../../core/names.ts';
 import { quoted } from '../../core/quoted.ts';
@@ -146,6 +147,8 @@ export async function removeConsumer(
     if (undecided.length > 0) return;
     // These go last, so that a repeated command can still check the subscriptions.
     await removeAll('registrations', scans.relays, expiryKeyOf(consumer));
+    if (store.batchTransactions.rowLocks)
+      await removeAll('registrations', scans.relays, workersKeyOf(consumer));
     await removeAll(
       'registrations',
       scans.services,

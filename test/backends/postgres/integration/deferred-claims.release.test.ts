@@ -84,9 +84,7 @@ describe.each([
     await ptk.publish('orders', { key: 'b', text: 'other' }).then(() => ptk.settled());
     expect(claimed).toMatchObject({ a: [false], b: [false], c: [false] });
     expect([await counts(), [...timeouts]]).toEqual([{ a: 1, b: 1, c: 1 }, ['70s']]);
-    expect(await Array.fromAsync(await ptk.deadLetters.list())).toMatchObject([
-      { key: 'b', reason: 'conflict' },
-    ]);
+    expect(await ptk.deadLetters.list()).toMatchObject([{ key: 'b', reason: 'conflict' }]);
   });
 
   test.each<[string, Handle]>([
@@ -161,9 +159,7 @@ describe.each([
         topic.publishMessage({ data: Buffer.from(text), attributes: { 'ptk-key': 'a' } }),
       ),
     );
-    await expect
-      .poll(async () => Array.fromAsync(await ptk.deadLetters.list()))
-      .toMatchObject([{ reason: 'conflict' }]);
+    await expect.poll(() => ptk.deadLetters.list()).toMatchObject([{ reason: 'conflict' }]);
     expect(await counts()).toEqual({ a: 1 });
   });
 
