@@ -13,7 +13,7 @@ import { connections, recorder } from '../../support/setups/connected.ts';
 const { connected, connectedAnew, emulator, environment } = connections({ time: manualTime() });
 
 type Text = { text(): string };
-type Keyed = { key: string; stream?: string };
+type Keyed = { key: string; stream?: string | undefined };
 
 const [minute, hour, day] = [60_000, 3_600_000, 86_400_000];
 const pass = async (ptk: Toolkit, ms: number, steps = 1) => {
