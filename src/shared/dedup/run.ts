@@ -1,3 +1,4 @@
+import { hash as digest } from 'node:crypto';
 import type { LayerParts, Telemetry } from '../core/delivery.ts';
 import { errorCodeOf, keptFailureOf, ToolkitError, textOf } from '../core/errors.ts';
 import { type ClaimedRecord, Lease, type LeaseEnd } from '../core/lease.ts';
@@ -62,8 +63,9 @@ export type KeyedWork = Pick<Claim, 'key' | keyof Content> &
 /** A consumer's name is part of every document id and of a dead letter's attribute. */
 const consumerBytes = 256;
 
-/** Every record keeps its run id, which need only differ between the runs of one key. */
-const shortIdOf = (id: string): string => (id.length > 32 ? hash(id).slice(0, 12) : id);
+/** Every record keeps its run id. It need only differ between the runs of one key, so 42 bits do. */
+const shortIdOf = (id: string): string =>
+  id.length > 32 ? digest('sha256', id, 'base64url').slice(0, 7) : id;
 
 /**
  * Creates a consumer's claims, each with a unique run id. A key counts as new in each replay round.

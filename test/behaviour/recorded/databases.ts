@@ -103,7 +103,7 @@ function serialDriver(
       }
     },
     async transaction(owner, work, beginning) {
-      const commands = (await beginning?.opening?.()) ?? [];
+      const commands = (await beginning?.opening?.('NULL')) ?? [];
       const begun = Promise.withResolvers<Session<PoolClient>>();
       const worked = Promise.withResolvers<unknown>();
       const holdOpen = (session: Session<PoolClient>) => {

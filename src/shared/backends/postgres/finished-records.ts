@@ -3,18 +3,21 @@ import type { DedupRecord } from '../../dedup/decide.ts';
 // Finished dedup records are most of the toolkit's data, so their rows omit what can be derived
 // (**wire**). Versions 0.3.0 and 0.4.0 need none of these fields to find a duplicate or a conflict.
 
-/** JSON omits the fields that are `undefined`. */
-export const shortened = (record: DedupRecord): object =>
-  record.state === 'done'
-    ? {
-        ...record,
-        supersedes: record.supersedes ?? undefined,
-        seqRef: record.seqRef ?? undefined,
-        result: record.result ?? undefined,
-        originId: record.originId === record.messageId ? undefined : record.originId,
-        phase: undefined,
-      }
-    : record;
+/** A quote inside a string is escaped, so this matches only the fields themselves. */
+const trailingZeros = /(,"(?:rev|ttlMs)":\d*[1-9])(000+)(?=,)/g;
+
+export function jsonOf(record: DedupRecord): string {
+  if (record.state !== 'done') return JSON.stringify(record);
+  return JSON.stringify({
+    ...record,
+    leaseMs: 0,
+    supersedes: record.supersedes ?? undefined,
+    seqRef: record.seqRef ?? undefined,
+    result: record.result ?? undefined,
+    originId: record.originId === record.messageId ? undefined : record.originId,
+    phase: undefined,
+  }).replace(trailingZeros, (_, digits, zeros) => `${digits}e${zeros.length}`);
+}
 
 /** It applies to every state, because an earlier version may reopen a shortened record. */
 export function restored(record: DedupRecord): DedupRecord {

@@ -32,7 +32,7 @@ export type TableShape<R> = {
   /** For records whose lease a row lock replaces: a condition on `t.record` that a run holds it. */
   readonly isHeld?: string;
   /** Converts between a record and its stored form, if they differ. */
-  readonly codec?: { shortened(record: R): object; restored(stored: R): R };
+  readonly codec?: { jsonOf(record: R): string; restored(stored: R): R };
   /**
    * For records that state their own lifetime. Rows with the same expiry share an index entry, and an
    * update that keeps the expiry need not write an index.
@@ -95,7 +95,9 @@ export function createTable<R>(
 
   /** The rows as a relation `r`, and the expressions for the columns `written`. */
   const given = (writes: readonly Write<R>[], version: Version) => {
-    const encoded = writes.map(({ record }) => encode(codec?.shortened(record) ?? record));
+    const encoded = writes.map(({ record }) =>
+      codec ? { json: codec.jsonOf(record), body: null } : encode(record),
+    );
     const records = encoded.map(({ json }) => json);
     const arrays = [
       writes.map(({ id }) => storedName(id)),

@@ -1,4 +1,4 @@
-import { restored, shortened } from './finished-records.ts';
+import { jsonOf, restored } from './finished-records.ts';
 import { keyHashOf } from '../../core/message.ts';
 import type { LongRun } from '../../dedup/long-runs.ts';
 import { isGivenUp, redeliveryMs, retryingShards } from '../../dedup/retrying.ts';
@@ -72,7 +72,7 @@ export function createTables(server: Server) {
       },
       {
         isHeld: `t.record LIKE '%"state":"running"%'`,
-        codec: { shortened, restored },
+        codec: { jsonOf, restored },
         roundsExpiry: true,
       },
     ),

@@ -22,8 +22,6 @@ export type WorkerLeaseParts = LayerParts & {
   readonly executor: Pick<Executor, 'trackWrite' | 'onClose'>;
 };
 
-/** Pub/Sub retains a message for at most 31 days. */
-const keepMs = 32 * 86_400_000;
 /** In a deployment, all workers give up their leases at once. */
 const leaveTries = 3;
 
@@ -37,7 +35,7 @@ export function createWorkerLease(parts: WorkerLeaseParts) {
   const { clock } = system;
   const key = workersKeyOf(consumer);
   const id = hash(system.randomId()).slice(0, 12);
-  const records = sharedRecords(parts, () => id, keepMs);
+  const records = sharedRecords(parts, () => id, 'forever');
   /** Set while new runs may rely on the lease. `untilMs` is monotonic. */
   let held: { readonly untilMs: number; readonly crashedAtMs: number } | undefined;
   let commits = { count: 0, sinceMs: clock.monotonicMs() };

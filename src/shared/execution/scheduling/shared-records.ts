@@ -28,7 +28,7 @@ export type SharedRecordParts<R extends Revised> = {
 export function sharedRecords<R extends Revised & Formatted>(
   { leases, watchLease, system, log }: SharedRecordParts<R>,
   ownId: () => string,
-  keepMs = 86_400_000,
+  keepMs: number | 'forever' = 86_400_000,
 ) {
   return {
     /**

@@ -1,3 +1,4 @@
+import { Readable } from 'node:stream';
 import { hash } from '../../../../src/shared/core/message.ts';
 import { dedupIdOf } from '../../../../src/shared/dedup/run.ts';
 import { newPool } from '../../../support/databases/postgres-schemas.ts';
@@ -84,7 +85,9 @@ describe.each([
     await ptk.publish('orders', { key: 'b', text: 'other' }).then(() => ptk.settled());
     expect(claimed).toMatchObject({ a: [false], b: [false], c: [false] });
     expect([await counts(), [...timeouts]]).toEqual([{ a: 1, b: 1, c: 1 }, ['70s']]);
-    expect(await ptk.deadLetters.list()).toMatchObject([{ key: 'b', reason: 'conflict' }]);
+    expect(await Readable.from(ptk.deadLetters.list()).toArray()).toMatchObject([
+      { key: 'b', reason: 'conflict' },
+    ]);
   });
 
   test.each<[string, Handle]>([
@@ -159,7 +162,9 @@ describe.each([
         topic.publishMessage({ data: Buffer.from(text), attributes: { 'ptk-key': 'a' } }),
       ),
     );
-    await expect.poll(() => ptk.deadLetters.list()).toMatchObject([{ reason: 'conflict' }]);
+    await expect
+      .poll(() => Readable.from(ptk.deadLetters.list()).toArray())
+      .toMatchObject([{ reason: 'conflict' }]);
     expect(await counts()).toEqual({ a: 1 });
   });
 
