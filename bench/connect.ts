@@ -1,4 +1,3 @@
-import { matchesGlob } from 'node:path';
 import { parseArgs } from 'node:util';
 import { startPostgresServer } from '../scripts/servers/postgres-server.ts';
 import { startRedisServer } from '../test/support/servers/redis-server.ts';
@@ -14,6 +13,7 @@ import { benchmark as delay } from './delay.ts';
 import { startOurs } from './emulator/servers.ts';
 import { benchmark as functions } from './function.ts';
 import { type Benchmark, type Figures, measureParts, median } from './measure/figures.ts';
+import { matching, positive, whole } from './measure/flags.ts';
 import { printOwnProfile } from './measure/own-profile.ts';
 import { inTurn, ratioWithSpread } from './measure/rounds.ts';
 
@@ -208,22 +208,6 @@ const defaultParts = Object.keys(parts).filter(
   (name) => !workerRows.some((row) => row.name === name && row.isOptional),
 );
 
-function partsMatching(pattern: string): string[] {
-  const names = Object.keys(parts).filter((name) => matchesGlob(name, pattern));
-  if (names.length > 0) return names;
-  throw new Error(`no part matches "${pattern}"; there are: ${Object.keys(parts).join(', ')}`);
-}
-
-function positive(flag: string, text: string): number {
-  if (Number.isFinite(Number(text)) && Number(text) > 0) return Number(text);
-  throw new Error(`--${flag} is "${text}"; it must be a number above 0`);
-}
-
-function whole(flag: string, text: string, least: number): number {
-  if (/^\d+$/.test(text) && Number(text) >= least) return Number(text);
-  throw new Error(`--${flag} is "${text}"; it must be a whole number from ${least}`);
-}
-
 /**
  * From `publish` to the handler with default settings, compared with minimal equivalents, Google's
  * client and other job queues, and with one, two and four workers.
@@ -239,7 +223,7 @@ export const benchmark: Benchmark = async (args) => {
     profile: { type: 'boolean', default: false },
   } as const;
   const { values } = parseArgs({ args: [...args], options });
-  const names = [...new Set(values.only.flatMap(partsMatching))];
+  const names = matching('part', Object.keys(parts), values.only);
   const streams = whole('streams', values.streams, 1);
   const setup: Setup = {
     repeats: whole('repeats', values.repeats, 1),

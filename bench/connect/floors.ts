@@ -1,28 +1,29 @@
-import { Firestore } from '@google-cloud/firestore';
+import { Firestore, type Transaction } from '@google-cloud/firestore';
 import pg from 'pg';
 import { createClient } from 'redis';
 import { realTime } from '../../src/emulator/core/time.ts';
 import { createLimiter } from '../../src/shared/outbox/limiter.ts';
-import { guardedClient, type Position, projectId } from './sides.ts';
+import { type Guard, guardedClient, projectId } from './sides.ts';
 
 // Minimal equivalents of the toolkit's modes, written directly against each store's client. They
 // have no leases, retries, outbox or diagnostics, and they keep order only within one process.
 
 /** A claim before the handler, and a completion after it. */
-export const redisFloor = (url: string) =>
-  guardedClient(async () => {
-    const redis = await createClient({ url, commandOptions: { timeout: 0 } }).connect();
-    return {
-      async once(key, run) {
-        if (!(await redis.set(key, 'running', { condition: 'NX' }))) return;
-        run();
-        await redis.set(key, 'done');
-      },
-      close: () => redis.close(),
-    };
-  });
+export async function redisGuard(url: string): Promise<Guard<never>> {
+  const redis = await createClient({ url, commandOptions: { timeout: 0 } }).connect();
+  return {
+    async once(key, run) {
+      if (!(await redis.set(key, 'running', { condition: 'NX' }))) return;
+      await run();
+      await redis.set(key, 'done');
+    },
+    close: () => redis.close(),
+  };
+}
 
-const tables = `CREATE TABLE IF NOT EXISTS inbox (key text PRIMARY KEY);
+/** The lock lets several processes start at once. */
+const tables = `SELECT pg_advisory_xact_lock(0);
+  CREATE TABLE IF NOT EXISTS inbox (key text PRIMARY KEY);
   CREATE TABLE IF NOT EXISTS counters (stream text PRIMARY KEY, sequence int);
   CREATE TABLE IF NOT EXISTS cursors (stream text PRIMARY KEY, sequence int)`;
 const increment = `INSERT INTO counters VALUES ($1, 1)
@@ -32,60 +33,66 @@ const insertKeyAndAdvance = `WITH advanced AS (INSERT INTO cursors VALUES ($2, $
   ON CONFLICT (stream) DO UPDATE SET sequence = $3) ${insertKey}`;
 
 /** BEGIN, one statement and COMMIT, on a pool of the default size. */
-export const postgresFloor = (connectionString: string, isOrdered = false) =>
-  guardedClient(async () => {
-    const pool = new pg.Pool({ connectionString });
-    await pool.query(tables);
-    return {
-      nextSequence: async (stream) => (await pool.query(increment, [stream])).rows[0].sequence,
-      async once(key, run, position) {
-        const client = await pool.connect();
-        await client.query('BEGIN');
-        const { rowCount } = await (position
-          ? client.query(insertKeyAndAdvance, [key, position.stream, position.sequence])
-          : client.query(insertKey, [key]));
-        if (rowCount) run();
-        await client.query('COMMIT');
-        client.release();
-      },
-      close: () => pool.end(),
-    };
-  }, isOrdered);
+export async function postgresGuard(connectionString: string): Promise<Guard<pg.PoolClient>> {
+  const pool = new pg.Pool({ connectionString });
+  await pool.query(tables);
+  return {
+    nextSequence: async (stream) => (await pool.query(increment, [stream])).rows[0].sequence,
+    async once(key, run, position) {
+      const client = await pool.connect();
+      await client.query('BEGIN');
+      const { rowCount } = await (position
+        ? client.query(insertKeyAndAdvance, [key, position.stream, position.sequence])
+        : client.query(insertKey, [key]));
+      if (rowCount) await run(client);
+      await client.query('COMMIT');
+      client.release();
+    },
+    close: () => pool.end(),
+  };
+}
 
 /**
  * A claim and a completion, or a transaction that reads a document and creates it. Like
  * `subscribe`, it handles 100 messages at a time.
  */
-export const firestoreFloor = ({ isOrdered = false, transaction = false }) =>
-  guardedClient(async () => {
-    const db = new Firestore({ projectId });
-    const limited = createLimiter(realTime(), 100, Number.POSITIVE_INFINITY);
-    await db.doc('inbox/none').get();
-    const withClaim = async (key: string, run: () => void, position?: Position) => {
+export async function firestoreGuard(transaction: boolean): Promise<Guard<Transaction>> {
+  const db = new Firestore({ projectId });
+  const limited = createLimiter(realTime(), 100, Number.POSITIVE_INFINITY);
+  await db.doc('inbox/none').get();
+  const withClaim: Guard<Transaction>['once'] = async (key, run, position) => {
+    const marker = db.doc(`inbox/${key}`);
+    await marker.create({ state: 'running' });
+    await run();
+    const batch = db.batch().set(marker, { state: 'done' });
+    if (position) batch.set(db.doc(`cursors/${position.stream}`), position);
+    await batch.commit();
+  };
+  const inTransaction: typeof withClaim = (key, run, position) =>
+    db.runTransaction(async (writes) => {
       const marker = db.doc(`inbox/${key}`);
-      await marker.create({ state: 'running' });
-      run();
-      const batch = db.batch().set(marker, { state: 'done' });
-      if (position) batch.set(db.doc(`cursors/${position.stream}`), position);
-      await batch.commit();
-    };
-    const inTransaction: typeof withClaim = (key, run, position) =>
+      if ((await writes.get(marker)).exists) return;
+      await run(writes);
+      writes.create(marker, {});
+      if (position) writes.set(db.doc(`cursors/${position.stream}`), position);
+    });
+  return {
+    nextSequence: (stream) =>
       db.runTransaction(async (writes) => {
-        const marker = db.doc(`inbox/${key}`);
-        if ((await writes.get(marker)).exists) return;
-        run();
-        writes.create(marker, {});
-        if (position) writes.set(db.doc(`cursors/${position.stream}`), position);
-      });
-    return {
-      nextSequence: (stream) =>
-        db.runTransaction(async (writes) => {
-          const counter = db.doc(`counters/${stream}`);
-          const sequence = ((await writes.get(counter)).get('sequence') ?? 0) + 1;
-          writes.set(counter, { sequence });
-          return sequence;
-        }),
-      once: (...args) => limited(() => (transaction ? inTransaction : withClaim)(...args)),
-      close: () => db.terminate(),
-    };
-  }, isOrdered);
+        const counter = db.doc(`counters/${stream}`);
+        const sequence = ((await writes.get(counter)).get('sequence') ?? 0) + 1;
+        writes.set(counter, { sequence });
+        return sequence;
+      }),
+    once: (...args) => limited(async () => (transaction ? inTransaction : withClaim)(...args)),
+    close: () => db.terminate(),
+  };
+}
+
+export const redisFloor = (url: string) => guardedClient(() => redisGuard(url));
+
+export const postgresFloor = (url: string, isOrdered = false) =>
+  guardedClient(() => postgresGuard(url), isOrdered);
+
+export const firestoreFloor = ({ isOrdered = false, transaction = false }) =>
+  guardedClient(() => firestoreGuard(transaction), isOrdered);

@@ -10,16 +10,16 @@ export const projectId = 'bench';
 
 export type Position = { readonly stream: string; readonly sequence: number };
 
-export type Guard = {
+export type Guard<Transaction = unknown> = {
   /** Increments a stream's counter. Only ordered sides need it. */
   nextSequence?(stream: string): Promise<number>;
   /** Runs a message's handler unless its key is known, and stores its position if it has one. */
-  once(key: string, run: () => void, position?: Position): unknown;
+  once(key: string, run: (transaction?: Transaction) => unknown, position?: Position): unknown;
   close(): unknown;
 };
 
 /** Runs the work of each position after that of its predecessor. Sequences start at 1. */
-function createSequencer() {
+export function createSequencer() {
   const completions = new Map<string, PromiseWithResolvers<void>>();
   const completionOf = (id: string) => {
     const completion = completions.get(id) ?? Promise.withResolvers<void>();

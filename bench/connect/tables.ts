@@ -1,4 +1,5 @@
 import type { Figures } from '../measure/figures.ts';
+import { printMarkdown } from '../measure/markdown.ts';
 import { figureName, type WorkerRow, workerCounts, workerRows } from './workers/rows.ts';
 
 // The Markdown tables of bench/README.md.
@@ -56,14 +57,6 @@ const comparisons: readonly (readonly [...Named, string, Named])[] = [
     ['one process', 'oneProcessPerSecond'],
   ],
 ];
-
-function printMarkdown(header: readonly string[], rows: readonly (readonly string[])[]): void {
-  if (rows.length === 0) return;
-  const lineOf = (cells: readonly string[]) => `| ${cells.join(' | ')} |`;
-  console.log(
-    ['', lineOf(header), `${'|---'.repeat(header.length)}|`, ...rows.map(lineOf)].join('\n'),
-  );
-}
 
 /** Prints the rows that were measured. */
 export function printTables(figures: Figures): void {
