@@ -1,0 +1,117 @@
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { parseArgs } from 'node:util';
+import { slowLink } from './connect/slow-link.ts';
+import { type Part, parts } from './drain/parts.ts';
+import { type Result, runRound } from './drain/round.ts';
+import { servers } from './drain/servers.ts';
+import { type Measured, tableOf } from './drain/table.ts';
+import { type Addresses, startOurs } from './emulator/servers.ts';
+import type { Benchmark } from './measure/figures.ts';
+import { matching, whole } from './measure/flags.ts';
+import { printMarkdown } from './measure/markdown.ts';
+
+// Every round starts a process that loads the same modules.
+process.env.NODE_COMPILE_CACHE ??= join(tmpdir(), `pubsub-toolkit-compiled-${process.getuid?.()}`);
+
+/** A part with the flags applied. */
+type Plan = Required<Part> & {
+  readonly part: string;
+  readonly streams: number;
+  readonly repeats: number;
+  readonly profile: boolean;
+};
+
+const messagesPerStream = 6;
+
+function plansOf(args: readonly string[]): Plan[] {
+  const { values } = parseArgs({
+    args: [...args],
+    options: {
+      only: { type: 'string', multiple: true, default: ['*'] },
+      side: { type: 'string', multiple: true, default: ['*'] },
+      repeats: { type: 'string', default: '1' },
+      messages: { type: 'string' },
+      streams: { type: 'string' },
+      'latency-ms': { type: 'string' },
+      profile: { type: 'boolean', default: false },
+    },
+  });
+  const given = (flag: 'messages' | 'streams' | 'latency-ms', least: number) =>
+    values[flag] === undefined ? undefined : whole(flag, values[flag], least);
+  const partNames = matching('part', Object.keys(parts), values.only);
+  const chosen = Object.entries(parts).filter(([name]) => partNames.includes(name));
+  const allSides = new Set(chosen.flatMap(([, { rows }]) => rows.map(({ name }) => name)));
+  const sides = matching('side', [...allSides], values.side);
+  const plans = chosen.map(([name, part]) => {
+    const messages = given('messages', 1) ?? part.messages;
+    return {
+      ...part,
+      part: name,
+      rows: part.rows.filter((row) => sides.includes(row.name)),
+      messages,
+      streams: given('streams', 1) ?? Math.ceil(messages / messagesPerStream),
+      latencyMs: given('latency-ms', 0) ?? part.latencyMs ?? 0,
+      workers: part.workers ?? 1,
+      repeats: whole('repeats', values.repeats, 1),
+      profile: values.profile,
+    };
+  });
+  return plans.filter(({ rows }) => rows.length > 0);
+}
+
+const environmentOf = async ({ pubsub, firestore }: Addresses, latencyMs: number) => ({
+  PUBSUB_EMULATOR_HOST: await slowLink(pubsub, latencyMs),
+  FIRESTORE_EMULATOR_HOST: await slowLink(firestore, latencyMs),
+});
+
+let rounds = 0;
+
+/** Runs the sides in turn. Only workers see the added latency. */
+async function measure(plan: Plan, emulator: Addresses): Promise<Measured[]> {
+  const { part, messages, streams, latencyMs, repeats } = plan;
+  const env = await environmentOf(emulator, latencyMs);
+  const server = await servers[plan.server](latencyMs);
+  const rows = plan.rows.map((row) => ({ ...row, results: [] as Result[] }));
+  try {
+    for (let repeat = 1; repeat <= repeats; repeat++)
+      for (const row of rows) {
+        // Names are stored in records, so all have the same length.
+        const backlog = { name: `r${String(++rounds).padStart(3, '0')}`, messages, streams };
+        process.stderr.write(`${part} ${row.name} ${repeat}/${repeats}: `);
+        const result = await runRound({ ...plan, row, backlog, server, env });
+        console.error(`${result.perSecond.toFixed(0)} messages/s`);
+        row.results.push(result);
+      }
+    return rows;
+  } finally {
+    await server.stop?.();
+  }
+}
+
+const titleOf = ({ title, latencyMs, workers }: Plan) =>
+  title +
+  (workers > 1 ? `, ${workers} workers` : '') +
+  (latencyMs > 0 ? `, ${latencyMs} ms of latency` : '');
+
+/**
+ * How fast warm workers handle a backlog, compared with minimal consumers and other job queues. The
+ * tables go to standard output, and the progress to standard error.
+ */
+export const benchmark: Benchmark = async (args) => {
+  const plans = plansOf(args);
+  const emulator = await startOurs(['--max-old-space-size=4000']);
+  Object.assign(process.env, await environmentOf(emulator.addresses, 0));
+  const figures = {};
+  try {
+    for (const plan of plans) {
+      const table = tableOf(plan.part, await measure(plan, emulator.addresses));
+      printMarkdown([titleOf(plan), ...table.headings], table.rows);
+      console.log();
+      Object.assign(figures, table.figures);
+    }
+    return figures;
+  } finally {
+    await emulator.stop();
+  }
+};

@@ -1,0 +1,127 @@
+import { firestoreGuard, postgresGuard, redisGuard } from '../connect/floors.ts';
+import type { servers } from './servers.ts';
+import type { Side } from './side.ts';
+import { guarantees, guardUpTo, steps } from './sides/guarantees.ts';
+import { minimal } from './sides/minimal.ts';
+import { bullmq, graphileWorker, pgBoss } from './sides/peers.ts';
+import { toolkit } from './sides/toolkit.ts';
+import { firestoreStore, postgresStore, redisStore } from './stores.ts';
+
+export type Row = {
+  /** For `--side`. */
+  readonly name: string;
+  readonly label: string;
+  readonly side: Side;
+  /** The names of the rows that this row is compared with. */
+  readonly baselines: {
+    readonly [Kind in
+      | 'minimal'
+      | 'graphile'
+      | 'pgBoss'
+      | 'bullmq'
+      | 'unordered'
+      | 'previous']?: string;
+  };
+};
+
+/** One table of the results. */
+export type Part = {
+  readonly title: string;
+  readonly server: keyof typeof servers;
+  readonly rows: readonly Row[];
+  /** The default size of the backlog. */
+  readonly messages: number;
+  readonly latencyMs?: number;
+  readonly workers?: number;
+};
+
+const row = (name: string, label: string, side: Side, baselines: Row['baselines'] = {}): Row => ({
+  name,
+  label,
+  side,
+  baselines,
+});
+
+const ordered = { isOrdered: true };
+const toMinimal = { minimal: 'minimal' };
+const toAll = { ...toMinimal, graphile: 'graphile', pgBoss: 'pgBoss' };
+
+const postgresRows = [
+  row('minimal', 'Minimal, transactions', minimal(postgresStore, postgresGuard)),
+  row('graphile', 'Graphile Worker, no transaction', graphileWorker),
+  row('pgBoss', 'pg-boss, transactions of 100', pgBoss),
+  row('lease', 'Toolkit, no transaction', toolkit(postgresStore, 'lease'), toAll),
+  row('transaction', 'Toolkit, transactions', toolkit(postgresStore, 'transaction'), toAll),
+  row('batch', 'Toolkit, transactions of 100', toolkit(postgresStore, 'batch'), toAll),
+  row('ordered', 'Toolkit, ordered transactions', toolkit(postgresStore, 'transaction', ordered), {
+    unordered: 'transaction',
+  }),
+  row(
+    'orderedBatch',
+    'Toolkit, ordered transactions of 100',
+    toolkit(postgresStore, 'batch', ordered),
+    { unordered: 'batch' },
+  ),
+];
+const onPostgres = (...names: string[]) => postgresRows.filter(({ name }) => names.includes(name));
+const mainRows = onPostgres('minimal', 'graphile', 'pgBoss', 'transaction', 'batch', 'ordered');
+
+const redisRows = [
+  row('minimal', 'Minimal', minimal(redisStore, redisGuard)),
+  row('bullmq', 'BullMQ', bullmq),
+  row('lease', 'Toolkit', toolkit(redisStore, 'lease'), { ...toMinimal, bullmq: 'bullmq' }),
+];
+
+const withClaim = () => firestoreGuard(false);
+const inTransaction = () => firestoreGuard(true);
+const firestoreRows = [
+  row('minimalLease', 'Minimal, no transaction', minimal(firestoreStore, withClaim)),
+  row('lease', 'Toolkit, no transaction', toolkit(firestoreStore, 'lease'), {
+    minimal: 'minimalLease',
+  }),
+  row('minimal', 'Minimal, transactions', minimal(firestoreStore, inTransaction)),
+  row('transaction', 'Toolkit, transactions', toolkit(firestoreStore, 'transaction'), toMinimal),
+  row(
+    'minimalOrdered',
+    'Minimal, ordered transactions',
+    minimal(firestoreStore, inTransaction, ordered),
+  ),
+  row('ordered', 'Toolkit, ordered transactions', toolkit(firestoreStore, 'transaction', ordered), {
+    minimal: 'minimalOrdered',
+    unordered: 'transaction',
+  }),
+];
+
+const guaranteeRows = steps.map((step, index) => {
+  const side = minimal(postgresStore, (url) => guardUpTo(step, url));
+  return row(step, guarantees[step], side, {
+    ...toMinimal,
+    previous: steps[index - 1] ?? 'minimal',
+  });
+});
+
+export const parts: Readonly<Record<string, Part>> = {
+  postgres: { title: 'Postgres', server: 'postgres', rows: postgresRows, messages: 9_000 },
+  postgres10ms: {
+    title: 'Postgres',
+    server: 'postgres',
+    rows: mainRows,
+    messages: 2_400,
+    latencyMs: 10,
+  },
+  postgresWorkers: {
+    title: 'Postgres',
+    server: 'postgres',
+    rows: mainRows,
+    messages: 6_000,
+    workers: 3,
+  },
+  redis: { title: 'Redis', server: 'redis', rows: redisRows, messages: 18_000 },
+  firestore: { title: 'Firestore', server: 'firestore', rows: firestoreRows, messages: 1_800 },
+  guarantees: {
+    title: 'Added guarantee',
+    server: 'postgres',
+    rows: [...onPostgres('minimal'), ...guaranteeRows],
+    messages: 6_000,
+  },
+};

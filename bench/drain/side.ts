@@ -1,0 +1,15 @@
+import type { Backlog } from './backlog.ts';
+
+/** A backlog and the URL of its store. Google's clients find the emulator in the environment. */
+export type Target = Backlog & { readonly url: string };
+
+export type Close = () => Promise<unknown>;
+
+/** One way to queue and handle messages. */
+export type Side = {
+  readonly isOrdered?: boolean;
+  /** Publishes the whole backlog. */
+  fill(target: Target): Promise<void>;
+  /** Starts a consumer, whose handler writes a row per message and then calls `onHandled`. */
+  work(target: Target, onHandled: (ids: readonly number[]) => void): Promise<Close>;
+};

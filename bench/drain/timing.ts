@@ -1,0 +1,29 @@
+/** The end of one handler call. */
+export type Call = {
+  readonly ids: readonly number[];
+  readonly atMs: number;
+  /** The CPU time of its process since the previous call there. */
+  readonly cpuUs: number;
+};
+
+export const inTimeOrder = (calls: readonly Call[]): Call[] =>
+  calls.toSorted((a, b) => a.atMs - b.atMs);
+
+/**
+ * The rate and the CPU time per message of all workers, after a third of the messages has warmed
+ * them up. A message that is retried counts once.
+ */
+export function timingOf(calls: readonly Call[], messages: number) {
+  const warmUp = new Set<number>();
+  let [startMs, endMs, cpuUs] = [0, 0, 0];
+  for (const call of inTimeOrder(calls)) {
+    endMs = call.atMs;
+    if (warmUp.size < messages / 3) {
+      for (const id of call.ids) warmUp.add(id);
+      startMs = call.atMs;
+    } else cpuUs += call.cpuUs;
+  }
+  const measured = messages - warmUp.size;
+  if (measured === 0) throw new Error('the warm-up took the whole backlog; raise --messages');
+  return { perSecond: (1_000 * measured) / (endMs - startMs), cpuUs: cpuUs / measured };
+}

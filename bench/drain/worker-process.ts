@@ -1,0 +1,51 @@
+import { flushCompileCache } from 'node:module';
+import { serve } from '../connect/workers/child.ts';
+import { nowMs } from '../connect/workers/instance.ts';
+import { printOwnProfile } from '../measure/own-profile.ts';
+import { parts } from './parts.ts';
+import type { Close, Target } from './side.ts';
+import type { Call } from './timing.ts';
+
+// A worker for one round, so that no side inherits the heap or the compiled code of another.
+
+type Assignment = {
+  readonly part: string;
+  readonly row: string;
+  readonly target: Target;
+  readonly env: Readonly<Record<string, string>>;
+};
+
+const calls: Call[] = [];
+const rate = Promise.withResolvers<number>();
+let usedUs = 0;
+let close: Close | undefined;
+let profile: Promise<void> | undefined;
+
+function onHandled(ids: readonly number[]): void {
+  const { user, system } = process.cpuUsage();
+  calls.push({ ids, atMs: nowMs(), cpuUs: user + system - usedUs });
+  usedUs = user + system;
+}
+
+const api = {
+  async work({ part, row, target, env }: Assignment) {
+    Object.assign(process.env, env);
+    close = await parts[part]?.rows.find(({ name }) => name === row)?.side.work(target, onHandled);
+  },
+  takeCalls: () => calls.splice(0),
+  startProfile(name: string) {
+    profile ??= printOwnProfile(name, () => rate.promise);
+  },
+  printProfile(perSecond: number) {
+    rate.resolve(perSecond);
+    return profile;
+  },
+  async close() {
+    await close?.();
+    // Node would do this at exit, but this process is killed.
+    flushCompileCache();
+  },
+};
+
+export type WorkerApi = typeof api;
+serve(api);

@@ -1,0 +1,54 @@
+import { expect, test } from 'vitest';
+import { chunksOf } from '../../../bench/drain/backlog.ts';
+import { tableOf } from '../../../bench/drain/table.ts';
+import { timingOf } from '../../../bench/drain/timing.ts';
+import { verifyOrder, verifyRows } from '../../../bench/drain/verify.ts';
+
+const backlog = { name: 'round', messages: 3, streams: 2 };
+const call = (atMs: number, ...ids: number[]) => ({ ids, atMs, cpuUs: 100 });
+
+test('a backlog that ends inside a chunk has each message once', () => {
+  const ids = [...chunksOf({ ...backlog, messages: 201 })].flat().map(({ id }) => id);
+  expect(ids).toEqual([...Array(201).keys()]);
+});
+
+test('the timing leaves out the first third, and counts a retry as cost but not as a message', () => {
+  const calls = [call(7_000, 2), call(5_000, 0), call(5_500, 1), call(6_000, 1)];
+  expect(timingOf(calls, 3)).toEqual({ perSecond: 1, cpuUs: 150 });
+});
+
+test('a backlog that fits into one batch has no timing', () => {
+  expect(() => timingOf([call(1, 0, 1, 2)], 3)).toThrow('raise --messages');
+});
+
+test.each([
+  ['2 rows for 2 of 3', [0, 1]],
+  ['4 rows for 3 of 3', [0, 1, 1, 2]],
+  ['3 rows for 2 of 3', [0, 1, 1]],
+])('a round with %s messages fails', (message, ids) => {
+  expect(() => verifyRows(backlog, ids)).toThrow(message);
+});
+
+test('an ordered round may repeat a batch, but fails if a message overtakes its predecessor', () => {
+  expect(() => verifyOrder(backlog, [call(1, 1, 0, 2), call(2, 0, 2)])).not.toThrow();
+  expect(() => verifyOrder(backlog, [call(2, 0, 1), call(1, 2)])).toThrow('2 out of order');
+});
+
+test('a table compares a side only with the baselines that ran', () => {
+  const results = (perSecond: number, cpuUs: number) => [
+    { perSecond, cpuUs, walBytes: Number.NaN },
+  ];
+  const baselines = { minimal: 'a', previous: 'a', graphile: 'absent' };
+  const table = tableOf('part', [
+    { name: 'a', label: 'A', baselines: {}, results: results(2_000, 40) },
+    { name: 'b', label: 'B', baselines, results: results(1_000, 70) },
+  ]);
+  expect(table).toMatchObject({
+    headings: ['Messages/s', 'Worker CPU, µs', 'Added CPU, µs', 'Rate ÷ minimal'],
+    rows: [
+      ['A', '2,000', '40', '', ''],
+      ['B', '1,000', '70', '30', '0.50'],
+    ],
+    figures: { 'part.bRatioToMinimal': 0.5 },
+  });
+});
