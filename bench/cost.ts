@@ -3,11 +3,11 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { countedIn, nameOf, type Way } from '../src/cli/plan/ways.ts';
 import { countWays } from './cost/counts.ts';
-import { grownWays, measureGrowth } from './cost/growth.ts';
 import { record } from './cost/record.ts';
 import { changesOf } from './cost/rig.ts';
 import { ways } from './cost/ways.ts';
 import { type Benchmark, type Figures, measureParts } from './measure/figures.ts';
+import { whole } from './measure/flags.ts';
 
 // Some thirty processes load the same clients.
 process.env.NODE_COMPILE_CACHE ??= join(tmpdir(), `pubsub-toolkit-compiled-${process.getuid?.()}`);
@@ -29,7 +29,6 @@ const headlines = ways
 type Asked = {
   readonly isAsked: (way: Way) => boolean;
   readonly repeats: number;
-  readonly scale: number;
   readonly records: boolean;
 };
 
@@ -43,7 +42,6 @@ const parts: Readonly<Record<string, (asked: Asked) => Promise<Figures>>> = {
     });
     return Object.fromEntries(figures);
   },
-  growth: ({ isAsked, scale }) => measureGrowth(grownWays.filter(isAsked), scale),
 };
 
 export const benchmark: Benchmark = async (args) => {
@@ -53,22 +51,15 @@ export const benchmark: Benchmark = async (args) => {
       only: { type: 'string', multiple: true, default: Object.keys(parts) },
       way: { type: 'string', default: '' },
       repeats: { type: 'string', default: '3' },
-      scale: { type: 'string', default: '1' },
       record: { type: 'boolean', default: false },
     },
   });
-  const whole = (flag: 'repeats' | 'scale') => {
-    if (!/^[1-9]\d*$/.test(values[flag]))
-      throw new Error(`--${flag} is "${values[flag]}"; it must be a whole number from 1`);
-    return Number(values[flag]);
-  };
   const isAsked = (way: Way) => new RegExp(values.way).test(nameOf(way));
   if (!ways.some(isAsked))
     throw new Error(`--way "${values.way}" matches none of:\n${ways.map(nameOf).join('\n')}`);
   return measureParts(parts, values.only, {
     isAsked,
-    repeats: whole('repeats'),
-    scale: whole('scale'),
+    repeats: whole('repeats', values.repeats, 1),
     records: values.record,
   });
 };

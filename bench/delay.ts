@@ -13,25 +13,6 @@ let earliestMs = Number.POSITIVE_INFINITY;
 
 /** Each part starts its own processes and ends them. */
 const parts: Readonly<Record<string, Part>> = {
-  rates: withFlow(async (flow, repeats) => {
-    const { plain, released, ledger, ledgerReleased } = await inTurn(
-      'messages enqueued and released a second',
-      repeats,
-      {
-        plain: flow.enqueue.plain,
-        released: flow.release,
-        ledger: flow.enqueue.ledger,
-        ledgerReleased: flow.release,
-      },
-    );
-    return {
-      enqueuePerSecond: median(plain),
-      releasePerSecond: median(released),
-      enqueuePerSecondLedger: median(ledger),
-      releasePerSecondLedger: median(ledgerReleased),
-    };
-  }),
-
   lateness: withFlow(async (flow, repeats) => {
     for (const side of sides)
       for (let round = 0; round < warmUps; round++) await flow.enqueue[side]().then(flow.release);

@@ -62,25 +62,20 @@ function firestoreOf({ FIRESTORE_EMULATOR_HOST: host }: Servers) {
   return firestoreClient({ projectId, host, ssl: false });
 }
 
-type Work = (key: string) => Promise<void>;
-
-function notingHandler(work?: Work) {
+function notingHandler() {
   const keys: string[] = [];
   return {
     handled: () => keys,
     handle: async ({ attributes }: Pick<Message, 'attributes'>) => {
       const key = attributes[attribute.key] ?? '';
       keys.push(key);
-      await work?.(key);
     },
   };
 }
 
-export async function connected(
+async function connected(
   { store = 'firestore', order, commitEvery }: Way,
   servers: Servers,
-  work?: Work,
-  fifo: { holdMs?: number } = {},
 ): Promise<Program> {
   const redis = servers.REDIS_URL ? await connectedRedis(servers.REDIS_URL) : undefined;
   const firestore = firestoreOf(servers);
@@ -92,8 +87,8 @@ export async function connected(
   const openCompact = () =>
     openToolkit({ projectId, log, firestore, numbering: 'compact', relay: false }, servers);
   let compact = order === 'compact' ? await openCompact() : undefined;
-  const { handle, handled } = notingHandler(work);
-  const options = { fifo: { ...fifo, ...(commitEvery && { commitEvery }) } };
+  const { handle, handled } = notingHandler();
+  const options = { fifo: { ...(commitEvery && { commitEvery }) } };
   if (store === 'inbox')
     await ptk.subscribe(names.final, handle, { ...options, transaction: true });
   else await ptk.subscribe(names.final, handle, options);

@@ -8,7 +8,6 @@ import type { Readable } from 'node:stream';
 import { setTimeout as passed } from 'node:timers/promises';
 import { freePort } from '../../scripts/servers/processes.ts';
 import { post } from '../../test/support/processes/deployables.ts';
-import { median } from '../measure/figures.ts';
 
 const root = dirname(dirname(import.meta.dirname));
 /** The copy that the function itself imports: no other knows of it. */
@@ -34,17 +33,6 @@ const environment = (own: Environment) => ({
 /** Prints what the process has taken so far, without loading what a console needs. */
 const tell = `const { user, system } = process.cpuUsage();
 process.getBuiltinModule('node:fs').writeSync(1, JSON.stringify({ ms: performance.now(), cpuMs: (user + system) / 1_000 }) + '\\n');`;
-
-/** Runs an ES module in the repository until it calls `ready()`. */
-export async function startProgram(code: string, env: Environment = {}): Promise<Start> {
-  const text = `${code}\nfunction ready() {${tell} process.exit(0); }`;
-  const child = spawn(process.execPath, ['--input-type=module', '-e', text], {
-    cwd: root,
-    env: environment(env),
-    stdio: outputOnly,
-  });
-  return tellings(child)();
-}
 
 /** Node's arguments and the variables of a server that listens at `PORT`. */
 export type ServerPlan = { readonly args: readonly string[]; readonly env: Environment };
@@ -116,17 +104,6 @@ export async function startOnce(plan: ServerPlan, call: Call): Promise<Start> {
   return taken().finally(stop);
 }
 
-export type FunctionPlan = {
-  readonly target: string;
-  readonly source: string;
-  readonly env: Environment;
-  readonly push: object;
-};
-
-/** What a function in the functions framework takes until it has acked a message. */
-export const startFunction = ({ target, source, env, push }: FunctionPlan): Promise<Start> =>
-  startOnce(inFramework(target, source, env), pushOf(push));
-
 const outputOnly: ['ignore', 'pipe', 'inherit'] = ['ignore', 'pipe', 'inherit'];
 const askAgainMs = 3;
 
@@ -159,34 +136,4 @@ function tellings(child: ChildProcessByStdio<null, Readable, null>): () => Promi
     next = Promise.withResolvers();
     return Promise.race([failure.promise, next.promise]);
   };
-}
-
-/**
- * Starts all sides in turn, so that a noisy moment hits all, after one round that does not count;
- * the medians.
- */
-export async function startInTurn<Side extends string>(
-  name: string,
-  repeats: number,
-  sides: Readonly<Record<Side, () => Promise<Start>>>,
-): Promise<Readonly<Record<Side, Start>>> {
-  const entries = Object.entries<() => Promise<Start>>(sides);
-  const starts = new Map<string, Start[]>(entries.map(([side]) => [side, []]));
-  for (let repeat = 0; repeat <= repeats; repeat++) {
-    const shown: string[] = [];
-    for (const [side, start] of entries) {
-      const taken = await start();
-      shown.push(`${side} ${taken.ms.toFixed(0)} ms, ${taken.cpuMs.toFixed(0)} of CPU`);
-      if (repeat > 0) starts.get(side)?.push(taken);
-    }
-    if (repeat > 0) console.log(`${name} ${repeat}/${repeats}: ${shown.join('; ')}`);
-  }
-  const middle = (all: readonly Start[]): Start => ({
-    ms: median(all.map(({ ms }) => ms)),
-    cpuMs: median(all.map(({ cpuMs }) => cpuMs)),
-  });
-  return Object.fromEntries([...starts].map(([side, all]) => [side, middle(all)])) as Record<
-    Side,
-    Start
-  >;
 }
