@@ -7,28 +7,6 @@ import { figureName, type WorkerRow, workerCounts, workerRows } from './workers/
 /** A label and a figure's name. */
 type Named = readonly [string, string];
 
-const onPostgres = (label: string, suffix: string) =>
-  [
-    label,
-    `postgres${suffix}`,
-    `postgres${suffix}Ratio`,
-    ['pg-boss', `pgBoss${suffix}`],
-    ['Graphile', `graphile${suffix}`],
-  ] as const;
-
-/** A label, the mode, its ratio to the fastest peer, and the peers. */
-const modes: readonly (readonly [...Named, string?, ...Named[]])[] = [
-  ['Firestore', 'once'],
-  ['Firestore, transactions', 'transaction'],
-  ['Firestore, ordered', 'ordered'],
-  ['Firestore, ordered transactions', 'orderedTransaction'],
-  ['Redis', 'redis', 'redisRatioToBullmq', ['BullMQ', 'bullmq']],
-  onPostgres('Postgres, transactions', ''),
-  onPostgres('Postgres, ordered transactions', 'Ordered'),
-  onPostgres('Postgres, transactions, 10 ms', '10ms'),
-  onPostgres('Postgres, ordered transactions, 10 ms', 'Ordered10ms'),
-];
-
 /** A label, the figure, its ratio and the baseline. */
 const comparisons: readonly (readonly [...Named, string, Named])[] = [
   ['Single message, median ms', 'loneOnceMs', 'loneOnceRatio', ['bare client', 'loneBareMs']],
@@ -64,26 +42,13 @@ export function printTables(figures: Figures): void {
     const figure = figures[name] ?? Number.NaN;
     return figure.toLocaleString('en', { maximumFractionDigits: figure < 10 ? 1 : 0 });
   };
-  const ratio = (name = '') => {
+  const ratio = (name: string) => {
     const figure = figures[name];
     if (typeof figure !== 'number') return '';
     const [min, max] = ['Min', 'Max'].map((end) => figures[name + end]?.toFixed(2));
     return `${figure.toFixed(2)} (${min}–${max})`;
   };
 
-  printMarkdown(
-    ['Messages/s', 'Toolkit', 'Minimal', 'Ratio', 'Peers', 'Ratio to fastest'],
-    modes
-      .filter(([, mode]) => `${mode}PerSecond` in figures)
-      .map(([label, mode, peerRatio, ...peers]) => [
-        label,
-        value(`${mode}PerSecond`),
-        value(`${mode}FloorPerSecond`),
-        ratio(`${mode}RatioToFloor`),
-        peers.map(([peer, name]) => `${peer} ${value(`${name}PerSecond`)}`).join('; '),
-        ratio(peerRatio),
-      ]),
-  );
   printMarkdown(
     ['Figure', 'Toolkit', 'Baseline', 'Ratio'],
     comparisons

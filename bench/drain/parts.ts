@@ -1,7 +1,7 @@
-import { firestoreGuard, postgresGuard, redisGuard } from '../connect/floors.ts';
 import type { servers } from './servers.ts';
 import type { Side } from './side.ts';
 import { guarantees, guardUpTo, steps } from './sides/guarantees.ts';
+import { firestoreGuard, postgresGuard, redisGuard } from './sides/guards.ts';
 import { minimal } from './sides/minimal.ts';
 import { bullmq, graphileWorker, pgBoss } from './sides/peers.ts';
 import { toolkit } from './sides/toolkit.ts';

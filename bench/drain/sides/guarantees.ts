@@ -1,6 +1,6 @@
 import { hash, randomUUID } from 'node:crypto';
 import pg from 'pg';
-import type { Guard } from '../../connect/sides.ts';
+import type { Guard } from './guards.ts';
 
 // The minimal Postgres consumer with more and more guarantees, for messages that succeed at their
 // first attempt. A transaction always takes four round trips and prepares no statement, so that

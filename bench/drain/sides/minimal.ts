@@ -1,9 +1,25 @@
 import { PubSub } from '@google-cloud/pubsub';
-import { createSequencer, type Guard, projectId } from '../../connect/sides.ts';
+import { projectId } from '../../connect/sides.ts';
 import { type Job, keyOf, positionOf } from '../backlog.ts';
 import type { Side } from '../side.ts';
 import type { Store } from '../stores.ts';
+import type { Guard, Position } from './guards.ts';
 import { toolkit } from './toolkit.ts';
+
+/** Runs the work of each position after that of its predecessor. Sequences start at 1. */
+function createSequencer() {
+  const completions = new Map<string, PromiseWithResolvers<void>>();
+  const completionOf = (id: string) => {
+    const completion = completions.get(id) ?? Promise.withResolvers<void>();
+    completions.set(id, completion);
+    return completion;
+  };
+  return async ({ stream, sequence }: Position, work: () => unknown) => {
+    if (sequence > 1) await completionOf(`${stream} ${sequence - 1}`).promise;
+    await work();
+    completionOf(`${stream} ${sequence}`).resolve();
+  };
+}
 
 /** Google's client with default settings, and a guard against duplicates. */
 export const minimal = <Transaction>(

@@ -1,12 +1,20 @@
 import { Firestore, type Transaction } from '@google-cloud/firestore';
 import pg from 'pg';
 import { createClient } from 'redis';
-import { realTime } from '../../src/emulator/core/time.ts';
-import { createLimiter } from '../../src/shared/outbox/limiter.ts';
-import { type Guard, guardedClient, projectId } from './sides.ts';
+import { realTime } from '../../../src/emulator/core/time.ts';
+import { createLimiter } from '../../../src/shared/outbox/limiter.ts';
+import { projectId } from '../../connect/sides.ts';
 
 // Minimal equivalents of the toolkit's modes, written directly against each store's client. They
 // have no leases, retries, outbox or diagnostics, and they keep order only within one process.
+
+export type Position = { readonly stream: string; readonly sequence: number };
+
+export type Guard<Transaction> = {
+  /** Runs a message's handler unless its key is known, and stores its position if it has one. */
+  once(key: string, run: (transaction?: Transaction) => unknown, position?: Position): unknown;
+  close(): unknown;
+};
 
 /** A claim before the handler, and a completion after it. */
 export async function redisGuard(url: string): Promise<Guard<never>> {
@@ -24,10 +32,7 @@ export async function redisGuard(url: string): Promise<Guard<never>> {
 /** The lock lets several processes start at once. */
 const tables = `SELECT pg_advisory_xact_lock(0);
   CREATE TABLE IF NOT EXISTS inbox (key text PRIMARY KEY);
-  CREATE TABLE IF NOT EXISTS counters (stream text PRIMARY KEY, sequence int);
   CREATE TABLE IF NOT EXISTS cursors (stream text PRIMARY KEY, sequence int)`;
-const increment = `INSERT INTO counters VALUES ($1, 1)
-  ON CONFLICT (stream) DO UPDATE SET sequence = counters.sequence + 1 RETURNING sequence`;
 const insertKey = 'INSERT INTO inbox VALUES ($1) ON CONFLICT DO NOTHING';
 const insertKeyAndAdvance = `WITH advanced AS (INSERT INTO cursors VALUES ($2, $3)
   ON CONFLICT (stream) DO UPDATE SET sequence = $3) ${insertKey}`;
@@ -37,7 +42,6 @@ export async function postgresGuard(connectionString: string): Promise<Guard<pg.
   const pool = new pg.Pool({ connectionString });
   await pool.query(tables);
   return {
-    nextSequence: async (stream) => (await pool.query(increment, [stream])).rows[0].sequence,
     async once(key, run, position) {
       const client = await pool.connect();
       await client.query('BEGIN');
@@ -77,22 +81,7 @@ export async function firestoreGuard(transaction: boolean): Promise<Guard<Transa
       if (position) writes.set(db.doc(`cursors/${position.stream}`), position);
     });
   return {
-    nextSequence: (stream) =>
-      db.runTransaction(async (writes) => {
-        const counter = db.doc(`counters/${stream}`);
-        const sequence = ((await writes.get(counter)).get('sequence') ?? 0) + 1;
-        writes.set(counter, { sequence });
-        return sequence;
-      }),
     once: (...args) => limited(async () => (transaction ? inTransaction : withClaim)(...args)),
     close: () => db.terminate(),
   };
 }
-
-export const redisFloor = (url: string) => guardedClient(() => redisGuard(url));
-
-export const postgresFloor = (url: string, isOrdered = false) =>
-  guardedClient(() => postgresGuard(url), isOrdered);
-
-export const firestoreFloor = ({ isOrdered = false, transaction = false }) =>
-  guardedClient(() => firestoreGuard(transaction), isOrdered);
