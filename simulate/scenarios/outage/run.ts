@@ -1,4 +1,3 @@
-import { currentLibrary } from '../../toolkit/library.ts';
 import { basename } from 'node:path';
 import type { DeadLetterRecord } from '../../../src/shared/failures/dead-letters/store.ts';
 import type { DirectivesRecord } from '../../../src/shared/fifo/directives/decide.ts';
@@ -8,6 +7,7 @@ import { isCalm } from '../../engine/fault-plan.ts';
 import { type Strike, strikesOn } from '../../engine/process-faults.ts';
 import { createQueue, type Queue, type Releaser } from '../../fakes/cloud-tasks.ts';
 import { type Broker, createBroker } from '../../fakes/pubsub.ts';
+import { currentLibrary } from '../../toolkit/library.ts';
 import { minute, startMs } from '../basic/plan.ts';
 import { endpointOf, post } from '../serverless/callers.ts';
 import { subscriptionPath, topicPath } from '../teams/names.ts';

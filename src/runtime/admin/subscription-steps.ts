@@ -1,5 +1,5 @@
-import type { RegisteredSubscription } from '../../shared/operations/services/registry.ts';
 import type { Directive } from '../../shared/fifo/directives/decide.ts';
+import type { RegisteredSubscription } from '../../shared/operations/services/registry.ts';
 
 /** `warnings` name the workers that cannot follow the command, and the fix. */
 export type SubscriptionChange = {

@@ -1,10 +1,10 @@
-import { createWorkerLease } from '../../shared/dedup/deferral/worker-lease.ts';
 import type { Store, TransactionSettings } from '../../shared/backends/store/store.ts';
 import type { Handler, VerdictHandler } from '../../shared/core/delivery.ts';
 import { invalid } from '../../shared/core/errors.ts';
 import { type Options, readOptions } from '../../shared/core/options.ts';
 import type { RetryPolicy } from '../../shared/core/retry-policy.ts';
 import { createTransactionalRun, strategyOf } from '../../shared/dedup/commit.ts';
+import { createWorkerLease } from '../../shared/dedup/deferral/worker-lease.ts';
 import type { KeyRules } from '../../shared/dedup/identity.ts';
 import {
   createKeyLayer,

@@ -1,6 +1,3 @@
-import type { OwnLease } from './deferral/worker-lease.ts';
-import type { KeyDelivery } from './key-delivery.ts';
-import { deferringClaims } from './deferral/deferred-claims.ts';
 import {
   ack,
   anySignal,
@@ -38,8 +35,11 @@ import type { Executor } from '../execution/executor.ts';
 import type { Outcome } from '../execution/job.ts';
 import { basicRetryPlan, type RetryPlan } from '../execution/retry-plan.ts';
 import { type DedupRecord, decideClaim, type Retrying, reopeningOf } from './decide.ts';
+import { deferringClaims } from './deferral/deferred-claims.ts';
+import type { OwnLease } from './deferral/worker-lease.ts';
 import { claimedBy, isNumberedOnce, type KeyRules } from './identity.ts';
 import { joinRun, waitForRun } from './join.ts';
+import type { KeyDelivery } from './key-delivery.ts';
 import { dedupOptions } from './options.ts';
 import {
   type DedupDelivery,

@@ -1,4 +1,3 @@
-import { createFenceWatch } from './fence-watch.ts';
 import { AsyncResource } from 'node:async_hooks';
 import {
   anySignal,
@@ -31,6 +30,7 @@ import {
   type ResultRules,
 } from './decide.ts';
 import type { Next } from './decide-retry.ts';
+import { createFenceWatch } from './fence-watch.ts';
 import { callThrough, type FailedCall, type HandlerCall, type Middleware } from './hooks.ts';
 import type { Hold, Job, Outcome } from './job.ts';
 import type { Semaphore } from './semaphore.ts';

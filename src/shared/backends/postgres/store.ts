@@ -1,4 +1,3 @@
-import { postgresBatchTransactions } from './transactions/key-transactions.ts';
 import { duplicatesKeepMs } from '../../dedup/duplicates.ts';
 import type { DatabaseParts, OpenedStore } from '../store/database.ts';
 import type { TransactionSettings } from '../store/store.ts';
@@ -23,6 +22,7 @@ import { sql } from './sql.ts';
 import { postgresStreamRecords } from './stream-records.ts';
 import { postgresStreamStore } from './streams.ts';
 import { createTables } from './tables.ts';
+import { postgresBatchTransactions } from './transactions/key-transactions.ts';
 import { transactionScopeOf } from './transactions/transaction-scope.ts';
 import {
   postgresFifoTransactions,

@@ -1,4 +1,3 @@
-import { jsonOf, restored } from './finished-records.ts';
 import { keyHashOf } from '../../core/message.ts';
 import type { LongRun } from '../../dedup/long-runs.ts';
 import { isGivenUp, redeliveryMs, retryingShards } from '../../dedup/retrying.ts';
@@ -13,6 +12,7 @@ import type { Parked } from '../../fifo/store.ts';
 import type { Counter, RelayLease } from '../../outbox/decide.ts';
 import type { StoredEntry } from '../store/rows.ts';
 import type { ServiceRecord } from '../store/services.ts';
+import { jsonOf, restored } from './finished-records.ts';
 import type { Server } from './server.ts';
 import { createTable, type TableShape } from './table.ts';
 

@@ -1,10 +1,10 @@
-import type { Executor } from '../../execution/executor.ts';
 import type { Stored } from '../../core/ports.ts';
 import { getWithRetries, type ReadingParts } from '../../core/records.ts';
+import type { Executor } from '../../execution/executor.ts';
 import type { Outcome } from '../../execution/job.ts';
 import type { DedupRecord } from '../decide.ts';
-import type { KeyRunEnd } from '../run.ts';
 import type { KeyDelivery } from '../key-delivery.ts';
+import type { KeyRunEnd } from '../run.ts';
 import { isDeferrable } from './decide.ts';
 import type { OwnLease } from './worker-lease.ts';
 

@@ -7,11 +7,11 @@ import { sharedRecords } from '../../execution/scheduling/shared-records.ts';
 import {
   busyCommits,
   crashedAtMs,
+  mayHaveCrashed,
   renewEveryMs,
   type WorkerLease,
   withWorkerLease,
   workerLeaseMs,
-  mayHaveCrashed,
 } from './decide.ts';
 
 /** The busy workers of a consumer (**wire**). It is stored with the relays. */

@@ -1,8 +1,8 @@
-import { workersKeyOf } from '../../dedup/deferral/worker-lease.ts';
 import { invalid } from '../../core/errors.ts';
 import { shortName } from '../../core/names.ts';
 import { quoted } from '../../core/quoted.ts';
 import { settledGet } from '../../core/records.ts';
+import { workersKeyOf } from '../../dedup/deferral/worker-lease.ts';
 import { consumerScope } from '../../dedup/run.ts';
 import type { StoredMessage } from '../../failures/dead-letters/store.ts';
 import { copyIdOf } from '../../failures/retries/decide.ts';

@@ -1,11 +1,11 @@
 import { Readable } from 'node:stream';
-import { hash } from '../../../../src/shared/core/message.ts';
-import { dedupIdOf } from '../../../../src/shared/dedup/run.ts';
-import { newPool } from '../../../support/databases/postgres-schemas.ts';
-import { unmigratedStore } from '../../../support/databases/postgres-stores.ts';
 import type pg from 'pg';
 import { beforeEach, describe, expect, test } from 'vitest';
+import { hash } from '../../../../src/shared/core/message.ts';
+import { dedupIdOf } from '../../../../src/shared/dedup/run.ts';
 import { begun, postgresConnections } from '../../../support/databases/postgres-connections.ts';
+import { newPool } from '../../../support/databases/postgres-schemas.ts';
+import { unmigratedStore } from '../../../support/databases/postgres-stores.ts';
 import { reusedSchemas } from '../../support/postgres-reused-schemas.ts';
 import { stopRenewals } from '../support/busy-worker.ts';
 

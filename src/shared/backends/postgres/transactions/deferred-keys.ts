@@ -1,5 +1,5 @@
-import { pause } from '../../../core/time.ts';
 import type { RecordStore, Version } from '../../../core/ports.ts';
+import { pause } from '../../../core/time.ts';
 import type { DedupRecord } from '../../../dedup/decide.ts';
 import type { Statement } from '../connection/driver.ts';
 import { sqlState, sqlStateOf } from '../decide.ts';

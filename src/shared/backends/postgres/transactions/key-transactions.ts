@@ -1,15 +1,15 @@
 import type { LockedRecords } from '../../../dedup/transactions.ts';
-import { sqlState, sqlStateOf } from '../decide.ts';
-import { newVersion } from '../table.ts';
-import type { PostgresAttempt } from './attempt.ts';
-import { claimStore, insertStatement } from './deferred-keys.ts';
 import type { BatchTransactions } from '../../../fifo/batch/store.ts';
 import type { TransactionSettings } from '../../store/store.ts';
 import type { Command, Queryable } from '../connection/driver.ts';
+import { sqlState, sqlStateOf } from '../decide.ts';
 import type { Server } from '../server.ts';
 import { sql, statementOf } from '../sql.ts';
+import { newVersion } from '../table.ts';
 import type { Tables } from '../tables.ts';
+import type { PostgresAttempt } from './attempt.ts';
 import { commitStatement, lockStatement, type Marks } from './commit-writes.ts';
+import { claimStore, insertStatement } from './deferred-keys.ts';
 import { lockedRow, nothing, openingOf, releaseSavepoint, transact } from './handler-attempt.ts';
 
 /**

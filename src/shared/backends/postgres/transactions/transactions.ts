@@ -1,11 +1,3 @@
-import {
-  contended,
-  lockedRow,
-  nothing,
-  openingOf,
-  releaseSavepoint,
-  transact,
-} from './handler-attempt.ts';
 import { exponentialBackOff } from '../../../core/back-off.ts';
 import { jittered, pause } from '../../../core/time.ts';
 import type { InboxStore } from '../../../dedup/inbox.ts';
@@ -26,6 +18,14 @@ import {
   type StoredDedupRecord,
   tryKeyLock,
 } from './commit-writes.ts';
+import {
+  contended,
+  lockedRow,
+  nothing,
+  openingOf,
+  releaseSavepoint,
+  transact,
+} from './handler-attempt.ts';
 
 const transactionTries = 30;
 const longestPauseMs = 500;
