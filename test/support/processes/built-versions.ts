@@ -14,7 +14,7 @@ import { dirname, join } from 'node:path';
 import { commitOf } from '../../../simulate/toolkit/released-versions.ts';
 import { textOf } from '../../../src/shared/core/errors.ts';
 
-export type Version = '0.3.0' | 'current';
+export type Version = '0.3.0' | '0.4.0' | 'current';
 
 const root = join(import.meta.dirname, '../../..');
 
@@ -72,7 +72,7 @@ function buildModules(folder: string): void {
   const modules = join(folder, 'node_modules');
   symlinkSync(join(root, 'node_modules'), modules);
   const script = join(folder, 'scripts/build-package.ts');
-  const omittedSteps = /^ +.*(\[tsc, |inCommonJs|writeCommonJsTypes).*\n/gm;
+  const omittedSteps = /^ {2}\b[^;]*(\[tsc, |inCommonJs|writeCommonJsTypes)[^;]*;\n/gm;
   const remainingSteps = readFileSync(script, 'utf8').replace(omittedSteps, '');
   writeFileSync(
     script,

@@ -10,7 +10,7 @@ type Variables = Readonly<Record<string, string>>;
 
 const pauseMs = searchSize({ usual: 1_000, search: 150 });
 
-const buildOf = (version: Version) => join(builtPackage(version), 'dist/src');
+export const buildOf = (version: Version) => join(builtPackage(version), 'dist/src');
 
 /** Starts a version's `migrate` command. `lines` collects its output. */
 export function startMigrate(version: Version, env: Variables) {
