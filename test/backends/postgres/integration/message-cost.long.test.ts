@@ -89,6 +89,6 @@ test.each([
       ).length / count,
     ).toBeLessThanOrEqual(outside);
     const [{ bytes }] = await rows(`select max(length(record)) as bytes from ${schema}.dedup`);
-    expect(bytes).toBeLessThan(isOrdered ? 350 : 280);
+    expect(bytes).toBeLessThan(isOrdered ? 330 : 265);
   },
 );

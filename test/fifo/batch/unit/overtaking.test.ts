@@ -24,7 +24,13 @@ test.each([
     const turn = { batch: { line: { isStopped: false, close: async () => {} }, onJoined() {} } };
     await Promise.all(
       values.map(() =>
-        strategy.run({ message: testMessage(), context: testContext(), holds: [], turn } as never),
+        strategy.run({
+          message: testMessage(),
+          context: testContext(),
+          holds: [],
+          turn,
+          isAborted: () => false,
+        } as never),
       ),
     );
     expect(warn).toHaveBeenCalledTimes(count);
