@@ -50,7 +50,7 @@ export type Context = {
   /** Increases each time an operator replays the stream. Dedup keys are scoped to one round. */
   readonly round?: number;
   /**
-   * The attempt number, starting at 1. Failures and crashes increase it; a retry delay requested by
+   * The attempt number, starting at 1. Failures and most crashes increase it; a delay requested by
    * the handler does not.
    */
   readonly attempt?: number;

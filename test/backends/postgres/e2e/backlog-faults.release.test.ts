@@ -93,7 +93,7 @@ describe('a worker that defers claims', { timeout: 600_000 }, () => {
     await redeliver();
 
     await expectDrained(service);
-    await Promise.all([old.stop(), successor.stop()]);
+    await Promise.all([old.kill(), successor.stop()]);
     expect(await service.faults()).toEqual(noFaults);
     expect(await service.deadLetters()).toEqual([]);
     expect(
@@ -164,7 +164,7 @@ describe('a worker that defers claims', { timeout: 600_000 }, () => {
       await service.publish(mode, [...copies, ...others]);
     }
     await expectDrained(service);
-    await old.stop();
+    await old.kill();
     expect(await service.deadLetters()).toEqual(conflictsOf(changed));
   });
 

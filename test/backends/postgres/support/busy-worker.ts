@@ -1,7 +1,9 @@
 import pg from 'pg';
-import { onTestFinished, vi } from 'vitest';
+import { onTestFinished } from 'vitest';
 import { system } from '../../../../src/shared/core/time.ts';
+import { renewEveryMs } from '../../../../src/shared/dedup/deferral/decide.ts';
 import { statementIn } from '../../../support/databases/pg-calls.ts';
+import { overrideSystemClock } from '../../../support/time/patient-system.ts';
 
 /**
  * Stops the clock by which a worker judges its load, and the timers that renew its leases. A worker
@@ -9,12 +11,22 @@ import { statementIn } from '../../../support/databases/pg-calls.ts';
  */
 export function stopRenewals(): void {
   const { clock } = system;
-  const [nowMs, after] = [clock.monotonicMs(), clock.after];
-  vi.spyOn(clock, 'monotonicMs').mockReturnValue(nowMs);
-  vi.spyOn(clock, 'after').mockImplementation((delayMs, ...rest) =>
-    Math.abs(delayMs - 1_000) < 0.001 ? () => {} : after(delayMs, ...rest),
-  );
-  onTestFinished(() => void vi.restoreAllMocks());
+  const nowMs = clock.monotonicMs();
+  let { after } = clock;
+  const unlessRenewal: typeof after = (delayMs, ...rest) =>
+    Math.abs(delayMs - renewEveryMs) < 0.001 ? () => {} : after(delayMs, ...rest);
+  const restore = overrideSystemClock({ monotonicMs: () => nowMs });
+  // Each connection of a test replaces this method, to stretch its timeouts.
+  Object.defineProperty(clock, 'after', {
+    get: () => unlessRenewal,
+    set(next) {
+      after = next;
+    },
+  });
+  onTestFinished(() => {
+    Object.defineProperty(clock, 'after', { value: after, writable: true });
+    restore();
+  });
 }
 
 /** A class for a pool's `Client`, and the round trips of all its instances. */
