@@ -4,7 +4,6 @@ import { invalid } from '../../shared/core/errors.ts';
 import { type Options, readOptions } from '../../shared/core/options.ts';
 import type { RetryPolicy } from '../../shared/core/retry-policy.ts';
 import { createTransactionalRun, strategyOf } from '../../shared/dedup/commit.ts';
-import { createWorkerLease } from '../../shared/dedup/deferral/worker-lease.ts';
 import type { KeyRules } from '../../shared/dedup/identity.ts';
 import {
   createKeyLayer,
@@ -16,6 +15,7 @@ import { notingOpenRuns } from '../../shared/dedup/open-runs.ts';
 import type { dedupOptions } from '../../shared/dedup/options.ts';
 import type { RetryFacts } from '../../shared/dedup/run.ts';
 import { withoutDedup } from '../../shared/dedup/without-dedup.ts';
+import { createWorkerLease } from '../../shared/dedup/worker-lease.ts';
 import type { Executor } from '../../shared/execution/executor.ts';
 import type { RetryPlan } from '../../shared/execution/retry-plan.ts';
 import { createBatches } from '../../shared/fifo/batch/batches.ts';

@@ -9,7 +9,7 @@ export type KeyDelivery = DedupDelivery & {
   readonly recordInCursor?: RecordCompletionInCursor;
   /** Runs without first writing a claim. Only the low-level inbox does that. */
   isOptimistic: boolean;
-  /** The worker's lease stands in for the claim; see `deferral/decide.ts`. */
+  /** The worker's lease stands in for the claim; see `decide-deferral.ts`. */
   isDeferred?: boolean;
   /** The end of the handler's run, once it has begun. */
   running?: Promise<WorkEnd<Outcome>> | undefined;

@@ -35,8 +35,7 @@ import type { Executor } from '../execution/executor.ts';
 import type { Outcome } from '../execution/job.ts';
 import { basicRetryPlan, type RetryPlan } from '../execution/retry-plan.ts';
 import { type DedupRecord, decideClaim, type Retrying, reopeningOf } from './decide.ts';
-import { deferringClaims } from './deferral/deferred-claims.ts';
-import type { OwnLease } from './deferral/worker-lease.ts';
+import { deferringClaims } from './deferred-claims.ts';
 import { claimedBy, isNumberedOnce, type KeyRules } from './identity.ts';
 import { joinRun, waitForRun } from './join.ts';
 import type { KeyDelivery } from './key-delivery.ts';
@@ -65,6 +64,7 @@ import { createSenderKeys } from './senders.ts';
 import { isCaught, reportShadowed, shadowKeyOf } from './shadow.ts';
 import type { KeyJob, Strategy, StreamTurn } from './strategy.ts';
 import { endIfWithdrawn, type Withdrawals } from './withdrawals.ts';
+import type { OwnLease } from './worker-lease.ts';
 
 export type DedupParts = LayerParts &
   Effects &

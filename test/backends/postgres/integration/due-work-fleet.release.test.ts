@@ -47,7 +47,7 @@ async function readsPerMessage(workers: number) {
     await advance(periodMs - count * gapMs);
     return (reads() - before) / count;
   };
-  await advance(periodMs);
+  await advance(3 * periodMs);
   const polls = await readsOf();
   const costs = {
     polls,

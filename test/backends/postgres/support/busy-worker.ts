@@ -1,7 +1,7 @@
 import pg from 'pg';
 import { onTestFinished } from 'vitest';
 import { system } from '../../../../src/shared/core/time.ts';
-import { renewEveryMs } from '../../../../src/shared/dedup/deferral/decide.ts';
+import { renewEveryMs } from '../../../../src/shared/dedup/decide-deferral.ts';
 import { statementIn } from '../../../support/databases/pg-calls.ts';
 import { overrideSystemClock } from '../../../support/time/patient-system.ts';
 

@@ -1,6 +1,6 @@
-import type { DeliveryContext } from '../../core/delivery.ts';
-import type { Message } from '../../core/message.ts';
-import type { Claim } from '../decide.ts';
+import type { DeliveryContext } from '../core/delivery.ts';
+import type { Message } from '../core/message.ts';
+import type { Claim } from './decide.ts';
 
 // A transaction locks its key, so its claim only counts crashes. A busy worker therefore holds one
 // lease for all its new messages, and defers their claims: it writes a claim only if the message

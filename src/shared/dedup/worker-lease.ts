@@ -1,9 +1,9 @@
-import type { LayerParts } from '../../core/delivery.ts';
-import { hash, type Message } from '../../core/message.ts';
-import type { RecordStore, Revised } from '../../core/ports.ts';
-import { untilClose } from '../../core/time.ts';
-import type { Executor } from '../../execution/executor.ts';
-import { sharedRecords } from '../../execution/scheduling/shared-records.ts';
+import type { LayerParts } from '../core/delivery.ts';
+import { hash, type Message } from '../core/message.ts';
+import type { RecordStore, Revised } from '../core/ports.ts';
+import { untilClose } from '../core/time.ts';
+import type { Executor } from '../execution/executor.ts';
+import { sharedRecords } from '../execution/scheduling/shared-records.ts';
 import {
   busyCommits,
   crashedAtMs,
@@ -12,7 +12,7 @@ import {
   type WorkerLease,
   withWorkerLease,
   workerLeaseMs,
-} from './decide.ts';
+} from './decide-deferral.ts';
 
 /** The busy workers of a consumer (**wire**). It is stored with the relays. */
 type WorkersRecord = Revised & { readonly v?: 1; readonly workers?: readonly WorkerLease[] };
