@@ -67,11 +67,31 @@ locals {
     for pair in local.overlapping : "${pair.first} and ${pair.second} both deliver ${local.deployed[pair.first].topic} to the same sink"
     if trimsuffix(local.all_sinks[pair.first], "/") == trimsuffix(local.all_sinks[pair.second], "/")
   ]
+
+  # Only an HTTPS sink has a default timeout.
+  sink_timeouts_ms = {
+    for name in ["dedup", "fifo"] : name => try(
+      tonumber(var.settings[name].SINK_TIMEOUT_MS),
+      contains(keys(local.sink_urls), name) ? min(60000, try(tonumber(var.settings[name].DEDUP_MAX_RUN_MS), 60000)) : 0,
+    ) if local.enabled[name]
+  }
+  # A function warns if its sink's timeout reaches the ack deadline, but it cannot read its own timeout.
+  late_timeouts = [
+    for name, ms in local.sink_timeouts_ms : "settings.${name}.SINK_TIMEOUT_MS (${ms})"
+    if ms >= var.functions.timeout_seconds * 1000 && ms < var.subscription.ack_deadline_seconds * 1000
+  ]
 }
 
 check "double_delivery" {
   assert {
     condition     = length(local.double_deliveries) == 0
     error_message = "${join("; ", local.double_deliveries)}, which therefore gets messages twice. Keep only one of the functions, because fifo and routes also deduplicate, or give them different topics or filters."
+  }
+}
+
+check "sink_timeout" {
+  assert {
+    condition     = length(local.late_timeouts) == 0
+    error_message = "functions.timeout_seconds (${var.functions.timeout_seconds}) does not exceed ${join(" or ", local.late_timeouts)}, so a request ends before a timeout of the sink is stored. Lower SINK_TIMEOUT_MS, or raise functions.timeout_seconds and subscription.ack_deadline_seconds, until both are ${local.request_margin_seconds} seconds longer than the sink's timeout."
   }
 }

@@ -72,6 +72,18 @@ run "a_configured_dedup_function_stays_and_delivers_a_second_time" {
   expect_failures = [check.double_delivery]
 }
 
+run "a_function_that_times_out_before_its_sink" {
+  command = plan
+
+  variables {
+    sinks     = { dedup = "https://orders.example.com/" }
+    settings  = { dedup = { SINK_TIMEOUT_MS = "20000" } }
+    functions = { timeout_seconds = 20 }
+  }
+
+  expect_failures = [check.sink_timeout]
+}
+
 run "delayed_messages_without_a_target" {
   command = plan
 
