@@ -1,6 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createServer } from 'node:net';
 import { createInterface } from 'node:readline';
+import { onExit } from './on-exit.ts';
 
 export type Running = {
   readonly name: string;
@@ -26,12 +27,6 @@ export type ProcessPlan = Omit<ProgramPlan, 'command' | 'args'> & {
   readonly args?: readonly string[];
 };
 
-/** Nothing outlives this process, however it ends. */
-const children = new Set<ChildProcess>();
-process.once('exit', () => {
-  for (const child of children) child.kill('SIGKILL');
-});
-
 /** Runs a script with this Node as a process of its own. */
 export const run = ({ script, args = [], ...plan }: ProcessPlan): Promise<Running> =>
   runProgram({ ...plan, command: process.execPath, args: [script, ...args] });
@@ -53,8 +48,8 @@ export async function runProgram(plan: ProgramPlan): Promise<Running> {
       stdio: ['ignore', 'pipe', 'pipe'],
     });
     child = started;
-    children.add(started);
-    started.once('exit', () => children.delete(started));
+    const cancelKill = onExit(() => started.kill('SIGKILL'));
+    started.once('exit', cancelKill);
     let errors = '';
     started.stderr.on('data', (chunk: Buffer) => {
       errors = (errors + chunk.toString()).slice(-2_000);

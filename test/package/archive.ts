@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { onExit } from '../../scripts/servers/on-exit.ts';
 
 export const root = dirname(dirname(import.meta.dirname));
 
@@ -25,7 +26,7 @@ export type End = keyof typeof ends;
  */
 export function projectWith(archive: string, end: End, without: readonly string[] = []): string {
   const folder = mkdtempSync(join(tmpdir(), 'installed-'));
-  process.once('exit', () => rmSync(folder, { recursive: true, force: true }));
+  onExit(() => rmSync(folder, { recursive: true, force: true }));
   const modules = join(folder, 'node_modules');
   mkdirSync(modules);
   execFileSync('tar', ['-xzf', archive, '-C', modules]);

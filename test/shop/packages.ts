@@ -9,6 +9,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
+import { onExit } from '../../scripts/servers/on-exit.ts';
 import { root } from '../package/archive.ts';
 import { builtPackage, type Version } from '../support/processes/built-versions.ts';
 
@@ -36,7 +37,7 @@ const remove = (file: string, pattern: RegExp) =>
 /** Creates a project whose packages are links, so that its processes share Node's compile cache. */
 export function install(version: Version): Project {
   const folder = mkdtempSync(join(tmpdir(), 'shop-project-'));
-  process.once('exit', () => rmSync(folder, { recursive: true, force: true }));
+  onExit(() => rmSync(folder, { recursive: true, force: true }));
   writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
   for (const file of services) copyFileSync(join(root, file), join(folder, basename(file)));
   if (version === '0.3.0') {

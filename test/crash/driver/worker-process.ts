@@ -1,5 +1,6 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
+import { onExit } from '../../../scripts/servers/on-exit.ts';
 import type { Sources } from '../../../simulate/planting/plant.ts';
 import { system, withTimeout } from '../../../src/shared/core/time.ts';
 import { hangMs } from '../../support/time/until.ts';
@@ -24,8 +25,7 @@ export function forkWorker(name: string, env: NodeJS.ProcessEnv, planted: Source
   );
   // A frozen worker would not notice the end of the driver.
   const kill = () => void child.kill('SIGKILL');
-  process.once('exit', kill);
-  const exited = once(child, 'exit').finally(() => process.off('exit', kill));
+  const exited = once(child, 'exit').finally(onExit(kill));
   const pending = new Map<number, (result: unknown) => void>();
   child.on('message', ({ id, result }: Response) => {
     pending.get(id)?.(result);

@@ -1,5 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
+import { onExit } from '../../../scripts/servers/on-exit.ts';
 
 export type NodeProgram = {
   /** The arguments of `node`: a script, and its own arguments. */
@@ -15,12 +16,6 @@ export type NodeProcess = {
   readonly ended: Promise<{ readonly code: number | null; readonly signal: NodeJS.Signals | null }>;
 };
 
-/** A stopped process would otherwise stay for ever. */
-const alive = new Set<ChildProcess>();
-process.once('exit', () => {
-  for (const child of alive) child.kill('SIGKILL');
-});
-
 /** Starts Node, and hands over each line of its stdout and stderr. */
 export function startNode(
   { args, env, cwd }: NodeProgram,
@@ -28,12 +23,12 @@ export function startNode(
 ): NodeProcess {
   const { PATH, NODE_COMPILE_CACHE } = process.env;
   const child = spawn(process.execPath, args, { cwd, env: { PATH, NODE_COMPILE_CACHE, ...env } });
-  alive.add(child);
+  const cancelKill = onExit(() => child.kill('SIGKILL'));
   child.on('error', (error) => onLine(error.message));
   for (const input of [child.stdout, child.stderr]) createInterface({ input }).on('line', onLine);
   const ended: NodeProcess['ended'] = new Promise((resolve) =>
     child.once('close', (code, signal) => {
-      alive.delete(child);
+      cancelKill();
       resolve({ code, signal });
     }),
   );

@@ -2,6 +2,7 @@ import { spawn } from 'node:child_process';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { findProgram } from '../../../scripts/servers/find-program.ts';
+import { onExit } from '../../../scripts/servers/on-exit.ts';
 import { unprivileged } from '../../../scripts/servers/postgres-server.ts';
 import { freePort } from '../../../scripts/servers/processes.ts';
 
@@ -46,9 +47,9 @@ export async function startPgBouncer(
     stdio: ['ignore', 'ignore', 'pipe'],
   });
   const kill = () => void child.kill('SIGKILL');
-  process.once('exit', kill);
+  const cancelKill = onExit(kill);
   const closed = new Promise((resolve) => child.once('close', resolve)).then(() => {
-    process.off('exit', kill);
+    cancelKill();
     rmSync(options.cwd, { recursive: true });
   });
   await new Promise<void>((resolve, reject) => {
