@@ -23,6 +23,9 @@ import { detailsOf, fixLines, stateText, withoutErrorDetails } from './doctor/di
 import { withShell } from './doctor/session.ts';
 import { bulkVerbOf, runFifoBulk } from './fifo-bulk.ts';
 
+const seekAdvice =
+  'The stream now waits for the rewound messages. To redeliver them, seek the subscription to a time before they were published.';
+
 /**
  * Shows and changes a consumer's position in its streams. Resolves to the exit code: 1 if the
  * command was refused.
@@ -88,6 +91,7 @@ export async function runFifo(
       report({ streams: [status], ...(inLane && { inLane }), ...(warning && { warning }) }, [
         ...(warning ? [`warning: ${warning}`] : []),
         ...statusLinesOf(status, verb === 'status' ? shell : undefined),
+        ...(verb === 'replay' ? [seekAdvice] : []),
         ...(inLane
           ? [
               `sequence numbers ${inLane.from} to ${inLane.to} were diverted to ${inLane.topic}, and are not handled here`,

@@ -134,6 +134,10 @@ test('after skip removes a stream’s poison message, the next sweep runs the pa
   expect(await fifo.sweep()).toMatchObject({ run: 2 });
   expect(runs).toEqual(['1', '2', '3']);
   expect(await told('blocked')).toEqual([0, 'no stream is blocked']);
+  expect(await told('replay', 'orders/17', '--from', '2')).toEqual([
+    0,
+    expect.stringContaining('To redeliver them, seek the subscription'),
+  ]);
 });
 
 test('blocked lists a stream whose next number has been missing for FIFO_GAP_TIMEOUT_MS', async () => {
