@@ -221,7 +221,8 @@ export interface FifoTransactions<Transaction> {
    * One attempt: runs the work, then commits the kept steps and the cursor. It locks the cursor
    * only with `opening`: on Firestore, a crash would leave it locked for a minute.
    * @param series the same object for each try of one transaction, which may then keep its priority
-   * @returns `contended` if another transaction won or a read was aborted; nothing was written
+   * @returns `contended` if another transaction won or a read was aborted. A resent commit may
+   * also conflict with its first copy, so the caller reads the cursor back
    * @throws STORE_UNAVAILABLE, and then the commit may have been applied; or the error of the work,
    * or of a refused write
    */

@@ -56,7 +56,8 @@ describe('inboxFifo', () => {
   test.each([
     ['is new', { hasFailed: false, checks: false }],
     ['has failed before', { hasFailed: true, checks: false }],
-    ['makes the handler fail', { hasFailed: false, checks: true }],
+    ['makes the handler fail', { hasFailed: false, checks: 'in the transaction' }],
+    ['makes a check outside the transaction fail', { hasFailed: false, checks: 'outside' }],
   ])(
     'a key that another stream commits during the handler is a duplicate, if it %s',
     async (_, { hasFailed, checks }) => {
@@ -75,7 +76,11 @@ describe('inboxFifo', () => {
       if (hasFailed) await deliver('failing', () => Promise.reject(new Error('not yet')));
       const verdict = await deliver('s', async (message, own) => {
         await deliver('other', write);
-        if (checks && !(await own.transaction.get(db.collection('effects'))).empty)
+        const rows = db.collection('effects');
+        if (
+          checks &&
+          !(await (checks === 'outside' ? rows.get() : own.transaction.get(rows))).empty
+        )
           throw new Error('already written');
         await write(message, own);
       });

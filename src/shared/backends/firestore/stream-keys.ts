@@ -16,9 +16,6 @@ export type StreamKeys = ReturnType<typeof createStreamKeys>;
 const versionIn = (snapshot?: DocumentSnapshot) =>
   snapshot?.updateTime && versionOf(snapshot.updateTime);
 
-/** A failed handler keeps its locks during `haveChanged`. */
-const recheckTimeoutMs = 2_000;
-
 /**
  * The dedup records of one try of a stream's transaction.
  * @param readLocked reads in the transaction. Without it, the reads of many streams share a call,
@@ -59,19 +56,12 @@ export function createStreamKeys(
         : { name: 'create', args };
     },
     /**
-     * Whether another run has written one of these records since `get`.
-     * @param ids by default, those of `writeOf`
+     * Whether another run has written a record of `writeOf` since `get`.
      * @throws STORE_UNAVAILABLE
      */
-    async haveChanged(ids: readonly string[] = [...written]): Promise<boolean> {
-      if (readLocked || ids.length === 0) return false;
-      const late = Promise.withResolvers<never>();
-      const cancel = clock.after?.(recheckTimeoutMs, () =>
-        late.reject(new Error(`no answer within ${recheckTimeoutMs} ms`)),
-      );
-      const found = await withStoreErrors(() => Promise.race([read(ids), late.promise])).finally(
-        cancel,
-      );
+    async haveChanged(): Promise<boolean> {
+      if (written.size === 0) return false;
+      const found = await withStoreErrors(() => read([...written]));
       return found.some((now) => versionIn(now) !== versionIn(snapshots.get(now.id)));
     },
   };

@@ -273,9 +273,7 @@ export function firestoreFifoTransactions(
     keys: StreamKeys,
   ): Step<Transaction> {
     const own: Write[] = [];
-    const ids: string[] = [];
     const sinceMs = clock.nowMs();
-    let hasRead = false;
     let stale = false;
     const attempt = createAttempt(shared);
     const keep = () => {
@@ -285,7 +283,6 @@ export function firestoreFifoTransactions(
     };
     const transaction = watchedTransaction(client, reads, attempt, {
       read: (args) => {
-        hasRead = true;
         stale ||= args.some((asked) => mayFind(asked, kept));
       },
       write: (name, args) => void own.push({ name, args }),
@@ -293,7 +290,6 @@ export function firestoreFifoTransactions(
     return {
       transaction,
       async marker(documentId, following) {
-        ids.push(documentId);
         stale ||= kept.length > 0 && mayFind(keys.refOf(documentId), kept);
         return notingLoss(keys.get(documentId, following), reads);
       },
@@ -301,12 +297,7 @@ export function firestoreFifoTransactions(
       // Protection: a message that reads an uncommitted write gets its own transaction.
       isStale: () => stale || reads.areLost,
       keep: () => (attempt.calls.isIdle() ? keep() : attempt.calls.finish().then(keep)),
-      async discard() {
-        await attempt.abandon();
-        // The handler may have failed because it read what a duplicate has committed meanwhile.
-        if (hasRead && !stale && !reads.areLost && (await keys.haveChanged(ids).catch(() => false)))
-          reads.areLost = true;
-      },
+      discard: attempt.abandon,
     };
   }
 }

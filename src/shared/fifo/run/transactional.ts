@@ -13,6 +13,7 @@ import { settledPut, versionOrAbsent } from '../../core/records.ts';
 import { withTimeout } from '../../core/time.ts';
 import {
   type DedupRecord,
+  decideClaim,
   decideClaimInStream,
   effectKeyOf,
   releasedRecord,
@@ -21,7 +22,7 @@ import { claimedBy, isNumberedOnce, type KeyRules, validWorkOf } from '../../ded
 import type { InboxStore } from '../../dedup/inbox.ts';
 import { type KeyLayer, nextAttemptOf } from '../../dedup/key-layer.ts';
 import { dedupOptions } from '../../dedup/options.ts';
-import { verdictOfRefusal } from '../../dedup/outcomes.ts';
+import { type Refusal, verdictOfRefusal } from '../../dedup/outcomes.ts';
 import { createClaims, dedupIdOf, type RetryFacts, unreadableRecord } from '../../dedup/run.ts';
 import { createSenderKeys } from '../../dedup/senders.ts';
 import { isCaught, reportShadowed, shadowKeyOf } from '../../dedup/shadow.ts';
@@ -65,8 +66,11 @@ type StepRun = {
   readonly item: StreamItem;
   job?: Job;
   outcome?: Outcome;
-  /** Writes an unsuccessful attempt into the dedup record, once the transaction has ended. */
-  record?(outcome: Outcome): Promise<unknown>;
+  /**
+   * Writes an unsuccessful attempt into the dedup record, once the transaction has ended.
+   * @returns the outcome that replaces the attempt, if another run has completed the key meanwhile
+   */
+  record?(outcome: Outcome): Promise<Outcome | undefined>;
 };
 
 /**
@@ -113,6 +117,14 @@ export function transactionalFifoWith<Transaction>(
       ),
     };
     const { documentId, claim } = delivery;
+    const refuse = async (refusal: Refusal) =>
+      outcomeOf(
+        await verdictOfRefusal(
+          { consumer, telemetry: layer.telemetry, maxResultBytes },
+          refusal,
+          delivery,
+        ),
+      );
     const idAt = (seq: number) => {
       const next = group.peek({ ...position, seq });
       const key = next && validWorkOf(next, parts)?.key;
@@ -127,14 +139,7 @@ export function transactionalFifoWith<Transaction>(
     const decision = decideClaimInStream(marker, claim, (context.attempt ?? 1) - 1);
     if (decision.kind === 'unreadable') throw unreadableRecord(documentId, decision.found);
     if (decision.kind === 'claimed' || decision.kind === 'abandoned') return notStarted;
-    if (decision.kind !== 'run' && !(parts.shadow && isCaught(decision)))
-      return outcomeOf(
-        await verdictOfRefusal(
-          { consumer, telemetry: layer.telemetry, maxResultBytes },
-          decision,
-          delivery,
-        ),
-      );
+    if (decision.kind !== 'run' && !(parts.shadow && isCaught(decision))) return refuse(decision);
 
     const claimed = decision.kind === 'run' ? decision.write : undefined;
     const idempotencyKey = claimed ? effectKeyOf(claimed) : shadowKeyOf(claim);
@@ -157,7 +162,12 @@ export function transactionalFifoWith<Transaction>(
         { failure: thrown?.failure, retrying },
         system.clock.nowMs(),
       );
-      await settledPut(records, documentId, released, versionOrAbsent(marker), claim.ttlMs);
+      const expected = versionOrAbsent(marker);
+      const put = await settledPut(records, documentId, released, expected, claim.ttlMs);
+      if (put.kind === 'applied' || parts.shadow) return;
+      // The handler may have failed because it saw what a duplicate had committed.
+      const latest = decideClaim(put.current, claim);
+      return latest.kind === 'duplicate' || latest.kind === 'conflict' ? refuse(latest) : undefined;
     };
     const [outcome = notStarted] = await layer.dedup.executor
       .run([stepRun.job], slot, step.transaction)
@@ -176,10 +186,10 @@ export function transactionalFifoWith<Transaction>(
   /** Keeps an outcome until its message is at the head of the stream. */
   const keepUnsuccessful = ({ item, record }: StepRun, outcome: Outcome): void => {
     item.unsuccessful = async () => {
-      await record?.(outcome).catch(
+      const replacement = await record?.(outcome).catch(
         logFailure(log, 'warn', 'attempt not recorded under its key', { key: item.work?.key }),
       );
-      return outcome;
+      return replacement ?? outcome;
     };
   };
 
