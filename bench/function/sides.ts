@@ -8,6 +8,7 @@ import {
   pushOf,
   type ServerPlan,
 } from '../start/processes.ts';
+import { subscription } from '../start/services.ts';
 
 /**
  * A deployable on a store. `lane` begins a series of new messages, which are sent one after the
@@ -21,8 +22,10 @@ let ids = 0;
 const pushed = (attributes: Environment = {}): Call =>
   pushOf(pushBody({ 'ptk-key': `key-${++ids}`, ...attributes }, data, String(ids)));
 const keyed = () => () => pushed();
-const delayed = () => () =>
-  pushed({ 'ptk-deliver-at': new Date(Date.now() + 3_600_000).toISOString() });
+const delayed = () => () => {
+  const { body } = pushed({ 'ptk-deliver-at': new Date(Date.now() + 3_600_000).toISOString() });
+  return pushOf({ ...body, subscription });
+};
 
 function numbered(): () => Call {
   const stream = `stream-${++ids}`;
