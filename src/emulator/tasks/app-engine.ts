@@ -11,7 +11,7 @@ export type AppEngineScope = {
    * service.
    */
   readonly service?: string;
-  /** It gets only tasks of its service, and only if no other process stands for that service. */
+  /** It gets only tasks of its service: retries, and tasks that no other process takes. */
   readonly standby?: boolean;
 };
 
@@ -20,20 +20,25 @@ type Registration = AppEngineScope & { lastTimeout: number };
 
 /**
  * Where App Engine tasks go: to the app that the emulator was started with, or else to the process
- * that registered last for their queue, preferably one of their service.
+ * that registered last for their queue, preferably one of their service. The processes of a service
+ * take turns at a task's retries, so that one failing process cannot hold the task up.
  */
 export function createAppEngine(given: string | undefined) {
   const served = new Map<string, Registration>();
   let timeouts = 0;
   return {
-    url(queue: string, service: string): string | undefined {
+    url(queue: string, service: string, retryCount: number): string | undefined {
       const ofQueue = [...served].filter(([, scope]) => scope.queues?.includes(queue) ?? true);
       const ofService = mostResponsive(
         ofQueue.filter(([, scope]) => (scope.service ?? service) === service),
       );
       const lastActive = (processes: typeof ofQueue) =>
         mostResponsive(processes.filter(([, { standby }]) => !standby)).at(-1);
-      return given ?? (lastActive(ofService) ?? ofService.at(-1) ?? lastActive(ofQueue))?.[0];
+      const first = lastActive(ofService) ?? ofService.at(-1) ?? lastActive(ofQueue);
+      // A process that names no service may read another database.
+      const others = ofService.filter((other) => other !== first && other[1].service === service);
+      const turns = [first, ...(first?.[1].service === service ? others : [])];
+      return given ?? turns[retryCount % turns.length]?.[0];
     },
     serve(url: string, scope: AppEngineScope = {}): void {
       served.delete(url);

@@ -83,7 +83,7 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
       'appEngineHttpRequest' in task.target
         ? task.target.appEngineHttpRequest.appEngineRouting
         : null;
-    const appEngineUrl = appEngine.url(name, routing?.service ?? '');
+    const appEngineUrl = appEngine.url(name, routing?.service ?? '', task.dispatchCount);
     const request = requestOf(task, queueName, appEngineUrl);
     const attempt = { scheduledAtMs: task.dueAtMs, dispatchedAtMs: time.nowMs() };
     task.firstAttemptAtMs ??= attempt.dispatchedAtMs;

@@ -12,7 +12,7 @@ export type ReleaseServer = { close(): Promise<void> };
 
 /**
  * Releases delayed messages for an emulator, which has no App Engine. A server on standby takes
- * only the tasks that no other server takes.
+ * only retries, and the tasks that no other server takes.
  */
 export async function serveReleases(
   {

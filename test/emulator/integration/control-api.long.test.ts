@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
-import { createServer } from 'node:http';
+import { createServer, type RequestListener } from 'node:http';
 import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -13,6 +13,7 @@ import {
   type EmulatorOptions,
   startEmulator,
 } from '../../../src/emulator/server.ts';
+import type { AppEngineScope } from '../../../src/emulator/tasks/app-engine.ts';
 import { firestoreClient, pubsubClient } from '../../support/clients/targets.ts';
 import { refusingAddress } from '../../support/servers/refusing-port.ts';
 import { tasksClient } from '../../support/setups/emulator-tasks.ts';
@@ -162,10 +163,9 @@ describe('App Engine tasks', () => {
   });
   const urlOf = (of: typeof server) =>
     `http://127.0.0.1:${(of.address() as { port: number }).port}`;
-  const withTask = async (options?: EmulatorOptions) => {
+  const createTask = async (address: string) => {
     taken.length = 0;
-    const stack = await started(options);
-    const client = tasksClient(stack.emulator.tasks.address);
+    const client = tasksClient(address);
     await client.createQueue({
       parent: 'projects/p/locations/l',
       queue: { name: queue, retryConfig: { minBackoff: { seconds: 3_000 } } },
@@ -175,6 +175,10 @@ describe('App Engine tasks', () => {
       task: { appEngineHttpRequest: { relativeUri: '/tasks/release' } },
     });
     await client.close();
+  };
+  const withTask = async (options?: EmulatorOptions) => {
+    const stack = await started(options);
+    await createTask(stack.emulator.tasks.address);
     return stack;
   };
 
@@ -230,6 +234,41 @@ describe('App Engine tasks', () => {
     await retried;
     expect(taken).toEqual(['/tasks/release']);
   });
+
+  const unavailable: RequestListener = (_, response) => response.writeHead(503).end();
+  const disconnect: RequestListener = ({ socket }) => socket.destroy();
+
+  /** Dispatches a task, whose first attempt goes to an app that always fails, for several hours. */
+  async function retryBeside(scope: AppEngineScope, fail: RequestListener) {
+    const failing = createServer(fail).listen(0, '127.0.0.1');
+    onTestFinished(() => failing.close().closeAllConnections());
+    await once(failing, 'listening');
+    const time = manualTime();
+    const { tasks } = (await started({ time })).emulator;
+    tasks.serveAppEngine(urlOf(server), scope);
+    tasks.serveAppEngine(urlOf(failing), { service: '' });
+    await createTask(tasks.address);
+    await time.advance(1);
+    expect([taken, tasks.pending()[0]?.dispatchCount]).toEqual([[], 1]);
+    await time.advance(4 * 3_600_000);
+  }
+
+  test.each([
+    ['an active app after a 503', false, unavailable],
+    ['an app on standby after a 503', true, unavailable],
+    ['an app on standby after a broken connection', true, disconnect],
+  ])('are retried on %s', async (_, standby, fail) => {
+    await retryBeside({ service: '', standby }, fail);
+    expect(taken).toEqual(['/tasks/release']);
+  });
+
+  test.each([{ service: 'other' }, {}])(
+    'are not retried on an app that may have another database: %j',
+    async (scope) => {
+      await retryBeside(scope, unavailable);
+      expect(taken).toEqual([]);
+    },
+  );
 
   test.each([
     [{ queues: 'ptk' }, 'queues must be a list of full queue names'],
