@@ -162,6 +162,11 @@ export type ClaimDecision =
   /** The record has an unsupported format, which `found` describes. */
   | { readonly kind: 'unreadable'; readonly found: string };
 
+export const isDuplicateOrConflict = <Decision extends { readonly kind: string }>(
+  decision: Decision,
+): decision is Decision & { readonly kind: 'duplicate' | 'conflict' } =>
+  decision.kind === 'duplicate' || decision.kind === 'conflict';
+
 /** A store may still return a record whose TTL has expired. */
 export const isWithinTtl = ({ record, writtenAtMs, nowMs }: Stored<DedupRecord>): boolean =>
   nowMs < writtenAtMs + record.ttlMs;

@@ -34,7 +34,13 @@ import {
 import type { Executor } from '../execution/executor.ts';
 import type { Outcome } from '../execution/job.ts';
 import { basicRetryPlan, type RetryPlan } from '../execution/retry-plan.ts';
-import { type DedupRecord, decideClaim, type Retrying, reopeningOf } from './decide.ts';
+import {
+  type DedupRecord,
+  decideClaim,
+  isDuplicateOrConflict,
+  type Retrying,
+  reopeningOf,
+} from './decide.ts';
 import { deferringClaims } from './deferred-claims.ts';
 import { claimedBy, isNumberedOnce, type KeyRules } from './identity.ts';
 import { joinRun, waitForRun } from './join.ts';
@@ -61,7 +67,7 @@ import {
   type WorkEnd,
 } from './run.ts';
 import { createSenderKeys } from './senders.ts';
-import { isCaught, reportShadowed, shadowKeyOf } from './shadow.ts';
+import { reportShadowed, shadowKeyOf } from './shadow.ts';
 import type { KeyJob, Strategy, StreamTurn } from './strategy.ts';
 import { endIfWithdrawn, type Withdrawals } from './withdrawals.ts';
 import type { OwnLease } from './worker-lease.ts';
@@ -394,8 +400,8 @@ export function createKeyLayer(
   const takeTicket = ({ turn, context }: KeyDelivery) =>
     turn || context.checkOnly || executor.isStopped() ? undefined : executor.takeTicket?.();
 
-  const runsInShadow = (result: Parameters<typeof isCaught>[0]) =>
-    shadow && (strategy.commitsRecord ? isCaught(result) : result.kind !== 'waiting');
+  const runsInShadow = (result: { readonly kind: string }) =>
+    shadow && (strategy.commitsRecord ? isDuplicateOrConflict(result) : result.kind !== 'waiting');
 
   const attemptInShadow = (delivery: KeyDelivery) =>
     attemptOnce(

@@ -16,6 +16,7 @@ import {
   decideClaim,
   decideClaimInStream,
   effectKeyOf,
+  isDuplicateOrConflict,
   releasedRecord,
 } from '../../dedup/decide.ts';
 import { claimedBy, isNumberedOnce, type KeyRules, validWorkOf } from '../../dedup/identity.ts';
@@ -25,7 +26,7 @@ import { dedupOptions } from '../../dedup/options.ts';
 import { type Refusal, verdictOfRefusal } from '../../dedup/outcomes.ts';
 import { createClaims, dedupIdOf, type RetryFacts, unreadableRecord } from '../../dedup/run.ts';
 import { createSenderKeys } from '../../dedup/senders.ts';
-import { isCaught, reportShadowed, shadowKeyOf } from '../../dedup/shadow.ts';
+import { reportShadowed, shadowKeyOf } from '../../dedup/shadow.ts';
 import { driveTransaction, rollback, type Transact } from '../../dedup/transaction-driver.ts';
 import type { LockRecords, PendingWrite } from '../../dedup/transactions.ts';
 import type { Slot } from '../../execution/admission.ts';
@@ -139,7 +140,8 @@ export function transactionalFifoWith<Transaction>(
     const decision = decideClaimInStream(marker, claim, (context.attempt ?? 1) - 1);
     if (decision.kind === 'unreadable') throw unreadableRecord(documentId, decision.found);
     if (decision.kind === 'claimed' || decision.kind === 'abandoned') return notStarted;
-    if (decision.kind !== 'run' && !(parts.shadow && isCaught(decision))) return refuse(decision);
+    if (decision.kind !== 'run' && !(parts.shadow && isDuplicateOrConflict(decision)))
+      return refuse(decision);
 
     const claimed = decision.kind === 'run' ? decision.write : undefined;
     const idempotencyKey = claimed ? effectKeyOf(claimed) : shadowKeyOf(claim);
@@ -167,7 +169,7 @@ export function transactionalFifoWith<Transaction>(
       if (put.kind === 'applied' || parts.shadow) return;
       // The handler may have failed because it saw what a duplicate had committed.
       const latest = decideClaim(put.current, claim);
-      return latest.kind === 'duplicate' || latest.kind === 'conflict' ? refuse(latest) : undefined;
+      return isDuplicateOrConflict(latest) ? refuse(latest) : undefined;
     };
     const [outcome = notStarted] = await layer.dedup.executor
       .run([stepRun.job], slot, step.transaction)
