@@ -90,6 +90,29 @@ export const transactionRows: readonly Row[] = [
       expect(['a', 'b'].map(attemptsOf)).toEqual([[1], [1]]);
     },
   },
+  ...[
+    { result: 'duplicate', text: '"a"', dead: {} },
+    { result: 'conflict', text: '"changed"', dead: { a: 'conflict' } },
+  ].map(
+    ({ result, text, dead }): Row => ({
+      title: `a message whose handler fails after another stream has committed its key is a ${result}`,
+      // In the other cells, a claim or a lock makes the second message wait.
+      where: (cell) => usesPool(cell) && cell.order === 'stream' && !cell.batch,
+      tier: 'long',
+      async run(consumer) {
+        const { start, publish, untilCalls, hang, release, calls, ptk, subscription } = consumer;
+        await start(() => (calls.length === 1 ? hang().then(fail) : undefined), deadAfter(1));
+        await publish({ name: 'a', group: 'other', text });
+        await untilCalls(1);
+        await publish('a');
+        await expect
+          .poll(() => ptk.streams.status(subscription, consumer.stream))
+          .toMatchObject({ last: 1 });
+        release();
+        await consumer.expectResult(['a'], dead);
+      },
+    }),
+  ),
   {
     title: 'a rejected commit counts as an attempt, backs off and keeps its error',
     where: inTransaction,
