@@ -24,7 +24,7 @@ import { withShell } from './doctor/session.ts';
 import { bulkVerbOf, runFifoBulk } from './fifo-bulk.ts';
 
 const seekAdvice =
-  'The stream now waits for the rewound messages. To redeliver them, seek the subscription to a time before they were published.';
+  'The stream now waits for the rewound messages. To redeliver them, seek the subscription to a time before they were published. If they were diverted, redrive them from the diversion topic instead.';
 
 /**
  * Shows and changes a consumer's position in its streams. Resolves to the exit code: 1 if the
