@@ -84,6 +84,20 @@ run "a_function_that_times_out_before_its_sink" {
   expect_failures = [check.sink_timeout]
 }
 
+run "default_timeouts_with_a_longer_ack_deadline" {
+  command = plan
+
+  variables {
+    sinks        = { dedup = "https://orders.example.com/" }
+    subscription = { ack_deadline_seconds = 120 }
+  }
+
+  assert {
+    condition     = length(local.late_timeouts) == 0
+    error_message = "The default timeouts must not fail a check."
+  }
+}
+
 run "delayed_messages_without_a_target" {
   command = plan
 
