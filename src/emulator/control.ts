@@ -50,7 +50,7 @@ const routes: Record<string, (asked: Asked) => Answer | Promise<Answer>> = {
   'PUT /app-engine': async ({ emulator: { tasks }, body }) => {
     const given = await body();
     const url = processUrl(given);
-    const { queues, service, standby = false, renew } = given as Readonly<Record<string, unknown>>;
+    const { queues, service, database, standby = false, renew } = given as Record<string, unknown>;
     if (
       !(
         queues === undefined ||
@@ -60,6 +60,8 @@ const routes: Record<string, (asked: Asked) => Answer | Promise<Answer>> = {
       return refused('queues must be a list of full queue names');
     if (!(service === undefined || typeof service === 'string'))
       return refused('service must be a string');
+    if (!(database === undefined || typeof database === 'string'))
+      return refused('database must be a string');
     if (typeof standby !== 'boolean') return refused('standby must be true or false');
     // A renewal must not make its process the one that registered last.
     if (renew === true && tasks.servesAppEngine(url)) return ok({ url });
@@ -67,6 +69,7 @@ const routes: Record<string, (asked: Asked) => Answer | Promise<Answer>> = {
       standby,
       ...(queues && { queues }),
       ...(service !== undefined && { service }),
+      ...(database !== undefined && { database }),
     });
     return ok({ url, ...(renew === true && { isNew: true }) });
   },

@@ -13,6 +13,8 @@ export type AppEngineScope = {
   readonly service?: string;
   /** It gets only tasks of its service: retries, and tasks that no other process takes. */
   readonly standby?: boolean;
+  /** Identifies its database. Without this name, it shares no retries with other processes. */
+  readonly database?: string;
 };
 
 /** `lastTimeout` orders the processes by their last unanswered dispatch. It is 0 after an answer. */
@@ -20,8 +22,8 @@ type Registration = AppEngineScope & { lastTimeout: number };
 
 /**
  * Where App Engine tasks go: to the app that the emulator was started with, or else to the process
- * that registered last for their queue, preferably one of their service. The processes of a service
- * take turns at a task's retries, so that one failing process cannot hold the task up.
+ * that registered last for their queue, preferably one of their service. Processes with the same
+ * database take turns at a task's retries, so that one failing process cannot hold the task up.
  */
 export function createAppEngine(given: string | undefined) {
   const served = new Map<string, Registration>();
@@ -35,9 +37,9 @@ export function createAppEngine(given: string | undefined) {
       const lastActive = (processes: typeof ofQueue) =>
         mostResponsive(processes.filter(([, { standby }]) => !standby)).at(-1);
       const first = lastActive(ofService) ?? ofService.at(-1) ?? lastActive(ofQueue);
-      // A process that names no service may read another database.
-      const others = ofService.filter((other) => other !== first && other[1].service === service);
-      const turns = [first, ...(first?.[1].service === service ? others : [])];
+      const database = first?.[1].database;
+      const peers = ofService.filter((peer) => peer !== first && peer[1].database === database);
+      const turns = database === undefined ? [first] : [first, ...peers];
       return given ?? turns[retryCount % turns.length]?.[0];
     },
     serve(url: string, scope: AppEngineScope = {}): void {

@@ -44,6 +44,7 @@ export type ReleaseScope = {
   readonly queues: readonly string[];
   readonly service: string;
   readonly standby: boolean;
+  readonly database?: string;
 };
 
 export type EmbeddedEmulator = {

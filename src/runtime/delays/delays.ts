@@ -148,7 +148,14 @@ export function createRuntimeDelays<Transaction>(
     const { release: target } = await services();
     if ('url' in target) return undefined;
     const { service = '' } = target;
-    return serveReleases(context, release, { queues: releasedQueues, service, standby });
+    const { name, location } = await context.store();
+    return serveReleases(context, release, {
+      queues: releasedQueues,
+      service,
+      standby,
+      // A Postgres location names only the schema, which two databases may have in common.
+      ...(name === 'Firestore' && { database: `${config.projectId}/${location}` }),
+    });
   };
 
   /**

@@ -239,14 +239,14 @@ describe('App Engine tasks', () => {
   const disconnect: RequestListener = ({ socket }) => socket.destroy();
 
   /** Dispatches a task, whose first attempt goes to an app that always fails, for several hours. */
-  async function retryBeside(scope: AppEngineScope, fail: RequestListener) {
+  async function retryBeside(scope: AppEngineScope, fail: RequestListener, database?: string) {
     const failing = createServer(fail).listen(0, '127.0.0.1');
     onTestFinished(() => failing.close().closeAllConnections());
     await once(failing, 'listening');
     const time = manualTime();
     const { tasks } = (await started({ time })).emulator;
     tasks.serveAppEngine(urlOf(server), scope);
-    tasks.serveAppEngine(urlOf(failing), { service: '' });
+    tasks.serveAppEngine(urlOf(failing), { service: '', database });
     await createTask(tasks.address);
     await time.advance(1);
     expect([taken, tasks.pending()[0]?.dispatchCount]).toEqual([[], 1]);
@@ -258,21 +258,23 @@ describe('App Engine tasks', () => {
     ['an app on standby after a 503', true, unavailable],
     ['an app on standby after a broken connection', true, disconnect],
   ])('are retried on %s', async (_, standby, fail) => {
-    await retryBeside({ service: '', standby }, fail);
+    await retryBeside({ service: '', standby, database: 'shop' }, fail, 'shop');
     expect(taken).toEqual(['/tasks/release']);
   });
 
-  test.each([{ service: 'other' }, {}])(
-    'are not retried on an app that may have another database: %j',
-    async (scope) => {
-      await retryBeside(scope, unavailable);
-      expect(taken).toEqual([]);
-    },
-  );
+  test.each([
+    ['another service', { service: 'other', database: 'shop' }, 'shop'],
+    ['another database', { service: '', database: 'other' }, 'shop'],
+    ['an unknown database', { service: '' }, undefined],
+  ])('are not retried on an app with %s', async (_, scope, database) => {
+    await retryBeside(scope, unavailable, database);
+    expect(taken).toEqual([]);
+  });
 
   test.each([
     [{ queues: 'ptk' }, 'queues must be a list of full queue names'],
     [{ service: 1 }, 'service must be a string'],
+    [{ database: 1 }, 'database must be a string'],
     [{ standby: 'yes' }, 'standby must be true or false'],
   ])('are not routed by %j', async (scope, reason) => {
     const { ask } = await started();
