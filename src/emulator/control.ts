@@ -69,7 +69,7 @@ const routes: Record<string, (asked: Asked) => Answer | Promise<Answer>> = {
       standby,
       ...(queues && { queues }),
       ...(service !== undefined && { service }),
-      ...(database !== undefined && { database }),
+      database,
     });
     return ok({ url, ...(renew === true && { isNew: true }) });
   },

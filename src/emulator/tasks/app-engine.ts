@@ -14,7 +14,7 @@ export type AppEngineScope = {
   /** It gets only tasks of its service: retries, and tasks that no other process takes. */
   readonly standby?: boolean;
   /** Identifies its database. Without this name, it shares no retries with other processes. */
-  readonly database?: string;
+  readonly database?: string | undefined;
 };
 
 /** `lastTimeout` orders the processes by their last unanswered dispatch. It is 0 after an answer. */
