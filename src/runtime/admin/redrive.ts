@@ -15,6 +15,7 @@ import type { RedriveSelection } from '../../shared/failures/redrive/scan.ts';
 import { createSendNext, type SendNext } from '../../shared/failures/redrive/send-next.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { letterStorePartsOf } from '../context/dead-letters.ts';
+import { createDiversionCheck } from './diverted-messages.ts';
 
 export type RedriveRequest = RedriveSelection &
   Pick<RedriveParts, 'as' | 'topic' | 'dryRun' | 'namesUnhandled' | 'report'> & {
@@ -53,7 +54,8 @@ export async function runRedrive(
           )
         : undefined,
   });
-  return redrive({ ...request, ...parts, deadLetters, stored: deadLetters.stored });
+  const whyDropped = createDiversionCheck(context, topic);
+  return redrive({ ...request, ...parts, deadLetters, stored: deadLetters.stored, whyDropped });
 }
 
 export async function redrivePartsOf(

@@ -55,6 +55,8 @@ export type RedriveParts = RedriveSelection & {
   /** Opens the store that holds large delayed messages. */
   readonly openPayloads?: () => Promise<PayloadStore>;
   readonly stored?: StoredLetters | undefined;
+  /** Why a consumer of the topic would drop the message without handling it, if so. */
+  readonly whyDropped?: (info: DeadLetterInfo, topic: string) => Promise<string | undefined>;
   /** Called with each visited dead letter and its outcome. */
   readonly report: (info: DeadLetterInfo, outcome: string) => void;
 };
@@ -161,6 +163,8 @@ export function acceptNew(parts: AcceptParts): Decide {
       return left('it was sent again just now, and is a dead letter once more');
     const topic = parts.topic ?? (await topicOf(info));
     if (typeof topic !== 'string') return topic;
+    const dropped = await parts.whyDropped?.(info, topic);
+    if (dropped !== undefined) return left(dropped);
     const verdict = await recordDecision(parts, info);
     if (verdict.kind === 'left') return verdict;
     accepted.set(identity, { fingerprint, pull });

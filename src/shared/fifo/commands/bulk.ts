@@ -5,7 +5,6 @@ import { type Cursor, cursorIn, resumed } from '../cursor.ts';
 import { readCursor } from '../cursor-access.ts';
 import { streamLeaseRemainingMs } from '../decide.ts';
 import { changeCursor, commandLeaseMs, skippingNext } from './change-cursor.ts';
-import { type DivertedSequences, divertedOf } from './commands.ts';
 import { commandContextOf, type FifoCommandParts } from './context.ts';
 import {
   type BlockedStream,
@@ -14,6 +13,7 @@ import {
   type Obstacle,
   obstacleOf,
 } from './decide-bulk.ts';
+import { type DivertedSequences, divertedOf } from './decide-diversion.ts';
 
 /** What happened to one stream. After `failed`, it may have been changed. */
 export type BulkResult =

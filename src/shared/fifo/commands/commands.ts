@@ -25,17 +25,8 @@ import {
   wakeStream,
 } from './change-cursor.ts';
 import { commandContextOf, type FifoCommandParts } from './context.ts';
+import { type DivertedSequences, divertedOf } from './decide-diversion.ts';
 import { createStatusReader, type StreamStatus } from './status.ts';
-
-/**
- * The sequence numbers that were sent to a diversion topic. Their messages stay there unless you
- * republish them.
- */
-export type DivertedSequences = {
-  readonly topic: string;
-  readonly from: number;
-  readonly to: number;
-};
 
 /**
  * The result of an operator command. `refused` means that nothing changed, unless the reason says
@@ -97,11 +88,6 @@ const isRunnable = (diagnosis: Diagnosis | undefined): boolean =>
   diagnosis?.action === 'retry' && !diagnosis.deadLetter;
 
 const refused = (reason: string): CommandOutcome => ({ kind: 'refused', reason });
-
-export const divertedOf = ({ blocked, last }: Cursor): DivertedSequences | undefined =>
-  blocked?.lane !== undefined && blocked.seq <= last
-    ? { topic: blocked.lane, from: blocked.seq, to: last }
-    : undefined;
 
 /**
  * Creates the operator commands for a consumer's streams (protocol 4.11). Like a run, a command

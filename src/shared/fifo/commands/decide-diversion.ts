@@ -1,0 +1,23 @@
+import type { SequenceRef } from '../../core/message.ts';
+import type { Cursor } from '../cursor.ts';
+
+/**
+ * The sequence numbers that were sent to a diversion topic. Their messages stay there unless you
+ * republish them.
+ */
+export type DivertedSequences = {
+  readonly topic: string;
+  readonly from: number;
+  readonly to: number;
+};
+
+export const divertedOf = ({ blocked, last }: Cursor): DivertedSequences | undefined =>
+  blocked?.lane !== undefined && blocked.seq <= last
+    ? { topic: blocked.lane, from: blocked.seq, to: last }
+    : undefined;
+
+/** The current diversion of a stream, if that diversion includes the message. */
+export function diversionOf(cursor: Cursor, { epoch, sequence }: SequenceRef) {
+  const diverted = cursor.epoch === epoch ? divertedOf(cursor) : undefined;
+  return diverted && diverted.from <= sequence && sequence <= diverted.to ? diverted : undefined;
+}
