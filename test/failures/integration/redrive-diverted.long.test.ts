@@ -7,11 +7,11 @@ import { connections, createSubscription } from '../../support/setups/connected.
 
 const { connectedAnew, environment, waitingKeys } = connections();
 
-/** A consumer that diverts every stream to the topic `NAME-diverted`, until it is fixed. */
-async function divertingConsumer(ptk: Toolkit, name: string) {
+/** A consumer that diverts every stream until it is fixed. `NAME-diverted` keeps the messages. */
+async function divertingConsumer(ptk: Toolkit, name: string, topic = `${name}-diverted`) {
   const state = { isFixed: false, handled: [] as string[] };
-  const divert = { publisher: pubsubPublisher(ptk.pubsub), topic: `${name}-diverted` };
-  await createSubscription(ptk, divert.topic);
+  const divert = { publisher: pubsubPublisher(ptk.pubsub), topic };
+  await createSubscription(ptk, `${name}-diverted`, topic);
   await ptk.subscribe(
     name,
     ({ key }) => {
@@ -24,10 +24,10 @@ async function divertingConsumer(ptk: Toolkit, name: string) {
 }
 
 /** Two consumers, each of which has diverted the streams `a` and `b`. */
-async function withDivertedStreams() {
+async function withDivertedStreams(sharedTopic?: string) {
   const ptk = await connectedAnew();
-  const shipping = await divertingConsumer(ptk, 'shipping');
-  await divertingConsumer(ptk, 'billing');
+  const shipping = await divertingConsumer(ptk, 'shipping', sharedTopic);
+  await divertingConsumer(ptk, 'billing', sharedTopic);
   await ptk.publish(
     'orders',
     ['a1', 'a2', 'b1', 'b2'].map((key) => ({ key, text: key, stream: key[0] })),
@@ -64,4 +64,12 @@ test('redrive moves diverted messages to another topic without a replay', async 
   await createSubscription(ptk, 'archive');
   await redriveTo('archive');
   expect(waitingKeys('archive').sort()).toEqual(['a1', 'a2', 'b1', 'b2']);
+});
+
+test('redrive does not wait for another consumer of the diversion topic', async () => {
+  const { ptk, handled } = await withDivertedStreams('diverted');
+  await ptk.streams.replay('shipping', 'a', 1);
+  await redriveTo('orders');
+  await ptk.settled();
+  expect(handled).toEqual(['a1', 'a2']);
 });

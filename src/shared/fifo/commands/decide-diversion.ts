@@ -21,3 +21,7 @@ export function diversionOf(cursor: Cursor, { epoch, sequence }: SequenceRef) {
   const diverted = cursor.epoch === epoch ? divertedOf(cursor) : undefined;
   return diverted && diverted.from <= sequence && sequence <= diverted.to ? diverted : undefined;
 }
+
+/** Whether a stream has been replayed, and has not yet reached the message again. */
+export const awaitsInReplay = (cursor: Cursor, { epoch, sequence }: SequenceRef): boolean =>
+  cursor.epoch === epoch && cursor.last < sequence && sequence <= (cursor.rewind?.last ?? 0);
