@@ -1,5 +1,6 @@
 import type { SequenceRef } from '../../core/message.ts';
 import type { Cursor } from '../cursor.ts';
+import { rewindOf } from '../replay/rewind.ts';
 
 /**
  * The sequence numbers that were sent to a diversion topic. Their messages stay there unless you
@@ -24,4 +25,4 @@ export function diversionOf(cursor: Cursor, { epoch, sequence }: SequenceRef) {
 
 /** Whether a stream has been replayed, and has not yet reached the message again. */
 export const awaitsInReplay = (cursor: Cursor, { epoch, sequence }: SequenceRef): boolean =>
-  cursor.epoch === epoch && cursor.last < sequence && sequence <= (cursor.rewind?.last ?? 0);
+  cursor.epoch === epoch && cursor.last < sequence && sequence <= (rewindOf(cursor)?.last ?? 0);
