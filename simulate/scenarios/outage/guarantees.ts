@@ -181,19 +181,16 @@ const onceAfterCommand = (outcome: Outcome) =>
   );
 
 /** A message without a stream may have been reopened before, and a waiting run may still start. */
-const stopsWhenCancelled = (outcome: Outcome) =>
-  each(
-    [
-      ...Map.groupBy(
-        effectsAfter(outcome, 'cancelReplay').filter(({ id }) =>
-          commandOf(outcome, 'replay')?.passed.includes(id),
-        ),
-        ({ stream }) => stream,
-      ),
-    ],
-    ([stream, { length }]) =>
-      length > 1 && `stream ${stream} replayed ${length} messages after the cancellation`,
-  );
+function stopsWhenCancelled(outcome: Outcome) {
+  if (!commandOf(outcome, 'cancelReplay')) return together();
+  const wasHandled = ({ id }: Item | Effect) => commandOf(outcome, 'replay')?.passed.includes(id);
+  const streams = new Set(outcome.plan.items.filter(wasHandled).map(({ stream }) => stream));
+  const replayed = effectsAfter(outcome, 'cancelReplay').filter(wasHandled);
+  return each([...streams], (stream) => {
+    const { length } = replayed.filter((effect) => effect.stream === stream);
+    return length > 1 && `stream ${stream} replayed ${length} messages after the cancellation`;
+  });
+}
 
 const sendsOnce = ({ sent }: Outcome) =>
   each(
