@@ -130,10 +130,20 @@ const upgradeAtMs: Partial<Record<Plan['setup']['aim'], number>> = {
   backlog: 10 * minute,
 };
 
-function finishRollout({ rollout, workers, strike }: World): void {
+/** After this time the platform kills a worker that has not shut down, such as a frozen worker. */
+const gracePeriodMs = 30_000;
+
+function finishRollout({ rollout, workers, strike, time, tell }: World): void {
   rollout.isFinished = true;
-  for (const { machine, place } of workers)
-    if (machine.library !== currentLibrary) strike({ kind: 'restart', place, forMs: 0 }, machine);
+  for (const { machine, place } of workers) {
+    if (machine.library === currentLibrary) continue;
+    strike({ kind: 'restart', place, forMs: 0 }, machine);
+    time.at(time.nowMs() + gracePeriodMs, () => {
+      if (!machine.isAlive()) return;
+      tell(() => `${machine.name} is killed`);
+      machine.kill();
+    });
+  }
 }
 
 /** An incident hits one subscription, and an operator recovers from it while faults continue. */

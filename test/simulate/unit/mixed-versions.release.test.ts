@@ -37,6 +37,11 @@ test.for(mixedReleases)(
   },
 );
 
+test('a frozen 0.4.0 worker does not outlive the upgrade that precedes a replay', async () => {
+  const { checks } = await scenarios.outage.run(8_375_225_527, false, '0.4.0');
+  expect(checks.flatMap(({ broken }) => broken)).toEqual([]);
+});
+
 const scenariosByRelease = mixedReleases
   .flatMap((release) => scenarioNames.map((name) => [name, release] as const))
   // Version 0.3.0 has none of the commands of `outage`.
