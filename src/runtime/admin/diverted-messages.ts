@@ -1,37 +1,112 @@
+import { textOf } from '../../shared/core/errors.ts';
+import { diverterOf } from '../../shared/core/forwarded-messages.ts';
 import { lazy } from '../../shared/core/lazy.ts';
-import { fullTopicName } from '../../shared/core/message.ts';
-import { quoted } from '../../shared/core/quoted.ts';
+import { attribute, fullTopicName, type SequenceRef } from '../../shared/core/message.ts';
+import { warnOnce } from '../../shared/core/warn-once.ts';
+import {
+  type Objection,
+  objectionOfAnyConsumer,
+  objectionOfDiverter,
+  objectionOfForwarder,
+  type Recovery,
+  remainingStepsOf,
+  type StreamConsumer,
+} from '../../shared/failures/redrive/decide-diverted.ts';
 import type { DeadLetterInfo } from '../../shared/failures/redrive/parse.ts';
-import { awaitsInReplay, diversionOf } from '../../shared/fifo/commands/decide-diversion.ts';
-import { cursorKeyOf } from '../../shared/fifo/cursor.ts';
-import { cursorNamesOf } from '../../shared/fifo/stream-names.ts';
+import { type Cursor, cursorKeyOf } from '../../shared/fifo/cursor.ts';
+import { rewindOf } from '../../shared/fifo/replay/rewind.ts';
 import type { RuntimeContext } from '../context/context.ts';
+import { createStreamConsumers, type StreamConsumerParts } from './stream-consumers.ts';
 
-/**
- * A cursor has passed its diverted messages, so the consumer drops them as duplicates until the
- * stream is replayed. The returned function explains why a redrive must wait for that, if so.
- * @param sourceTopic the full name of the topic that the messages are redriven from, if known
- */
-export function createDiversionCheck(context: RuntimeContext, sourceTopic: string | undefined) {
-  const registry = lazy(() => context.registry());
-  const fullName = (topic: string) => fullTopicName(topic, context.config.projectId);
+export interface DiversionCheck {
+  /** Why a redrive must not ack a diverted message, if so. It never rejects. */
+  objectionTo(info: DeadLetterInfo, topic: string): Promise<Objection | undefined>;
+  /** What the operator must still do for the replayed streams, once the redrive has ended. */
+  remainingSteps(): readonly string[];
+}
 
-  return async ({ reason, sequenceRef, deadLetter }: DeadLetterInfo, targetTopic: string) => {
-    if (reason !== 'unknown' || !sequenceRef) return undefined;
-    const [{ subscriptions }, { cursors }] = await Promise.all([registry(), context.store()]);
-    // A service that may not read its subscription registers no topic.
-    const readers = subscriptions.filter(({ topic }) => !topic || topic === fullName(targetTopic));
-    let advice: string | undefined;
-    for (const { consumer } of readers)
-      for (const stream of cursorNamesOf(deadLetter.message, sequenceRef.stream)) {
-        const cursor = await cursors.get(cursorKeyOf(consumer, stream));
-        if (!cursor) continue;
-        // Consumers that share a diversion topic may recover one at a time.
-        if (awaitsInReplay(cursor.record, sequenceRef)) return undefined;
-        const diversion = diversionOf(cursor.record, sequenceRef);
-        if (diversion && (!sourceTopic || sourceTopic === fullName(diversion.topic)))
-          advice ??= `its stream is still diverted; first run \`streams replay ${quoted(stream)} --from ${diversion.from} --consumer ${quoted(consumer)}\``;
+/** Checks that the consumer of a diverted message would run it. */
+export function createDiversionCheck(
+  context: RuntimeContext,
+  parts: StreamConsumerParts & { hasDatabase(): Promise<boolean> },
+): DiversionCheck {
+  const consumers = createStreamConsumers(context, parts);
+  const hasDatabase = lazy(parts.hasDatabase);
+  const recoveries = new Map<string, Recovery>();
+
+  const noteRecovery = (one: StreamConsumer & { cursor: Cursor }, { sequence }: SequenceRef) => {
+    const { consumer, stream, cursor } = one;
+    const rewind = rewindOf(cursor);
+    // The seek of a subscription's replay redelivers the other messages.
+    if (!one.awaitsMessage || !one.readsTopic || !rewind || rewind.replayMs) return;
+    const id = cursorKeyOf(consumer, stream);
+    const begun = { consumer, stream, last: cursor.last, formerLast: rewind.last, published: [] };
+    const recovery = recoveries.get(id) ?? begun;
+    recoveries.set(id, { ...recovery, published: [...recovery.published, sequence] });
+  };
+
+  /** The dedup or fifo function that reads the topic and has handled the message. */
+  const forwarderOf = async (info: DeadLetterInfo, target: string, own: readonly string[]) => {
+    for (const { consumer, topic, service } of (await consumers.registry()).subscriptions) {
+      const isFunction = service.program === 'dedup' || service.program === 'fifo';
+      if (!isFunction || topic !== target || own.includes(consumer)) continue;
+      if ((await consumers.recordOf(info, consumer))?.state === 'done') return consumer;
+    }
+    return undefined;
+  };
+
+  const check = async (info: DeadLetterInfo, ref: SequenceRef, target: string) => {
+    const diverter = diverterOf(info.deadLetter.message);
+    const candidates = diverter
+      ? [diverter]
+      : (await consumers.names()).map((consumer) => ({ consumer, subscription: '' }));
+    const read = await Promise.all(candidates.map((one) => consumers.read(info, ref, target, one)));
+    const found = read.filter((one) => one !== undefined);
+    const readers = found.filter(({ readsTopic }) => readsTopic !== false);
+    const forwarder =
+      readers.length === 0 && (await forwarderOf(info, target, found.map((one) => one.consumer)));
+    if (forwarder) return objectionOfForwarder(forwarder);
+    if (!diverter && found.length === 0) warnOfUnchecked(info);
+    const objection = diverter
+      ? objectionOfDiverter(diverter.consumer, found[0])
+      : objectionOfAnyConsumer(found);
+    if (!objection || objection.publishes) for (const one of found) noteRecovery(one, ref);
+    return objection;
+  };
+
+  /** A diverted message has been forwarded, unlike most messages from other programs. */
+  const warnOfUnchecked = ({ deadLetter }: DeadLetterInfo) => {
+    if (attribute.originId in deadLetter.message.attributes)
+      warnOnce(
+        context.log,
+        "some messages may have been diverted, but this database has no cursor of their streams; their consumer drops them unless its stream has been replayed. To check that, run this command with the consumer's database settings",
+      );
+  };
+
+  const isForOtherTopic = async ({ deadLetter }: DeadLetterInfo, target: string) => {
+    const subscription = diverterOf(deadLetter.message)?.subscription;
+    const topic = subscription && (await consumers.topicOf(subscription));
+    return Boolean(topic) && topic !== target;
+  };
+
+  return {
+    async objectionTo(info, topic) {
+      const { sequenceRef: ref, reason, deadLetter } = info;
+      const diverter = diverterOf(deadLetter.message);
+      if (!ref || info.isSequenceConsumed || (!diverter && reason !== 'unknown')) return undefined;
+      const target = fullTopicName(topic, context.config.projectId);
+      let objection: Objection | undefined;
+      try {
+        if (await hasDatabase()) objection = await check(info, ref, target);
+        else if (diverter) objection = objectionOfDiverter(diverter.consumer, undefined);
+        else warnOfUnchecked(info);
+      } catch (error) {
+        const why = `the cursor of its stream could not be read: ${textOf(error)}`;
+        objection = { why, publishes: true };
       }
-    return advice;
+      // Only a function in front of the consumer objects to a message that goes to another topic.
+      return objection?.publishes && (await isForOtherTopic(info, target)) ? undefined : objection;
+    },
+    remainingSteps: () => [...recoveries.values()].flatMap(remainingStepsOf),
   };
 }

@@ -4,7 +4,7 @@ import { documentId, hash, type KeyOf } from '../../shared/core/message.ts';
 import { consumerScope } from '../../shared/dedup/run.ts';
 import { createDiscardMarks } from '../../shared/failures/dead-letters/discarded.ts';
 import { withStoredLetters } from '../../shared/failures/dead-letters/redriven.ts';
-import { keyOfDeadLetter } from '../../shared/failures/redrive/parse.ts';
+import { type DeadLetterInfo, keyOfDeadLetter } from '../../shared/failures/redrive/parse.ts';
 import {
   type AcceptParts,
   type RedriveCounts,
@@ -16,6 +16,7 @@ import { createSendNext, type SendNext } from '../../shared/failures/redrive/sen
 import type { RuntimeContext } from '../context/context.ts';
 import { letterStorePartsOf } from '../context/dead-letters.ts';
 import { createDiversionCheck } from './diverted-messages.ts';
+import { createPublicationSearch } from './lost-message-ids.ts';
 
 export type RedriveRequest = RedriveSelection &
   Pick<RedriveParts, 'as' | 'topic' | 'dryRun' | 'namesUnhandled' | 'report'> & {
@@ -40,22 +41,36 @@ export async function runRedrive(
 ): Promise<RedriveCounts> {
   const { consumer, keyOf, deadLetterTopic: topic, ...request } = given;
   const parts = await redrivePartsOf(context, consumer, keyOf);
-  if (!(await context.storesDeadLetters().catch(() => false)))
-    return redrive({ ...request, ...parts });
-  const letters = await letterStorePartsOf(context);
-  const deadLetters = withStoredLetters(letters, request.deadLetters, {
-    topic,
-    isLooking: request.dryRun,
-    markDiscarded:
-      request.as === 'keep-old'
-        ? createDiscardMarks(
-            { ...letters, records: parts.store },
-            (await context.store()).relayLeases,
-          )
-        : undefined,
+  const { objectionTo, remainingSteps } = createDiversionCheck(context, {
+    sourceTopic: topic,
+    topicOf: (subscription) => request.deadLetters.topicOf(subscription),
+    keyOf: (info, name) => keyUnderRule(info, name === consumer ? keyOf : undefined),
+    hasDatabase: context.storesDeadLetters,
   });
-  const whyDropped = createDiversionCheck(context, topic);
-  return redrive({ ...request, ...parts, deadLetters, stored: deadLetters.stored, whyDropped });
+  const withStore = async () => {
+    const letters = await letterStorePartsOf(context);
+    const deadLetters = withStoredLetters(letters, request.deadLetters, {
+      topic,
+      isLooking: request.dryRun,
+      markDiscarded:
+        request.as === 'keep-old'
+          ? createDiscardMarks(
+              { ...letters, records: parts.store },
+              (await context.store()).relayLeases,
+            )
+          : undefined,
+    });
+    return { deadLetters, stored: deadLetters.stored };
+  };
+  const hasStore = await context.storesDeadLetters().catch(() => false);
+  const counts = await redrive({
+    ...request,
+    ...parts,
+    ...(hasStore && (await withStore())),
+    objectionTo,
+  });
+  for (const step of remainingSteps()) context.log.warn({}, step);
+  return counts;
 }
 
 export async function redrivePartsOf(
@@ -71,6 +86,8 @@ export async function redrivePartsOf(
   return {
     publisher,
     system,
+    projectId: context.config.projectId,
+    findPublication: createPublicationSearch(context),
     store: await context.recordsOf(),
     recordOf: consumer === '' ? undefined : recordIdsOf(consumer, keyOf),
     openPayloads: async () => (await database()).payloads,
@@ -85,10 +102,15 @@ export async function redrivePartsOf(
   };
 }
 
+const keyUnderRule = (
+  { deadLetter, source, originId, key }: DeadLetterInfo,
+  keyOf: KeyOf | undefined,
+): string => (keyOf ? keyOfDeadLetter(deadLetter, source, originId, keyOf) : key);
+
 function recordIdsOf(consumer: string, keyOf: KeyOf | undefined): RedriveParts['recordOf'] {
   const scope = consumerScope(consumer);
-  return ({ deadLetter, source, originId, key: known }) => {
-    const key = keyOf ? keyOfDeadLetter(deadLetter, source, originId, keyOf) : known;
+  return (info) => {
+    const key = keyUnderRule(info, keyOf);
     return key === '' ? undefined : documentId(scope, hash(key));
   };
 }

@@ -1,16 +1,20 @@
 import { verdictOfError } from './delivery.ts';
 import { textOf } from './errors.ts';
 import {
+  asFirstPublished,
   attribute,
+  type FirstPublication,
   filterAttributes,
   fittingKey,
+  formatPublication,
   keyOrIdOf,
   type Message,
   type OutgoingMessage,
+  parsePublication,
   type SequenceRef,
   sequenceRefOf,
 } from './message.ts';
-import { checkedAttributes, refuseUnpublishable } from './message-limits.ts';
+import { checkedAttributes, refuseUnpublishable, withAttributesThatFit } from './message-limits.ts';
 import type { Log, Publisher } from './ports.ts';
 import { forwardedTraceAttributes } from './trace-context.ts';
 
@@ -33,6 +37,16 @@ export function forwardedKeyOf(stamped: string, key: string): string {
  */
 const reservedName = /^goog/i;
 
+/** These hold only on the topic that the message was published to. */
+const ofOneTopic: readonly string[] = [
+  attribute.numberedOnce,
+  attribute.formerId,
+  attribute.formerSequence,
+  attribute.formerStream,
+  attribute.formerSource,
+  attribute.divertedBy,
+];
+
 /**
  * The attributes for republishing a received message. Keeps the trace context and drops attributes
  * specific to the last publish.
@@ -40,12 +54,7 @@ const reservedName = /^goog/i;
 export function forwardedAttributes(attributes: Message['attributes']): Record<string, string> {
   const onward: Record<string, string> = { ...forwardedTraceAttributes(attributes) };
   for (const [name, value] of Object.entries(attributes))
-    if (
-      !reservedName.test(name) &&
-      name !== attribute.numberedOnce &&
-      name !== attribute.formerSequence
-    )
-      onward[name] = value;
+    if (!reservedName.test(name) && !ofOneTopic.includes(name)) onward[name] = value;
   return onward;
 }
 
@@ -55,7 +64,7 @@ export function forwarded(
   key: string,
   extra: Readonly<Record<string, string>> = {},
 ): OutgoingMessage {
-  const { attributes } = message;
+  const { attributes } = asFirstPublished(message);
   const origin: Record<string, string> = { [attribute.originId]: message.messageId };
   const stamped = attributes[attribute.key] ?? key;
   const stamp: Record<string, string> = { [attribute.key]: forwardedKeyOf(stamped, key) };
@@ -71,6 +80,36 @@ export function forwarded(
   };
 }
 
+/** What a redrive assumes about a dead letter without `ptk-dead-id`. */
+export const impliedPublicationOf = (
+  attributes: Message['attributes'],
+  source: string,
+  originId: string,
+): FirstPublication => ({
+  messageId: originId,
+  hasKey: ![undefined, `${source}/${originId}`].includes(attributes[attribute.key]),
+});
+
+/**
+ * The attribute `ptk-dead-id` for a dead letter, if its other attributes do not show how its message
+ * was first published.
+ * @param letter the result of `forwarded`
+ */
+export function deadIdOf(message: Message, letter: OutgoingMessage): Message['attributes'] {
+  const { attributes, messageId, subscription } = message;
+  const first = formatPublication(
+    parsePublication(attributes[attribute.formerId]) ?? {
+      messageId,
+      hasKey: attribute.key in attributes,
+    },
+  );
+  const originId = letter.attributes[attribute.originId] ?? messageId;
+  const implied = formatPublication(impliedPublicationOf(letter.attributes, subscription, originId));
+  return first === implied || !subscription.includes('/subscriptions/')
+    ? {}
+    : { [attribute.deadId]: first };
+}
+
 /**
  * Like `forwarded`, for a consumer that keeps streams in order. Pub/Sub keeps that order only under
  * an ordering key, so a message without its own key gets the name of its stream.
@@ -78,6 +117,19 @@ export function forwarded(
 export function forwardedInOrder(message: Message, key: string): OutgoingMessage {
   const orderingKey = message.orderingKey || (message.attributes[attribute.stream] ?? '');
   return forwarded({ ...message, orderingKey }, key);
+}
+
+/** The message for a diversion topic. It names its consumer, whose cursor a redrive must check. */
+export const diverted = (message: Message, consumer: string): OutgoingMessage =>
+  withAttributesThatFit(forwardedInOrder(message, keyOrIdOf(message)), {
+    [attribute.divertedBy]: `${message.subscription} ${consumer}`,
+  });
+
+/** `undefined` if version 0.5.0 or earlier diverted the message, or if it was not diverted. */
+export function diverterOf({ attributes }: Pick<Message, 'attributes'>) {
+  const [, subscription = '', consumer] =
+    /^(\S*) (.+)$/s.exec(attributes[attribute.divertedBy] ?? '') ?? [];
+  return consumer === undefined ? undefined : { subscription, consumer };
 }
 
 /** The attributes that a publisher gave a message, without those of the toolkit and of Google. */

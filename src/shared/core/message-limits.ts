@@ -142,3 +142,15 @@ function refuseLonger(text: string, mostBytes: number, what: () => string): void
 const tooMuch = (what: string, allowed: number) =>
   new ToolkitError('MESSAGE_TOO_LARGE', `${what}; at most ${allowed} are allowed`);
 const shown = (name: string): string => (name.length > 40 ? `${name.slice(0, 40)}…` : name);
+
+/** Adds optional attributes, unless the message would then exceed Pub/Sub's limits. */
+export function withAttributesThatFit(
+  message: OutgoingMessage,
+  optional: OutgoingMessage['attributes'],
+): OutgoingMessage {
+  const extended = { ...message, attributes: { ...message.attributes, ...optional } };
+  const fits =
+    Object.keys(extended.attributes).length <= messageLimits.attributes &&
+    sizeOf(extended) <= maxMessageBytes;
+  return fits ? extended : message;
+}

@@ -39,7 +39,10 @@ export const attribute = {
   epoch: 'ptk-epoch',
   source: 'ptk-source',
   numberedOnce: 'ptk-numbered-once',
+  formerId: 'ptk-former-id',
   formerSequence: 'ptk-former-seq',
+  formerStream: 'ptk-former-stream',
+  formerSource: 'ptk-former-source',
   tombstone: 'ptk-tombstone',
   deliverAt: 'ptk-deliver-at',
   delayMs: 'ptk-delay-ms',
@@ -53,6 +56,8 @@ export const attribute = {
   deadReason: 'ptk-dead-reason',
   deadDetail: 'ptk-dead-detail',
   deadSource: 'ptk-dead-source',
+  deadId: 'ptk-dead-id',
+  divertedBy: 'ptk-diverted-by',
   acceptedAt: 'ptk-accepted-at',
 } as const;
 
@@ -76,6 +81,7 @@ const keyBytes = 1_024;
  * @throws MALFORMED_MESSAGE if the key is empty or not a well-formed string
  */
 export function dedupKeyOf(message: Message, keyOf?: KeyOf): string {
+  message = asFirstPublished(message);
   const { attributes } = message;
   const own = keyOf && callUserFunction('keyOf', keyOf, message);
   if (own !== undefined) return checkedKey(own, 'the key made by keyOf');
@@ -88,6 +94,46 @@ export function dedupKeyOf(message: Message, keyOf?: KeyOf): string {
     return checkedKey(`${source} ${id}`, 'ce-source with ce-id');
   return `${message.subscription}/${checkedKey(message.messageId, 'messageId')}`;
 }
+
+/** How a message was first published to its topic, before any redrive. */
+export type FirstPublication = {
+  readonly messageId: string;
+  /** False if the message's `ptk-key` is the key that one of its consumers derived. */
+  readonly hasKey: boolean;
+};
+
+/** The value of `ptk-dead-id`. `ptk-former-id` adds a subscription (**wire**). */
+export const formatPublication = ({ messageId, hasKey }: FirstPublication): string =>
+  `${messageId} ${hasKey ? 'keyed' : 'keyless'}`;
+
+/** Parses `ptk-dead-id` or `ptk-former-id`. An invalid value counts as absent. */
+export function parsePublication(
+  text: string | undefined,
+): (FirstPublication & { readonly subscription: string | undefined }) | undefined {
+  if (text === undefined) return undefined;
+  const [, messageId, kind, subscription] = /^(\S+) (keyed|keyless)(?: (\S+))?$/.exec(text) ?? [];
+  return messageId === undefined ? undefined : { messageId, hasKey: kind === 'keyed', subscription };
+}
+
+/**
+ * Every subscription of a topic receives a redriven message, with a new id and with the key of the
+ * consumer that gave it up. The other consumers know the message as it was first published.
+ */
+export function asFirstPublished(message: Message): Message {
+  const former = parsePublication(message.attributes[attribute.formerId]);
+  if (!former || former.subscription === message.subscription) return message;
+  const attributes = filterAttributes(
+    message.attributes,
+    (name) => name !== attribute.formerId && (former.hasKey || name !== attribute.key),
+  );
+  return { ...message, messageId: former.messageId, attributes };
+}
+
+/** `ptk-key`, unless a redrive has added it. */
+export const publisherKeyOf = ({ attributes }: Pick<Message, 'attributes'>): string | undefined =>
+  parsePublication(attributes[attribute.formerId])?.hasKey === false
+    ? undefined
+    : attributes[attribute.key];
 
 export const hasDueTime = ({ attributes }: Message): boolean =>
   attribute.deliverAt in attributes || attribute.delayMs in attributes;

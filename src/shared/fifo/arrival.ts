@@ -2,6 +2,7 @@ import {
   attribute,
   keyHashOf,
   type Message,
+  publisherKeyOf,
   type SequenceRef,
   type StreamSource,
   streamSourceOf,
@@ -26,7 +27,7 @@ export function arrivalOf(
   { attributes }: Pick<Message, 'attributes'>,
   { epoch, seq }: Pick<StreamPosition, 'epoch' | 'seq'>,
 ): Arrival {
-  const key = attributes[attribute.key];
+  const key = publisherKeyOf({ attributes });
   const originMs = Date.parse(attributes[attribute.originTime] ?? '');
   return {
     epoch,

@@ -1,5 +1,5 @@
 import { type Failure, ToolkitError } from '../core/errors.ts';
-import { attribute, documentId, encodeName, type StreamSource } from '../core/message.ts';
+import { attribute, documentId, encodeName, type SequenceRef, type StreamSource } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
 import { refuseUnreadable } from '../core/records.ts';
 import type { Wait } from '../core/wait.ts';
@@ -545,3 +545,9 @@ export function placedAt(cursor: Cursor, writeId: string, last: number): Cursor 
     recent: cursor.recent.filter(({ seq }) => seq <= last),
   };
 }
+
+/** Whether a consumer has yet to reach a position. Without a cursor, it has reached none. */
+export const isBefore = (
+  cursor: Cursor | undefined,
+  { epoch, sequence }: Pick<SequenceRef, 'epoch' | 'sequence'>,
+): boolean => !cursor || cursor.epoch < epoch || (cursor.epoch === epoch && cursor.last < sequence);

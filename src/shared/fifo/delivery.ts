@@ -12,6 +12,7 @@ import type { LocalDelivery } from './parking/local-deliveries.ts';
 import { clearPassed, failsToPark } from './parking/park.ts';
 import { parkWaiting, releaseFollowers, waitUnacked } from './parking/wait.ts';
 import type { Move } from './reconcile/decide.ts';
+import { deliverUnnumbered } from './reconcile/redriven.ts';
 import { type Redeliver, setAside } from './restore/misplaced.ts';
 import type { Turn } from './run/claim.ts';
 import { drain, type StreamEngine } from './run/drain.ts';
@@ -104,7 +105,7 @@ export function createStreamDelivery(engine: StreamEngine) {
     isStored: boolean,
   ): Promise<Verdict> => {
     const ref = sequenceRefOf(message);
-    if (!ref) return isStored ? nack('early') : dedup.deliver(message, context);
+    if (!ref) return isStored ? nack('early') : deliverUnnumbered(engine, message, context, deliver);
     const position = { consumer, stream: name ?? ref.stream, epoch: ref.epoch, seq: ref.sequence };
     const delivery = deliveries.enter(position, message, context);
     delivery.isMemoryWaitOver = isStored;

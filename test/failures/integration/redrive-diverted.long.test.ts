@@ -1,18 +1,39 @@
-import { expect, test } from 'vitest';
-import { runRedrive } from '../../../src/cli/redrive/command.ts';
+import { describe, expect, test, vi } from 'vitest';
 import type { Toolkit } from '../../../src/connect/api.ts';
 import { pubsubPublisher } from '../../../src/entry/pubsub.ts';
-import { invocationOf } from '../../support/data/invocation.ts';
+import { filterAttributes } from '../../../src/shared/core/message.ts';
+import type { Publisher } from '../../../src/shared/core/ports.ts';
 import { connections, createSubscription } from '../../support/setups/connected.ts';
+import { acceptNew } from '../support/redrive-command.ts';
 
 const { connectedAnew, environment, waitingKeys } = connections();
 
+type Version = 'this version' | '0.5.0';
+
+/** Version 0.5.0 does not name the consumer in a diverted message. */
+function publisherOf(ptk: Toolkit, version: Version): Publisher {
+  const publisher = pubsubPublisher(ptk.pubsub);
+  const isKept = (name: string) => version !== '0.5.0' || name !== 'ptk-diverted-by';
+  return {
+    publish: (topic, messages) =>
+      publisher.publish(
+        topic,
+        messages.map((one) => ({ ...one, attributes: filterAttributes(one.attributes, isKept) })),
+      ),
+  };
+}
+
 /** A consumer that diverts every stream until it is fixed. `NAME-diverted` keeps the messages. */
-async function divertingConsumer(ptk: Toolkit, name: string, topic = `${name}-diverted`) {
+async function divertingConsumer(
+  ptk: Toolkit,
+  version: Version,
+  name: string,
+  topic = `${name}-diverted`,
+) {
   const state = { isFixed: false, handled: [] as string[] };
-  const divert = { publisher: pubsubPublisher(ptk.pubsub), topic };
+  const divert = { publisher: publisherOf(ptk, version), topic };
   await createSubscription(ptk, `${name}-diverted`, topic);
-  await ptk.subscribe(
+  const subscription = await ptk.subscribe(
     name,
     ({ key }) => {
       if (!state.isFixed) throw new Error('no price');
@@ -20,56 +41,143 @@ async function divertingConsumer(ptk: Toolkit, name: string, topic = `${name}-di
     },
     { topic: 'orders', retry: { attempts: 1 }, fifo: { onPoison: { divert } } },
   );
-  return state;
+  return Object.assign(state, { close: () => subscription.close() });
 }
 
-/** Two consumers, each of which has diverted the streams `a` and `b`. */
-async function withDivertedStreams(sharedTopic?: string) {
-  const ptk = await connectedAnew();
-  const shipping = await divertingConsumer(ptk, 'shipping', sharedTopic);
-  await divertingConsumer(ptk, 'billing', sharedTopic);
+const publish = async (ptk: Toolkit, ...keys: string[]) => {
   await ptk.publish(
     'orders',
-    ['a1', 'a2', 'b1', 'b2'].map((key) => ({ key, text: key, stream: key[0] })),
+    keys.map((key) => ({ key, text: key, stream: key[0] })),
   );
   await ptk.settled();
+};
+
+/** Two consumers have diverted the streams `a` and `b`, and a third has handled them. */
+async function withDivertedStreams(version: Version, sharedTopic?: string) {
+  const ptk = await connectedAnew();
+  const shipping = await divertingConsumer(ptk, version, 'shipping', sharedTopic);
+  const billing = await divertingConsumer(ptk, version, 'billing', sharedTopic);
+  await ptk.subscribe('audit', () => {}, { topic: 'orders' });
+  await publish(ptk, 'a1', 'a2', 'b1', 'b2');
   shipping.isFixed = true;
-  return { ptk, handled: shipping.handled };
+  return { ptk, handled: shipping.handled, billing };
 }
 
-async function redriveTo(topic: string): Promise<string> {
-  const flags = ['--subscription', 'shipping-diverted', '--as', 'accept-new', '--topic', topic];
-  const lines: string[] = [];
-  await runRedrive(invocationOf('redrive', flags), environment(), (line) => lines.push(line));
-  return lines.join('\n');
+/** The limit spares the command its wait for further messages. */
+const redriveTo = (topic: string, env = environment(), subscription = 'shipping-diverted') =>
+  acceptNew(env, subscription, '--topic', topic, '--limit', `${waitingKeys(subscription).length}`);
+
+const diverted = () => waitingKeys('shipping-diverted').sort();
+
+function forgetRegisteredServices(ptk: Toolkit) {
+  return ptk.firestore.recursiveDelete(ptk.firestore.collection('ptk-services'));
 }
 
-test('redrive leaves the messages of a diverted stream until that stream is replayed', async () => {
-  const { ptk, handled } = await withDivertedStreams();
-  await ptk.streams.replay('shipping', 'a', 1);
-  const output = await redriveTo('orders');
-  await ptk.settled();
-  expect(handled).toEqual(['a1', 'a2']);
-  expect(waitingKeys('shipping-diverted').sort()).toEqual(['b1', 'b2']);
-  expect(output).toContain('streams replay b --from 1 --consumer shipping');
+describe.each<Version>(['this version', '0.5.0'])('messages that %s diverted', (version) => {
+  test('redrive leaves them until their stream is replayed', async () => {
+    const { ptk, handled } = await withDivertedStreams(version);
+    await ptk.streams.replay('shipping', 'a', 1);
+    const output = await redriveTo('orders');
+    await ptk.settled();
+    expect([handled, diverted()]).toEqual([
+      ['a1', 'a2'],
+      ['b1', 'b2'],
+    ]);
+    expect(output).toContain('streams replay b --from 1 --consumer shipping');
 
-  await ptk.streams.replay('shipping', 'b', 1);
-  await redriveTo('orders');
-  await ptk.settled();
-  expect(handled).toEqual(['a1', 'a2', 'b1', 'b2']);
+    await ptk.streams.replay('shipping', 'b', 1);
+    await redriveTo('orders');
+    await ptk.settled();
+    expect([handled, diverted()]).toEqual([['a1', 'a2', 'b1', 'b2'], []]);
+  });
+
+  test('after a resume, redrive leaves them, and its commands recover them', async () => {
+    const { ptk, handled } = await withDivertedStreams(version);
+    await ptk.streams.resume('shipping', 'a');
+    await publish(ptk, 'a3');
+    const output = await redriveTo('orders');
+    expect(diverted()).toEqual(['a1', 'a2', 'b1', 'b2']);
+    expect(output.match(/streams replay a --from 1 --consumer shipping/g)).toHaveLength(2);
+
+    await ptk.streams.replay('shipping', 'a', 1);
+    const written = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+    await redriveTo('orders');
+    const warnings = written.mock.calls.join();
+    written.mockRestore();
+    await ptk.settled();
+    expect(warnings).toContain('streams reset a --to 3 --consumer shipping');
+    await ptk.streams.reset('shipping', 'a', { to: 3 });
+    await publish(ptk, 'a4');
+    expect([handled, diverted()]).toEqual([
+      ['a3', 'a1', 'a2', 'a4'],
+      ['b1', 'b2'],
+    ]);
+  });
+
+  test.each(['diverted', 'resumed'])(
+    "another consumer's replay does not let redrive take them from a stream that is %s",
+    async (state) => {
+      const { ptk, billing } = await withDivertedStreams(version);
+      if (state === 'resumed') await ptk.streams.resume('shipping', 'a');
+      await billing.close();
+      await ptk.streams.replay('billing', 'a', 1);
+      expect(await redriveTo('orders')).toContain('streams replay a --from 1 --consumer shipping');
+      expect(diverted()).toEqual(['a1', 'a2', 'b1', 'b2']);
+    },
+  );
+
+  test('redrive moves them to another topic without a replay, also for an unregistered consumer', async () => {
+    const { ptk } = await withDivertedStreams(version);
+    await forgetRegisteredServices(ptk);
+    await createSubscription(ptk, 'archive');
+    await redriveTo('archive');
+    expect([waitingKeys('archive').sort(), diverted()]).toEqual([['a1', 'a2', 'b1', 'b2'], []]);
+  });
+
+  test('an unregistered consumer gets those of a replayed stream, and keeps the others', async () => {
+    const { ptk, handled } = await withDivertedStreams(version);
+    await ptk.streams.replay('shipping', 'a', 1);
+    await forgetRegisteredServices(ptk);
+    await redriveTo('orders');
+    await ptk.settled();
+    expect([handled, diverted()]).toEqual([
+      ['a1', 'a2'],
+      ['b1', 'b2'],
+    ]);
+  });
+
+  test('consumers that share a diversion topic recover one at a time', async () => {
+    const { ptk, handled, billing } = await withDivertedStreams(version, 'diverted');
+    for (const stream of ['a', 'b']) await ptk.streams.replay('shipping', stream, 1);
+    await redriveTo('orders');
+    await ptk.settled();
+    expect(handled.toSorted()).toEqual(['a1', 'a2', 'b1', 'b2']);
+    expect(new Set(diverted())).toEqual(new Set(['a1', 'a2', 'b1', 'b2']));
+
+    billing.isFixed = true;
+    for (const stream of ['a', 'b']) await ptk.streams.replay('billing', stream, 1);
+    await redriveTo('orders');
+    await ptk.settled();
+    expect([billing.handled.sort(), handled.length]).toEqual([['a1', 'a2', 'b1', 'b2'], 4]);
+    expect(diverted()).toEqual([]);
+  });
 });
 
-test('redrive moves diverted messages to another topic without a replay', async () => {
-  const { ptk } = await withDivertedStreams();
+test('without the database of their consumer, redrive publishes diverted messages and keeps them', async () => {
+  const { ptk, handled } = await withDivertedStreams('this version');
+  await ptk.streams.replay('shipping', 'a', 1);
+  const elsewhere = { ...environment(), COLLECTION_PREFIX: 'other-' };
+  const output = await redriveTo('orders', elsewhere);
+  await ptk.settled();
+  expect([handled, diverted()]).toEqual([
+    ['a1', 'a2'],
+    ['a1', 'a2', 'b1', 'b2'],
+  ]);
+  expect(output).toContain('has no cursor in this database');
+
+  await redriveTo('orders');
+  expect(diverted()).toEqual(['b1', 'b2']);
   await createSubscription(ptk, 'archive');
-  await redriveTo('archive');
-  expect(waitingKeys('archive').sort()).toEqual(['a1', 'a2', 'b1', 'b2']);
-});
-
-test('redrive does not wait for another consumer of the diversion topic', async () => {
-  const { ptk, handled } = await withDivertedStreams('diverted');
-  await ptk.streams.replay('shipping', 'a', 1);
-  await redriveTo('orders');
-  await ptk.settled();
-  expect(handled).toEqual(['a1', 'a2']);
+  await redriveTo('archive', elsewhere);
+  expect([waitingKeys('archive').sort(), diverted()]).toEqual([['b1', 'b2'], []]);
 });

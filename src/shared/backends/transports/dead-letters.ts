@@ -1,6 +1,6 @@
 import type { DeadLetter } from '../../core/delivery.ts';
 import { rethrowUnless } from '../../core/errors.ts';
-import { forwarded } from '../../core/forwarded-messages.ts';
+import { deadIdOf, forwarded } from '../../core/forwarded-messages.ts';
 import { checkParts } from '../../core/guards.ts';
 import {
   attribute,
@@ -57,10 +57,14 @@ export function deadLetterCopies(
     const optional = Object.entries({
       [deadRecord]: mark,
       [deadAttempts]: message.deliveryAttempt?.toString(),
+      ...deadIdOf(message, letter),
     })
       .flatMap(([name, value]) => (value === undefined ? [] : [[name, value]]))
       .slice(0, Math.max(messageLimits.attributes - count, 0));
-    const { [deadRecord]: _, ...own } = letter.attributes;
+    const own = filterAttributes(
+      letter.attributes,
+      (name) => name !== deadRecord && name !== attribute.deadId,
+    );
     const marked = { ...own, ...Object.fromEntries(optional) };
     const all = { ...marked, ...policyAttributes };
     const hasRoom = cut === '' && Object.keys(all).length <= messageLimits.attributes;

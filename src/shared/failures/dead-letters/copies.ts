@@ -1,4 +1,4 @@
-import { forwarded } from '../../core/forwarded-messages.ts';
+import { deadIdOf, forwarded } from '../../core/forwarded-messages.ts';
 import {
   attribute,
   deadAttempts,
@@ -54,8 +54,10 @@ export function asTopicLetter(
   { message, isWhole }: Loaded,
 ): DeadLetterMessage {
   const { reason, detail, attempts, imported } = record;
-  const { data, attributes, orderingKey } = imported ? message : forwarded(message, record.key);
+  const letter = imported ? message : forwarded(message, record.key);
+  const { data, attributes, orderingKey } = letter;
   const known = {
+    ...(!imported && deadIdOf(message, letter)),
     [attribute.deadReason]: reason,
     [attribute.deadDetail]: isWhole ? detail : `cut, as its body is no longer stored; ${detail}`,
     [attribute.deadSource]: message.subscription,

@@ -1,10 +1,13 @@
+import { impliedPublicationOf } from '../../core/forwarded-messages.ts';
 import {
   attribute,
   deadAttempts,
   dedupKeyOf,
+  type FirstPublication,
   instantMsOf,
   type KeyOf,
   type Message,
+  parsePublication,
   type SequenceRef,
   validSequenceRefOf,
 } from '../../core/message.ts';
@@ -25,6 +28,11 @@ export type DeadLetterInfo = {
   readonly key: string;
   /** The message id of the first publication. */
   readonly originId: string;
+  /**
+   * How the other subscribers of its topic know the message; `undefined` if the dead letter has lost
+   * the message's id, as it does when Pub/Sub's dead-letter policy forwards it.
+   */
+  readonly publication: FirstPublication | undefined;
   readonly firstPublishedMs: number | undefined;
   /** The position in its stream; `undefined` if the message has no valid sequence number. */
   readonly sequenceRef: SequenceRef | undefined;
@@ -66,6 +74,9 @@ export function parseDeadLetter(deadLetter: DeadLetterMessage): DeadLetterInfo {
     source,
     key: knownId === noId ? `${source}/${originId}` : keyOfDeadLetter(deadLetter, source, originId),
     originId,
+    publication:
+      parsePublication(attributes[attribute.formerId] ?? attributes[attribute.deadId]) ??
+      (originId === knownId ? impliedPublicationOf(attributes, source, originId) : undefined),
     firstPublishedMs:
       instantMsOf(attributes[attribute.originTime]) ??
       instantMsOf(attributes[deadLetterPolicyAttributes.publishTime]) ??

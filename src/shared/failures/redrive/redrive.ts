@@ -1,13 +1,20 @@
 import { errorCodeOf, rethrowUnless, textOf } from '../../core/errors.ts';
 import { memoized } from '../../core/lazy.ts';
-import { attribute, type OutgoingMessage } from '../../core/message.ts';
+import {
+  attribute,
+  type FirstPublication,
+  fullTopicName,
+  type OutgoingMessage,
+} from '../../core/message.ts';
 import type { Log, PayloadStore, Publisher, RecordStore, System } from '../../core/ports.ts';
 import { settledGet, settledPut, versionOrAbsent } from '../../core/records.ts';
 import type { DedupRecord } from '../../dedup/decide.ts';
 import { createIdempotent } from '../../dedup/idempotent.ts';
 import { decideRedrive, decideResend, type Redrive } from '../../dedup/redrive.ts';
+import type { Objection } from './decide-diverted.ts';
+import { withFormerId, withFormerPosition, withFormerSequence } from './former.ts';
 import { type DeadLetterInfo, isSubscription, ownTopicOf } from './parse.ts';
-import { restoreMessage, whyUnsendable, withFormerSequence, withoutSequence } from './restore.ts';
+import { restoreMessage, whyUnsendable, withoutSequence } from './restore.ts';
 import { forEachDeadLetter, type Pulled, type RedriveSelection } from './scan.ts';
 import { retentionMs, type SendNext } from './send-next.ts';
 import type { DeadLetterSubscription } from './subscription.ts';
@@ -55,8 +62,12 @@ export type RedriveParts = RedriveSelection & {
   /** Opens the store that holds large delayed messages. */
   readonly openPayloads?: () => Promise<PayloadStore>;
   readonly stored?: StoredLetters | undefined;
-  /** Why a consumer of the topic would drop the message without handling it, if so. */
-  readonly whyDropped?: (info: DeadLetterInfo, topic: string) => Promise<string | undefined>;
+  /** The project of a `topic` that is given by its short name. */
+  readonly projectId?: string;
+  /** Looks for the id of a message whose dead letter has lost that id. */
+  readonly findPublication?: (info: DeadLetterInfo) => Promise<FirstPublication | undefined>;
+  /** Why the dead letter must stay, if a consumer of the topic may drop its message unhandled. */
+  readonly objectionTo?: (info: DeadLetterInfo, topic: string) => Promise<Objection | undefined>;
   /** Called with each visited dead letter and its outcome. */
   readonly report: (info: DeadLetterInfo, outcome: string) => void;
 };
@@ -70,7 +81,8 @@ export type RedriveCounts = {
   readonly dropped?: number;
 };
 
-type Left = { readonly kind: 'left'; readonly why: string };
+/** `isPublished`: the dead letter stays although its message is published. */
+type Left = { readonly kind: 'left'; readonly why: string; readonly isPublished?: true };
 /** `run`: the message is to run again. `note`: extra information for the operator. */
 type RedriveOutcome =
   | { readonly kind: 'run' | 'settled'; readonly note?: string | undefined }
@@ -97,7 +109,7 @@ export async function redrive(parts: RedriveParts): Promise<RedriveCounts> {
     await stored?.end(pulled.info, outcome.kind !== 'left');
     report(pulled.info, formatOutcome(outcome, parts));
     const isDecided = outcome.kind !== 'left' && !dryRun;
-    if (isDecided)
+    if (isDecided || (outcome.kind === 'left' && outcome.isPublished && !dryRun))
       counts[as === 'accept-new' ? 'accepted' : isUnhandled(pulled.info) ? 'dropped' : 'kept'] += 1;
     return isDecided;
   });
@@ -109,7 +121,10 @@ export async function redrive(parts: RedriveParts): Promise<RedriveCounts> {
 const isUnhandled = ({ reason }: DeadLetterInfo): boolean => reason === 'attempts';
 
 function formatOutcome(outcome: RedriveOutcome, { as, dryRun }: RedriveParts): string {
-  if (outcome.kind === 'left') return `left: ${outcome.why}`;
+  if (outcome.kind === 'left')
+    return outcome.isPublished
+      ? `${dryRun ? 'would be accepted' : 'accepted'}, and also left: ${outcome.why}`
+      : `left: ${outcome.why}`;
   const word = as === 'accept-new' ? 'accepted' : 'dropped';
   const note = outcome.note === undefined ? '' : `, ${outcome.note}`;
   return dryRun ? `would be ${word}` : word + note;
@@ -163,14 +178,16 @@ export function acceptNew(parts: AcceptParts): Decide {
       return left('it was sent again just now, and is a dead letter once more');
     const topic = parts.topic ?? (await topicOf(info));
     if (typeof topic !== 'string') return topic;
-    const dropped = await parts.whyDropped?.(info, topic);
-    if (dropped !== undefined) return left(dropped);
+    const objection = await parts.objectionTo?.(info, topic);
+    if (objection && !objection.publishes) return left(objection.why);
     const verdict = await recordDecision(parts, info);
     if (verdict.kind === 'left') return verdict;
     accepted.set(identity, { fingerprint, pull });
-    return verdict.kind === 'run' && !parts.dryRun
-      ? await republish(parts, info, topic, topicOf)
-      : verdict;
+    if (verdict.kind !== 'run') return verdict;
+    const outcome = parts.dryRun ? verdict : await republish(parts, info, topic, topicOf);
+    return objection && outcome.kind === 'run'
+      ? { ...left(objection.why), isPublished: true }
+      : outcome;
   };
 }
 
@@ -189,6 +206,19 @@ function createTopicOf({ deadLetters }: AcceptParts): TopicOf {
       : unknown('the dead letter does not name its source'));
 }
 
+/** Whether a message returns to the topic from which its subscription received it. */
+async function relationToSource(
+  { projectId = '' }: AcceptParts,
+  info: DeadLetterInfo,
+  topic: string,
+  topicOf: TopicOf,
+): Promise<'sameTopic' | 'otherTopic' | 'unknown'> {
+  if (!isSubscription(info.source)) return 'otherTopic';
+  const source = await topicOf(info);
+  if (typeof source !== 'string') return 'unknown';
+  return source === topic || source === fullTopicName(topic, projectId) ? 'sameTopic' : 'otherTopic';
+}
+
 /**
  * Republishes a message, with the next sequence number of its stream if its old sequence number is
  * consumed.
@@ -200,15 +230,23 @@ async function republish(
   topicOf: TopicOf,
 ): Promise<RedriveOutcome> {
   const { publisher, sendNext } = parts;
-  const message =
+  const restored =
     info.reason === 'tooOld' ? await withAcceptedAt(parts, info) : restoreMessage(info);
-  if (!message) return left('another redrive is in progress');
+  if (!restored) return left('another redrive is in progress');
+  const relation = await relationToSource(parts, info, topic, topicOf);
+  const message =
+    relation === 'otherTopic'
+      ? restored
+      : withFormerId(restored, {
+          ...info,
+          publication: info.publication ?? (await parts.findPublication?.(info)),
+        });
+  // If its subscription is gone, a successor must be free to run a message that its stream has passed.
+  const hasSource = relation === 'sameTopic';
   const stream = message.attributes[attribute.stream] ?? '';
   const { isSequenceConsumed } = info;
   let note: string | undefined;
   if (isSequenceConsumed && stream !== '' && sendNext) {
-    // If its subscription is gone, another one must be free to run the message.
-    const hasSource = isSubscription(info.source) && typeof (await topicOf(info)) === 'string';
     const again = hasSource ? withFormerSequence(message, info) : message;
     const next = await sendNext({
       message: withoutSequence(again),
@@ -221,8 +259,10 @@ async function republish(
       return { kind: 'run', note: `as sequence number ${next.sequence} of stream ${stream}` };
     note = `without its sequence number: ${next.why}`;
   }
+  const unnumbered = () =>
+    hasSource ? withFormerPosition(withoutSequence(message), info) : withoutSequence(message);
   try {
-    await publisher.publish(topic, [isSequenceConsumed ? withoutSequence(message) : message]);
+    await publisher.publish(topic, [isSequenceConsumed ? unnumbered() : message]);
   } catch (error) {
     rethrowUnless(error, 'REFUSED');
     return left(textOf(error));

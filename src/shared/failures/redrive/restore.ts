@@ -75,20 +75,6 @@ export const isDeadLetter = ({ attributes }: Pick<OutgoingMessage, 'attributes'>
   deadLetterPolicyAttributes[redrivenAttribute in attributes ? 'attempts' : 'subscription'] in
     attributes;
 
-/**
- * Names the sequence number that a message had, and the subscription that gave it up. Other
- * subscribers of a compact stream have no dedup record of it, and would run it again under its new
- * number. Delayed messages always get a record.
- */
-export function withFormerSequence(
-  message: OutgoingMessage,
-  { sequenceRef, source }: DeadLetterInfo,
-): OutgoingMessage {
-  if (!sequenceRef || attribute.deliverAt in message.attributes) return message;
-  const former = `${sequenceRef.epoch} ${sequenceRef.sequence} ${source}`;
-  return { ...message, attributes: { ...message.attributes, [attribute.formerSequence]: former } };
-}
-
 export const withoutSequence = (message: OutgoingMessage): OutgoingMessage => ({
   ...message,
   attributes: filterAttributes(message.attributes, (name) => !sequenceAttributes.includes(name)),

@@ -94,12 +94,13 @@ const maxBuffered = 1_000;
 
 /**
  * Yields stream messages last, in sequence order. Dead letters arrive in any order, and get their
- * new sequence numbers in the order yielded.
+ * new sequence numbers in the order yielded. A replay must begin at the first diverted message.
  */
 async function* inStreamOrder(all: AsyncIterable<Pulled>): AsyncGenerator<Pulled> {
   const buffered: (Pulled & SequenceRef)[] = [];
   for await (const item of all) {
-    const place = item.info.isSequenceConsumed && item.info.sequenceRef;
+    const { isSequenceConsumed, reason, sequenceRef } = item.info;
+    const place = (isSequenceConsumed || reason === 'unknown') && sequenceRef;
     if (place) buffered.push({ ...item, ...place });
     else yield item;
     if (buffered.length === maxBuffered) yield* buffered.splice(0).sort(bySequence);

@@ -60,6 +60,16 @@ export async function isRecordedAsDone(
   return record?.state === 'done' && isSameContent(record, work);
 }
 
+/** @throws STORE_UNAVAILABLE, RECORD_UNREADABLE */
+export async function hasDedupRecord(
+  layer: FifoLayer,
+  cursor: Cursor,
+  message: Message,
+): Promise<boolean> {
+  const work = validWorkOf(message, layer.dedup.rules);
+  return work !== undefined && (await readRecord(layer, cursor, message, work)).record !== undefined;
+}
+
 /**
  * A serial key may recur in a stream that the restore did not roll back. Then only the stream in
  * which the key first ran shows the restore (protocol 4.15).

@@ -1,6 +1,5 @@
 import type { DeadLetter, DeadLetterReason } from '../../core/dead-letter.ts';
 import { deadLetter } from '../../core/delivery.ts';
-import { attribute, type Message } from '../../core/message.ts';
 import type { Stored } from '../../core/ports.ts';
 import type { Arrival } from '../arrival.ts';
 import {
@@ -231,23 +230,4 @@ export function decideNewEpoch(
     sinceMs,
     ...(untilMs && { untilMs }),
   });
-}
-
-/**
- * Whether a message is another subscription's redriven dead letter, and this consumer has passed
- * its former sequence number, possibly without a dedup record (protocol 6.5). A consumer that has a
- * record of every message leaves the decision to dedup.
- */
-export function isRedrivenForOther(
-  cursor: Cursor,
-  { attributes, subscription }: Pick<Message, 'attributes' | 'subscription'>,
-): boolean {
-  const former = attributes[attribute.formerSequence];
-  if (former === undefined || cursor.unrecorded === undefined) return false;
-  const [, epoch, seq, source] = /^(\d+) (\d+) (.+)$/.exec(former) ?? [];
-  if (source === undefined || source === subscription) return false;
-  const sequence = Number(seq);
-  if (Number(epoch) !== cursor.epoch)
-    return Number(epoch) === cursor.prevEpoch && sequence <= cursor.prevLast;
-  return sequence >= cursor.start && sequence <= cursor.last && !cursor.skipped.includes(sequence);
 }

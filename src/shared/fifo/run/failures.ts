@@ -8,9 +8,9 @@ import {
   verdictOfFailure,
 } from '../../core/delivery.ts';
 import { type Failure, rethrowUnless, ToolkitError, textOf } from '../../core/errors.ts';
-import { forwardedInOrder } from '../../core/forwarded-messages.ts';
+import { diverted } from '../../core/forwarded-messages.ts';
 import type { Lease } from '../../core/lease.ts';
-import { keyOrIdOf, logIdsOf } from '../../core/message.ts';
+import { logIdsOf } from '../../core/message.ts';
 import { backOffAfter } from '../../core/retry-policy.ts';
 import { waitFor } from '../../core/wait.ts';
 import { type Action, decideAction } from '../../execution/decide-action.ts';
@@ -179,7 +179,7 @@ async function passAfterPublishing(
 const divert = (layer: FifoLayer, head: Head, { publisher, topic }: Lane) =>
   passAfterPublishing(layer, head, 'lane', () =>
     publisher
-      .publish(topic, [forwardedInOrder(head.message, keyOrIdOf(head.message))])
+      .publish(topic, [diverted(head.message, layer.consumer)])
       .catch((error: unknown) => {
         rethrowUnless(error, 'REFUSED');
         const detail = `${topic}: ${textOf(error)}`;

@@ -8,7 +8,7 @@ import { hasExhaustedAttempts } from '../../execution/decide-retry.ts';
 import type { Hold, Outcome } from '../../execution/job.ts';
 import { type Cursor, isDiverted } from '../cursor.ts';
 import type { FifoLayer } from '../options.ts';
-import { isRedrivenForOther } from '../reconcile/decide.ts';
+import { isRedrivenForOther } from '../reconcile/decide-redriven.ts';
 import type { StreamPosition } from '../store.ts';
 import type { PendingDelivery, StreamItem } from '../stream-item.ts';
 import {
