@@ -64,7 +64,12 @@ export function createDiversionCheck(
     const found = read.filter((one) => one !== undefined);
     const readers = found.filter(({ readsTopic }) => readsTopic !== false);
     const forwarder =
-      readers.length === 0 && (await forwarderOf(info, target, found.map((one) => one.consumer)));
+      readers.length === 0 &&
+      (await forwarderOf(
+        info,
+        target,
+        found.map((one) => one.consumer),
+      ));
     if (forwarder) return objectionOfForwarder(forwarder);
     if (!diverter && found.length === 0) warnOfUnchecked(info);
     const objection = diverter

@@ -68,7 +68,11 @@ export function createStreamConsumers(context: RuntimeContext, parts: StreamCons
       const stored = await cursors.get(cursorKeyOf(consumer, stream));
       if (!stored) continue;
       const turn = decideTurn(stored, arrival);
-      return { stream, cursor: cursorIn(stored, stream), drops: turn.kind === 'ack' && !turn.letter };
+      return {
+        stream,
+        cursor: cursorIn(stored, stream),
+        drops: turn.kind === 'ack' && !turn.letter,
+      };
     }
     return undefined;
   };

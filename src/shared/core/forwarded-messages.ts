@@ -104,7 +104,9 @@ export function deadIdOf(message: Message, letter: OutgoingMessage): Message['at
     },
   );
   const originId = letter.attributes[attribute.originId] ?? messageId;
-  const implied = formatPublication(impliedPublicationOf(letter.attributes, subscription, originId));
+  const implied = formatPublication(
+    impliedPublicationOf(letter.attributes, subscription, originId),
+  );
   return first === implied || !subscription.includes('/subscriptions/')
     ? {}
     : { [attribute.deadId]: first };

@@ -112,7 +112,9 @@ export function parsePublication(
 ): (FirstPublication & { readonly subscription: string | undefined }) | undefined {
   if (text === undefined) return undefined;
   const [, messageId, kind, subscription] = /^(\S+) (keyed|keyless)(?: (\S+))?$/.exec(text) ?? [];
-  return messageId === undefined ? undefined : { messageId, hasKey: kind === 'keyed', subscription };
+  return messageId === undefined
+    ? undefined
+    : { messageId, hasKey: kind === 'keyed', subscription };
 }
 
 /**

@@ -1,5 +1,11 @@
 import { type Failure, ToolkitError } from '../core/errors.ts';
-import { attribute, documentId, encodeName, type SequenceRef, type StreamSource } from '../core/message.ts';
+import {
+  attribute,
+  documentId,
+  encodeName,
+  type SequenceRef,
+  type StreamSource,
+} from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
 import { refuseUnreadable } from '../core/records.ts';
 import type { Wait } from '../core/wait.ts';

@@ -105,7 +105,8 @@ export function createStreamDelivery(engine: StreamEngine) {
     isStored: boolean,
   ): Promise<Verdict> => {
     const ref = sequenceRefOf(message);
-    if (!ref) return isStored ? nack('early') : deliverUnnumbered(engine, message, context, deliver);
+    if (!ref)
+      return isStored ? nack('early') : deliverUnnumbered(engine, message, context, deliver);
     const position = { consumer, stream: name ?? ref.stream, epoch: ref.epoch, seq: ref.sequence };
     const delivery = deliveries.enter(position, message, context);
     delivery.isMemoryWaitOver = isStored;

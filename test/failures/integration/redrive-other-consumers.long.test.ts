@@ -30,7 +30,9 @@ const publishPlain = (ptk: Toolkit, text: string, attributes: Record<string, str
 const numbered = (seq: number) => ({ 'ptk-stream': 's', 'ptk-epoch': '1', 'ptk-seq': `${seq}` });
 
 async function redriveOne(ptk: Toolkit, subscription = 'dead-letters') {
-  expect(await acceptNew(environment(), subscription, '--limit', '1', '--consumer', 'billing')).toContain('"accepted":1');
+  expect(
+    await acceptNew(environment(), subscription, '--limit', '1', '--consumer', 'billing'),
+  ).toContain('"accepted":1');
   await ptk.settled();
 }
 
@@ -38,24 +40,32 @@ const byText = { key: payloadKey('$.text') };
 test.each([
   ['has no key', {}, {}, {}],
   ['has no key, and its own consumer has a key rule', {}, byText, {}],
-  ['has a key, and the other consumer uses the id', { 'ptk-key': 'k' }, {}, { key: messageIdKey() }],
+  [
+    'has a key, and the other consumer uses the id',
+    { 'ptk-key': 'k' },
+    {},
+    { key: messageIdKey() },
+  ],
   [
     'was forwarded from another topic, and the other consumer uses the id',
     { 'ptk-key': 'k', 'ptk-origin-id': '0' },
     {},
     { key: messageIdKey() },
   ],
-])('two redrives are duplicates to another consumer if the message %s', async (_, attributes, own, other) => {
-  const ptk = await connectedAnew();
-  const billing = await consumer(ptk, 'billing', { ...givesUp, ...own }, ['a']);
-  const mail = await consumer(ptk, 'mail', other);
-  await publishPlain(ptk, 'a', attributes);
-  await ptk.settled();
-  await redriveOne(ptk);
-  billing.failing = [];
-  await redriveOne(ptk);
-  expect([billing.handled, mail.handled]).toEqual([['a'], ['a']]);
-});
+])(
+  'two redrives are duplicates to another consumer if the message %s',
+  async (_, attributes, own, other) => {
+    const ptk = await connectedAnew();
+    const billing = await consumer(ptk, 'billing', { ...givesUp, ...own }, ['a']);
+    const mail = await consumer(ptk, 'mail', other);
+    await publishPlain(ptk, 'a', attributes);
+    await ptk.settled();
+    await redriveOne(ptk);
+    billing.failing = [];
+    await redriveOne(ptk);
+    expect([billing.handled, mail.handled]).toEqual([['a'], ['a']]);
+  },
+);
 
 test('a consumer that never received the message handles its redrive', async () => {
   const ptk = await connectedAnew();
@@ -94,28 +104,31 @@ test("a redrive of a message without a key that Pub/Sub's policy forwarded is a 
 test.each([
   ['has keys', (seq: number) => ({ ...numbered(seq), 'ptk-key': `k${seq}` })],
   ['has no keys', numbered],
-])('a redrive without a sequence number keeps the order of a blocked consumer whose stream %s', async (_, attributesOf) => {
-  const ptk = await connectedAnew();
-  const billing = await consumer(ptk, 'billing', givesUp, ['b']);
-  const mail = await consumer(ptk, 'mail', { retry: { attempts: 1 } }, ['a']);
-  const audit = await consumer(ptk, 'audit');
-  for (const [index, text] of ['a', 'b', 'c'].entries())
-    await publishPlain(ptk, text, attributesOf(index + 1));
-  await expect.poll(() => billing.handled).toEqual(['a', 'c']);
-  await expect.poll(() => ptk.streams.status('mail', 's')).toMatchObject({ state: 'blocked' });
-  billing.failing = [];
-  await acceptNew(environment(), 'dead-letters', '--limit', '1', '--consumer', 'billing');
-  await expect.poll(() => billing.handled).toEqual(['a', 'c', 'b']);
-  await expect.poll(() => backlog('mail') + backlog('audit')).toBe(0);
-  mail.failing = [];
-  await ptk.streams.resume('mail', 's');
-  await ptk.settled();
-  expect([mail.handled, audit.handled]).toEqual([
-    ['a', 'b', 'c'],
-    ['a', 'b', 'c'],
-  ]);
-  expect(waitingKeys('dead-letters')).toEqual([]);
-});
+])(
+  'a redrive without a sequence number keeps the order of a blocked consumer whose stream %s',
+  async (_, attributesOf) => {
+    const ptk = await connectedAnew();
+    const billing = await consumer(ptk, 'billing', givesUp, ['b']);
+    const mail = await consumer(ptk, 'mail', { retry: { attempts: 1 } }, ['a']);
+    const audit = await consumer(ptk, 'audit');
+    for (const [index, text] of ['a', 'b', 'c'].entries())
+      await publishPlain(ptk, text, attributesOf(index + 1));
+    await expect.poll(() => billing.handled).toEqual(['a', 'c']);
+    await expect.poll(() => ptk.streams.status('mail', 's')).toMatchObject({ state: 'blocked' });
+    billing.failing = [];
+    await acceptNew(environment(), 'dead-letters', '--limit', '1', '--consumer', 'billing');
+    await expect.poll(() => billing.handled).toEqual(['a', 'c', 'b']);
+    await expect.poll(() => backlog('mail') + backlog('audit')).toBe(0);
+    mail.failing = [];
+    await ptk.streams.resume('mail', 's');
+    await ptk.settled();
+    expect([mail.handled, audit.handled]).toEqual([
+      ['a', 'b', 'c'],
+      ['a', 'b', 'c'],
+    ]);
+    expect(waitingKeys('dead-letters')).toEqual([]);
+  },
+);
 
 test('a redrive without a sequence number is a duplicate in the compact stream of another consumer', async () => {
   const ptk = await connectedAnew();

@@ -89,7 +89,10 @@ export function objectionOfAnyConsumer(all: readonly StreamConsumer[]): Objectio
   const suspect = stillDiverted ?? suspects[0];
   if (!suspect || isRecovered) return undefined;
   return {
-    why: stillDiverted || suspects.length === 1 ? recoveryOf(suspect) : recoveryOf(suspect, 'CONSUMER'),
+    why:
+      stillDiverted || suspects.length === 1
+        ? recoveryOf(suspect)
+        : recoveryOf(suspect, 'CONSUMER'),
     publishes:
       suspect.readsTopic === undefined || (diverters.length > 0 ? recovering : waiting).length > 0,
   };

@@ -216,7 +216,9 @@ async function relationToSource(
   if (!isSubscription(info.source)) return 'otherTopic';
   const source = await topicOf(info);
   if (typeof source !== 'string') return 'unknown';
-  return source === topic || source === fullTopicName(topic, projectId) ? 'sameTopic' : 'otherTopic';
+  return source === topic || source === fullTopicName(topic, projectId)
+    ? 'sameTopic'
+    : 'otherTopic';
 }
 
 /**

@@ -67,7 +67,9 @@ export async function hasDedupRecord(
   message: Message,
 ): Promise<boolean> {
   const work = validWorkOf(message, layer.dedup.rules);
-  return work !== undefined && (await readRecord(layer, cursor, message, work)).record !== undefined;
+  return (
+    work !== undefined && (await readRecord(layer, cursor, message, work)).record !== undefined
+  );
 }
 
 /**

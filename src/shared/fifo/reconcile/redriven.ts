@@ -1,4 +1,10 @@
-import { ack, type DeliveryContext, extendContext, type Verdict, type VerdictHandler } from '../../core/delivery.ts';
+import {
+  ack,
+  type DeliveryContext,
+  extendContext,
+  type Verdict,
+  type VerdictHandler,
+} from '../../core/delivery.ts';
 import type { Message } from '../../core/message.ts';
 import { settledGet } from '../../core/records.ts';
 import { cursorIn, isBefore } from '../cursor.ts';
@@ -21,15 +27,18 @@ export function deliverUnnumbered(
   const former = context.checkOnly ? undefined : atFormerPosition(message);
   if (!former) return layer.dedup.deliver(message, context);
   const { stream } = former.ref;
-  return cursorOfMessage((key) => settledGet(layer, key), layer.consumer, stream, former.message).then(
-    async (stored) => {
-      const cursor = stored && cursorIn(stored, stream);
-      if (!cursor || isBefore(cursor, former.ref)) return deliverInStream(former.message, context);
-      const hasRun =
-        isRedrivenForOther(cursor, message) && !(await hasDedupRecord(layer, cursor, message));
-      return hasRun
-        ? ack('duplicate')
-        : layer.dedup.deliver(message, extendContext(context, { round: cursor.round }));
-    },
-  );
+  return cursorOfMessage(
+    (key) => settledGet(layer, key),
+    layer.consumer,
+    stream,
+    former.message,
+  ).then(async (stored) => {
+    const cursor = stored && cursorIn(stored, stream);
+    if (!cursor || isBefore(cursor, former.ref)) return deliverInStream(former.message, context);
+    const hasRun =
+      isRedrivenForOther(cursor, message) && !(await hasDedupRecord(layer, cursor, message));
+    return hasRun
+      ? ack('duplicate')
+      : layer.dedup.deliver(message, extendContext(context, { round: cursor.round }));
+  });
 }

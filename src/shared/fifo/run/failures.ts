@@ -178,17 +178,15 @@ async function passAfterPublishing(
 
 const divert = (layer: FifoLayer, head: Head, { publisher, topic }: Lane) =>
   passAfterPublishing(layer, head, 'lane', () =>
-    publisher
-      .publish(topic, [diverted(head.message, layer.consumer)])
-      .catch((error: unknown) => {
-        rethrowUnless(error, 'REFUSED');
-        const detail = `${topic}: ${textOf(error)}`;
-        return layer.deadLetters.publish(head.message, {
-          kind: 'deadLetter',
-          reason: 'refused',
-          detail,
-        });
-      }),
+    publisher.publish(topic, [diverted(head.message, layer.consumer)]).catch((error: unknown) => {
+      rethrowUnless(error, 'REFUSED');
+      const detail = `${topic}: ${textOf(error)}`;
+      return layer.deadLetters.publish(head.message, {
+        kind: 'deadLetter',
+        reason: 'refused',
+        detail,
+      });
+    }),
   );
 
 const logFieldsOf = ({ position: { stream, epoch, seq }, message }: Head) => ({
