@@ -7,6 +7,7 @@ import type { Warn } from '../shared/core/warn-once.ts';
 import type { CheckedDelays, Delayed } from '../shared/delay/client.ts';
 import { wasScheduled } from '../shared/delay/decide-id-warnings.ts';
 import { createKeyedSchedules } from '../shared/delay/keyed-schedules.ts';
+import { toleratingRollback } from '../shared/outbox/transaction-calls.ts';
 import type { Toolkit } from './api.ts';
 import { cancelTransactionIn, checkedRecurrence, checkedState, dueTimeIn } from './options.ts';
 
@@ -22,6 +23,7 @@ export function delayCallsOf<Transaction>(
   // as handler failures themselves.
   return {
     ...calls,
+    cancel: toleratingRollback(calls.cancel),
     schedule: (topic, message, when) => calls.schedule(topic, message, when).catch(failOwnCall),
     reschedule: (id, when) => calls.reschedule(id, when).catch(failOwnCall),
   };

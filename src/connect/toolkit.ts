@@ -13,6 +13,7 @@ import { checkValue, is } from '../shared/core/option-checks.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { type Warn, warnOnce } from '../shared/core/warn-once.ts';
 import type { UserHandler } from '../shared/execution/executor.ts';
+import { toleratingRollback } from '../shared/outbox/transaction-calls.ts';
 import { adoptionOf, idleInShadow } from './adoption.ts';
 import type { AnySubscribeOptions, ConnectOptions, Toolkit } from './api.ts';
 import { batchConfigOf } from './batch-option.ts';
@@ -99,19 +100,21 @@ export function toolkitOf<Transaction>(
     | 'retryNow'
     | 'stats'
   > = {
-    publish: (async (
-      topic: string,
-      message: Outgoing | readonly Outgoing[],
-      how?: { transaction?: Transaction },
-    ) => {
-      const transaction = transactionIn(how, warn);
-      const published = await runtime.publish(
-        topic,
-        Array.isArray(message) ? [...message] : [message as Outgoing],
-        transaction,
-      );
-      return Array.isArray(message) ? published : published[0];
-    }) as Toolkit<Transaction>['publish'],
+    publish: toleratingRollback(
+      async (
+        topic: string,
+        message: Outgoing | readonly Outgoing[],
+        how?: { transaction?: Transaction },
+      ) => {
+        const transaction = transactionIn(how, warn);
+        const published = await runtime.publish(
+          topic,
+          Array.isArray(message) ? [...message] : [message as Outgoing],
+          transaction,
+        );
+        return Array.isArray(message) ? published : published[0];
+      },
+    ) as Toolkit<Transaction>['publish'],
     subscribe: async (name: string, handle: UserHandler, given?: AnySubscribeOptions) =>
       runtime.subscribe(configFor('subscribe', name, handle, given), handle),
     receive: async (name: string, handle: UserHandler, given?: AnySubscribeOptions) =>

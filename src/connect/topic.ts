@@ -8,6 +8,7 @@ import { checkedAttributes, checkedText, typeNameOf } from '../shared/core/messa
 import { checkedOptions, is, type Shape } from '../shared/core/option-checks.ts';
 import { jsonTextOf } from '../shared/core/publishing.ts';
 import { warnOnce } from '../shared/core/warn-once.ts';
+import { toleratingRollback } from '../shared/outbox/transaction-calls.ts';
 import type { SubscribeOptions, Toolkit, Topic } from './api.ts';
 import { connectOptionHints, rejectingExtraOptions, transactionIn } from './options.ts';
 import type { TopicMessageOptions, TopicOptions, TopicPublishOptions } from './topic-api.ts';
@@ -83,27 +84,29 @@ export function topicCallOf<Transaction>(
         message.catch(() => undefined);
         return message;
       },
-      async publish(values: unknown, options?: TopicPublishOptions<Transaction>) {
-        const isList = Array.isArray(values);
-        const { transaction: within, ...head } = checkedOptions(
-          'topic.publish',
-          options,
-          publishShape,
-          connectOptionHints,
-        );
-        const transaction = transactionIn({ transaction: within as Transaction | undefined });
-        const shared = ['key', 'id'].find((option) => option in head);
-        if (shared && isList && values.length > 1)
-          throw invalid(
-            `topic.publish: ${shared} identifies one message, and ${values.length} were given; publish them separately`,
+      publish: toleratingRollback(
+        async (values: unknown, options?: TopicPublishOptions<Transaction>) => {
+          const isList = Array.isArray(values);
+          const { transaction: within, ...head } = checkedOptions(
+            'topic.publish',
+            options,
+            publishShape,
+            connectOptionHints,
           );
-        warnOfNull('topic.publish', options);
-        const messages = messagesOf(rules, isList ? values : [values], head, isList);
-        // A closed connection refuses the call without looking at its messages.
-        messages.catch(() => undefined);
-        const published = await runtime.publish(name, messages, transaction);
-        return isList ? published : published[0];
-      },
+          const transaction = transactionIn({ transaction: within as Transaction | undefined });
+          const shared = ['key', 'id'].find((option) => option in head);
+          if (shared && isList && values.length > 1)
+            throw invalid(
+              `topic.publish: ${shared} identifies one message, and ${values.length} were given; publish them separately`,
+            );
+          warnOfNull('topic.publish', options);
+          const messages = messagesOf(rules, isList ? values : [values], head, isList);
+          // A closed connection refuses the call without looking at its messages.
+          messages.catch(() => undefined);
+          const published = await runtime.publish(name, messages, transaction);
+          return isList ? published : published[0];
+        },
+      ),
       subscribe: handling('subscribe'),
       receive: handling('receive'),
     };

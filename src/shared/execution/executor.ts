@@ -221,7 +221,10 @@ export function createExecutor(
       const returned = await (options.track ? options.track(jobs, wrapped) : wrapped());
       if (isBatched && Array.isArray(returned))
         perMessage = matchVerdicts(await Promise.allSettled(returned), messages, passed);
-      await sends?.unawaited();
+      // The error of a send must not replace the handler's own failure or verdict.
+      const isDone = (one: Result) => classify(one, first, rules).kind === 'done';
+      if (sends?.hasUnawaited() && (perMessage ?? [fulfilled(returned)]).every(isDone))
+        await sends.unawaited();
       return returned;
     });
 
@@ -404,6 +407,8 @@ export function createExecutor(
     },
   };
 }
+
+const fulfilled = (value: unknown): Result => ({ status: 'fulfilled', value });
 
 class TimeoutError extends Error {
   override readonly name = 'TimeoutError';

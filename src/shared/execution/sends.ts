@@ -40,6 +40,7 @@ export function createSends(sender: Sender, jobOf: (source?: Message) => Job) {
       results.push(result);
       return result;
     },
+    hasUnawaited: () => results.some(({ isAwaited }) => !isAwaited),
     /** If a `send` fails and the handler did not await it, the transaction must not commit. */
     unawaited: () => Promise.all(results.filter(({ isAwaited }) => !isAwaited)),
     write: () => sender.write?.().catch(failOwnWrite),

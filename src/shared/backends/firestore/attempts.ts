@@ -4,6 +4,7 @@ import type {
   Precondition,
   Transaction,
 } from '@google-cloud/firestore';
+import type { Clock } from '../../core/ports.ts';
 import { createTransactionCalls, type TransactionCalls } from '../../outbox/transaction-calls.ts';
 import { hasReturned, hookAttempts, mayHaveWritten, readAfterWrites } from './internals.ts';
 
@@ -41,8 +42,9 @@ type BufferedAttempt = FirestoreAttempt & {
   /**
    * Ends an attempt that will not commit. It waits for the pending calls, so that none writes into
    * the next attempt, and ignores their errors.
+   * @param clock given for a handler's attempt, which is never reused, and so waits only briefly
    */
-  abandon(): Promise<void>;
+  abandon(clock?: Clock): Promise<void>;
 };
 
 const ended = () =>
@@ -103,8 +105,8 @@ export function createAttempt(
       hasEnded = true;
       return [...writes.values()];
     },
-    async abandon() {
-      await calls.finish().catch(() => undefined);
+    async abandon(clock) {
+      await (clock ? calls.abandon(clock) : calls.finish().catch(() => undefined));
       hasEnded = true;
     },
   };

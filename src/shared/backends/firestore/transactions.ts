@@ -55,10 +55,15 @@ function failCommit(error: unknown, isWorking: boolean): never {
     : storeError(error);
 }
 
+/** The low-level API accepts a clock without timers. */
+const withTimers = (clock: Pick<Clock, 'nowMs'>): Clock | undefined =>
+  'after' in clock ? (clock as Clock) : undefined;
+
 /** Runs a handler and waits for its pending calls. Rolls back if it returns nothing to write. */
 async function runHandler<Writes>(
   client: Transaction,
   reads: Reads,
+  clock: Pick<Clock, 'nowMs'>,
   work: (transaction: Transaction) => Promise<Writes | undefined>,
 ) {
   const attempt = attemptIn(client, reads);
@@ -67,7 +72,7 @@ async function runHandler<Writes>(
     writes = await work(watchedTransaction(client, reads, attempt));
     if (writes) await attempt.calls.finish();
   } finally {
-    await attempt.abandon();
+    await attempt.abandon(withTimers(clock));
   }
   // The handler may have caught the error of an aborted read, and continued without its data.
   if (!writes || reads.areLost) throw nothing;
@@ -96,8 +101,11 @@ export function firestoreInbox(
       const once = async (transaction: Transaction, reads: Reads) => {
         const snapshot = await transaction.get(ref);
         isHandling = true;
-        const { writes: record, published } = await runHandler(transaction, reads, (watched) =>
-          work(recordOf(snapshot), watched),
+        const { writes: record, published } = await runHandler(
+          transaction,
+          reads,
+          clock,
+          (watched) => work(recordOf(snapshot), watched),
         );
         isHandling = false;
         hasPublished = published.length > 0;
@@ -178,7 +186,7 @@ export function firestoreBatchTransactions(
         );
         isWorking = true;
         const inOrder = documentIds.map((id) => markers.get(id));
-        const { writes, published } = await runHandler(transaction, reads, (watched) =>
+        const { writes, published } = await runHandler(transaction, reads, clock, (watched) =>
           work(inOrder, watched),
         );
         checkIdleLimit(reads, clock.nowMs() - sinceMs);
@@ -297,7 +305,7 @@ export function firestoreFifoTransactions(
       // Protection: a message that reads an uncommitted write gets its own transaction.
       isStale: () => stale || reads.areLost,
       keep: () => (attempt.calls.isIdle() ? keep() : attempt.calls.finish().then(keep)),
-      discard: attempt.abandon,
+      discard: () => attempt.abandon(withTimers(clock)),
     };
   }
 }

@@ -7,9 +7,10 @@ import { createRequire } from 'node:module';
 import type * as firestore from '@google-cloud/firestore';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { firestoreStreamStore } from '../../../../src/shared/backends/firestore/streams.ts';
+import { firestoreBatchTransactions } from '../../../../src/shared/backends/firestore/transactions.ts';
 import { planNumbers } from '../../../../src/shared/outbox/decide.ts';
 import { createOutbox } from '../../../../src/shared/outbox/outbox.ts';
-import { callsIn } from '../../../../src/shared/outbox/transaction-calls.ts';
+import { callsIn, RolledBackError } from '../../../../src/shared/outbox/transaction-calls.ts';
 import { newProjectId } from '../../../support/data/unique-names.ts';
 import { firestoreDatabases } from '../../../support/databases/firestore-databases.ts';
 import { patientSystem as system } from '../../../support/time/patient-system.ts';
@@ -129,4 +130,21 @@ describe.each(['@google-cloud/firestore', 'firestore-oldest'])('%s', (name) => {
       db.runTransaction((transaction) => add(transaction, 'a'), { readOnly: true }),
     ).rejects.toThrow('read-only');
   });
+});
+
+test("a handler's failed attempt is rolled back although a call in it hangs", async () => {
+  const db = databases.open().client();
+  const hanging = Promise.withResolvers<never>();
+  let call: Promise<unknown> | undefined;
+  const outcome = await firestoreBatchTransactions(db, system.clock).transact(
+    [],
+    async (_, transaction) => {
+      const streams = firestoreStreamStore(db, system.clock);
+      call = callsIn(streams, transaction).run(() => hanging.promise);
+      return undefined;
+    },
+  );
+  hanging.reject(new Error('the transaction is closed'));
+  expect(outcome).toBe('nothing');
+  await expect(call).rejects.toBeInstanceOf(RolledBackError);
 });

@@ -233,7 +233,13 @@ export function poolDriver(
     };
 
     const undoing: Command[] = [];
+    let isUndone = false;
+    /** A statement that followed the rollback would commit by itself. */
+    const checkOpen = () => {
+      if (isUndone) throw undoneError();
+    };
     const undo = () => {
+      isUndone = true;
       const rollBack = () => client.query('ROLLBACK');
       return undoing.length > 0 ? executeAll(client, undoing, false).catch(rollBack) : rollBack();
     };
@@ -250,7 +256,7 @@ export function poolDriver(
       const session: Session<PoolClient> = {
         client,
         script: async (text) => void (await send(() => client.query(text))),
-        query: (statement) => send(() => execute(client, statement)),
+        query: (statement) => send(() => execute(client, statement, checkOpen)),
         opened: rows.slice(1),
         closing: [],
         undoing,
@@ -346,6 +352,12 @@ const idleError = (cause: unknown): Error =>
       cause,
     },
   );
+
+/** It has a SQLSTATE, because any other error counts as the loss of the connection. */
+const undoneError = (): Error =>
+  Object.assign(new Error('the transaction has been rolled back'), {
+    code: sqlState.abortedTransaction,
+  });
 
 /** Stands in for the server's report, which has not arrived. */
 const silenceError = (): Error =>

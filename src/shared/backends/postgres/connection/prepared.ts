@@ -65,13 +65,16 @@ export function createPreparedStatements(
   };
 
   return {
+    /** @param checkOpen throws if the statement's transaction has ended during the preparations */
     async execute(
       client: PoolClient,
       { text, values, isPrepared }: Statement,
+      checkOpen?: () => void,
     ): Promise<readonly Row[]> {
       const prepares = isPrepared && isEnabled && (direct.get(client) ?? (await inspect(client)));
+      if (prepares && arePlansOld(client)) await client.query('DISCARD PLANS');
+      checkOpen?.();
       if (!prepares) return (await queryRows(client, { text, values })).at(-1) ?? [];
-      if (arePlansOld(client)) await client.query('DISCARD PLANS');
       const [rows = []] = await queryRows(client, { name: nameOf(text), text, values }).catch(
         disableIfLost,
       );

@@ -19,15 +19,17 @@ import { oneAtATime, type TransactionScope } from './scope.ts';
 type BorrowedClient<Client> = {
   readonly transaction: Client;
   /**
-   * Waits for the toolkit's calls that were not awaited.
+   * Ends the loan of successful work: waits for the toolkit's calls that were not awaited, and runs
+   * the ORMs' before-commit hooks. Afterwards the client rejects statements, which would otherwise
+   * land in a later transaction.
    * @throws the error of such a call, or because a nested transaction is still open or has
    * rolled back an earlier message
    */
   finish(): Promise<void>;
-  /** After this the client rejects statements: they would land in a later transaction. */
-  end(): Promise<void>;
-  /** Records that the loan's writes are rolled back, although the transaction may commit. */
-  markDiscarded(): void;
+  /** Ends the loan of work that is rolled back. A statement of the loan may still be running. */
+  abandon(): Promise<void>;
+  /** Resolves once an abandoned loan has no call of the toolkit left. */
+  idle(): Promise<void>;
   /** False if a user statement has failed, is still running, or reports its result to a stream. */
   haveAllSucceeded(): boolean;
 };
@@ -38,7 +40,7 @@ export type PostgresAttempt<Client> = Pick<TransactionScope, 'run'> &
   Pick<Session<Client>, 'opened' | 'closing' | 'undoing'> & {
     script(text: string): Promise<void>;
     lend(): BorrowedClient<Client>;
-    /** Lends the client for the duration of `work`. */
+    /** Lends the client for the duration of `work`, which must throw if it does not succeed. */
     withLoan<T>(work: (transaction: Client) => Promise<T>): Promise<T>;
     /**
      * The SQLSTATE of the statement that failed last, even if the user's code has caught or wrapped
@@ -159,18 +161,22 @@ export async function attempt<Client extends Queryable, T>(
         isEnded: () => isEnded || isOver,
         onStatement,
       });
+      const idle = () => calls.finish().catch(() => {});
       return {
         transaction,
         haveAllSucceeded: () => unconfirmed === 0,
-        markDiscarded: ormHooks.discard,
+        idle,
         async finish() {
           await calls.finish();
           if (ormHooks.before.length > 0) await ormHooks.runBefore().then(calls.finish);
           checkNesting();
           order.checkLateCalls();
+          isEnded = true;
         },
-        async end() {
-          await calls.finish().catch(() => {});
+        async abandon() {
+          ormHooks.discard();
+          // Only a handler's rollback cancels a statement that is still running.
+          await (owner === 'handler' ? calls.abandon(server.system.clock) : idle());
           isEnded = true;
         },
       };
@@ -183,13 +189,14 @@ export async function attempt<Client extends Queryable, T>(
       lend,
       script: (text) => session.script(text).catch(failOwn),
       async withLoan(use) {
-        const { transaction, finish, end } = lend();
+        const { transaction, finish, abandon } = lend();
         try {
           const result = await use(transaction);
           await finish();
           return result;
-        } finally {
-          await end();
+        } catch (error) {
+          await abandon();
+          throw error;
         }
       },
       failure: () => sqlStateOf(failure),

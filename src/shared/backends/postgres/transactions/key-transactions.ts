@@ -41,11 +41,11 @@ export function postgresBatchTransactions<Client extends Queryable>(
             : [];
         const writes = await attempt.withLoan(async (transaction) => {
           const writes = await work(markers, transaction);
+          if (writes) return writes;
           // Never once there are writes: a claim has their revision, and would be taken for their commit.
-          if (!writes) attempt.undoing?.push(...keys.commitOfClaims());
-          return writes;
+          attempt.undoing?.push(...keys.commitOfClaims());
+          throw nothing;
         });
-        if (!writes) throw nothing;
         const read = new Map(ids.map((id, index) => [id, markers[index]]));
         const records = keys.leftToWrite(writes.records);
         // This command also fails if a statement has aborted the transaction.

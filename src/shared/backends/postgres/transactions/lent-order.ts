@@ -1,7 +1,4 @@
-import {
-  createTransactionCalls,
-  type TransactionCalls,
-} from '../../../outbox/transaction-calls.ts';
+import { type CallQueue, createTransactionCalls } from '../../../outbox/transaction-calls.ts';
 import { savepointCommandsOf } from '../decide.ts';
 import type { RunStatement } from '../sql.ts';
 import { answerLookup, type Lender } from './lender-lookup.ts';
@@ -52,7 +49,7 @@ export function createLentOrder(run: RunStatement) {
     });
   };
 
-  const calls: Required<TransactionCalls> = {
+  const calls: Required<CallQueue> = {
     ...queue,
     watchRollback() {
       const position = savepointPosition();

@@ -82,8 +82,9 @@ export function postgresInbox<Client extends Queryable>(
         );
         if (row?.is_locked !== 'true') throw contended;
         const marker = checkedRecord(dedup, key, storedOfRow(dedup.found(row)));
-        const record = await withLoan((transaction) => work(marker, transaction));
-        if (!record) throw nothing;
+        const record = await withLoan(
+          async (transaction) => (await work(marker, transaction)) ?? Promise.reject(nothing),
+        );
         const records = [{ documentId: key, record, keepMs }];
         closing.push(
           statementOf(commitStatement(tables, { records, read: new Map([[key, marker]]) }, [])),
@@ -123,6 +124,17 @@ export function postgresFifoTransactions<Client extends Queryable>(
          */
         let isSavepointBehind = false;
 
+        /** A discarded step. Its rollback waits until the transaction is known to continue. */
+        let discarded: Pick<ReturnType<typeof lend>, 'idle'> | undefined;
+
+        const rollBackDiscarded = async () => {
+          await discarded?.idle();
+          discarded = undefined;
+          // Protection: a failed step is rolled back to its savepoint.
+          await script('ROLLBACK TO ptk_step');
+          forgetFailure();
+        };
+
         const moveSavepoint = async () => {
           const impatience = isImpatient
             ? ''
@@ -133,7 +145,7 @@ export function postgresFifoTransactions<Client extends Queryable>(
         };
 
         const begin = (): Step<Client> => {
-          const { transaction, finish, end, markDiscarded, haveAllSucceeded } = lend();
+          const loan = lend();
           const own: BatchWrites['records'][number][] = [];
           let missesMark = false;
           forgetFailure();
@@ -142,8 +154,9 @@ export function postgresFifoTransactions<Client extends Queryable>(
             isOutageInTransaction(failure()) ||
             (keptCount > 0 && failure() === sqlState.lockNotAvailable);
           return {
-            transaction,
+            transaction: loan.transaction,
             async marker(id, following) {
+              if (discarded) await rollBackDiscarded();
               if (isSavepointBehind) await moveSavepoint();
               missesMark ||= marks.has(id);
               const ids = read.has(id)
@@ -156,31 +169,29 @@ export function postgresFifoTransactions<Client extends Queryable>(
             mark: (documentId, record, keepMs) => void own.push({ documentId, record, keepMs }),
             isStale: () => missesMark || isLost(),
             async keep() {
-              await finish();
-              await end();
+              await loan.finish();
               // If a statement has aborted the transaction, this fails while the step can still be
               // rolled back.
-              if (failure() === undefined && haveAllSucceeded()) isSavepointBehind = true;
+              if (failure() === undefined && loan.haveAllSucceeded()) isSavepointBehind = true;
               else await moveSavepoint();
               keptCount += 1;
               for (const mark of own) marks.set(mark.documentId, mark);
             },
             async discard() {
-              markDiscarded();
-              await end();
+              await loan.abandon();
               if (isSavepointBehind)
                 throw postgresStoreError(
                   new Error('a step cannot be rolled back, because it has no savepoint'),
                 );
               isFirstLost ||= keptCount === 0 && isLost();
-              // Protection: a failed step is rolled back to its savepoint.
-              await script('ROLLBACK TO ptk_step');
+              discarded ??= loan;
             },
           };
         };
 
         const write = await work({ begin });
         if (isFirstLost) throw contended;
+        if (discarded) await rollBackDiscarded();
         forgetFailure();
         closing.push(releaseSavepoint);
         if (isImpatient) closing.push('SET LOCAL lock_timeout TO DEFAULT');
