@@ -118,7 +118,8 @@ const interrupted = nack('inProgress', 0);
  * from the abort, so it proves neither that the message is at fault nor that nothing has happened.
  *
  * - External effects are unknown, so the next claim reconciles them, as after a crash.
- * - A shutdown uses no attempt, unless the message has only one: its handler must not run twice.
+ * - A shutdown uses no attempt, unless the message has only one: its handler must not run twice. A
+ *   batch is the exception, because its messages also run again whenever a failure splits it.
  * - A dead letter that the handler chose for this message stands.
  */
 export function decideAfterAbort(outcome: Outcome, job: Job, cause: AbortCause): Outcome {
@@ -129,7 +130,8 @@ export function decideAfterAbort(outcome: Outcome, job: Job, cause: AbortCause):
 
   const facts = { job, isAbandoned, hasUnknownEffects, isInterrupted: cause === 'shutdown' };
   if (kind === 'deferred' && !thrown && verdict !== interrupted) return { kind, verdict, ...facts };
-  if (cause === 'shutdown' && !job.hasOneAttempt)
+  const mayRunAgain = !job.hasOneAttempt || (needsSplit && !hasUnknownEffects);
+  if (cause === 'shutdown' && mayRunAgain)
     return { kind: 'deferred', verdict: interrupted, ...facts };
   return {
     kind: 'failed',

@@ -88,7 +88,7 @@ export const lifecycleRows: readonly Row[] = [
     },
   },
   {
-    title: 'with one attempt, no handler that close has aborted runs again',
+    title: 'with one attempt, a message that close has aborted runs again only from a batch',
     tier: 'long',
     async run({ start, publish, advance, expectResult, newWorker, calls, cell }) {
       const options = { ...deadAfter(1), ...batchesOf(2, cell) };
@@ -98,8 +98,9 @@ export const lifecycleRows: readonly Row[] = [
       await first.close();
       await start(undefined, options, await newWorker());
       await advance(2 * minute);
-      await expectResult([], { a: 'attempts', b: 'attempts' });
-      expect(namesIn(calls)).toHaveLength(2);
+      if (cell.batch) await expectResult(['a', 'b']);
+      else await expectResult([], { a: 'attempts', b: 'attempts' });
+      expect(namesIn(calls)).toHaveLength(cell.batch ? 4 : 2);
     },
   },
   {
