@@ -277,19 +277,28 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
         setup.store === 'redis' &&
         failovers.length > 0 &&
         (released.length > 0 || fence >= (startMs - minute) * 1_000);
-      // The first run of a number of a compact stream may leave no record either.
+      // The first run of a number of a compact stream may leave no record either, nor does a
+      // transaction of 0.1.0 that crashes.
       const isOfReleased = (fence: number) =>
-        setup.isCompact && released.length > 0 && fence < startMs;
-      const fenced = byMessage(
-        setup.transaction ? [] : runs.filter(({ fence }) => fence !== undefined),
-      );
+        (setup.isCompact || setup.transaction) && released.length > 0 && fence < startMs;
+      const fenced = byMessage(runs.filter(({ fence }) => fence !== undefined));
       const pairs = fenced.flatMap((same) =>
-        same.slice(1).map((run, index) => ({ ...run, before: same[index]?.fence ?? 0 })),
+        same.slice(1).map((run, index) => {
+          const { fence: before = 0, machine, attempt } = same[index] ?? {};
+          // A transaction that is repeated after a conflict belongs to the same run.
+          const isRepeated =
+            setup.transaction &&
+            run.fence === before &&
+            run.machine === machine &&
+            run.attempt === attempt;
+          return { ...run, before, isRepeated };
+        }),
       );
       return each(
         pairs,
-        ({ key, fence = 0, before }) =>
+        ({ key, fence = 0, before, isRepeated }) =>
           fence <= before &&
+          !isRepeated &&
           !isAnew(fence) &&
           !isOfReleased(fence) &&
           `${key} ran with the fence ${fence} after ${before}`,

@@ -58,7 +58,7 @@ export function billingOn(world: World, { machine, firestore: db }: Host, place:
     return true;
   };
 
-  return async (message, { transaction, signal, fence }) => {
+  return async (message, { transaction, signal, fence, attempt }) => {
     const {
       [attribute.key]: key = '',
       [attribute.stream]: stream,
@@ -74,6 +74,7 @@ export function billingOn(world: World, { machine, firestore: db }: Host, place:
       ...bill,
       beganAtMs: sinceMs(),
       machine,
+      attempt,
       fence: signal.aborted ? undefined : fence,
     };
     if (bill.round === 0 && seen.acked.includes(key)) seen.begunAgain.push(key);

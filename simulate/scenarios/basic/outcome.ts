@@ -13,6 +13,7 @@ export type Bill = {
 export type Run = Bill & {
   readonly beganAtMs: number;
   readonly machine: Machine;
+  readonly attempt: number | undefined;
   readonly fence: number | undefined;
 };
 

@@ -69,6 +69,8 @@ export function createTransactionalRun<Transaction>(
     const run: HandlerWork<Transaction> = async (markers, transaction) => {
       if (!renews && !keys.match(markers)) return undefined;
       hasStarted = true;
+      for (const { context, fenceOnceLocked } of jobs)
+        if (fenceOnceLocked) Object.assign(context, { fence: fenceOnceLocked() });
       const watched = rowLocks && watch ? jobs.map(watch) : [];
       try {
         outcomes = await executor.run(jobs, slot, transaction);

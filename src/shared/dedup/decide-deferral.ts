@@ -1,5 +1,6 @@
 import type { DeliveryContext } from '../core/delivery.ts';
 import type { Message } from '../core/message.ts';
+import { firstRev } from '../core/records.ts';
 import type { Claim } from './decide.ts';
 
 // A transaction locks its key, so its claim only counts crashes. A busy worker therefore holds one
@@ -53,3 +54,15 @@ export function isDeferrable(
     return false;
   return maxAttempts !== 1 && effects === 'internal' && execution?.phase !== 'waiting';
 }
+
+/** Longer than a claim takes from its reading of the clock to its write. */
+const fenceMarginMs = 3_600_000;
+
+/**
+ * The fence of a deferred run, once its transaction has locked the key. A crash leaves no record of
+ * that fence, and the next run may have read the clock for its claim before this run began. So the
+ * fence lags behind the clock, but by less than the age of an expired record of the same key.
+ * @param claimed the revision of the run's own claim, which a later claim exceeds
+ */
+export const deferredFenceOf = (claimed: number, { ttlMs }: Claim, nowMs: number): number =>
+  Math.min(claimed, firstRev(nowMs - Math.min(fenceMarginMs, ttlMs / 2)));

@@ -131,8 +131,8 @@ export type Claim = Pick<
      * undo.
      */
     readonly effects: 'internal' | 'external';
-    /** The worker's local time. Used for display and for a record's first revision. */
-    readonly seenAtMs: number;
+    /** The worker's time when it claims the key. Used for display and for a record's first revision. */
+    seenAtMs: number;
     /** The id of a run whose claim timed out and that never started. Its key can be taken. */
     readonly forsaken?: string;
     readonly scope?: ClaimScope;

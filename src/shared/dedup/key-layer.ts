@@ -41,6 +41,7 @@ import {
   type Retrying,
   reopeningOf,
 } from './decide.ts';
+import { deferredFenceOf } from './decide-deferral.ts';
 import { deferringClaims } from './deferred-claims.ts';
 import { claimedBy, isNumberedOnce, type KeyRules } from './identity.ts';
 import { joinRun, waitForRun } from './join.ts';
@@ -252,6 +253,10 @@ export function createKeyLayer(
       hasOneAttempt: claim.maxAttempts === 1 || turn?.hasOneAttempt,
       lease,
       turn,
+      fenceOnceLocked:
+        lease && isDeferred
+          ? () => deferredFenceOf(lease.fence, claim, system.clock.nowMs())
+          : undefined,
       isAborted: () => lease?.isAborted() || (turn?.isAborted() ?? context.signal.aborted),
       resultOf: ({ returned }) =>
         replay && returned ? encodeResult(duplicateParts, returned.value, claim) : null,
@@ -418,6 +423,9 @@ export function createKeyLayer(
     const waiting = takeTicket(delivery);
     const ticket = waiting && (await waiting);
     if (waiting && !ticket) return notStarted;
+    // The first revision of a record must not date from before the wait for a ticket or a duplicate.
+    if (!delivery.recordInCursor)
+      delivery.claim.seenAtMs = Math.max(delivery.claim.seenAtMs, system.clock.nowMs());
     delivery.onClaimed = strategy.onClaim?.();
     try {
       result = await runUnderKey(delivery, seen);

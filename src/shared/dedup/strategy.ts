@@ -15,6 +15,8 @@ export type KeyJob = Job & {
    */
   isOutdated?: boolean;
   found?: Stored<DedupRecord> | undefined;
+  /** Set if the claim is deferred. It replaces the context's fence when the transaction has begun. */
+  readonly fenceOnceLocked?: (() => number) | undefined;
   /** `context.signal.aborted`, without the cost of combining signals. */
   isAborted(): boolean;
   /** The result to store for duplicates. */

@@ -2,6 +2,7 @@ import { Readable } from 'node:stream';
 import type pg from 'pg';
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { hash } from '../../../../src/shared/core/message.ts';
+import { firstRev } from '../../../../src/shared/core/records.ts';
 import { dedupIdOf } from '../../../../src/shared/dedup/run.ts';
 import { begun, postgresConnections } from '../../../support/databases/postgres-connections.ts';
 import { newPool } from '../../../support/databases/postgres-schemas.ts';
@@ -202,4 +203,23 @@ test('the fence of a deferred run follows the clock of the database, not that of
   await publish('a').then(() => ptk.settled());
   expect(claimed.a).toEqual([false]);
   expect(fences[0]).toBeLessThan((now() + 60_000) * 1_000);
+});
+
+test('the fence of a deferred run is below that of a claim whose worker read the clock earlier', async () => {
+  const fences: number[] = [];
+  const { ptk, publish, claimed } = await busyWorker({}, ({ fence = 0 }) => fences.push(fence));
+  const earlierClaim = firstRev(Date.now() - 600_000);
+  await publish('a').then(() => ptk.settled());
+  expect(claimed.a).toEqual([false]);
+  expect(fences[0]).toBeLessThan(earlierClaim);
+});
+
+test('the fence grows from a deferred run that fails to its retry', async () => {
+  const fences: number[] = [];
+  const { publish, claimed } = await busyWorker({ retry: { minMs: 10 } }, ({ fence = 0 }) => {
+    if (fences.push(fence) === 1) throw new Error('planned');
+  });
+  await publish('a');
+  await expect.poll(() => claimed.a).toEqual([false, true]);
+  await expect.poll(() => fences[1]).toBeGreaterThan(fences[0] ?? 0);
 });
