@@ -40,6 +40,7 @@ import {
   pagesOf,
   readable,
   releaseFailureIn,
+  successorOf,
 } from './ledger.ts';
 import { keepLonger, keepMsUntil } from './payloads.ts';
 
@@ -345,7 +346,8 @@ function timesOf(
 }
 
 function delayedOf(record: DelayRecord): Delayed {
-  const { id, state, generation, dueAtMs, target, key, recurrence, messageId } = record;
+  const { id, state, generation, dueAtMs, target, messageId } = record;
+  const { key, recurrence } = successorOf(record) ?? record;
   const ended = becameDeadLetter(record) && ({ isDeadLetter: true } as const);
   return {
     id,

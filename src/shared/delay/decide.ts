@@ -1,6 +1,7 @@
 import { dueOf } from '../core/due.ts';
 import type { SourcedSequence } from '../core/forwarded-messages.ts';
 import {
+  asBuffer,
   attribute,
   checkedKey,
   dataFingerprintOf,
@@ -20,8 +21,10 @@ import {
   type PendingTombstone,
   type RequestedEntry,
   readable,
+  successorOf,
   tombstonesOf,
 } from './ledger.ts';
+import { decodePayload, encodePayload } from './payloads.ts';
 import { type LedgerRef, nextHop, taskQueueOf } from './tasks.ts';
 
 export type DelayPlan =
@@ -106,18 +109,17 @@ export function decideSchedule(
     ({ kind: 'write', record: replaced(record, by) }) as const;
   if (instr.messageId === '') {
     // The entry already records this call, so the response to its write was lost.
-    if (instr.key === record.instr.key) return same;
+    if (instr.key === record.instr.key || instr.key === successorOf(record)?.instr.key) return same;
     if (record.seen.includes(instr.key)) return { kind: 'superseded', record };
     // A call has read the entry that it replaces, so it is later even within the same millisecond.
     const publishTimeMs = Math.max(instr.publishTimeMs, record.instr.publishTimeMs);
     const later = { ...wanted, instr: { ...instr, publishTimeMs } };
     if (isRetry(record, publishTimeMs, dueAtMs, isSameCall(record, wanted))) return same;
-    if (!goesOn(record, wanted)) return replace(later);
+    const { recurrence } = wanted;
+    if (record.state === 'releasing' && recurrence && isSameTopic(record, wanted))
+      return decideDuringRelease(record, { ...later, recurrence });
     // Writing creates a new task, in case the existing task was purged.
-    if (record.state === 'pending') return replace({ ...later, dueAtMs: record.dueAtMs });
-    // This occurrence is being released, and its retries may take a long time.
-    const isUnchanged = record.target === wanted.target && record.instr.content === instr.content;
-    return isUnchanged ? same : replace(later);
+    return replace(goesOn(record, wanted) ? { ...later, dueAtMs: record.dueAtMs } : later);
   }
   if (!isLater(instr, record.instr))
     return { kind: isSame(instr, record.instr) ? 'same' : 'superseded', record };
@@ -126,23 +128,56 @@ export function decideSchedule(
     : replace(wanted);
 }
 
+/**
+ * An occurrence that is being released may already be published, and its retries may take a long
+ * time. So it keeps its key and message, and a changed schedule takes over afterwards.
+ */
+function decideDuringRelease(
+  record: DelayRecord,
+  wanted: RequestedEntry & { readonly recurrence: Recurrence },
+): ScheduleDecision {
+  const { key, instr, recurrence, packed, opId } = wanted;
+  const waiting = successorOf(record);
+  const keepsTimes = goesOn(record, wanted);
+  if (keepsTimes && record.instr.content === instr.content)
+    return waiting
+      ? { kind: 'write', record: revised(record, { successor: null, opId }) }
+      : { kind: 'same', record };
+  // A restart must not postpone the first occurrence of the waiting schedule.
+  const firstAtMs =
+    waiting?.dueAtMs && goesOn({ ...record, ...waiting, dueAtMs: waiting.dueAtMs }, wanted)
+      ? waiting.dueAtMs
+      : wanted.dueAtMs;
+  const successor = {
+    after: [record.instr.key, record.key],
+    key,
+    instr,
+    recurrence,
+    dueAtMs: keepsTimes ? null : firstAtMs,
+    payload: 'payload' in packed ? packed.payload : null,
+    inline: 'message' in packed ? asBuffer(encodePayload(packed.message)).toString('base64') : null,
+  };
+  const called = { ...record.instr, publishTimeMs: instr.publishTimeMs };
+  return { kind: 'write', record: revised(record, { successor, instr: called, opId }) };
+}
+
 /** Whether a delayed message has yet to be published. */
 export const isActive = (entry: Pick<DelayRecord, 'state'> | undefined): boolean =>
   entry?.state === 'pending' || entry?.state === 'releasing';
 
-/**
- * Whether a write ends a message that waited for another topic. A short name stands for that topic
- * in any project.
- */
+/** A short name stands for that topic in any project. */
+const isSameTopic = (
+  { target: one }: Pick<DelayRecord, 'target'>,
+  { target: other }: Pick<DelayRecord, 'target'>,
+): boolean => one === other || one === shortName(other) || shortName(one) === other;
+
+/** Whether a write ends a message that waited for another topic. */
 export const replacesDelayForAnotherTopic = (
   { state, recurrence, target }: Pick<DelayRecord, 'state' | 'recurrence' | 'target'>,
   next: Pick<DelayRecord, 'target'>,
 ): boolean =>
   // A single message that is being released is still published.
-  (recurrence ? isActive({ state }) : state === 'pending') &&
-  target !== next.target &&
-  target !== shortName(next.target) &&
-  shortName(target) !== next.target;
+  (recurrence ? isActive({ state }) : state === 'pending') && !isSameTopic({ target }, next);
 
 export const timesOf = (recurrence: Recurrence): string =>
   'everyMs' in recurrence
@@ -289,7 +324,9 @@ function revised(record: DelayRecord, changes: Partial<DelayRecord>): DelayRecor
   const isFailureOver =
     record.failure &&
     (record.state !== 'releasing' || (changes.state ?? record.state) !== 'releasing');
-  return { ...record, ...(isFailureOver && { failure: null }), ...changes, rev: record.rev + 1 };
+  const next = { ...record, ...(isFailureOver && { failure: null }), ...changes };
+  const isSuccessorOver = next.successor && !(isActive(next) && successorOf(next));
+  return { ...next, ...(isSuccessorOver && { successor: null }), rev: record.rev + 1 };
 }
 
 /** Replaces the record's instruction with a newer one. */
@@ -343,12 +380,13 @@ export function decideCancel(current: Stored<DelayRecord>, opId: string): CallDe
   // Protection: a message cannot be cancelled during its release.
   if (state === 'pending' || state === 'cancelled')
     return { kind: 'write', record: cancelled(record, current.nowMs, opId) };
-  return state === 'releasing' && recurrence
-    ? {
-        kind: 'write',
-        record: revised(record, { key: keyAtRelease(record), recurrence: null, opId }),
-      }
-    : { kind: 'tooLate', record };
+  if (state !== 'releasing' || !(recurrence || successorOf(record)))
+    return { kind: 'tooLate', record };
+  const ended = { key: keyAtRelease(record), recurrence: null, opId };
+  return {
+    kind: 'write',
+    record: revised(record, { ...ended, ...(record.successor && { successor: null }) }),
+  };
 }
 
 export const cancelled = (record: DelayRecord, nowMs: number, opId: string): DelayRecord =>
@@ -516,6 +554,26 @@ export const recurring = (record: DelayRecord, messageId: string, dueAtMs: numbe
     owed: [],
     messageId,
   });
+
+/**
+ * The entry after its message has been published or has become a dead letter.
+ * @param nextDueAtMs the next occurrence of the entry's own recurrence
+ */
+export function released(
+  record: DelayRecord,
+  messageId: string,
+  nextDueAtMs: number | undefined,
+): DelayRecord {
+  const successor = successorOf(record);
+  const dueAtMs = successor?.dueAtMs ?? nextDueAtMs;
+  if (dueAtMs === undefined || !(successor || record.recurrence)) return fired(record, messageId);
+  const next = recurring(record, messageId, dueAtMs);
+  if (!successor) return next;
+  const { key, instr, recurrence, payload, inline } = successor;
+  const message = inline === null ? null : decodePayload(Buffer.from(inline, 'base64'));
+  const seen = seenBy(record);
+  return { ...next, key, instr, recurrence, payload, message, seen, seqRef: null, successor: null };
+}
 
 /**
  * Starts a new generation, so that the task gets an unused name. An entry that is `releasing` stays
