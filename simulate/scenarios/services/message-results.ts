@@ -6,8 +6,6 @@ import type { Subscriber } from './plan.ts';
 
 /** The limits that docs/internals/protocol.md states, by which a message need not be handled. */
 export const exemptions = {
-  stalled:
-    'a new subscription skips a message that is published late and arrives over 120 s late (4.13)',
   undelivered:
     'a message from around the first subscribe is delivered over `gapTimeoutMs` late (4.13)',
   recurringKey: 'a recurring key is a dead letter once the restore is confirmed (4.15)',
@@ -31,12 +29,10 @@ export type Fate = Numbering & {
   readonly isOwed: boolean;
 };
 
-const lagMs = 120_000;
-
 function exemptionOf(
   { numberings, confirmedAtMs, commands, withReusedKey, subscribedAtMs }: Outcome,
-  { item, key, atMs, stream, publications }: Numbering,
-  { name, late }: Subscriber,
+  { item, key, stream, publications }: Numbering,
+  { name }: Subscriber,
   letter: Letter | undefined,
 ): Fate['exemption'] {
   if (letter?.reason === 'conflict' && withReusedKey.has(item.id)) {
@@ -50,13 +46,7 @@ function exemptionOf(
   if (letter?.reason !== 'beforeStart' && letter?.reason !== 'skipped') return undefined;
   const { atMs: publishedAtMs = 0 } =
     publications.find(({ takenBy }) => takenBy.has(subscriptionPath(name))) ?? {};
-  const announcedMs = Math.max(atMs, item.dueMs ?? 0);
-  const lateMs = publishedAtMs - announcedMs;
   const subscribedMs = subscribedAtMs.get(name) ?? 0;
-  // A subscriber cannot tell a late publish from a late delivery, so their delays add up.
-  const arrivesLate =
-    announcedMs <= subscribedMs && lateMs > creationLagMs && letter.atMs - announcedMs > lagMs;
-  if (late && atMs <= subscribedMs && (lateMs > lagMs || arrivesLate)) return 'stalled';
   const mayPredate = publishedAtMs <= subscribedMs + creationLagMs;
   return mayPredate && letter.atMs - Math.max(subscribedMs, publishedAtMs) > gapTimeoutMs
     ? 'undelivered'

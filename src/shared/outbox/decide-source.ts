@@ -52,8 +52,16 @@ type Numbered = {
 
 /** This many delayed messages of a stream are followed in the ledger: those numbered last. */
 const maxDelayed = 20;
-/** A stream with delayed messages reads their ledger entries at most this often. */
+/** A stream whose delayed messages are not due soon reads their ledger entries this often. */
 const checkEveryMs = 60_000;
+/**
+ * A message that still waits may be rescheduled, or its release may fail. Its successor announces it
+ * for at least this long, so that a subscription which receives the successor waits for it, although
+ * that subscription is new and the clocks differ.
+ */
+const pendingMs = 60_000;
+/** A message that is published this long after its numbering no longer covers that margin. */
+const promptMs = pendingMs / 2;
 /** A subscriber may have forgotten a stream that was idle for this long. */
 const idleMs = 8 * dayMs;
 /** Longer than a dedup record of a rolled-back message is usually kept. */
@@ -81,6 +89,15 @@ export function lateOf({ late, delayed = [], stamp }: CounterSource): StreamSour
   const all = delayed.reduce((sum, { seq, dueAtMs }) => merged(sum, seq, dueAtMs), late);
   return all && all.untilMs > stampMs(stamp) ? all : undefined;
 }
+
+/** Announces the delayed messages that still wait for at least `pendingMs`. */
+const withPendingMargin = (source: CounterSource, nowMs: number): CounterSource => ({
+  ...source,
+  delayed: (source.delayed ?? []).map((one) => ({
+    ...one,
+    dueAtMs: Math.max(one.dueAtMs, nowMs + pendingMs),
+  })),
+});
 
 /** The source after one more message. */
 function afterMessage(
@@ -138,7 +155,8 @@ export function planSources(
       origin: id,
       stamp: source.stamp,
       previous,
-      late: lateOf(before),
+      // The release of a delayed message checks its predecessors again.
+      late: lateOf(one.dueAtMs === undefined ? withPendingMargin(before, nowMs) : before),
       previousDelayKey: before.delayed?.find(({ seq }) => seq === before.next - 1)?.key,
       dueAtMs: one.dueAtMs,
       restoredAtMs:
@@ -153,10 +171,15 @@ export function planSources(
 export const planChecks = (
   { delayed = [], checkedMs = 0, stamp }: CounterSource,
   nowMs: number,
-) => ({
-  ledgerKeys: nowMs - checkedMs >= checkEveryMs ? delayed.map(({ key }) => key) : [],
-  readsOutbox: nowMs - stampMs(stamp) >= idleMs,
-});
+) => {
+  // While one of them is not due soon, a subscription waits for them all, whatever the ledger says.
+  const isCurrent =
+    nowMs - checkedMs < checkEveryMs && delayed.some(({ dueAtMs }) => dueAtMs > nowMs + pendingMs);
+  return {
+    ledgerKeys: isCurrent ? [] : delayed.map(({ key }) => key),
+    readsOutbox: nowMs - stampMs(stamp) >= idleMs,
+  };
+};
 
 /** By when a message reports that all earlier messages were numbered and due. */
 const reportedUntilMs = ({ previous = 0, late }: StreamSource): number =>
@@ -170,6 +193,15 @@ export const isOutdated = (source: StreamSource, nowMs: number): boolean =>
   Boolean(source.previous) &&
   nowMs - stampMs(source.stamp) >= checkEveryMs &&
   nowMs - reportedUntilMs(source) >= idleMs - dayMs;
+
+/**
+ * Whether a message announces delayed predecessors that may have been rescheduled since it was
+ * numbered, and so could still be waiting.
+ */
+export const mayHideRescheduled = (source: StreamSource, nowMs: number): boolean =>
+  source.late !== undefined &&
+  source.late.untilMs < nowMs + promptMs &&
+  (source.dueAtMs !== undefined || nowMs - stampMs(source.stamp) >= promptMs);
 
 /**
  * The delayed messages before a message. If the counter's list has overflowed, the predecessor is
@@ -191,6 +223,16 @@ export const withLate = (source: StreamSource, seq: number, untilMs: number): St
   untilMs > reportedUntilMs(source) + checkEveryMs
     ? { ...source, late: merged(source.late, seq, untilMs) }
     : source;
+
+/** Reports the delayed messages that still wait, as `withLedger` has found them. */
+export function withPending(
+  source: StreamSource,
+  delayed: readonly Delayed[],
+  nowMs: number,
+): StreamSource {
+  const late = lateOf(withPendingMargin({ origin: '', next: 0, stamp: 0, delayed }, nowMs));
+  return late ? { ...source, late: merged(source.late, late.seq, late.untilMs) } : source;
+}
 
 /** Notes that earlier messages are still in the outbox, and may be published at any time. */
 export const withUnpublished = (source: CounterSource, nowMs: number): CounterSource => ({

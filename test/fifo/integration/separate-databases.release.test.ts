@@ -48,6 +48,59 @@ describe('a subscription with its own database that is added later', () => {
     expect(got).toEqual(['charge', 'new']);
   });
 
+  const second = 1_000;
+  const reschedule = (shop: Toolkit) => shop.delays.reschedule('charge', { delayMs: hour });
+  type Steps = { shop: Toolkit; pass(ms: number): Promise<void>; join(): Promise<void> };
+
+  test.each<[string, (steps: Steps) => Promise<unknown>]>([
+    [
+      'less than a minute before its successor is numbered',
+      async ({ shop, pass, join }) => {
+        await reschedule(shop);
+        await pass(40 * second).then(join);
+        await publish(shop, 'new');
+      },
+    ],
+    [
+      'after its successor is published',
+      async ({ shop, pass, join }) => {
+        await pass(5 * second).then(join);
+        await publish(shop, 'new');
+        await reschedule(shop);
+      },
+    ],
+    [
+      'while its successor is delayed',
+      async ({ shop, pass, join }) => {
+        await shop.publish('orders', { stream: 's', text: 'new', delayMs: 20 * minute });
+        await reschedule(shop);
+        await pass(10 * minute).then(join);
+      },
+    ],
+  ])('waits for a message that is rescheduled %s', async (_, run) => {
+    const { service, pass } = world();
+    const [shop, billing] = [(await service('shop')).ptk, (await service('billing')).ptk];
+    await delayed(shop, 10 * second);
+    let got: string[] = [];
+    const join = async () => {
+      ({ got } = await subscribe(billing));
+    };
+    await run({ shop, pass, join });
+    await pass(70 * minute, 7);
+    expect([got, await deadLetters(billing)]).toEqual([['charge', 'new'], []]);
+  });
+
+  test('does not wait for a message that was released before it joined, if the successor is delayed', async () => {
+    const { service, pass } = world();
+    const [shop, billing] = [(await service('shop')).ptk, (await service('billing')).ptk];
+    await delayed(shop, 5 * second);
+    await shop.publish('orders', { stream: 's', text: 'new', delayMs: 40 * second });
+    await pass(20 * second);
+    const { got } = await subscribe(billing);
+    await pass(20 * minute, 4);
+    expect(got).toEqual(['new']);
+  });
+
   test('does not wait for an earlier message that was cancelled', async () => {
     const { got } = await joined(async (shop) => {
       await delayed(shop, 30 * day);
