@@ -11,6 +11,12 @@ export const alertFaults: readonly Planted[] = [
     says: /pubsub-toolkit redrive --subscription \S+: --as is missing/,
   },
   {
+    kind: 'an alert that recommends a redrive without a warning',
+    edits: [{ file: observability, from: 'All subscribers of', to: 'Some subscribers of' }],
+    foundBy: 'rules',
+    says: /its advice repeats messages in other subscribers/,
+  },
+  {
     kind: 'tasks that publish by themselves and fail unseen',
     deployment: 'handlerLess',
     edits: [

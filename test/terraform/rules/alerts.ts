@@ -148,15 +148,28 @@ function commandFaults(text: string): readonly string[] {
   );
   // A secret is read by another command.
   const environment = { ...told, ...('REDIS_URL' in told && { REDIS_URL: 'rediss://10.0.0.1' }) };
-  return [...text.matchAll(/pubsub-toolkit redrive([^`\n]*)/g)].flatMap(([command, args = '']) => {
+  const commands = text.matchAll(/pubsub-toolkit (redrive|dead-letters)([^`\n]*)/g);
+  return [...commands].flatMap(([command, name, rest = '']) => {
+    const args = rest.split(' ').filter(Boolean);
     try {
-      redriveCommandOf(invocationOf('redrive', args.split(' ').filter(Boolean)));
+      if (name === 'redrive') redriveCommandOf(invocationOf(name, args));
+      else invocationOf('dead-letters', args);
       readSettings('redrive', environment);
       return [];
     } catch (error) {
       return [`${command}: ${errorText(error)}`];
     }
   });
+}
+
+/** A redrive reaches every subscriber of the topic, and a retry only the route that failed. */
+function deadLetterAdviceFaults(text: string): readonly string[] {
+  const [, subscription] = /^(\S+) contains dead letters/.exec(text) ?? [];
+  if (subscription === undefined) return [];
+  const isSound = subscription.includes('-route-')
+    ? /dead-letters import.*dead-letters retry/s.test(text) && !text.includes('redrive')
+    : text.includes('All subscribers');
+  return isSound ? [] : ['its advice repeats messages in other subscribers, without a warning'];
 }
 
 /** What may happen to every queue, and how an alert on it shows. */
@@ -269,6 +282,17 @@ export const alertRules: readonly Rule[] = [
         .all('google_monitoring_alert_policy')
         .flatMap(({ address, values }) =>
           commandFaults(textOf(blockOf(values, 'documentation')?.content)).map(
+            (fault) => `${address}: ${fault}`,
+          ),
+        ),
+  },
+  {
+    name: 'a dead-letter alert retries on its route alone, or warns that all subscribers receive a redrive',
+    findings: (world) =>
+      world
+        .all('google_monitoring_alert_policy')
+        .flatMap(({ address, values }) =>
+          deadLetterAdviceFaults(textOf(blockOf(values, 'documentation')?.content)).map(
             (fault) => `${address}: ${fault}`,
           ),
         ),
