@@ -15,7 +15,8 @@ const auth = new GoogleAuth({ scopes: 'https://www.googleapis.com/auth/monitorin
 function readerFor(endpoint) {
   // No other host may receive the service account's token.
   const isGoogle = new URL(endpoint).origin === 'https://telemetry.googleapis.com';
-  const headers = async () => (isGoogle ? Object.fromEntries(await auth.getRequestHeaders()) : {});
+  const headers = async () =>
+    isGoogle ? Object.fromEntries(new Headers(await auth.getRequestHeaders())) : {};
   return new PeriodicExportingMetricReader({
     exporter: new OTLPMetricExporter({ url: `${endpoint.replace(/\/$/, '')}/v1/metrics`, headers }),
     exportIntervalMillis: Number(process.env.OTEL_METRIC_EXPORT_INTERVAL ?? 60_000),

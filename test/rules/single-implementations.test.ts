@@ -14,3 +14,10 @@ test.each([
 ])('only core/%s %s', (file, _, pattern) => {
   expect(library.filter((path) => pattern.test(textOf(path)))).toEqual([`src/shared/core/${file}`]);
 });
+
+test('only google/auth-headers.ts reads the headers of google-auth-library', () => {
+  const callers = ['src', 'functions', 'appengine']
+    .flatMap((folder) => ourFiles(folder))
+    .filter((path) => /(?<!=> super)\.getRequestHeaders\(/.test(textOf(path)));
+  expect(callers).toEqual(['src/shared/backends/google/auth-headers.ts']);
+});

@@ -11,6 +11,7 @@ import type {
 } from '@google-cloud/firestore';
 import { checkParts } from '../../core/guards.ts';
 import type { Version } from '../../core/ports.ts';
+import { type AuthHeaderSource, authHeadersOf } from '../google/auth-headers.ts';
 import { type ClientConfig, firestoreServiceName, withoutStreamRetries } from './settings.ts';
 
 // Every use of a private member of Google's Firestore client.
@@ -75,8 +76,6 @@ export function withWorkarounds(db: Firestore): Firestore {
   return db;
 }
 
-type Auth = { getRequestHeaders(url: string): Promise<Headers | Record<string, string>> };
-
 /** The endpoint and credentials of a client, for the admin API, which the client does not offer. */
 export function connectionOf(db: Firestore) {
   const {
@@ -90,8 +89,12 @@ export function connectionOf(db: Firestore) {
   const { origin } = new URL(`${isEmulator ? 'http' : 'https'}://${host}:${port}`);
   async function credentials(): Promise<Record<string, string>> {
     if (isEmulator) return {};
-    const auth = await pool?.run?.('admin', false, async (client: { auth: Auth }) => client.auth);
-    return Object.fromEntries(new Headers(await (auth as Auth).getRequestHeaders(`${origin}/`)));
+    const auth = await pool?.run?.(
+      'admin',
+      false,
+      async (client: { auth: unknown }) => client.auth,
+    );
+    return authHeadersOf(auth as AuthHeaderSource, `${origin}/`);
   }
   return { origin, isEmulator, credentials, projectId: settings.projectId };
 }

@@ -4,6 +4,7 @@ import { lazy } from '../../core/lazy.ts';
 import type { Clock } from '../../core/ports.ts';
 import { withTimeout } from '../../core/time.ts';
 import { loadClient } from '../packages.ts';
+import { type AuthHeaderSource, authHeadersOf } from './auth-headers.ts';
 
 /** Google's library sets no limit on a request to the metadata server. */
 const timeoutMs = 10_000;
@@ -15,12 +16,11 @@ const timeoutMs = 10_000;
  */
 export function idTokens(audience: string, clock: Clock): () => Promise<string> {
   const library = lazy(() => loadClient('auth', () => import('google-auth-library')));
-  let client: { getRequestHeaders(): Promise<Headers> } | undefined;
+  let client: AuthHeaderSource | undefined;
   const request = async () => {
     const { GoogleAuth } = await library();
     client ??= await new GoogleAuth().getIdTokenClient(audience);
-    // Version 9 returns a plain object, and later ones `Headers`.
-    return new Headers(await client.getRequestHeaders()).get('authorization') ?? '';
+    return (await authHeadersOf(client)).authorization ?? '';
   };
   /** The library would send one request for each concurrent call. */
   let pending: Promise<string> | undefined;

@@ -1,6 +1,7 @@
 import { invalid, textOf } from '../../core/errors.ts';
 import { loginCommand } from '../../core/gcloud.ts';
 import { cloudScope } from './admin.ts';
+import { authHeadersOf } from './auth-headers.ts';
 
 /** The account that a command runs as on Google Cloud. */
 export type Identity = {
@@ -31,8 +32,10 @@ export async function findIdentity(impersonated: string | undefined): Promise<Id
    */
   class ForEveryClient extends Impersonated {
     override async getRequestHeaders(url?: string) {
-      const headers = new Headers(await super.getRequestHeaders(url));
-      return Object.assign(headers, Object.fromEntries(headers));
+      const headers = await authHeadersOf({
+        getRequestHeaders: () => super.getRequestHeaders(url),
+      });
+      return Object.assign(new Headers(headers), headers);
     }
   }
   const client =
@@ -53,7 +56,6 @@ export async function findIdentity(impersonated: string | undefined): Promise<Id
   return {
     email: impersonated ?? (await auth.getCredentials().catch(() => undefined))?.client_email,
     authClient: client === own ? undefined : client,
-    // Version 9 returns a plain object, and later ones `Headers`.
-    headers: async () => Object.fromEntries(new Headers(await client.getRequestHeaders())),
+    headers: () => authHeadersOf(client),
   };
 }

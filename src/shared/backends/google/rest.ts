@@ -5,6 +5,7 @@ import { grpcNames } from '../../core/names.ts';
 import type { Environment } from '../../core/options.ts';
 import { jittered, pause, system } from '../../core/time.ts';
 import { isLean, loadClient } from '../packages.ts';
+import { type AuthHeaderSource, authHeadersOf } from './auth-headers.ts';
 
 export type RestCall = {
   /** Relative to the version, not URL-encoded. */
@@ -64,13 +65,13 @@ type Credentials = () => Promise<OutgoingHttpHeaders>;
  * token.
  */
 export function defaultCredentials(scope: string): Credentials {
-  let auth: { getRequestHeaders(): Promise<Headers> } | undefined;
+  let auth: AuthHeaderSource | undefined;
   return async () => {
     if (!auth) {
       const { GoogleAuth } = await loadClient('auth', () => import('google-auth-library'));
       auth ??= new GoogleAuth({ scopes: [scope] });
     }
-    return Object.fromEntries(await auth.getRequestHeaders());
+    return authHeadersOf(auth);
   };
 }
 
