@@ -9,6 +9,7 @@ import { invalid } from '../../shared/core/errors.ts';
 import { dedupOptions } from '../../shared/dedup/options.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { KnownSubscription } from '../context/resources.ts';
+import { factsForKeys } from './decide-function-fit.ts';
 import type { ResolvedConsumer } from './layers.ts';
 
 const defaults = {
@@ -45,9 +46,8 @@ export function checkFits(
   const ofStreams = fifo?.early
     ? checkFifoSubscription(facts, { early: fifo.early, leaseMs: fifo.options?.leaseMs ?? 0 })
     : checkStreamAttempts(facts, { early: 'park', leaseMs: dedup.leaseMs });
-  const ofKeys = config.isOnlyInstance ? { ...facts, ackDeadlineSeconds: 0 } : facts;
   const findings = [
-    ...(mode === 'off' ? [] : checkSubscription(ofKeys, dedup)),
+    ...(mode === 'off' ? [] : checkSubscription(factsForKeys(facts, config), dedup)),
     ...(fifo ? ofStreams : []),
   ];
   const refused = findings.flatMap(({ level, text }) => (level === 'refuse' ? [text] : []));

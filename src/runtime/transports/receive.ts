@@ -20,6 +20,7 @@ import type { SharedWork } from '../background/request-passes.ts';
 import { needsWakeTimers, startWakeTimers } from '../background/wake-timers.ts';
 import { createWakeUps } from '../background/wake-ups.ts';
 import { createControls } from '../consume/controls.ts';
+import { decideFunctionFit } from '../consume/decide-function-fit.ts';
 import type {
   RunningSubscription,
   SubscriptionConfig,
@@ -82,7 +83,7 @@ export async function receive<Transaction>(
   } = config.pull;
   const { log, system, directives } = context;
   const { token, check: checkCaller } = parts.callers.ofReceiver(config.token);
-  const { sharesEndpoint } = context.config.preset;
+  const { sharesEndpoint, isFunction } = context.config.preset;
   const ownName = fullSubscriptionName(name, context.config.projectId);
   // The server of an emulator's subscription listens before the layers are open.
   const opened = Promise.withResolvers<(call: HttpCall) => Promise<HttpReply>>();
@@ -130,8 +131,16 @@ export async function receive<Transaction>(
     hasWarned = true;
   };
   const own = { controls, slots, wakes, isUnread, hasEndpoint, onAvoidableNack };
-  const open = (known: typeof subscription.known) =>
-    openPushDelivery(context, config, { ...parts, ...own }, known);
+  let { consumer } = config;
+  const open = async (known: typeof subscription.known) => {
+    if (known && isFunction) {
+      const fit = decideFunctionFit(context.config, config.consumer, known.facts);
+      for (const { warning, ...fields } of fit.adjustments)
+        log.warn({ subscription: name, ...fields }, warning);
+      consumer = fit.consumer;
+    }
+    return openPushDelivery(context, { ...config, consumer }, { ...parts, ...own }, known);
+  };
   const first = await open(subscription.known).catch(async (error: unknown) => {
     timers?.stop();
     await subscription.close();
@@ -145,6 +154,7 @@ export async function receive<Transaction>(
    */
   const reopen = lazy(async () => {
     current = await open(await subscription.appeared());
+    ofOthers = lazy(openForOthers);
   });
   const refresh = async (isNamed: boolean) => {
     if (!current.known && (await subscription.appeared(isNamed))) await reopen();
@@ -152,13 +162,15 @@ export async function receive<Transaction>(
 
   /**
    * The policies and ordering of a function's other subscriptions are unknown, so their messages are
-   * handled as if `SUBSCRIPTION` were not set, and Pub/Sub retries them.
+   * handled as if `SUBSCRIPTION` were not set, and Pub/Sub retries them. They share its keys and
+   * streams, and so the settings that were adapted to it.
    */
-  const ofOthers = lazy(() => {
+  const openForOthers = () => {
     const fix = `give each subscription its own function; this one stores the retries of ${ownName}`;
     const forOthers = { ...parts, ...own, onAvoidableNack: () => onAvoidableNack(fix) };
-    return openPushDelivery(context, { ...config, name: '' }, forOthers, undefined);
-  });
+    return openPushDelivery(context, { ...config, consumer, name: '' }, forOthers, undefined);
+  };
+  let ofOthers = lazy(openForOthers);
 
   /**
    * Without a queue and timers, only pushes can run what a pause has stored. That also covers the

@@ -179,15 +179,18 @@ describe('functions/dedup', () => {
     expect([await readOr(runs), await readOr(asked)]).toEqual(['x', 'charge-7']);
   });
 
-  test('SUBSCRIPTION: a lease that is shorter than its ack deadline is refused at start', async () => {
+  test('SUBSCRIPTION: a lease that is shorter than its ack deadline is raised, with a warning', async () => {
     const [topic] = await pubsub.createTopic('checked');
     await topic.createSubscription('checked', {
       ackDeadlineSeconds: 60,
       pushConfig: { pushEndpoint: 'http://127.0.0.1:1/' },
     });
-    await expect(start({ SUBSCRIPTION: 'checked', DEDUP_LEASE_MS: '59999' })).rejects.toThrow(
-      /leaseMs is 59999; it must be at least 60000, the ack deadline in force/,
-    );
+    const raising = await start({ SUBSCRIPTION: 'checked', DEDUP_LEASE_MS: '59999' });
+    await expect
+      .poll(() => raising.log)
+      .toContainEqual(
+        expect.objectContaining({ severity: 'WARNING', variable: 'DEDUP_LEASE_MS', value: 60_000 }),
+      );
     const fitting = await start({ SUBSCRIPTION: 'checked', DEDUP_LEASE_MS: '60000' });
     await expect
       .poll(() => fitting.log)
