@@ -29,6 +29,12 @@ export type Body = {
   readonly fate?: 'poison' | 'retried' | 'skipped';
 };
 
+/** The attributes that a publisher without the toolkit sets. */
+export const attributesOf = ({ id, stream, sequence }: Body): Record<string, string> => ({
+  'ptk-key': id,
+  ...(stream && { 'ptk-stream': stream, 'ptk-seq': `${sequence}`, 'ptk-epoch': '1' }),
+});
+
 export const occurrences = 3;
 
 /** One subscription, which every worker pulls. */
@@ -87,7 +93,12 @@ export type Scenario = {
   readonly listen?: false;
   /** If set, only a fault at one of these steps may repeat an effect. */
   readonly repeatsAt?: RegExp;
+  /** The run fails unless its faults cut deferred runs short. */
+  readonly isBusy?: true;
 };
+
+/** The end of a handler that the driver has held under a deferred claim. Its COMMIT follows. */
+export const heldStep = 'end of a held deferred run';
 
 /**
  * Faults of one Postgres connection. `before`: the statement never arrives. `after`: the statement

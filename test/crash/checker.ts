@@ -1,5 +1,6 @@
 import {
   type Body,
+  heldStep,
   isPublish,
   isTransaction,
   leaseMs,
@@ -24,7 +25,8 @@ export type Finding = {
     | 'dead letter'
     | 'wrong outcome'
     | 'not isolated'
-    | 'server error';
+    | 'server error'
+    | 'not cut short';
   readonly text: string;
 };
 
@@ -42,7 +44,7 @@ export type Rows = {
 };
 
 export type History = {
-  readonly scenario: Pick<Scenario, 'subscriptions' | 'publishers' | 'repeatsAt'>;
+  readonly scenario: Pick<Scenario, 'subscriptions' | 'publishers' | 'repeatsAt' | 'isBusy'>;
   readonly store: StoreName;
   readonly journal: readonly Entry[];
   readonly rows: Rows;
@@ -308,12 +310,35 @@ function* errorFindings({ journal }: History) {
     yield finding('server error', `${text} (${length} times)`);
 }
 
+/**
+ * Each fault of a busy scenario must end the transaction of the run that its worker has held. A
+ * fault that only loses the response must let that transaction commit.
+ */
+function* deferralFindings({ scenario, journal, rows }: History) {
+  if (!scenario.isBusy) return;
+  const faults = entriesOf(journal, 'fault').filter(({ step }) => step === heldStep);
+  if (faults.length === 0) yield finding('not cut short', 'no fault has hit a deferred run');
+  for (const fault of faults) {
+    const { kind, worker } = fault;
+    const before = journal.slice(0, journal.indexOf(fault));
+    const held = entriesOf(before, 'held').findLast((entry) => entry.worker === worker);
+    const hasCommitted = held && rows.markers.includes(held.call);
+    if (!held) yield finding('not cut short', `${worker} held no deferred run at "${kind}"`);
+    else if (hasCommitted !== kind.endsWith('after'))
+      yield finding(
+        'not cut short',
+        `${held.call} has ${hasCommitted ? 'committed' : 'not committed'} at "${kind}"`,
+      );
+  }
+}
+
 /** Returns every violated guarantee of a finished case. */
 export const check = (history: History): Finding[] => [
   ...outcomeFindings(history),
   ...refusalFindings(history),
   ...releaseFindings(history),
   ...errorFindings(history),
+  ...deferralFindings(history),
   ...history.scenario.subscriptions.flatMap((subscription) =>
     [...subscriptionFindings(subscription, history)].map(({ kind, text }) =>
       finding(kind, `${subscription.name}: ${text}`),

@@ -32,6 +32,8 @@ export type Entry =
   | { readonly is: 'failure'; readonly subscription: string; readonly id: string }
   /** The signal of this call has aborted. */
   | { readonly is: 'aborted'; readonly call: string }
+  /** This call runs under a deferred claim, and waits for the driver. */
+  | { readonly is: 'held'; readonly worker: string; readonly call: string }
   | { readonly is: 'step'; readonly worker: string; readonly step: string }
   /** A worker has reached the step of a fault. */
   | ({ readonly is: 'fault'; readonly worker: string; readonly atMs: number } & Fault)

@@ -3,6 +3,7 @@ import { plant, readMarkedSources } from '../../simulate/planting/plant.ts';
 import { seedOf } from '../support/runner/seed.ts';
 import { type Case, type Mistake, type Scenario, type StoreName, titleOf } from './case.ts';
 import { type Control, controls } from './controls.ts';
+import { runBusyLoad } from './driver/busy-load.ts';
 import { runLoad } from './driver/load.ts';
 import { createRunner } from './driver/rounds.ts';
 import type { Report } from './driver/trial.ts';
@@ -29,6 +30,7 @@ function optionsOf(args: readonly string[]) {
       fault: { type: 'string', default: '' },
       sample: { type: 'string' },
       laps: { type: 'string', default: '1' },
+      busy: { type: 'boolean', default: false },
       planted: { type: 'boolean', default: false },
       keep: { type: 'boolean', default: false },
     },
@@ -122,7 +124,7 @@ export const suites: Readonly<Record<string, CrashTest>> = {
   fifo: crashTestOf(matrix(scenariosByFeature.fifo, ['firestore'])),
   delay: crashTestOf(matrix(scenariosByFeature.delay, ['firestore'])),
   postgres: crashTestOf(matrix(scenarios, ['postgres'])),
-  'postgres-faults': crashTestOf(async (world, { seed, laps }) => [
-    await runLoad(world, seed, laps),
+  'postgres-faults': crashTestOf(async (world, { seed, laps, busy }) => [
+    await (busy ? runBusyLoad : runLoad)(world, seed, laps),
   ]),
 };

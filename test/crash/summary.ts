@@ -9,6 +9,10 @@ export type ControlReport = Report & { readonly name: string; readonly breaks: F
 const mostFindingsPrinted = 10;
 const faultsOf = ({ history }: Report) => entriesOf(history.journal, 'fault');
 
+export function printStall(id: string, stall: readonly string[]): void {
+  for (const line of stall) console.log(`timeout in ${id}: ${line}`);
+}
+
 function printControl({ id, name, breaks, findings }: ControlReport): boolean {
   const found = findings.find(({ kind }) => kind === breaks);
   console.log(`${name} (${id}): ${found ? `caught, ${breaks}: ${found.text}` : 'NOT CAUGHT'}`);
@@ -26,6 +30,7 @@ export function summarize(
     if (report.case.fault && faultsOf(report).length === 0) console.log(`not reached: ${title}`);
     for (const { kind, text } of report.findings.slice(0, mostFindingsPrinted))
       console.log(`broken: ${title}: ${kind}: ${text}`);
+    printStall(report.id, report.stall);
   }
   const faults = reports.flatMap(faultsOf);
   const findings = reports.flatMap((report) => report.findings);

@@ -73,9 +73,11 @@ export async function finish(world: World, trials: readonly Trial[]): Promise<Re
   });
   const leftOver = new Map<Trial, string[]>();
   for (const trial of incomplete) {
+    await trial.recordStall();
     leftOver.set(trial, await trial.unfinished());
     await trial.close();
   }
-  await advanceUntil(world, trials, (trial) => trial.isClosed());
+  for (const trial of await advanceUntil(world, trials, (trial) => trial.isClosed()))
+    await trial.recordStall();
   return Promise.all(trials.map((trial) => trial.report(leftOver.get(trial) ?? [])));
 }

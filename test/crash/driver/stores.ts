@@ -2,6 +2,7 @@ import { createClient } from 'redis';
 import { loadFirestore } from '../../../src/shared/backends/firestore/open.ts';
 import type { Case } from '../case.ts';
 import type { Rows } from '../checker.ts';
+import { describePostgres } from './postgres-state.ts';
 import type { World } from './world.ts';
 
 /** The driver's access to the data of a case. No fault of a worker affects it. */
@@ -10,6 +11,8 @@ export type StoreAccess = {
   rows(): Promise<Rows>;
   /** Describes the work that the toolkit still has in the database. */
   unfinished(): Promise<string[]>;
+  /** Describes what the work may be waiting for, after a timeout. */
+  describe?(): Promise<string[]>;
   /** For a store that does not follow manual time. */
   advance?(ms: number): Promise<unknown>;
   flushRedis?(): Promise<unknown>;
@@ -40,6 +43,7 @@ async function postgresAccess(world: World, id: string, { scenario }: Case): Pro
     url,
     rows: async () => (await query(rows, [id]))[0],
     unfinished: async () => (await query(unfinished)).map(({ text }) => text),
+    describe: () => describePostgres(query, id),
   };
 }
 

@@ -12,6 +12,8 @@ export type Report = {
   readonly case: Case;
   readonly history: History;
   readonly findings: readonly Finding[];
+  /** What the store showed when the wait for the workers timed out. */
+  readonly stall: readonly string[];
 };
 
 export const ackDeadlineSeconds = 10;
@@ -42,6 +44,7 @@ export async function openTrial(world: World, given: Case) {
   for (const { topic, name } of scenario.subscriptions)
     await pubsub.createSubscription(topicPath(topic), subscriptionPath(name), subscriptionOptions);
 
+  let stall: readonly string[] = [];
   const hosts: Worker[] = [];
   const openHosts = () =>
     hosts.filter(
@@ -80,6 +83,12 @@ export async function openTrial(world: World, given: Case) {
     journal,
     store,
     unfinished,
+    topicPath,
+    /** Call it before the workers close, which frees their locks. Only the first stall is kept. */
+    async recordStall(): Promise<readonly string[]> {
+      if (stall.length === 0) stall = (await store.describe?.()) ?? [];
+      return stall;
+    },
     async openIn(worker: Worker, poolSize?: number): Promise<void> {
       hosts.push(worker);
       await worker.call('open', { ...given, id, journalPath, url: store.url() }, poolSize);
@@ -111,7 +120,7 @@ export async function openTrial(world: World, given: Case) {
         ...check(final),
         ...stuck.map((text): Finding => ({ kind: 'stuck', text })),
       ];
-      return { id, case: given, history: final, findings };
+      return { id, case: given, history: final, findings, stall };
     },
   };
 }

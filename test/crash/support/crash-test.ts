@@ -10,6 +10,8 @@ export const sound = { lost: 0, undocumentedRepeats: 0 };
 
 /** How much of a failed run's output the error quotes. */
 const mostLines = 20;
+/** The report of a timeout is quoted in full. */
+const isStall = (line: string): boolean => line.startsWith('timeout in ');
 
 /**
  * Runs `npm run test:crash -- NAME` in processes of its own. The driver takes its seed from the
@@ -30,7 +32,8 @@ export async function crashFigures(
     const findings = lines
       .filter((line) => /^seed |^\s*broken|NOT CAUGHT/.test(line))
       .slice(0, mostLines);
-    throw new Error([...findings, error.message, ...lines.slice(-mostLines)].join('\n'));
+    const [stall, rest] = [lines.filter(isStall), lines.filter((line) => !isStall(line))];
+    throw new Error([...findings, ...stall, error.message, ...rest.slice(-mostLines)].join('\n'));
   });
   const { crash, figures } = JSON.parse(stdout.trim().split('\n').at(-1) ?? '');
   if (crash !== name) throw new Error(`the figures are of ${crash}`);

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { type Body, leaseMs, type Operation } from '../case.ts';
+import { busySubscriptions, busyWavesOf } from '../busy-scenario.ts';
+import { type Body, type Fault, heldStep, leaseMs, type Operation } from '../case.ts';
 import { check, type History, type Rows } from '../checker.ts';
 import type { Entry } from '../journal.ts';
 import { loadOf, subscriptions } from '../load-scenario.ts';
@@ -267,4 +268,37 @@ test('a sample takes every scenario and every kind of fault before it repeats a 
   const kindsOf = (list: typeof cases) => new Set(list.map(({ fault }) => fault?.kind));
   expect(new Set(taken.map(({ scenario }) => scenario)).size).toBe(scenarios.length);
   expect(kindsOf(taken)).toEqual(kindsOf(cases));
+});
+
+const held = (call: string, worker = 'victim'): Entry => ({ is: 'held', worker, call });
+const hit = (kind: Fault['kind'], step = heldStep): Entry => ({
+  is: 'fault',
+  kind,
+  step,
+  count: 1,
+  worker: 'victim',
+  atMs: 0,
+});
+
+test.each([
+  ['a kill that has ended a held run', true, [held('ended'), hit('kill')]],
+  ['a lost response to the commit of a held run', true, [held('call 0'), hit('cut after')]],
+  ['no fault', false, [held('ended')]],
+  ['a fault at another step', false, [held('ended'), hit('kill', 'before COMMIT')]],
+  ['a fault beside the held run', false, [held('ended', 'other'), hit('kill')]],
+  ['a held run that commits despite a kill', false, [held('ended'), held('call 0'), hit('kill')]],
+  ['a lost response without a commit', false, [held('ended'), hit('cut after')]],
+])('a busy history with %s passes: %s', (_, passes, entries) => {
+  const effects = [...entries, ...effectsOf(inTransaction, 'abc')];
+  expect(findingsOf(inTransaction, 'abc', { effects, scenario: { isBusy: true } })).toEqual(
+    passes ? [] : ['not cut short'],
+  );
+});
+
+test('in three laps of the busy load, each fault but the failover meets each subscription', () => {
+  const waves = busyWavesOf(1, 3).filter(({ fault }) => fault.kind !== 'failover');
+  const topics = [...Map.groupBy(waves, ({ fault }) => fault.kind).values()].map((same) =>
+    same.map(({ topic }) => topic).sort(),
+  );
+  expect(topics).toEqual(Array(8).fill(busySubscriptions.map(({ topic }) => topic).sort()));
 });

@@ -2,6 +2,7 @@ import { type ConnectOptions, connect, type Toolkit } from '../../../src/entry/i
 import type { Deployment } from '../case.ts';
 import { openJournal } from '../journal.ts';
 import { openDatabase } from './databases.ts';
+import { createHold } from './hold.ts';
 import { openPubSub } from './pubsub.ts';
 import { createSteps } from './steps.ts';
 import { clock } from './time.ts';
@@ -46,6 +47,7 @@ export async function openApplication(deployment: Deployment, worker: string, po
     database,
     journal,
     steps,
+    hold: createHold({ database, journal, steps, worker }),
     log,
     expectDeliveries,
     closing: closing.signal,

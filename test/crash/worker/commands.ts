@@ -30,6 +30,9 @@ export function createCommands(worker: string) {
       application.steps.begin();
     },
     arm: (id: string, fault: Fault) => applicationOf(id).steps.arm(fault),
+    /** Holds the next run under a deferred claim, until `release`. */
+    hold: (id: string) => applicationOf(id).hold.begin(),
+    release: (id: string) => applicationOf(id).hold.release(),
     /** Continues after the step at which the case has stopped. */
     resume: (id: string) => applicationOf(id).steps.resume(),
     /** Starts or continues this worker's share of the publishers. */

@@ -1,3 +1,4 @@
+import type { Socket } from 'node:net';
 import type { Transaction } from '@google-cloud/firestore';
 import pg from 'pg';
 import type { ConnectOptions } from '../../../src/entry/index.ts';
@@ -5,7 +6,8 @@ import { postgres } from '../../../src/entry/postgres.ts';
 import { closeFirestore } from '../../../src/shared/backends/firestore/open.ts';
 import { firestoreSettings } from '../../../src/shared/backends/firestore/settings.ts';
 import { forEmulator } from '../../../src/shared/backends/google/grpc.ts';
-import type { Deployment } from '../case.ts';
+import { dedupIdOf } from '../../../src/shared/dedup/run.ts';
+import type { Cut, Deployment } from '../case.ts';
 import type { Journal } from '../journal.ts';
 import { grpcWithSteps, pgClientWithSteps, redisWithSteps } from './clients.ts';
 import { startProxy } from './proxy.ts';
@@ -23,6 +25,10 @@ export type ApplicationDatabase<T = unknown> = {
   /** Reads a total, waits for `work`, and writes the total plus one. */
   increment?(transaction: T, name: string, work: () => Promise<void>): Promise<void>;
   runFailingStatement?(transaction: T): Promise<unknown>;
+  /** Only under a deferred claim does a handler see its own key as done (protocol 9.5). */
+  isDeferred?(transaction: T, consumer: string, key: string): Promise<boolean>;
+  /** Cuts the connection of a transaction at its next statement. */
+  cut?(transaction: T, how: Cut): void;
   redirect?(port: number): void;
   close(): Promise<void>;
 };
@@ -115,6 +121,11 @@ async function openPostgres(parts: Parts): Promise<ApplicationDatabase<pg.PoolCl
       await client.query(`UPDATE totals SET total = $3 ${where}`, [id, name, rows[0].total + 1]);
     },
     runFailingStatement: (client) => client.query('SELECT 1 / 0'),
+    async isDeferred(client, consumer, key) {
+      const text = `SELECT FROM ${id}.dedup WHERE id = $1 AND record::json ->> 'state' = 'done'`;
+      return (await client.query(text, [dedupIdOf({ consumer, key })])).rowCount === 1;
+    },
+    cut: (client, how) => proxy.arm(client.connection.stream as Socket, how),
     redirect: proxy.redirect,
     async close() {
       // This hangs if a client was never returned.

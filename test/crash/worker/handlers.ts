@@ -40,7 +40,7 @@ async function failAsPlanned(
 }
 
 function handlerOf(application: Application, subscription: Subscription) {
-  const { journal, database, steps, worker, mistake } = application;
+  const { journal, database, steps, hold, worker, mistake } = application;
   const { name } = subscription;
 
   return async (messages: readonly Delivered[], { signal, transaction, send }: Context) => {
@@ -85,6 +85,9 @@ function handlerOf(application: Application, subscription: Subscription) {
         ...(stream && { stream: `sent-${stream}` }),
       });
     await (subscription.serializable ? database.increment?.(transaction, name, work) : work());
+    // A run that fails as planned would not show what a fault has done to it.
+    if (bodies.every(({ failures, fate }) => !failures && !fate))
+      await hold.pass({ transaction, call, consumer: name, key: (messages[0] as Delivered).key });
     return failAsPlanned(application, subscription, bodies, transaction);
   };
 }

@@ -2,6 +2,7 @@ import type { Outgoing } from '../../../src/entry/index.ts';
 import { textOf } from '../../../src/shared/core/errors.ts';
 import { pause } from '../../../src/shared/core/time.ts';
 import {
+  attributesOf,
   type Body,
   isTransaction,
   type Operation,
@@ -57,12 +58,7 @@ async function publishInTransaction(application: Application, attempt: Attempt):
 
 async function publishWithoutToolkit({ ptk, mistake }: Application, { topic, bodies }: Attempt) {
   for (const body of bodies) {
-    const place = {
-      'ptk-stream': `${body.stream}`,
-      'ptk-seq': `${body.sequence}`,
-      'ptk-epoch': '1',
-    };
-    const attributes = { 'ptk-key': body.id, ...(mistake !== 'no stream' && place) };
+    const attributes = attributesOf(mistake === 'no stream' ? { id: body.id } : body);
     await ptk.pubsub.topic(topic).publishMessage({ json: body, attributes });
   }
   return resultOf(true);

@@ -1,0 +1,17 @@
+import { expect, test } from 'vitest';
+import { searchSize } from '../../support/runner/seed.ts';
+import { cuts } from '../case.ts';
+import { crashFigures, sound, timeout } from '../support/crash-test.ts';
+
+test('on Postgres, busy workers keep every guarantee when faults cut their deferred runs short', {
+  timeout,
+}, async () => {
+  const laps = searchSize({ usual: 2, search: 3 });
+  const figures = await crashFigures('postgres-faults', '--busy', `--laps=${laps}`);
+  expect(figures).toMatchObject(sound);
+  const inEachLap = ['kill', 'freeze', 'partition', 'server kill', ...cuts];
+  expect(figures.faults).toEqual({
+    ...Object.fromEntries(inEachLap.map((kind) => [kind, laps])),
+    failover: 1,
+  });
+});
