@@ -90,10 +90,8 @@ export function createStreamConsumers(context: RuntimeContext, parts: StreamCons
     topicOf,
     /** The consumers that are registered or have a cursor. */
     names: lazy(async (): Promise<string[]> => {
-      const [{ subscriptions }, stored] = await Promise.all([
-        registry(),
-        (await queries()).cursorConsumers(maxConsumers),
-      ]);
+      const { subscriptions } = await registry();
+      const stored = await (await queries()).cursorConsumers(maxConsumers);
       return [...new Set([...subscriptions.map(({ consumer }) => consumer), ...stored])];
     }),
 

@@ -1,7 +1,8 @@
 import { join } from 'node:path';
-import { onTestFinished } from 'vitest';
+import { afterEach, onTestFinished } from 'vitest';
 import { startEmulator } from '../../../../../src/entry/emulator.ts';
 import { pubsubClient } from '../../../../support/clients/targets.ts';
+import { describePostgres } from '../../../../support/databases/postgres-state.ts';
 import type { Version } from '../../../../support/processes/built-versions.ts';
 import { startNode } from '../../../../support/processes/node-process.ts';
 import { hangMs, until } from '../../../../support/time/until.ts';
@@ -64,6 +65,15 @@ async function startWorker(plan: Plan, env: Readonly<Record<string, string>>) {
   };
 }
 
+let describeDatabase: (() => Promise<string[]>) | undefined;
+
+// This hook runs while the workers still hold their locks.
+afterEach(async ({ task }) => {
+  const lines = task.result?.state === 'fail' ? await describeDatabase?.() : undefined;
+  describeDatabase = undefined;
+  if (lines) console.log(lines.join('\n'));
+});
+
 /**
  * A database, an emulator and a publisher for one test.
  * @param copiesOf the messages to publish for the nth order of a mode
@@ -72,6 +82,7 @@ export async function startService(copiesOf = (order: Order, _n: number) => [ord
   const database = await watchedPostgres();
   const { owner } = database;
   const rows = async (text: string, ...values: unknown[]) => (await owner.query(text, values)).rows;
+  describeDatabase = () => describePostgres(rows, 'pubsub_toolkit');
   const emulator = await startEmulator();
   const pubsub = pubsubClient({ name: 'embedded', address: emulator.pubsub.address }, projectId);
   onTestFinished(() => pubsub.close().finally(emulator.close));
