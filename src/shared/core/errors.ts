@@ -74,7 +74,7 @@ export class ToolkitError extends Error {
    * committed, so check your data before you run it again.
    */
   declare readonly committed?: true | 'unknown';
-  /** With `committed: 'unknown'`, reading `result` throws this error. */
+  /** With `committed: 'unknown'`, awaiting `result` or reading its members throws this error. */
   declare readonly result?: unknown;
   constructor(code: ErrorCode, message: string, cause?: unknown, retryAfterMs?: number) {
     super(message, cause === undefined ? undefined : { cause });
@@ -398,14 +398,31 @@ export function unknownCommit(database: string, cause: unknown): ToolkitError {
   const error = Object.assign(new ToolkitError('STORE_UNAVAILABLE', text, cause), {
     committed: 'unknown' as const,
   });
-  // `if (error.committed) return error.result` must not confirm the transaction. The getter is
-  // inherited and not enumerable, so that loggers and serializers do not call it.
-  const result = {
-    get() {
-      throw error;
+  // Inherited and not enumerable, so that loggers and serializers do not find it.
+  const result = { value: missingResult(error), writable: true };
+  return Object.setPrototypeOf(error, Object.create(ToolkitError.prototype, { result }));
+}
+
+/**
+ * `if (error.committed) return error.result` must not confirm a transaction of unknown outcome, but
+ * `const { committed, result } = error` must work. So this value can be passed around and logged,
+ * and throws the error when it is used. Awaiting it reads `then`.
+ */
+function missingResult(error: ToolkitError): unknown {
+  const forLogs: Record<PropertyKey, unknown> = {
+    constructor: Object,
+    [Symbol.toPrimitive]: () => undefined,
+    // `{ committed, result }` is a log entry, whereas `response.json(error.result)` is a confirmation.
+    toJSON(key: string) {
+      if (key !== 'result') throw error;
     },
   };
-  return Object.setPrototypeOf(error, Object.create(ToolkitError.prototype, { result }));
+  const get = (_: object, name: PropertyKey) => {
+    if (Object.hasOwn(forLogs, name)) return forLogs[name];
+    if (typeof name !== 'symbol' || name === Symbol.iterator) throw error;
+    return undefined;
+  };
+  return new Proxy({}, { get });
 }
 
 /** For a `catch` that expects one error code. */

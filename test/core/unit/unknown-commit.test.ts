@@ -4,8 +4,25 @@ import { failureOf, ToolkitError, unknownCommit } from '../../../src/shared/core
 
 const error = unknownCommit('Postgres', new Error('lost'));
 
-test('reading the result of an unknown commit throws its error', () => {
-  expect(() => error.result).toThrow(error);
+test.each<[string, () => Promise<unknown>]>([
+  ['awaits', async () => void (await error.result)],
+  ['returns', async () => error.result],
+  ['reads a member of', async () => Object(error.result).id],
+  ['calls a method of', async () => Object(error.result).toString()],
+  ['iterates over', async () => [...Object(error.result)]],
+  ['responds with', async () => JSON.stringify(error.result)],
+  ['responds with an object around', async () => JSON.stringify({ order: error.result })],
+])('code that %s the result of an unknown commit gets the error', (_, use) =>
+  expect(use()).rejects.toBe(error),
+);
+
+test('the error of an unknown commit can be destructured, and its parts can be logged', () => {
+  const { committed, result, ...rest } = error;
+  expect(JSON.stringify({ committed, result })).toBe('{"committed":"unknown"}');
+  expect(rest).toMatchObject({ code: 'STORE_UNAVAILABLE' });
+  expect({ ...Object(result) }).toEqual({});
+  expect(`${result}`).toBe('undefined');
+  expect(() => inspect({ result }, { showHidden: true })).not.toThrow();
 });
 
 test('the error of an unknown commit can be copied, logged and serialized', () => {
