@@ -184,8 +184,9 @@ export function createConnectionGroup() {
     const seen = new Set<string>();
     let stalledMs = idleWatch();
     for await (const busy of all) {
-      failures?.check();
-      if (performance.now() > untilMs)
+      const isLate = performance.now() > untilMs;
+      if (isLate || failures?.isHopeless()) failures?.check();
+      if (isLate)
         throw new ToolkitError(
           'SERVICE_UNAVAILABLE',
           `${call} has waited ${timeoutMs} ms, and still waits for: ${namesOf(busy)}${failures?.describeLast() ?? ''}`,
@@ -253,10 +254,10 @@ export function createConnectionGroup() {
         watches.delete(failures),
       );
     },
-    onFailure(failure: HandlerFailure): void {
+    onFailure(failure: Omit<HandlerFailure, 'realMs'>): void {
       for (const { record } of watches)
         record(
-          failure,
+          { ...failure, realMs: performance.now() },
           busyHere().flatMap(({ id, isHandler }) => (isHandler ? id : [])),
           runs(),
         );

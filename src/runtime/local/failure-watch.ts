@@ -11,6 +11,8 @@ export type HandlerFailure = {
   /** Differs between two attempts if a back-off has passed, or an injected fault has occurred. */
   readonly circumstances: string;
   readonly atMs: number;
+  /** By a clock that no test controls. */
+  readonly realMs: number;
   readonly log: Log;
 };
 
@@ -18,10 +20,17 @@ export type HandlerFailure = {
 const maxIdenticalFailures = 10;
 /** A change suggests progress, but may also be a random id in the error's text. */
 const maxFailures = 100;
+/**
+ * A handler may still recover after those failures, so `settled` gives up early only beyond both of
+ * these limits. The count holds on a slow machine, and the time on a fast one, for a handler that
+ * waits for something outside the toolkit. Both fit into the five seconds that a test usually has.
+ */
+const patience = { failures: 30, realMs: 2_000 };
 
 type Streak = {
   readonly circumstances: string;
   readonly count: number;
+  readonly sinceRealMs: number;
   /** The time, the successes of other handlers and the error at the last failure. */
   readonly details: string;
   readonly identicalCount: number;
@@ -36,6 +45,7 @@ export function createFailureWatch() {
   let successes = Number.NEGATIVE_INFINITY;
   let last: HandlerFailure | undefined;
   let endless: (HandlerFailure & { readonly count: number }) | undefined;
+  let isHopeless = false;
   return {
     /**
      * @param running the ids of the handlers that are running
@@ -46,19 +56,27 @@ export function createFailureWatch() {
       // A run ends before its failure is recorded, so the difference can fall again.
       successes = Math.max(successes, endedRuns - failures);
       const details = `${failure.atMs} ${successes} ${textOf(failure.error)}`;
-      const { id, circumstances, hasLimit } = failure;
+      const { id, circumstances, hasLimit, realMs } = failure;
       const streak = streaks.get(id);
       // A handler that has not failed may be about to write what this message needs.
       const isRepeat =
         streak?.circumstances === circumstances && running.every((other) => streaks.has(other));
       const count = isRepeat ? streak.count + 1 : 1;
       const identicalCount = isRepeat && streak.details === details ? streak.identicalCount + 1 : 1;
-      streaks.set(id, { circumstances, count, details, identicalCount });
+      const sinceRealMs = isRepeat ? streak.sinceRealMs : realMs;
+      streaks.set(id, { circumstances, count, sinceRealMs, details, identicalCount });
       last = failure;
-      if (!hasLimit && (identicalCount >= maxIdenticalFailures || count >= maxFailures))
-        endless ??= { ...failure, count };
+      if (isHopeless || hasLimit) return;
+      if (identicalCount < maxIdenticalFailures && count < maxFailures) return;
+      endless = { ...failure, count };
+      isHopeless = count > patience.failures && realMs - sinceRealMs >= patience.realMs;
     },
-    /** @throws the handler's own error */
+    /** Whether to stop waiting before the timeout. */
+    isHopeless: (): boolean => isHopeless,
+    /**
+     * For a wait that ends with unfinished work.
+     * @throws the handler's own error, if a message has kept failing
+     */
     check(): void {
       if (!endless) return;
       endless.log.error(

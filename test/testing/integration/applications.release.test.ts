@@ -1,6 +1,6 @@
 import { Firestore } from '@google-cloud/firestore';
 import pg from 'pg';
-import { afterAll, describe, expect, inject, onTestFinished, test } from 'vitest';
+import { afterAll, describe, expect, inject, onTestFinished, test, vi } from 'vitest';
 import type { ConnectOptions, Toolkit } from '../../../src/connect/api.ts';
 import { connect } from '../../../src/connect/connect.ts';
 import { manualTime } from '../../../src/emulator/core/time.ts';
@@ -259,6 +259,12 @@ describe('settled, with a handler that fails in manual time,', () => {
     { options: { fifo: { maxAttempts: 0 } }, stream: 's' },
   ])('rejects with the handler’s error: %j', (given) => expect(run(given)).rejects.toBe(bug));
 
+  test('rejects with the handler’s error while the test fakes the timers', async () => {
+    vi.useFakeTimers({ toFake: ['Date', 'performance', 'hrtime'] });
+    onTestFinished(() => void vi.useRealTimers());
+    await expect(run({})).rejects.toBe(bug);
+  });
+
   test('waits beyond ten failures while another handler makes progress', async () => {
     const { ptk } = (await startedSuite()).emulator();
     let steps = 0;
@@ -278,6 +284,7 @@ describe('settled, with a handler that fails in manual time,', () => {
 
   test.each<[number, Case]>([
     [10, { failures: 9 }],
+    [31, { failures: 30 }],
     [1, { options: { retry: {} } }],
     [12, { options: { dedup: { maxAttempts: 12 } } }],
     [12, { options: { fifo: { maxAttempts: 12 } }, stream: 's' }],
