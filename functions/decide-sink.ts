@@ -1,11 +1,5 @@
 import { backOffAfter, defaultBackOff } from '../src/shared/core/retry-policy.ts';
-
-/**
- * 4xx statuses that concern the caller, the address or the timing, not the message. 409 means that
- * the first attempt with this idempotency key is still running, or that the resource is temporarily
- * in use.
- */
-const retryableStatuses: readonly number[] = [401, 403, 404, 408, 409, 421, 423, 425, 429];
+import { isRefusingStatus } from '../src/shared/core/sink-failure.ts';
 
 /**
  * Whether a sink's response rejects the message permanently. On a route only 422 does, because a
@@ -14,7 +8,7 @@ const retryableStatuses: readonly number[] = [401, 403, 404, 408, 409, 421, 423,
 export function isRefusal(status: number, headers: Headers, isRoute: boolean): boolean {
   if (headers.has('retry-after')) return false;
   if (isRoute) return status === 422;
-  return status >= 400 && status < 500 && !retryableStatuses.includes(status);
+  return isRefusingStatus(status);
 }
 
 /** A whole stream waits behind its message, so one response must not stop it for days. */

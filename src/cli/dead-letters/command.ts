@@ -15,10 +15,10 @@ import {
   type CauseRange,
   lettersIn,
   readCauses,
+  selectedRows,
 } from '../../shared/failures/dead-letters/causes.ts';
 import type { DeadLetterAction } from '../../shared/failures/dead-letters/commands.ts';
 import type { DeadLetterSelection } from '../../shared/failures/dead-letters/filter.ts';
-import { hasCause } from '../../shared/failures/dead-letters/group-key.ts';
 import {
   commandReads,
   findGroup,
@@ -124,21 +124,15 @@ const list: Runner = (call, { print }) => {
     const target = await targetOf(queries, choice);
     const show = withHeader(print, json ? undefined : letterHeader);
     let [listed, isMore] = [0, false];
-    for (let after: string | undefined; target && listed < limit; ) {
-      const page = await ('group' in target
-        ? queries.deadLettersOfGroup(target, pageSize, after)
-        : queries.deadLetters(target.query, pageSize, after));
-      if (queries.summary().lacksIndex) throw missingIndex();
-      const rows = page.rows.filter((row) => !('group' in target) || hasCause(row, target.cause));
-      const shown = rows.slice(0, limit - listed);
-      for (const row of shown)
-        show(
-          json ? JSON.stringify({ deadLetter: letterJson(row) }) : letterLine(row, queries.nowMs()),
-        );
-      listed += shown.length;
-      [isMore, after] = [page.isMore || shown.length < rows.length, page.next];
-      if (!isMore) break;
+    for await (const { row } of target ? selectedRows(queries, target, pageSize) : []) {
+      isMore = listed === limit;
+      if (isMore) break;
+      show(
+        json ? JSON.stringify({ deadLetter: letterJson(row) }) : letterLine(row, queries.nowMs()),
+      );
+      listed += 1;
     }
+    if (queries.summary().lacksIndex) throw missingIndex();
     print(
       json
         ? JSON.stringify({ deadLetters: { listed, isMore } })

@@ -4,6 +4,7 @@ import { deadLetterPartsOf } from '../../../src/runtime/context/dead-letters.ts'
 import { openRuntime } from '../../../src/runtime/open.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { hash } from '../../../src/shared/core/message.ts';
+import type { DeadLetterFilter } from '../../../src/shared/failures/dead-letters/filter.ts';
 import { shortIdOf } from '../../../src/shared/failures/dead-letters/group-key.ts';
 import {
   findGroup,
@@ -18,6 +19,7 @@ import { secret } from '../../support/data/secret.ts';
 import { deadLetterRecordOf } from '../../support/databases/contracts/dead-letter-store.ts';
 import { databaseOptions } from '../../support/databases/database-under-test.ts';
 import { storedIn } from '../../support/databases/stored-rows.ts';
+import { commandOutput } from '../../support/processes/command.ts';
 import { connections } from '../../support/setups/connected.ts';
 import { listedLetters } from '../support/listed-dead-letters.ts';
 import { memoryLetters } from '../support/memory-dead-letters.ts';
@@ -149,6 +151,106 @@ describe('groups', () => {
         own.groups.map((group) => group.subscription).join(''),
       ]).toEqual([3, false, subscription.repeat(3)]);
     }
+  });
+});
+
+describe('a filter on the error of an HTTP sink', () => {
+  const sink = (code: string) => failure('SinkError', code);
+  const letters: Record<string, Partial<DeadLetterRecord>> = {
+    outage: sink('HTTP_503'),
+    unreachable: sink('ECONNREFUSED'),
+    retryAfter: sink('HTTP_400'),
+    duplicateOfThrottled: { ...sink('HTTP_429'), reason: 'refused' },
+    invalid: { ...sink('HTTP_422'), reason: 'refused' },
+    earlierOutage: failure('ToolkitError', 'SERVICE_UNAVAILABLE'),
+    earlierInvalid: { ...failure('ToolkitError', 'REFUSED'), reason: 'refused' },
+    ownClass: {
+      failure: { name: 'SinkError', code: 'HTTP_422', place: 'sink.js:1' },
+      reason: 'refused',
+    },
+    ownCode: failure('BankError', 'REFUSED'),
+    withoutError: { reason: 'refused' },
+  };
+  const unavailable = ['outage', 'unreachable', 'retryAfter', 'duplicateOfThrottled'];
+
+  async function withLetters() {
+    const { ptk, add } = await opened();
+    const message = { messageId: '1', source: '', publishTimeMs: 0, orderingKey: '' };
+    const stored = { ...message, attributes: '{}', data: Buffer.from('x'), payload: null };
+    for (const [key, letter] of Object.entries(letters))
+      await add({ key, message: stored, ...letter });
+    const keysOf = async (filter: DeadLetterFilter) => {
+      const keys = [];
+      for await (const { key } of ptk.deadLetters.list(filter)) keys.push(key);
+      return keys.sort();
+    };
+    return { ptk, keysOf };
+  }
+
+  const command = async (line: string) =>
+    (await commandOutput(`dead-letters ${line} --json`.split(' '), environment())).map((text) =>
+      JSON.parse(text),
+    );
+
+  test('matches the stored values and those of version 0.4.0', async () => {
+    const { ptk, keysOf } = await withLetters();
+    const cases: [DeadLetterFilter, string[]][] = [
+      [{ errorCode: 'SERVICE_UNAVAILABLE' }, [...unavailable, 'earlierOutage']],
+      [{ errorCode: 'REFUSED' }, ['invalid', 'earlierInvalid', 'ownCode']],
+      [{ errorName: 'ToolkitError', errorCode: 'REFUSED' }, ['invalid', 'earlierInvalid']],
+      [
+        { errorName: 'ToolkitError' },
+        [...unavailable, 'invalid', 'earlierOutage', 'earlierInvalid'],
+      ],
+      [{ errorCode: 'HTTP_503' }, ['outage']],
+      [{ errorName: 'SinkError' }, [...unavailable, 'invalid', 'ownClass']],
+      [{ errorName: 'SinkError', errorCode: 'REFUSED' }, []],
+      [{ errorName: 'ToolkitError', errorCode: 'HTTP_503' }, []],
+      [{ errorCode: 'REFUSED', consumer: 'other' }, []],
+      [{ errorCode: 'REFUSED', reason: 'attempts' }, ['ownCode']],
+      [{ errorCode: 'SERVICE_UNAVAILABLE', id: idOf(1) }, ['outage']],
+      [{ errorCode: 'REFUSED', id: idOf(1) }, []],
+    ];
+    for (const [filter, keys] of cases)
+      expect
+        .soft([await keysOf(filter), await ptk.deadLetters.count(filter)], JSON.stringify(filter))
+        .toEqual([keys.sort(), keys.length]);
+  });
+
+  test('lists, previews and discards the same dead letters in the CLI', async () => {
+    const { keysOf } = await withLetters();
+    const filter = '--error ToolkitError --code REFUSED';
+    const invalid = { deadLetter: { key: 'invalid' } };
+    expect(await command(`list ${filter} --limit 1`)).toMatchObject([
+      invalid,
+      { deadLetters: { listed: 1, isMore: true } },
+    ]);
+    expect(await command(`list ${filter} --limit 2`)).toMatchObject([
+      invalid,
+      { deadLetter: { key: 'earlierInvalid' } },
+      { deadLetters: { listed: 2, isMore: false } },
+    ]);
+    expect(await command(`discard ${filter} --limit 1 --yes`)).toMatchObject([
+      { deadLetters: { selected: 1, discarded: 1 } },
+    ]);
+    expect(await keysOf({})).toEqual(
+      Object.keys(letters)
+        .filter((key) => key !== 'invalid')
+        .sort(),
+    );
+    expect(await command('retry --code SERVICE_UNAVAILABLE --dry-run')).toMatchObject([
+      { deadLetters: { selected: 5 } },
+    ]);
+  });
+
+  test('does not widen a group of the earlier values', async () => {
+    await withLetters();
+    const { subscription, consumer, reason } = deadLetterRecordOf({});
+    const error = { errorName: 'ToolkitError', errorCode: 'SERVICE_UNAVAILABLE' };
+    const id = shortIdOf({ subscription, consumer, reason, ...error });
+    expect(await command(`discard --group ${id} --yes`)).toMatchObject([
+      { deadLetters: { selected: 1, discarded: 1 } },
+    ]);
   });
 });
 

@@ -1,6 +1,7 @@
 import { continueScan, type Scans } from '../../core/continued-scan.ts';
 import { type Failure, withoutDetails } from '../../core/errors.ts';
 import type { Count, LimitedRows } from '../../core/lists.ts';
+import { searchesFor } from './decide-search.ts';
 import {
   type CauseKey,
   causeDetailOf,
@@ -75,17 +76,42 @@ export async function readCauses(
   const groups = new Map<string, DeadLetterGroup>();
   const result = (isMore: boolean) => ({ rows: [...groups.values()].sort(largestFirst), isMore });
   let left = limit;
-  for (let after: string | undefined; ; ) {
-    const { rows, next } = await ('group' in of
-      ? queries.deadLettersOfGroup(of, scanPageSize, after)
-      : queries.deadLetters(of.query, scanPageSize, after));
-    for (const row of rows) {
-      if ('group' in of && !hasCause(row, of.cause)) continue;
-      if (left-- === 0) return result(true);
-      addLetter(groups, row, after);
-    }
-    if (next === undefined) return result(false);
-    after = next;
+  for await (const { row, page } of selectedRows(queries, of, scanPageSize)) {
+    if (left-- === 0) return result(true);
+    addLetter(groups, row, page);
+  }
+  return result(false);
+}
+
+/**
+ * The rows of a group or a filter, in the order in which a command selects them. `page` is the
+ * `after` of a row's page.
+ * @throws STORE_UNAVAILABLE
+ */
+export async function* selectedRows(
+  queries: DeadLetterQueries,
+  of: CauseRange | { readonly query: DeadLetterQuery },
+  pageSize: number,
+): AsyncGenerator<{ readonly row: DeadLetterRow; readonly page: string | undefined }> {
+  const scans =
+    'group' in of
+      ? [
+          {
+            read: (after?: string) => queries.deadLettersOfGroup(of, pageSize, after),
+            accepts: (row: DeadLetterRow) => hasCause(row, of.cause),
+          },
+        ]
+      : searchesFor(of.query).map(({ query, accepts }) => ({
+          read: (after?: string) => queries.deadLetters(query, pageSize, after),
+          accepts,
+        }));
+  for (const { read, accepts } of scans) {
+    let page: string | undefined;
+    do {
+      const { rows, next } = await read(page);
+      for (const row of rows) if (accepts?.(row) !== false) yield { row, page };
+      page = next;
+    } while (page !== undefined);
   }
 }
 

@@ -17,7 +17,7 @@ import { extendBody, type Loaded, loadMessage } from './messages.ts';
 import type { DeadLetterParts } from './parts.ts';
 import type { Republish } from './republish.ts';
 import { inRetryOrder } from './retry-order.ts';
-import { ofGroup, selected } from './selecting.ts';
+import { countSelected, ofGroup, selected } from './selecting.ts';
 import type { DeadLetterRecord, ListedDeadLetter, RetryOwner } from './store.ts';
 
 /** A dead letter in the store. */
@@ -110,7 +110,7 @@ const taken: DeadLetterCommandResult = { kind: 'left', why: alreadyClaimedReason
  * then be repeated.
  */
 export function createDeadLetterCommands(parts: CommandParts) {
-  const { store, payloads, log } = parts;
+  const { payloads, log } = parts;
 
   const publish = async (
     seen: ListedDeadLetter,
@@ -230,10 +230,7 @@ export function createDeadLetterCommands(parts: CommandParts) {
         if (record.message)
           yield described(id, record, await loadMessage(payloads, record.message));
     },
-    count: async (selection: DeadLetterSelection): Promise<number> =>
-      selection.id === undefined
-        ? store.count(selection.query)
-        : Number(!(await selected(parts, selection).next()).done),
+    count: (selection: DeadLetterSelection): Promise<number> => countSelected(parts, selection),
     work,
   };
 }

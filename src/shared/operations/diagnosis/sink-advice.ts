@@ -1,4 +1,5 @@
 import type { Failure } from '../../core/errors.ts';
+import { isSinkFailure } from '../../core/sink-failure.ts';
 
 /** By the code of a sink's failure. The first match applies. */
 const advice: readonly (readonly [code: RegExp, text: string])[] = [
@@ -38,8 +39,7 @@ const advice: readonly (readonly [code: RegExp, text: string])[] = [
 export const sinkAdviceOf = (
   failure: Pick<Failure, 'name' | 'code' | 'place'> | null | undefined,
 ): string[] =>
-  // A handler's own error of that name has a place.
-  failure?.name === 'SinkError' && !failure.place
+  failure && isSinkFailure(failure)
     ? advice
         .filter(([code]) => code.test(failure.code))
         .slice(0, 1)
