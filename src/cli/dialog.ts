@@ -17,7 +17,7 @@ export type DialogPorts = {
 type Options = Readonly<Record<'isJson' | 'mayAsk' | 'showsPlace', boolean>>;
 
 /**
- * The `Operator` of one command, and a `print` that adds the place to each line of JSON.
+ * The `Operator` of one command, and a `print` that adds the place and warnings to each line of JSON.
  * @param options `showsPlace`: the command's own output names the place on the same screen
  */
 export function createDialog(
@@ -30,12 +30,35 @@ export function createDialog(
     added = { ...added, ...members };
     onMembers?.(added);
   };
+  const warnings: string[] = [];
+  /** With `--json`, the lines that wait for a question. */
+  let untold: string[] | undefined = isJson ? [] : undefined;
   const tell = (line: string) => {
+    if (untold) return void untold.push(line);
     progress.clear();
     note?.(printable(line));
   };
+  const printNow = (line: string) =>
+    progress.print(
+      isJson && added && line.startsWith('{')
+        ? printable(JSON.stringify({ ...parsed(line), ...added }))
+        : line,
+    );
+  let delaysLastLine = false;
+  const delayed: string[] = [];
+  const printDelayed = () => {
+    for (const line of delayed.splice(0)) printNow(line);
+  };
+  const print = (line: string) => {
+    printDelayed();
+    if (delaysLastLine) delayed.push(line);
+    else printNow(line);
+  };
   const ask = async (effects: readonly string[]) => {
-    for (const line of effects) tell(line);
+    printDelayed();
+    const lines = [...(untold ?? []), ...effects];
+    untold = undefined;
+    for (const line of lines) tell(line);
     const answer = await progress.suspend(async () =>
       prompt?.('This cannot be undone. Continue? [y/N] '),
     );
@@ -51,14 +74,21 @@ export function createDialog(
       add({ unknown });
       tell(`warning: ${text}`);
     },
+    warn(text, log) {
+      if (!isJson) return log.warn({}, text);
+      warnings.push(text);
+      add({ warnings });
+      tell(`warning: ${text}`);
+    },
+    withLateWarnings(work) {
+      delaysLastLine = isJson;
+      return work().finally(() => {
+        delaysLastLine = false;
+        printDelayed();
+      });
+    },
     ask: prompt && mayAsk ? ask : undefined,
   };
-  const print = (line: string) =>
-    progress.print(
-      isJson && added && line.startsWith('{')
-        ? printable(JSON.stringify({ ...parsed(line), ...added }))
-        : line,
-    );
   return { operator, print, tell };
 }
 

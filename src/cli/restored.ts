@@ -21,7 +21,7 @@ import { UsageError } from './command-line/failure.ts';
 import { untilInterrupted } from './command-line/interruption.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { located } from './command-line/location.ts';
-import { confirm, Declined } from './command-line/operator.ts';
+import { confirm, Declined, warn } from './command-line/operator.ts';
 import { checkSettings } from './delay/command.ts';
 import { linesOfRepair } from './delay/lines.ts';
 import { toolkitCommand } from './doctor/action-commands.ts';
@@ -56,6 +56,7 @@ export async function runRestored(
     if (flags.seek !== undefined) {
       if (subscriptions.length > 0 && !environment.GOOGLE_CLOUD_PROJECT?.trim())
         checkInferredProject(
+          call,
           runtime,
           seekMs !== undefined || flags.yes || Boolean(call.operator?.ask),
         );
@@ -144,12 +145,13 @@ async function repairDelays(runtime: OpenRuntime): Promise<Repair> {
 
 /** A dump names the project of the original database, also in a restore drill. */
 function checkInferredProject(
+  call: Invocation<'restored'>,
   { config: { projectId }, log }: OpenRuntime,
   mayContinue: boolean,
 ): void {
   const text = `the project ${projectId} was taken from the database, so --seek acts on the subscriptions of ${projectId} even if this database is a copy; pass --project to name the project`;
   if (!mayContinue) throw invalid(`${text}. Nothing was changed`);
-  log.warn({}, text);
+  warn(call, log, text);
 }
 
 const keysElsewhere = ([name, { keys }]: [string, RegisteredSubscription]): Remaining[] =>

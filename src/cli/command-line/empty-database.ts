@@ -4,11 +4,13 @@ import { isFirestoreByDefault } from '../../runtime/config/decide-database.ts';
 import { isDataInFirestore, type OpenRuntime } from '../../runtime/open.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import type { DatabaseCall } from './decide-fallback.ts';
+import { warn } from './operator.ts';
 import { unknownNameOf } from './unknown-name.ts';
 import { commandLog, withRuntime } from './with-runtime.ts';
 
 /** Explains an empty result to a user who may have forgotten DATABASE_URL. It never rejects. */
 export async function warnIfEmpty(
+  call: Pick<DatabaseCall, 'operator'>,
   config: Config,
   environment: Environment,
   isEmpty: () => Promise<boolean>,
@@ -16,8 +18,9 @@ export async function warnIfEmpty(
   // An ignored DATABASE_URL has its own warning.
   if (environment.DATABASE_URL || !isFirestoreByDefault(config.database, environment)) return;
   if (await isEmpty().catch(() => false))
-    commandLog().warn(
-      {},
+    warn(
+      call,
+      commandLog(),
       'this command has read Firestore, which holds no toolkit data. If your service uses Postgres, set DATABASE_URL',
     );
 }
@@ -29,7 +32,7 @@ export function withStoredData<T>(
   environment: Environment,
   run: (runtime: OpenRuntime) => Promise<T>,
 ): Promise<T> {
-  return withRuntime(config, async (runtime) => {
+  const runAndWarn = async (runtime: OpenRuntime) => {
     // The check is only advice, so a missing index must not stop the command.
     const unknown = await unknownNameOf(runtime, call).catch(() => undefined);
     if (unknown) call.operator?.warnOfUnknown(unknown, unknownNameText(unknown));
@@ -37,7 +40,11 @@ export function withStoredData<T>(
     const isEmpty = async () =>
       (await runtime.registry(1)).services.length === 0 &&
       !(await isDataInFirestore(config, config.settings));
-    await warnIfEmpty(config, environment, isEmpty);
+    await warnIfEmpty(call, config, environment, isEmpty);
     return result;
-  });
+  };
+  return withRuntime(
+    config,
+    (runtime) => call.operator?.withLateWarnings(() => runAndWarn(runtime)) ?? runAndWarn(runtime),
+  );
 }

@@ -1,16 +1,31 @@
 import type { UnknownName } from '../../runtime/admin/known-names.ts';
+import type { Log } from '../../shared/core/ports.ts';
 import type { Where } from './place.ts';
 
-/** What a command tells and asks its user, apart from its result. */
+/**
+ * What a command tells and asks its user, apart from its result. With `--json`, standard error gets
+ * these lines only if the user is asked, because a script may read both outputs as one.
+ */
 export type Operator = {
   /** Names the project and database on standard error, and in each later line of JSON. */
   announce(place: Where): void;
   /** Writes a line to standard error. */
   tell(line: string): void;
   warnOfUnknown(name: UnknownName, text: string): void;
+  /** Logs a warning, or with `--json` adds it to `warnings` in each later line. */
+  warn(text: string, log: Log): void;
+  /** Delays the work's last line of JSON until its end, so that the line has every warning. */
+  withLateWarnings<T>(work: () => Promise<T>): Promise<T>;
   /** Shows the effects and asks whether to continue. Absent without a terminal, and with `--yes` or `--dry-run`. */
   readonly ask: ((effects: readonly string[]) => Promise<boolean>) | undefined;
 };
+
+/** `Operator.warn` for a call that may have no operator. */
+export const warn = (
+  { operator }: { readonly operator?: Operator | undefined },
+  log: Log,
+  text: string,
+): void => (operator ? operator.warn(text, log) : log.warn({}, text));
 
 /** The user did not answer yes. */
 export class Declined extends Error {}

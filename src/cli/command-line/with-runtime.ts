@@ -7,6 +7,7 @@ import type { Environment } from '../../shared/core/options.ts';
 import { databaseFlagsOf } from './database-flags.ts';
 import { type DatabaseCall, needsSubject } from './decide-fallback.ts';
 import { stderrLog } from './log.ts';
+import { warn } from './operator.ts';
 import { whereIn, whereOf } from './place.ts';
 
 /** Warnings go to standard error, beside the command's own output. */
@@ -59,8 +60,9 @@ export async function commandConfig(
   );
   call.operator?.announce(whereOf(config));
   if (!environment.GOOGLE_CLOUD_PROJECT?.trim() && config.projectId && mayReachProject(call))
-    commandLog().warn(
-      {},
+    warn(
+      call,
+      commandLog(),
       `the project ${config.projectId} was taken from the database, so this command acts on the topics, subscriptions and queues of ${config.projectId} even if this database is a copy; pass --project to name the project`,
     );
   return 'dry-run' in flags && flags['dry-run'] ? withoutProbes(config) : config;

@@ -6,7 +6,7 @@ import type { Environment } from '../../shared/core/options.ts';
 import { isOnTime } from '../../shared/delay/status.ts';
 import { withStoredData } from '../command-line/empty-database.ts';
 import type { Invocation } from '../command-line/invocation.ts';
-import { confirm } from '../command-line/operator.ts';
+import { confirm, warn } from '../command-line/operator.ts';
 import { commandConfig } from '../command-line/with-runtime.ts';
 import { type ConnectedCommand, delayCommandOf } from './input.ts';
 import {
@@ -65,7 +65,7 @@ export async function runDelay(
     if ('id' in command) {
       const { afterCancel, afterMiss } = runtime.delays.idWarnings;
       const warning = await (command.verb === 'cancel' ? afterCancel : afterMiss)(command.id);
-      if (warning && command.json) runtime.log.warn({ delayId: command.id }, warning);
+      if (warning && command.json) warn(invocation, runtime.log, warning);
       else if (warning) print(`warning: ${warning}`);
     }
     return exitCode;

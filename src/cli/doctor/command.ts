@@ -37,11 +37,12 @@ const locationVariables = [
  * @returns the exit code: 1 if there is a finding, 2 if nothing could be checked
  */
 export async function runDoctor(
-  { flags, operator }: Invocation<'doctor'>,
+  call: Invocation<'doctor'>,
   shell: Environment,
   print: (line: string) => void,
   say: (step: string) => void,
 ): Promise<number> {
+  const { flags, operator } = call;
   const { subscription, terraform, live, json } = flags;
   const stray = live ? undefined : liveFlags.find((name) => [flags[name] ?? []].flat().length > 0);
   if (stray) throw new UsageError(`--${stray} needs --live`);
@@ -104,11 +105,11 @@ export async function runDoctor(
     ...checkedLines(outcome),
     ...summaryLines(judged, isLocal(facts.place), 'value' in facts.attention),
   ];
+  const isEmpty = 'value' in facts.attention && facts.attention.value.isEmpty;
+  await warnIfEmpty(call, config, environment, async () => isEmpty);
   for (const line of json
     ? [printable(JSON.stringify({ doctor: { ...outcome, place } }))]
     : lines())
     print(line);
-  const isEmpty = 'value' in facts.attention && facts.attention.value.isEmpty;
-  await warnIfEmpty(config, environment, async () => isEmpty);
   return exitCodeOf(judged);
 }

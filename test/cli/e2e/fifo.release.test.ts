@@ -12,7 +12,7 @@ import { firestoreClient } from '../../support/clients/targets.ts';
 import { secret } from '../../support/data/secret.ts';
 import { databaseEnvironment } from '../../support/databases/database-under-test.ts';
 import { type StoreUnderTest, storeUnderTest } from '../../support/databases/store-under-test.ts';
-import { onlyPlace, runCommand } from '../../support/processes/command.ts';
+import { runCommand } from '../../support/processes/command.ts';
 import { type Backend, startBackend } from '../../support/servers/backend.ts';
 import { context } from '../../support/setups/memory-fifo-processes.ts';
 import { patientSystem as system } from '../../support/time/patient-system.ts';
@@ -85,7 +85,7 @@ test('after skip removes a stream’s poison message, the next sweep runs the pa
     ...emulator.env,
     ...environment,
   });
-  expect([found, errors]).toEqual([0, expect.stringMatching(onlyPlace)]);
+  expect([found, errors]).toEqual([0, '']);
   expect(JSON.parse(listed)).toMatchObject({
     fifo: {
       streams: [

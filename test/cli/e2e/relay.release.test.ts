@@ -104,7 +104,7 @@ describe('pubsub-toolkit relay', () => {
     await vi.waitFor(() => expect(lines).toHaveLength(3), hangMs);
     expect(lines).toContain('{"relay":"running"}');
     child.kill('SIGTERM');
-    expect([await exitOf(child), errors]).toEqual([0, [expect.stringMatching(onlyPlace)]]);
+    expect([await exitOf(child), errors]).toEqual([0, []]);
     expect(
       lines.map((line) => JSON.parse(line).relay).filter((relay) => relay !== 'running'),
     ).toEqual([

@@ -417,7 +417,7 @@ async function stoppedService({ readsCopies, needsReplay, lacksTask }: Partial<R
 
 async function withCause(line: string, run: (line: string) => Promise<string>): Promise<string> {
   if (!line.includes('CAUSE')) return line;
-  const [, json = ''] = (await run('message retrying --json')).split('\n');
+  const [json = ''] = (await run('message retrying --json')).split('\n');
   const causes = JSON.parse(json).message.lives.flatMap(
     ({ diagnosis }: MessageHistory) => retryCauseOf(diagnosis)?.id ?? [],
   );
@@ -509,9 +509,9 @@ describe.concurrent('a command survives mistakes, an interruption and a second r
     expect.soft(output.includes('Continue?')).toBe(row.asks !== undefined);
     if (output.endsWith('exit 0')) await expectEffect('a claimed success', true);
     // With --yes, a terminal's answer is not needed.
-    expect
-      .soft(await run(`${script} --json`, variables, 'n'), 'after the interruption')
-      .toContain(`"place":{"project":"${projectId}"`);
+    const json = await run(`${script} --json`, variables, 'n');
+    expect.soft(json, 'after the interruption').toContain(`"place":{"project":"${projectId}"`);
+    expect.soft(json, 'both outputs are JSON').toMatch(/^(\{.*\n)+exit \d$/);
     await expectEffect('after the interruption', true);
     expect.soft(await run(script, variables), 'second run').toMatch(row.again);
     await expectEffect('second run', true);
