@@ -28,6 +28,22 @@ jobs:
       - run: npm ci
       - run: npm run test:release
 
+  released-tests:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # The tests come from the last release's commit.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: ./.github/actions/setup
+        with:
+          # The modules are then checked with Google's Terraform provider.
+          tier: release
+      - run: npm ci
+      - run: npm run released-tests
+
   pack:
     runs-on: ubuntu-24.04
     timeout-minutes: 15
@@ -52,7 +68,7 @@ jobs:
 
   # A separate job, so that no dependency runs with the permission to publish.
   publish:
-    needs: [ci, test, pack]
+    needs: [ci, test, released-tests, pack]
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:

@@ -6,6 +6,8 @@ export type CurrentCode = {
   readonly exports: ReadonlyMap<string, ReadonlySet<string>>;
   /** The current path of each file that has moved. */
   readonly moves: ReadonlyMap<string, string>;
+  /** The current source of each released entry of the package, or undefined if it is gone. */
+  readonly entries: ReadonlyMap<string, string | undefined>;
   /** Whether imports of a module must stay as they are. */
   readonly isFixed: (path: string) => boolean;
 };
@@ -28,6 +30,38 @@ export const exportedNames = (text: string): Set<string> =>
       valuesIn(list).map((member) => member.replace(/.* as /, '')),
     ),
   ]);
+
+/** Pairs the sources of the entries that have the same name in two versions of `package.json`. */
+export function entriesOf(released: string, current: string): CurrentCode['entries'] {
+  const sourcesOf = (manifest: string) =>
+    new Map(
+      Object.entries<{ source?: string }>(JSON.parse(manifest).exports).flatMap(
+        ([name, { source }]) => (source ? [[name, posix.normalize(source)] as const] : []),
+      ),
+    );
+  const sources = sourcesOf(current);
+  return new Map([...sourcesOf(released)].map(([name, source]) => [source, sources.get(name)]));
+}
+
+type Read = (path: string) => string;
+
+function valuesOfEntry(path: string, read: Read): string[] {
+  const text = read(path);
+  const passedOn = [...text.matchAll(/^export \* from '(\.[^']+)'/gm)].flatMap(([, from = '']) =>
+    valuesOfEntry(posix.join(posix.dirname(path), from), read),
+  );
+  return [...exportedNames(text), ...passedOn];
+}
+
+/** The values that have left an entry. Many tests would not notice, because they import a value's own module. */
+export const lostExports = (entries: CurrentCode['entries'], released: Read, current: Read) =>
+  [...entries].flatMap(([path, successor]) => {
+    if (!successor) return [`The package no longer has the entry ${path}.`];
+    const kept = valuesOfEntry(successor, current);
+    return valuesOfEntry(path, released)
+      .filter((name) => !kept.includes(name))
+      .map((name) => `${successor} no longer exports ${name}.`);
+  });
 
 /** Of the modules that export a name, the one whose path is most like `near`. */
 function moduleOf(name: string, near: string, code: CurrentCode): string | undefined {
@@ -52,6 +86,9 @@ export function adaptImports(file: string, text: string, code: CurrentCode) {
     (whole, keyword: string | undefined, list: string, specifier: string) => {
       const released = posix.join(folder, specifier);
       if (code.isFixed(released)) return whole;
+      // A name that has left an entry of the package is a break, which another module would hide.
+      if (code.entries.has(released))
+        return whole.replace(`'${specifier}'`, quoted(code.entries.get(released) ?? released));
       const moved = code.moves.get(released);
       if (keyword === undefined) return moved ? quoted(moved) : whole;
       const statements = valuesIn(list).flatMap((member) => {

@@ -1,72 +1,105 @@
-/** Fills a new folder with the current code and with the tests and examples of a release. */
-import { execFileSync } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+/** Runs the last release's tests against the working tree. Arguments are paths that narrow the run. */
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { inputsDigest, isBuildCurrent, stampBuild } from '../build-inputs.ts';
-import { adaptImports, type CurrentCode, exportedNames } from './imports.ts';
+import { findPostgresDirectory, findProgram } from '../servers/find-program.ts';
+import { flawInRuns, flawsOf, problemOf, roundsOf, testsOf } from './decide-exceptions.ts';
+import {
+  hasPassed,
+  isSuccess,
+  nameOf,
+  type Report,
+  type Results,
+  reportOf,
+  resultsOf,
+  summaryOf,
+} from './decide-results.ts';
+import { selectTests, type Tests } from './decide-selection.ts';
+import { exceptions } from './exceptions.ts';
+import { release } from './release.ts';
+import { compareWithRelease } from './repository.ts';
+import { type Command, openSandbox } from './sandbox.ts';
+import { createWorkspace, type Workspace } from './workspace.ts';
 
 const root = join(import.meta.dirname, '../..');
+const paths = process.argv.slice(2);
 
-const git = (...args: string[]) => execFileSync('git', args, { cwd: root, maxBuffer: 2 ** 30 });
-const gitLines = (...args: string[]) =>
-  String(git(...args))
-    .split('\n')
-    .filter(Boolean);
-const isTestOrExample = (path: string) =>
-  /^(test|examples|terraform\/(.*\/)?(tests|examples))\/|^vitest\.config\.ts$/.test(path);
-const isModule = (path: string) => /\.(ts|mjs)$/.test(path);
-/** A name that has left an entry of the package is a break, which a new path would hide. */
-const isEntry = (path: string) => path.startsWith('src/entry/') || path === 'src/testing/index.ts';
+const interruption = new AbortController();
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'])
+  process.on(signal, () => interruption.abort(new Error(`Interrupted by ${signal}.`)));
+const sandbox = openSandbox(interruption.signal);
+const folder = join(sandbox.folder, 'code');
 
-const [release, folder] = process.argv.slice(2);
-if (!release || !folder || existsSync(folder)) {
-  console.error('Usage: npm run released-tests -- TAG_OR_COMMIT NEW_FOLDER');
-  process.exit(2);
+const failure = (failed: readonly string[]): Report => ({ passed: 0, failed, skipped: [] });
+
+function requirePrograms(): void {
+  const missing = ['git', 'tar', ...release.programs].filter((name) =>
+    name === 'postgres' ? !findPostgresDirectory() : !findProgram(name),
+  );
+  if (missing.length > 0)
+    throw new Error(`Not on PATH: ${missing.join(', ')}. Run PATH="$PATH:$(.ci/install)".`);
 }
 
-const changes = gitLines('diff', '--find-renames=30%', '-l0', '--name-status', release).map(
-  (line) => {
-    const [status = '', from = '', to = ''] = line.split('\t');
-    return { status, from, to };
-  },
-);
-/** Helpers of the released tests, which have since moved into `test/` or been deleted. */
-const helpers = changes.filter(
-  ({ status, from, to }) =>
-    to.startsWith('test/') || (status === 'D' && /^(demo|scripts)\//.test(from)),
-);
-const fromRelease = new Set([
-  ...gitLines('ls-tree', '-r', '--name-only', release).filter(isTestOrExample),
-  ...helpers.map(({ from }) => from),
-]);
-
-const archive = git('archive', release, ...fromRelease);
-mkdirSync(folder, { recursive: true });
-execFileSync('tar', ['-x', '-C', folder], { input: archive });
-const current = gitLines('ls-files', '--cached', '--others', '--exclude-standard').filter(
-  (path) => !isTestOrExample(path) && existsSync(join(root, path)),
-);
-for (const path of current) cpSync(join(root, path), join(folder, path));
-symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'));
-
-const code: CurrentCode = {
-  exports: new Map(
-    current
-      .filter(isModule)
-      .map((path) => [path, exportedNames(readFileSync(join(root, path), 'utf8'))]),
-  ),
-  moves: new Map(changes.flatMap(({ from, to }) => (to ? [[from, to]] : []))),
-  isFixed: (path) => fromRelease.has(path) || isEntry(path),
-};
-
-for (const file of [...fromRelease].filter(isModule)) {
-  const { text, missing } = adaptImports(file, readFileSync(join(folder, file), 'utf8'), code);
-  writeFileSync(join(folder, file), text);
-  for (const name of missing) console.log(`${file}: no module exports ${name}`);
+/** Always builds, and in the working tree: TypeScript cannot name the types of linked packages. */
+async function build(): Promise<void> {
+  const args = ['run', '--silent', 'build', '--', join(folder, 'dist')];
+  if (!(await sandbox.run({ command: 'npm', args, cwd: root, output: 'inherit' })))
+    throw new Error('The build failed.');
 }
 
-// TypeScript cannot name the types of a linked `node_modules`, so the build comes from here.
-if (!isBuildCurrent(root))
-  execFileSync(process.execPath, [join(root, 'scripts/build.ts')], { stdio: 'inherit' });
-cpSync(join(root, 'dist'), join(folder, 'dist'), { recursive: true });
-stampBuild(join(folder, 'dist'), inputsDigest(folder));
+/** @returns undefined if Vitest ended without results */
+async function runTests(
+  tests: readonly Tests[],
+  output: Command['output'],
+): Promise<Results | undefined> {
+  const selection = join(sandbox.folder, 'tests.json');
+  const results = join(sandbox.folder, 'results.json');
+  writeFileSync(selection, JSON.stringify(tests));
+  rmSync(results, { force: true });
+  const args = [join(import.meta.dirname, 'vitest-process.ts'), selection, results];
+  await sandbox.run({ command: process.execPath, args, cwd: folder, output });
+  return existsSync(results) ? JSON.parse(readFileSync(results, 'utf8')) : undefined;
+}
+
+/** Runs the test of each exception alone, with and without that exception. */
+async function checkExceptions(workspace: Workspace, results: Results): Promise<string[]> {
+  const unknown = exceptions.filter((each) => resultsOf(testsOf(each), results).length === 0);
+  const problems = (paths.length === 0 ? unknown : []).map((each) =>
+    problemOf(each, `names a test that did not run: ${nameOf(testsOf(each))}`),
+  );
+  const checked = exceptions.filter((each) => hasPassed(testsOf(each), results));
+  if (checked.length === 0) return problems;
+  console.log(`Checking that each exception is still needed (${checked.length}).`);
+  const relaxed = await runTests(checked.map(testsOf), 'ignore');
+  for (const round of roundsOf(checked)) {
+    workspace.write(exceptions.filter((each) => !round.includes(each)));
+    const unrelaxed = await runTests(round.map(testsOf), 'ignore');
+    for (const exception of round) {
+      const flaw = flawInRuns(exception, relaxed, unrelaxed);
+      if (flaw) problems.push(problemOf(exception, flaw));
+    }
+  }
+  return problems;
+}
+
+async function run(): Promise<Report> {
+  requirePrograms();
+  const comparison = compareWithRelease(root, release.commit, join(sandbox.folder, 'index'));
+  const selected = selectTests(release.tests, comparison.releasedFiles, paths);
+  const workspace = createWorkspace(root, folder, release, comparison);
+  const flaws = flawsOf(exceptions, workspace.releasedText);
+  if (flaws.length > 0) return failure(flaws);
+  const missing = workspace.write(exceptions);
+  console.log(`Building the working tree for the tests of ${release.commit}.`);
+  await build();
+  const results = await runTests(selected, 'inherit');
+  const report = results ? reportOf(selected, results) : failure(['Vitest gave no results.']);
+  // Most of them are in files that did not run, so they matter only as the cause of a failure.
+  if (!isSuccess(report)) for (const line of missing) console.log(line);
+  const problems = results ? await checkExceptions(workspace, results) : [];
+  return { ...report, failed: [...report.failed, ...workspace.lostExports, ...problems] };
+}
+
+const report = await run().catch((error: Error) => failure([error.message]));
+await sandbox.remove().catch((error: Error) => console.error(error.message));
+console.log(summaryOf(report));
+process.exitCode = isSuccess(report) ? 0 : 1;

@@ -110,12 +110,13 @@ test.each([
   expect(nonEmpty(users).filter((path) => !tagged.test(textOf(path)))).toEqual([]);
 });
 
-test('a release waits for CI and the release tier, but not for a search', () => {
+test('a release waits for CI, the release tier and the released tests, but not for a search', () => {
   const release = textOf('.github/workflows/release.yml');
   expect(release).toContain('  ci:\n    uses: ./.github/workflows/ci.yml');
   expect(release).toMatch(/ {2}test:\n( {4}.*\n)* +- run: npm run test:release\n/);
+  expect(release).toMatch(/ {2}released-tests:\n( {4}.*\n)* +- run: npm run released-tests\n/);
   expect(release).toContain('FAIL_ON_SKIP: 1');
-  expect(release).toContain('  publish:\n    needs: [ci, test, pack]');
+  expect(release).toContain('  publish:\n    needs: [ci, test, released-tests, pack]');
   expect(textOf('.github/workflows/search.yml')).toContain('npm run test:search');
 });
 

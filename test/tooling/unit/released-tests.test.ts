@@ -1,5 +1,10 @@
 import { expect, test } from 'vitest';
-import { adaptImports, exportedNames } from '../../../scripts/released-tests/imports.ts';
+import {
+  adaptImports,
+  entriesOf,
+  exportedNames,
+  lostExports,
+} from '../../../scripts/released-tests/imports.ts';
 
 const adapt = (text: string) =>
   adaptImports('test/a.ts', text, {
@@ -9,7 +14,11 @@ const adapt = (text: string) =>
       ['lib/new/stop.ts', exportedNames('export { end as stop, type gone };')],
     ]),
     moves: new Map([['lib/run.ts', 'lib/new/run.ts']]),
-    isFixed: (path) => path === 'lib/entry.ts',
+    entries: new Map([
+      ['lib/entry.ts', 'lib/entry.ts'],
+      ['lib/low.ts', 'lib/new/low.ts'],
+    ]),
+    isFixed: (path) => path === 'lib/helper.ts',
   });
 const importOf = (names: string, file: string) => `import { ${names} } from ${pathOf(file)}`;
 const pathOf = (file: string) => `'../lib/${file}'`;
@@ -33,4 +42,26 @@ test('a value that no module exports is left out and reported', () => {
 
 test('a name that has left an entry of the package is not taken from another module', () => {
   expect(adapt(importOf('run', 'entry.ts')).text).toBe(importOf('run', 'entry.ts'));
+});
+
+test('an import of an entry follows that entry, and an import of a released file stays', () => {
+  expect(adapt(importOf('run', 'low.ts')).text).toBe(importOf('run', 'new/low.ts'));
+  expect(adapt(importOf('run', 'helper.ts')).text).toBe(importOf('run', 'helper.ts'));
+});
+
+test('an entry that is gone, and a value that has left an entry, are reported', () => {
+  const manifest = (exports: object) => JSON.stringify({ exports });
+  const entries = entriesOf(
+    manifest({ '.': { source: './a.ts' }, './b': { source: './b.ts' } }),
+    manifest({ '.': { source: './new/a.ts' } }),
+  );
+  const current: Record<string, string> = {
+    'new/a.ts': "export { kept, added };\nexport * from './more.ts';",
+    'new/more.ts': 'export const moved = 1;',
+  };
+  const released = () => 'export { kept, moved, lost };';
+  expect(lostExports(entries, released, (path) => current[path] ?? '')).toEqual([
+    'new/a.ts no longer exports lost.',
+    'The package no longer has the entry b.ts.',
+  ]);
 });
