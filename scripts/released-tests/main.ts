@@ -1,6 +1,6 @@
 /** Runs the last release's tests against the working tree. Arguments are paths that narrow the run. */
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, posix } from 'node:path';
 import { findPostgresDirectory, findProgram } from '../servers/find-program.ts';
 import { flawInRuns, flawsOf, problemOf, roundsOf, testsOf } from './decide-exceptions.ts';
 import {
@@ -16,8 +16,9 @@ import {
 import { selectTests, type Tests } from './decide-selection.ts';
 import { exceptions } from './exceptions.ts';
 import { release } from './release.ts';
-import { compareWithRelease } from './repository.ts';
+import { type Comparison, compareWithRelease } from './repository.ts';
 import { type Command, openSandbox } from './sandbox.ts';
+import { breaksOf, interfaceOf } from './terraform-interface.ts';
 import { createWorkspace, type Workspace } from './workspace.ts';
 
 const root = join(import.meta.dirname, '../..');
@@ -81,6 +82,21 @@ async function checkExceptions(workspace: Workspace, results: Results): Promise<
   return problems;
 }
 
+async function compareModules(comparison: Comparison): Promise<string[]> {
+  const breaks: string[] = [];
+  for (const module of release.modules) {
+    const isOwn = (path: string) => posix.matchesGlob(path, `${module}/*.tf`);
+    const released = comparison.releasedFiles.filter(isOwn).map(comparison.releasedText);
+    if (released.length === 0) throw new Error(`The release has no module in ${module}.`);
+    const current = comparison.currentFiles
+      .filter(isOwn)
+      .map((path) => readFileSync(join(root, path), 'utf8'));
+    const found = breaksOf(await interfaceOf(released), await interfaceOf(current));
+    breaks.push(...found.map((line) => `${module}: ${line}.`));
+  }
+  return breaks;
+}
+
 async function run(): Promise<Report> {
   requirePrograms();
   const comparison = compareWithRelease(root, release.commit, join(sandbox.folder, 'index'));
@@ -88,6 +104,7 @@ async function run(): Promise<Report> {
   const workspace = createWorkspace(root, folder, release, comparison);
   const flaws = flawsOf(exceptions, workspace.releasedText);
   if (flaws.length > 0) return failure(flaws);
+  const breaks = [...workspace.lostExports, ...(await compareModules(comparison))];
   const missing = workspace.write(exceptions);
   console.log(`Building the working tree for the tests of ${release.commit}.`);
   await build();
@@ -96,7 +113,7 @@ async function run(): Promise<Report> {
   // Most of them are in files that did not run, so they matter only as the cause of a failure.
   if (!isSuccess(report)) for (const line of missing) console.log(line);
   const problems = results ? await checkExceptions(workspace, results) : [];
-  return { ...report, failed: [...report.failed, ...workspace.lostExports, ...problems] };
+  return { ...report, failed: [...report.failed, ...breaks, ...problems] };
 }
 
 const report = await run().catch((error: Error) => failure([error.message]));

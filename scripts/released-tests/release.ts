@@ -12,6 +12,7 @@ export const release: Release = {
   ],
   buildSetup: 'test/support/runner/build.ts',
   programs: ['postgres', 'redis-server', 'terraform', 'bash'],
+  modules: ['terraform', 'terraform/modules/library'],
   // Files start in this order, grouped by Vitest project, so slow ones come first.
   tests: [
     // Terraform
