@@ -14,6 +14,8 @@ export interface Release {
   readonly buildSetup: string;
   /** The programs that the tests start. */
   readonly programs: readonly string[];
+  /** The files of the tables of options, variables and flags, by their exported names. */
+  readonly tables: Readonly<Record<string, string>>;
   /** The Terraform modules that users call. Each must keep its inputs, defaults and outputs. */
   readonly modules: readonly string[];
   /** Patterns of test files, or some tests of a file. */

@@ -64,7 +64,7 @@ export const lostExports = (entries: CurrentCode['entries'], released: Read, cur
   });
 
 /** Of the modules that export a name, the one whose path is most like `near`. */
-function moduleOf(name: string, near: string, code: CurrentCode): string | undefined {
+export function moduleOf(name: string, near: string, code: CurrentCode): string | undefined {
   if (code.exports.get(near)?.has(name)) return near;
   const parts = near.split('/');
   const likeness = (path: string) => path.split('/').filter((part) => parts.includes(part)).length;

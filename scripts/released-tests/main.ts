@@ -1,6 +1,6 @@
 /** Runs the last release's tests against the working tree. Arguments are paths that narrow the run. */
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join, posix } from 'node:path';
+import { join } from 'node:path';
 import { findPostgresDirectory, findProgram } from '../servers/find-program.ts';
 import { flawInRuns, flawsOf, problemOf, roundsOf, testsOf } from './decide-exceptions.ts';
 import {
@@ -15,10 +15,10 @@ import {
 } from './decide-results.ts';
 import { selectTests, type Tests } from './decide-selection.ts';
 import { exceptions } from './exceptions.ts';
+import { compareInterfaces } from './interfaces.ts';
 import { release } from './release.ts';
-import { type Comparison, compareWithRelease } from './repository.ts';
+import { compareWithRelease } from './repository.ts';
 import { type Command, openSandbox } from './sandbox.ts';
-import { breaksOf, interfaceOf } from './terraform-interface.ts';
 import { createWorkspace, type Workspace } from './workspace.ts';
 
 const root = join(import.meta.dirname, '../..');
@@ -82,21 +82,6 @@ async function checkExceptions(workspace: Workspace, results: Results): Promise<
   return problems;
 }
 
-async function compareModules(comparison: Comparison): Promise<string[]> {
-  const breaks: string[] = [];
-  for (const module of release.modules) {
-    const isOwn = (path: string) => posix.matchesGlob(path, `${module}/*.tf`);
-    const released = comparison.releasedFiles.filter(isOwn).map(comparison.releasedText);
-    if (released.length === 0) throw new Error(`The release has no module in ${module}.`);
-    const current = comparison.currentFiles
-      .filter(isOwn)
-      .map((path) => readFileSync(join(root, path), 'utf8'));
-    const found = breaksOf(await interfaceOf(released), await interfaceOf(current));
-    breaks.push(...found.map((line) => `${module}: ${line}.`));
-  }
-  return breaks;
-}
-
 async function run(): Promise<Report> {
   requirePrograms();
   const comparison = compareWithRelease(root, release.commit, join(sandbox.folder, 'index'));
@@ -104,10 +89,11 @@ async function run(): Promise<Report> {
   const workspace = createWorkspace(root, folder, release, comparison);
   const flaws = flawsOf(exceptions, workspace.releasedText);
   if (flaws.length > 0) return failure(flaws);
-  const breaks = [...workspace.lostExports, ...(await compareModules(comparison))];
   const missing = workspace.write(exceptions);
   console.log(`Building the working tree for the tests of ${release.commit}.`);
   await build();
+  const source = join(sandbox.folder, 'release');
+  const breaks = await compareInterfaces(root, source, release, comparison, workspace.code);
   const results = await runTests(selected, 'inherit');
   const report = results ? reportOf(selected, results) : failure(['Vitest gave no results.']);
   // Most of them are in files that did not run, so they matter only as the cause of a failure.

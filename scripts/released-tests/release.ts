@@ -12,6 +12,16 @@ export const release: Release = {
   ],
   buildSetup: 'test/support/runner/build.ts',
   programs: ['postgres', 'redis-server', 'terraform', 'bash'],
+  tables: {
+    commands: 'src/cli/command-line/definitions.ts',
+    settings: 'src/runtime/config/settings.ts',
+    pullOptions: 'src/shared/backends/transports/pull.ts',
+    dedupOptions: 'src/shared/dedup/options.ts',
+    versionedOptions: 'src/shared/dedup/options.ts',
+    delayOptions: 'src/shared/delay/options.ts',
+    fifoOptions: 'src/shared/fifo/options.ts',
+    outboxOptions: 'src/shared/outbox/options.ts',
+  },
   modules: ['terraform', 'terraform/modules/library'],
   // Files start in this order, grouped by Vitest project, so slow ones come first.
   tests: [
@@ -46,7 +56,8 @@ export const release: Release = {
     'test/execution/integration/{controls,handler-errors,pause}.*',
     'test/backends/postgres/integration/{adapters,migration,url,views}.long.*',
     'test/runtime/integration/{forwarding,logs,runtime}.*',
-    'test/runtime/unit/{feature-combinations,gauges,invalid-names,readiness,request-bodies,validation}.*',
+    'test/runtime/unit/{config,feature-combinations,gauges,invalid-names,readiness}.*',
+    'test/runtime/unit/{request-bodies,retention,settings,validation}.*',
     // The low-level entries
     'test/dedup/integration/{inbox,inbox-transaction,senders,stores,two-tier}.*',
     'test/dedup/unit/{attempts,cloud-event-key,content-conflicts,dedup,external-effects,idempotent*}.*',
@@ -60,7 +71,7 @@ export const release: Release = {
     'test/outbox/integration/{flush,publish-within,relay,send,sequencer,sequencer-modes,stream-topics}.*',
     'test/outbox/unit/{input-validation,ordering-keys,publishing}.*',
     'test/failures/unit/{dead-letters,redrive,retry-policy,retry-waits}.*',
-    'test/backends/transports/unit/{dead-letters,pull,pull-controls,push*}.*',
+    'test/backends/transports/unit/{dead-letters,pull,pull-concurrency,pull-controls,pull-extension,push*}.*',
     'test/backends/redis/integration/{clients,ioredis}.*',
     'test/core/unit/{argument-guards,id-vectors,ignored-members,message,observers,otel}.*',
     'test/core/integration/protocol-*',

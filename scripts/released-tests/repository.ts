@@ -10,6 +10,7 @@ export interface Comparison {
   /** The current path of each file that has moved. */
   readonly moves: ReadonlyMap<string, string>;
   releasedText(file: string): string;
+  /** Writes these files of the release into a folder, or all files if the list is empty. */
   extract(files: readonly string[], folder: string): void;
 }
 

@@ -2,19 +2,12 @@ import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSyn
 import { join, posix } from 'node:path';
 import { type Exception, relax } from './decide-exceptions.ts';
 import type { Release } from './decide-selection.ts';
-import {
-  adaptImports,
-  type CurrentCode,
-  entriesOf,
-  exportedNames,
-  lostExports,
-} from './imports.ts';
+import { adaptImports, type CurrentCode, entriesOf, exportedNames } from './imports.ts';
 import type { Comparison } from './repository.ts';
 
 /** A folder with the current product, and with the tests, tools, examples and manual of a release. */
 export interface Workspace {
-  /** What the package no longer exports. */
-  readonly lostExports: readonly string[];
+  readonly code: CurrentCode;
   /** The text of a file as it was released, or undefined if the file comes from the working tree. */
   releasedText(file: string): string | undefined;
   /**
@@ -53,7 +46,6 @@ export function createWorkspace(
   writeFileSync(join(folder, release.buildSetup), 'export default () => {};\n');
 
   const read = (path: string) => readFileSync(join(folder, path), 'utf8');
-  const entries = entriesOf(releasedText('package.json'), read('package.json'));
   const code: CurrentCode = {
     exports: new Map(
       current
@@ -61,12 +53,13 @@ export function createWorkspace(
         .map((path) => [path, exportedNames(read(path))]),
     ),
     moves,
-    entries,
-    isFixed: (path) => fromRelease.has(path),
+    entries: entriesOf(releasedText('package.json'), read('package.json')),
+    // The NestJS example imports without extensions.
+    isFixed: (path) => fromRelease.has(path) || fromRelease.has(`${path}.ts`),
   };
   const originals = new Map([...fromRelease].filter(isModule).map((path) => [path, read(path)]));
   return {
-    lostExports: lostExports(entries, releasedText, read),
+    code,
     releasedText: (file) => (fromRelease.has(file) ? releasedText(file) : undefined),
     write(exceptions) {
       for (const { file } of exceptions) if (!originals.has(file)) originals.set(file, read(file));

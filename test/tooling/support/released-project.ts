@@ -47,6 +47,7 @@ export function releasedProject(files: Readonly<Record<string, string>>) {
       files: ['test/**', 'vitest.config.ts'],
       buildSetup: 'test/build.ts',
       programs: [],
+      tables: {},
       modules: [],
       tests: ['test/*'],
       ...changes,

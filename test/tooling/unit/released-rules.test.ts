@@ -14,6 +14,7 @@ import {
   type TestResult,
 } from '../../../scripts/released-tests/decide-results.ts';
 import { selectTests } from '../../../scripts/released-tests/decide-selection.ts';
+import { breaksInTable } from '../../../scripts/released-tests/decide-tables.ts';
 
 const file = 'a.test.ts';
 const resultsWith = (...states: TestResult['state'][]): Results => ({
@@ -47,6 +48,15 @@ describe('the selection', () => {
   ])('fails if %s matches nothing', (_, patterns, paths, message) => {
     expect(() => selectTests(patterns, files, paths)).toThrow(message);
   });
+});
+
+test('a table may gain options and change its texts, but not lose an option or change a default', () => {
+  const released = { a: { default: 1, about: 'old' }, b: { default: 2 }, verbs: { c: {} } };
+  const current = { a: { default: 1, about: 'new' }, b: { default: 3 }, verbs: { d: {} } };
+  expect(breaksInTable('table', released, current)).toEqual([
+    'table.b.default was 2, and is 3.',
+    'table.verbs.c is gone.',
+  ]);
 });
 
 describe('a run', () => {
