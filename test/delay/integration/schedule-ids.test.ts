@@ -172,16 +172,18 @@ test.each([
   ['small', 'new'],
   ['large', 'new'.repeat(50_000)],
 ])('a due occurrence runs once if a deploy changes its %s body meanwhile', async (_, text) => {
-  const ptk = await connectedAnew();
   const got: string[] = [];
-  await ptk.subscribe('mails', (message) => void got.push(message.text()));
-  const schedule = (text: string) =>
-    ptk.delays.schedule('mails', { id: 'digest', text }, { everyMs: 3_600_000 });
-  await schedule('old');
+  const start = async (ptk: Toolkit, text: string) => {
+    await ptk.subscribe('mails', (message) => void got.push(message.text()));
+    await ptk.delays.schedule('mails', { id: 'digest', text }, { everyMs: 3_600_000 });
+    return ptk;
+  };
+  const old = await start(await connectedAnew(), 'old');
   const endOutage = emulator().faults.add({ kind: 'fail-before', rpc: 'Publisher.Publish' });
-  await ptk.delays.reschedule('digest', { delayMs: 0 });
-  await expect.poll(() => ptk.delays.get('digest')).toMatchObject({ state: 'releasing' });
-  await schedule(text);
+  await old.delays.reschedule('digest', { delayMs: 0 });
+  await expect.poll(() => old.delays.get('digest')).toMatchObject({ state: 'releasing' });
+  await old.close();
+  const ptk = await start(await connected(), text);
   endOutage();
   for (let step = 0; step < 3; step++) await emulator().time.advance(1_800_000);
   await ptk.settled();
