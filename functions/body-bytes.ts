@@ -1,8 +1,10 @@
 import { subscribe } from 'node:diagnostics_channel';
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { brotliDecompressSync, gunzipSync, inflateSync } from 'node:zlib';
-import { maxPushBytes } from '../src/shared/backends/transports/bodies.ts';
+import { type BodyRefusal, maxPushBytes } from '../src/shared/backends/transports/bodies.ts';
+import { isWithoutMetadata } from '../src/shared/backends/transports/push-unwrapped.ts';
 import { tryParseJson } from '../src/shared/core/json.ts';
+import { exceededLimitOf } from './decide-shape.ts';
 
 const sentType = Symbol('the content type as it was sent');
 type HiddenTypeRequest = IncomingMessage & { [sentType]?: string | undefined };
@@ -28,18 +30,38 @@ export function sentHeaders({ headers, [sentType]: type }: HiddenTypeRequest): I
 
 const decompressors = { gzip: gunzipSync, deflate: inflateSync, br: brotliDecompressSync };
 
-/**
- * Parses a compressed JSON body; undefined if the body is not compressed or not JSON. The raw bytes
- * are left unchanged.
- */
-export function parseCompressed(headers: IncomingHttpHeaders, bytes: Uint8Array): unknown {
+/** `undefined` if the body is not compressed, or cannot be decompressed. */
+function decompressed(headers: IncomingHttpHeaders, bytes: Uint8Array): Buffer | undefined {
   const decompress =
     decompressors[headers['content-encoding']?.toLowerCase() as keyof typeof decompressors];
   try {
-    return (
-      decompress && tryParseJson(decompress(bytes, { maxOutputLength: maxPushBytes }).toString())
-    );
+    return decompress?.(bytes, { maxOutputLength: maxPushBytes });
   } catch {
     return undefined;
   }
+}
+
+/** As a parsed body, it keeps the raw bytes from being parsed in search of an envelope. */
+const noEnvelope = { body: {} };
+
+/**
+ * The `body` that goes with the raw bytes of a push: the parsed JSON of a compressed body, and
+ * otherwise usually nothing. The data of an unwrapped push may have any shape.
+ * @param limitsShape whether any other body is refused if it is far beyond Pub/Sub's limits
+ */
+export function parsedBodyOf(
+  headers: IncomingHttpHeaders,
+  bytes: Buffer,
+  limitsShape: boolean,
+): { readonly body: unknown } | BodyRefusal {
+  const json = decompressed(headers, bytes);
+  const messageId = headers['x-goog-pubsub-message-id'];
+  const exceeded = (limitsShape || messageId !== undefined) && exceededLimitOf(json ?? bytes);
+  if (exceeded)
+    return messageId !== undefined || isWithoutMetadata(headers)
+      ? noEnvelope
+      : { status: 413, text: exceeded };
+  // The parsed data would stay in memory, which the push's share covers only as compressed bytes.
+  if (json && messageId !== undefined && !json.includes(String(messageId))) return noEnvelope;
+  return { body: json && tryParseJson(json.toString()) };
 }

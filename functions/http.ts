@@ -1,9 +1,11 @@
+import type { IncomingHttpHeaders } from 'node:http';
 import type { Request, Response } from '@google-cloud/functions-framework';
 import type { PushService } from '../src/runtime/services.ts';
 import { maxPushBytes, readUpload } from '../src/shared/backends/transports/bodies.ts';
 import { createBodyBudget } from '../src/shared/backends/transports/body-budget.ts';
+import type { PushAnswer } from '../src/shared/backends/transports/push.ts';
 import { system } from '../src/shared/core/time.ts';
-import { parseCompressed, sentHeaders } from './body-bytes.ts';
+import { parsedBodyOf, sentHeaders } from './body-bytes.ts';
 
 export type HttpFunction = (request: Request, response: Response) => Promise<void>;
 
@@ -17,8 +19,15 @@ export function httpFunction({
   push,
   commands = {},
   isReady = async () => true,
+  onRefusedShape,
 }: PushService): HttpFunction {
   const budget = createBodyBudget(system.clock);
+  const answerTo = async (headers: IncomingHttpHeaders, rawBody: Buffer): Promise<PushAnswer> => {
+    const parsed = parsedBodyOf(headers, rawBody, onRefusedShape !== undefined);
+    if ('body' in parsed) return push({ headers, body: parsed.body, rawBody });
+    onRefusedShape?.(parsed.text);
+    return parsed;
+  };
   return async (request, response) => {
     const { method, path } = request;
     const command = commands[path];
@@ -44,10 +53,7 @@ export function httpFunction({
       response.once('close', share.release);
       const upload = { chunks: request, length: headers['content-length'] };
       const rawBody = await readUpload(upload, maxPushBytes, share);
-      const { status, text } =
-        'status' in rawBody
-          ? rawBody
-          : await push({ headers, body: parseCompressed(headers, rawBody), rawBody });
+      const { status, text } = 'status' in rawBody ? rawBody : await answerTo(headers, rawBody);
       if (text === undefined) response.status(status).end();
       else response.status(status).send(text);
       return;

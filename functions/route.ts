@@ -9,7 +9,10 @@ import { loadSink } from './sink.ts';
 
 /** Runs the sink once, when a message is due, and in the order of its stream or ordering key. */
 export async function assembleRoute(runtime: OpenRuntime, sink: LoadedSink): Promise<PushService> {
-  return withCopyCleanup(runtime, await fifoService(runtime, sink));
+  return {
+    ...withCopyCleanup(runtime, await fifoService(runtime, sink)),
+    onRefusedShape: (reason) => runtime.log.error({ reason }, 'push request rejected'),
+  };
 }
 
 export async function startRoute(environment: Environment, folder: string): Promise<HttpFunction> {

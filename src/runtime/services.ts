@@ -22,6 +22,8 @@ export type PushService = {
   /** Keyed by the path that a schedule posts to. */
   readonly commands?: Readonly<Record<string, () => Promise<object>>>;
   readonly isReady?: () => Promise<boolean>;
+  /** If set, a wrapped push far beyond Pub/Sub's limits is refused unparsed, and reported here. */
+  readonly onRefusedShape?: (reason: string) => void;
 };
 
 /**
