@@ -1,6 +1,5 @@
 import { withoutSecret } from '../src/runtime/config/settings.ts';
 import { accountOfToken, idTokens } from '../src/shared/backends/google/id-tokens.ts';
-import { envelopeOf } from '../src/shared/backends/transports/push.ts';
 import type { Handler } from '../src/shared/core/delivery.ts';
 import {
   causeCodesOf,
@@ -13,6 +12,7 @@ import { gcloudIn } from '../src/shared/core/gcloud.ts';
 import { dedupKeyOf, hash } from '../src/shared/core/message.ts';
 import { system, waitAtMost } from '../src/shared/core/time.ts';
 import { isRefusal, retryDelayOf } from './decide-sink.ts';
+import { envelopeBodyOf } from './envelope-body.ts';
 
 export type HttpSinkSettings = {
   /** The audience of the OIDC token; without one, no token is sent. */
@@ -72,9 +72,11 @@ export function httpSink(
     const { attempt = 1 } = context;
     // Pub/Sub's own count includes deliveries that never reached the sink.
     const deliveryAttempt = isRoute ? attempt : (message.deliveryAttempt ?? attempt);
+    const envelope = envelopeBodyOf({ ...message, deliveryAttempt });
     const response = await fetch(url, {
       method: 'POST',
       headers: {
+        ...envelope.headers,
         'content-type': 'application/json',
         'idempotency-key': idempotencyHeader(
           context.idempotencyKey ?? dedupKeyOf(message),
@@ -82,7 +84,7 @@ export function httpSink(
         ),
         ...(authorization !== undefined && { authorization }),
       },
-      body: JSON.stringify(envelopeOf({ ...message, deliveryAttempt })),
+      ...envelope.init,
       signal: context.signal,
       // The message and the token are for this URL alone.
       redirect: 'manual',

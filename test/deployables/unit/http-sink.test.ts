@@ -8,6 +8,7 @@ import {
   sinkTimeoutMsOf,
   sinkTimeoutWarningOf,
 } from '../../../src/runtime/decide-sink-timeouts.ts';
+import { envelopeOf } from '../../../src/shared/backends/transports/push.ts';
 import { failureOf, keptFailureOf } from '../../../src/shared/core/errors.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../../src/shared/dedup/dedup.ts';
@@ -71,6 +72,24 @@ describe('an HTTP sink', () => {
       subscription: 'projects/test/subscriptions/test',
     });
   });
+
+  test.each([200, 401, 307])(
+    'receives large data whole and with its length, and answers %i',
+    async (status) => {
+      answer = { status, headers: { location: url } };
+      const sink = await createSink(url, { publish: async () => [] }, '.');
+      const data = Buffer.alloc(200_000, 'abcdefg');
+      const message = { ...testMessage({ attributes: { data: 'ö' } }), data };
+      const result = await Promise.resolve(sink(message, context)).catch(String);
+      expect(result).toEqual(
+        status === 200 ? undefined : expect.stringContaining(`answered ${status}`),
+      );
+      const body = JSON.stringify(envelopeOf({ ...message, deliveryAttempt: 1 }));
+      expect(seen).toMatchObject([
+        { body, headers: { 'content-length': String(Buffer.byteLength(body)) } },
+      ]);
+    },
+  );
 
   test('receives a non-ASCII key percent-encoded', async () => {
     await post(200, {}, 'ö\n😀');
