@@ -170,6 +170,7 @@ export async function createConsumer(
     ...rules,
     deadLetters: loggingDeadLetters(deadLetters, log),
     store: cursors,
+    memory: context.bodyMemory,
     database: ownDatabaseOf(context, store, name),
     gaps: { ...gapsOf(context, store), publisher, ...(onMissing && { onMissing }) },
     // If the user limits how many messages may wait in memory, the rest are parked.

@@ -383,6 +383,7 @@ export async function openSubscriptionConsumer<Transaction>(
       runningReplay: () => controls.directive().replay,
       deadLetters,
       leaseMs,
+      memory: context.bodyMemory,
       sweep: async (stream: string, slots: SweepPlaces) => layers.sweep?.(stream, slots),
     },
     /**
@@ -392,7 +393,14 @@ export async function openSubscriptionConsumer<Transaction>(
     async deadLetterRetries() {
       const opened = await retryParts();
       return (
-        opened && { ...opened, owner, handle: layers, leaseMs, onDeadLetter: hooks.onDeadLetter }
+        opened && {
+          ...opened,
+          owner,
+          handle: layers,
+          leaseMs,
+          memory: context.bodyMemory,
+          onDeadLetter: hooks.onDeadLetter,
+        }
       );
     },
     /** Hands over a batch that is not full, and parks the early messages of streams. */

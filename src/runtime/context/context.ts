@@ -10,6 +10,7 @@ import { notingLongRuns } from '../../shared/dedup/long-runs.ts';
 import { checkStore } from '../../shared/dedup/store-check.ts';
 import { twoTierRecordStore } from '../../shared/dedup/two-tier.ts';
 import { createIsolation } from '../../shared/execution/admission.ts';
+import { createBodyMemory } from '../../shared/execution/body-memory.ts';
 import { createRoster } from '../../shared/execution/scheduling/roster.ts';
 import { followDirectives } from '../../shared/fifo/directives/follow.ts';
 import { readRegistry } from '../../shared/operations/services/registry.ts';
@@ -199,6 +200,8 @@ export function createRuntimeContext<Transaction>(config: Config, ports: Ports<T
     /** The user's own meter, for what is measured with every message. */
     userMeter: ports.meter,
     isolation: createIsolation(),
+    /** Only a deployed function has a known amount of memory. */
+    bodyMemory: preset.isFunction ? createBodyMemory() : undefined,
     storeSetup,
     registration,
     /** What operators have ordered for the subscriptions of this database. */

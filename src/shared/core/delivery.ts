@@ -295,6 +295,11 @@ export type SlotSharing = {
    * @returns false if the work got no slot again, and must end without starting a handler
    */
   yield(): Promise<boolean>;
+  /**
+   * Like `yield`, and asks for a slot only once `ready` has resolved. The wait ends with the
+   * request's time. Work that has no slot of its own gets false at once.
+   */
+  leaveUntil?(ready: Promise<unknown>): Promise<boolean>;
 };
 
 /** What the source of a delivery tells the layers. Handlers do not see these fields. */

@@ -29,7 +29,7 @@ export function lazy<T>(open: () => Promise<T>): Lazy<T> {
 }
 
 /** Remembers the result for each list of arguments. */
-export function memoized<Given extends readonly string[], T>(
+export function memoized<Given extends readonly (string | number)[], T>(
   find: (...given: Given) => T,
 ): (...given: Given) => T {
   const known = new Map<string, T>();

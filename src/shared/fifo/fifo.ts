@@ -14,6 +14,7 @@ import { createStreamDelivery } from './delivery.ts';
 import { createPassOver } from './gaps/pass-over.ts';
 import { type FifoLayer, type FifoParts, fifoOptions, type RuntimeFifoParts } from './options.ts';
 import { createBacklog } from './parking/backlog.ts';
+import { aheadLimitOf, withBriefReads } from './parking/large-messages.ts';
 import { createLocalDeliveries } from './parking/local-deliveries.ts';
 import { createPeers } from './parking/peers.ts';
 import { createSweep } from './parking/sweep.ts';
@@ -71,7 +72,12 @@ export function createFifoHandler(parts: RuntimeFifoParts & Pick<FifoLayer, 'fen
   const { system, log, receives, early = 'park', startAt = 1, onPoison = 'block' } = parts;
   const { clock } = system;
   const options = readOptions(fifoOptions, parts.options);
-  const deliveries = createLocalDeliveries(clock, parts.handover?.isInKeyOrder, parts.extensionMs);
+  const deliveries = createLocalDeliveries(
+    clock,
+    parts.handover?.isInKeyOrder,
+    parts.extensionMs,
+    parts.memory && aheadLimitOf(parts.store),
+  );
   const shared = {
     ...parts,
     // The parts may be an instance of a class, whose methods a spread omits.
@@ -83,7 +89,10 @@ export function createFifoHandler(parts: RuntimeFifoParts & Pick<FifoLayer, 'fen
     onPoison,
     clock,
     deliveries,
-    store: withStoreTimeouts(parts.store, clock, options.storeTimeoutMs),
+    store: withBriefReads(
+      withStoreTimeouts(parts.store, clock, options.storeTimeoutMs),
+      parts.memory,
+    ),
     telemetry: telemetry(parts),
     peers: createPeers(system, early === 'park', deliveries.handOver),
   };

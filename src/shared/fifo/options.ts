@@ -7,6 +7,7 @@ import type { createTimedOutClaims } from '../core/timed-out-claims.ts';
 import type { Wait } from '../core/wait.ts';
 import type { KeyLayer } from '../dedup/key-layer.ts';
 import type { DelayRecord } from '../delay/ledger.ts';
+import type { BodyMemory } from '../execution/body-memory.ts';
 import type { BackOff, RetryPlan } from '../execution/retry-plan.ts';
 import type { Entry } from '../outbox/decide.ts';
 import type { StreamStore } from '../outbox/store.ts';
@@ -183,6 +184,8 @@ export type RuntimeFifoParts = FifoParts & {
   readonly onDeliveries?: (replaceMessages: LocalDeliveries['replaceMessages']) => void;
   /** The pull's `maxExtensionMs`. */
   readonly extensionMs?: number;
+  /** Limits the large parked messages in memory. */
+  readonly memory?: BodyMemory | undefined;
 };
 
 /** What a consumer's own database knows about a stream, apart from its cursor. */

@@ -49,6 +49,12 @@ type CursorAndParked = {
   readonly parkedVersion?: Version | undefined;
 };
 
+/** The size of the data of a parked message that a read has left out. */
+type Unread = { readonly unreadBytes?: number | undefined };
+
+/** The most that a store without `lookUpTo` is expected to park: a Firestore document. */
+export const maxParkedBytes = 1_048_576;
+
 /** Stream cursors and parked messages. */
 export interface FifoStore extends RecordStore<Cursor> {
   /**
@@ -76,6 +82,22 @@ export interface FifoStore extends RecordStore<Cursor> {
    * reading absent messages
    */
   ahead(position: StreamPosition, limit: number, isFrequent?: boolean): Promise<readonly Message[]>;
+  /**
+   * Like `look`, but leaves out a message with more than `maxBytes` of data. With this method and
+   * `aheadUpTo`, a deployed function limits its memory on a store that parks messages above 1 MiB.
+   * It uses only a few different limits.
+   */
+  lookUpTo?(
+    cursorKey: string,
+    position: StreamPosition,
+    maxBytes: number,
+  ): Promise<CursorAndParked & Unread>;
+  /** Like `ahead`, but ends before a message with more than `maxBytes` of data. */
+  aheadUpTo?(
+    position: StreamPosition,
+    limit: number,
+    maxBytes: number,
+  ): Promise<{ readonly messages: readonly Message[] } & Unread>;
   /**
    * The cursor store, in which each `put` also applies these changes to the parked messages in the
    * same commit.

@@ -169,6 +169,23 @@ export function fifoStoreContract(
     }
   });
 
+  /** `lookUpTo` and `aheadUpTo` report the size of a message above their limit, and leave it out. */
+  const checkSizeLimits = async () => {
+    const { store, key, at } = await begin();
+    if (!store.lookUpTo || !store.aheadUpTo) return;
+    const larger = { ...message, data: Buffer.alloc(4) };
+    for (const seq of [8, 10]) await store.park(parkedAt(at(seq)));
+    await store.park({ ...parkedAt(at(9)), message: larger });
+    const left = await store.lookUpTo(key, at(9), 3);
+    assert.deepEqual([left.parked, left.unreadBytes], [undefined, 4]);
+    const read = await store.lookUpTo(key, at(9), 4);
+    assert.deepEqual([read.parked?.data.length, read.unreadBytes], [4, undefined]);
+    const cut = await store.aheadUpTo(at(8), 9, 3);
+    assert.deepEqual([cut.messages.length, cut.unreadBytes], [1, 4]);
+    const all = await store.aheadUpTo(at(8), 9, 4);
+    assert.deepEqual([all.messages.length, all.unreadBytes], [3, undefined]);
+  };
+
   test('ahead returns consecutive parked messages of one epoch, up to the limit', async () => {
     const { store, consumer, at } = await begin();
     const ids = async (from: number, limit = 9) =>
@@ -186,6 +203,7 @@ export function fifoStoreContract(
       store.waiting(`${consumer}-d`, 's'),
     ];
     assert.deepEqual(await Promise.all(waiting), [5, 1, 0]);
+    await checkSizeLimits();
   });
 
   test('one cursor write can unpark several messages', async () => {

@@ -1,6 +1,12 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
+import { createPushSlots } from '../../../src/shared/backends/transports/push-slots.ts';
 import type { PayloadStore } from '../../../src/shared/core/ports.ts';
 import { createBodyLimit } from '../../../src/shared/execution/scheduling/body-limit.ts';
+import {
+  createLeasedRunner,
+  type LeasedRecords,
+} from '../../../src/shared/execution/scheduling/leased-runner.ts';
+import { manualSystem } from '../../support/time/manual-system.ts';
 
 const turn = () => new Promise((resolve) => setImmediate(resolve));
 
@@ -36,4 +42,21 @@ test('close rejects loads that wait for memory', async () => {
   limit.close();
   await expect(b.first).rejects.toThrow('closing');
   await expect(load('c', 6).first).rejects.toThrow('closing');
+});
+
+test('a claim that loads a body and starts no run frees its room', async () => {
+  const claim: LeasedRecords['claim'] = async (id, { payloads }) => {
+    await payloads.get({ id, bytes: 100_000_000, sha256: '' });
+    return true;
+  };
+  const get = vi.fn(async () => undefined);
+  const records = { system: manualSystem(), claim, payloads: { get } };
+  const { clock } = records.system;
+  const slots = createPushSlots(1, clock);
+  const runner = createLeasedRunner(records as unknown as LeasedRecords, {
+    inRequest: slots.inPass,
+  });
+  for (const id of ['a', 'b']) void slots.inPass((scope) => runner.begin(id, scope).ended);
+  await turn();
+  expect(get).toHaveBeenCalledTimes(2);
 });

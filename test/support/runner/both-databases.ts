@@ -50,6 +50,8 @@ export const storeDependent: readonly string[] = [
   'test/fifo/integration/subscription-recovery.release.test.ts',
   'test/fifo/integration/retention.release.test.ts',
   'test/operations/integration/erase.long.test.ts',
+  // Parked messages above a megabyte.
+  'test/deployables/e2e/large-messages.release.test.ts',
   // Transactions and their commits.
   'test/connect/integration/lost-commits.test.ts',
   'test/connect/integration/receive.release.test.ts',

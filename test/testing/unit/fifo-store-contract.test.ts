@@ -30,6 +30,14 @@ const broken: Broken<FifoStore>[] = [
     }),
   ],
   [
+    'reads with a size limit ignore it',
+    'ahead returns consecutive parked messages of one epoch, up to the limit',
+    ({ look, ahead }) => ({
+      lookUpTo: look,
+      aheadUpTo: async (position, limit) => ({ messages: await ahead(position, limit) }),
+    }),
+  ],
+  [
     'a duplicate overwrites the parked message',
     'parking a duplicate keeps and returns the message that was parked first',
     ({ park, unpark }) => ({

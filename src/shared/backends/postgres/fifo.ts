@@ -1,3 +1,4 @@
+import { memoized } from '../../core/lazy.ts';
 import { encodeName, hash, type Message } from '../../core/message.ts';
 import { isReadable, refuseUnreadable } from '../../core/records.ts';
 import type { Cursor } from '../../fifo/cursor.ts';
@@ -14,7 +15,7 @@ import { watchingParked } from './due.ts';
 import { extendedRecordStore, recordStoreOver, sharePuts } from './records.ts';
 import { defaultLockTimeout, type Server } from './server.ts';
 import { always, instant, list, millis, raw, type Sql, sql } from './sql.ts';
-import { hasId, newVersion, storedOfRow, type Write } from './table.ts';
+import { hasId, newVersion, storedOfRow, unreadBytesOf, type Write } from './table.ts';
 import type { Tables } from './tables.ts';
 
 /** Streams whose lowest parked message one query reads. */
@@ -103,6 +104,40 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
       }));
   };
 
+  /** Each limit has its own name in a shared statement, and so its own prepared statements. */
+  const parkedUpTo = memoized((maxBytes: number): typeof parked => ({
+    ...parked,
+    fields: () => parked.fieldsUpTo(maxBytes),
+    tableName: `${parked.tableName} up to ${maxBytes}`,
+  }));
+
+  const look = async (source: typeof parked, cursorKey: string, place: StreamPosition) => {
+    const id = parkedId(place);
+    const { row } = await server.read([
+      [cursors, [cursorKey]],
+      [source, [id]],
+    ]);
+    const cursor = storedOfRow(cursors.found(row(cursors, cursorKey)));
+    const unreadBytes = unreadBytesOf(row(source, id));
+    if (unreadBytes !== undefined) return { cursor, parked: undefined, unreadBytes };
+    const there = parked.found(row(source, id));
+    return { cursor, parked: there && messageOf(there.record), parkedVersion: there?.version };
+  };
+
+  const ahead = async (source: typeof parked, place: StreamPosition, limit: number) => {
+    const ids = parkedIdsFrom(place, limit);
+    const { row } = await server.read([[source, ids]]);
+    const messages: Message[] = [];
+    for (const id of ids) {
+      const unreadBytes = unreadBytesOf(row(source, id));
+      if (unreadBytes !== undefined) return { messages, unreadBytes };
+      const found = parked.found(row(source, id));
+      if (!found || !isReadable(found.record)) break;
+      messages.push(messageOf(found.record));
+    }
+    return { messages };
+  };
+
   async function* dueHeads(consumer: string, nowMs: number, after: string, until?: string) {
     for (let last = after; ; ) {
       const page = await heads(consumer, last);
@@ -145,28 +180,10 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
       await run(parked.remove([parkedId(place)], sql`${isSeen} AND ${defaultLockTimeout}`));
     },
 
-    async look(cursorKey, place) {
-      const id = parkedId(place);
-      const { row } = await server.read([
-        [cursors, [cursorKey]],
-        [parked, [id]],
-      ]);
-      const there = parked.found(row(parked, id));
-      const cursor = storedOfRow(cursors.found(row(cursors, cursorKey)));
-      return { cursor, parked: there && messageOf(there.record), parkedVersion: there?.version };
-    },
-
-    async ahead(place, limit) {
-      const ids = parkedIdsFrom(place, limit);
-      const { row } = await server.read([[parked, ids]]);
-      const messages: Message[] = [];
-      for (const id of ids) {
-        const found = parked.found(row(parked, id));
-        if (!found || !isReadable(found.record)) break;
-        messages.push(messageOf(found.record));
-      }
-      return messages;
-    },
+    look: (cursorKey, place) => look(parked, cursorKey, place),
+    lookUpTo: (cursorKey, place, maxBytes) => look(parkedUpTo(maxBytes), cursorKey, place),
+    ahead: async (place, limit) => (await ahead(parked, place, limit)).messages,
+    aheadUpTo: (place, limit, maxBytes) => ahead(parkedUpTo(maxBytes), place, limit),
 
     async *due(consumer, nowMs, after) {
       // Ids begin with a hash of the stream, so starting at a hash of the current time picks an

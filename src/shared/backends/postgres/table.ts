@@ -144,7 +144,9 @@ export function createTable<R>(
 
   /** The select list that `found` reads, of the alias `t`. */
   const fields = (withBody = true): Sql =>
-    sql`t.id, t.version::text, t.record, ${raw(withBody ? "encode(t.body, 'base64')" : 'NULL')} AS body,
+    fieldsWith(raw(withBody ? "encode(t.body, 'base64')" : 'NULL'));
+  const fieldsWith = (body: Sql): Sql =>
+    sql`t.id, t.version::text, t.record, ${body} AS body,
       ${millis('t.created_at')} AS created_ms, ${millis(writtenAt())} AS written_ms, ${millis(clock.now())} AS now`;
 
   /** @throws RECORD_UNREADABLE */
@@ -177,6 +179,11 @@ export function createTable<R>(
     tableName,
     name,
     fields,
+    /** Like `fields`. A larger body is replaced by its size, which `unreadBytesOf` reads. */
+    fieldsUpTo: (maxBytes: number): Sql =>
+      fieldsWith(
+        sql`CASE WHEN octet_length(t.body) > ${maxBytes}::int THEN '#' || octet_length(t.body) ELSE encode(t.body, 'base64') END`,
+      ),
     found,
     select,
     count: async (condition: Sql) =>
@@ -245,6 +252,10 @@ export function createTable<R>(
     },
   };
 }
+
+/** The size of a body that `fieldsUpTo` has left out. Base64 has no `#`. */
+export const unreadBytesOf = (row: Row | undefined): number | undefined =>
+  row?.body?.startsWith('#') ? Number(row.body.slice(1)) : undefined;
 
 export const hasId = (ids: readonly string[]): Sql =>
   ids.length === 1

@@ -28,6 +28,8 @@ export function createPushSlots(
 ) {
   const pushes: Waiting = new Set();
   const passes: Waiting = new Set();
+  /** Work that has left its slot until something else is ready. */
+  const away: Waiting = new Set();
   let isTurnOfPass = false;
   const requests = new Map<Promise<unknown>, OpenRequest>();
   let taken = 0;
@@ -36,7 +38,7 @@ export function createPushSlots(
   let isDraining = false;
 
   const refuseWaiting = () => {
-    for (const admit of [...pushes, ...passes]) admit(false);
+    for (const admit of [...pushes, ...passes, ...away]) admit(false);
     admission?.watch(false);
   };
 
@@ -54,8 +56,8 @@ export function createPushSlots(
   // A request waits for the rate here, before it has a lease or a transaction.
   const admission = pace && createPullGate(pace, clock, admitWaiting);
 
-  /** @returns whether the caller got a slot */
-  const enter = (waiting: Waiting, waitMs: number): Promise<boolean> =>
+  /** @returns whether the caller got a slot, or `ready` has resolved */
+  const enter = (waiting: Waiting, waitMs: number, ready?: Promise<unknown>): Promise<boolean> =>
     new Promise((resolve) => {
       const admit = (hasSlot: boolean) => {
         waiting.delete(admit);
@@ -64,6 +66,7 @@ export function createPushSlots(
       };
       const cancel = clock.after(waitMs, () => admit(false));
       waiting.add(admit);
+      void ready?.then(() => admit(true));
       admitWaiting();
     });
 
@@ -91,6 +94,15 @@ export function createPushSlots(
         taken -= 1;
         const hasSlot = await enter(waiting, openedAtMs + runMs - clock.monotonicMs());
         // `placed` releases a slot in either case.
+        if (!hasSlot) taken += 1;
+        return hasSlot;
+      },
+      async leaveUntil(ready) {
+        if (held === 0 || !mayBegin()) return false;
+        const leftMs = () => openedAtMs + runMs - clock.monotonicMs();
+        taken -= 1;
+        const isReady = await enter(away, leftMs(), ready);
+        const hasSlot = isReady && mayBegin() && (await enter(waiting, leftMs()));
         if (!hasSlot) taken += 1;
         return hasSlot;
       },

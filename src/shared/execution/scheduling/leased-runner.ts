@@ -5,6 +5,7 @@ import { logFailure } from '../../core/log-failure.ts';
 import type { Log, PayloadStore, RecordStore } from '../../core/ports.ts';
 import type { StoreParts } from '../../core/records.ts';
 import { requestTimeLimit, turnMs } from '../../core/time.ts';
+import type { BodyMemory } from '../body-memory.ts';
 import { createBodyLimit } from './body-limit.ts';
 import { lostReportMs } from './decide-duty.ts';
 import type { DueSource, Scope } from './due-source.ts';
@@ -12,6 +13,7 @@ import { createDuty, type Sharing } from './duty.ts';
 import { createHelpingPass } from './helping-pass.ts';
 import { type LimitDelay, limitImmediateRetries } from './immediate-retries.ts';
 import { createRequestPass } from './request-pass.ts';
+import { createRoomWaits } from './room-waits.ts';
 import type { DueTimes } from './standby-checks.ts';
 import { type DueWork, startDueWork } from './timer-driver.ts';
 
@@ -21,6 +23,8 @@ export type Run = {
   readonly payloads: PayloadStore;
   readonly limitDelay: LimitDelay;
   readonly isNext: boolean;
+  /** If this is false, `claim` must return false. It is called again once there is room. */
+  hasRoomFor(bodyBytes: number): boolean;
 };
 
 /** What follows a run: the record's next due time, or the next record of its queue. */
@@ -41,6 +45,7 @@ export type Claimed = (() => Promise<RunEnd>) | boolean;
 /** Stored records that each run under a lease. */
 export type LeasedRecords = DueTimes & {
   readonly payloads: PayloadStore;
+  readonly memory?: BodyMemory | undefined;
   /** @param fromMs records that were due earlier may be skipped */
   due(limit: number, fromMs?: number): Promise<readonly string[]>;
   claim(id: string, run: Run): Promise<Claimed>;
@@ -121,6 +126,7 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
   const { name, log, isWatchPolled, countOf = () => 'done' } = records;
   const { clock } = records.system;
   const bodies = createBodyLimit(records.payloads);
+  const roomWaits = createRoomWaits<Omit<Run, 'hasRoomFor'>, Claimed>(records);
   const limitDelay = limitImmediateRetries(log);
   const inFlight = new Set<Promise<unknown>>();
   const onStop = new Set<(none: []) => void>();
@@ -148,15 +154,21 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
       if (!scope.mayBegin() || !hasTime()) return records.handOver(id);
       const { payloads, release } = bodies.share();
       const isNext: boolean = id !== first;
-      const claimed = await records.claim(id, {
-        scope: releasingOnYield(scope, release),
-        payloads,
-        limitDelay,
-        isNext,
-      });
-      onClaim?.(claimed);
-      if (typeof claimed === 'boolean') return;
-      const end: RunEnd = await claimed().finally(release);
+      const hold = records.memory?.hold();
+      const parts = { scope: releasingOnYield(scope, release), payloads, limitDelay, isNext };
+      let end: RunEnd;
+      // A claim that only moves a record may load its body too.
+      try {
+        const claimed = await roomWaits.claim(id, parts, hold, () => onClaim?.(true));
+        onClaim?.(claimed ?? false);
+        // A record that a pass has listed is due already.
+        if (claimed === undefined) return isNext || !onClaim ? records.handOver(id) : undefined;
+        if (typeof claimed === 'boolean') return;
+        end = await claimed();
+      } finally {
+        release();
+        hold?.release();
+      }
       duty?.ran(id, end.hasFailed === true);
       const count = countOf(end);
       if (count) counts[count] += 1;
@@ -187,7 +199,11 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
     return { claimed, isChanged: claimed.then((result) => result !== false), ended };
   };
 
-  const runDue = createRequestPass({ records, begin, inRequest });
+  const runDue = createRequestPass({
+    records: { ...records, due: roomWaits.due },
+    begin,
+    inRequest,
+  });
 
   /** Hung handlers may never free a slot. */
   const unlessStopped = (work: Iterable<Promise<unknown>>): Promise<unknown[]> => {

@@ -24,6 +24,7 @@ import type { DedupRecord } from '../../dedup/decide.ts';
 import { markingGivenUp } from '../../dedup/given-up.ts';
 import { decideRedrive, decideResend } from '../../dedup/redrive.ts';
 import { dedupIdOf } from '../../dedup/run.ts';
+import type { BodyMemory } from '../../execution/body-memory.ts';
 import { phaseOfRun } from '../../execution/decide.ts';
 import {
   type Claimed,
@@ -49,6 +50,7 @@ type RetryParts = DeadLetterParts & {
   /** The consumer's layers. */
   readonly handle: VerdictHandler;
   readonly leaseMs: number;
+  readonly memory?: BodyMemory | undefined;
   /** Called after a retried dead letter is stored as dead again. */
   readonly onDeadLetter?:
     | ((message: Message, letter: Pick<DeadLetterRecord, 'reason' | 'key'>) => unknown)
@@ -59,6 +61,8 @@ type RunParts = RetryParts & Run & { readonly order: ReturnType<typeof createRet
 
 /** Longer than any wait. */
 const horizonMs = 400 * 86_400_000;
+
+const bodyBytesOf = ({ message }: DeadLetterRecord): number => message?.payload?.bytes ?? 0;
 
 /** The requested dead-letter retries of one consumer and subscription. */
 export function deadLetterRetries(parts: RetryParts): LeasedRecords {
@@ -82,8 +86,10 @@ export function deadLetterRetries(parts: RetryParts): LeasedRecords {
         isReadable(current.record) &&
         current.record.state === 'retrying' &&
         current.record.runId === ''
-      )
-        await setDue(parts, id, current, Math.floor(current.nowMs));
+      ) {
+        const makeDue = () => setDue(parts, id, current, Math.floor(current.nowMs));
+        await (parts.memory?.briefly(bodyBytesOf(current.record), makeDue) ?? makeDue());
+      }
     },
   };
 }
@@ -94,6 +100,7 @@ async function claim(parts: RunParts, id: string): Promise<Claimed> {
     refuseUnreadable(current.record, `the dead letter ${id}`);
     const record = decideStart(current, system.randomId(), leaseMs, Math.ceil(current.nowMs));
     if (!record || (!isNext && current.record.dueAtMs > current.nowMs)) return false;
+    if (!parts.hasRoomFor(bodyBytesOf(current.record))) return false;
     const ahead = await order.ahead(id, record);
     if (ahead) return setDue(parts, id, current, dueBehind(ahead, current.nowMs));
     const put = await settledPut(parts, id, record, current.version, record.keepMs);

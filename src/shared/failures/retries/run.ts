@@ -21,6 +21,7 @@ import {
 } from '../../core/records.ts';
 import { isFailure } from '../../core/retry-policy.ts';
 import { withStoreClock } from '../../core/time.ts';
+import type { BodyMemory } from '../../execution/body-memory.ts';
 import type { Scope } from '../../execution/scheduling/due-source.ts';
 import {
   type Claimed,
@@ -51,6 +52,7 @@ type RetryHandlers = {
   readonly sweep: (stream: string, scope: Scope) => Promise<unknown>;
   readonly deadLetters: DeadLetters;
   readonly leaseMs: number;
+  readonly memory?: BodyMemory | undefined;
   /** The running replay of the subscription. */
   readonly runningReplay?: () => Replay | undefined;
 };
@@ -103,6 +105,7 @@ async function claim(parts: RunParts, id: string): Promise<Claimed> {
     };
     if (isWaiting && record.checkFromMs > nowMs)
       return (isDue || !ahead) && setDue(parts, id, current, place);
+    if (!parts.hasRoomFor(record.message?.payload?.bytes ?? 0)) return false;
     // Time spent in a queue does not count as time spent failing.
     // Protection: a queued message does not age.
     const agedFromMs = record.isQueued ? Math.ceil(nowMs) : record.agedFromMs;

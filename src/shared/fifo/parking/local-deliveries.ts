@@ -7,7 +7,7 @@ import { forEachConcurrently, requestRunMs } from '../../core/time.ts';
 import type { Arrival } from '../arrival.ts';
 import type { Cursor } from '../cursor.ts';
 import { canClaimWithCachedCursor } from '../run/decide-claim.ts';
-import type { StreamPosition } from '../store.ts';
+import { maxParkedBytes, type StreamPosition } from '../store.ts';
 import type { PendingDelivery } from '../stream-item.ts';
 
 /** A delivery of a numbered message, from its arrival until it has its verdict. */
@@ -70,12 +70,12 @@ type Stream = {
 };
 
 /**
- * The limit on prefetched parked messages across all runs of a process. A function has 512 MB by
- * default.
+ * The limit on prefetched parked messages across all runs of a process. Each counts as
+ * `messageBytes` until it has been read.
  */
-const maxAheadBytes = 64_000_000;
-/** The maximum size of a parked message. The actual size is known only after the read. */
-const maxParkedBytes = 1_048_576;
+export type AheadLimit = { readonly totalBytes: number; readonly messageBytes: number };
+
+const defaultAheadLimit: AheadLimit = { totalBytes: 64_000_000, messageBytes: maxParkedBytes };
 /** Every store can park a message of this size. */
 const parkableBytes = 1_000_000;
 /** How many recently parked sequence numbers a process remembers. */
@@ -94,6 +94,7 @@ export function createLocalDeliveries(
   clock: Clock,
   isInKeyOrder?: (message: Message) => boolean,
   extensionMs = 3_600_000,
+  { totalBytes, messageBytes } = defaultAheadLimit,
 ) {
   const isParkable = (message: Message) =>
     sizeOf(message) <= parkableBytes && !isInKeyOrder?.(message);
@@ -281,10 +282,10 @@ export function createLocalDeliveries(
         0,
       );
       const limit = Math.max(
-        Math.min(wanted, Math.floor((maxAheadBytes - takenBytes) / maxParkedBytes)),
+        Math.min(wanted, Math.floor((totalBytes - takenBytes) / messageBytes)),
         1,
       );
-      stream.aheadBytes = limit * maxParkedBytes;
+      stream.aheadBytes = limit * messageBytes;
       const messages = await read(limit);
       stream.aheadBytes = messages.reduce((bytes, message) => bytes + sizeOf(message), 0);
       return messages;

@@ -9,6 +9,7 @@ import { recordIdsOf } from '../../dedup/senders.ts';
 import type { FifoLayer } from '../options.ts';
 import type { StreamPosition } from '../store.ts';
 import type { Listed, Lowest, WorkLimit } from '../stream-item.ts';
+import { readPage } from './large-messages.ts';
 
 const checksPerTtl = 16;
 /** A record may have been written under a shorter TTL than the current one. */
@@ -57,7 +58,7 @@ export function createDuplicateCheck(layer: FifoLayer) {
     const atMs = clock.nowMs();
     try {
       while (next && mayContinue()) {
-        const page = await store.ahead(next, pageSize);
+        const page = await readPage(layer, next, pageSize);
         await Promise.all(
           page.map((message) => extend(message, cursor?.record.round).catch(skipUnreadable)),
         );

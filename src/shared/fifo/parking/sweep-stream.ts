@@ -3,9 +3,9 @@ import { ToolkitError } from '../../core/errors.ts';
 import { attribute, streamSourceOf } from '../../core/message.ts';
 import type { Stored } from '../../core/ports.ts';
 import { waitFor } from '../../core/wait.ts';
+import type { BodyHold } from '../../execution/body-memory.ts';
 import { limitImmediateRetries } from '../../execution/scheduling/immediate-retries.ts';
 import { type Cursor, cursorKeyOf } from '../cursor.ts';
-import { readParked } from '../cursor-access.ts';
 import { restOfWaitMs } from '../decide.ts';
 import { noDirective, outsidePauseMs } from '../directives/decide.ts';
 import { createCloseGap, missingMs, reportIfStuck } from '../gaps/gaps.ts';
@@ -21,6 +21,7 @@ import type { StreamPosition } from '../store.ts';
 import type { Listed, Lowest, WorkLimit } from '../stream-item.ts';
 import { isAsideName } from '../stream-names.ts';
 import { takeTurn } from '../turn.ts';
+import { readHead } from './large-messages.ts';
 import { clearPassed } from './park.ts';
 import { createDuplicateCheck, type DuplicateCheck } from './parked-duplicates.ts';
 
@@ -73,12 +74,19 @@ export function createStreamSweep(engine: StreamEngine, redeliver: Redeliver) {
       throw new ToolkitError('STORE_UNAVAILABLE', 'stream timer not stored');
   };
 
-  const readLowest = async (stream: string): Promise<Lowest | undefined> => {
+  /** @returns a number if the message needs that many bytes, and the hold does not have them */
+  const readLowest = async (
+    { stream, context }: StreamSweep,
+    hold: BodyHold | undefined,
+  ): Promise<Lowest | number | undefined> => {
     const found = await store.lowest(consumer, stream);
     // Protection: a sweep runs parked messages that were left behind.
     if (!found) return;
     const { parkedAtMs, ...position } = found;
-    const { cursor, parked: message } = await readParked(engine, position);
+    const { cursor, parked: message, neededBytes } = await readHead(engine, position, hold);
+    const mayKeep = (bytes: number) =>
+      message && !context.slotSharing?.isWanted() && hold?.tryTake(bytes);
+    if (neededBytes && !mayKeep(neededBytes)) return neededBytes;
     // A run may have taken the message since the first read.
     if (!message || (owns && !(await owns(position, message)))) return;
     return { position, message, cursor, parkedAtMs };
@@ -275,11 +283,24 @@ export function createStreamSweep(engine: StreamEngine, redeliver: Redeliver) {
     );
   };
 
-  return async (sweep: StreamSweep): Promise<void> => {
-    while (sweep.mayContinue()) {
-      const lowest = await readLowest(sweep.stream);
-      if (!lowest || !(await sweepLowest(sweep, lowest))) return;
+  /** A function of its own, so that no message stays in memory while the next one waits for room. */
+  const step = async (sweep: StreamSweep): Continues => {
+    const hold = engine.memory?.hold();
+    try {
+      let lowest = await readLowest(sweep, hold);
+      while (typeof lowest === 'number') {
+        const hasRoom = await hold?.take(lowest, sweep.context.slotSharing);
+        if (!hasRoom || !sweep.mayContinue()) return await wakeIn(sweep, 0);
+        lowest = await readLowest(sweep, hold);
+      }
+      return lowest && (await sweepLowest(sweep, lowest));
+    } finally {
+      hold?.release();
     }
+  };
+
+  return async (sweep: StreamSweep): Promise<void> => {
+    while (sweep.mayContinue()) if (!(await step(sweep))) return;
     await wakeIn(sweep, 0);
   };
 }

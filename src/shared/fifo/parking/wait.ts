@@ -2,7 +2,7 @@ import { ack, nack, type Verdict } from '../../core/delivery.ts';
 import { waitFor } from '../../core/wait.ts';
 import { arrivalOf, haveOtherSources } from '../arrival.ts';
 import { cursorKeyOf } from '../cursor.ts';
-import { readCursor, readParked } from '../cursor-access.ts';
+import { readCursor } from '../cursor-access.ts';
 import { streamLeaseRemainingMs, waitBecause } from '../decide.ts';
 import type { FifoLayer } from '../options.ts';
 import { moveAside } from '../reconcile/decide.ts';
@@ -15,6 +15,7 @@ import { type TurnResult, takeTurn } from '../turn.ts';
 import { conflictWithParked } from './conflicts.ts';
 import { deltaBehindRun } from './decide-peers.ts';
 import { memoryWaitMs, parkReasonOf } from './decide-wait.ts';
+import { type Head, readHead } from './large-messages.ts';
 import type { LocalDelivery } from './local-deliveries.ts';
 import { park } from './park.ts';
 
@@ -198,9 +199,11 @@ async function recheckAfterParking(
   // read.
   const held = isHeld ? await readCursor(layer, position.stream) : undefined;
   const isHeadTaken = held && (streamLeaseRemainingMs(held) > 0 || held.record.last >= head.seq);
-  const { cursor, parked: message } = isHeadTaken
-    ? { cursor: held }
-    : await readParked(layer, head);
+  const {
+    cursor,
+    parked: message,
+    neededBytes,
+  }: Partial<Head> = isHeadTaken ? { cursor: held } : await readHead(layer, head);
 
   const result = await takeTurn(layer, delivery, position.seq, { cursor });
   if (result.kind === 'wait' && result.isHeld) layer.peers.onBacklog(position, result.delta);
@@ -208,7 +211,7 @@ async function recheckAfterParking(
   if (result.kind !== 'wait' || !parkReasonOf(result, delivery.message)) return result;
   if (result.hasMovedCursor) return { ...parked, drains: true };
   if (
-    !message ||
+    !(message || neededBytes) ||
     result.reason !== 'early' ||
     result.delta !== delta ||
     streamLeaseRemainingMs(cursor) > 0
@@ -216,6 +219,8 @@ async function recheckAfterParking(
     return parked;
   // A second drain would give the stream a second place in the queue for slots.
   if (layer.deliveries.hasYielded(position)) return parked;
+  // The drain finds the room for a large message.
+  if (!message || neededBytes) return { ...parked, drains: true };
   const turn = await takeTurn(layer, { position: head, message }, position.seq, { cursor });
   return turn.kind === 'process' ? { ...parked, drains: true, turn } : parked;
 }

@@ -1,19 +1,19 @@
 import { type Verdict, verdictOfError } from '../../core/delivery.ts';
 import { textOf } from '../../core/errors.ts';
-import type { Message } from '../../core/message.ts';
 import type { Stored } from '../../core/ports.ts';
 import { refuseUnreadable } from '../../core/records.ts';
+import type { BodyHold } from '../../execution/body-memory.ts';
 import { arrivalOf } from '../arrival.ts';
 import { type Cursor, cursorIn, isSmall } from '../cursor.ts';
-import { readParked } from '../cursor-access.ts';
 import type { FifoLayer } from '../options.ts';
 import { isShortBackOff, nackOf } from '../parking/decide-wait.ts';
+import { type Head, isLarge, readHead } from '../parking/large-messages.ts';
 import { releaseFollowers } from '../parking/wait.ts';
 import { decideTurn } from '../reconcile/decide.ts';
 import type { StreamPosition } from '../store.ts';
 import { takeTurn } from '../turn.ts';
 import type { Turn } from './claim.ts';
-import { continueLater, type Guard, notRun } from './guard.ts';
+import { continueLater, type Guard, leaveToSweep, notRun } from './guard.ts';
 import type { RunEnd, RunStream } from './run.ts';
 
 /** A fifo layer with its way to run a stream. */
@@ -30,17 +30,24 @@ export async function drain(engine: StreamEngine, guard: Guard, first?: Turn): P
   const { deliveries } = engine;
   let last = guard.delivery.position;
   const sweep = last.seq === 0 ? guard : undefined;
+  const hold = engine.memory?.hold();
   let count = 0;
   try {
-    let next = first ?? (await nextTurn(engine, last, guard));
+    let next = first ?? (await nextTurn(engine, last, guard, hold));
     while (next.kind === 'process') {
       const turn = next;
       const end = await deliveries.whileRunning(turn.position, () =>
-        runTurn(engine, turn, guard, sweep),
+        runTurn(engine, turn, guard, sweep, hold),
       );
       ({ guard, last } = end);
       count += end.count;
-      next = end.stop ?? (await nextTurn(engine, last, end.hasLostSlot ? stopped(guard) : guard));
+      // A sweep keeps its first message until the drain ends. It then reads the next one itself.
+      const isOver = guard.delivery === sweep?.delivery && isLarge(engine, turn.message);
+      next =
+        end.stop ??
+        (isOver
+          ? guard.verdict
+          : await nextTurn(engine, last, end.hasLostSlot ? stopped(guard) : guard, hold));
     }
     guard.delivery.settle(next);
   } catch (error) {
@@ -50,6 +57,7 @@ export async function drain(engine: StreamEngine, guard: Guard, first?: Turn): P
     );
     guard.delivery.settle(verdictOfError(error));
   }
+  hold?.release();
   // If sequence numbers can be skipped, the next delivery may not have the next sequence number.
   deliveries.wake(last.stream, (engine.passOver && deliveries.lowestAfter(last)) ?? last.seq + 1);
   releaseFollowers(engine, last);
@@ -74,8 +82,10 @@ async function runTurn(
   turn: Turn,
   before: Guard,
   sweep: Guard | undefined,
+  hold: BodyHold | undefined,
 ): Promise<RunEnd & { readonly hasLostSlot?: boolean }> {
   const end = await engine.run(engine, turn, before).finally(turn.ticket?.release);
+  hold?.release();
   const guard = sweep ?? end.guard;
   const { slotSharing } = guard.delivery.context;
   if (!end.hasLeftWork || !slotSharing?.isWanted()) return end;
@@ -95,15 +105,18 @@ async function nextTurn(
   layer: FifoLayer,
   last: StreamPosition,
   guard: Guard,
+  hold: BodyHold | undefined,
 ): Promise<Turn | Verdict> {
   for (let position = { ...last, seq: last.seq + 1 }; ; ) {
-    const { cursor, parked } = await readParked(layer, position);
+    const head = await readHead(layer, position, hold);
+    const { cursor, parked } = head;
     if (cursor) refuseUnreadable(cursor.record, 'the cursor of the stream');
     layer.peers.onCursor(cursor);
     if (parked && !layer.deliveries.mayHaveParked(position)) layer.peers.onForeignParked(parked);
     if (cursor?.record.epoch !== last.epoch) return guard.verdict;
     const seq = cursor.record.last + 1;
-    const next = seq === position.seq && (await takeHead(layer, guard, position, cursor, parked));
+    const next =
+      seq === position.seq && (await takeHead(layer, guard, position, { ...head, cursor }, hold));
     if (next) return next;
     position = { ...last, seq };
   }
@@ -114,8 +127,8 @@ async function takeHead(
   layer: FifoLayer,
   guard: Guard,
   position: StreamPosition,
-  cursor: Stored<Cursor>,
-  message: Message | undefined,
+  { cursor, parked: message, neededBytes }: Head & { readonly cursor: Stored<Cursor> },
+  hold: BodyHold | undefined,
 ): Promise<Turn | Verdict | undefined> {
   const guardSeq = guard.delivery.position.seq;
   const arrival = arrivalOf(message ?? { attributes: {} }, position);
@@ -124,6 +137,12 @@ async function takeHead(
     backOffMs: layer.plan.streamBackOffMs,
   });
   if (decision.reason === 'copyOfGuard') return nackOf(decision);
+  if (neededBytes) {
+    // A run of one message is too short to yield its slot, so it yields here.
+    if (guard.delivery.context.slotSharing?.isWanted() || !hold?.tryTake(neededBytes))
+      return leaveToSweep(layer, guard, position);
+    if (!message) return undefined;
+  }
   if (!message) {
     if (decision.kind === 'process' && (await passTowardsParked(layer, position, cursor)))
       return undefined;

@@ -1,6 +1,7 @@
 import { nack, type Verdict } from '../../core/delivery.ts';
 import { waitFor } from '../../core/wait.ts';
 import type { FifoLayer } from '../options.ts';
+import type { StreamPosition } from '../store.ts';
 import type { PendingDelivery } from '../stream-item.ts';
 import type { GroupEnd } from './group.ts';
 
@@ -38,4 +39,22 @@ export async function continueLater(
 ): Promise<Verdict> {
   if (!delivery.isCounted || !wake) return nacked;
   return (await wake(delivery.position.stream, waitFor(inMs))) === false ? nacked : verdict;
+}
+
+/**
+ * The verdict of a guard whose stream must wait for the memory for its parked head. Only a sweep
+ * waits for that: a push would keep its own memory and request meanwhile. A nack would slow the
+ * whole subscription, so it is the last resort.
+ */
+export async function leaveToSweep(
+  { wake, store, clock }: FifoLayer,
+  { delivery, verdict }: Guard,
+  head: StreamPosition,
+): Promise<Verdict> {
+  const isSweep = delivery.position.seq === 0;
+  if (isSweep) return verdict;
+  if (wake) return (await wake(head.stream, waitFor(0))) === false ? notRun : verdict;
+  if (!delivery.isCounted) return notRun;
+  await store.postpone(head, clock.nowMs());
+  return verdict;
 }

@@ -1,6 +1,7 @@
 import { textOf } from '../../core/errors.ts';
 import type { Message } from '../../core/message.ts';
 import type { FifoLayer } from '../options.ts';
+import { readSmallAhead } from '../parking/large-messages.ts';
 import type { Accepts } from '../parking/local-deliveries.ts';
 import type { StreamPosition } from '../store.ts';
 import type { StreamItem, WorkLimit } from '../stream-item.ts';
@@ -19,10 +20,8 @@ const readAtOnce = 50;
  * the next messages, and only up to the first gap. A stream that never waits therefore costs no
  * query. The check after the run finds anything that was missed
  */
-export function createPrefetcher(
-  { store, deliveries, peers, log }: FifoLayer,
-  mayBeParked: boolean,
-) {
+export function createPrefetcher(layer: FifoLayer, mayBeParked: boolean) {
+  const { deliveries, peers, log } = layer;
   /** The size of the next read; 0 once a read has found nothing. */
   let wanted = mayBeParked ? (peers.exist() ? 1 : readFirst) : 0;
   let from = 0;
@@ -39,7 +38,7 @@ export function createPrefetcher(
     from = position.seq;
     known = [];
     reading = deliveries.readAhead(position.stream, sizeAt(position), (limit) =>
-      store.ahead(position, limit, peers.exist()),
+      readSmallAhead(layer, position, limit, peers.exist()),
     );
     // `next` awaits it, and logs the error.
     reading.catch(() => {});

@@ -5,6 +5,7 @@ import { arrivalOf } from '../arrival.ts';
 import { noDirective } from '../directives/decide.ts';
 import type { FifoLayer } from '../options.ts';
 import { hasParkedCopy } from '../parking/conflicts.ts';
+import { isLarge } from '../parking/large-messages.ts';
 import { continuesRun } from '../reconcile/decide.ts';
 import { interruptsRun } from '../replay/decide-replay.ts';
 import type { StreamPosition } from '../store.ts';
@@ -25,7 +26,8 @@ export function createUpcoming(
   head: Pick<StreamItem, 'delivery' | 'mayBeParked'>,
 ) {
   const { isBatched } = layer.dedup.executor;
-  const prefetcher = createPrefetcher(layer, turn.isParked);
+  // A run keeps the room of a large message, so it takes no parked messages after it.
+  const prefetcher = createPrefetcher(layer, turn.isParked && !isLarge(layer, turn.message));
   const identified = (item: Omit<StreamItem, 'arrival'>): StreamItem => ({
     ...item,
     arrival: arrivalOf(item.message, item.position),
