@@ -1,4 +1,50 @@
 import type { Exception } from './decide-exceptions.ts';
 
+const projectLine =
+  'With --json, the line on standard error broke scripts that read both outputs. The JSON has `place`.';
+
 /** The assertions and paths of the last release that no longer hold. CONTRIBUTING.md has the rules. */
-export const exceptions: readonly Exception[] = [];
+export const exceptions: readonly Exception[] = [
+  {
+    file: 'test/failures/unit/redrive.test.ts',
+    text: "own: '1',\n            'ptk-origin-id': 'm2',",
+    replacement: "own: '1', 'ptk-origin-id': 'm2', 'ptk-former-id': expect.any(String),",
+    kind: 'internals',
+    reason: 'A redriven message has a further attribute of the toolkit.',
+    test: { title: 'runs the new message once, and the old message stays a duplicate' },
+  },
+  {
+    file: 'test/deployables/e2e/dedup-settings.release.test.ts',
+    text: `.rejects.toThrow(
+      /leaseMs is 59999; it must be at least 60000, the ack deadline in force/,
+    )`,
+    replacement: '.resolves.toBeDefined()',
+    kind: 'corrected result',
+    reason: 'The refusal broke an apply that lowers a timeout. The function raises its lease.',
+    test: { title: 'a lease that is shorter than its ack deadline is refused at start' },
+  },
+  {
+    file: 'test/cli/e2e/fifo.release.test.ts',
+    text: '[0, expect.stringMatching(onlyPlace)]',
+    replacement: "[0, '']",
+    kind: 'corrected result',
+    reason: projectLine,
+    test: { title: 'the next sweep runs the parked messages' },
+  },
+  {
+    file: 'test/cli/e2e/relay.release.test.ts',
+    text: 'errors]).toEqual([0, [expect.stringMatching(onlyPlace)]])',
+    replacement: 'errors]).toEqual([0, []])',
+    kind: 'corrected result',
+    reason: projectLine,
+    test: { title: 'on SIGTERM releases its leases and exits with 0' },
+  },
+  {
+    file: 'test/cli/integration/writing-commands.release.test.ts',
+    text: "const [, json = ''] =",
+    replacement: "const [json = ''] =",
+    kind: 'corrected result',
+    reason: projectLine,
+    test: { title: 'message --retry --cause' },
+  },
+];
