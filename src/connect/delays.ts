@@ -3,11 +3,11 @@ import { defaultDelayId } from '../runtime/context/prepare.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import { failOwnCall, malformed } from '../shared/core/errors.ts';
 import { attribute, fullTopicName } from '../shared/core/message.ts';
+import { toleratingRollback } from '../shared/core/rolled-back.ts';
 import type { Warn } from '../shared/core/warn-once.ts';
 import type { CheckedDelays, Delayed } from '../shared/delay/client.ts';
 import { wasScheduled } from '../shared/delay/decide-id-warnings.ts';
 import { createKeyedSchedules } from '../shared/delay/keyed-schedules.ts';
-import { toleratingRollback } from '../shared/outbox/transaction-calls.ts';
 import type { Toolkit } from './api.ts';
 import { cancelTransactionIn, checkedRecurrence, checkedState, dueTimeIn } from './options.ts';
 

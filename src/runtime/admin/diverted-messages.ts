@@ -1,7 +1,13 @@
 import { textOf } from '../../shared/core/errors.ts';
 import { diverterOf } from '../../shared/core/forwarded-messages.ts';
 import { lazy } from '../../shared/core/lazy.ts';
-import { attribute, fullTopicName, type SequenceRef } from '../../shared/core/message.ts';
+import {
+  attribute,
+  fullTopicName,
+  type Message,
+  type SequenceRef,
+  validSequenceRefOf,
+} from '../../shared/core/message.ts';
 import { warnOnce } from '../../shared/core/warn-once.ts';
 import {
   type Objection,
@@ -15,12 +21,15 @@ import {
 import type { DeadLetterInfo } from '../../shared/failures/redrive/parse.ts';
 import { type Cursor, cursorKeyOf } from '../../shared/fifo/cursor.ts';
 import { rewindOf } from '../../shared/fifo/replay/rewind.ts';
+import { publishedNameOf } from '../../shared/fifo/stream-names.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { createStreamConsumers, type StreamConsumerParts } from './stream-consumers.ts';
 
 export interface DiversionCheck {
   /** Why a redrive must not ack a diverted message, if so. It never rejects. */
   objectionTo(info: DeadLetterInfo, topic: string): Promise<Objection | undefined>;
+  /** Call it for every pulled message, also for one that the redrive does not select. */
+  notePulled(message: Pick<Message, 'attributes'>): void;
   /** What the operator must still do for the replayed streams, once the redrive has ended. */
   remainingSteps(): readonly string[];
 }
@@ -34,11 +43,13 @@ export function createDiversionCheck(
   const hasDatabase = lazy(parts.hasDatabase);
   const recoveries = new Map<string, Recovery>();
 
+  const pulled = new Map<string, Set<number>>();
+
   const noteRecovery = (one: StreamConsumer & { cursor: Cursor }, { sequence }: SequenceRef) => {
     const { consumer, stream, cursor } = one;
     const rewind = rewindOf(cursor);
     // The seek of a subscription's replay redelivers the other messages.
-    if (!one.awaitsMessage || !one.readsTopic || !rewind || rewind.replayMs) return;
+    if (!one.awaitsMessage || one.readsTopic === false || !rewind || rewind.replayMs) return;
     const id = cursorKeyOf(consumer, stream);
     const begun = { consumer, stream, last: cursor.last, formerLast: rewind.last, published: [] };
     const recovery = recoveries.get(id) ?? begun;
@@ -112,6 +123,13 @@ export function createDiversionCheck(
       // Only a function in front of the consumer objects to a message that goes to another topic.
       return objection?.publishes && (await isForOtherTopic(info, target)) ? undefined : objection;
     },
-    remainingSteps: () => [...recoveries.values()].flatMap(remainingStepsOf),
+    notePulled(message) {
+      const ref = validSequenceRefOf(message);
+      if (ref) pulled.set(ref.stream, (pulled.get(ref.stream) ?? new Set()).add(ref.sequence));
+    },
+    remainingSteps: () =>
+      [...recoveries.values()].flatMap((one) =>
+        remainingStepsOf(one, [...(pulled.get(publishedNameOf(one.stream)) ?? [])]),
+      ),
   };
 }

@@ -41,7 +41,7 @@ export async function runRedrive(
 ): Promise<RedriveCounts> {
   const { consumer, keyOf, deadLetterTopic: topic, ...request } = given;
   const parts = await redrivePartsOf(context, consumer, keyOf);
-  const { objectionTo, remainingSteps } = createDiversionCheck(context, {
+  const { objectionTo, notePulled, remainingSteps } = createDiversionCheck(context, {
     sourceTopic: topic,
     topicOf: (subscription) => request.deadLetters.topicOf(subscription),
     keyOf: (info, name) => keyUnderRule(info, name === consumer ? keyOf : undefined),
@@ -63,10 +63,17 @@ export async function runRedrive(
     return { deadLetters, stored: deadLetters.stored };
   };
   const hasStore = await context.storesDeadLetters().catch(() => false);
+  const { deadLetters, stored } = hasStore ? await withStore() : { ...request, stored: undefined };
+  const pull: typeof deadLetters.pull = async (maxMessages) => {
+    const pulled = await deadLetters.pull(maxMessages);
+    for (const { message } of pulled) notePulled(message);
+    return pulled;
+  };
   const counts = await redrive({
     ...request,
     ...parts,
-    ...(hasStore && (await withStore())),
+    deadLetters: { ...deadLetters, pull },
+    stored,
     objectionTo,
   });
   for (const step of remainingSteps()) context.log.warn({}, step);

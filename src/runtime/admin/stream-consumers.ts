@@ -7,7 +7,10 @@ import {
 import { isGivenUp } from '../../shared/dedup/retrying.ts';
 import { dedupIdOf } from '../../shared/dedup/run.ts';
 import type { StreamConsumer } from '../../shared/failures/redrive/decide-diverted.ts';
-import type { DeadLetterInfo } from '../../shared/failures/redrive/parse.ts';
+import {
+  type DeadLetterInfo,
+  divertingSubscriptionOf,
+} from '../../shared/failures/redrive/parse.ts';
 import { arrivalOf } from '../../shared/fifo/arrival.ts';
 import { divertedOf } from '../../shared/fifo/commands/decide-diversion.ts';
 import { type Cursor, cursorIn, cursorKeyOf, isBefore } from '../../shared/fifo/cursor.ts';
@@ -55,6 +58,17 @@ export function createStreamConsumers(context: RuntimeContext, parts: StreamCons
     const { counter } = await (await queries()).stream({ consumer, stream });
     return counter?.topic ? fullTopicName(counter.topic, projectId) : undefined;
   });
+
+  /** For a consumer whose subscription is not known. */
+  const likelyTopicsOf = async (
+    info: DeadLetterInfo,
+    { stream }: SequenceRef,
+    consumer: string,
+  ) => {
+    const named = divertingSubscriptionOf(info) || context.config.settings.SUBSCRIPTION;
+    const topic = named && (await topicOf(fullSubscriptionName(named, projectId)));
+    return [topic || ((await publishedTopicOf(consumer, stream)) ?? [])].flat();
+  };
 
   const recordOf = async (info: DeadLetterInfo, consumer: string, round = 0) =>
     (await (await records()).get(dedupIdOf({ consumer, key: parts.keyOf(info, consumer), round })))
@@ -113,8 +127,7 @@ export function createStreamConsumers(context: RuntimeContext, parts: StreamCons
         recordOf(info, consumer, cursor.round),
         topicsOf(consumer, subscription),
       ]);
-      const topics =
-        known.length > 0 ? known : [(await publishedTopicOf(consumer, ref.stream)) ?? []].flat();
+      const topics = known.length > 0 ? known : await likelyTopicsOf(info, ref, consumer);
       const hasHandled = record?.state === 'done';
       const id = `${cursorKeyOf(consumer, stream)} ${ref.epoch}`;
       const before = histories.get(id);

@@ -10,7 +10,7 @@ import {
   keyOrIdOf,
   type Message,
   type OutgoingMessage,
-  parsePublication,
+  redriveOf,
   type SequenceRef,
   sequenceRefOf,
 } from './message.ts';
@@ -98,7 +98,7 @@ export const impliedPublicationOf = (
 export function deadIdOf(message: Message, letter: OutgoingMessage): Message['attributes'] {
   const { attributes, messageId, subscription } = message;
   const first = formatPublication(
-    parsePublication(attributes[attribute.formerId]) ?? {
+    redriveOf(message)?.first ?? {
       messageId,
       hasKey: attribute.key in attributes,
     },

@@ -102,19 +102,37 @@ export type FirstPublication = {
   readonly hasKey: boolean;
 };
 
-/** The value of `ptk-dead-id`. `ptk-former-id` adds a subscription (**wire**). */
+/** The value of `ptk-dead-id`, and the start of `ptk-former-id` (**wire**). */
 export const formatPublication = ({ messageId, hasKey }: FirstPublication): string =>
   `${messageId} ${hasKey ? 'keyed' : 'keyless'}`;
 
-/** Parses `ptk-dead-id` or `ptk-former-id`. An invalid value counts as absent. */
-export function parsePublication(
-  text: string | undefined,
-): (FirstPublication & { readonly subscription: string | undefined }) | undefined {
+/** An invalid value counts as absent. */
+export function parsePublication(text: string | undefined): FirstPublication | undefined {
   if (text === undefined) return undefined;
-  const [, messageId, kind, subscription] = /^(\S+) (keyed|keyless)(?: (\S+))?$/.exec(text) ?? [];
-  return messageId === undefined
-    ? undefined
-    : { messageId, hasKey: kind === 'keyed', subscription };
+  const [, messageId, kind] = /^(\S+) (keyed|keyless)(?: |$)/.exec(text) ?? [];
+  return messageId === undefined ? undefined : { messageId, hasKey: kind === 'keyed' };
+}
+
+type Content = Pick<Message, 'data' | 'attributes'>;
+
+/** A handler may copy the attributes of a redriven message to other messages. */
+const contentMarkOf = (message: Content): string =>
+  keyHashOf(`${message.attributes[attribute.key]} ${dataFingerprintOf(message)}`);
+
+/** The value of `ptk-former-id` (**wire**). */
+export const formatFormerId = (
+  message: Content,
+  first: FirstPublication,
+  subscription: string,
+): string => `${formatPublication(first)} ${subscription} ${contentMarkOf(message)}`;
+
+/** How a redriven message was first published, and the subscription that it was redriven for. */
+export function redriveOf(message: Content) {
+  const text = message.attributes[attribute.formerId];
+  if (text === undefined) return undefined;
+  const [, , subscription, mark] = text.split(' ');
+  const first = mark === contentMarkOf(message) ? parsePublication(text) : undefined;
+  return first && { first, subscription };
 }
 
 /**
@@ -122,13 +140,14 @@ export function parsePublication(
  * consumer that gave it up. The other consumers know the message as it was first published.
  */
 export function asFirstPublished(message: Message): Message {
-  const former = parsePublication(message.attributes[attribute.formerId]);
-  if (!former || former.subscription === message.subscription) return message;
+  const redrive = redriveOf(message);
+  if (!redrive || redrive.subscription === message.subscription) return message;
+  const { messageId, hasKey } = redrive.first;
   const attributes = filterAttributes(
     message.attributes,
-    (name) => name !== attribute.formerId && (former.hasKey || name !== attribute.key),
+    (name) => name !== attribute.formerId && (hasKey || name !== attribute.key),
   );
-  return { ...message, messageId: former.messageId, attributes };
+  return { ...message, messageId, attributes };
 }
 
 /** `ptk-key`, unless a redrive has added it. */

@@ -40,7 +40,6 @@ import {
   pagesOf,
   readable,
   releaseFailureIn,
-  successorOf,
 } from './ledger.ts';
 import { keepLonger, keepMsUntil } from './payloads.ts';
 
@@ -346,8 +345,7 @@ function timesOf(
 }
 
 function delayedOf(record: DelayRecord): Delayed {
-  const { id, state, generation, dueAtMs, target, messageId } = record;
-  const { key, recurrence } = successorOf(record) ?? record;
+  const { id, state, generation, dueAtMs, target, key, recurrence, messageId } = record;
   const ended = becameDeadLetter(record) && ({ isDeadLetter: true } as const);
   return {
     id,

@@ -1,10 +1,10 @@
 import { dueOf } from '../core/due.ts';
 import type { SourcedSequence } from '../core/forwarded-messages.ts';
 import {
-  asBuffer,
   attribute,
   checkedKey,
   dataFingerprintOf,
+  fittingKey,
   hash,
   instantMsOf,
   type Message,
@@ -21,10 +21,8 @@ import {
   type PendingTombstone,
   type RequestedEntry,
   readable,
-  successorOf,
   tombstonesOf,
 } from './ledger.ts';
-import { decodePayload, encodePayload } from './payloads.ts';
 import { type LedgerRef, nextHop, taskQueueOf } from './tasks.ts';
 
 export type DelayPlan =
@@ -109,17 +107,18 @@ export function decideSchedule(
     ({ kind: 'write', record: replaced(record, by) }) as const;
   if (instr.messageId === '') {
     // The entry already records this call, so the response to its write was lost.
-    if (instr.key === record.instr.key || instr.key === successorOf(record)?.instr.key) return same;
+    if (instr.key === record.instr.key) return same;
     if (record.seen.includes(instr.key)) return { kind: 'superseded', record };
     // A call has read the entry that it replaces, so it is later even within the same millisecond.
     const publishTimeMs = Math.max(instr.publishTimeMs, record.instr.publishTimeMs);
     const later = { ...wanted, instr: { ...instr, publishTimeMs } };
     if (isRetry(record, publishTimeMs, dueAtMs, isSameCall(record, wanted))) return same;
-    const { recurrence } = wanted;
-    if (record.state === 'releasing' && recurrence && isSameTopic(record, wanted))
-      return decideDuringRelease(record, { ...later, recurrence });
+    if (!goesOn(record, wanted)) return replace(later);
     // Writing creates a new task, in case the existing task was purged.
-    return replace(goesOn(record, wanted) ? { ...later, dueAtMs: record.dueAtMs } : later);
+    if (record.state === 'pending') return replace({ ...later, dueAtMs: record.dueAtMs });
+    // This occurrence is being released, and its retries may take a long time.
+    const isUnchanged = record.target === wanted.target && record.instr.content === instr.content;
+    return isUnchanged ? same : replace(later);
   }
   if (!isLater(instr, record.instr))
     return { kind: isSame(instr, record.instr) ? 'same' : 'superseded', record };
@@ -129,55 +128,51 @@ export function decideSchedule(
 }
 
 /**
- * An occurrence that is being released may already be published, and its retries may take a long
- * time. So it keeps its key and message, and a changed schedule takes over afterwards.
+ * Whether replacing an entry would drop the occurrence that is being released. A cancellation has
+ * removed the recurrence of its last occurrence, so there only the replacement has one.
  */
-function decideDuringRelease(
-  record: DelayRecord,
-  wanted: RequestedEntry & { readonly recurrence: Recurrence },
-): ScheduleDecision {
-  const { key, instr, recurrence, packed, opId } = wanted;
-  const waiting = successorOf(record);
-  const keepsTimes = goesOn(record, wanted);
-  if (keepsTimes && record.instr.content === instr.content)
-    return waiting
-      ? { kind: 'write', record: revised(record, { successor: null, opId }) }
-      : { kind: 'same', record };
-  // A restart must not postpone the first occurrence of the waiting schedule.
-  const firstAtMs =
-    waiting?.dueAtMs && goesOn({ ...record, ...waiting, dueAtMs: waiting.dueAtMs }, wanted)
-      ? waiting.dueAtMs
-      : wanted.dueAtMs;
-  const successor = {
-    after: [record.instr.key, record.key],
-    key,
-    instr,
-    recurrence,
-    dueAtMs: keepsTimes ? null : firstAtMs,
-    payload: 'payload' in packed ? packed.payload : null,
-    inline: 'message' in packed ? asBuffer(encodePayload(packed.message)).toString('base64') : null,
+export const dropsOccurrence = (before: DelayRecord, next: DelayRecord): boolean =>
+  before.state === 'releasing' &&
+  before.seqRef === null &&
+  (before.recurrence !== null || (next.recurrence !== null && next.key !== before.key));
+
+/**
+ * The entry in which that occurrence is finished. Every call derives the same id and instruction, and
+ * the message keeps its key, because it may already be published.
+ */
+export function occurrenceEntryOf(record: DelayRecord, nowMs: number) {
+  const { id, incarnation, dueAtMs, target } = record;
+  return {
+    id: fittingKey(`${id}@${new Date(dueAtMs).toISOString()}`),
+    key: keyAtRelease(record),
+    dueAtMs,
+    target,
+    recurrence: null,
+    instr: {
+      publishTimeMs: nowMs,
+      messageId: '',
+      key: hash(`${incarnation} ${keyAtRelease(record)}`),
+    },
   };
-  const called = { ...record.instr, publishTimeMs: instr.publishTimeMs };
-  return { kind: 'write', record: revised(record, { successor, instr: called, opId }) };
 }
 
 /** Whether a delayed message has yet to be published. */
 export const isActive = (entry: Pick<DelayRecord, 'state'> | undefined): boolean =>
   entry?.state === 'pending' || entry?.state === 'releasing';
 
-/** A short name stands for that topic in any project. */
-const isSameTopic = (
-  { target: one }: Pick<DelayRecord, 'target'>,
-  { target: other }: Pick<DelayRecord, 'target'>,
-): boolean => one === other || one === shortName(other) || shortName(one) === other;
-
-/** Whether a write ends a message that waited for another topic. */
+/**
+ * Whether a write ends a message that waited for another topic. A short name stands for that topic
+ * in any project.
+ */
 export const replacesDelayForAnotherTopic = (
   { state, recurrence, target }: Pick<DelayRecord, 'state' | 'recurrence' | 'target'>,
   next: Pick<DelayRecord, 'target'>,
 ): boolean =>
   // A single message that is being released is still published.
-  (recurrence ? isActive({ state }) : state === 'pending') && !isSameTopic({ target }, next);
+  (recurrence ? isActive({ state }) : state === 'pending') &&
+  target !== next.target &&
+  target !== shortName(next.target) &&
+  shortName(target) !== next.target;
 
 export const timesOf = (recurrence: Recurrence): string =>
   'everyMs' in recurrence
@@ -324,9 +319,7 @@ function revised(record: DelayRecord, changes: Partial<DelayRecord>): DelayRecor
   const isFailureOver =
     record.failure &&
     (record.state !== 'releasing' || (changes.state ?? record.state) !== 'releasing');
-  const next = { ...record, ...(isFailureOver && { failure: null }), ...changes };
-  const isSuccessorOver = next.successor && !(isActive(next) && successorOf(next));
-  return { ...next, ...(isSuccessorOver && { successor: null }), rev: record.rev + 1 };
+  return { ...record, ...(isFailureOver && { failure: null }), ...changes, rev: record.rev + 1 };
 }
 
 /** Replaces the record's instruction with a newer one. */
@@ -380,13 +373,12 @@ export function decideCancel(current: Stored<DelayRecord>, opId: string): CallDe
   // Protection: a message cannot be cancelled during its release.
   if (state === 'pending' || state === 'cancelled')
     return { kind: 'write', record: cancelled(record, current.nowMs, opId) };
-  if (state !== 'releasing' || !(recurrence || successorOf(record)))
-    return { kind: 'tooLate', record };
-  const ended = { key: keyAtRelease(record), recurrence: null, opId };
-  return {
-    kind: 'write',
-    record: revised(record, { ...ended, ...(record.successor && { successor: null }) }),
-  };
+  return state === 'releasing' && recurrence
+    ? {
+        kind: 'write',
+        record: revised(record, { key: keyAtRelease(record), recurrence: null, opId }),
+      }
+    : { kind: 'tooLate', record };
 }
 
 export const cancelled = (record: DelayRecord, nowMs: number, opId: string): DelayRecord =>
@@ -554,26 +546,6 @@ export const recurring = (record: DelayRecord, messageId: string, dueAtMs: numbe
     owed: [],
     messageId,
   });
-
-/**
- * The entry after its message has been published or has become a dead letter.
- * @param nextDueAtMs the next occurrence of the entry's own recurrence
- */
-export function released(
-  record: DelayRecord,
-  messageId: string,
-  nextDueAtMs: number | undefined,
-): DelayRecord {
-  const successor = successorOf(record);
-  const dueAtMs = successor?.dueAtMs ?? nextDueAtMs;
-  if (dueAtMs === undefined || !(successor || record.recurrence)) return fired(record, messageId);
-  const next = recurring(record, messageId, dueAtMs);
-  if (!successor) return next;
-  const { key, instr, recurrence, payload, inline } = successor;
-  const message = inline === null ? null : decodePayload(Buffer.from(inline, 'base64'));
-  const seen = seenBy(record);
-  return { ...next, key, instr, recurrence, payload, message, seen, seqRef: null, successor: null };
-}
 
 /**
  * Starts a new generation, so that the task gets an unused name. An entry that is `releasing` stays

@@ -1,4 +1,4 @@
-import { textOf } from '../core/errors.ts';
+import { rethrowUnless, textOf } from '../core/errors.ts';
 import { publishTombstone, sourcedSequenceOf, tombstoneFor } from '../core/forwarded-messages.ts';
 import { logFailure } from '../core/log-failure.ts';
 import { type OutgoingMessage, shardOf } from '../core/message.ts';
@@ -23,7 +23,9 @@ import {
 import type { DedupRecord } from '../dedup/decide.ts';
 import {
   decideSchedule,
+  dropsOccurrence,
   fired,
+  occurrenceEntryOf,
   queueFor,
   rearmed,
   replacesDelayForAnotherTopic,
@@ -38,7 +40,7 @@ import {
   type RequestedEntry,
 } from './ledger.ts';
 import { delayOptions } from './options.ts';
-import { keepMsUntil, pack, timedPayloads } from './payloads.ts';
+import { keepMsUntil, pack, timedPayloads, unpack } from './payloads.ts';
 import {
   createDelayTask,
   hopsOf,
@@ -148,6 +150,7 @@ export async function scheduleEntry(
     const { kind, record: decided } = decideSchedule(stored, wanted);
     if (stored && kind !== 'write') return { kind, record: decided, stored };
     const before = stored?.record;
+    if (before && dropsOccurrence(before, decided)) await finishOccurrence(parts, before, nowMs);
     const record = await flushOlderTombstones(parts, decided, before);
     const put = await putEntry(parts, record, versionOrAbsent(stored));
     if (put.kind === 'applied') {
@@ -156,6 +159,17 @@ export async function scheduleEntry(
     }
     stored = put.current;
   }
+}
+
+/** Gives an occurrence that is being released an entry of its own, before its schedule is replaced. */
+async function finishOccurrence(parts: EntryParts, record: DelayRecord, nowMs: number) {
+  const message = await unpack(parts.payloads, packedOf(record)).catch((error: unknown) =>
+    // The release has ended, or can only end as a dead letter.
+    rethrowUnless(error, 'PAYLOAD_MISSING'),
+  );
+  if (!message) return;
+  const request = { ...occurrenceEntryOf(record, nowMs), message };
+  await createScheduledTask(parts, await scheduleEntry(parts, request, nowMs));
 }
 
 /** Ids are shared by all topics and services of a database, so this is usually an accident. */

@@ -92,23 +92,7 @@ export type DelayRecord = Revised & {
    * neither writes nor clears it.
    */
   readonly failure?: Failure | null;
-  /** Read it with `successorOf`: versions up to 0.5.0 neither apply nor clear it. */
-  readonly successor?: Successor | null;
 };
-
-/** A schedule that takes over an entry once the occurrence that is being released has ended (**wire**). */
-export interface Successor extends Pick<DelayRecord, 'key' | 'instr' | 'payload'> {
-  /** The entry's `instr.key` and `key`, of which a replacement or cancellation changes one. */
-  readonly after: readonly string[];
-  readonly recurrence: Recurrence;
-  /** `null` if the schedule keeps the entry's due times. */
-  readonly dueAtMs: number | null;
-  /** The message in the form of a payload, as base64; `null` if `payload` is set. */
-  readonly inline: string | null;
-}
-
-export const successorOf = ({ successor, instr, key }: DelayRecord): Successor | undefined =>
-  successor?.after[0] === instr.key && successor.after[1] === key ? successor : undefined;
 
 /** The failure of an entry whose release is being retried, as a member to spread. */
 export const releaseFailureIn = ({

@@ -108,7 +108,7 @@ const newLine = 0x0a;
  * A message as stored bytes (**wire**): a line of JSON with attributes and ordering key, and then
  * the data as it is.
  */
-export function encodePayload({ data, attributes, orderingKey }: OutgoingMessage): Uint8Array {
+function encodePayload({ data, attributes, orderingKey }: OutgoingMessage): Uint8Array {
   return Buffer.concat([
     Buffer.from(`${JSON.stringify({ attributes, ...(orderingKey && { orderingKey }) })}\n`),
     data,
@@ -116,7 +116,7 @@ export function encodePayload({ data, attributes, orderingKey }: OutgoingMessage
 }
 
 /** @throws MALFORMED_MESSAGE; RECORD_UNREADABLE if a later version encoded the payload */
-export function decodePayload(bytes: Uint8Array): OutgoingMessage {
+function decodePayload(bytes: Uint8Array): OutgoingMessage {
   const end = bytes.indexOf(newLine);
   const head = tryParseJson(Buffer.from(bytes.subarray(0, Math.max(end, 0))).toString());
   if (typeof head !== 'object' || head === null)

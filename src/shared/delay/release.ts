@@ -17,7 +17,15 @@ import { versionOrAbsent } from '../core/records.ts';
 import { createIdempotent, type Idempotent } from '../dedup/idempotent.ts';
 import { messageToRelease } from './attributes.ts';
 import { deadLettered, lastAttempt } from './dead-letters.ts';
-import { awaitsTask, decideRelease, freed, keyAtRelease, queueFor, released } from './decide.ts';
+import {
+  awaitsTask,
+  decideRelease,
+  fired,
+  freed,
+  keyAtRelease,
+  queueFor,
+  recurring,
+} from './decide.ts';
 import type {
   DispatchedTask,
   ReadTask,
@@ -291,10 +299,11 @@ async function publishEntry(
     }
   }
   const messageId = end.kind === 'published' ? end.messageId : '';
-  const put = await putOwn(parts, claim, (own) => {
-    const next = released(own, messageId, nextDueAtMs);
-    return next.state === 'pending' ? { ...next, queue: queueFor(own, queues) } : next;
-  });
+  const put = await putOwn(parts, claim, (own) =>
+    own.recurrence && nextDueAtMs !== undefined
+      ? { ...recurring(own, messageId, nextDueAtMs), queue: queueFor(own, queues) }
+      : fired(own, messageId),
+  );
   if (put.kind === 'outdated') {
     // A restore may have removed the entry since the claim. Deciding again would publish a
     // tombstone, which could overtake the message. A schedule still needs its dead letter.
@@ -302,8 +311,7 @@ async function publishEntry(
     return isRemoved && !record.recurrence ? end : put;
   }
   if (put.record.state === 'pending') await createEntryTask(scheduler, put.record);
-  if (record.payload && record.payload.id !== put.record.payload?.id && end.kind === 'published')
-    await removePayload(parts, record.payload);
+  else if (record.payload && end.kind === 'published') await removePayload(parts, record.payload);
   return end;
 }
 
@@ -321,7 +329,7 @@ function releaseFailureOf(error: unknown): Failure {
 }
 
 /**
- * Updates the entry that this run holds. A call that ends or changes the recurrence leaves the lease
+ * Updates the entry that this run holds. A cancellation that ends the recurrence leaves the lease
  * intact, so the change is reapplied on top of it.
  */
 async function putOwn(

@@ -14,6 +14,7 @@ import {
 } from '../core/delivery.ts';
 import { failureOf, invalid, isStoreFault, withExternalCause } from '../core/errors.ts';
 import { logIdsOf, type Message, positionOf } from '../core/message.ts';
+import { abandonedTransactions } from '../core/rolled-back.ts';
 import { untilClose } from '../core/time.ts';
 import { longestWaitMs } from '../core/wait.ts';
 import { type Admission, createAdmission, type RunningCall, type Slot } from './admission.ts';
@@ -228,7 +229,9 @@ export function createExecutor(
       return returned;
     });
 
-    if (!result.isAbandoned && calls.abandoned.size > 0) calls.abandoned.clear();
+    const { isAbandoned } = result;
+    if (isAbandoned && sends !== undefined) abandonedTransactions.add(Object(transaction));
+    if (!isAbandoned && calls.abandoned.size > 0) calls.abandoned.clear();
     const own = result.status === 'fulfilled' ? perMessage : undefined;
     const outcomes = jobs.map((job, index) =>
       classified(own?.[index] ?? result, job, !own && jobs.length > 1, result),

@@ -552,8 +552,8 @@ export function placedAt(cursor: Cursor, writeId: string, last: number): Cursor 
   };
 }
 
-/** Whether a consumer has yet to reach a position. Without a cursor, it has reached none. */
+/** Whether a consumer has yet to reach a position. */
 export const isBefore = (
-  cursor: Cursor | undefined,
+  cursor: Cursor,
   { epoch, sequence }: Pick<SequenceRef, 'epoch' | 'sequence'>,
-): boolean => !cursor || cursor.epoch < epoch || (cursor.epoch === epoch && cursor.last < sequence);
+): boolean => cursor.epoch < epoch || (cursor.epoch === epoch && cursor.last < sequence);

@@ -6,6 +6,7 @@ import { attribute, dataFingerprintOf, documentId, encodeName } from '../core/me
 import { checkedText, refuseUnpublishable, sizeOf } from '../core/message-limits.ts';
 import type { Log, System } from '../core/ports.ts';
 import { type Draft, drafted, type WithBody } from '../core/publishing.ts';
+import { toleratingRollback } from '../core/rolled-back.ts';
 import { withStoreClock } from '../core/time.ts';
 import {
   asReplayed,
@@ -117,12 +118,12 @@ export type Outbox<Transaction> = {
 export function createOutbox<Transaction>(parts: OutboxParts<Transaction>): Outbox<Transaction> {
   checkParts('createOutbox', parts, { streams: 'streams', system: 'system' });
   return {
-    async add(transaction, drafts) {
+    add: toleratingRollback<Outbox<Transaction>['add']>(async (transaction, drafts) => {
       const group = toDraftList(drafts).map((draft) =>
         prepareUnsequenced(requireKey(draft), parts),
       );
       await writeWithin(transaction, parts, group);
-    },
+    }),
     within(transaction, sender) {
       const calls = () => callsIn(parts.streams, transaction);
       let collection = collectedIn(transaction, parts, sender);

@@ -1,4 +1,5 @@
 import type { Clock } from '../core/ports.ts';
+import { abandonedTransactions, RolledBackError } from '../core/rolled-back.ts';
 import { waitAtMost } from '../core/time.ts';
 
 /**
@@ -24,29 +25,21 @@ export interface CallQueue extends TransactionCalls {
   /**
    * Ends the queue of a failed attempt. It waits only briefly, because a call that is blocked by a
    * lock would keep the attempt's own locks. A call that fails later rejects with `RolledBackError`.
+   * @param transaction as the handler has received it
    */
-  abandon(clock: Clock): Promise<void>;
+  abandon(clock: Clock, transaction: object): Promise<void>;
 }
 
 /** Lets a call that is not blocked end as usual, since its caller may not expect an error. */
 const abandonAfterMs = 500;
 
-/** The transaction of a failed attempt was rolled back while a call in it was still waiting. */
-export class RolledBackError extends Error {
-  override readonly name = 'RolledBackError';
-}
-
 /** An empty queue of calls. */
 export function createTransactionCalls(): CallQueue {
   const pending = new Set<Promise<unknown>>();
   let last: Promise<unknown> = Promise.resolve();
-  let isAbandoned = false;
+  let abandoned: { readonly isHandlerRunning: boolean } | undefined;
   const fail = (error: unknown): never => {
-    throw isAbandoned
-      ? new RolledBackError('the handler has failed or timed out, so its transaction has ended', {
-          cause: error,
-        })
-      : error;
+    throw abandoned ? new RolledBackError(error, abandoned.isHandlerRunning) : error;
   };
   const finish = async () => {
     const results: PromiseSettledResult<unknown>[] = [];
@@ -56,10 +49,11 @@ export function createTransactionCalls(): CallQueue {
   return {
     isIdle: () => pending.size === 0,
     finish,
-    async abandon(clock) {
+    async abandon(clock, transaction) {
       if (pending.size === 0) return;
       await waitAtMost(clock, abandonAfterMs, finish());
-      isAbandoned = pending.size > 0;
+      if (pending.size > 0)
+        abandoned = { isHandlerRunning: abandonedTransactions.has(transaction) };
     },
     run(call) {
       // Protection: the calls of a transaction run one at a time.
@@ -72,23 +66,6 @@ export function createTransactionCalls(): CallQueue {
       return result;
     },
   };
-}
-
-/**
- * Wraps a public function that writes into a transaction. A failed handler may not have awaited that
- * function, so a `RolledBackError` must not end the process as an unhandled rejection.
- */
-export function toleratingRollback<Call extends (...given: never[]) => Promise<unknown>>(
-  call: Call,
-): Call {
-  const wrapped = (...given: never[]) => {
-    const result: Promise<unknown> = call(...given).catch((error: unknown) => {
-      if (error instanceof RolledBackError) result.catch(() => {});
-      throw error;
-    });
-    return result;
-  };
-  return Object.defineProperty(wrapped, 'length', { value: call.length }) as Call;
 }
 
 const byTransaction = new WeakMap<object, TransactionCalls>();

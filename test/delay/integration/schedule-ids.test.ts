@@ -189,3 +189,23 @@ test.each([
   await ptk.settled();
   expect(got).toEqual(['old', text]);
 });
+
+test('a due occurrence runs once if its schedule is cancelled, and then scheduled for other times', async () => {
+  const got: string[] = [];
+  const old = await connectedAnew();
+  await old.subscribe('mails', () => {});
+  await old.delays.schedule('mails', { id: 'digest', text: 'old' }, { everyMs: 3_600_000 });
+  const endOutage = emulator().faults.add({ kind: 'fail-before', rpc: 'Publisher.Publish' });
+  await old.delays.reschedule('digest', { delayMs: 0 });
+  await expect.poll(() => old.delays.get('digest')).toMatchObject({ state: 'releasing' });
+  await old.close();
+  const ptk = await connected();
+  await ptk.subscribe('mails', (message) => void got.push(message.text()));
+  expect(await ptk.delays.cancel('digest')).toBe('tooLate');
+  await ptk.delays.schedule('mails', { id: 'digest', text: 'new' }, { everyMs: 86_400_000 });
+  endOutage();
+  await emulator().time.advance(7_200_000);
+  await ptk.settled();
+  expect(got).toEqual(['old']);
+  expect(await pending(ptk)).toMatchObject([{ id: 'digest', recurrence: { everyMs: 86_400_000 } }]);
+});

@@ -1,12 +1,14 @@
 import { describe, expect, test, vi } from 'vitest';
 import type { Toolkit } from '../../../src/connect/api.ts';
 import { pubsubPublisher } from '../../../src/entry/pubsub.ts';
-import { filterAttributes } from '../../../src/shared/core/message.ts';
+import { dedupKeyOf, filterAttributes } from '../../../src/shared/core/message.ts';
 import type { Publisher } from '../../../src/shared/core/ports.ts';
+import { databaseEnvironment, onPostgres } from '../../support/databases/database-under-test.ts';
+import { migrateSchemaOf, schemaOf, testPool } from '../../support/databases/postgres-schemas.ts';
 import { connections, createSubscription } from '../../support/setups/connected.ts';
 import { acceptNew } from '../support/redrive-command.ts';
 
-const { connectedAnew, environment, waitingKeys } = connections();
+const { connectedAnew, emulator, environment, waitingKeys } = connections();
 
 type Version = 'this version' | '0.5.0';
 
@@ -69,8 +71,20 @@ const redriveTo = (topic: string, env = environment(), subscription = 'shipping-
 
 const diverted = () => waitingKeys('shipping-diverted').sort();
 
+async function warningsOf(command: () => Promise<unknown>): Promise<string> {
+  const written = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  try {
+    await command();
+    return written.mock.calls.join();
+  } finally {
+    written.mockRestore();
+  }
+}
+
 function forgetRegisteredServices(ptk: Toolkit) {
-  return ptk.firestore.recursiveDelete(ptk.firestore.collection('ptk-services'));
+  return onPostgres
+    ? testPool().query(`delete from ${schemaOf(ptk.projectId)}.services`)
+    : ptk.firestore.recursiveDelete(ptk.firestore.collection('ptk-services'));
 }
 
 describe.each<Version>(['this version', '0.5.0'])('messages that %s diverted', (version) => {
@@ -100,10 +114,10 @@ describe.each<Version>(['this version', '0.5.0'])('messages that %s diverted', (
     expect(output.match(/streams replay a --from 1 --consumer shipping/g)).toHaveLength(2);
 
     await ptk.streams.replay('shipping', 'a', 1);
-    const written = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
-    await redriveTo('orders');
-    const warnings = written.mock.calls.join();
-    written.mockRestore();
+    const partly = ['shipping-diverted', '--topic', 'orders', '--limit', '1'] as const;
+    expect(await warningsOf(() => acceptNew(environment(), ...partly))).not.toContain('reset');
+    await ptk.settled();
+    const warnings = await warningsOf(() => redriveTo('orders'));
     await ptk.settled();
     expect(warnings).toContain('streams reset a --to 3 --consumer shipping');
     await ptk.streams.reset('shipping', 'a', { to: 3 });
@@ -146,6 +160,25 @@ describe.each<Version>(['this version', '0.5.0'])('messages that %s diverted', (
     ]);
   });
 
+  test('a message without a key is a duplicate to a consumer that ignores streams', async () => {
+    const ptk = await connectedAnew();
+    const shipping = await divertingConsumer(ptk, version, 'shipping');
+    await createSubscription(ptk, 'audit', 'orders');
+    const attributes = { 'ptk-stream': 'a', 'ptk-epoch': '1', 'ptk-seq': '1' };
+    await ptk.pubsub.topic('orders').publishMessage({ json: {}, attributes });
+    await ptk.settled();
+    shipping.isFixed = true;
+    await ptk.streams.replay('shipping', 'a', 1);
+    await redriveTo('orders');
+    await ptk.settled();
+    const subscription = `projects/${ptk.projectId}/subscriptions/audit`;
+    const keys = emulator()
+      .pubsub.messages(subscription)
+      .map(({ message }) => dedupKeyOf({ ...message, subscription } as never));
+    expect(shipping.handled).toHaveLength(1);
+    expect(keys).toEqual([keys[0], keys[0]]);
+  });
+
   test('consumers that share a diversion topic recover one at a time', async () => {
     const { ptk, handled, billing } = await withDivertedStreams(version, 'diverted');
     for (const stream of ['a', 'b']) await ptk.streams.replay('shipping', stream, 1);
@@ -166,7 +199,10 @@ describe.each<Version>(['this version', '0.5.0'])('messages that %s diverted', (
 test('without the database of their consumer, redrive publishes diverted messages and keeps them', async () => {
   const { ptk, handled } = await withDivertedStreams('this version');
   await ptk.streams.replay('shipping', 'a', 1);
-  const elsewhere = { ...environment(), COLLECTION_PREFIX: 'other-' };
+  const other = `${ptk.projectId}-other`;
+  if (onPostgres) await migrateSchemaOf(other);
+  const database = onPostgres ? databaseEnvironment(other) : { COLLECTION_PREFIX: 'other-' };
+  const elsewhere = { ...environment(), ...database };
   const output = await redriveTo('orders', elsewhere);
   await ptk.settled();
   expect([handled, diverted()]).toEqual([

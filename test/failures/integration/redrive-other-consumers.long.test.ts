@@ -140,3 +140,34 @@ test('a redrive without a sequence number is a duplicate in the compact stream o
   await redriveOne(ptk);
   expect([billing.handled, mail.handled]).toEqual([['a'], ['a']]);
 });
+
+test("a handler that copies a redriven message's attributes publishes separate messages", async () => {
+  const ptk = await connectedAnew();
+  const items: string[] = [];
+  await ptk.subscribe('items', ({ key }) => void items.push(key));
+  let isFixed = false;
+  const split = async ({ attributes }: { attributes: Record<string, string> }) => {
+    if (!isFixed) throw new Error('planned');
+    for (const key of ['x', 'y'])
+      await ptk.pubsub
+        .topic('items')
+        .publishMessage({ json: {}, attributes: { ...attributes, 'ptk-key': key } });
+  };
+  await ptk.subscribe('billing', split, { topic: 'orders', retry: { attempts: 1 } });
+  await publishPlain(ptk, 'a');
+  await ptk.settled();
+  isFixed = true;
+  await redriveOne(ptk);
+  expect(items.sort()).toEqual(['x', 'y']);
+});
+
+test('a consumer that began after a stream has ended handles a redrive without a sequence number', async () => {
+  const ptk = await connectedAnew();
+  await consumer(ptk, 'billing', givesUp, ['b']);
+  for (const [index, text] of ['a', 'b'].entries())
+    await publishPlain(ptk, text, numbered(index + 1));
+  await ptk.settled();
+  const successor = await consumer(ptk, 'successor');
+  await redriveOne(ptk);
+  await expect.poll(() => successor.handled).toEqual(['b']);
+});

@@ -35,7 +35,7 @@ describe('redrive of a message that its stream has skipped', () => {
     expect(publisher.published.map(({ message }) => message.attributes)).toEqual([
       {
         ...attributes,
-        'ptk-former-id': `${first.messageId} keyed projects/test/subscriptions/test`,
+        'ptk-former-id': expect.stringContaining(`${first.messageId} keyed projects/test/`),
         'ptk-former-seq': `${attributes['ptk-epoch']} 1 projects/test/subscriptions/test`,
         'ptk-seq': '3',
         'ptk-origin-id': first.messageId,

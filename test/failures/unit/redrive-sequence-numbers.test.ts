@@ -54,7 +54,7 @@ test('redrive --as accept-new runs a message whose sequence number is already co
   const [accepted] = publisher.published;
   expect(accepted?.message.attributes).toEqual({
     'ptk-key': 'k',
-    'ptk-former-id': '2 keyed projects/test/subscriptions/test',
+    'ptk-former-id': expect.stringContaining('2 keyed projects/test/subscriptions/test '),
     'ptk-former-seq': '1 2 projects/test/subscriptions/test',
     'ptk-former-stream': 's',
     'ptk-origin-id': '2',

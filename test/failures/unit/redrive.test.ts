@@ -20,7 +20,7 @@ describe('redrive --as accept-new', () => {
           attributes: {
             'ptk-key': 'k',
             own: '1',
-            'ptk-former-id': 'm2 keyed projects/test/subscriptions/test',
+            'ptk-former-id': expect.stringContaining('m2 keyed projects/test/subscriptions/test '),
             'ptk-origin-id': 'm2',
             'ptk-origin-time': '2026-01-01T00:00:00.000Z',
           },

@@ -43,8 +43,9 @@ type BufferedAttempt = FirestoreAttempt & {
    * Ends an attempt that will not commit. It waits for the pending calls, so that none writes into
    * the next attempt, and ignores their errors.
    * @param clock given for a handler's attempt, which is never reused, and so waits only briefly
+   * @param transaction as that handler has received it
    */
-  abandon(clock?: Clock): Promise<void>;
+  abandon(clock?: Clock, transaction?: object): Promise<void>;
 };
 
 const ended = () =>
@@ -105,8 +106,8 @@ export function createAttempt(
       hasEnded = true;
       return [...writes.values()];
     },
-    async abandon(clock) {
-      await (clock ? calls.abandon(clock) : calls.finish().catch(() => undefined));
+    async abandon(clock, transaction = {}) {
+      await (clock ? calls.abandon(clock, transaction) : calls.finish().catch(() => undefined));
       hasEnded = true;
     },
   };

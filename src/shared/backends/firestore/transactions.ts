@@ -67,12 +67,13 @@ async function runHandler<Writes>(
   work: (transaction: Transaction) => Promise<Writes | undefined>,
 ) {
   const attempt = attemptIn(client, reads);
+  const transaction = watchedTransaction(client, reads, attempt);
   let writes: Writes | undefined;
   try {
-    writes = await work(watchedTransaction(client, reads, attempt));
+    writes = await work(transaction);
     if (writes) await attempt.calls.finish();
   } finally {
-    await attempt.abandon(withTimers(clock));
+    await attempt.abandon(withTimers(clock), transaction);
   }
   // The handler may have caught the error of an aborted read, and continued without its data.
   if (!writes || reads.areLost) throw nothing;
@@ -305,7 +306,7 @@ export function firestoreFifoTransactions(
       // Protection: a message that reads an uncommitted write gets its own transaction.
       isStale: () => stale || reads.areLost,
       keep: () => (attempt.calls.isIdle() ? keep() : attempt.calls.finish().then(keep)),
-      discard: () => attempt.abandon(withTimers(clock)),
+      discard: () => attempt.abandon(withTimers(clock), transaction),
     };
   }
 }

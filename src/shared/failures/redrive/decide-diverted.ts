@@ -42,7 +42,11 @@ function recoveryOf(one: StreamConsumer, consumer = quoted(one.consumer)): strin
     divertsTo === 'thisTopic'
       ? 'its stream is still diverted'
       : 'its stream has continued without it, and would drop it as a duplicate';
-  return `${state}; first run \`streams replay ${quoted(stream)} --from ${replayFrom} --consumer ${consumer}\``;
+  const unknownTopic =
+    one.readsTopic === undefined
+      ? "if this is not its consumer's topic, the message has been moved, and with SUBSCRIPTION set to that consumer's subscription a redrive also acks it. Otherwise "
+      : '';
+  return `${unknownTopic}${state}; first run \`streams replay ${quoted(stream)} --from ${replayFrom} --consumer ${consumer}\``;
 }
 
 const wouldLose = ({ drops, hasHandled, readsTopic }: StreamConsumer): boolean =>
@@ -116,13 +120,15 @@ export interface Recovery extends Pick<SequenceRef, 'stream'> {
 /**
  * A replayed stream also waits for the messages that it handled after a resume, which no redrive
  * brings back. Returns an instruction for each such range.
+ * @param pulled the sequence numbers on the diversion's subscription, which must not be passed
  */
-export function remainingStepsOf({ consumer, stream, last, formerLast, published }: Recovery) {
+export function remainingStepsOf(recovery: Recovery, pulled: readonly number[]): string[] {
+  const { consumer, stream, last, formerLast, published } = recovery;
   const ends = [...published.toSorted((a, b) => a - b), formerLast + 1];
   return ends.flatMap((end, index) => {
     const [from, to] = [(ends[index - 1] ?? last) + 1, end - 1];
-    return from > to
-      ? []
-      : `the replayed stream also waits for sequence numbers ${from} to ${to}; if it handled them before the replay, wait until its cursor is at ${from - 1}, and run \`streams reset ${quoted(stream)} --to ${to} --consumer ${quoted(consumer)}\``;
+    if (from > to || pulled.some((sequence) => from <= sequence && sequence <= to)) return [];
+    const numbers = from === to ? `number ${to}` : `numbers ${from} to ${to}`;
+    return `the replayed stream also waits for sequence ${numbers}, which the diversion topic does not have; if the consumer got that far before the replay, wait until its cursor is at ${from - 1}, and run \`streams reset ${quoted(stream)} --to ${to} --consumer ${quoted(consumer)}\``;
   });
 }

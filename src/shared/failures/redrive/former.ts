@@ -1,4 +1,4 @@
-import { attribute, formatPublication, type OutgoingMessage } from '../../core/message.ts';
+import { attribute, formatFormerId, type OutgoingMessage } from '../../core/message.ts';
 import { withAttributesThatFit } from '../../core/message-limits.ts';
 import type { DeadLetterInfo } from './parse.ts';
 
@@ -12,7 +12,7 @@ export const withFormerId = (
 ): OutgoingMessage =>
   publication
     ? withAttributesThatFit(message, {
-        [attribute.formerId]: `${formatPublication(publication)} ${source}`,
+        [attribute.formerId]: formatFormerId(message, publication, source),
       })
     : message;
 

@@ -1,4 +1,4 @@
-import { impliedPublicationOf } from '../../core/forwarded-messages.ts';
+import { diverterOf, impliedPublicationOf } from '../../core/forwarded-messages.ts';
 import {
   attribute,
   deadAttempts,
@@ -8,6 +8,7 @@ import {
   type KeyOf,
   type Message,
   parsePublication,
+  redriveOf,
   type SequenceRef,
   validSequenceRefOf,
 } from '../../core/message.ts';
@@ -75,7 +76,8 @@ export function parseDeadLetter(deadLetter: DeadLetterMessage): DeadLetterInfo {
     key: knownId === noId ? `${source}/${originId}` : keyOfDeadLetter(deadLetter, source, originId),
     originId,
     publication:
-      parsePublication(attributes[attribute.formerId] ?? attributes[attribute.deadId]) ??
+      redriveOf(deadLetter.message)?.first ??
+      parsePublication(attributes[attribute.deadId]) ??
       (originId === knownId ? impliedPublicationOf(attributes, source, originId) : undefined),
     firstPublishedMs:
       instantMsOf(attributes[attribute.originTime]) ??
@@ -130,6 +132,27 @@ export function keyOfDeadLetter(
  * body, which has no source.
  */
 export const isSubscription = (source: string): boolean => source.includes('/subscriptions/');
+
+/**
+ * The subscription that diverted a message; empty if that is not known. Version 0.5.0 names it only
+ * in the default key of a message.
+ */
+export function divertingSubscriptionOf({ deadLetter, key, originId }: DeadLetterInfo): string {
+  const named = diverterOf(deadLetter.message)?.subscription;
+  const inKey = key.endsWith(`/${originId}`) ? key.slice(0, -originId.length - 1) : '';
+  return (
+    named ??
+    (attribute.stream in deadLetter.message.attributes && isSubscription(inKey) ? inKey : '')
+  );
+}
+
+/** A diverted message as a dead letter of the subscription that diverted it. */
+export function withDivertingSource(info: DeadLetterInfo): DeadLetterInfo {
+  const source = info.reason === 'unknown' && info.source === '' && divertingSubscriptionOf(info);
+  if (!source) return info;
+  const { attributes } = info.deadLetter.message;
+  return { ...info, source, publication: impliedPublicationOf(attributes, source, info.originId) };
+}
 
 /**
  * The target topic of a message scheduled through the API: such a message has no source

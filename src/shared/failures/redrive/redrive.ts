@@ -13,7 +13,7 @@ import { createIdempotent } from '../../dedup/idempotent.ts';
 import { decideRedrive, decideResend, type Redrive } from '../../dedup/redrive.ts';
 import type { Objection } from './decide-diverted.ts';
 import { withFormerId, withFormerPosition, withFormerSequence } from './former.ts';
-import { type DeadLetterInfo, isSubscription, ownTopicOf } from './parse.ts';
+import { type DeadLetterInfo, isSubscription, ownTopicOf, withDivertingSource } from './parse.ts';
 import { restoreMessage, whyUnsendable, withoutSequence } from './restore.ts';
 import { forEachDeadLetter, type Pulled, type RedriveSelection } from './scan.ts';
 import { retentionMs, type SendNext } from './send-next.ts';
@@ -235,13 +235,14 @@ async function republish(
   const restored =
     info.reason === 'tooOld' ? await withAcceptedAt(parts, info) : restoreMessage(info);
   if (!restored) return left('another redrive is in progress');
-  const relation = await relationToSource(parts, info, topic, topicOf);
+  const sourced = withDivertingSource(info);
+  const relation = await relationToSource(parts, sourced, topic, topicOf);
   const message =
     relation === 'otherTopic'
       ? restored
       : withFormerId(restored, {
-          ...info,
-          publication: info.publication ?? (await parts.findPublication?.(info)),
+          ...sourced,
+          publication: sourced.publication ?? (await parts.findPublication?.(info)),
         });
   // If its subscription is gone, a successor must be free to run a message that its stream has passed.
   const hasSource = relation === 'sameTopic';

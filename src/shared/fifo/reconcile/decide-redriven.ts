@@ -1,7 +1,9 @@
 import {
   attribute,
   filterAttributes,
+  instantMsOf,
   type Message,
+  redriveOf,
   type SequenceRef,
   validSequenceRefOf,
 } from '../../core/message.ts';
@@ -52,7 +54,7 @@ const formerAttributes: readonly string[] = [
 /** The message at its former position, if it was redriven without a sequence number. */
 export function atFormerPosition(message: Message): Repositioned | undefined {
   const stream = message.attributes[attribute.formerStream];
-  const former = stream !== undefined && formerPositionOf(message);
+  const former = stream !== undefined && redriveOf(message) && formerPositionOf(message);
   if (!former) return undefined;
   const source = message.attributes[attribute.formerSource];
   const attributes = {
@@ -64,4 +66,17 @@ export function atFormerPosition(message: Message): Repositioned | undefined {
   };
   const ref = validSequenceRefOf({ attributes });
   return ref && { message: { ...message, attributes }, ref };
+}
+
+/** Pub/Sub's default retention. No cursor expires that soon. */
+const backlogMs = 7 * 86_400_000;
+
+/**
+ * Whether a consumer without a cursor in the stream may still receive the message's predecessors.
+ * @param existedMs since when its subscription is known to exist
+ */
+export function mayAwaitStream(message: Message, existedMs: number | undefined, nowMs: number) {
+  const publishedMs = instantMsOf(message.attributes[attribute.originTime]) ?? nowMs;
+  const sinceMs = existedMs !== undefined && Number.isFinite(existedMs) ? existedMs : 0;
+  return publishedMs >= Math.max(sinceMs, nowMs - backlogMs);
 }

@@ -11,7 +11,12 @@ import { cursorIn, isBefore } from '../cursor.ts';
 import type { FifoLayer } from '../options.ts';
 import { hasDedupRecord } from '../parking/conflicts.ts';
 import { cursorOfMessage } from '../restore/origins.ts';
-import { atFormerPosition, isRedrivenForOther } from './decide-redriven.ts';
+import {
+  atFormerPosition,
+  isRedrivenForOther,
+  mayAwaitStream,
+  type Repositioned,
+} from './decide-redriven.ts';
 
 /**
  * Delivers a message without a sequence number. If a redrive for another subscription has removed
@@ -25,20 +30,29 @@ export function deliverUnnumbered(
   deliverInStream: VerdictHandler,
 ): Promise<Verdict> {
   const former = context.checkOnly ? undefined : atFormerPosition(message);
-  if (!former) return layer.dedup.deliver(message, context);
+  return former
+    ? deliverRedriven(layer, message, former, context, deliverInStream)
+    : layer.dedup.deliver(message, context);
+}
+
+async function deliverRedriven(
+  layer: FifoLayer,
+  message: Message,
+  former: Repositioned,
+  context: DeliveryContext,
+  deliverInStream: VerdictHandler,
+): Promise<Verdict> {
+  const { consumer, dedup, passOver, clock } = layer;
   const { stream } = former.ref;
-  return cursorOfMessage(
-    (key) => settledGet(layer, key),
-    layer.consumer,
-    stream,
-    former.message,
-  ).then(async (stored) => {
-    const cursor = stored && cursorIn(stored, stream);
-    if (!cursor || isBefore(cursor, former.ref)) return deliverInStream(former.message, context);
-    const hasRun =
-      isRedrivenForOther(cursor, message) && !(await hasDedupRecord(layer, cursor, message));
-    return hasRun
-      ? ack('duplicate')
-      : layer.dedup.deliver(message, extendContext(context, { round: cursor.round }));
-  });
+  const read = (key: string) => settledGet(layer, key);
+  const stored = await cursorOfMessage(read, consumer, stream, former.message);
+  if (!stored)
+    return mayAwaitStream(message, passOver?.joinsUntilMs(), clock.nowMs())
+      ? deliverInStream(former.message, context)
+      : dedup.deliver(message, context);
+  const cursor = cursorIn(stored, stream);
+  if (isBefore(cursor, former.ref)) return deliverInStream(former.message, context);
+  if (isRedrivenForOther(cursor, message) && !(await hasDedupRecord(layer, cursor, message)))
+    return ack('duplicate');
+  return dedup.deliver(message, extendContext(context, { round: cursor.round }));
 }

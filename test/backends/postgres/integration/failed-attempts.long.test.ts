@@ -51,7 +51,8 @@ describe.each([
     async (_, options, end, error) => {
       const world = await begin();
       const { ptk, effects, rows, schema } = world;
-      const publish = (transaction: pg.PoolClient, key: string) =>
+      // Its promise is not that of `publish`, so a rejection would be unhandled.
+      const publish = async (transaction: pg.PoolClient, key: string) =>
         ptk.publish('events', { key, text: '', stream: 'hot' }, { transaction });
       await ptk.publish('events', { key: 'first', text: '', stream: 'hot' });
       const other = await begun();

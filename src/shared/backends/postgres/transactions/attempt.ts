@@ -176,7 +176,7 @@ export async function attempt<Client extends Queryable, T>(
         async abandon() {
           ormHooks.discard();
           // Only a handler's rollback cancels a statement that is still running.
-          await (owner === 'handler' ? calls.abandon(server.system.clock) : idle());
+          await (owner === 'handler' ? calls.abandon(server.system.clock, transaction) : idle());
           isEnded = true;
         },
       };
