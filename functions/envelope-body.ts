@@ -11,6 +11,11 @@ export type EnvelopeBody = {
 
 /** A multiple of three, so that only the last chunk has padding. */
 const chunkBytes = 49_152;
+/**
+ * A sink may respond and close its connection without reading the body. `fetch` sees that response
+ * only if it has no further chunk to write, so data up to this size is sent as one chunk.
+ */
+const oneChunkBytes = 2_000_000;
 const beforeData = '"data":"';
 
 /**
@@ -29,7 +34,8 @@ export function envelopeBodyOf(message: Message): EnvelopeBody {
       yield Buffer.from(data.toString('base64', at, at + chunkBytes));
     yield empty.subarray(dataAt);
   }
-  const stream = ReadableStream.from(chunks()) as NonNullable<RequestInit['body']>;
+  const parts = data.length > oneChunkBytes ? chunks() : [Buffer.concat([...chunks()])];
+  const stream = ReadableStream.from(parts) as NonNullable<RequestInit['body']>;
   return {
     // Many servers cannot read a body without its length.
     headers: { 'content-length': String(empty.length + 4 * Math.ceil(data.length / 3)) },

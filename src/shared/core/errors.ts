@@ -405,24 +405,23 @@ export function unknownCommit(database: string, cause: unknown): ToolkitError {
 
 /**
  * `if (error.committed) return error.result` must not confirm a transaction of unknown outcome, but
- * `const { committed, result } = error` must work. So this value can be passed around and logged,
+ * `const { committed, result } = error` must work. So this value can be passed around and printed,
  * and throws the error when it is used. Awaiting it reads `then`.
  */
 function missingResult(error: ToolkitError): unknown {
   const forLogs: Record<PropertyKey, unknown> = {
     constructor: Object,
     [Symbol.toPrimitive]: () => undefined,
-    // `{ committed, result }` is a log entry, whereas `response.json(error.result)` is a confirmation.
-    toJSON(key: string) {
-      if (key !== 'result') throw error;
-    },
   };
   const get = (_: object, name: PropertyKey) => {
     if (Object.hasOwn(forLogs, name)) return forLogs[name];
     if (typeof name !== 'symbol' || name === Symbol.iterator) throw error;
     return undefined;
   };
-  return new Proxy({}, { get });
+  const ownKeys = () => {
+    throw error;
+  };
+  return new Proxy({}, { get, ownKeys });
 }
 
 /** For a `catch` that expects one error code. */

@@ -33,9 +33,13 @@ export type BodyHold = {
 
 /** Loading a body and sending it to a sink takes about ten times its size. */
 const heldBytes = maxMessageBytes;
+/** Further room for bodies up to `mediumBytes`, so that they do not wait behind the largest ones. */
+const reserveBytes = 3_000_000;
+const mediumBytes = 1_000_000;
 
 export function createBodyMemory(): BodyMemory {
   const held = createByteLimiter(heldBytes);
+  const reserve = createByteLimiter(reserveBytes);
   const passing = createByteLimiter(maxMessageBytes);
 
   const hold = (): BodyHold => {
@@ -48,10 +52,14 @@ export function createBodyMemory(): BodyMemory {
     const enter = (bytes: number): Promise<void> =>
       new Promise((resolve) => {
         release();
-        ticket = held.enter(bytes, () => {
+        const begin = () => {
           allowedBytes = Math.max(bytes, smallBytes);
           resolve();
-        });
+        };
+        ticket = held.enter(bytes, begin);
+        if (bytes <= allowedBytes || bytes > mediumBytes) return;
+        ticket.leave();
+        ticket = reserve.enter(bytes, begin);
       });
     return {
       allowedBytes: () => allowedBytes,

@@ -11,16 +11,16 @@ test.each<[string, () => Promise<unknown>]>([
   ['calls a method of', async () => Object(error.result).toString()],
   ['iterates over', async () => [...Object(error.result)]],
   ['responds with', async () => JSON.stringify(error.result)],
-  ['responds with an object around', async () => JSON.stringify({ order: error.result })],
+  ['responds with an object around', async () => JSON.stringify({ result: error.result })],
+  ['copies', async () => ({ ...Object(error.result) })],
 ])('code that %s the result of an unknown commit gets the error', (_, use) =>
   expect(use()).rejects.toBe(error),
 );
 
-test('the error of an unknown commit can be destructured, and its parts can be logged', () => {
+test('the error of an unknown commit can be destructured, and its parts can be printed', () => {
   const { committed, result, ...rest } = error;
-  expect(JSON.stringify({ committed, result })).toBe('{"committed":"unknown"}');
+  expect(committed).toBe('unknown');
   expect(rest).toMatchObject({ code: 'STORE_UNAVAILABLE' });
-  expect({ ...Object(result) }).toEqual({});
   expect(`${result}`).toBe('undefined');
   expect(() => inspect({ result }, { showHidden: true })).not.toThrow();
 });

@@ -1,6 +1,7 @@
 import { createServer, type IncomingMessage } from 'node:http';
 import { parseItem } from 'structured-headers';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { envelopeBodyOf } from '../../../functions/envelope-body.ts';
 import { createSink } from '../../../functions/sink.ts';
 import { freePort } from '../../../scripts/servers/processes.ts';
 import { configOf } from '../../../src/runtime/config/config.ts';
@@ -78,7 +79,7 @@ describe('an HTTP sink', () => {
     async (status) => {
       answer = { status, headers: { location: url } };
       const sink = await createSink(url, { publish: async () => [] }, '.');
-      const data = Buffer.alloc(200_000, 'abcdefg');
+      const data = Buffer.alloc(status === 200 ? 2_100_001 : 200_000, 'abcdefg');
       const message = { ...testMessage({ attributes: { data: 'ö' } }), data };
       const result = await Promise.resolve(sink(message, context)).catch(String);
       expect(result).toEqual(
@@ -90,6 +91,11 @@ describe('an HTTP sink', () => {
       ]);
     },
   );
+
+  test('is sent up to 2 MB of data as one chunk, so that its early response is read', async () => {
+    const { body } = envelopeBodyOf({ ...testMessage(), data: Buffer.alloc(2_000_000) }).init;
+    expect(await Array.fromAsync(body as AsyncIterable<Buffer>)).toHaveLength(1);
+  });
 
   test('receives a non-ASCII key percent-encoded', async () => {
     await post(200, {}, 'ö\n😀');

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { createBodyMemory } from '../../../src/shared/execution/body-memory.ts';
 import {
   readHead,
@@ -8,6 +8,12 @@ import {
 } from '../../../src/shared/fifo/parking/large-messages.ts';
 import type { FifoStore, StreamPosition } from '../../../src/shared/fifo/store.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
+import {
+  context,
+  fifoProcesses,
+  numbered,
+  recording,
+} from '../../support/setups/memory-fifo-processes.ts';
 
 const at = (seq: number): StreamPosition => ({ consumer: 'c', stream: 's', epoch: 1, seq });
 const large = 6_000_000;
@@ -61,4 +67,27 @@ test('other reads of large messages take turns, and wait for no hold', async () 
   ]);
   expect(found.flat().map((message) => message?.data.length)).toEqual([large, large, large]);
   expect(port.mostBytes).toBe(large);
+});
+
+test('a body of medium size does not wait behind large ones, and takes no room from them', async () => {
+  const memory = createBodyMemory();
+  const [running, waiting] = [memory.hold(), memory.hold()];
+  running.tryTake(large);
+  const leaveUntil = (ready: Promise<unknown>) => ready.then(() => true);
+  const taken = waiting.take(10_000_000, { isWanted: () => false, leaveUntil } as never);
+  const medium = Array.from({ length: 4 }, () => memory.hold().tryTake(1_000_000));
+  expect(medium).toEqual([true, true, true, false]);
+  running.release();
+  expect(await taken).toBe(true);
+});
+
+test('without a timer, a stream yields its slot before a large message, and then runs it', async () => {
+  const handle = recording();
+  const deliver = fifoProcesses('park').process({ memory: createBodyMemory() })(handle);
+  for (const seq of [3, 2])
+    await deliver({ ...numbered(seq), data: Buffer.alloc(200_000) }, context());
+  const slotSharing = { isWanted: () => true, yield: vi.fn(async () => true) };
+  const verdict = await deliver(numbered(1), { ...context(), slotSharing });
+  expect([verdict.kind, handle.runs]).toEqual(['ack', [1, 2, 3]]);
+  expect(slotSharing.yield.mock.calls.length).toBeGreaterThanOrEqual(2);
 });

@@ -1,4 +1,4 @@
-import { type Verdict, verdictOfError } from '../../core/delivery.ts';
+import { type SlotSharing, type Verdict, verdictOfError } from '../../core/delivery.ts';
 import { textOf } from '../../core/errors.ts';
 import type { Stored } from '../../core/ports.ts';
 import { refuseUnreadable } from '../../core/records.ts';
@@ -73,6 +73,13 @@ const stopped = (guard: Guard): Guard => ({
 /** The stream's waiting deliveries stay in memory for this long while it waits for its next turn. */
 const longestYieldMs = 60_000;
 
+/** Lets waiting work go first. @returns whether the stream has a slot again */
+const yieldSlot = ({ deliveries }: FifoLayer, slotSharing: SlotSharing, stream: string) =>
+  slotSharing
+    .yield()
+    .finally(deliveries.markYielded(stream))
+    .finally(deliveries.moving(stream, longestYieldMs));
+
 /**
  * Runs a stream once. If it has more to do, it then waits behind other work, without its lease.
  * @param sweep the first guard of the drain, if that is a sweep
@@ -91,11 +98,7 @@ async function runTurn(
   if (!end.hasLeftWork || !slotSharing?.isWanted()) return end;
   // A sweep keeps its slot when a delivery becomes the guard, and must not wait while it has two.
   if (guard.delivery !== end.guard.delivery) end.guard.delivery.settle(end.guard.verdict);
-  const hasSlot = await slotSharing
-    .yield()
-    .finally(engine.deliveries.markYielded(end.last.stream))
-    .finally(engine.deliveries.moving(end.last.stream, longestYieldMs));
-  if (hasSlot) return { ...end, guard };
+  if (await yieldSlot(engine, slotSharing, end.last.stream)) return { ...end, guard };
   // No run may follow, even if a pause ends now. Only a nack ends a sweep.
   return sweep ? { ...end, guard, stop: notRun } : { ...end, guard, hasLostSlot: true };
 }
@@ -139,9 +142,14 @@ async function takeHead(
   if (decision.reason === 'copyOfGuard') return nackOf(decision);
   if (neededBytes) {
     // A run of one message is too short to yield its slot, so it yields here.
-    if (guard.delivery.context.slotSharing?.isWanted() || !hold?.tryTake(neededBytes))
-      return leaveToSweep(layer, guard, position);
-    if (!message) return undefined;
+    const { slotSharing } = guard.delivery.context;
+    const mustYield = slotSharing?.isWanted() === true;
+    // A sweep yields by itself, and a timer starts one at once. Otherwise the stream would stall.
+    const hasSlot =
+      !mustYield ||
+      (guardSeq !== 0 && !layer.wake && (await yieldSlot(layer, slotSharing, position.stream)));
+    if (!hasSlot || !hold?.tryTake(neededBytes)) return leaveToSweep(layer, guard, position);
+    if (!message || mustYield) return undefined;
   }
   if (!message) {
     if (decision.kind === 'process' && (await passTowardsParked(layer, position, cursor)))
