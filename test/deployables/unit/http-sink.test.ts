@@ -94,7 +94,9 @@ describe('an HTTP sink', () => {
 
   test('is sent up to 2 MB of data as one chunk, so that its early response is read', async () => {
     const { body } = envelopeBodyOf({ ...testMessage(), data: Buffer.alloc(2_000_000) }).init;
-    expect(await Array.fromAsync(body as AsyncIterable<Buffer>)).toHaveLength(1);
+    const chunks = [];
+    for await (const chunk of body as AsyncIterable<Buffer>) chunks.push(chunk);
+    expect(chunks).toHaveLength(1);
   });
 
   test('receives a non-ASCII key percent-encoded', async () => {
