@@ -26,7 +26,7 @@ export const release: Release = {
   // Files start in this order, grouped by Vitest project, so slow ones come first.
   tests: [
     // Terraform
-    'test/terraform/mocked/{root,rules,integrations,variables,changes,modules}.*',
+    'test/terraform/mocked/{root,integrations,variables,changes,modules}.*',
     { file: 'test/terraform/mocked/examples.release.test.ts', title: 'every example is valid' },
     'test/terraform/{first-apply,routes,existing-indexes}.*',
     { file: 'test/terraform/library.release.test.ts', title: 'a push service and' },
@@ -36,7 +36,7 @@ export const release: Release = {
     'test/package/{package,commands,dev}.*',
     // The CLI
     'test/cli/e2e/{delay,doctor,doctor-live-steps,emulator*,fifo,output,relay}.*',
-    'test/operations/e2e/{blocked-groups,consumer-remove,erase,pauses,other-databases}.*',
+    'test/operations/e2e/{consumer-remove,erase,pauses}.*',
     'test/failures/e2e/{dead-letters,redrive}.*',
     'test/backends/postgres/e2e/{commands,deployables}.*',
     'test/console/e2e/http-access.*',

@@ -31,6 +31,10 @@ export const strategyOf = (run: RunJobs): Strategy => ({
   run: async (job) => (await run([job]))[0] ?? notStarted,
 });
 
+function setLockedFence({ context, fenceOnceLocked }: KeyJob): void {
+  if (fenceOnceLocked) Object.assign(context, { fence: fenceOnceLocked() });
+}
+
 /**
  * Runs a handler in a transaction that also completes its dedup records, and the cursors of a
  * batch's streams. The commit is conditional on the version of every lease, so a run that was taken
@@ -69,8 +73,7 @@ export function createTransactionalRun<Transaction>(
     const run: HandlerWork<Transaction> = async (markers, transaction) => {
       if (!renews && !keys.match(markers)) return undefined;
       hasStarted = true;
-      for (const { context, fenceOnceLocked } of jobs)
-        if (fenceOnceLocked) Object.assign(context, { fence: fenceOnceLocked() });
+      jobs.forEach(setLockedFence);
       const watched = rowLocks && watch ? jobs.map(watch) : [];
       try {
         outcomes = await executor.run(jobs, slot, transaction);

@@ -415,6 +415,11 @@ export function createKeyLayer(
       strategy.commitsRecord ? shadowKeyOf(delivery.claim) : delivery.claim.key,
     );
 
+  /** The first revision of a record must not date from before a wait for a ticket or a duplicate. */
+  const refreshSeenAt = ({ claim, recordInCursor }: KeyDelivery) => {
+    if (!recordInCursor) claim.seenAtMs = Math.max(claim.seenAtMs, system.clock.nowMs());
+  };
+
   const claimAndRun = async (
     delivery: KeyDelivery,
     seen?: Stored<DedupRecord>,
@@ -423,9 +428,7 @@ export function createKeyLayer(
     const waiting = takeTicket(delivery);
     const ticket = waiting && (await waiting);
     if (waiting && !ticket) return notStarted;
-    // The first revision of a record must not date from before the wait for a ticket or a duplicate.
-    if (!delivery.recordInCursor)
-      delivery.claim.seenAtMs = Math.max(delivery.claim.seenAtMs, system.clock.nowMs());
+    refreshSeenAt(delivery);
     delivery.onClaimed = strategy.onClaim?.();
     try {
       result = await runUnderKey(delivery, seen);

@@ -1,8 +1,8 @@
 import { createClient } from 'redis';
 import { loadFirestore } from '../../../src/shared/backends/firestore/open.ts';
+import { describePostgres } from '../../support/databases/postgres-state.ts';
 import type { Case } from '../case.ts';
 import type { Rows } from '../checker.ts';
-import { describePostgres } from '../../support/databases/postgres-state.ts';
 import type { World } from './world.ts';
 
 /** The driver's access to the data of a case. No fault of a worker affects it. */

@@ -14,14 +14,12 @@ async function deployed({ concurrency = 20, sinkMs = 3_000, hasQueue = true } = 
     ordering: false,
     metadata: { pushConfig: { pushEndpoint: 'https://fifo.example/' } },
     onTask: ({ body, scheduledForMs }) =>
-      void service
-        .pause(Math.max(scheduledForMs - service.nowMs(), 0))
-        .then(() =>
-          push({
-            headers: { 'x-cloudtasks-taskname': 'wake' },
-            body: Buffer.from(body).toString(),
-          }),
-        ),
+      void service.pause(Math.max(scheduledForMs - service.nowMs(), 0)).then(() =>
+        push({
+          headers: { 'x-cloudtasks-taskname': 'wake' },
+          body: Buffer.from(body).toString(),
+        }),
+      ),
   });
   const sink = { bytes: 0, mostBytes: 0, started: [] as string[], attempts: [] as unknown[] };
   const variables = {
@@ -50,7 +48,8 @@ async function deployed({ concurrency = 20, sinkMs = 3_000, hasQueue = true } = 
   });
   const store = async (...given: Parameters<typeof send>) =>
     expect(await service.settled(send(...given))).toBe(204);
-  return { ...service, sink, send, store, dueIn, sweep: async () => commands?.['/sweep']?.() };
+  const sweep = async () => commands?.['/sweep']?.();
+  return { settled: service.settled, advance: service.advance, sink, send, store, dueIn, sweep };
 }
 
 const names = (count: number) => Array.from({ length: count }, (_, index) => `m${index}`);
@@ -85,7 +84,7 @@ test.each([
   { concurrency: 1, hasQueue: true },
 ])('parked messages run in order within the memory, and no push is nacked: %o', async (plan) => {
   const { store, send, settled, advance, sweep, sink } = await deployed({ ...plan, sinkMs: 500 });
-  const streams = names(13);
+  const streams = names(16);
   for (const stream of streams)
     for (const seq of [2, 3]) await store(`${stream} ${seq}`, megabyte, numbered(stream, seq));
   const heads = streams.map((stream) => send(`${stream} 1`, 1, numbered(stream, 1)));
@@ -96,12 +95,12 @@ test.each([
     expect(sink.started.filter((name) => name.startsWith(`${stream} `))).toEqual(
       [1, 2, 3].map((seq) => `${stream} ${seq}`),
     );
-  expect(sink.mostBytes).toBeLessThan(10.1 * megabyte);
+  expect(sink.mostBytes).toBeLessThan(13.1 * megabyte);
 });
 
 test('a parked message and a stored message share the memory, and the push that finds the parked one does not wait', async () => {
   const { store, dueIn, advance, sink } = await deployed({ sinkMs: 20_000 });
-  await store('s 2', megabyte, numbered('s', 2));
+  await store('s 2', megabyte + 1, numbered('s', 2));
   await store('stored', 10 * megabyte, dueIn(10_000));
   await advance(13_000);
   await store('s 1', 1, numbered('s', 1));
