@@ -96,13 +96,11 @@ export const impliedPublicationOf = (
  * @param letter the result of `forwarded`
  */
 export function deadIdOf(message: Message, letter: OutgoingMessage): Message['attributes'] {
-  const { attributes, messageId, subscription } = message;
-  const first = formatPublication(
-    redriveOf(message)?.first ?? {
-      messageId,
-      hasKey: attribute.key in attributes,
-    },
-  );
+  const { attributes, messageId, subscription, publishTimeMs } = message;
+  const redriven = redriveOf(message)?.first;
+  // The dead letter of a release has the id of its task, which no subscriber has seen.
+  if (!redriven && publishTimeMs === undefined) return {};
+  const first = formatPublication(redriven ?? { messageId, hasKey: attribute.key in attributes });
   const originId = letter.attributes[attribute.originId] ?? messageId;
   const implied = formatPublication(
     impliedPublicationOf(letter.attributes, subscription, originId),
