@@ -2,18 +2,17 @@ import { textOf } from '../../shared/core/errors.ts';
 import { diverterOf } from '../../shared/core/forwarded-messages.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import {
-  attribute,
   fullTopicName,
   type Message,
   type SequenceRef,
   validSequenceRefOf,
 } from '../../shared/core/message.ts';
-import { warnOnce } from '../../shared/core/warn-once.ts';
 import {
   type Objection,
   objectionOfAnyConsumer,
   objectionOfDiverter,
   objectionOfForwarder,
+  objectionWithoutCursor,
   type Recovery,
   remainingStepsOf,
   type StreamConsumer,
@@ -82,26 +81,16 @@ export function createDiversionCheck(
         found.map((one) => one.consumer),
       ));
     if (forwarder) return objectionOfForwarder(forwarder);
-    if (!diverter && found.length === 0) warnOfUnchecked(info);
-    const objection = diverter
-      ? objectionOfDiverter(diverter.consumer, found[0])
-      : objectionOfAnyConsumer(found);
+    const [own] = found;
+    if (!own) return objectionWithoutCursor(info.deadLetter.message);
+    const objection = diverter ? objectionOfDiverter(own) : objectionOfAnyConsumer(found);
     if (!objection || objection.publishes) for (const one of found) noteRecovery(one, ref);
     return objection;
   };
 
-  /** A diverted message has been forwarded, unlike most messages from other programs. */
-  const warnOfUnchecked = ({ deadLetter }: DeadLetterInfo) => {
-    if (attribute.originId in deadLetter.message.attributes)
-      warnOnce(
-        context.log,
-        "some messages may have been diverted, but this database has no cursor of their streams; their consumer drops them unless its stream has been replayed. To check that, run this command with the consumer's database settings",
-      );
-  };
-
   const isForOtherTopic = async ({ deadLetter }: DeadLetterInfo, target: string) => {
-    const subscription = diverterOf(deadLetter.message)?.subscription;
-    const topic = subscription && (await consumers.topicOf(subscription));
+    const named = diverterOf(deadLetter.message)?.subscription;
+    const topic = await (named ? consumers.topicOf(named) : consumers.configuredTopic());
     return Boolean(topic) && topic !== target;
   };
 
@@ -113,9 +102,9 @@ export function createDiversionCheck(
       const target = fullTopicName(topic, context.config.projectId);
       let objection: Objection | undefined;
       try {
-        if (await hasDatabase()) objection = await check(info, ref, target);
-        else if (diverter) objection = objectionOfDiverter(diverter.consumer, undefined);
-        else warnOfUnchecked(info);
+        objection = (await hasDatabase())
+          ? await check(info, ref, target)
+          : objectionWithoutCursor(deadLetter.message);
       } catch (error) {
         const why = `the cursor of its stream could not be read: ${textOf(error)}`;
         objection = { why, publishes: true };

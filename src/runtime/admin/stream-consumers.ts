@@ -59,14 +59,21 @@ export function createStreamConsumers(context: RuntimeContext, parts: StreamCons
     return counter?.topic ? fullTopicName(counter.topic, projectId) : undefined;
   });
 
+  /** The topic of `SUBSCRIPTION`, unless that variable names the diversion's own subscription. */
+  const configuredTopic = async () => {
+    const { SUBSCRIPTION: name } = context.config.settings;
+    const topic = name && (await topicOf(fullSubscriptionName(name, projectId)));
+    return topic && topic !== parts.sourceTopic ? topic : undefined;
+  };
+
   /** For a consumer whose subscription is not known. */
   const likelyTopicsOf = async (
     info: DeadLetterInfo,
     { stream }: SequenceRef,
     consumer: string,
   ) => {
-    const named = divertingSubscriptionOf(info) || context.config.settings.SUBSCRIPTION;
-    const topic = named && (await topicOf(fullSubscriptionName(named, projectId)));
+    const named = divertingSubscriptionOf(info);
+    const topic = await (named ? topicOf(named) : configuredTopic());
     return [topic || ((await publishedTopicOf(consumer, stream)) ?? [])].flat();
   };
 
@@ -102,6 +109,7 @@ export function createStreamConsumers(context: RuntimeContext, parts: StreamCons
     registry,
     recordOf,
     topicOf,
+    configuredTopic,
     /** The consumers that are registered or have a cursor. */
     names: lazy(async (): Promise<string[]> => {
       const { subscriptions } = await registry();

@@ -194,26 +194,27 @@ describe.each<Version>(['this version', '0.5.0'])('messages that %s diverted', (
     expect([billing.handled.sort(), handled.length]).toEqual([['a1', 'a2', 'b1', 'b2'], 4]);
     expect(diverted()).toEqual([]);
   });
-});
 
-test('without the database of their consumer, redrive publishes diverted messages and keeps them', async () => {
-  const { ptk, handled } = await withDivertedStreams('this version');
-  await ptk.streams.replay('shipping', 'a', 1);
-  const other = `${ptk.projectId}-other`;
-  if (onPostgres) await migrateSchemaOf(other);
-  const database = onPostgres ? databaseEnvironment(other) : { COLLECTION_PREFIX: 'other-' };
-  const elsewhere = { ...environment(), ...database };
-  const output = await redriveTo('orders', elsewhere);
-  await ptk.settled();
-  expect([handled, diverted()]).toEqual([
-    ['a1', 'a2'],
-    ['a1', 'a2', 'b1', 'b2'],
-  ]);
-  expect(output).toContain('has no cursor in this database');
+  test('without the database of their consumer, redrive publishes diverted messages and keeps them', async () => {
+    const { ptk, handled } = await withDivertedStreams(version);
+    await ptk.streams.replay('shipping', 'a', 1);
+    const other = `${ptk.projectId}-other`;
+    if (onPostgres) await migrateSchemaOf(other);
+    const database = onPostgres ? databaseEnvironment(other) : { COLLECTION_PREFIX: 'other-' };
+    const elsewhere = { ...environment(), ...database };
+    const output = await redriveTo('orders', { ...elsewhere, SUBSCRIPTION: 'shipping-diverted' });
+    await ptk.settled();
+    expect([handled, diverted()]).toEqual([
+      ['a1', 'a2'],
+      ['a1', 'a2', 'b1', 'b2'],
+    ]);
+    expect(output).toContain("consumer's database settings");
 
-  await redriveTo('orders');
-  expect(diverted()).toEqual(['b1', 'b2']);
-  await createSubscription(ptk, 'archive');
-  await redriveTo('archive', elsewhere);
-  expect([waitingKeys('archive').sort(), diverted()]).toEqual([['b1', 'b2'], []]);
+    await redriveTo('orders');
+    expect(diverted()).toEqual(['b1', 'b2']);
+    await createSubscription(ptk, 'archive');
+    const source = version === '0.5.0' && { SUBSCRIPTION: 'shipping' };
+    await redriveTo('archive', { ...elsewhere, ...source });
+    expect([waitingKeys('archive').sort(), diverted()]).toEqual([['b1', 'b2'], []]);
+  });
 });

@@ -1,4 +1,5 @@
-import type { SequenceRef } from '../../core/message.ts';
+import { diverterOf } from '../../core/forwarded-messages.ts';
+import { attribute, type Message, type SequenceRef } from '../../core/message.ts';
 import { quoted } from '../../core/quoted.ts';
 
 // A cursor passes the messages that it diverts, so their consumer drops them as duplicates until its
@@ -52,19 +53,26 @@ function recoveryOf(one: StreamConsumer, consumer = quoted(one.consumer)): strin
 const wouldLose = ({ drops, hasHandled, readsTopic }: StreamConsumer): boolean =>
   drops && !hasHandled && readsTopic !== false;
 
-/**
- * For a message that names the consumer that diverted it.
- * @param own `undefined` if the database has no cursor of that consumer
- */
-export function objectionOfDiverter(
-  consumer: string,
-  own: StreamConsumer | undefined,
+/** For a numbered message whose stream has no cursor in the command's database. */
+export function objectionWithoutCursor(
+  message: Pick<Message, 'attributes'>,
 ): Objection | undefined {
-  if (!own)
+  const diverter = diverterOf(message);
+  if (diverter)
     return {
-      why: `consumer ${quoted(consumer)} diverted it, and has no cursor in this database; run this command with that consumer's database settings`,
+      why: `consumer ${quoted(diverter.consumer)} diverted it, and has no cursor in this database; run this command with that consumer's database settings`,
       publishes: true,
     };
+  // Version 0.5.0 and earlier mark a diverted message only as forwarded.
+  if (!(attribute.originId in message.attributes)) return undefined;
+  return {
+    why: "it may have been diverted, and this database has no cursor of its stream; run this command with its consumer's database settings, or, to move it to another topic, with SUBSCRIPTION set to its consumer's subscription",
+    publishes: true,
+  };
+}
+
+/** For a message that names the consumer that diverted it. */
+export function objectionOfDiverter(own: StreamConsumer): Objection | undefined {
   return wouldLose(own)
     ? { why: recoveryOf(own), publishes: own.readsTopic === undefined }
     : undefined;
