@@ -12,7 +12,7 @@ import {
   shardOf,
 } from '../core/message.ts';
 import { shortName } from '../core/names.ts';
-import type { Recurrence, Stored } from '../core/ports.ts';
+import type { Calendar, Recurrence, Stored } from '../core/ports.ts';
 import { withAttributes } from '../outbox/decide.ts';
 import { contentOf } from './attributes.ts';
 import {
@@ -94,10 +94,12 @@ const maxSeen = 16;
 /**
  * Applies an instruction to the entry with its id. The later instruction wins, regardless of
  * processing order.
+ * @param calendar needed if `wanted` has a recurrence
  */
 export function decideSchedule(
   current: Stored<DelayRecord> | undefined,
   wanted: RequestedEntry,
+  calendar?: Calendar,
 ): ScheduleDecision {
   if (!current) return { kind: 'write', record: created(wanted) };
   const record = readable(current);
@@ -118,7 +120,10 @@ export function decideSchedule(
     if (record.state === 'pending') return replace({ ...later, dueAtMs: record.dueAtMs });
     // This occurrence is being released, and its retries may take a long time.
     const isUnchanged = record.target === wanted.target && record.instr.content === instr.content;
-    return isUnchanged ? same : replace(later);
+    if (isUnchanged) return same;
+    const afterMs = Math.max(record.dueAtMs, publishTimeMs);
+    const nextMs = record.recurrence && calendar?.next(record.recurrence, afterMs, record.dueAtMs);
+    return replace({ ...later, dueAtMs: nextMs ?? dueAtMs });
   }
   if (!isLater(instr, record.instr))
     return { kind: isSame(instr, record.instr) ? 'same' : 'superseded', record };

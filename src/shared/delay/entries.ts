@@ -4,6 +4,7 @@ import { logFailure } from '../core/log-failure.ts';
 import { type OutgoingMessage, shardOf } from '../core/message.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type {
+  Calendar,
   Log,
   PayloadStore,
   Publisher,
@@ -92,6 +93,8 @@ export type EntryParts = Omit<DelayServices, 'payloads' | 'scheduler' | 'options
   readonly storeTimeoutMs: number;
   /** Records which messages were released without a ledger entry. */
   readonly store?: RecordStore<DedupRecord>;
+  /** Set if entries can have a recurrence. */
+  readonly calendar?: Calendar;
 };
 type StoreParts = Pick<EntryParts, 'ledger' | 'system' | 'storeTimeoutMs'>;
 
@@ -147,7 +150,7 @@ export async function scheduleEntry(
 ): Promise<Scheduled> {
   const wanted = await requestedEntryOf(parts, request, nowMs);
   for (let stored = current; ; ) {
-    const { kind, record: decided } = decideSchedule(stored, wanted);
+    const { kind, record: decided } = decideSchedule(stored, wanted, parts.calendar);
     if (stored && kind !== 'write') return { kind, record: decided, stored };
     const before = stored?.record;
     if (before && dropsOccurrence(before, decided)) await finishOccurrence(parts, before, nowMs);

@@ -190,6 +190,27 @@ test.each([
   expect(got).toEqual(['old', text]);
 });
 
+test('a schedule with a start time keeps its timing if a deploy changes it during a release', async () => {
+  const got: string[] = [];
+  const old = await connectedAnew();
+  const at = emulator().time.nowMs();
+  const start = async (ptk: Toolkit, text: string) => {
+    await ptk.subscribe('mails', (message) => void got.push(message.text()));
+    await ptk.delays.schedule('mails', { id: 'digest', text }, { everyMs: 3_600_000, at });
+    return ptk;
+  };
+  const endOutage = emulator().faults.add({ kind: 'fail-before', rpc: 'Publisher.Publish' });
+  await start(old, 'old');
+  await expect.poll(() => old.delays.get('digest')).toMatchObject({ state: 'releasing' });
+  await old.close();
+  const ptk = await start(await connected(), 'new');
+  endOutage();
+  await emulator().time.advance(1_800_000);
+  await ptk.settled();
+  expect(got).toEqual(['old']);
+  expect(await pending(ptk)).toMatchObject([{ id: 'digest', dueAtMs: at + 3_600_000 }]);
+});
+
 test('a due occurrence runs once if its schedule is cancelled, and then scheduled for other times', async () => {
   const got: string[] = [];
   const old = await connectedAnew();
