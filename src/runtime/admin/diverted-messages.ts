@@ -89,8 +89,8 @@ export function createDiversionCheck(
   };
 
   const isForOtherTopic = async ({ deadLetter }: DeadLetterInfo, target: string) => {
-    const named = diverterOf(deadLetter.message)?.subscription;
-    const topic = await (named ? consumers.topicOf(named) : consumers.configuredTopic());
+    const subscription = diverterOf(deadLetter.message)?.subscription;
+    const topic = subscription && (await consumers.topicOf(subscription));
     return Boolean(topic) && topic !== target;
   };
 

@@ -32,6 +32,7 @@ export interface StreamConsumerParts {
 type History = Pick<StreamConsumer, 'divertsTo' | 'hasFailed'> & { readonly lowest: number };
 
 const maxConsumers = 200;
+const forwardingPrograms: readonly string[] = ['dedup', 'fifo', 'delay'];
 
 /** Reads what a redrive must know about the consumers of a stream. Calls throw STORE_UNAVAILABLE. */
 export function createStreamConsumers(context: RuntimeContext, parts: StreamConsumerParts) {
@@ -59,22 +60,21 @@ export function createStreamConsumers(context: RuntimeContext, parts: StreamCons
     return counter?.topic ? fullTopicName(counter.topic, projectId) : undefined;
   });
 
-  /** The topic of `SUBSCRIPTION`, unless that variable names the diversion's own subscription. */
-  const configuredTopic = async () => {
-    const { SUBSCRIPTION: name } = context.config.settings;
-    const topic = name && (await topicOf(fullSubscriptionName(name, projectId)));
-    return topic && topic !== parts.sourceTopic ? topic : undefined;
-  };
-
-  /** For a consumer whose subscription is not known. */
+  /**
+   * For a consumer whose subscription is not known. The key and the counter name the topic of the
+   * first publish, which is not the consumer's topic if a function has forwarded the message.
+   */
   const likelyTopicsOf = async (
     info: DeadLetterInfo,
     { stream }: SequenceRef,
     consumer: string,
-  ) => {
+  ): Promise<string[]> => {
     const named = divertingSubscriptionOf(info);
-    const topic = await (named ? topicOf(named) : configuredTopic());
-    return [topic || ((await publishedTopicOf(consumer, stream)) ?? [])].flat();
+    const topic = (named && (await topicOf(named))) || (await publishedTopicOf(consumer, stream));
+    const mayBeForwarded = (await registry()).subscriptions.some(
+      (one) => one.topic === topic && forwardingPrograms.includes(one.service.program),
+    );
+    return topic && !mayBeForwarded ? [topic] : [];
   };
 
   const recordOf = async (info: DeadLetterInfo, consumer: string, round = 0) =>
@@ -109,7 +109,6 @@ export function createStreamConsumers(context: RuntimeContext, parts: StreamCons
     registry,
     recordOf,
     topicOf,
-    configuredTopic,
     /** The consumers that are registered or have a cursor. */
     names: lazy(async (): Promise<string[]> => {
       const { subscriptions } = await registry();

@@ -183,15 +183,7 @@ export const programs: Readonly<
   relay: { preset: release.preset, variables: command },
   redrive: {
     preset: presets.withStoredDeadLetters,
-    variables: [
-      ...command,
-      ...keys,
-      'CONSUMER',
-      'SUBSCRIPTION',
-      'DEDUP_KEY',
-      'DEAD_LETTER_TOPIC',
-      'FINAL_TOPIC',
-    ],
+    variables: [...command, ...keys, 'CONSUMER', 'DEDUP_KEY', 'DEAD_LETTER_TOPIC', 'FINAL_TOPIC'],
   },
   delayCommand: { preset: presets.function, variables: [...command, ...tasks] },
   restoredCommand: { preset: presets.function, variables: [...command, ...tasks] },

@@ -202,7 +202,7 @@ describe.each<Version>(['this version', '0.5.0'])('messages that %s diverted', (
     if (onPostgres) await migrateSchemaOf(other);
     const database = onPostgres ? databaseEnvironment(other) : { COLLECTION_PREFIX: 'other-' };
     const elsewhere = { ...environment(), ...database };
-    const output = await redriveTo('orders', { ...elsewhere, SUBSCRIPTION: 'shipping-diverted' });
+    const output = await redriveTo('orders', elsewhere);
     await ptk.settled();
     expect([handled, diverted()]).toEqual([
       ['a1', 'a2'],
@@ -213,8 +213,9 @@ describe.each<Version>(['this version', '0.5.0'])('messages that %s diverted', (
     await redriveTo('orders');
     expect(diverted()).toEqual(['b1', 'b2']);
     await createSubscription(ptk, 'archive');
-    const source = version === '0.5.0' && { SUBSCRIPTION: 'shipping' };
-    await redriveTo('archive', { ...elsewhere, ...source });
-    expect([waitingKeys('archive').sort(), diverted()]).toEqual([['b1', 'b2'], []]);
+    await redriveTo('archive', elsewhere);
+    // Only a message that names its subscription shows that the topic is another one.
+    const left = version === '0.5.0' ? ['b1', 'b2'] : [];
+    expect([waitingKeys('archive').sort(), diverted()]).toEqual([['b1', 'b2'], left]);
   });
 });

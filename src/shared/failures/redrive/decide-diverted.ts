@@ -45,7 +45,7 @@ function recoveryOf(one: StreamConsumer, consumer = quoted(one.consumer)): strin
       : 'its stream has continued without it, and would drop it as a duplicate';
   const unknownTopic =
     one.readsTopic === undefined
-      ? "if this is not its consumer's topic, the message has been moved, and with SUBSCRIPTION set to that consumer's subscription a redrive also acks it. Otherwise "
+      ? "if this is not its consumer's topic, the message has been moved, and you may remove this copy. Otherwise "
       : '';
   return `${unknownTopic}${state}; first run \`streams replay ${quoted(stream)} --from ${replayFrom} --consumer ${consumer}\``;
 }
@@ -66,7 +66,7 @@ export function objectionWithoutCursor(
   // Version 0.5.0 and earlier mark a diverted message only as forwarded.
   if (!(attribute.originId in message.attributes)) return undefined;
   return {
-    why: "it may have been diverted, and this database has no cursor of its stream; run this command with its consumer's database settings, or, to move it to another topic, with SUBSCRIPTION set to its consumer's subscription",
+    why: "it may have been diverted, and this database has no cursor of its stream; run this command with its consumer's database settings",
     publishes: true,
   };
 }
@@ -137,6 +137,6 @@ export function remainingStepsOf(recovery: Recovery, pulled: readonly number[]):
     const [from, to] = [(ends[index - 1] ?? last) + 1, end - 1];
     if (from > to || pulled.some((sequence) => from <= sequence && sequence <= to)) return [];
     const numbers = from === to ? `number ${to}` : `numbers ${from} to ${to}`;
-    return `the replayed stream also waits for sequence ${numbers}, which the diversion topic does not have; if the consumer got that far before the replay, wait until its cursor is at ${from - 1}, and run \`streams reset ${quoted(stream)} --to ${to} --consumer ${quoted(consumer)}\``;
+    return `the replayed stream also waits for sequence ${numbers}, which the diversion topic does not have; if the consumer handled them before the replay, and no earlier redrive has sent them, wait until its cursor is at ${from - 1}, and run \`streams reset ${quoted(stream)} --to ${to} --consumer ${quoted(consumer)}\``;
   });
 }
