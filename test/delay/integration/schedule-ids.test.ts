@@ -194,9 +194,10 @@ test('a schedule with a start time keeps its timing if a deploy changes it durin
   const got: string[] = [];
   const old = await connectedAnew();
   const at = emulator().time.nowMs();
+  const hourly = { everyMs: 3_600_000, at };
   const start = async (ptk: Toolkit, text: string) => {
     await ptk.subscribe('mails', (message) => void got.push(message.text()));
-    await ptk.delays.schedule('mails', { id: 'digest', text }, { everyMs: 3_600_000, at });
+    await ptk.delays.schedule('mails', { id: 'digest', text }, hourly);
     return ptk;
   };
   const endOutage = emulator().faults.add({ kind: 'fail-before', rpc: 'Publisher.Publish' });
