@@ -201,7 +201,7 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
           // What is repeated comes late: also a dead letter of a group that was not committed, if a
           // redrive has given it new attempts.
           const isRepeated =
-            runs.some((one) => one !== run && one.key === run.key) ||
+            runs.find((one) => one.key === run.key) !== run ||
             (plan.setup.commitEvery > 1 && keysOf(outcome.givenUp).has(run.key));
           if (run.seq < highest && !isRepeated)
             broken.push(

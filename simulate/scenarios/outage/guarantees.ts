@@ -207,8 +207,14 @@ function staysRemoved(outcome: Outcome) {
     ({ id }) => {
       const later = runs.filter((run) => run.id === id && run.beganAtMs > doneAtMs);
       if (later.some((run) => !wasCutOff(run))) return `${id} ran after it was removed`;
+      // A worker that cannot read the removal may make the dead letter without a run.
+      const mayHaveMissed = outcome.machines.some((machine) =>
+        wasTroubled(machine, doneAtMs - 2 * effectiveMs, Number.POSITIVE_INFINITY),
+      );
       return (
-        isCalm(plan) && letters.some((letter) => letter.id === id) && `${id} is a dead letter again`
+        !mayHaveMissed &&
+        letters.some((letter) => letter.id === id) &&
+        `${id} is a dead letter again`
       );
     },
   );

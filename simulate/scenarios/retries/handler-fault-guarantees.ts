@@ -24,6 +24,18 @@ const isWithoutVersion030 = ({ machines }: Outcome): boolean => !machines.some(r
 const hasOnlyCrashes = (outcome: Outcome): boolean =>
   isWithoutVersion030(outcome) && isCalm({ ...outcome.plan, hasCrashes: false });
 
+/** Until this time, only the message that crashes has stopped a process, and no call has failed. */
+const hadOnlyCrashes = ({ machines, crashes }: Outcome, untilMs: number): boolean =>
+  machines.every((machine) => {
+    const stops = machine.stops.filter((atMs) => atMs - startMs <= untilMs);
+    const hasCrashed = crashes.some((run) => run.machine === machine);
+    return (
+      machine.badCalls.every(({ atMs }) => atMs - startMs > untilMs) &&
+      machine.thaws.length === 0 &&
+      stops.length <= Number(hasCrashed)
+    );
+  });
+
 /** A handler starts within this time of the call that records its start. */
 const startsMs = 40;
 
@@ -116,11 +128,16 @@ export const hazardPromises: readonly SimulatedPromise<Outcome>[] = [
   {
     row: 'Only a message that crashed alone is given up',
     check(outcome) {
-      if (!hasOnlyCrashes(outcome) || outcome.crashes.length === 0) return together();
-      const suspects = suspectsIn(outcome);
+      if (!isWithoutVersion030(outcome) || outcome.crashes.length === 0) return together();
+      const isUndisturbed = (atMs: number) =>
+        hasOnlyCrashes(outcome) || hadOnlyCrashes(outcome, atMs);
+      const suspects = suspectsIn(outcome).filter(({ beganAtMs }) => isUndisturbed(beganAtMs));
       return together(
         each(suspects, (run) => faultOfSuspect(run, suspects)),
-        each(deliveriesIn(outcome), (delivery) => faultOfGivingUp(outcome, delivery)),
+        each(
+          deliveriesIn(outcome).filter((one) => isUndisturbed(letterOf(outcome, one)?.atMs ?? 0)),
+          (delivery) => faultOfGivingUp(outcome, delivery),
+        ),
       );
     },
   },

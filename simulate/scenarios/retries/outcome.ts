@@ -131,3 +131,19 @@ export const wasTroubled = (
   [...stops, ...badCalls.map(({ atMs }) => atMs)].some(
     (atMs) => atMs - startMs >= fromMs && atMs - startMs <= untilMs,
   );
+
+/** When the latest fault, restart or pause ended that had begun by this time. */
+export function lastFaultEndMs({ plan, machines, paused }: Outcome, byMs: number): number {
+  const spans = [
+    ...plan.disasters.map(({ atMs, forMs }) => [atMs, atMs + forMs]),
+    ...paused.map(({ fromMs, untilMs }) => [fromMs, untilMs]),
+    ...machines
+      .flatMap(({ stops, thaws, badCalls }) => [
+        ...stops.map((atMs) => [atMs, Math.max(atMs, ...thaws)]),
+        ...badCalls.map(({ atMs, arrivesAtMs }) => [atMs, arrivesAtMs]),
+      ])
+      .map((span) => span.map((ms) => ms - startMs)),
+  ];
+  const ends = spans.map(([fromMs = 0, untilMs = 0]) => (fromMs <= byMs ? untilMs : -Infinity));
+  return Math.max(...ends);
+}

@@ -1,4 +1,5 @@
 import { lookUpPauseMs } from '../../../src/runtime/context/decide-look-ups.ts';
+import { mishapsIn } from '../../checks/attempts.ts';
 import { byDelivery, nameOf } from '../../checks/exactly-once.ts';
 import { each, type SimulatedPromise, together } from '../../checks/guarantee.ts';
 import { hasNoCopies, isCalm } from '../../engine/fault-plan.ts';
@@ -9,6 +10,7 @@ import {
   deliveriesIn,
   finishedAtMs,
   isOf,
+  lastFaultEndMs,
   letterOf,
   type Outcome,
   type Run,
@@ -87,19 +89,23 @@ function leastBackOffMs(run: Run): number {
   return Math.max(minMs, Math.min(minMs * 2 ** (attempt - 1), maxMs / 1.25));
 }
 
+/** After a fault, a lease must expire, and a redelivery or the check of a standby must come. */
+const recoveryMs = ({ plan }: Outcome): number => plan.setup.leaseMs + 2 * minute;
+
 /**
- * How late a retry may be. In a run without trouble, only batches, a rate and other handlers delay
- * it.
+ * How late a retry may be. Only batches, a rate, other handlers, wrong clocks and a recent fault
+ * delay it.
  */
-function allowedDelayMs({ plan, runs }: Outcome, { subscriber, untilMs = 0 }: Run): number {
-  const isDisturbed =
-    untilMs < plan.troubledMs + 2 * minute && plan.disasters.length + plan.pauses.length > 0;
-  if (isDisturbed || !isCalm(plan)) return plan.troubledMs + 15 * minute;
+function allowedDelayMs(outcome: Outcome, { subscriber, untilMs = 0 }: Run, next: Run): number {
+  const { plan, runs } = outcome;
+  const recoveredAtMs = lastFaultEndMs(outcome, next.beganAtMs) + recoveryMs(outcome);
+  const skewMs = Math.max(0, ...plan.skewsMs) - Math.min(0, ...plan.skewsMs);
   const isBusy =
     subscriber.concurrency !== undefined ||
     subscriber.perSecond !== undefined ||
     subscriber.batch !== undefined;
-  return isBusy ? 3 * minute + runs.length * 1_000 : 3_000;
+  const queuedMs = isBusy ? 3 * minute + runs.length * 1_000 : 3_000;
+  return Math.max(recoveredAtMs - untilMs, 0) + skewMs + queuedMs;
 }
 
 const failuresOf = (
@@ -147,9 +153,10 @@ export function faultOfLetter(
   if (letter.reason === 'refused' && runs.some(({ end }) => end === 'deadLetter')) return false;
   const failures = failuresOf(outcome, delivery);
   // A claim counts as an attempt if its process is stopped, or cannot take it back.
+  const publishedAtMs = outcome.publishedAtMs.get(delivery.id) ?? 0;
   const mishaps = countsExactly(outcome)
     ? 0
-    : outcome.machines.flatMap(({ stops, badCalls }) => [...stops, ...badCalls]).length;
+    : mishapsIn(outcome.machines, publishedAtMs, letter.atMs);
   if (
     letter.reason === 'attempts' &&
     failures + mishaps + outlivedIn(outcome).filter(isOf(delivery)).length >= limitOf(delivery)
@@ -209,7 +216,7 @@ export const waitingPromises: readonly SimulatedPromise<Outcome>[] = [
             !letterOf(outcome, run);
           return (
             isOwn &&
-            lateMs > allowedDelayMs(outcome, run) + (outcome.wakeDelayMs?.(run) ?? 0) &&
+            lateMs > allowedDelayMs(outcome, run, next) + (outcome.wakeDelayMs?.(run) ?? 0) &&
             `the retry of ${nameOf(run)} was ${lateMs} ms late`
           );
         }),

@@ -1,3 +1,4 @@
+import { mishapsIn } from '../../checks/attempts.ts';
 import { byDelivery, nameOf, oncePromises } from '../../checks/exactly-once.ts';
 import { each, pairsOf, type SimulatedPromise, together } from '../../checks/guarantee.ts';
 import { hasNoCopies, isCalm } from '../../engine/fault-plan.ts';
@@ -43,10 +44,17 @@ const hasEnded = (outcome: Outcome, delivery: Delivery): boolean =>
 const creationLagMs = 10_000;
 
 /** Whether a message could be handled, and must not have become a dead letter for this reason. */
-function isUnfounded(outcome: Outcome, { id, subscription, reason }: Letter): boolean {
+function isUnfounded(outcome: Outcome, { id, subscription, reason, atMs }: Letter): boolean {
   const { plan, unblockings, subscribedAtMs, publications } = outcome;
   const { late, consumer } = plan.setup.subscribers.find(({ name }) => name === subscription) ?? {};
-  if (reason === 'attempts') return false;
+  if (reason === 'attempts') {
+    const unsuccessful = outcome.runs.filter(
+      (run) => run.id === id && run.subscriber.name === subscription && run.end !== 'returned',
+    );
+    const publishedAtMs = publications.find((one) => one.id === id)?.atMs ?? 0;
+    const mishaps = mishapsIn(outcome.machines, publishedAtMs, atMs);
+    return unsuccessful.length + mishaps < plan.setup.maxAttempts;
+  }
   const copies = publications.filter((one) => one.id === id);
   const isSkipped = unblockings.some(
     (one) =>
