@@ -6,6 +6,10 @@ import { type MixedRelease, type ScenarioName, scenarioNameOf } from './runner/s
 import { promises } from './scenarios/basic/guarantees.ts';
 import { planOf, type Troubles } from './scenarios/basic/plan.ts';
 import { simulate as simulateBasic } from './scenarios/basic/run.ts';
+import { promises as isolationPromises } from './scenarios/isolation/guarantees.ts';
+import { planOf as isolationPlanOf } from './scenarios/isolation/plan.ts';
+import { simulate as simulateIsolation } from './scenarios/isolation/run.ts';
+import { situations as isolationSituations } from './scenarios/isolation/situations.ts';
 import { promises as outagePromises } from './scenarios/outage/guarantees.ts';
 import { planOf as outagePlanOf } from './scenarios/outage/plan.ts';
 import { simulate as simulateOutage } from './scenarios/outage/run.ts';
@@ -185,6 +189,14 @@ export const scenarios: Readonly<Record<ScenarioName, Scenario>> = {
     situations: outageSituations,
     lists: ['items', 'disasters'],
     leastPlaces: 1,
+  }),
+  isolation: scenario({
+    planOf: isolationPlanOf,
+    simulate: simulateIsolation,
+    promises: isolationPromises,
+    situations: isolationSituations,
+    lists: ['disasters'],
+    leastPlaces: 2,
   }),
 };
 

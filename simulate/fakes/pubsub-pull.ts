@@ -10,18 +10,22 @@ const halfCloseMs = 12;
 /**
  * A subscription of Google's client, as `startPull` uses it. It extends the ack deadline of each
  * delivery while its machine runs.
+ * @param flowControl the client's default limit on unacked messages; without it there is no limit
  */
 export function streamingPull(
   broker: Broker,
   name: string,
   machine: Machine,
   reasonFor: (messageId: string) => string | undefined,
+  flowControl?: number,
 ): PulledSubscription {
   const events = new EventEmitter();
   let streams = 0;
+  let maxMessages = flowControl;
   const receiverOf = (stream: number): Receiver => ({
     machine,
     extendsForMs: maxExtensionMs,
+    maxMessages,
     receive(
       { messageId, data, attributes, orderingKey, publishTimeMs = 0, deliveryAttempt },
       answer,
@@ -59,7 +63,8 @@ export function streamingPull(
     });
     trackers.push({ stream });
   };
-  const internals = { _subscriber: { _stream: { _streams: trackers } } };
+  const limits = flowControl && { maxMessages: flowControl, maxBytes: 100_000_000 };
+  const internals = { _subscriber: { ...limits, _stream: { _streams: trackers } } };
   return {
     ...internals,
     name,
@@ -69,7 +74,9 @@ export function streamingPull(
       if (event === 'message') open();
     },
     off: (event, listener) => events.off(event, listener as () => void),
-    setOptions() {},
+    setOptions(options) {
+      maxMessages = Object(options).flowControl?.maxMessages ?? maxMessages;
+    },
     async close() {
       detach?.();
       detach = undefined;

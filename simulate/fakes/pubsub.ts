@@ -5,6 +5,7 @@ import type { SubscriptionMetadata } from '../../src/shared/core/pubsub-client.t
 import type { Machine } from '../engine/machine.ts';
 import type { Dice } from '../engine/random.ts';
 import type { VirtualTime } from '../engine/virtual-time.ts';
+import { createFlowControl } from './pubsub-flow-control.ts';
 import { createOrderedDelivery } from './pubsub-ordering.ts';
 
 /** A streaming pull or a push endpoint on one machine. */
@@ -12,6 +13,8 @@ export type Receiver = {
   readonly machine: Machine;
   /** For how long a pull extends the ack deadline of a delivery. */
   readonly extendsForMs?: number;
+  /** How many unacked messages it gets from a subscription that `hasFlowControl`. */
+  readonly maxMessages?: number | undefined;
   receive(
     message: Message,
     answer: (kind: 'ack' | 'nack', reason: string | undefined) => void,
@@ -54,6 +57,8 @@ export type Subscription = {
   readonly hidesAttempts?: boolean;
   /** It has message ordering. */
   readonly isOrdered?: boolean;
+  /** It delivers the oldest messages first, within each receiver's limit. */
+  readonly hasFlowControl?: boolean;
   /** Its metadata show no retry policy. */
   readonly hasNoPolicy?: boolean;
   /** The minimum back-off of its retry policy. */
@@ -132,11 +137,13 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
     unacked.delete(taken);
   };
 
-  const receiverOf = ({ name }: Subscription): Receiver | undefined => {
-    const alive = attached.filter(
-      (one) => one.subscription === name && one.receiver.machine.isAlive(),
-    );
-    return alive[dice.below(alive.length)]?.receiver;
+  const receiversOf = ({ name }: Subscription): Receiver[] =>
+    attached
+      .filter((one) => one.subscription === name && one.receiver.machine.isAlive())
+      .map(({ receiver }) => receiver);
+  const receiverOf = (subscription: Subscription): Receiver | undefined => {
+    const alive = receiversOf(subscription);
+    return alive[dice.below(alive.length)];
   };
 
   /** Starts the ack deadline of one delivery. @returns hands it to the receiver, on its machine */
@@ -232,6 +239,8 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
     },
   });
 
+  const flowControl = createFlowControl({ time, dice, receiversOf, lease, backOffMs });
+
   const take = (subscription: Subscription, published: Published) => {
     const { topic, outgoing, takenBy } = published;
     if (topic !== subscription.topic || subscription.filter?.(outgoing.attributes) === false)
@@ -242,6 +251,7 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
     unacked.add(taken);
     takenBy.add(subscription.name);
     if (subscription.isOrdered && outgoing.orderingKey) return deliverInOrder(taken);
+    if (subscription.hasFlowControl) return flowControl.add(taken);
     deliver(taken, lateMs + onItsWayMs());
     if (isDuplicated()) deliver(taken, lateMs + onItsWayMs());
   };
@@ -316,6 +326,7 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
     attach(subscription, receiver) {
       const added = { subscription, receiver };
       attached = [...attached.filter((one) => one.receiver.machine.isAlive()), added];
+      flowControl.send();
       return () => {
         attached = attached.filter((one) => one !== added);
       };

@@ -1,4 +1,5 @@
 import { basicProtections } from '../scenarios/basic/protections.ts';
+import { isolationProtections } from '../scenarios/isolation/protections.ts';
 import { outageProtections } from '../scenarios/outage/protections.ts';
 import { retriesProtections } from '../scenarios/retries/protections.ts';
 import { rolloutProtections } from '../scenarios/rollout/protections.ts';
@@ -15,4 +16,5 @@ export const protections: readonly Protection[] = [
   ...rolloutProtections,
   ...servicesProtections.map((one): Protection => ({ ...one, scenario: 'services' })),
   ...outageProtections.map((one): Protection => ({ ...one, scenario: 'outage' })),
+  ...isolationProtections.map((one): Protection => ({ ...one, scenario: 'isolation' })),
 ];

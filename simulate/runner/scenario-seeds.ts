@@ -5,6 +5,7 @@
  * `pull-rollout`, `push-rollout`: workers are replaced one by one while their streams are busy.
  * `services`: services with separate databases, which are restored, wiped or left idle.
  * `outage`: an incident hits a whole subscription, and an operator recovers from it.
+ * `isolation`: healthy messages arrive beside slow, failing and crashing ones, under flow control.
  */
 export const scenarioNames = [
   'basic',
@@ -15,6 +16,7 @@ export const scenarioNames = [
   'push-rollout',
   'services',
   'outage',
+  'isolation',
 ] as const;
 export type ScenarioName = (typeof scenarioNames)[number];
 
@@ -36,6 +38,7 @@ const byRemainder: readonly ScenarioName[] = [
 const ownRanges = [
   { name: 'services', from: 7_000_000_000, every: 4 },
   { name: 'outage', from: 8_000_000_000, every: 8 },
+  { name: 'isolation', from: 9_000_000_000, every: 32 },
 ] as const;
 const rangeSize = 1_000_000_000;
 
@@ -66,15 +69,18 @@ export const runsOf = (first: number, count: number): number[] =>
   ]);
 
 /** The releases that run beside the current code in mixed runs. */
-export const mixedReleases = ['0.3.0', '0.4.0'] as const;
+export const mixedReleases = ['0.3.0', '0.4.0', '0.5.0'] as const;
 export type MixedRelease = (typeof mixedReleases)[number];
 
 /**
  * The release of a seed's mixed run. The period of 11 shares no factor with the periods that select
  * scenarios and setups. Version 0.3.0 ignores the commands of `outage`.
  */
-export const mixedReleaseOf = (seed: number): MixedRelease =>
-  seed % 11 < 5 && scenarioNameOf(seed) !== 'outage' ? '0.3.0' : '0.4.0';
+export function mixedReleaseOf(seed: number): MixedRelease {
+  const scenario = scenarioNameOf(seed);
+  if (seed % 11 >= 7 || scenario === 'isolation') return '0.5.0';
+  return seed % 11 < 3 && scenario !== 'outage' ? '0.3.0' : '0.4.0';
+}
 
 /** The seeds that select a scenario, or all seeds if no scenario is given. */
 export const seedsOf = (scenario: ScenarioName | undefined, seeds: number[]): number[] =>

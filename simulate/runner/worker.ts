@@ -3,7 +3,7 @@ import { parentPort, workerData } from 'node:worker_threads';
 import { endsRow } from '../engine/step-limit.ts';
 import { loadInstead } from '../planting/load.ts';
 import type { Sources } from '../planting/plant.ts';
-import { mixedReleaseOf } from './scenario-seeds.ts';
+import { type MixedRelease, mixedReleaseOf } from './scenario-seeds.ts';
 
 /**
  * The name of a protection, and the files to load instead of the originals in order to remove it.
@@ -20,6 +20,8 @@ export type Job = {
   readonly switched?: { readonly sources: Sources; readonly names: readonly string[] };
   readonly tells?: boolean;
   readonly isMixed?: boolean;
+  /** The release of every mixed run; by default each seed selects its own. */
+  readonly release?: MixedRelease | undefined;
 };
 export type Broken = {
   readonly seed: number;
@@ -44,8 +46,8 @@ export type Done = {
   readonly story: readonly string[];
 };
 
-const { seeds, without, switched, tells = false, isMixed = false } = workerData as Job;
-const releaseOf = (seed: number) => (isMixed ? mixedReleaseOf(seed) : undefined);
+const { seeds, without, switched, tells = false, isMixed = false, release } = workerData as Job;
+const releaseOf = (seed: number) => (isMixed ? (release ?? mixedReleaseOf(seed)) : undefined);
 // Each thread loads the whole toolkit.
 enableCompileCache();
 loadInstead(without?.sources ?? switched?.sources ?? []);

@@ -5,6 +5,7 @@ export const releaseCommits = {
   '0.1.0': '202a925d3e172b334cb68bf9bd82edbc235dbc69',
   '0.3.0': 'eab7dcf925c44d56fdaf48e8148dd052a785567d',
   '0.4.0': 'e45bb75611ca65079ce417feba5221629832fc64',
+  '0.5.0': '37111e76fbd05c6922e09430270d290856b04709',
 };
 
 /** False in a shallow clone, in a source archive, and without Git. */

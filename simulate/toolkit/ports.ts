@@ -19,6 +19,8 @@ export type Services = {
   readonly queue: Pick<Queue, 'schedulerFor'>;
   /** Absent for an account that may create no subscription. */
   readonly createSubscription?: (name: string) => void;
+  /** The client's default limit on unacked messages; without it there is no limit. */
+  readonly flowControl?: number;
 };
 
 /** A machine with its clients. */
@@ -45,7 +47,7 @@ const notPermitted = () => Promise.reject(new Error('this account may not create
  */
 export function hostOf(machine: Machine, services: Services, output: Log): Host {
   const { system, call, here } = machine;
-  const { createSubscription } = services;
+  const { createSubscription, flowControl } = services;
   const firestore = documentsClient(services.documents, {
     call,
     here,
@@ -79,10 +81,10 @@ export function hostOf(machine: Machine, services: Services, output: Log): Host 
         getMetadata: () =>
           call(`a look-up of ${name}`, () => [services.broker.metadataOf(name)] as const),
       }),
-      pull: async (name) => ({
-        subscription: streamingPull(services.broker, name, machine, reasonFor),
-        system,
-      }),
+      async pull(name) {
+        const open = () => streamingPull(services.broker, name, machine, reasonFor, flowControl);
+        return { subscription: open(), system, ...(flowControl && { extraStream: open }) };
+      },
       backlogStartMs: (name) =>
         call(`a snapshot of ${name}`, () => services.broker.backlogStartMs(name)),
       seek: (name, atMs) => call(`a seek of ${name}`, () => services.broker.seek(name, atMs)),

@@ -50,9 +50,21 @@ const releases = {
       ...sharedModules,
     ],
   },
+  '0.5.0': {
+    tree: 'src',
+    modules: [
+      'connect/toolkit',
+      ...['config/config', 'runtime', 'services', 'sink-services', 'delays/task-calls'].map(
+        (name) => `runtime/${name}`,
+      ),
+      ...['core/delivery', 'core/errors', 'core/version'].map((name) => `shared/${name}`),
+      'shared/backends/firestore/store',
+      'shared/failures/retries/verdict',
+    ],
+  },
 };
 
-type Libraries = { '0.1.0': Released; '0.3.0': Library; '0.4.0': Library };
+type Libraries = { '0.1.0': Released } & Record<'0.3.0' | '0.4.0' | '0.5.0', Library>;
 
 export const commitOf = (version: keyof Libraries): string => releaseCommits[version];
 

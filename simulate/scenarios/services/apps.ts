@@ -153,7 +153,8 @@ export function startApp(world: World, place: number): App {
   const service = places[place] ?? 'billing';
   const name = `${service}-${'ABCD'[place]}${apps.filter((app) => app.place === place).length + 1}`;
   const skewMs = plan.skewsMs[place] ?? 0;
-  const mayBeOld = world.plan.release === '0.4.0' || (old.includes(service) && world.isTroubled());
+  const mayBeOld =
+    (world.plan.release ?? '0.3.0') !== '0.3.0' || (old.includes(service) && world.isTroubled());
   const machine = world.startMachine(name, skewMs, mayBeOld);
   seen.machines.push(machine);
   seen.serviceOf.set(machine, service);

@@ -35,6 +35,8 @@ type DeliveryParts = Pick<Expiry, 'isExpiring' | 'mayExpire'> & {
   /** Whether the transport hands over the messages of an ordering key one at a time. */
   readonly isOrdered: () => boolean;
   readonly isInStream: (message: Message) => boolean;
+  /** Whether streams park their early messages, and so nack only those that are too large. */
+  readonly parksEarly: boolean;
   /** Whether a message that is not due is rejected, unless a short wait is enough. */
   readonly rejectsEarly: boolean;
 };
@@ -121,10 +123,11 @@ export function createDelivery(
           : undefined;
       // Protection: no delivery overtakes a stored message of its ordering key.
       const checkOnly = queue?.last !== undefined;
-      verdict = await runLayers(
-        message,
-        checkOnly ? extendContext(context, { checkOnly }) : context,
-      );
+      // A stream parks a message that has no slot.
+      verdict =
+        context.hasNoSlot && !isInStream
+          ? nack('inProgress')
+          : await runLayers(message, checkOnly ? extendContext(context, { checkOnly }) : context);
       if (verdict.kind === 'ack') return verdict;
       const action = decideAction(plan, verdict, {
         heldBy: 'subscription',
@@ -136,7 +139,8 @@ export function createDelivery(
         // another message.
         isExpiring: parts.isExpiring(message, isFailure(verdict) && !isInStream),
         mayExpire: parts.mayExpire(message),
-        mustAvoidNack: parts.mustAvoidNack(message),
+        mustAvoidNack: context.hasNoSlot || parts.mustAvoidNack(message),
+        isChargedForWaiting: parts.parksEarly && message.deliveryAttempt !== undefined,
         wasPaused: wasPaused(directive()),
       });
       verdict = await finish(action, {

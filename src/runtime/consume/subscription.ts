@@ -347,6 +347,7 @@ export async function openSubscriptionConsumer<Transaction>(
     mayExpire,
     isOrdered: given.isOrdered,
     isInStream,
+    parksEarly: rules?.early !== 'nack',
     rejectsEarly: !config.deliverEarly && !config.holdUntil,
   });
   return {
@@ -368,6 +369,14 @@ export async function openSubscriptionConsumer<Transaction>(
     handsOver: handover.applies,
     /** Whether a nack during a pause or close could let the dead-letter policy take the message. */
     mustAvoidNack,
+    /** Whether `deliver` can store a message without a concurrency slot, and keep its order. */
+    mayStore: (message: Message): boolean =>
+      hasStoredWork &&
+      hasDatabase &&
+      name !== '' &&
+      (isInStream(message)
+        ? rules?.early !== 'nack' && !handover.isInKeyOrder(message)
+        : plan.keyOrderKeptBy === 'store' || message.orderingKey === ''),
     forgetRetention,
     deadLetters,
     waits,

@@ -1,7 +1,7 @@
 import type { SharedPull } from '../../shared/backends/transports/pull.ts';
 import { logFailure } from '../../shared/core/log-failure.ts';
 import { recheckTimeOf } from '../../shared/delay/decide-wake-ups.ts';
-import type { DueSource } from '../../shared/execution/scheduling/due-source.ts';
+import type { DueSource, Scope } from '../../shared/execution/scheduling/due-source.ts';
 import type { Driver } from '../../shared/execution/scheduling/leased-runner.ts';
 import type { FifoHandler } from '../../shared/fifo/fifo.ts';
 import type { Sweep } from '../../shared/fifo/parking/sweep-stream.ts';
@@ -122,8 +122,9 @@ export const sweepingInPull =
   async (stream: string): Promise<Sweep> => {
     const startsAtOnce = hasFreeSlot();
     let found = noSweep;
-    const swept = slots.inPlace(async () => {
-      found = await sweep(stream, slots);
+    const swept = slots.inPlace(async (slotSharing) => {
+      const inSlot: Scope = { ...slots, slotSharing };
+      found = await sweep(stream, inSlot);
     });
     if (startsAtOnce) await swept;
     else swept.catch(logFailure(log, 'error', 'stream not swept', { stream }));

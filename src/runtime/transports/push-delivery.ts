@@ -1,11 +1,11 @@
 import { answerPush } from '../../shared/backends/transports/push.ts';
 import { BoundedCache } from '../../shared/core/bounded-cache.ts';
 import {
+  type DeliveryContext,
   isRunningDuplicate,
   lazyContext,
   nack,
   orderingOf,
-  type SlotSharing,
   type VerdictHandler,
   waitOf,
 } from '../../shared/core/delivery.ts';
@@ -138,8 +138,20 @@ export async function openPushDelivery<Transaction>(
     ...consuming,
     known,
     passes: createRequestPasses(context, consuming, parts),
-    /** @param heldMs the age of the request, which includes its wait for a concurrency slot */
-    answer: (message: Message, signal: AbortSignal, heldMs = () => 0, slotSharing?: SlotSharing) =>
+    /**
+     * Whether a push that got no slot is stored. Nacks slow down an overloaded subscription, but may
+     * use only half of the delivery attempts.
+     */
+    mustStore: (message: Message): boolean =>
+      // Protection: a push that keeps finding no slot is stored.
+      consuming.mayStore(message) &&
+      (message.deliveryAttempt ?? 0) > (known?.facts.maxDeliveryAttempts ?? Infinity) / 2,
+    /** `heldMs` is the age of the request, which includes its wait for a concurrency slot. */
+    answer: (
+      message: Message,
+      signal: AbortSignal,
+      slot: Pick<DeliveryContext, 'heldMs' | 'slotSharing' | 'hasNoSlot'> = {},
+    ) =>
       answerPush(
         { handle, deadLetters, log },
         message,
@@ -147,8 +159,8 @@ export async function openPushDelivery<Transaction>(
           deliverySource: 'push',
           deliveryOrdering: orderingOf(message),
           scope: captureScope(),
-          heldMs,
-          slotSharing,
+          heldMs: () => 0,
+          ...slot,
         }),
       ),
   };

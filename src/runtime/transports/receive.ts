@@ -1,4 +1,5 @@
 import { type BodyShare, createBodyBudget } from '../../shared/backends/transports/body-budget.ts';
+import { chargedWaitMs } from '../../shared/backends/transports/decide-slots.ts';
 import { pullOptions } from '../../shared/backends/transports/pull.ts';
 import { messageOfEvent } from '../../shared/backends/transports/push.ts';
 import { createPushSlots } from '../../shared/backends/transports/push-slots.ts';
@@ -15,6 +16,7 @@ import {
   type WakeUp,
   wakeUpOf,
 } from '../../shared/delay/decide-wake-ups.ts';
+import type { Scope } from '../../shared/execution/scheduling/due-source.ts';
 import type { Sweep } from '../../shared/fifo/parking/sweep-stream.ts';
 import type { SharedWork } from '../background/request-passes.ts';
 import { needsWakeTimers, startWakeTimers } from '../background/wake-timers.ts';
@@ -105,6 +107,7 @@ export async function receive<Transaction>(
     system.clock,
     batch ? undefined : controls.pace,
     directives.during,
+    batch && concurrency,
   );
   const bodies = createBodyBudget(system.clock, requestRunMs);
   const timers = needsWakeTimers(context)
@@ -185,51 +188,58 @@ export async function receive<Transaction>(
     return true;
   };
 
+  const isOfOther = ({ subscription: from }: Message) =>
+    sharesEndpoint && name !== '' && from !== '' && from !== ownName;
+  const mustStore = (message: Message) => !isOfOther(message) && current.mustStore(message);
+
+  /** Parking and storing need no slot. */
+  const answerWithoutSlot = async (message: Message, signal: AbortSignal): Promise<HttpReply> => {
+    // A rejected push would stall its stream for a back-off.
+    const mayPark = current.handsOver(message);
+    // Protection: a closing receiver parks the messages that have no slot.
+    if (mayPark && slots.isDraining()) return current.answer(message, signal);
+    if (isOfOther(message) || slots.isClosing()) return notNow;
+    if (current.mustAvoidNack(message)) return current.answer(message, signal);
+    if (!mustStore(message)) return notNow;
+    // As a request without time left, it starts no queued message of its ordering key either.
+    return current.answer(message, signal, { hasNoSlot: true, heldMs: () => requestRunMs });
+  };
+
+  const answerIn = async ({ inPlace, signal }: Scope, pushed: Message, share?: BodyShare) => {
+    const receivedAtMs = system.clock.monotonicMs() - (share?.waitedMs() ?? 0);
+    const heldMs = () => system.clock.monotonicMs() - receivedAtMs;
+    context.registration.touch();
+    const checking = directives.check();
+    // Protection: a receiver reads the stored pause before it handles a push.
+    if (checking) await checking;
+    const from = pushed.subscription;
+    if (!sharesEndpoint && from !== '' && shortName(from) !== shortName(name))
+      current.forgetRetention();
+    // Parked messages and dead letters belong to the name that `receive` was given, whatever
+    // Eventarc calls its subscription.
+    const message = sharesEndpoint ? pushed : { ...pushed, subscription: ownName };
+    let result = notNow;
+    await inPlace(async (slotSharing) => {
+      // From here on, `concurrency` limits the memory.
+      share?.release();
+      const delivery = isOfOther(message) ? await ofOthers() : current;
+      result = await delivery.answer(message, signal, { heldMs, slotSharing });
+    });
+    if (result === notNow) result = await answerWithoutSlot(message, signal);
+    if (isPassAfterPauseDue())
+      await current.passes
+        .wake(undefined)
+        .catch(logFailure(log, 'warn', 'stored messages not run'));
+    await parts.beforeAnswer();
+    return result;
+  };
+
   const take = (pushed: Message, share?: BodyShare): Promise<HttpReply> =>
-    slots.inRequest(async ({ inPlace, signal, slotSharing }) => {
-      const receivedAtMs = system.clock.monotonicMs() - (share?.waitedMs() ?? 0);
-      const heldMs = () => system.clock.monotonicMs() - receivedAtMs;
-      context.registration.touch();
-      const checking = directives.check();
-      // Protection: a receiver reads the stored pause before it handles a push.
-      if (checking) await checking;
-      const from = pushed.subscription;
-      const isOther = sharesEndpoint && name !== '' && from !== '' && from !== ownName;
-      if (!sharesEndpoint && from !== '' && shortName(from) !== shortName(name))
-        current.forgetRetention();
-      // Parked messages and dead letters belong to the name that `receive` was given, whatever
-      // Eventarc calls its subscription.
-      const message = sharesEndpoint ? pushed : { ...pushed, subscription: ownName };
-      let result = notNow;
-      await inPlace(async () => {
-        // From here on, `concurrency` limits the memory.
-        share?.release();
-        result = await (isOther ? await ofOthers() : current).answer(
-          message,
-          signal,
-          heldMs,
-          slotSharing,
-        );
-      });
-      // Parking needs no slot, and a rejected push would stall its stream for a back-off.
-      const mayPark = current.handsOver(message);
-      // Protection: a closing receiver parks the messages that have no slot.
-      if (result === notNow && mayPark && slots.isDraining())
-        result = await current.answer(message, signal);
-      else if (
-        result === notNow &&
-        !isOther &&
-        !slots.isClosing() &&
-        current.mustAvoidNack(message)
-      )
-        result = await current.answer(message, signal);
-      if (isPassAfterPauseDue())
-        await current.passes
-          .wake(undefined)
-          .catch(logFailure(log, 'warn', 'stored messages not run'));
-      await parts.beforeAnswer();
-      return result;
-    }, share?.waitedMs());
+    slots.inRequest(
+      (scope) => answerIn(scope, pushed, share),
+      share?.waitedMs(),
+      mustStore(pushed) ? chargedWaitMs : undefined,
+    );
 
   /** A receiver has no listener, so each request that runs stored work checks the pause first. */
   const checkPause = () => (controls.isPausedForAll() ? directives.read() : directives.check());

@@ -75,6 +75,8 @@ export async function subscribe<Transaction>(
     pace: batch ? undefined : controls.pace,
     ackDelayMs,
     handsOver: (message) => consuming.handsOver(message) || consuming.mustAvoidNack(message),
+    mayStore: (message) => consuming.mayStore(message),
+    isBatched: batch !== undefined,
     startsPaused: controls.isPaused(),
   };
   // No await may follow: grpc-js leaks a stream that is cancelled a few microtasks after its start.

@@ -13,6 +13,7 @@ import {
 import { attribute, logIdsOf, type Message } from './message.ts';
 import type { MetricName } from './metrics.ts';
 import type { Log, Meter, System } from './ports.ts';
+import type { SlotSharing } from './slot-sharing.ts';
 import type { Wait } from './wait.ts';
 
 export type { DeadLetter, DeadLetterReason };
@@ -286,22 +287,6 @@ export const neverThrowing =
     }
   };
 
-/** Lets long work share the concurrency slot that it holds. */
-export type SlotSharing = {
-  /** Whether other work waits for a slot. */
-  isWanted(): boolean;
-  /**
-   * Gives up the slot, and waits behind the deliveries that want a slot now.
-   * @returns false if the work got no slot again, and must end without starting a handler
-   */
-  yield(): Promise<boolean>;
-  /**
-   * Like `yield`, and asks for a slot only once `ready` has resolved. The wait ends with the
-   * request's time. Work that has no slot of its own gets false at once.
-   */
-  leaveUntil?(ready: Promise<unknown>): Promise<boolean>;
-};
-
 /** What the source of a delivery tells the layers. Handlers do not see these fields. */
 export type DeliveryContext = Context & {
   /** `stream`: a stream's run or sweep has taken the message. */
@@ -310,6 +295,8 @@ export type DeliveryContext = Context & {
   readonly deliveryOrdering?: 'none' | 'key' | 'stream';
   /** Only find out whether the message is a duplicate. A message that would run is nacked. */
   readonly checkOnly?: boolean;
+  /** The delivery has no concurrency slot and must not wait for one, so its message is stored. */
+  readonly hasNoSlot?: boolean;
   /** The message was finished before, and runs again because an operator has replayed it. */
   readonly isReplayed?: boolean;
   /**
@@ -387,6 +374,7 @@ const internalFields = [
   'deliverySource',
   'deliveryOrdering',
   'checkOnly',
+  'hasNoSlot',
   'isReplayed',
   'agedFromMs',
   'original',

@@ -491,3 +491,6 @@ export const filterAttributes = (
 /** A view of the same bytes, without a copy. */
 export const asBuffer = (data: Uint8Array): Buffer =>
   Buffer.from(data.buffer, data.byteOffset, data.byteLength);
+
+/** Whether an earlier delivery has used an attempt of the subscription's dead-letter policy. */
+export const isCharged = ({ deliveryAttempt = 0 }: Message): boolean => deliveryAttempt > 1;

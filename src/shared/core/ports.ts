@@ -1,6 +1,7 @@
 import type { DeadLetter } from './dead-letter.ts';
 import type { Message, OutgoingMessage } from './message.ts';
 import type { MetricName } from './metrics.ts';
+import type { SlotSharing } from './slot-sharing.ts';
 
 /** The toolkit's source of time. `system.clock` is the real clock. */
 export type Clock = {
@@ -237,7 +238,7 @@ export type SweepPlaces = {
   /** Aborts when the sweep must stop. */
   readonly signal: AbortSignal;
   /** Runs the work once a slot is free. Skips it if the transport is closing. */
-  inPlace(work: () => Promise<unknown>): Promise<void>;
+  inPlace(work: (slotSharing?: SlotSharing) => Promise<unknown>): Promise<void>;
   /**
    * False while the transport is paused or closing, and once a request is too old to start more
    * work.

@@ -1,6 +1,6 @@
 import { type ByteTicket, createByteLimiter, smallBytes } from '../core/byte-limiter.ts';
-import type { SlotSharing } from '../core/delivery.ts';
 import { maxMessageBytes } from '../core/message-limits.ts';
+import type { SlotSharing } from '../core/slot-sharing.ts';
 
 /**
  * The memory of a deployed function for large bodies from its database: those of retries, delays,

@@ -46,7 +46,7 @@ type StreamHead = {
 type StreamDelivery = {
   readonly heldBy: 'stream';
   readonly isExpiring: boolean;
-  /** The message has not started, only because its worker stops. */
+  /** The message has not started, only because its worker stops or has no slot for it. */
   readonly isHandedOver: boolean | undefined;
 };
 
@@ -63,8 +63,10 @@ type BrokerDelivery = {
   readonly isKeyOrdered?: boolean;
   /** The stored queue of its ordering key. `last` is set if messages are waiting there. */
   readonly queue?: { readonly last?: unknown } | undefined;
-  /** Whether a nack during this pause or close could let the dead-letter policy take the message. */
+  /** Whether a nack could let the dead-letter policy take a message that got no slot. */
   readonly mustAvoidNack?: boolean;
+  /** Whether the dead-letter policy counts each nack of a message that its stream cannot park. */
+  readonly isChargedForWaiting?: boolean;
   /** Whether a pause for all workers may have left stored messages, whatever the plan says. */
   readonly wasPaused?: boolean;
 };
@@ -128,9 +130,10 @@ function decideStorage(
   const lacksQueue = needsQueue && !queue;
   if (waitOf(retry) || queue?.last) return lacksQueue ? {} : { retry };
   if (plan.stores === 'all' && isRunningDuplicate(retry) && !lacksQueue) return { retry };
-  // A message that is too large to park would block a predecessor behind it in its ordering key.
-  if (isPushed && isKeyOrdered && isInStream && ['early', 'blocked'].includes(retry.reason))
-    return { retry };
+  // A message that is too large to park would use up its delivery attempts, or block a predecessor
+  // behind it in its ordering key.
+  const mustNotWait = delivery.isChargedForWaiting || (isPushed && isKeyOrdered);
+  if (mustNotWait && isInStream && ['early', 'blocked'].includes(retry.reason)) return { retry };
   // A failed message is also stored if Pub/Sub might delete it instead of redelivering it.
   if (!isFailure(retry) || !delivery.mayExpire || delivery.isExpiring) return undefined;
   // The nack stays if the stored retry may wait for a tick, or if only Pub/Sub keeps the order.

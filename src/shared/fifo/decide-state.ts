@@ -75,3 +75,16 @@ export function triedMs(current: Stored<Cursor>): number {
   if (restMs !== undefined) return Math.max(-restMs, 0);
   return record.tried?.seq === record.last + 1 ? Math.max(nowMs - record.tried.sinceMs, 0) : 0;
 }
+
+/**
+ * For how long no worker has tried the next message, although its run has crashed or its back-off
+ * has ended. A stream that has no worker does not count as stuck.
+ */
+export function unattendedMs(current: Stored<Cursor>, backOffMs: BackOff | undefined): number {
+  const { record, writtenAtMs, nowMs } = current;
+  const isRunning = record.runId !== '';
+  // Without a known back-off, a late redelivery is not a sign of missing workers.
+  if (!isRunning && !(backOffMs && record.attempts > 0)) return 0;
+  const expectedMs = Math.max(record.leaseMs, isRunning ? 0 : (backOffMs?.(record.attempts) ?? 0));
+  return Math.max(nowMs - writtenAtMs - expectedMs, 0);
+}

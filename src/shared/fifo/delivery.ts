@@ -1,5 +1,11 @@
 import { BoundedCache } from '../core/bounded-cache.ts';
-import { ack, type Context, nack, type Verdict, type VerdictHandler } from '../core/delivery.ts';
+import {
+  ack,
+  type DeliveryContext,
+  nack,
+  type Verdict,
+  type VerdictHandler,
+} from '../core/delivery.ts';
 import { memoized } from '../core/lazy.ts';
 import { attribute, type Message, sequenceRefOf, streamSourceOf } from '../core/message.ts';
 import { shareCalls } from '../core/shared-calls.ts';
@@ -79,7 +85,9 @@ export function createStreamDelivery(engine: StreamEngine) {
 
   /** If the message is parked, a sweep runs it, or removes it once its sequence number is done. */
   const finishNacked = (delivery: LocalDelivery, verdict: Verdict): Promise<Verdict> => {
-    const isHandedOver = verdict.reason === 'inProgress' && handover?.applies(delivery.message);
+    const isHandedOver =
+      verdict.reason === 'inProgress' &&
+      (delivery.context.hasNoSlot || handover?.applies(delivery.message));
     const isExpiring = engine.isExpiring?.(delivery.message) ?? false;
     const parkForOthers = async () => {
       // Protection: a closing worker acks a message only after parking it.
@@ -100,11 +108,12 @@ export function createStreamDelivery(engine: StreamEngine) {
    */
   const deliverTo = async (
     message: Message,
-    context: Context,
+    context: DeliveryContext,
     name: string | undefined,
     isStored: boolean,
   ): Promise<Verdict> => {
     const ref = sequenceRefOf(message);
+    if (!ref && context.hasNoSlot) return notRun;
     if (!ref)
       return isStored ? nack('early') : deliverUnnumbered(engine, message, context, deliver);
     const position = { consumer, stream: name ?? ref.stream, epoch: ref.epoch, seq: ref.sequence };
@@ -115,7 +124,7 @@ export function createStreamDelivery(engine: StreamEngine) {
     let result: Verdict | Move;
     try {
       const isHandedOver = dedup.executor.isStopped() && handover?.applies(message);
-      result = isHandedOver ? notRun : await passStages(engine, delivery);
+      result = isHandedOver || context.hasNoSlot ? notRun : await passStages(engine, delivery);
       if (result.kind === 'nack' && engine.early === 'park' && !isStored)
         return await finishNacked(delivery, result);
     } finally {

@@ -4,12 +4,20 @@ import { arrivalOf } from './arrival.ts';
 import type { Cursor } from './cursor.ts';
 import { readCursor } from './cursor-access.ts';
 import { streamLeaseRemainingMs, waitBecause } from './decide.ts';
+import { unattendedMs } from './decide-state.ts';
 import type { FifoLayer } from './options.ts';
+import type { LocalDelivery } from './parking/local-deliveries.ts';
 import { decideTurn, type Move, type Passed, type TurnDecision } from './reconcile/decide.ts';
 import type { TurnWait } from './reconcile/rare-case.ts';
 import { reconcile } from './reconcile/reconcile.ts';
 import { announceRestore } from './restore/misplaced.ts';
-import { claimStream, leaseRequestOf, type Turn, withoutTimedOutClaim } from './run/claim.ts';
+import {
+  claimStream,
+  lacksRetrySlot,
+  leaseRequestOf,
+  type Turn,
+  withoutTimedOutClaim,
+} from './run/claim.ts';
 import { claimedCursor, guardedMs } from './run/decide-claim.ts';
 import type { Positioned } from './stream-item.ts';
 
@@ -26,6 +34,9 @@ export type TurnResult =
   | TurnWait
   | Move;
 
+/** Set if a delivery asks for the turn. */
+type TurnDelivery = Partial<Pick<LocalDelivery, 'context' | 'isParkable'>>;
+
 /**
  * Takes a message through the first two stages, and leases its stream if the message is to run.
  * @param guardSeq the sequence number of the delivery that will guard the run; 0 for a sweep
@@ -34,7 +45,7 @@ export type TurnResult =
  */
 export async function takeTurn(
   layer: FifoLayer,
-  { position, message }: Positioned,
+  { position, message, context, isParkable }: Positioned & TurnDelivery,
   guardSeq: number,
   parked?: { readonly cursor: Stored<Cursor> | undefined; readonly waitingMs?: number },
 ): Promise<TurnResult> {
@@ -77,6 +88,8 @@ export async function takeTurn(
     if (decision.reason === 'early')
       return { hasMovedCursor, isHeld: streamLeaseRemainingMs(current) > 0, ...decision };
     if (decision.kind !== 'process') return decision;
+    if (lacksRetrySlot(layer, decision.cursor, context) && isParkable?.() !== false)
+      return waitBecause('retry');
 
     const { takeTicket } = layer.dedup.executor;
     // If the cursor changes during this wait, the conditional write fails.
@@ -85,11 +98,11 @@ export async function takeTurn(
       ticket?.release();
       throw error;
     };
-    const claimed = claimedCursor(
-      decision.cursor,
-      arrival,
-      ticket ? { ...request, nowMs: layer.clock.nowMs() } : request,
-    );
+    const claimed = claimedCursor(decision.cursor, arrival, {
+      ...request,
+      ...(ticket && { nowMs: layer.clock.nowMs() }),
+      unattendedMs: current ? unattendedMs(current, request.backOffMs) : 0,
+    });
     const claim = await claimStream(layer, stream, claimed, current).catch(releaseAndThrow);
     if (claim instanceof Lease) {
       if (decision.isRewound)

@@ -109,3 +109,12 @@ test('a parked message and a stored message share the memory, and the push that 
   await advance(20_000);
   expect(sink.started).toEqual(['stored', 's 1', 's 2']);
 });
+
+test('an early message that is too large to park is stored, and not left to the dead-letter policy', async () => {
+  const { store, advance, sink } = await deployed();
+  await store('second', 1.5 * megabyte, numbered('s', 2));
+  await advance(600_000);
+  await store('first', 1, numbered('s', 1));
+  await advance(90_000);
+  expect(sink.started).toEqual(['first', 'second']);
+});

@@ -7,11 +7,13 @@ import { virtualService } from '../../support/setups/memory-runtimes.ts';
 export async function flowService(
   count: number,
   handlerMsOf: (key: string) => number,
-  { window = 1_000, concurrency = 100 } = {},
+  { window = 1_000, concurrency = 100, callMs = 20 } = {},
 ) {
   let turn = 0;
   // Runs of seven spread each stream over all workers.
   const service = virtualService({
+    callMs,
+    maxMessages: window,
     redeliverMs: 1_000,
     route: (pulls) => Math.floor(turn++ / 7) % pulls,
   });

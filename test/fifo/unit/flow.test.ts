@@ -4,18 +4,25 @@ import { flowService } from '../support/flow-service.ts';
 const streams = ['a', 'b', 'c', 'd'];
 
 describe('a backlog', () => {
-  test.each([
-    [2, 6_000],
-    [2, 60_000],
-    [1, 6_000],
-  ])(
-    'stays in Pub/Sub while its streams advance (workers: %d, messages: %d)',
-    async (workers, count) => {
-      const service = await flowService(workers, () => 500);
-      service.publish(streams, 1, count / 4);
-      await service.advance(30_000);
-      expect(service.handled.length).toBeGreaterThan(180);
-      expect(service.parked()).toBeLessThan(600);
+  test.each([1, 2])(
+    'stays in Pub/Sub while its streams are fast (workers: %d)',
+    async (workers) => {
+      const service = await flowService(workers, () => 0, { callMs: 1 });
+      service.publish(streams, 1, 5_000);
+      await service.advance(7_000);
+      expect(service.handled.length).toBeGreaterThan(4_000);
+      expect(service.parked()).toBeLessThan(1_000);
+    },
+  );
+
+  test.each([50, 1_000])(
+    'does not hold up other streams if its handler takes %d ms',
+    async (ms) => {
+      const service = await flowService(1, (key) => (key === 'b1' ? 0 : ms));
+      service.publish(['a'], 1, 1_500);
+      service.publish(['b'], 1, 1);
+      await service.advance(6_000);
+      expect(service.handled).toContain('b1');
     },
   );
 
@@ -43,7 +50,7 @@ describe('a backlog', () => {
       },
       20_000,
     ],
-    ['hangs', () => 3_600_000, 150_000],
+    ['hangs', () => 3_600_000, 20_000],
   ])('does not hold up other streams if its handler %s', async (_, handle, afterMs) => {
     const service = await flowService(2, (key) => (key === 'a1' ? handle() : 0), { window: 100 });
     service.publish(['a'], 1, 600);

@@ -86,7 +86,7 @@ test('without a timer, a stream yields its slot before a large message, and then
   const deliver = fifoProcesses('park').process({ memory: createBodyMemory() })(handle);
   for (const seq of [3, 2])
     await deliver({ ...numbered(seq), data: Buffer.alloc(200_000) }, context());
-  const slotSharing = { isWanted: () => true, yield: vi.fn(async () => true) };
+  const slotSharing = { isWanted: () => true, yield: vi.fn(async () => true), endRetry() {} };
   const shared = { ...context(), slotSharing };
   const verdict = await deliver(numbered(1), shared);
   expect([verdict.kind, handle.runs]).toEqual(['ack', [1, 2, 3]]);

@@ -139,6 +139,24 @@ describe('what the operator is shown', () => {
     expect(await stands()).toEqual(['hung held', 'missing waiting', 'never begun unknown']);
   });
 
+  test('a sweep logs nothing for a stream that only had no worker', async () => {
+    const { system, process, logged } = fifoProcesses('park');
+    const before = process({ dies: true })(() => new Promise(() => {}));
+    void before(numbered(1), context());
+    await system.time.advance(0);
+    await process()(recording())(numbered(2), context());
+    await system.time.advance(2 * long);
+
+    const handling = Promise.withResolvers<void>();
+    const restarted = process()(() => handling.promise);
+    await restarted.sweep('s');
+    const redelivered = restarted(numbered(1), context());
+    await system.time.advance(0);
+    await restarted.sweep('s');
+    handling.resolve();
+    expect([(await redelivered).kind, logged]).toEqual(['ack', []]);
+  });
+
   test('a sweep logs a hung handler after the gap timeout, but not a healthy stream', async () => {
     const { system, process, logged, meter } = fifoProcesses('park');
     const worker = process()(({ attributes }) =>

@@ -51,6 +51,8 @@ export function virtualService({
   onTask = (_task: Parameters<Scheduler['schedule']>[0]): void => {},
   /** Replaces the documents in memory. */
   openStore = undefined as ((system: System) => Store<unknown>) | undefined,
+  /** The limit on unacked messages that the client shows. The test must enforce it. */
+  maxMessages = undefined as number | undefined,
   /** The settings of every queue. */
   queue = {} as object,
 } = {}) {
@@ -188,6 +190,7 @@ export function virtualService({
       const id = name.replace(/.*\//, '');
       pulls.set(id, [...(pulls.get(id) ?? []), events]);
       const close = async () => void closed.add(events);
+      if (maxMessages) Object.assign(events, { _subscriber: { maxMessages } });
       return {
         subscription: Object.assign(events, { name, open() {}, setOptions() {}, close }),
         system,

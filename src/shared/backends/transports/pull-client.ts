@@ -1,18 +1,19 @@
 import type { Message as PubsubMessage } from '@google-cloud/pubsub';
 import {
-  type Context,
+  type DeliveryContext,
   lazyContext,
   orderingOf,
   type ReleasableSlot,
-  type SlotSharing,
 } from '../../core/delivery.ts';
 import { invalid, textOf } from '../../core/errors.ts';
 import { logFailure } from '../../core/log-failure.ts';
 import type { Message } from '../../core/message.ts';
 import type { Clock, Log } from '../../core/ports.ts';
 import type { PulledSubscription } from '../../core/pubsub-client.ts';
+import type { SlotSharing } from '../../core/slot-sharing.ts';
 import { waitAtMost, withTimeout } from '../../core/time.ts';
 import { halfCloseStreams, onExtensionRefused } from '../google/pubsub-internals.ts';
+import type { Slot } from './slots.ts';
 
 /**
  * The first version whose subscription can be closed without dropping the acks of what is being
@@ -35,7 +36,8 @@ export function checkClient(subscription: PulledSubscription): void {
 /** An outstanding delivery. Only the first call to `ack` or `nack` has an effect. */
 export type PulledDelivery = {
   readonly message: Message;
-  readonly context: Context;
+  readonly context: DeliveryContext;
+  readonly slot: Slot;
   isSettled: boolean;
   /**
    * False once the client stops extending the ack deadline. Pub/Sub may then redeliver the message,
@@ -49,8 +51,8 @@ export type PulledDelivery = {
 };
 
 export type DeliveryParts = {
-  readonly isSlotWanted: SlotSharing['isWanted'];
-  yieldSlot(delivery: PulledDelivery): Promise<boolean>;
+  createSlot(): Slot;
+  slotSharingOf(slot: Slot, message: Message): SlotSharing;
   readonly subscription: { readonly name: string };
   readonly clock: Clock;
   readonly maxExtensionMs: number;
@@ -115,8 +117,10 @@ export function pulledDelivery(received: PubsubMessage, parts: DeliveryParts): P
     if (answer !== 'SUCCESS') throw new Error(`the client answered ${answer}`);
   };
   const message = messageOf(received, parts.subscription.name);
+  const slot = parts.createSlot();
   const delivery: PulledDelivery = {
     message,
+    slot,
     context: lazyContext(
       () => {
         abort ??= new AbortController();
@@ -128,7 +132,7 @@ export function pulledDelivery(received: PubsubMessage, parts: DeliveryParts): P
         deliveryOrdering: orderingOf(message),
         places: concurrency,
         heldMs: () => clock.monotonicMs() - receivedAtMs,
-        slotSharing: { isWanted: parts.isSlotWanted, yield: () => parts.yieldSlot(delivery) },
+        slotSharing: parts.slotSharingOf(slot, message),
         aside: () => parts.releasableSlotOf(delivery),
       },
     ),

@@ -4,7 +4,7 @@ import type { PulledDelivery } from './pull-client.ts';
 
 /**
  * The fraction of the client's outstanding limit that waiting deliveries may use. The rest stays
- * free for other streams, unless a backlog is meant to slow the intake.
+ * free for other streams, unless the backlog of a fast stream slows the intake.
  */
 const share = 0.75;
 
@@ -17,7 +17,6 @@ export function createReleasedSlots(
   fillSlots: () => void,
 ) {
   const bytesOf = new Map<PulledDelivery, number>();
-  const returning: (() => void)[] = [];
   let bytes = 0;
   let isClosing = false;
   const forget = (delivery: PulledDelivery) => {
@@ -26,6 +25,7 @@ export function createReleasedSlots(
   };
   return {
     of(delivery: PulledDelivery): ReleasableSlot {
+      const { slot } = delivery;
       const own = sizeOf(delivery.message);
       return {
         hasRoom: () =>
@@ -33,15 +33,19 @@ export function createReleasedSlots(
           bytesOf.size + 1 <= outstanding.messages * share &&
           bytes + own <= outstanding.bytes * share,
         leave() {
+          slot.leave();
           bytesOf.set(delivery, own);
           bytes += own;
           // Deferred, because a backlog would otherwise recurse once per delivery.
           queueMicrotask(fillSlots);
         },
-        inherit: () => forget(delivery),
+        inherit() {
+          slot.take();
+          forget(delivery);
+        },
         back: () =>
           new Promise((resolve) => {
-            returning.push(() => {
+            slot.wait('returning', () => {
               forget(delivery);
               resolve();
             });
@@ -50,8 +54,6 @@ export function createReleasedSlots(
       };
     },
     waiting: bytesOf as { readonly size: number },
-    /** Each function grants a slot to a delivery, the longest-waiting first. */
-    returning,
     forget,
     isMemoryFull: () => bytes > outstanding.bytes * share,
     /** Aborts the waiting deliveries, whose handlers have not started. */

@@ -1,13 +1,12 @@
 import { textOf } from '../../core/errors.ts';
 import type { Clock, Log } from '../../core/ports.ts';
 import type { PulledSubscription } from '../../core/pubsub-client.ts';
+import { outstandingOf } from '../google/pubsub-internals.ts';
 import { type ClosingClient, closeClient } from './pull-client.ts';
 import { pacedWindowOf } from './pull-pace.ts';
 
-/**
- * The client's default limits. Deliveries that wait for their turn in a stream may use this much.
- */
-const widest = { messages: 1_000, bytes: 104_857_600 };
+/** The client's default limits, for a client that does not show them. */
+const defaultLimits = { messages: 1_000, bytes: 104_857_600 };
 /** An extra stream is closed after it has been unneeded for this long. */
 const narrowAfterMs = 30_000;
 
@@ -129,6 +128,9 @@ export function createWindow(parts: WindowParts) {
   /** Covers the time from an ack to the next delivery. */
   const spare = concurrency + 4;
   const narrow = concurrency + spare;
+  // Deliveries that wait for their turn in a stream may use the client's own limits.
+  const given = outstandingOf(parts.subscription);
+  const widest = Number.isFinite(given.messages + given.bytes) ? given : defaultLimits;
   /** The most that all streams hold. */
   const messages = Math.max(widest.messages, narrow + spare);
   const first = perSecond ? Math.min(pacedWindowOf(perSecond, maxExtensionMs), narrow) : narrow;

@@ -1,9 +1,9 @@
 import type { Message as PubsubMessage } from '@google-cloud/pubsub';
 import { publishDeadLetter } from '../../core/dead-letter-log.ts';
 import {
+  extendContext,
   nack,
   ShutdownError,
-  type SlotSharing,
   transportVerdictOf,
   type Verdict,
   type VerdictHandler,
@@ -15,9 +15,12 @@ import { logIdsOf, type Message } from '../../core/message.ts';
 import { type Options, type OptionTable, readOptions } from '../../core/options.ts';
 import type { DeadLetters, Log, Meter, SweepPlaces, System } from '../../core/ports.ts';
 import type { PulledSubscription } from '../../core/pubsub-client.ts';
+import { isFailure } from '../../core/retry-policy.ts';
+import type { SlotSharing } from '../../core/slot-sharing.ts';
 import { jittered, waitAtMost } from '../../core/time.ts';
 import type { Scope } from '../../execution/scheduling/due-source.ts';
 import { type RunningWork, startDueWork } from '../../execution/scheduling/timer-driver.ts';
+import { retrySlotsOf, type SlotQueue, slotQueues } from './decide-slots.ts';
 import {
   type ClosingClient,
   checkClient,
@@ -28,7 +31,9 @@ import {
 import { createIntake, type Intake, type IntakeParts } from './pull-intake.ts';
 import { createKeyQueues } from './pull-ordering.ts';
 import { createPullGate, type Pace } from './pull-pace.ts';
+import { createPullQueue } from './pull-queue.ts';
 import { createReleasedSlots } from './pull-released-slots.ts';
+import { createSlots, type Slot } from './slots.ts';
 
 export const pullOptions = {
   concurrency: {
@@ -123,6 +128,10 @@ export type PullRules = {
    * nacking it.
    */
   readonly handsOver?: (message: Message) => boolean;
+  /** Whether `handle` stores a message that it gets with `hasNoSlot`. */
+  readonly mayStore?: (message: Message) => boolean;
+  /** A slot is then a place in a batch, so retries may use them all. */
+  readonly isBatched?: boolean;
   /** It then opens no stream until `resume`, so that no delivery attempt is used. */
   readonly startsPaused?: boolean;
 };
@@ -166,10 +175,8 @@ export function startPull(parts: PullParts): Pull {
 }
 
 /** `startPull` with the additional controls that `subscribe` needs. */
-export function startSharedPull(
-  parts: PullParts,
-  { ordering = false, pace, ackDelayMs, handsOver, startsPaused }: PullRules = {},
-) {
+export function startSharedPull(parts: PullParts, rules: PullRules = {}) {
+  const { ordering = false, pace, ackDelayMs, handsOver, mayStore, startsPaused } = rules;
   parts = checkedParts('startPull', parts, {
     subscription: 'subscription',
     deadLetters: 'deadLetters',
@@ -182,9 +189,12 @@ export function startSharedPull(
     pullOptions,
     options,
   );
-  /** In the order of their receipt. A function continues work that has yielded its slot. */
-  const waiting: (PulledDelivery | ((hasSlot?: boolean) => void))[] = [];
-  let yielded = 0;
+  const slots = createSlots(
+    { concurrency, retrySlots: rules.isBatched ? concurrency : retrySlotsOf(concurrency) },
+    { clock, mayBegin: () => mayBegin(), onChange: () => fillSlots() },
+  );
+  /** The slots of work that has begun, and waits for its next turn. */
+  const yielded = new Set<Slot>();
   /**
    * Running deliveries. For a lost delivery, the value cancels the timer that abandons its handler.
    */
@@ -204,9 +214,19 @@ export function startSharedPull(
     if (isParked && !delivery.isSettled) void run(delivery);
     else nackForOthers(delivery);
   };
+  const queue = createPullQueue({
+    clock,
+    mayStore: (message) => mayStore?.(message) ?? false,
+    onEnd(delivery, end) {
+      if (delivery.isSettled) delivery.slot.leave();
+      else if (end === 'refused') decline(delivery);
+      else if (end === 'granted') void run(delivery);
+      else void run(delivery, extendContext(delivery.context, { hasNoSlot: true }));
+    },
+  });
   const admit = (delivery: PulledDelivery) => {
     if (isClosing || !intake) decline(delivery);
-    else waiting.push(delivery);
+    else queue.add(delivery);
   };
   const keyQueues = createKeyQueues(clock, admit);
   const receive = (received: PubsubMessage) => {
@@ -239,11 +259,8 @@ export function startSharedPull(
   const admission = pace && createPullGate(pace, clock, () => fillSlots());
   /** Delayed nacks. They use no concurrency slot. */
   const held = new Set<() => void>();
-  /** The number of slots that sweeps hold, and the sweep work that waits for a slot. */
-  let sweepSlots = 0;
-  const toSweep: (() => void)[] = [];
-  /** They take turns, so that none starves another. The queue that was served last is at the end. */
-  const queues = [waiting, releasedSlots.returning, toSweep];
+  /** The slots of sweeps and other stored work that has begun. */
+  const storedWork = new Set<Slot>();
   let isSweeping = false;
   let isPaused = false;
   let cancelPause = () => {};
@@ -252,26 +269,21 @@ export function startSharedPull(
   /** Resolves when the pull is closing and nothing runs any more. */
   const idle = Promise.withResolvers<void>();
 
-  const taken = () => running.size - releasedSlots.waiting.size + sweepSlots - yielded;
   /** While the pull is closing, work gets a slot only to be skipped. */
-  const mayBegin = () => isClosing || (!isPaused && (admission?.admits(taken()) ?? true));
-  const nextToStart = () => {
-    if (!mayBegin()) return releasedSlots.returning.shift();
-    const index = queues.findIndex(({ length }) => length > 0);
-    const next = queues[index]?.shift();
-    if (next) queues.push(...queues.splice(index, 1));
-    return next;
-  };
+  const mayBegin = (): boolean =>
+    isClosing || (!isPaused && (admission?.admits(slots.taken()) ?? true));
   const fillSlots = () => {
-    while (taken() < concurrency) {
-      const next = nextToStart();
-      if (!next) break;
-      if (typeof next === 'function') next();
-      else if (!next.isSettled) void run(next);
-    }
-    const withoutSlot = releasedSlots.waiting.size + held.size + keyQueues.waiting.size + yielded;
+    slots.fill();
+    const withoutSlot =
+      releasedSlots.waiting.size +
+      held.size +
+      keyQueues.waiting.size +
+      yielded.size +
+      slots.waiting('redelivery');
     const isRateUnused =
-      waiting.length === 0 && admission !== undefined && admission.isUnused(taken());
+      slots.waiting('delivery') + slots.waiting('redelivery') === 0 &&
+      admission !== undefined &&
+      admission.isUnused(slots.taken());
     intake?.adjust({
       withoutSlot,
       busy: withoutSlot + (pace?.running() ?? 0),
@@ -279,11 +291,11 @@ export function startSharedPull(
       isRateUnused,
       isMemoryFull: releasedSlots.isMemoryFull(),
     });
-    admission?.watch(!isClosing && !isPaused && unsettled + toSweep.length + yielded > 0);
-    if (isClosing && !ending && running.size + sweepSlots === 0 && !isSweeping) idle.resolve();
+    admission?.watch(!isClosing && !isPaused && unsettled + slots.waiting() > 0);
+    if (isClosing && !ending && running.size + storedWork.size === 0 && !isSweeping) idle.resolve();
   };
-  const run = async (delivery: PulledDelivery) => {
-    const { message, context } = delivery;
+  const run = async (delivery: PulledDelivery, context = delivery.context) => {
+    const { message } = delivery;
     let verdict: Verdict;
     running.set(delivery, undefined);
     try {
@@ -298,6 +310,7 @@ export function startSharedPull(
     }
     running.get(delivery)?.();
     running.delete(delivery);
+    delivery.slot.leave();
     settle(delivery, verdict);
     fillSlots();
   };
@@ -306,6 +319,7 @@ export function startSharedPull(
     if (delivery.isSettled) return log.warn(fields, 'handler finished after it was abandoned');
     if (verdict.kind === 'nack') {
       log.debug(fields, 'not acked');
+      if (isFailure(verdict)) queue.noteFailure(delivery.message);
       return giveBack(delivery, verdict.retryAfterMs ?? 0);
     }
     if (!delivery.isExtended) {
@@ -327,31 +341,29 @@ export function startSharedPull(
     held.add(release);
   };
 
-  const slotSharing: SlotSharing = {
-    isWanted: () => !isPaused && !isClosing && queues.some(({ length }) => length > 0),
-    yield: () =>
-      new Promise((resolve) => {
-        yielded += 1;
-        waiting.push((hasSlot = true) => {
-          yielded -= 1;
-          resolve(hasSlot);
-        });
-        fillSlots();
-      }),
-  };
-
-  const yielding = new Set<PulledDelivery>();
+  const waitAgain = (slot: Slot, waitsIn: SlotQueue): Promise<boolean> =>
+    new Promise((resolve) => {
+      // An abandoned delivery has no slot, and a pause or close has already ended all waits.
+      if (!slot.isHeld() || isClosing || !intake) return resolve(false);
+      yielded.add(slot);
+      slot.wait(waitsIn, (hasSlot) => {
+        yielded.delete(slot);
+        resolve(hasSlot);
+      });
+      fillSlots();
+    });
+  const slotSharingOf = (slot: Slot, message?: Message): SlotSharing => ({
+    isWanted: () => !isPaused && !isClosing && slot.isWantedBy(slotQueues),
+    yield: () => waitAgain(slot, 'delivery'),
+    tryRetry: slot.tryRetry,
+    waitToRetry: () => waitAgain(slot, 'storedRetry'),
+    endRetry: slot.endRetry,
+    isCrowded: () => message !== undefined && queue.isCrowded(message),
+  });
 
   const deliveryParts: DeliveryParts = {
-    isSlotWanted: slotSharing.isWanted,
-    yieldSlot(delivery) {
-      // An abandoned delivery has no slot.
-      if (!running.has(delivery)) return Promise.resolve(false);
-      yielding.add(delivery);
-      const hasSlot = slotSharing.yield();
-      void hasSlot.then(() => yielding.delete(delivery));
-      return hasSlot;
-    },
+    createSlot: slots.create,
+    slotSharingOf,
     subscription,
     clock,
     concurrency: Math.min(concurrency, outstanding.messages, admission?.ahead ?? concurrency),
@@ -381,8 +393,9 @@ export function startSharedPull(
       clock.after(leaveMs, () => abandon(delivery)),
     );
   const abandon = (delivery: PulledDelivery) => {
-    if (yielding.has(delivery)) return abandonLater(delivery);
+    if (yielded.has(delivery.slot)) return abandonLater(delivery);
     running.delete(delivery);
+    delivery.slot.leave();
     releasedSlots.forget(delivery);
     log.error(
       logIdsOf(delivery.message),
@@ -394,24 +407,22 @@ export function startSharedPull(
 
   const stopSweep = new AbortController();
   const inPlace: SweepPlaces['inPlace'] = async (work) => {
-    await new Promise<void>((resolve) => {
-      toSweep.push(() => {
-        sweepSlots += 1;
-        resolve();
-      });
+    const slot = slots.create();
+    await new Promise((resolve) => {
+      slot.wait('stored', () => resolve(storedWork.add(slot)));
       fillSlots();
     });
     try {
-      if (!isClosing) await work();
+      if (!isClosing) await work(slotSharingOf(slot));
     } finally {
-      sweepSlots -= 1;
+      storedWork.delete(slot);
+      slot.leave();
       fillSlots();
     }
   };
-  const slots: Scope = {
+  const scope: Scope = {
     signal: stopSweep.signal,
     inPlace,
-    slotSharing,
     mayBegin: () => !isPaused && !isClosing,
   };
   let sweeps: RunningWork | undefined;
@@ -419,7 +430,7 @@ export function startSharedPull(
   const startSweeps = (sweep: Sweeper, firstPassMs = 0) => {
     const pass = async () => {
       isSweeping = true;
-      if (!isPaused) await sweep(undefined, slots).catch(logFailure(log, 'warn', 'not swept'));
+      if (!isPaused) await sweep(undefined, scope).catch(logFailure(log, 'warn', 'not swept'));
       isSweeping = false;
       fillSlots();
       return false;
@@ -443,9 +454,7 @@ export function startSharedPull(
     });
     ending = ended ?? ending;
     void closing?.closed.then(() => draining.delete(closing));
-    for (const next of waiting.splice(0))
-      if (typeof next === 'function') next(false);
-      else decline(next);
+    slots.refuse(['delivery', 'redelivery', 'storedRetry']);
     for (const release of held) release();
     releasedSlots.close(new ShutdownError(why));
     fillSlots();
@@ -464,7 +473,8 @@ export function startSharedPull(
     // Messages in transit when a stream closes are redelivered only after their ack deadline. So an
     // idle stream is closed before more messages are published, and a busy stream once its window
     // is full.
-    if (waiting.length > 0) cancelPause = clock.after(fillWindowMs, stop);
+    if (slots.waiting('delivery') + slots.waiting('redelivery') > 0)
+      cancelPause = clock.after(fillWindowMs, stop);
     else if (intake?.isOpening()) cancelPause = clock.after(0, stop);
     else stop();
   };
@@ -500,7 +510,7 @@ export function startSharedPull(
       log.error(logIdsOf(delivery.message), 'handler abandoned: it did not stop');
       delivery.nack();
     }
-    if (isSweeping || sweepSlots > 0) log.error({}, 'sweep abandoned: it did not stop');
+    if (isSweeping || storedWork.size > 0) log.error({}, 'sweep abandoned: it did not stop');
     await Promise.all(clients.map(({ acksSent }) => acksSent()));
   };
 
@@ -511,11 +521,11 @@ export function startSharedPull(
      * For other work that counts against the concurrency, waits during a pause, and ends with the
      * pull.
      */
-    slots,
+    slots: scope,
     /** Calls `sweep` now and about every `sweepEveryMs`, until the pull closes. */
     startSweeps,
     /** Whether `inPlace` would begin its work at once. */
-    hasFreeSlot: () => taken() < concurrency && mayBegin(),
+    hasFreeSlot: () => slots.taken() < concurrency && slots.waiting('stored') === 0 && mayBegin(),
     /** Closes the streams and nacks deliveries without a slot. Work that has a slot continues. */
     pause,
     resume,
@@ -525,8 +535,8 @@ export function startSharedPull(
      * for one.
      */
     isIdle: () =>
-      unsettled + running.size + sweepSlots === 0 &&
-      (isPaused || (toSweep.length === 0 && !isSweeping)),
+      unsettled + running.size + storedWork.size === 0 &&
+      (isPaused || (slots.waiting('stored') === 0 && !isSweeping)),
     /** Whether ordering keys are honoured. With `unknown`, the first delivery decides. */
     isOrdered,
     /** Why nothing is received, if so. A paused pull has no stream, and so knows of no fault. */

@@ -1,73 +1,85 @@
-import { ShutdownError, type SlotSharing } from '../../core/delivery.ts';
+import { ShutdownError } from '../../core/delivery.ts';
 import { ToolkitError } from '../../core/errors.ts';
 import type { Clock } from '../../core/ports.ts';
+import type { SlotSharing } from '../../core/slot-sharing.ts';
 import { requestRunMs, waitAtMost } from '../../core/time.ts';
 import type { Scope } from '../../execution/scheduling/due-source.ts';
+import { retrySlotsOf, type SlotQueue, slotQueues } from './decide-slots.ts';
 import { createPullGate, type Pace } from './pull-pace.ts';
+import { createSlots, type Slot } from './slots.ts';
 
 export type PushSlots = ReturnType<typeof createPushSlots>;
 
 /** How long a handler has to stop once its signal has aborted. */
 const stopMs = 1_000;
 
-type Waiting = Set<(hasSlot: boolean) => void>;
-
 type OpenRequest = { readonly stop: AbortController; readonly reject: (error: Error) => void };
 
 /**
  * Limits how much work the requests of one push subscription do at once. No work outlives its
- * request, after which the process may have no CPU, unless `close` abandons the work. While both
- * pushes and stored work wait, they get the free slots alternately.
+ * request, after which the process may have no CPU, unless `close` abandons the work.
  * @param during wraps each request
+ * @param retrySlots how many of the slots retries may use
  */
 export function createPushSlots(
   concurrency: number,
   clock: Clock,
   pace?: Pace,
   during = <T>(request: Promise<T>) => request,
+  retrySlots = retrySlotsOf(concurrency),
 ) {
-  const pushes: Waiting = new Set();
-  const passes: Waiting = new Set();
-  /** Work that has left its slot until something else is ready. */
-  const away: Waiting = new Set();
-  let isTurnOfPass = false;
+  /** Ends the waits of work that has left its slot until something else is ready. */
+  const away = new Set<(isReady: boolean) => void>();
   const requests = new Map<Promise<unknown>, OpenRequest>();
-  let taken = 0;
   let isPaused = false;
   let isClosing = false;
   let isDraining = false;
 
+  const fillSlots = () => {
+    slots.fill();
+    admission?.watch(slots.waiting() > 0);
+  };
+  // A request waits for the rate here, before it has a lease or a transaction.
+  const admission = pace && createPullGate(pace, clock, fillSlots);
+  const slots = createSlots(
+    { concurrency, retrySlots },
+    { clock, mayBegin: (taken): boolean => admission?.admits(taken) ?? true, onChange: fillSlots },
+  );
+
   const refuseWaiting = () => {
-    for (const admit of [...pushes, ...passes, ...away]) admit(false);
+    slots.refuse(slotQueues);
+    for (const end of away) end(false);
     admission?.watch(false);
   };
 
-  const admitWaiting = () => {
-    while (taken < concurrency) {
-      const waiting = pushes.size === 0 || (isTurnOfPass && passes.size > 0) ? passes : pushes;
-      const [admit] = waiting;
-      if (!admit || admission?.admits(taken) === false) break;
-      isTurnOfPass = waiting === pushes;
-      taken += 1;
-      admit(true);
-    }
-    admission?.watch(pushes.size + passes.size > 0);
-  };
-  // A request waits for the rate here, before it has a lease or a transaction.
-  const admission = pace && createPullGate(pace, clock, admitWaiting);
-
-  /** @returns whether the caller got a slot, or `ready` has resolved */
-  const enter = (waiting: Waiting, waitMs: number, ready?: Promise<unknown>): Promise<boolean> =>
+  /** @returns whether the caller got the slot in time */
+  const waitFor = (slot: Slot, queue: SlotQueue, waitMs: number): Promise<boolean> =>
     new Promise((resolve) => {
-      const admit = (hasSlot: boolean) => {
-        waiting.delete(admit);
-        cancel();
+      const cancelTimer = clock.after(waitMs, () => {
+        cancelWait();
+        resolve(false);
+        fillSlots();
+      });
+      const cancelWait = slot.wait(queue, (hasSlot) => {
+        cancelTimer();
         resolve(hasSlot);
+      });
+      fillSlots();
+    });
+
+  /** @returns whether `ready` has resolved in time */
+  const leaveUntil = (slot: Slot, ready: Promise<unknown>, waitMs: number): Promise<boolean> =>
+    new Promise((resolve) => {
+      const end = (isReady: boolean) => {
+        away.delete(end);
+        cancel();
+        resolve(isReady);
       };
-      const cancel = clock.after(waitMs, () => admit(false));
-      waiting.add(admit);
-      void ready?.then(() => admit(true));
-      admitWaiting();
+      const cancel = clock.after(waitMs, () => end(false));
+      away.add(end);
+      void ready.then(() => end(true));
+      slot.leave();
+      fillSlots();
     });
 
   const endedWithin = (timeoutMs: number, others: readonly Promise<unknown>[] = []) =>
@@ -75,7 +87,7 @@ export function createPushSlots(
 
   const open = <T>(
     answer: (scope: Scope) => Promise<T>,
-    waiting: Waiting,
+    queue: 'delivery' | 'stored',
     runMs: number,
     slotsForMs = runMs,
   ): Promise<T> => {
@@ -85,38 +97,31 @@ export function createPushSlots(
     let isAnswered = false;
     const mayBegin = () =>
       !isAnswered && !isPaused && !isClosing && clock.monotonicMs() < openedAtMs + runMs;
-    let held = 0;
-    const slotSharing: SlotSharing = {
-      // Stored work does not yield to a pass, which would claim records that another instance can run.
-      isWanted: () =>
-        held > 0 && (pushes.size > 0 || (waiting === pushes && passes.size > 0)) && mayBegin(),
-      async yield() {
-        taken -= 1;
-        const hasSlot = await enter(waiting, openedAtMs + runMs - clock.monotonicMs());
-        // `placed` releases a slot in either case.
-        if (!hasSlot) taken += 1;
-        return hasSlot;
-      },
-      async leaveUntil(ready) {
-        if (held === 0 || !mayBegin()) return false;
-        const leftMs = () => openedAtMs + runMs - clock.monotonicMs();
-        taken -= 1;
-        const isReady = await enter(away, leftMs(), ready);
-        const hasSlot = isReady && mayBegin() && (await enter(waiting, leftMs()));
-        if (!hasSlot) taken += 1;
-        return hasSlot;
-      },
+    const leftMs = (ofMs = runMs) => openedAtMs + ofMs - clock.monotonicMs();
+    // Stored work does not yield to a pass, which would claim records that another instance can run.
+    const rivals = queue === 'stored' ? (['delivery'] as const) : slotQueues;
+    const slotSharingOf = (slot: Slot): SlotSharing => {
+      const waitAgain = async (waitsIn: SlotQueue) =>
+        mayBegin() && waitFor(slot, waitsIn, leftMs());
+      return {
+        isWanted: () => slot.isWantedBy(rivals) && mayBegin(),
+        yield: () => waitAgain('delivery'),
+        leaveUntil: async (ready) =>
+          mayBegin() && (await leaveUntil(slot, ready, leftMs())) && waitAgain(queue),
+        tryRetry: slot.tryRetry,
+        waitToRetry: () => waitAgain('storedRetry'),
+        endRetry: slot.endRetry,
+      };
     };
-    const placed = async (work: () => Promise<unknown>) => {
-      const leftMs = openedAtMs + slotsForMs - clock.monotonicMs();
-      if (!mayBegin() || leftMs <= 0 || !(await enter(waiting, leftMs))) return;
-      held += 1;
+    const placed = async (work: Parameters<Scope['inPlace']>[0]) => {
+      const slot = slots.create();
+      const waitMs = leftMs(slotsForMs);
+      if (!mayBegin() || waitMs <= 0 || !(await waitFor(slot, queue, waitMs))) return;
       try {
-        await work();
+        await work(slotSharingOf(slot));
       } finally {
-        held -= 1;
-        taken -= 1;
-        admitWaiting();
+        slot.leave();
+        fillSlots();
       }
     };
     const inPlace: Scope['inPlace'] = (work) => {
@@ -126,7 +131,7 @@ export function createPushSlots(
     };
     const run = async () => {
       try {
-        return await answer({ signal: stop.signal, inPlace, slotSharing, mayBegin });
+        return await answer({ signal: stop.signal, inPlace, mayBegin });
       } finally {
         while (started.size > 0) await Promise.allSettled(started);
         // Protection: no handler starts after its request is answered.
@@ -145,17 +150,21 @@ export function createPushSlots(
      * Resolves once `answer` and all work that it started have ended. Work that gets no slot in
      * time is skipped.
      * @param waitedMs how long the request has waited already
+     * @param slotsForMs for how long it may wait for a slot; by default as long as it may run
      * @throws the error of `answer`; SERVICE_UNAVAILABLE if `close` abandons the request
      */
-    inRequest: <T>(answer: (scope: Scope) => Promise<T>, waitedMs = 0): Promise<T> =>
-      open(answer, pushes, requestRunMs - waitedMs),
+    inRequest: <T>(
+      answer: (scope: Scope) => Promise<T>,
+      waitedMs = 0,
+      slotsForMs?: number,
+    ): Promise<T> => open(answer, 'delivery', requestRunMs - waitedMs, slotsForMs),
     /**
      * Like `inRequest`, for stored work.
      * @param slotsForMs for how long the request gets further slots
      */
     inPass: <T>(answer: (scope: Scope) => Promise<T>, slotsForMs = requestRunMs): Promise<T> =>
-      open(answer, passes, requestRunMs, Math.min(slotsForMs, requestRunMs)),
-    hasFreeSlot: () => taken < concurrency && !isPaused && !isClosing,
+      open(answer, 'stored', requestRunMs, Math.min(slotsForMs, requestRunMs)),
+    hasFreeSlot: () => slots.taken() < concurrency && !isPaused && !isClosing,
     isIdle: () => requests.size === 0,
     isPaused: () => isPaused,
     isClosing: () => isClosing,

@@ -111,6 +111,44 @@ export function withChanges(
   return next === duties ? undefined : next.slice(0, mostDuties);
 }
 
+/** The members up to this rank check often. */
+const frequentRank = 2;
+const seniorAfterMs = 60_000;
+const displacedForMs = 300_000;
+
+/** What a process remembers of its ranks. The times are monotonic. */
+export interface RankHistory {
+  /** Since when it has been among the members that check often. */
+  readonly sinceMs?: number | undefined;
+  /** Until when it checks often although newer processes have displaced it. */
+  readonly untilMs: number;
+}
+
+/**
+ * A crash loop fills the roster with dead members, so a process that it displaces keeps checking. A
+ * deployment displaces every new process too, so this applies only to a member that was alone, or has
+ * served for a minute.
+ */
+export function historyAfter(
+  history: RankHistory,
+  duty: Duty,
+  member: string,
+  nowMs: number,
+): RankHistory {
+  const { sinceMs, untilMs } = history;
+  if (duty.members.length === 1 && duty.members[0] === member)
+    return { untilMs, sinceMs: Number.NEGATIVE_INFINITY };
+  if (rankOf(duty, member) <= frequentRank)
+    return duty.members.includes(member) ? { untilMs, sinceMs: sinceMs ?? nowMs } : history;
+  const isSenior = sinceMs !== undefined && nowMs - sinceMs >= seniorAfterMs;
+  return { untilMs: isSenior ? nowMs + displacedForMs : untilMs };
+}
+
+/** The rank that sets the interval of a process's checks. */
+export const checkRankOf = (rank: number, { untilMs }: RankHistory, nowMs: number): number =>
+  // Protection: a displaced worker keeps checking for overdue records.
+  nowMs < untilMs ? Math.min(rank, frequentRank) : rank;
+
 /** The interval doubles with each rank, so that the deputies together cost less than two of the first. */
 export const checkIntervalMs = (rank: number, random: number): number =>
   rank < mostMembers

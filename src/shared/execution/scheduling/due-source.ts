@@ -1,12 +1,15 @@
-import type { SlotSharing } from '../../core/delivery.ts';
 import type { SweepPlaces } from '../../core/ports.ts';
+import type { SlotSharing } from '../../core/slot-sharing.ts';
 import type { RunningWork } from './timer-driver.ts';
 
 /**
  * The concurrency slots of a pull or of one request. Pause and close reach running work through
  * `mayBegin`.
  */
-export type Scope = Required<SweepPlaces> & { readonly slotSharing?: SlotSharing };
+export type Scope = Required<SweepPlaces> & {
+  /** Set for work that holds a slot. */
+  readonly slotSharing?: SlotSharing | undefined;
+};
 
 /** `failed` work stays stored. `more`: the pass was cut short. */
 export type DueResult = { readonly done: number; readonly failed: number; readonly more: boolean };

@@ -1,5 +1,13 @@
 import { BoundedCache } from '../../core/bounded-cache.ts';
-import { callWaitMs, changeGapMs, rankOf, standbyTimes } from './decide-duty.ts';
+import {
+  callWaitMs,
+  changeGapMs,
+  checkRankOf,
+  historyAfter,
+  type RankHistory,
+  rankOf,
+  standbyTimes,
+} from './decide-duty.ts';
 import type { Roster } from './roster.ts';
 import { type DueTimes, startStandbyChecks } from './standby-checks.ts';
 import type { RunningWork } from './timer-driver.ts';
@@ -46,6 +54,7 @@ export function createDuty(records: DueTimes, sharing: Sharing, runner: Runner) 
   /** The records whose last run here has failed. */
   const failed = new BoundedCache<string, true>(mostRemembered);
   let steppedDownAtMs = Number.NEGATIVE_INFINITY;
+  let history: RankHistory = { untilMs: 0 };
 
   const canServe = () => phase !== 'stopped' && runner.mayBegin() && !isRestricted();
 
@@ -73,6 +82,7 @@ export function createDuty(records: DueTimes, sharing: Sharing, runner: Runner) 
       rank: isAlone ? 0 : rankOf(current, own.member),
       calledAtMs: current?.calledAtMs ?? 0,
     };
+    if (current) history = historyAfter(history, current, own.member, clock.monotonicMs());
     if (seen.rank === 0) {
       if (standby) retire(standby);
       standby = undefined;
@@ -83,7 +93,8 @@ export function createDuty(records: DueTimes, sharing: Sharing, runner: Runner) 
     } else {
       if (owning) retire(owning);
       owning = undefined;
-      standby = startStandbyChecks(records, () => seen.rank, help);
+      const checkRank = () => checkRankOf(seen.rank, history, clock.monotonicMs());
+      standby = startStandbyChecks(records, checkRank, help);
     }
   };
 

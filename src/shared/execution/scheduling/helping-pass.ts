@@ -1,4 +1,5 @@
 import type { Clock } from '../../core/ports.ts';
+import type { SlotSharing } from '../../core/slot-sharing.ts';
 import { pause } from '../../core/time.ts';
 import type { Scope } from './due-source.ts';
 import type { Helped } from './duty.ts';
@@ -12,6 +13,8 @@ type HelpParts = {
   begin(id: string, inPlace: Scope['inPlace']): Promise<{ isWon: boolean; isChanged: boolean }>;
 };
 
+type HeldSlot = { readonly sharing: SlotSharing | undefined; release(): void };
+
 /**
  * The pass of a process that helps an owner. It takes the free slots first, and then reads only as
  * many ids. A claim takes a record out of the query, so the next process reads other ids.
@@ -19,23 +22,23 @@ type HelpParts = {
 export function createHelpingPass({ scope, clock, pageSize, due, begin }: HelpParts) {
   /** Requests for a slot cannot be withdrawn, so the next pass uses those that are left. */
   let requests = 0;
-  let onSlot: ((release: () => void) => void) | undefined;
+  let onSlot: ((slot: HeldSlot) => void) | undefined;
   /** Records that cannot be claimed must not hide the records after them. */
   let skipped = new Set<string>();
   let passing: Promise<Helped> | undefined;
 
-  const hold = () =>
+  const hold = (sharing?: SlotSharing) =>
     new Promise<void>((release) => {
       requests -= 1;
-      if (onSlot) onSlot(release);
+      if (onSlot) onSlot({ sharing, release });
       else release();
     });
 
-  /** Waits for at least one slot. @returns a function that releases each */
+  /** Waits for at least one slot. */
   const takeFreeSlots = async () => {
-    const slots: (() => void)[] = [];
+    const slots: HeldSlot[] = [];
     await new Promise<unknown>((resolve) => {
-      onSlot = (release) => resolve(slots.push(release));
+      onSlot = (slot) => resolve(slots.push(slot));
       for (let missing = pageSize - requests; missing > 0; missing--) {
         requests += 1;
         void scope.inPlace(hold);
@@ -54,12 +57,12 @@ export function createHelpingPass({ scope, clock, pageSize, due, begin }: HelpPa
       const ids = page.filter((id) => !skipped.has(id)).slice(0, slots.length);
       skipped = new Set(ids.length > 0 ? page.filter((id) => skipped.has(id)) : []);
       for (const id of ids) {
-        const release = slots.pop();
-        const claim = begin(id, async (work) => void (await work().finally(release)));
+        const { sharing, release } = slots.pop() ?? {};
+        const claim = begin(id, async (work) => void (await work(sharing).finally(release)));
         claims.push(claim.then((result) => ({ id, ...result })));
       }
     } finally {
-      for (const release of slots) release();
+      for (const { release } of slots) release();
     }
     const results = await Promise.all(claims);
     for (const { id, isChanged } of results) if (!isChanged) skipped.add(id);

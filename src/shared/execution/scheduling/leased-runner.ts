@@ -7,13 +7,13 @@ import type { StoreParts } from '../../core/records.ts';
 import { requestTimeLimit, turnMs } from '../../core/time.ts';
 import type { BodyMemory } from '../body-memory.ts';
 import { createBodyLimit } from './body-limit.ts';
-import { lostReportMs } from './decide-duty.ts';
+import { lostReportMs, standbyTimes } from './decide-duty.ts';
 import type { DueSource, Scope } from './due-source.ts';
 import { createDuty, type Sharing } from './duty.ts';
 import { createHelpingPass } from './helping-pass.ts';
 import { type LimitDelay, limitImmediateRetries } from './immediate-retries.ts';
 import { createRequestPass } from './request-pass.ts';
-import { createRoomWaits } from './room-waits.ts';
+import { createRoomWaits, type RecordNeeds } from './room-waits.ts';
 import type { DueTimes } from './standby-checks.ts';
 import { type DueWork, startDueWork } from './timer-driver.ts';
 
@@ -24,7 +24,7 @@ export type Run = {
   readonly limitDelay: LimitDelay;
   readonly isNext: boolean;
   /** If this is false, `claim` must return false. It is called again once there is room. */
-  hasRoomFor(bodyBytes: number): boolean;
+  hasRoomFor(needs: RecordNeeds): boolean;
 };
 
 /** What follows a run: the record's next due time, or the next record of its queue. */
@@ -159,16 +159,19 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
       let end: RunEnd;
       // A claim that only moves a record may load its body too.
       try {
-        const claimed = await roomWaits.claim(id, parts, hold, () => onClaim?.(true));
+        const claimed = await roomWaits.claim(id, parts, hold, () => {
+          onClaim?.(true);
+          passLater();
+        });
         onClaim?.(claimed ?? false);
-        // A record that a pass has listed is due already.
-        if (claimed === undefined) return isNext || !onClaim ? records.handOver(id) : undefined;
+        if (claimed === undefined) return isNext || !onClaim ? records.handOver(id) : relist(id);
         if (typeof claimed === 'boolean') return;
         end = await claimed();
       } finally {
         release();
         hold?.release();
       }
+      scope.slotSharing?.endRetry();
       duty?.ran(id, end.hasFailed === true);
       const count = countOf(end);
       if (count) counts[count] += 1;
@@ -185,7 +188,8 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
   ) => {
     const { promise: claimed, resolve } = Promise.withResolvers<Claimed>();
     const ended: Promise<void> = inPlace(
-      async () => scope.mayBegin() && run(id, scope, counts, resolve),
+      async (slotSharing) =>
+        scope.mayBegin() && run(id, { ...scope, slotSharing }, counts, resolve),
     )
       .catch((error: unknown) => {
         counts.failed += 1;
@@ -198,6 +202,9 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
     inFlight.add(ended);
     return { claimed, isChanged: claimed.then((result) => result !== false), ended };
   };
+
+  /** A record that a pass has listed is due already, but the store does not report it again. */
+  const relist = (id: string): undefined => void (timers && hasTimers && begin(id, timers.scope));
 
   const runDue = createRequestPass({
     records: { ...records, due: roomWaits.due },
@@ -220,7 +227,7 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
    */
   let passing: Promise<boolean> | undefined;
   const pass = (fromMs?: number) =>
-    (passing ??= records
+    (passing ??= roomWaits
       .due(pageSize, fromMs)
       .then(async (ids) => {
         if (ids.length > 0) duty?.busy();
@@ -232,6 +239,17 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
         return isChanged;
       })
       .finally(() => (passing = undefined)));
+
+  /** The store reports only its earliest due time, so a record that waits hides the later ones. */
+  let cancelPass: (() => void) | undefined;
+  const passLater = (): void => {
+    if (!hasTimers || !roomWaits.isAnyWaiting()) return;
+    cancelPass ??= clock.after(standbyTimes.sweepEveryMs, () => {
+      cancelPass = undefined;
+      pass().catch(logFailure(log, 'warn', `pass of ${name} failed`));
+      passLater();
+    });
+  };
 
   const settle = async (): Promise<boolean> => {
     if (!hasTimers) await runDue();
@@ -307,7 +325,7 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
       scope,
       clock,
       pageSize,
-      due: async (limit) => (hasTimers ? records.due(limit) : []),
+      due: async (limit) => (hasTimers ? roomWaits.due(limit) : []),
       async begin(id, inPlace) {
         const claimed = await begin(id, scope, undefined, inPlace).claimed;
         return { isWon: typeof claimed === 'function', isChanged: claimed !== false };
@@ -325,6 +343,8 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
       async stop() {
         hasTimers = false;
         bodies.close();
+        cancelPass?.();
+        cancelPass = undefined;
         armed?.cancel();
         armed = undefined;
         for (const resolve of onStop) resolve([]);

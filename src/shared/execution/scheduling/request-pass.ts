@@ -1,3 +1,4 @@
+import type { SlotSharing } from '../../core/slot-sharing.ts';
 import { createDuePage, type DuePage, type DueRecords } from './due-page.ts';
 import type { DueResult, FanOut, Scope } from './due-source.ts';
 
@@ -39,9 +40,9 @@ export function createRequestPass({ records, begin, inRequest }: Parts) {
   const pass = async (scope: Scope, fanOut: FanOut | undefined): Promise<DueResult> => {
     const counts = { done: 0, failed: 0 };
     const running = new Set<Promise<void>>();
-    const inSlot: Scope = { ...scope, inPlace: async (work) => void (await work()) };
 
-    const runNext = async (page: DuePage): Promise<void> => {
+    const runNext = async (page: DuePage, slot: SlotSharing | undefined): Promise<void> => {
+      const inSlot: Scope = { ...scope, inPlace: async (work) => void (await work(slot)) };
       const own = { done: 0, failed: 0 };
       let ended: Promise<void> | undefined;
       page.take(async (id) => {
@@ -59,9 +60,9 @@ export function createRequestPass({ records, begin, inRequest }: Parts) {
     const startNext = (page: DuePage): Promise<boolean> =>
       new Promise((resolve) => {
         const run: Promise<void> = scope
-          .inPlace(() => {
+          .inPlace((slot) => {
             resolve(true);
-            return runNext(page);
+            return runNext(page, slot);
           })
           .finally(() => {
             running.delete(run);

@@ -1,40 +1,40 @@
-import type { SlotSharing } from '../../core/delivery.ts';
+import type { SlotSharing } from '../../core/slot-sharing.ts';
 import type { BodyHold } from '../body-memory.ts';
 import { pageSize } from './decide-page.ts';
 import type { DueRecords } from './due-page.ts';
 
-type WithSlot = { readonly scope: { readonly slotSharing?: SlotSharing } };
+type WithSlot = { readonly scope: { readonly slotSharing?: SlotSharing | undefined } };
+
+/** What a record needs before it is claimed. */
+export interface RecordNeeds {
+  readonly bodyBytes: number;
+  /** Its message has failed before, and so runs within the retries' share of the slots. */
+  readonly isRetry: boolean;
+}
 
 type Records<Run, Claimed> = Pick<DueRecords, 'due'> & {
-  claim(id: string, run: Run & { hasRoomFor(bodyBytes: number): boolean }): Promise<Claimed>;
+  claim(id: string, run: Run & { hasRoomFor(needs: RecordNeeds): boolean }): Promise<Claimed>;
 };
 
 /**
- * Lets due records wait for the memory that their bodies need. They wait unclaimed, so they use no
- * attempt and another process may run them. Passes look past a page of them, for smaller records.
+ * Lets due records wait for the memory that their bodies need, and for the retries' share of the
+ * slots. They wait unclaimed, so they use no attempt and another process may run them. Passes look
+ * past a page of them, for records that can run.
  */
 export function createRoomWaits<Run extends WithSlot, Claimed>(records: Records<Run, Claimed>) {
   const skipped = new Set<string>();
 
-  const claimWithin = async (id: string, run: Run, hold: BodyHold, onSkipped: () => void) => {
-    try {
-      for (;;) {
-        let neededBytes = 0;
-        const hasRoomFor = (bytes: number) => {
-          neededBytes = hold.tryTake(bytes) ? 0 : bytes;
-          return neededBytes === 0;
-        };
-        const claimed = await records.claim(id, { ...run, hasRoomFor });
-        if (neededBytes === 0) return claimed;
-        if (skipped.size < pageSize) {
-          skipped.add(id);
-          onSkipped();
-        }
-        if (!(await hold.take(neededBytes, run.scope.slotSharing))) return undefined;
-      }
-    } finally {
-      skipped.delete(id);
+  /** @returns the wait for what is missing, which resolves to false if the caller must end */
+  const waitFor = (
+    { bodyBytes, isRetry }: RecordNeeds,
+    slot: SlotSharing | undefined,
+    hold: BodyHold | undefined,
+  ): (() => Promise<boolean>) | undefined => {
+    if (isRetry && slot?.tryRetry() === false) {
+      hold?.release();
+      return slot.waitToRetry;
     }
+    return hold?.tryTake(bodyBytes) === false ? () => hold.take(bodyBytes, slot) : undefined;
   };
 
   return {
@@ -42,15 +42,32 @@ export function createRoomWaits<Run extends WithSlot, Claimed>(records: Records<
      * @param onSkipped called if the record waits, and `due` leaves it out meanwhile
      * @returns `undefined` if it got no room, and the caller must end
      */
-    claim: (
+    async claim(
       id: string,
       run: Run,
       hold: BodyHold | undefined,
       onSkipped: () => void,
-    ): Promise<Claimed | undefined> =>
-      hold
-        ? claimWithin(id, run, hold, onSkipped)
-        : records.claim(id, { ...run, hasRoomFor: () => true }),
+    ): Promise<Claimed | undefined> {
+      try {
+        for (;;) {
+          let wait: ReturnType<typeof waitFor>;
+          const hasRoomFor = (needs: RecordNeeds) => {
+            wait = waitFor(needs, run.scope.slotSharing, hold);
+            return wait === undefined;
+          };
+          const claimed = await records.claim(id, { ...run, hasRoomFor });
+          if (!wait) return claimed;
+          if (skipped.size < pageSize) {
+            skipped.add(id);
+            onSkipped();
+          }
+          if (!(await wait())) return undefined;
+        }
+      } finally {
+        skipped.delete(id);
+      }
+    },
+    isAnyWaiting: (): boolean => skipped.size > 0,
     due: (limit: number, fromMs?: number): Promise<readonly string[]> =>
       skipped.size === 0
         ? records.due(limit, fromMs)

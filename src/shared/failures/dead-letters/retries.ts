@@ -100,7 +100,7 @@ async function claim(parts: RunParts, id: string): Promise<Claimed> {
     refuseUnreadable(current.record, `the dead letter ${id}`);
     const record = decideStart(current, system.randomId(), leaseMs, Math.ceil(current.nowMs));
     if (!record || (!isNext && current.record.dueAtMs > current.nowMs)) return false;
-    if (!parts.hasRoomFor(bodyBytesOf(current.record))) return false;
+    if (!parts.hasRoomFor({ bodyBytes: bodyBytesOf(current.record), isRetry: true })) return false;
     const ahead = await order.ahead(id, record);
     if (ahead) return setDue(parts, id, current, dueBehind(ahead, current.nowMs));
     const put = await settledPut(parts, id, record, current.version, record.keepMs);

@@ -34,13 +34,26 @@ export const orderingQueueOf = (owner: RetryOwner, orderingKey: string): string 
 export const isStaleCopy = ({ isCopy, agedFromMs }: RetryRecord, nowMs: number): boolean =>
   isCopy === true && nowMs >= agedFromMs + redeliveryMs;
 
+export const queuedSlackMs = 60_000;
+/** This many messages at the front of a queue are due soon after its first message. */
+const watchingRecords = 4;
+const longestSleepHours = 24;
+
+type Queued = Pick<RetryRecord, 'dueAtMs' | 'position'>;
+
+export const isNearFront = (first: Queued, { position }: Queued): boolean =>
+  position - first.position <= watchingRecords;
+
 /**
  * A queued message is started by the process that finishes the one before it. Its own due time only
- * covers a crash of that process.
+ * covers a crash of that process. The last message does that for the whole queue, so the middle of a
+ * long queue sleeps for hours.
  */
-export const queuedDueAtMs = (ahead: Pick<RetryRecord, 'dueAtMs'>, nowMs: number): number =>
-  Math.max(ahead.dueAtMs, nowMs) + queuedSlackMs;
-export const queuedSlackMs = 60_000;
+export function queuedDueAtMs(first: Queued, own: Queued, isLast: boolean, nowMs: number): number {
+  const hours = Math.min(own.position - first.position, longestSleepHours);
+  const slackMs = isLast || isNearFront(first, own) ? queuedSlackMs : hours * 3_600_000;
+  return Math.max(first.dueAtMs, nowMs) + slackMs;
+}
 
 type Schedule = Pick<RetryRecord, 'dueAtMs' | 'failures' | 'deferrals' | 'agedFromMs'>;
 

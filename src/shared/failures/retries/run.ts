@@ -35,6 +35,7 @@ import type { Replay } from '../../fifo/directives/decide.ts';
 import { extendBody, loadMessage } from '../dead-letters/messages.ts';
 import {
   awaitsRedelivery,
+  isNearFront,
   isStaleCopy,
   queuedDueAtMs,
   queuedSlackMs,
@@ -43,7 +44,7 @@ import {
 } from './decide.ts';
 import { bodyKeepMs, type WaitParts } from './parts.ts';
 import { updateRetry } from './record.ts';
-import type { RetryRecord } from './store.ts';
+import type { ListedRetry, RetryRecord } from './store.ts';
 
 type RetryHandlers = {
   /** The consumer's layers. */
@@ -71,11 +72,7 @@ export function storedRetries(given: WaitParts & RetryHandlers): LeasedRecords {
     nextDueAtMs: () => store.nextDueAtMs(owner),
     watch: (_, ...rest) => store.watch(owner, ...rest),
     claim: (id, run) => claim({ ...parts, ...run }, id),
-    async handOver(id) {
-      const current = await settledGet(parts, id);
-      if (current && isReadable(current.record) && current.record.isQueued && !isLeased(current))
-        await setDue(parts, id, current, { isQueued: true, dueAtMs: Math.floor(current.nowMs) });
-    },
+    handOver: async (id) => void (await makeDue(parts, id, await settledGet(parts, id))),
   };
 }
 
@@ -93,19 +90,21 @@ async function claim(parts: RunParts, id: string): Promise<Claimed> {
     if (isStaleCopy(record, nowMs)) return store.remove(id, version).then(() => true);
     const first = record.queue === '' ? undefined : await store.endOf(record.queue, 'first');
     // Protection: the stored messages of an ordering key run in order.
-    const ahead = first?.id === id ? undefined : first?.record;
+    const ahead = first?.id === id ? undefined : first;
     const waitsUntilMs = Math.max(
       record.waitsUntilMs,
       awaitsRedelivery(record, parts.runningReplay?.()) ? nowMs + queuedSlackMs : 0,
     );
     const isWaiting = ahead !== undefined || waitsUntilMs > nowMs;
+    const needsCheck = record.checkFromMs <= nowMs;
+    if (ahead && !isDue && !needsCheck) return false;
     const place = {
       isQueued: ahead !== undefined,
-      dueAtMs: ahead ? queuedDueAtMs(ahead, nowMs) : waitsUntilMs,
+      dueAtMs: ahead ? await dueBehind(parts, ahead, id, current) : waitsUntilMs,
     };
-    if (isWaiting && record.checkFromMs > nowMs)
-      return (isDue || !ahead) && setDue(parts, id, current, place);
-    if (!parts.hasRoomFor(record.message?.payload?.bytes ?? 0)) return false;
+    if (isWaiting && !needsCheck) return setDue(parts, id, current, place);
+    const bodyBytes = record.message?.payload?.bytes ?? 0;
+    if (!parts.hasRoomFor({ bodyBytes, isRetry: !isWaiting && record.failures > 0 })) return false;
     // Time spent in a queue does not count as time spent failing.
     // Protection: a queued message does not age.
     const agedFromMs = record.isQueued ? Math.ceil(nowMs) : record.agedFromMs;
@@ -131,6 +130,29 @@ async function claim(parts: RunParts, id: string): Promise<Claimed> {
   }
   return false;
 }
+
+/** When a queued message is due again. If the first message has lost its turn, that one becomes due. */
+async function dueBehind(
+  parts: RunParts,
+  first: ListedRetry,
+  id: string,
+  { record, nowMs }: Stored<RetryRecord>,
+): Promise<number> {
+  const isLast =
+    !isNearFront(first.record, record) &&
+    (await parts.store.endOf(record.queue, 'last'))?.id === id;
+  const isWoken = first.record.dueAtMs > nowMs && (await makeDue(parts, first.id, first));
+  const dueAtMs = isWoken ? Math.floor(nowMs) : first.record.dueAtMs;
+  return queuedDueAtMs({ ...first.record, dueAtMs }, record, isLast, nowMs);
+}
+
+/** @returns false if the record is not a queued message that is free */
+const makeDue = async (parts: WaitParts, id: string, current: Stored<RetryRecord> | undefined) =>
+  current !== undefined &&
+  isReadable(current.record) &&
+  current.record.isQueued &&
+  !isLeased(current) &&
+  setDue(parts, id, current, { isQueued: true, dueAtMs: Math.floor(current.nowMs) });
 
 async function setDue(
   parts: WaitParts,
@@ -186,7 +208,14 @@ async function check(
   dueAtMs: number,
 ): Promise<RunEnd> {
   const verdict = await verdictOfRun(parts, lease, true);
-  if (verdict.kind !== 'nack') return removeFinished(parts, id, lease);
+  if (verdict.kind !== 'nack') {
+    const end = await removeFinished(parts, id, lease);
+    // The last message of a queue covers crashes, so a new last message must wake up to learn that.
+    const { queue, position } = lease.record();
+    const last = queue === '' ? undefined : await parts.store.endOf(queue, 'last');
+    if (last && last.record.position < position) await makeDue(parts, last.id, last);
+    return end;
+  }
   const freed = await free(parts, lease, dueAtMs, nextCheckMs(parts, lease.record(), verdict));
   // Its turn may have come during the check.
   return { ...freed, next: lease.record().isQueued ? id : undefined };

@@ -47,7 +47,7 @@ export type RetryRecord = RetryOwner & {
   readonly replayMs?: number;
 };
 
-type ListedRetry = Stored<RetryRecord> & { readonly id: string };
+export type ListedRetry = Stored<RetryRecord> & { readonly id: string };
 
 /**
  * Stores waiting messages by id. They never expire. Every call throws STORE_UNAVAILABLE if the

@@ -4,7 +4,7 @@ import type { Log, Stored } from '../../core/ports.ts';
 import { type Cursor, cursorIn, isDiverted, skippedNext } from '../cursor.ts';
 import { readCursor, writeCursor } from '../cursor-access.ts';
 import { streamLeaseRemainingMs } from '../decide.ts';
-import { isAwaitingRedelivery, triedMs } from '../decide-state.ts';
+import { isAwaitingRedelivery, triedMs, unattendedMs } from '../decide-state.ts';
 import type { FifoLayer, Gaps } from '../options.ts';
 import type { StreamPosition } from '../store.ts';
 import { publishedNameOf } from '../stream-names.ts';
@@ -26,11 +26,11 @@ export function missingMs(current: Stored<Cursor> | undefined, parkedForMs: numb
  * or keeps failing.
  */
 export function reportIfStuck(
-  { telemetry, gapTimeoutMs }: FifoLayer,
+  { telemetry, gapTimeoutMs, plan }: FifoLayer,
   stream: string,
   current: Stored<Cursor> | undefined,
 ): void {
-  const forMs = current ? triedMs(current) : 0;
+  const forMs = current ? triedMs(current) - unattendedMs(current, plan.streamBackOffMs) : 0;
   // Protection: a stream whose handler hangs is logged.
   if (!current || forMs < gapTimeoutMs) return;
   const { epoch, last, attempts } = current.record;

@@ -1,13 +1,15 @@
-import { BoundedCache } from '../../core/bounded-cache.ts';
 import type { Clock } from '../../core/ports.ts';
-import { type CursorAccess, readCursor, readParked } from '../cursor-access.ts';
+import { type CursorAccess, readCursor } from '../cursor-access.ts';
 import { streamLeaseRemainingMs } from '../decide.ts';
 import type { StreamPosition } from '../store.ts';
 import {
   firstPaceOf,
-  isStopped,
+  isFastEnough,
   leastLookahead,
+  longestHoldMs,
+  noHoldsMs,
   paceAfter,
+  paceCheckMs,
   type StreamPace,
 } from './decide-backlog.ts';
 import type { LocalDeliveries, LocalDelivery } from './local-deliveries.ts';
@@ -29,42 +31,57 @@ const idOf = ({ stream, epoch }: StreamPosition): string => `${epoch} ${stream}`
 export function createBacklog(parts: BacklogParts) {
   const { clock, deliveries } = parts;
   const streams = new Map<string, Held>();
-  /** The cursor positions at which streams were found stopped. */
-  const stoppedAt = new BoundedCache<string, number>(2_000);
+  /** Set while deliveries are held. */
+  let check: { advance: number; cancel(): void } | undefined;
+  let noHoldsUntilMs = 0;
+
+  const releaseAll = ({ releases }: Held): void => {
+    for (const release of releases.values()) release(false);
+  };
+  const endHolds = (): void => {
+    if (streams.size > 0) noHoldsUntilMs = clock.monotonicMs() + noHoldsMs;
+    for (const held of streams.values()) releaseAll(held);
+  };
+  const checkPaceLater = (): void => {
+    const checkPace = () => {
+      // Protection: the backlog of a slow stream is parked.
+      if (isFastEnough(check?.advance ?? 0)) checkPaceLater();
+      else endHolds();
+    };
+    check = { advance: 0, cancel: clock.after(paceCheckMs, checkPace) };
+  };
 
   const advance = (held: Held, last: number): void => {
-    held.pace = paceAfter(held.pace, last, clock.monotonicMs());
+    if (check) check.advance += Math.max(last - held.pace.last, 0);
+    held.pace = paceAfter(held.pace, last);
     for (const [{ position }, release] of held.releases)
       if (position.seq - last <= held.pace.lookahead) release(true);
   };
-  const stop = (id: string, { pace, releases }: Held): void => {
-    stoppedAt.set(id, pace.last);
-    for (const release of releases.values()) release(false);
-  };
 
   const poll = async (position: StreamPosition, held: Held): Promise<void> => {
-    const idleMs = () => clock.monotonicMs() - held.pace.advancedAtMs;
     // A run of this process reports its progress itself.
-    if (deliveries.isRunning(position))
-      return isStopped(undefined, true, idleMs()) ? stop(idOf(position), held) : undefined;
+    if (deliveries.isRunning(position)) return;
     const cursor = await readCursor(parts, position.stream);
-    if (cursor && cursor.record.epoch !== position.epoch) return stop(idOf(position), held);
+    if (cursor && cursor.record.epoch !== position.epoch) return releaseAll(held);
     advance(held, cursor?.record.last ?? held.pace.last);
     if (streamLeaseRemainingMs(cursor) === 0) releaseLowest(held);
-    if (!isStopped(cursor, false, idleMs())) return;
-    const head = { ...position, seq: held.pace.last + 1 };
-    const message = deliveries.messageOf(head) ?? (await readParked(parts, head)).parked;
-    if (isStopped(cursor, message !== undefined, idleMs())) stop(idOf(position), held);
   };
 
   const pollLater = (position: StreamPosition, held: Held): void => {
     const pollNow = async () => {
-      // While the store is unavailable, nothing can be parked either.
+      // Without a read, the holds end by their time limit.
       await poll(position, held).catch(() => {});
-      for (const [delivery, release] of held.releases) if (delivery.leftMs() <= 0) release(false);
       if (held.releases.size > 0) pollLater(position, held);
     };
     held.cancelPoll = clock.after(held.pace.pollMs, () => void pollNow());
+  };
+
+  const forget = (id: string, held: Held): void => {
+    held.cancelPoll();
+    streams.delete(id);
+    if (streams.size > 0) return;
+    check?.cancel();
+    check = undefined;
   };
 
   return {
@@ -73,32 +90,34 @@ export function createBacklog(parts: BacklogParts) {
       const held = streams.size > 0 ? streams.get(idOf(position)) : undefined;
       return held && position.seq - held.pace.last;
     },
-    isFarAhead: (position: StreamPosition, delta: number): boolean =>
+    mustHold: (position: StreamPosition, delta: number): boolean =>
       delta > leastLookahead &&
       delta > (streams.get(idOf(position))?.pace.lookahead ?? 0) &&
-      stoppedAt.get(idOf(position)) !== position.seq - delta,
-    /** @returns true once the stream is near; false if it has stopped, or the delivery must end */
+      clock.monotonicMs() >= noHoldsUntilMs,
+    /** @returns true once the stream is near; false if the delivery must be parked, or must end */
     hold(delivery: LocalDelivery, delta: number): Promise<boolean> {
       const { position, context } = delivery;
       const id = idOf(position);
       const held: Held = streams.get(id) ?? {
         releases: new Map(),
-        pace: firstPaceOf(position.seq - delta, clock.monotonicMs()),
+        pace: firstPaceOf(position.seq - delta),
         cancelPoll() {},
       };
       if (!streams.has(id)) pollLater(position, held);
+      if (!check) checkPaceLater();
       streams.set(id, held);
       return new Promise((resolve) => {
-        const onAbort = () => release(false);
+        const end = () => release(false);
+        // Protection: a hold ends after a few seconds.
+        const cancelTimer = clock.after(longestHoldMs, end);
         const release = (isNear: boolean) => {
-          context.signal.removeEventListener('abort', onAbort);
+          cancelTimer();
+          context.signal.removeEventListener('abort', end);
           held.releases.delete(delivery);
           resolve(isNear);
-          if (held.releases.size > 0) return;
-          held.cancelPoll();
-          streams.delete(id);
+          if (held.releases.size === 0) forget(id, held);
         };
-        context.signal.addEventListener('abort', onAbort);
+        context.signal.addEventListener('abort', end);
         held.releases.set(delivery, release);
       });
     },
@@ -108,9 +127,7 @@ export function createBacklog(parts: BacklogParts) {
       if (held) advance(held, position.seq);
     },
     /** Lets every held delivery be parked. */
-    endHolds(): void {
-      for (const [id, held] of streams) stop(id, held);
-    },
+    endHolds,
   };
 }
 

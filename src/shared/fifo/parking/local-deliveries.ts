@@ -30,6 +30,8 @@ export type LocalDelivery = PendingDelivery & {
    * or about to start, or the message's size or ordering key is a reason not to park it.
    */
   staysLocal(): boolean;
+  /** False if the message's size or ordering key is a reason not to park it. */
+  isParkable(): boolean;
   /** For how much longer the delivery may wait or guard a run. */
   leftMs(): number;
   /** Set once the delivery is to be parked instead of waiting longer. */
@@ -209,6 +211,7 @@ export function createLocalDeliveries(
         },
         wait: (waitMs, slot) => wait(delivery, waitMs, slot),
         isInLine: () => stream.runs > 0 || !isLowest(delivery, stream),
+        isParkable: () => isParkable(message),
         staysLocal: () =>
           stream.runs > 0 || lowestActive(stream) < position.seq || !isParkable(message),
         leave() {

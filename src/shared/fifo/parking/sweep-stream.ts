@@ -15,7 +15,7 @@ import { awaitsReplay } from '../replay/decide-replay.ts';
 import { nextAsideCheckMs } from '../restore/decide-restore.ts';
 import { createMisplaced, type Redeliver } from '../restore/misplaced.ts';
 import { otherNameOf } from '../restore/origins.ts';
-import type { Turn } from '../run/claim.ts';
+import { isDueRetry, type Turn } from '../run/claim.ts';
 import { drain, type StreamEngine } from '../run/drain.ts';
 import type { StreamPosition } from '../store.ts';
 import type { Listed, Lowest, WorkLimit } from '../stream-item.ts';
@@ -293,7 +293,13 @@ export function createStreamSweep(engine: StreamEngine, redeliver: Redeliver) {
         if (!hasRoom || !sweep.mayContinue()) return await wakeIn(sweep, 0);
         lowest = await readLowest(sweep, hold);
       }
-      return lowest && (await sweepLowest(sweep, lowest));
+      const slot = sweep.context.slotSharing;
+      // Protection: a stream that has failed runs within the share of retries.
+      if (!lowest || !slot || !isDueRetry(engine, lowest) || slot.tryRetry())
+        return lowest && (await sweepLowest(sweep, lowest));
+      hold?.release();
+      // The wait may use up the sweep's time, and the message would then never get its attempt.
+      return await ((await slot.waitToRetry()) ? step(sweep) : wakeIn(sweep, 0));
     } finally {
       hold?.release();
     }

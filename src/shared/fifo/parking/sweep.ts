@@ -2,6 +2,7 @@ import type { DeliveryContext } from '../../core/delivery.ts';
 import { textOf } from '../../core/errors.ts';
 import type { SweepPlaces } from '../../core/ports.ts';
 import { refuseUnreadable } from '../../core/records.ts';
+import type { SlotSharing } from '../../core/slot-sharing.ts';
 import { forEachConcurrently, requestTimeLimit, untilClose } from '../../core/time.ts';
 import { cursorKeyOf } from '../cursor.ts';
 import { readParked } from '../cursor-access.ts';
@@ -62,13 +63,15 @@ export function createSweep(
     // stream's timer continues a long backlog.
     const hasTime = slots && only === undefined ? () => true : requestTimeLimit(clock);
     const mayContinue = () => (slots?.mayBegin?.() ?? true) && hasTime() && !signal.aborted;
-    const context = { signal, deliverySource: 'stream', slotSharing: slots?.slotSharing } as const;
+    const contextOf = (slotSharing: SlotSharing | undefined) =>
+      ({ signal, deliverySource: 'stream', slotSharing }) as const;
     if (only !== undefined) {
+      const context = contextOf(slots?.slotSharing);
       await sweepStream({ stream: only, counts, context, mayContinue });
       return counts;
     }
     let isLeft = false;
-    const sweepListed = async (lowest: Listed): Promise<void> => {
+    const sweepListed = async (lowest: Listed, slot?: SlotSharing): Promise<void> => {
       const { stream } = lowest;
       from = stream;
       const hasTurn = requestTimeLimit(clock);
@@ -85,7 +88,7 @@ export function createSweep(
         await sweepStream({
           stream,
           counts,
-          context,
+          context: contextOf(slot),
           listed: lowest,
           mayContinue: () => mayContinue() && hasTurn(),
         });
@@ -100,7 +103,8 @@ export function createSweep(
      */
     const sweepInSlot = (lowest: Listed): Promise<void> =>
       new Promise((resolve, reject) => {
-        const timed = () => sweepListed(lowest).finally(clock.after(streamMs, resolve, untilClose));
+        const timed = (slot?: SlotSharing) =>
+          sweepListed(lowest, slot).finally(clock.after(streamMs, resolve, untilClose));
         inPlace(timed).then(resolve, reject);
       });
     do {

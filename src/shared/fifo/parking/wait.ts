@@ -1,4 +1,5 @@
 import { ack, nack, type Verdict } from '../../core/delivery.ts';
+import { isCharged } from '../../core/message.ts';
 import { waitFor } from '../../core/wait.ts';
 import { arrivalOf, haveOtherSources } from '../arrival.ts';
 import { cursorKeyOf } from '../cursor.ts';
@@ -31,7 +32,7 @@ export function releaseFollowers(
 }
 
 /**
- * `waitInMemory`, after holding a delivery for as long as it is far ahead of an advancing stream.
+ * `waitInMemory`, after holding a delivery for as long as it is far ahead of a fast stream.
  * @returns `undefined` if the delivery is settled, or a local run has taken it
  */
 export async function waitUnacked(
@@ -40,10 +41,18 @@ export async function waitUnacked(
 ): Promise<TurnResult | undefined> {
   const { backlog, bursts, early, holdMs, dedup } = layer;
   const { position, context } = delivery;
-  const mayHold = bursts === 'wait' && early === 'park' && holdMs > 0 && !delivery.isMemoryWaitOver;
-  if (!mayHold || !context.aside) return waitInMemory(layer, delivery);
+  const { slotSharing } = context;
+  const mayWait = bursts === 'wait' && early === 'park' && holdMs > 0;
+  // Protection: a delivery that has used an attempt does not wait in memory.
+  if (early === 'park' && isCharged(delivery.message) && delivery.isParkable())
+    delivery.isMemoryWaitOver = true;
+  if (!mayWait || delivery.isMemoryWaitOver || !context.aside) return waitInMemory(layer, delivery);
+  // The stream's later deliveries go first and wait in memory, which makes the pull take more messages.
+  // Protection: a backlog does not fill the queue for the last slot.
+  if (slotSharing?.isCrowded?.() && !dedup.executor.isBatched && !delivery.isInLine())
+    if (!(await slotSharing.yield())) return void delivery.settle(notRun);
   const mustHold = (delta: number) =>
-    backlog.isFarAhead(position, delta) && !dedup.executor.isStopped() && !context.signal.aborted;
+    backlog.mustHold(position, delta) && !dedup.executor.isStopped() && !context.signal.aborted;
   let delta = backlog.deltaOf(position) ?? 0;
   if (!mustHold(delta)) {
     const result = await waitInMemory(layer, delivery);
@@ -83,9 +92,9 @@ async function waitInMemory(
 
   const sinceMs = clock.monotonicMs();
   const slot = layer.bursts === 'wait' ? context.aside?.() : undefined;
-  const releasableSlot = () =>
+  const releasableSlot = (isLongWait = false) =>
     (slot?.hasRoom() || (hasRoom && !layer.dedup.executor.isStopped())) &&
-    delivery.isInLine() &&
+    (isLongWait || delivery.isInLine()) &&
     !context.signal.aborted
       ? slot
       : undefined;
@@ -103,12 +112,16 @@ async function waitInMemory(
       return mayKeepSlot() && !(slot && delivery.isInLine())
         ? sinceMs + holdMs - clock.monotonicMs()
         : 0;
-    const untilMs = Math.max(sinceMs, deliveries.movedAtMs(position.stream)) + holdMs;
+    // Beyond the share of waiting deliveries, a slow stream would fill the whole flow control.
+    const movedAtMs = slot?.hasRoom() ? deliveries.movedAtMs(position.stream) : 0;
+    const untilMs = Math.max(sinceMs, movedAtMs) + holdMs;
     return Math.min(untilMs - clock.monotonicMs(), delivery.leftMs());
   };
   /** A push request would time out, and a worker that stops has no time either. */
   const mayOutlastHold = () =>
-    context.deliverySource === 'pull' && !layer.dedup.executor.isStopped() && mayKeepSlot();
+    context.deliverySource === 'pull' &&
+    !layer.dedup.executor.isStopped() &&
+    (releasableSlot(true) !== undefined || mayKeepSlot());
 
   for (let mustRead = false; ; ) {
     // A local run is likely to take this delivery, which saves the read of the cursor.
@@ -120,10 +133,16 @@ async function waitInMemory(
     if (result && result.kind !== 'wait') return result;
     const waitMs = result ? memoryWaitMs(result, leftMs(), mayOutlastHold()) : leftMs();
     if (result && waitMs <= 0) return result;
-    const waiting = delivery.wait(waitMs, releasableSlot());
+    const released = releasableSlot(result?.reason === 'copyOfGuard');
+    // A wait in a slot leaves as many slots free as a retry does.
+    // Protection: an early message does not wait in the last free slot.
+    if (!released && context.slotSharing?.tryRetry() === false)
+      return result ?? takeTurn(layer, delivery, position.seq);
+    const waiting = delivery.wait(waitMs, released);
     // This delivery has started no run, so later deliveries must not wait for it.
     if (result) releaseFollowers(layer, position);
     const end = await waiting;
+    context.slotSharing?.endRetry();
     if (end === 'taken') return undefined;
     if (slot && context.signal.aborted) return void delivery.settle(notRun);
     mustRead = end === 'reread';
@@ -221,7 +240,8 @@ async function recheckAfterParking(
   if (layer.deliveries.hasYielded(position)) return parked;
   // The drain finds the room for a large message.
   if (!message || neededBytes) return { ...parked, drains: true };
-  const turn = await takeTurn(layer, { position: head, message }, position.seq, { cursor });
+  const parkedHead = { position: head, message, context: delivery.context };
+  const turn = await takeTurn(layer, parkedHead, position.seq, { cursor });
   return turn.kind === 'process' ? { ...parked, drains: true, turn } : parked;
 }
 

@@ -1,3 +1,4 @@
+import type { DeliveryContext } from '../../core/delivery.ts';
 import { errorCodeOf } from '../../core/errors.ts';
 import { Lease } from '../../core/lease.ts';
 import type { Stored } from '../../core/ports.ts';
@@ -6,10 +7,12 @@ import type { FreeClaim } from '../../core/timed-out-claims.ts';
 import { claimLeaseMs } from '../../dedup/decide.ts';
 import type { Ticket } from '../../execution/claim-tickets.ts';
 import { inPhase, phaseOfRun } from '../../execution/decide.ts';
+import { arrivalOf } from '../arrival.ts';
 import { type Cursor, cursorKeyOf, withLeaseReleased } from '../cursor.ts';
 import { writeCursor } from '../cursor-access.ts';
 import type { Process } from '../decide.ts';
 import type { FifoLayer } from '../options.ts';
+import { decideTurn } from '../reconcile/decide.ts';
 import { withRunStarted } from '../replay/rewind.ts';
 import type { Positioned } from '../stream-item.ts';
 import type { LeaseRequest } from './decide-claim.ts';
@@ -35,6 +38,30 @@ export const leaseRequestOf = (layer: FifoLayer, guardSeq: number): LeaseRequest
   maxAttempts: crashLimitOf(layer),
   retriesBlockedAfter: layer.onPoison === 'retry' ? layer.plan.streamAttempts : undefined,
 });
+
+/** Whether a parked message has failed before, and may run again now. */
+export const isDueRetry = (
+  layer: FifoLayer,
+  { position, message, cursor }: Positioned & { readonly cursor: Stored<Cursor> | undefined },
+): boolean =>
+  (cursor?.record.attempts ?? 0) > 0 &&
+  decideTurn(cursor, arrivalOf(message, position), leaseRequestOf(layer, 0)).kind === 'process';
+
+/**
+ * Whether a delivery must leave a failed message to its stream's timer, because retries have their
+ * share of the slots. If not, the delivery's slot now counts towards that share.
+ */
+export const lacksRetrySlot = (
+  { wake, early }: FifoLayer,
+  { attempts, runId }: Cursor,
+  context: DeliveryContext | undefined,
+): boolean =>
+  // Protection: a delivery runs a failed stream only within the share of retries.
+  attempts > 0 &&
+  context?.slotSharing?.tryRetry() === false &&
+  runId === '' &&
+  wake !== undefined &&
+  early === 'park';
 
 /** @returns the stream's lease, or the cursor of the writer that came first */
 export async function claimStream(

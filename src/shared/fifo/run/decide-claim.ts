@@ -24,6 +24,8 @@ import type { StreamPosition } from '../store.ts';
 export type LeaseRequest = Pick<Cursor, 'runId' | 'leaseMs' | 'by'> &
   DeltaRules & {
     readonly nowMs?: number;
+    /** See `unattendedMs`. */
+    readonly unattendedMs?: number;
     /** Set if an executor runs the message, and so can isolate it after a crash. */
     readonly maxAttempts?: number;
   };
@@ -53,7 +55,7 @@ export function claimedCursor(cursor: Cursor, arrival: Arrival, request: LeaseRe
     by,
     started: arrival.sequence,
     ...(nowMs !== undefined &&
-      withAttemptStarted(afterWait(cursor, nowMs), nowMs, arrival.soleKey)),
+      withAttemptStarted(afterWait(cursor, nowMs, request.unattendedMs), nowMs, arrival.soleKey)),
     ...withoutWait(cursor),
     attempts: cursor.attempts + Number(isCounted),
     ...withPhase(cursor, runId, isSuspectAfter(crashes) ? 'suspect' : undefined, crashes),
@@ -67,13 +69,17 @@ function crashesOfHead(cursor: Cursor): number {
 }
 
 /**
- * After a wait, the attempt time restarts. It never decreases, because fencing tokens derive from
- * it.
+ * After a wait, the attempt time restarts, and a time without workers does not count. It never
+ * decreases, because fencing tokens derive from it.
  */
-const afterWait = (cursor: Cursor, nowMs: number): Cursor =>
-  cursor.tried && hasWait(cursor)
-    ? { ...cursor, tried: { ...cursor.tried, sinceMs: Math.max(cursor.tried.sinceMs, nowMs) } }
-    : cursor;
+function afterWait(cursor: Cursor, nowMs: number, unattendedMs = 0): Cursor {
+  const { tried } = cursor;
+  if (!tried) return cursor;
+  const sinceMs = hasWait(cursor)
+    ? nowMs
+    : Math.min(tried.sinceMs + Math.floor(unattendedMs), nowMs);
+  return sinceMs > tried.sinceMs ? { ...cursor, tried: { ...tried, sinceMs } } : cursor;
+}
 
 /**
  * Whether a message may take its stream on a cursor that was read some time ago, without a new

@@ -1,7 +1,8 @@
-import { type SlotSharing, type Verdict, verdictOfError } from '../../core/delivery.ts';
+import { type Verdict, verdictOfError } from '../../core/delivery.ts';
 import { textOf } from '../../core/errors.ts';
 import type { Stored } from '../../core/ports.ts';
 import { refuseUnreadable } from '../../core/records.ts';
+import type { SlotSharing } from '../../core/slot-sharing.ts';
 import type { BodyHold } from '../../execution/body-memory.ts';
 import { arrivalOf } from '../arrival.ts';
 import { type Cursor, cursorIn, isSmall } from '../cursor.ts';
@@ -12,7 +13,7 @@ import { releaseFollowers } from '../parking/wait.ts';
 import { decideTurn } from '../reconcile/decide.ts';
 import type { StreamPosition } from '../store.ts';
 import { takeTurn } from '../turn.ts';
-import type { Turn } from './claim.ts';
+import { lacksRetrySlot, type Turn } from './claim.ts';
 import { continueLater, type Guard, leaveToSweep, notRun } from './guard.ts';
 import type { RunEnd, RunStream } from './run.ts';
 
@@ -167,6 +168,8 @@ async function takeHead(
   if (decision.kind !== 'process') return guard.verdict;
   // A handler that began now might be stopped at once, which would count as its failure.
   if (!guard.delivery.mayContinue()) return continueLater(layer, guard, notRun);
+  if (lacksRetrySlot(layer, decision.cursor, guard.delivery.context))
+    return leaveToSweep(layer, guard, position);
   const result = await takeTurn(layer, { position, message }, guardSeq, { cursor });
   if (result.kind === 'process') return result;
   return result.reason === 'renamed' || result.reason === 'retry' ? guard.verdict : undefined;

@@ -42,9 +42,9 @@ export async function continueLater(
 }
 
 /**
- * The verdict of a guard whose stream must wait for the memory for its parked head. Only a sweep
- * waits for that: a push would keep its own memory and request meanwhile. A nack would slow the
- * whole subscription, so it is the last resort.
+ * The verdict of a guard whose parked head must wait for memory, or for the retries' share of the
+ * slots. Only a sweep waits for that: a push would keep its own memory and request meanwhile. A nack
+ * would slow the whole subscription, so it is the last resort.
  */
 export async function leaveToSweep(
   { wake, store, clock }: FifoLayer,

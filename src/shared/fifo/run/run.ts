@@ -82,6 +82,7 @@ export async function runStream(
   let size = attempts > 0 || crashesOf(cursor) > 0 ? 1 : layer.commitEvery;
   let count = 0;
   let begun = 0;
+  const { slotSharing } = guard.delivery.context;
 
   const begin = (item: StreamItem, hold: Hold): ReturnType<Group['begin']> => {
     const index = items.indexOf(item);
@@ -151,6 +152,7 @@ export async function runStream(
       const last = done?.item.position ?? position;
       if (done) {
         ({ blocked } = done);
+        slotSharing?.endRetry();
         deliveries.noteProgress(last.stream);
         layer.backlog.onProgress(last);
         const isContinued = end.isHeld || upcoming.hasLeftWork();

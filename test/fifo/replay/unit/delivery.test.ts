@@ -25,6 +25,7 @@ test('a worker that has failed to check for a replay moves no stream until a che
         return ack('processed');
       },
       plan: basicRetryPlan,
+      parksEarly: true,
       isOrdered: () => false,
       mayExpire: () => false,
       retries: {} as never,

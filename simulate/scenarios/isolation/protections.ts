@@ -1,0 +1,24 @@
+import { force, remove, setValue } from '../../planting/mutations.ts';
+import type { Protection } from '../../planting/protection.ts';
+
+/** The protections of healthy messages beside slow, failing and crashing ones. */
+export const isolationProtections: readonly Protection[] = [
+  {
+    name: 'the backlog of a slow stream is parked',
+    bug: force(true),
+    also: { name: 'a hold ends after a few seconds', bug: setValue('() => {}') },
+  },
+  { name: 'a backlog does not fill the queue for the last slot', bug: remove },
+  { name: 'messages that have failed leave some slots free', bug: setValue('concurrency') },
+  { name: 'a stream that has failed runs within the share of retries', bug: force(true) },
+  {
+    name: 'a delivery runs a failed stream only within the share of retries',
+    bug: setValue('false'),
+  },
+  { name: 'an early message does not wait in the last free slot', bug: remove },
+  { name: 'the only slot serves the waiting work after a slow retry', bug: setValue('0') },
+  { name: 'a displaced worker keeps checking for overdue records', bug: setValue('rank') },
+  { name: 'a delivery that has used an attempt does not wait in memory', bug: remove },
+  { name: 'a delivery that has used an attempt does not wait for a slot', bug: force(true) },
+  { name: 'a push that keeps finding no slot is stored', bug: setValue('false') },
+];

@@ -1,0 +1,65 @@
+import { BoundedCache } from '../../core/bounded-cache.ts';
+import { attribute, isCharged, type Message } from '../../core/message.ts';
+import type { Clock } from '../../core/ports.ts';
+import { chargedWaitMs, crowdsOutOthers } from './decide-slots.ts';
+import type { PulledDelivery } from './pull-client.ts';
+
+/** The deliveries of a pull that wait for their first concurrency slot. */
+export interface PullQueue {
+  add(delivery: PulledDelivery): void;
+  /** Its redelivery then runs within the share of retries. */
+  noteFailure(message: Message): void;
+  /** See `SlotSharing.isCrowded`. */
+  isCrowded(message: Message): boolean;
+}
+
+interface QueueParts {
+  readonly clock: Clock;
+  /** Whether a message can be stored without a slot. */
+  mayStore(message: Message): boolean;
+  /** `refused`: a pause or close has ended the wait. `store`: the delivery must wait no longer. */
+  onEnd(delivery: PulledDelivery, end: 'granted' | 'refused' | 'store'): void;
+}
+
+const rememberedFailures = 10_000;
+
+export function createPullQueue({ clock, mayStore, onEnd }: QueueParts): PullQueue {
+  const failed = new BoundedCache<string, true>(rememberedFailures);
+  const byStream = new Map<string, number>();
+  let size = 0;
+
+  const count = ({ attributes }: Message, change: 1 | -1) => {
+    size += change;
+    const stream = attributes[attribute.stream];
+    if (stream === undefined) return;
+    const waiting = (byStream.get(stream) ?? 0) + change;
+    if (waiting > 0) byStream.set(stream, waiting);
+    else byStream.delete(stream);
+  };
+
+  return {
+    add(delivery) {
+      const { message, slot, context } = delivery;
+      const hasFailed = failed.delete(message.messageId);
+      let cancelTimer: (() => void) | undefined;
+      const end: QueueParts['onEnd'] = (...call) => {
+        cancelTimer?.();
+        count(message, -1);
+        onEnd(...call);
+      };
+      count(message, 1);
+      const cancelWait = slot.wait(hasFailed ? 'redelivery' : 'delivery', (hasSlot) =>
+        end(delivery, hasSlot ? 'granted' : 'refused'),
+      );
+      // Protection: a delivery that has used an attempt does not wait for a slot.
+      if (hasFailed || !isCharged(message) || !mayStore(message)) return;
+      cancelTimer = clock.after(Math.max(chargedWaitMs - (context.heldMs?.() ?? 0), 0), () => {
+        cancelWait();
+        end(delivery, 'store');
+      });
+    },
+    noteFailure: ({ messageId }) => void failed.set(messageId, true),
+    isCrowded: ({ attributes }) =>
+      crowdsOutOthers(byStream.get(attributes[attribute.stream] ?? '') ?? 0, size),
+  };
+}
