@@ -1,5 +1,4 @@
 import { type BodyShare, createBodyBudget } from '../../shared/backends/transports/body-budget.ts';
-import { chargedWaitMs } from '../../shared/backends/transports/decide-slots.ts';
 import { pullOptions } from '../../shared/backends/transports/pull.ts';
 import { messageOfEvent } from '../../shared/backends/transports/push.ts';
 import { createPushSlots } from '../../shared/backends/transports/push-slots.ts';
@@ -16,6 +15,7 @@ import {
   type WakeUp,
   wakeUpOf,
 } from '../../shared/delay/decide-wake-ups.ts';
+import { chargedWaitMs } from '../../shared/execution/decide-slots.ts';
 import type { Scope } from '../../shared/execution/scheduling/due-source.ts';
 import type { Sweep } from '../../shared/fifo/parking/sweep-stream.ts';
 import type { SharedWork } from '../background/request-passes.ts';

@@ -1,7 +1,7 @@
 import { BoundedCache } from '../../core/bounded-cache.ts';
 import { attribute, isCharged, type Message } from '../../core/message.ts';
 import type { Clock } from '../../core/ports.ts';
-import { chargedWaitMs, crowdsOutOthers } from './decide-slots.ts';
+import { chargedWaitMs, crowdsOutOthers } from '../../execution/decide-slots.ts';
 import type { PulledDelivery } from './pull-client.ts';
 
 /** The deliveries of a pull that wait for their first concurrency slot. */

@@ -18,9 +18,9 @@ import type { PulledSubscription } from '../../core/pubsub-client.ts';
 import { isFailure } from '../../core/retry-policy.ts';
 import type { SlotSharing } from '../../core/slot-sharing.ts';
 import { jittered, waitAtMost } from '../../core/time.ts';
+import { retrySlotsOf, type SlotQueue, slotQueues } from '../../execution/decide-slots.ts';
 import type { Scope } from '../../execution/scheduling/due-source.ts';
 import { type RunningWork, startDueWork } from '../../execution/scheduling/timer-driver.ts';
-import { retrySlotsOf, type SlotQueue, slotQueues } from './decide-slots.ts';
 import {
   type ClosingClient,
   checkClient,

@@ -3,8 +3,8 @@ import { ToolkitError } from '../../core/errors.ts';
 import type { Clock } from '../../core/ports.ts';
 import type { SlotSharing } from '../../core/slot-sharing.ts';
 import { requestRunMs, waitAtMost } from '../../core/time.ts';
+import { retrySlotsOf, type SlotQueue, slotQueues } from '../../execution/decide-slots.ts';
 import type { Scope } from '../../execution/scheduling/due-source.ts';
-import { retrySlotsOf, type SlotQueue, slotQueues } from './decide-slots.ts';
 import { createPullGate, type Pace } from './pull-pace.ts';
 import { createSlots, type Slot } from './slots.ts';
 

@@ -9,7 +9,7 @@ import {
   type SlotQueue,
   slotQueues,
   stalledAfterMs,
-} from './decide-slots.ts';
+} from '../../execution/decide-slots.ts';
 
 /** The slot of one delivery or one piece of stored work, which may leave and take it many times. */
 export interface Slot {
