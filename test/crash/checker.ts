@@ -144,10 +144,20 @@ function sentBy(history: History): Map<string, Promised> {
   return promised;
 }
 
+/** A fault of a worker or its store can take the lease of a call that began up to a lease later. */
+const callsAbortedByFaults = (journal: History['journal']): string[] =>
+  entriesOf(journal, 'fault').flatMap((fault) => {
+    const hitsAll = ['server kill', 'failover', 'kill and flush Redis'].includes(fault.kind);
+    return entriesOf(journal.slice(journal.indexOf(fault)), 'aborted')
+      .filter(({ worker }) => hitsAll || worker === fault.worker)
+      .filter(({ beganAtMs }) => beganAtMs <= fault.atMs + leaseMs)
+      .map(({ call }) => call);
+  });
+
 /**
- * Without a transaction, a call may be repeated if its signal has aborted after a fault, or if its
- * worker was interrupted before recording the call. In a stream, only the last `commitEvery` calls
- * can be unrecorded. A broken connection alone excuses nothing.
+ * Without a transaction, a call may be repeated if a fault has aborted its signal, or if its worker
+ * was interrupted before recording the call. In a stream, only the last `commitEvery` calls can be
+ * unrecorded. A broken connection alone excuses nothing.
  */
 function repeatableCalls(
   { journal, scenario, store }: History,
@@ -155,9 +165,7 @@ function repeatableCalls(
 ): Set<string> {
   const { name, transaction, commitEvery = 1 } = subscription;
   if (transaction) return new Set();
-  const firstFault = journal.findIndex(({ is }) => is === 'fault');
-  const afterFault = firstFault < 0 ? [] : journal.slice(firstFault);
-  const calls = entriesOf(afterFault, 'aborted').map(({ call }) => call);
+  const calls = callsAbortedByFaults(journal);
   for (const fault of entriesOf(journal, 'fault')) {
     const { kind, step = '', worker, atMs } = fault;
     const interrupts =

@@ -31,7 +31,12 @@ export type Entry =
   /** A planned failure of a handler. */
   | { readonly is: 'failure'; readonly subscription: string; readonly id: string }
   /** The signal of this call has aborted. */
-  | { readonly is: 'aborted'; readonly call: string }
+  | {
+      readonly is: 'aborted';
+      readonly call: string;
+      readonly worker: string;
+      readonly beganAtMs: number;
+    }
   /** This call runs under a deferred claim, and waits for the driver. */
   | { readonly is: 'held'; readonly worker: string; readonly call: string }
   | { readonly is: 'step'; readonly worker: string; readonly step: string }

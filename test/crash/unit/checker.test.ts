@@ -120,11 +120,15 @@ const findingsWith = (entry: Entry, subscription = plain, ids = 'abbc', changes?
   return findingsOf(subscription, '', { ...changes, effects: effects.toSpliced(2, 0, entry) });
 };
 
-test('an aborted call excuses a repeat only after a fault', () => {
-  const aborted: Entry = { is: 'aborted', call: 'call 1' };
+test('an aborted call excuses a repeat only after a recent fault of its worker or store', () => {
+  const aborted = { is: 'aborted', call: 'call 1', worker: 'victim', beganAtMs: 100_000 } as const;
   const after = (...journal: Entry[]) => findingsOf(plain, 'abbc', { journal });
   expect(after(aborted)).toEqual(['repeated']);
-  expect(after({ ...kill, kind: 'cut after' }, aborted)).toEqual([]);
+  const cut = { ...kill, kind: 'cut after' } as const;
+  expect(after(cut, aborted)).toEqual([]);
+  expect(after({ ...cut, worker: 'other' }, aborted)).toEqual(['repeated']);
+  expect(after({ ...cut, atMs: 0 }, aborted)).toEqual(['repeated']);
+  expect(after({ ...kill, kind: 'server kill', worker: 'other' }, aborted)).toEqual([]);
 });
 
 test('a repeated effect is allowed only if the worker of the first call was interrupted during that call', () => {

@@ -68,7 +68,8 @@ function handlerOf(application: Application, subscription: Subscription) {
     };
 
     if (!transaction) {
-      signal.addEventListener('abort', () => journal.write({ is: 'aborted', call }));
+      const aborted = { is: 'aborted', call, worker, beganAtMs: clock.nowMs() } as const;
+      signal.addEventListener('abort', () => journal.write(aborted));
       await work();
       return (await failAsPlanned(application, subscription, bodies, undefined)) ?? makeEffects();
     }
