@@ -21,6 +21,14 @@ const sharedModules = [
   'retries/verdict',
 ].map((name) => `shared/${name}`);
 
+/** Since 0.4.0. */
+const runtimeModules = [
+  'connect/toolkit',
+  ...['config/config', 'runtime', 'services', 'sink-services', 'delays/task-calls'].map(
+    (name) => `runtime/${name}`,
+  ),
+];
+
 /** `modules` are paths within `tree` at that commit. They do not change when today's files move. */
 const releases = {
   '0.1.0': {
@@ -42,21 +50,12 @@ const releases = {
   },
   '0.4.0': {
     tree: 'src',
-    modules: [
-      'connect/toolkit',
-      ...['config/config', 'runtime', 'services', 'sink-services', 'delays/task-calls'].map(
-        (name) => `runtime/${name}`,
-      ),
-      ...sharedModules,
-    ],
+    modules: [...runtimeModules, ...sharedModules],
   },
   '0.5.0': {
     tree: 'src',
     modules: [
-      'connect/toolkit',
-      ...['config/config', 'runtime', 'services', 'sink-services', 'delays/task-calls'].map(
-        (name) => `runtime/${name}`,
-      ),
+      ...runtimeModules,
       ...['core/delivery', 'core/errors', 'core/version'].map((name) => `shared/${name}`),
       'shared/backends/firestore/store',
       'shared/failures/retries/verdict',

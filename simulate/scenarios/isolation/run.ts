@@ -6,8 +6,8 @@ import { type Strike, strikesOn } from '../../engine/process-faults.ts';
 import { createQueue, type Queue, type Releaser } from '../../fakes/cloud-tasks.ts';
 import { type Broker, createBroker, type Published } from '../../fakes/pubsub.ts';
 import { minute, startMs } from '../basic/plan.ts';
-import { endpointOf } from '../serverless/callers.ts';
-import { subscriptionPath, topicPath } from '../teams/names.ts';
+import { soleSubscription } from '../serverless/callers.ts';
+import { topicPath } from '../teams/names.ts';
 import type { Outcome, Run } from './outcome.ts';
 import { type Item, type Plan, subscriptionName } from './plan.ts';
 import { startWorker, type Worker } from './workers.ts';
@@ -34,7 +34,6 @@ const wakeUpsTo = ({ machine, request }: Worker): Releaser => ({
 function createWorld(plan: Plan, isTold: boolean): World {
   const stage = createStage(plan, isTold);
   const { time, diceOf, tell, isDown, deliveryTrouble: trouble } = stage;
-  const { delivery, maxDeliveryAttempts } = plan.setup;
   const workers: Worker[] = [];
   const releasers = () => workers.filter((worker) => worker.isOpen()).map(wakeUpsTo);
   const world: World = {
@@ -48,15 +47,9 @@ function createWorld(plan: Plan, isTold: boolean): World {
     strike: strikesOn(stage, workers, (place) => startWorker(world, place)),
   };
   world.broker.subscribe({
-    name: subscriptionPath(subscriptionName),
-    topic: topicPath('orders'),
-    isPush: delivery === 'push',
-    pushEndpoint: endpointOf(subscriptionName),
-    ackDeadlineMs: delivery === 'push' ? minute : 10_000,
+    ...soleSubscription(subscriptionName, plan.setup, plan.items),
+    ackDeadlineMs: plan.setup.delivery === 'push' ? minute : 10_000,
     hasFlowControl: true,
-    maxDeliveryAttempts,
-    hidesAttempts: maxDeliveryAttempts === undefined,
-    isOrdered: plan.items.some(({ orderingKey }) => orderingKey),
   });
   for (const place of plan.skewsMs.keys()) workers.push(startWorker(world, place));
   return world;

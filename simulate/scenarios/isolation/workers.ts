@@ -1,15 +1,13 @@
 import type { Delivered } from '../../../src/runtime/context/message.ts';
-import { envelopeOf } from '../../../src/shared/backends/transports/push.ts';
 import type { Log } from '../../../src/shared/core/ports.ts';
 import { pause } from '../../../src/shared/core/time.ts';
 import type { Machine } from '../../engine/machine.ts';
 import type { Placed } from '../../engine/process-faults.ts';
 import { untilStarted } from '../../fakes/platform.ts';
 import { connectOn } from '../../toolkit/connect.ts';
-import { acks } from '../../toolkit/functions.ts';
 import { hostOf } from '../../toolkit/ports.ts';
 import { maxExtensionMs, queue as queueName } from '../../toolkit/settings.ts';
-import { post } from '../serverless/callers.ts';
+import { directReceiver } from '../serverless/callers.ts';
 import { subscriptionPath, topicPath } from '../teams/names.ts';
 import { delayMs, flowControl, leaseMs, subscriptionName, timeoutMs } from './plan.ts';
 import type { World } from './run.ts';
@@ -71,16 +69,12 @@ export function startWorker(world: World, place: number): Worker {
     await toolkit.subscribe(path, handle, { ...options, pull: { maxExtensionMs } });
     return undefined;
   });
-  const request: Worker['request'] = async (body, headers) =>
-    (await (await started)?.fetch(post(subscriptionName, body, headers)))?.status ?? 503;
+  const { request, receive } = directReceiver(subscriptionName, started);
   if (delivery === 'push')
     broker.attach(path, {
       machine,
       maxMessages: flowControl / 2,
-      receive: (message, answer) =>
-        void request(JSON.stringify(envelopeOf(message))).then((status) =>
-          answer(acks.has(status) ? 'ack' : 'nack', String(status)),
-        ),
+      receive,
     });
   const shutDown = () => toolkit.close().then(machine.kill);
   return { machine, place, request, isOpen: machine.isAlive, shutDown };

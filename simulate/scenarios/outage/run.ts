@@ -9,8 +9,7 @@ import { createQueue, type Queue, type Releaser } from '../../fakes/cloud-tasks.
 import { type Broker, createBroker } from '../../fakes/pubsub.ts';
 import { currentLibrary } from '../../toolkit/library.ts';
 import { minute, startMs } from '../basic/plan.ts';
-import { endpointOf, post } from '../serverless/callers.ts';
-import { subscriptionPath, topicPath } from '../teams/names.ts';
+import { post, soleSubscription } from '../serverless/callers.ts';
 import { blockedIn, operate } from './operator.ts';
 import {
   type Command,
@@ -53,7 +52,6 @@ const wakeUpsTo = ({ seen, sinceMs, tell }: World, { machine, request }: Worker)
 function createWorld(plan: Plan, isTold: boolean): World {
   const stage = createStage(plan, isTold);
   const { time, diceOf, tell, isDown, sinceMs, deliveryTrouble: trouble } = stage;
-  const { delivery, leaseMs, maxDeliveryAttempts } = plan.setup;
   const workers: Worker[] = [];
   const releasers = () => openIn(world).map((worker) => wakeUpsTo(world, worker));
   const world: World = {
@@ -67,14 +65,8 @@ function createWorld(plan: Plan, isTold: boolean): World {
     strike: strikesOn(stage, workers, (place) => startWorker(world, place)),
   };
   world.broker.subscribe({
-    name: subscriptionPath(subscriptionName),
-    topic: topicPath('orders'),
-    isPush: delivery === 'push',
-    pushEndpoint: endpointOf(subscriptionName),
-    ackDeadlineMs: leaseMs,
-    maxDeliveryAttempts,
-    hidesAttempts: maxDeliveryAttempts === undefined,
-    isOrdered: plan.items.some(({ orderingKey }) => orderingKey),
+    ...soleSubscription(subscriptionName, plan.setup, plan.items),
+    ackDeadlineMs: plan.setup.leaseMs,
     retainsAcked: true,
     retainedFromMs: startMs + plan.setup.retainedFromMs,
     lateMsOf({ data }) {

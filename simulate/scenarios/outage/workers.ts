@@ -2,7 +2,6 @@ import type { Transaction } from '@google-cloud/firestore';
 import type { Toolkit } from '../../../src/connect/api.ts';
 import type { Delivered } from '../../../src/runtime/context/message.ts';
 import type { SentMessage } from '../../../src/runtime/publish/send.ts';
-import { envelopeOf } from '../../../src/shared/backends/transports/push.ts';
 import { attribute } from '../../../src/shared/core/message.ts';
 import type { Log, Publisher } from '../../../src/shared/core/ports.ts';
 import { pause } from '../../../src/shared/core/time.ts';
@@ -12,10 +11,9 @@ import { handlerStops, type Placed } from '../../engine/process-faults.ts';
 import { untilDone } from '../../engine/retry-until-done.ts';
 import { untilStarted } from '../../fakes/platform.ts';
 import { openOn } from '../../toolkit/connect.ts';
-import { acks } from '../../toolkit/functions.ts';
 import { type Host, hostOf } from '../../toolkit/ports.ts';
 import { gapTimeoutMs, maxExtensionMs, queue as queueName } from '../../toolkit/settings.ts';
-import { post } from '../serverless/callers.ts';
+import { directReceiver } from '../serverless/callers.ts';
 import { subscriptionPath } from '../teams/names.ts';
 import { type Item, subscriptionName } from './plan.ts';
 import type { World } from './run.ts';
@@ -133,16 +131,12 @@ export function startWorker(world: World, place: number): Worker {
     await toolkit.subscribe(path, handle, { ...options, pull: { maxExtensionMs } });
     return undefined;
   });
-  const request: Worker['request'] = async (body, headers) =>
-    (await (await started)?.fetch(post(subscriptionName, body, headers)))?.status ?? 503;
+  const { request, receive } = directReceiver(subscriptionName, started);
   const detach =
     delivery === 'push' &&
     broker.attach(path, {
       machine,
-      receive: (message, answer) =>
-        void request(JSON.stringify(envelopeOf(message))).then((status) =>
-          answer(acks.has(status) ? 'ack' : 'nack', String(status)),
-        ),
+      receive,
     });
   return {
     machine,

@@ -5,6 +5,7 @@ import type { Releaser } from '../../fakes/cloud-tasks.ts';
 import type { Receiver } from '../../fakes/pubsub.ts';
 import { acks } from '../../toolkit/functions.ts';
 import { minute } from '../basic/plan.ts';
+import { subscriptionPath, topicPath } from '../teams/names.ts';
 import type { Program } from './instance.ts';
 import type { Front } from './load-balancer.ts';
 import type { Purpose } from './outcome.ts';
@@ -40,14 +41,46 @@ export function pushTo({ plan }: World, front: Front, subscription: string): Rec
         ?.event({ id: message.messageId, specversion: '1.0', data: envelopeOf(message) })
         .then(() => ({ status: 204 }));
     });
-  return {
-    machine: front.machine,
-    receive: (message, answer) =>
-      void push(message).then((status) =>
-        answer(acks.has(status) ? 'ack' : 'nack', String(status)),
-      ),
-  };
+  return { machine: front.machine, receive: answeringByStatus(push) };
 }
+
+const answeringByStatus =
+  (push: (message: Message) => Promise<number>): Receiver['receive'] =>
+  (message, answer) =>
+    void push(message).then((status) => answer(acks.has(status) ? 'ack' : 'nack', String(status)));
+
+/** A push receiver that is called without a front end. */
+export interface DirectReceiver {
+  /** Posts to the receiver. @returns the status */
+  request(body: string, headers?: object): Promise<number>;
+  readonly receive: Receiver['receive'];
+}
+
+/** @param started resolves to `undefined` if the process has no receiver */
+export function directReceiver(
+  subscription: string,
+  started: Promise<{ fetch(request: Request): Promise<Response> } | undefined>,
+): DirectReceiver {
+  const request: DirectReceiver['request'] = async (body, headers) =>
+    (await (await started)?.fetch(post(subscription, body, headers)))?.status ?? 503;
+  const push = (message: Message) => request(JSON.stringify(envelopeOf(message)));
+  return { request, receive: answeringByStatus(push) };
+}
+
+/** The subscription of a scenario that has a single one, on the topic `orders`. */
+export const soleSubscription = (
+  name: string,
+  { delivery, maxDeliveryAttempts }: { delivery: string; maxDeliveryAttempts?: number | undefined },
+  items: readonly { readonly orderingKey?: string | undefined }[],
+) => ({
+  name: subscriptionPath(name),
+  topic: topicPath('orders'),
+  isPush: delivery === 'push',
+  pushEndpoint: endpointOf(name),
+  maxDeliveryAttempts,
+  hidesAttempts: maxDeliveryAttempts === undefined,
+  isOrdered: items.some(({ orderingKey }) => orderingKey),
+});
 
 /** @param url of a wake-up; other tasks call the release */
 export const taskTo = ({ tell }: World, front: Front, url: string | undefined): Releaser => ({
