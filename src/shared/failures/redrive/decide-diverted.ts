@@ -45,7 +45,7 @@ function recoveryOf(one: StreamConsumer, consumer = quoted(one.consumer)): strin
       : 'its stream has continued without it, and would drop it as a duplicate';
   const unknownTopic =
     one.readsTopic === undefined
-      ? "if this is not its consumer's topic, the message has been moved, and you may remove this copy. Otherwise "
+      ? "if this is not its consumer's topic, the message has been moved, and this copy can be left to expire. Otherwise "
       : '';
   return `${unknownTopic}${state}; first run \`streams replay ${quoted(stream)} --from ${replayFrom} --consumer ${consumer}\``;
 }
