@@ -149,7 +149,9 @@ function crashes({ pick, isBelow }: Choices, delivery: Setup['delivery']): Incid
       ...(isBelow(0.6) ? [...streamBacklog(1, 'slow'), ...healthy(5_000, 8_000)] : plain),
     ],
   };
-  if (delivery === 'push' || hasPoison || isBelow(0.6)) return incident;
+  if (delivery === 'push' || hasPoison || isBelow(0.4)) return incident;
+  if (isBelow(0.4))
+    return { ...incident, items: plain.map((item) => ({ ...item, orderingKey: 'p' })) };
   // Each worker starts after the ack deadlines have passed, and lives for three seconds.
   const disasters = kills(7, 0, 19_000).map((kill) => ({ ...kill, forMs: 16_000 }));
   return { ...incident, disasters, items: streamBacklog(1, 'slow') };

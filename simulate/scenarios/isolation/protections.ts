@@ -19,6 +19,7 @@ export const isolationProtections: readonly Protection[] = [
   { name: 'the only slot serves the waiting work after a slow retry', bug: setValue('0') },
   { name: 'a displaced worker keeps checking for overdue records', bug: setValue('rank') },
   { name: 'a delivery that has used an attempt does not wait in memory', bug: remove },
-  { name: 'a delivery that has used an attempt does not wait for a slot', bug: force(true) },
+  { name: 'a delivery that has used an attempt does not wait for a slot', bug: setValue('false') },
+  { name: 'a redelivery does not keep waiting behind its ordering key', bug: setValue('false') },
   { name: 'a push that keeps finding no slot is stored', bug: setValue('false') },
 ];

@@ -1,6 +1,7 @@
 import {
   type DeliveryContext,
   extendContext,
+  isOutOfTime,
   nack,
   type Verdict,
   type VerdictHandler,
@@ -31,6 +32,8 @@ type DeliveryParts = Pick<Expiry, 'isExpiring' | 'mayExpire'> & {
   readonly reopenKey?: ((message: Message, replay: Replay) => Promise<boolean>) | undefined;
   readonly directive: () => Directive;
   readonly mustAvoidNack: (message: Message) => boolean;
+  /** Whether a message can be stored, and has used half of its delivery attempts. */
+  readonly mustStore: (message: Message) => boolean;
   readonly deadLetters: DeadLetterRoute;
   /** Whether the transport hands over the messages of an ordering key one at a time. */
   readonly isOrdered: () => boolean;
@@ -123,9 +126,13 @@ export function createDelivery(
           : undefined;
       // Protection: no delivery overtakes a stored message of its ordering key.
       const checkOnly = queue?.last !== undefined;
+      // The messages behind this delivery can be stored only after it.
+      const follower = queue && context.follower?.();
+      // Protection: a redelivery does not keep waiting behind its ordering key.
+      const freesFollower = follower !== undefined && parts.mustStore(follower);
       // A stream parks a message that has no slot.
       verdict =
-        context.hasNoSlot && !isInStream
+        freesFollower || (context.hasNoSlot && !isInStream)
           ? nack('inProgress')
           : await runLayers(message, checkOnly ? extendContext(context, { checkOnly }) : context);
       if (verdict.kind === 'ack') return verdict;
@@ -139,7 +146,11 @@ export function createDelivery(
         // another message.
         isExpiring: parts.isExpiring(message, isFailure(verdict) && !isInStream),
         mayExpire: parts.mayExpire(message),
-        mustAvoidNack: context.hasNoSlot || parts.mustAvoidNack(message),
+        mustAvoidNack:
+          freesFollower ||
+          context.hasNoSlot ||
+          isOutOfTime(context, verdict) ||
+          parts.mustAvoidNack(message),
         isChargedForWaiting: parts.parksEarly && message.deliveryAttempt !== undefined,
         wasPaused: wasPaused(directive()),
       });

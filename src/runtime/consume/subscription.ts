@@ -320,10 +320,20 @@ export async function openSubscriptionConsumer<Transaction>(
   await warnIfKeyStoreChanged(context, consumer, resources.hasCreated(name));
   const retryParts = lazy(() => retryPartsOf(context, consumer.mode === 'inbox'));
   if (!opensOnDemand) await retryParts();
+  const mostDeliveries = known?.facts.maxDeliveryAttempts ?? fewestDeliveryAttempts;
+  const mayStore = (message: Message): boolean =>
+    hasStoredWork &&
+    hasDatabase &&
+    name !== '' &&
+    (isInStream(message)
+      ? rules?.early !== 'nack' && !handover.isInKeyOrder(message)
+      : plan.keyOrderKeptBy === 'store' || message.orderingKey === '');
+  const mustStore = (message: Message): boolean =>
+    // Protection: a push that keeps finding no slot is stored.
+    mayStore(message) && (message.deliveryAttempt ?? 0) > mostDeliveries / 2;
   const mustAvoidNack = ({ deliveryAttempt = 0 }: Message): boolean => {
     if (name === '') return false;
-    const isLastDelivery =
-      deliveryAttempt >= (known?.facts.maxDeliveryAttempts ?? fewestDeliveryAttempts);
+    const isLastDelivery = deliveryAttempt >= mostDeliveries;
     if (!controls.isPausedForAll()) return isLastDelivery && controls.isClosing() && hasStoredWork;
     // A pull gets a message once as a pause begins, but pushes continue throughout.
     return given.isPushed
@@ -338,6 +348,7 @@ export async function openSubscriptionConsumer<Transaction>(
         reopenKey({ ...dedup, store: keyStore, system: context.system }, keyRules, ...call)),
     directive: controls.directive,
     mustAvoidNack,
+    mustStore,
     layers,
     removals,
     retries: waits,
@@ -370,13 +381,9 @@ export async function openSubscriptionConsumer<Transaction>(
     /** Whether a nack during a pause or close could let the dead-letter policy take the message. */
     mustAvoidNack,
     /** Whether `deliver` can store a message without a concurrency slot, and keep its order. */
-    mayStore: (message: Message): boolean =>
-      hasStoredWork &&
-      hasDatabase &&
-      name !== '' &&
-      (isInStream(message)
-        ? rules?.early !== 'nack' && !handover.isInKeyOrder(message)
-        : plan.keyOrderKeptBy === 'store' || message.orderingKey === ''),
+    mayStore,
+    /** Whether it can, and the message has used half of its delivery attempts. */
+    mustStore,
     forgetRetention,
     deadLetters,
     waits,

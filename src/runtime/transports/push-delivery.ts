@@ -138,19 +138,11 @@ export async function openPushDelivery<Transaction>(
     ...consuming,
     known,
     passes: createRequestPasses(context, consuming, parts),
-    /**
-     * Whether a push that got no slot is stored. Nacks slow down an overloaded subscription, but may
-     * use only half of the delivery attempts.
-     */
-    mustStore: (message: Message): boolean =>
-      // Protection: a push that keeps finding no slot is stored.
-      consuming.mayStore(message) &&
-      (message.deliveryAttempt ?? 0) > (known?.facts.maxDeliveryAttempts ?? Infinity) / 2,
     /** `heldMs` is the age of the request, which includes its wait for a concurrency slot. */
     answer: (
       message: Message,
       signal: AbortSignal,
-      slot: Pick<DeliveryContext, 'heldMs' | 'slotSharing' | 'hasNoSlot'> = {},
+      slot: Pick<DeliveryContext, 'heldMs' | 'slotSharing' | 'hasNoSlot' | 'maxWaitMs'> = {},
     ) =>
       answerPush(
         { handle, deadLetters, log },

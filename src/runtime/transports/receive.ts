@@ -15,7 +15,7 @@ import {
   type WakeUp,
   wakeUpOf,
 } from '../../shared/delay/decide-wake-ups.ts';
-import { chargedWaitMs } from '../../shared/execution/decide-slots.ts';
+import { chargedWaitLeftMs, chargedWaitMs } from '../../shared/execution/decide-slots.ts';
 import type { Scope } from '../../shared/execution/scheduling/due-source.ts';
 import type { Sweep } from '../../shared/fifo/parking/sweep-stream.ts';
 import type { SharedWork } from '../background/request-passes.ts';
@@ -107,7 +107,7 @@ export async function receive<Transaction>(
     system.clock,
     batch ? undefined : controls.pace,
     directives.during,
-    batch && concurrency,
+    batch?.retryDeliveries,
   );
   const bodies = createBodyBudget(system.clock, requestRunMs);
   const timers = needsWakeTimers(context)
@@ -190,6 +190,7 @@ export async function receive<Transaction>(
 
   const isOfOther = ({ subscription: from }: Message) =>
     sharesEndpoint && name !== '' && from !== '' && from !== ownName;
+  /** Nacks slow down an overloaded subscription, but may use only half of the delivery attempts. */
   const mustStore = (message: Message) => !isOfOther(message) && current.mustStore(message);
 
   /** Parking and storing need no slot. */
@@ -223,7 +224,8 @@ export async function receive<Transaction>(
       // From here on, `concurrency` limits the memory.
       share?.release();
       const delivery = isOfOther(message) ? await ofOthers() : current;
-      result = await delivery.answer(message, signal, { heldMs, slotSharing });
+      const limit = mustStore(message) && { maxWaitMs: chargedWaitLeftMs(heldMs()) };
+      result = await delivery.answer(message, signal, { heldMs, slotSharing, ...limit });
     });
     if (result === notNow) result = await answerWithoutSlot(message, signal);
     if (isPassAfterPauseDue())

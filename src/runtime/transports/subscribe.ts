@@ -76,7 +76,7 @@ export async function subscribe<Transaction>(
     ackDelayMs,
     handsOver: (message) => consuming.handsOver(message) || consuming.mustAvoidNack(message),
     mayStore: (message) => consuming.mayStore(message),
-    isBatched: batch !== undefined,
+    retrySlots: batch?.retryDeliveries,
     startsPaused: controls.isPaused(),
   };
   // No await may follow: grpc-js leaks a stream that is cancelled a few microtasks after its start.

@@ -297,6 +297,10 @@ export type DeliveryContext = Context & {
   readonly checkOnly?: boolean;
   /** The delivery has no concurrency slot and must not wait for one, so its message is stored. */
   readonly hasNoSlot?: boolean;
+  /** Set if the message is stored once it has waited this long for a connection or a batch. */
+  readonly maxWaitMs?: number;
+  /** The message that waits behind this delivery in its ordering key. */
+  readonly follower?: () => Message | undefined;
   /** The message was finished before, and runs again because an operator has replayed it. */
   readonly isReplayed?: boolean;
   /**
@@ -315,6 +319,12 @@ export type DeliveryContext = Context & {
   readonly scope?: AsyncResource;
   readonly slotSharing?: SlotSharing | undefined;
 };
+
+/** Whether a message has not started only because its delivery could wait no longer. */
+export const isOutOfTime = ({ hasNoSlot, maxWaitMs }: DeliveryContext, verdict: Verdict): boolean =>
+  verdict.kind === 'nack' &&
+  verdict.reason === 'inProgress' &&
+  (hasNoSlot === true || (maxWaitMs !== undefined && !verdict.retryAfterMs));
 
 /** The ordering of a delivery that no stream's run has taken. */
 export const orderingOf = ({ orderingKey }: Message) => (orderingKey === '' ? 'none' : 'key');
@@ -375,6 +385,8 @@ const internalFields = [
   'deliveryOrdering',
   'checkOnly',
   'hasNoSlot',
+  'maxWaitMs',
+  'follower',
   'isReplayed',
   'agedFromMs',
   'original',

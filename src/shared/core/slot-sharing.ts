@@ -19,6 +19,8 @@ export type SlotSharing = {
   tryRetry(): boolean;
   /** Like `yield`, and waits for a slot within that share. */
   waitToRetry(): Promise<boolean>;
+  /** Whether the slot counts towards that share now. */
+  isRetry(): boolean;
   /** The work continues with messages that have not failed. */
   endRetry(): void;
   /** Whether many of the deliveries that wait for a slot belong to this delivery's stream. */

@@ -403,7 +403,12 @@ export function createKeyLayer(
 
   /** A stream has a ticket for its run, and a check for a duplicate needs no connection. */
   const takeTicket = ({ turn, context }: KeyDelivery) =>
-    turn || context.checkOnly || executor.isStopped() ? undefined : executor.takeTicket?.();
+    turn || context.checkOnly || executor.isStopped()
+      ? undefined
+      : executor.takeTicket?.({
+          isRetry: context.slotSharing?.isRetry() ?? false,
+          maxWaitMs: context.maxWaitMs,
+        });
 
   const runsInShadow = (result: { readonly kind: string }) =>
     shadow && (strategy.commitsRecord ? isDuplicateOrConflict(result) : result.kind !== 'waiting');

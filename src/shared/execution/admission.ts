@@ -2,7 +2,13 @@ import { nackWithWait, ShutdownError, verdictOfError } from '../core/delivery.ts
 import type { Lease, Leased } from '../core/lease.ts';
 import type { Clock } from '../core/ports.ts';
 import { waitFor } from '../core/wait.ts';
-import { grantedTicket, type Ticket, ticketsOf } from './claim-tickets.ts';
+import {
+  grantedTicket,
+  retryShareOf,
+  type Ticket,
+  type TicketRequest,
+  ticketsOf,
+} from './claim-tickets.ts';
 import {
   crashesOf,
   decideIsolation,
@@ -122,6 +128,17 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
       };
       if (isStopped() || signal?.aborted) refuse();
     });
+
+  /** @returns a function that ends the retry; `undefined` after a pause, a close or the timeout */
+  const takeRetryShare = async (pool: Semaphore, timeoutMs?: number) => {
+    const share = retryShareOf(pool);
+    if (!(await waitIn((grant) => share.acquire(refusals, grant), timeoutMs))) return undefined;
+    let isHeld = true;
+    return (): void => {
+      if (isHeld) share.release();
+      isHeld = false;
+    };
+  };
 
   const waitForTurn = (slot: Slot, isRepeated: boolean) =>
     waitIn((grant) => {
@@ -282,10 +299,21 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
       reservedAtMs.push(nowMs);
       return undefined;
     },
-    /** Waits until a claim can get a connection soon. A pause or close ends the wait without a ticket. */
-    async takeTicket(pool: Semaphore): Promise<Ticket | undefined> {
-      const isGranted = await waitIn((grant) => ticketsOf(pool).acquire(refusals, grant));
-      return isGranted ? grantedTicket(pool, clock) : undefined;
+    takeRetryShare,
+    /**
+     * Waits until a claim can get a connection soon. A pause, a close or `maxWaitMs` ends the wait
+     * without a ticket.
+     */
+    async takeTicket(
+      pool: Semaphore,
+      { isRetry, maxWaitMs }: TicketRequest,
+    ): Promise<Ticket | undefined> {
+      const endRetry = isRetry ? await takeRetryShare(pool, maxWaitMs) : undefined;
+      if (isRetry && !endRetry) return undefined;
+      if (await waitIn((grant) => ticketsOf(pool).acquire(refusals, grant), maxWaitMs))
+        return grantedTicket(pool, clock, endRetry);
+      endRetry?.();
+      return undefined;
     },
     /** @returns a slot, or the outcome of jobs that get none */
     acquire(

@@ -1,4 +1,5 @@
 import type { Clock } from '../core/ports.ts';
+import { retrySlotsOf } from './decide-slots.ts';
 import { createSemaphore, type Semaphore } from './semaphore.ts';
 
 // A claim is rewritten every second while it waits for a Postgres connection. So a message needs a
@@ -12,6 +13,13 @@ export type Ticket = {
   onCommit(): void;
   release(): void;
 };
+
+export interface TicketRequest {
+  /** The message has failed before. */
+  readonly isRetry: boolean;
+  /** By default, the wait has no limit. */
+  readonly maxWaitMs?: number | undefined;
+}
 
 /** Half of the time after which a waiting claim is first renewed. */
 const quickMs = 500;
@@ -40,17 +48,33 @@ export function ticketsOf(pool: Semaphore): Semaphore {
   return tickets;
 }
 
-/** The ticket for a permit that `ticketsOf(pool)` has granted. */
-export function grantedTicket(pool: Semaphore, clock: Clock): Ticket {
+const retrySharesByPool = new WeakMap<Semaphore, Semaphore>();
+
+/** The connections that the retries of all consumers of a pool may use at once. */
+export function retryShareOf(pool: Semaphore): Semaphore {
+  const share = retrySharesByPool.get(pool) ?? createSemaphore(retrySlotsOf(pool.capacity));
+  retrySharesByPool.set(pool, share);
+  return share;
+}
+
+/**
+ * The ticket for a permit that `ticketsOf(pool)` has granted.
+ * @param endRetry releases a retry's part of `retryShareOf(pool)`. It may be called repeatedly
+ */
+export function grantedTicket(pool: Semaphore, clock: Clock, endRetry?: () => void): Ticket {
   const tickets = ticketsOf(pool);
   let sinceMs = clock.monotonicMs();
   return {
     isWanted: tickets.hasWaiters,
     onCommit() {
+      endRetry?.();
       const tookMs = clock.monotonicMs() - sinceMs;
       sinceMs += tookMs;
       tickets.resize(ticketsAfter(tickets.capacity, pool.capacity, tookMs, tickets.hasWaiters()));
     },
-    release: tickets.release,
+    release() {
+      tickets.release();
+      endRetry?.();
+    },
   };
 }

@@ -76,6 +76,8 @@ export const crowdsOutOthers = (ofStream: number, waiting: number): boolean =>
 
 /**
  * Pub/Sub charges an attempt to each delivery of a worker that dies. A delivery that has been charged
- * is therefore stored once it has waited this long for a slot.
+ * is therefore stored once it has waited this long for a slot, a connection or a batch.
  */
 export const chargedWaitMs = 1_000;
+
+export const chargedWaitLeftMs = (heldMs: number): number => Math.max(chargedWaitMs - heldMs, 0);

@@ -20,6 +20,7 @@ import { longestWaitMs } from '../core/wait.ts';
 import { type Admission, createAdmission, type RunningCall, type Slot } from './admission.ts';
 import { matchVerdicts } from './batch-results.ts';
 import { forwardAborts } from './call-signal.ts';
+import type { TicketRequest } from './claim-tickets.ts';
 import { createConflictRetries } from './conflicts.ts';
 import {
   type AbortCause,
@@ -372,7 +373,12 @@ export function createExecutor(
   return {
     acquire,
     /** Absent if a claim does not wait for a connection of its own. */
-    takeTicket: pool && !isBatched ? () => admission.takeTicket(pool) : undefined,
+    takeTicket:
+      pool && !isBatched
+        ? (request: TicketRequest) => admission.takeTicket(pool, request)
+        : undefined,
+    /** For the retry of a batch handler, which has no ticket. Absent without a pool. */
+    takeRetryShare: pool && (() => admission.takeRetryShare(pool)),
     takeSuspectTurn: admission.takeSuspectTurn,
     run,
     repeatOnConflict: createConflictRetries(parts),

@@ -65,6 +65,7 @@ export type StreamWait = {
    * - `retry`: the cursor has a stored retry delay.
    * - `backOff`: the message has failed, and its delay follows from the number of attempts.
    * - `blocked`: the head has used up its attempts.
+   * - `noConnection`: the head could run, but its delivery may wait no longer for a connection.
    *
    * The other reasons come from `reconcile/`.
    */
@@ -75,6 +76,7 @@ export type StreamWait = {
     | 'retry'
     | 'backOff'
     | 'blocked'
+    | 'noConnection'
     | 'start'
     | 'epoch'
     | 'renamed';

@@ -2,6 +2,7 @@ import { BoundedCache } from '../core/bounded-cache.ts';
 import {
   ack,
   type DeliveryContext,
+  isOutOfTime,
   nack,
   type Verdict,
   type VerdictHandler,
@@ -86,8 +87,8 @@ export function createStreamDelivery(engine: StreamEngine) {
   /** If the message is parked, a sweep runs it, or removes it once its sequence number is done. */
   const finishNacked = (delivery: LocalDelivery, verdict: Verdict): Promise<Verdict> => {
     const isHandedOver =
-      verdict.reason === 'inProgress' &&
-      (delivery.context.hasNoSlot || handover?.applies(delivery.message));
+      isOutOfTime(delivery.context, verdict) ||
+      (verdict.reason === 'inProgress' && handover?.applies(delivery.message));
     const isExpiring = engine.isExpiring?.(delivery.message) ?? false;
     const parkForOthers = async () => {
       // Protection: a closing worker acks a message only after parking it.

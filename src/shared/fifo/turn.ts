@@ -1,5 +1,6 @@
 import { Lease } from '../core/lease.ts';
 import type { Stored } from '../core/ports.ts';
+import type { Ticket } from '../execution/claim-tickets.ts';
 import { arrivalOf } from './arrival.ts';
 import type { Cursor } from './cursor.ts';
 import { readCursor } from './cursor-access.ts';
@@ -37,6 +38,21 @@ export type TurnResult =
 /** Set if a delivery asks for the turn. */
 type TurnDelivery = Partial<Pick<LocalDelivery, 'context' | 'isParkable'>>;
 
+/** @returns the ticket of a stream that needs one, or why its delivery must not run it now */
+async function roomToRun(
+  layer: FifoLayer,
+  cursor: Cursor,
+  { context, isParkable }: TurnDelivery,
+): Promise<{ readonly wait?: TurnWait; readonly ticket?: Ticket | undefined }> {
+  if (lacksRetrySlot(layer, cursor, context) && isParkable?.() !== false)
+    return { wait: waitBecause('retry') };
+  const { takeTicket } = layer.dedup.executor;
+  if (!takeTicket) return {};
+  const maxWaitMs = context?.maxWaitMs;
+  const ticket = await takeTicket({ isRetry: cursor.attempts > 0, maxWaitMs });
+  return ticket || maxWaitMs === undefined ? { ticket } : { wait: waitBecause('noConnection') };
+}
+
 /**
  * Takes a message through the first two stages, and leases its stream if the message is to run.
  * @param guardSeq the sequence number of the delivery that will guard the run; 0 for a sweep
@@ -45,10 +61,11 @@ type TurnDelivery = Partial<Pick<LocalDelivery, 'context' | 'isParkable'>>;
  */
 export async function takeTurn(
   layer: FifoLayer,
-  { position, message, context, isParkable }: Positioned & TurnDelivery,
+  delivery: Positioned & TurnDelivery,
   guardSeq: number,
   parked?: { readonly cursor: Stored<Cursor> | undefined; readonly waitingMs?: number },
 ): Promise<TurnResult> {
+  const { position, message } = delivery;
   const { stream } = position;
   const request = leaseRequestOf(layer, guardSeq);
   const arrival = arrivalOf(message, position);
@@ -88,12 +105,10 @@ export async function takeTurn(
     if (decision.reason === 'early')
       return { hasMovedCursor, isHeld: streamLeaseRemainingMs(current) > 0, ...decision };
     if (decision.kind !== 'process') return decision;
-    if (lacksRetrySlot(layer, decision.cursor, context) && isParkable?.() !== false)
-      return waitBecause('retry');
 
-    const { takeTicket } = layer.dedup.executor;
     // If the cursor changes during this wait, the conditional write fails.
-    const ticket = takeTicket && (await takeTicket());
+    const { wait, ticket } = await roomToRun(layer, decision.cursor, delivery);
+    if (wait) return wait;
     const releaseAndThrow = (error: unknown): never => {
       ticket?.release();
       throw error;

@@ -59,6 +59,7 @@ export type DeliveryParts = {
   /** How many deliveries are handled at once. */
   readonly concurrency: number;
   releasableSlotOf(delivery: PulledDelivery): ReleasableSlot;
+  followerOf(message: Message): Message | undefined;
   /**
    * Called at most once, before the delivery is settled, if the maximum extension is reached or
    * Pub/Sub rejects an extension.
@@ -134,6 +135,7 @@ export function pulledDelivery(received: PubsubMessage, parts: DeliveryParts): P
         heldMs: () => clock.monotonicMs() - receivedAtMs,
         slotSharing: parts.slotSharingOf(slot, message),
         aside: () => parts.releasableSlotOf(delivery),
+        ...(message.orderingKey !== '' && { follower: () => parts.followerOf(message) }),
       },
     ),
     isSettled: false,

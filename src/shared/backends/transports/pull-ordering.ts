@@ -137,6 +137,8 @@ export function createKeyQueues(clock: Clock, admit: (delivery: PulledDelivery) 
       // Protection: no late delivery overtakes a nacked one of its ordering key.
       if (nacked.length > 0) expectAgain(key, again);
     },
+    /** The message that waits directly behind the head of a queue. */
+    followerOf: (head: Message): Message | undefined => queues.get(queueKeyOf(head))?.[1]?.message,
     /** How many deliveries wait behind another message. */
     waiting,
     /** Ends the timers. Each queue ends with its head. */

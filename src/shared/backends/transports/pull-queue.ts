@@ -1,7 +1,8 @@
 import { BoundedCache } from '../../core/bounded-cache.ts';
+import { type DeliveryContext, extendContext } from '../../core/delivery.ts';
 import { attribute, isCharged, type Message } from '../../core/message.ts';
 import type { Clock } from '../../core/ports.ts';
-import { chargedWaitMs, crowdsOutOthers } from '../../execution/decide-slots.ts';
+import { chargedWaitLeftMs, crowdsOutOthers } from '../../execution/decide-slots.ts';
 import type { PulledDelivery } from './pull-client.ts';
 
 /** The deliveries of a pull that wait for their first concurrency slot. */
@@ -17,8 +18,8 @@ interface QueueParts {
   readonly clock: Clock;
   /** Whether a message can be stored without a slot. */
   mayStore(message: Message): boolean;
-  /** `refused`: a pause or close has ended the wait. `store`: the delivery must wait no longer. */
-  onEnd(delivery: PulledDelivery, end: 'granted' | 'refused' | 'store'): void;
+  /** @param context absent if a pause or close has ended the wait */
+  onEnd(delivery: PulledDelivery, context?: DeliveryContext): void;
 }
 
 const rememberedFailures = 10_000;
@@ -48,14 +49,17 @@ export function createPullQueue({ clock, mayStore, onEnd }: QueueParts): PullQue
         onEnd(...call);
       };
       count(message, 1);
-      const cancelWait = slot.wait(hasFailed ? 'redelivery' : 'delivery', (hasSlot) =>
-        end(delivery, hasSlot ? 'granted' : 'refused'),
-      );
       // Protection: a delivery that has used an attempt does not wait for a slot.
-      if (hasFailed || !isCharged(message) || !mayStore(message)) return;
-      cancelTimer = clock.after(Math.max(chargedWaitMs - (context.heldMs?.() ?? 0), 0), () => {
+      const hasLimit = !hasFailed && isCharged(message) && mayStore(message);
+      const leftMs = () => chargedWaitLeftMs(context.heldMs?.() ?? 0);
+      const granted = () => (hasLimit ? extendContext(context, { maxWaitMs: leftMs() }) : context);
+      const cancelWait = slot.wait(hasFailed ? 'redelivery' : 'delivery', (hasSlot) =>
+        end(delivery, hasSlot ? granted() : undefined),
+      );
+      if (!hasLimit) return;
+      cancelTimer = clock.after(leftMs(), () => {
         cancelWait();
-        end(delivery, 'store');
+        end(delivery, extendContext(context, { hasNoSlot: true }));
       });
     },
     noteFailure: ({ messageId }) => void failed.set(messageId, true),

@@ -1,7 +1,6 @@
 import type { Message as PubsubMessage } from '@google-cloud/pubsub';
 import { publishDeadLetter } from '../../core/dead-letter-log.ts';
 import {
-  extendContext,
   nack,
   ShutdownError,
   transportVerdictOf,
@@ -130,8 +129,8 @@ export type PullRules = {
   readonly handsOver?: (message: Message) => boolean;
   /** Whether `handle` stores a message that it gets with `hasNoSlot`. */
   readonly mayStore?: (message: Message) => boolean;
-  /** A slot is then a place in a batch, so retries may use them all. */
-  readonly isBatched?: boolean;
+  /** How many of the slots retries may use; by default nine tenths. */
+  readonly retrySlots?: number | undefined;
   /** It then opens no stream until `resume`, so that no delivery attempt is used. */
   readonly startsPaused?: boolean;
 };
@@ -190,7 +189,7 @@ export function startSharedPull(parts: PullParts, rules: PullRules = {}) {
     options,
   );
   const slots = createSlots(
-    { concurrency, retrySlots: rules.isBatched ? concurrency : retrySlotsOf(concurrency) },
+    { concurrency, retrySlots: rules.retrySlots ?? retrySlotsOf(concurrency) },
     { clock, mayBegin: () => mayBegin(), onChange: () => fillSlots() },
   );
   /** The slots of work that has begun, and waits for its next turn. */
@@ -217,11 +216,10 @@ export function startSharedPull(parts: PullParts, rules: PullRules = {}) {
   const queue = createPullQueue({
     clock,
     mayStore: (message) => mayStore?.(message) ?? false,
-    onEnd(delivery, end) {
+    onEnd(delivery, context) {
       if (delivery.isSettled) delivery.slot.leave();
-      else if (end === 'refused') decline(delivery);
-      else if (end === 'granted') void run(delivery);
-      else void run(delivery, extendContext(delivery.context, { hasNoSlot: true }));
+      else if (context) void run(delivery, context);
+      else decline(delivery);
     },
   });
   const admit = (delivery: PulledDelivery) => {
@@ -357,6 +355,7 @@ export function startSharedPull(parts: PullParts, rules: PullRules = {}) {
     yield: () => waitAgain(slot, 'delivery'),
     tryRetry: slot.tryRetry,
     waitToRetry: () => waitAgain(slot, 'storedRetry'),
+    isRetry: slot.isRetry,
     endRetry: slot.endRetry,
     isCrowded: () => message !== undefined && queue.isCrowded(message),
   });
@@ -368,6 +367,7 @@ export function startSharedPull(parts: PullParts, rules: PullRules = {}) {
     clock,
     concurrency: Math.min(concurrency, outstanding.messages, admission?.ahead ?? concurrency),
     releasableSlotOf: releasedSlots.of,
+    followerOf: keyQueues.followerOf,
     maxExtensionMs,
     onSettled(delivery, isAcked) {
       unsettled -= 1;

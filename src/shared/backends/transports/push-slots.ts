@@ -110,6 +110,7 @@ export function createPushSlots(
           mayBegin() && (await leaveUntil(slot, ready, leftMs())) && waitAgain(queue),
         tryRetry: slot.tryRetry,
         waitToRetry: () => waitAgain('storedRetry'),
+        isRetry: slot.isRetry,
         endRetry: slot.endRetry,
       };
     };

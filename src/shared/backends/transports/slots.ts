@@ -28,6 +28,7 @@ export interface Slot {
   isWantedBy(queues: readonly SlotQueue[]): boolean;
   /** See `SlotSharing`. */
   tryRetry(): boolean;
+  isRetry(): boolean;
   endRetry(): void;
 }
 
@@ -150,6 +151,7 @@ export function createSlots({ concurrency, retrySlots }: SlotLimits, parts: Slot
         if (isHeld && load().mayRetry) setRetry(true);
         return isRetry || !isHeld;
       },
+      isRetry: () => isRetry,
       endRetry() {
         if (!isRetry) return;
         setRetry(false);

@@ -182,7 +182,7 @@ async function reportEnd(parts: RunParts, id: string, record: DeadLetterRecord):
 }
 
 async function verdictOfRetry(
-  parts: RetryParts,
+  parts: RunParts,
   record: DeadLetterRecord,
   signal: () => AbortSignal,
 ): Promise<Verdict> {
@@ -199,6 +199,7 @@ async function verdictOfRetry(
         deliverySource: 'deadLetter',
         deliveryOrdering: 'none',
         original: message,
+        slotSharing: parts.scope.slotSharing,
         ...(record.round > 0 && { round: record.round }),
       }),
     );

@@ -16,6 +16,7 @@ import type { BatchLimits } from './options.ts';
 type Entry = {
   readonly job: KeyJob;
   readonly line: Line | undefined;
+  readonly isRetry: boolean;
   isAlone: boolean;
   isEnded: boolean;
   /**
@@ -102,8 +103,23 @@ export function createBatches(
 
   const collector = createCollector<Entry>(limits, system.clock, async (batch) => {
     for (const { line } of batch) void line?.close();
-    await bisect(batch, handle);
+    const taking = batch[0]?.isRetry ? executor.takeRetryShare?.() : undefined;
+    // After a pause or close there is no share, and the executor refuses the call.
+    const endRetry = taking && (await taking);
+    await bisect(batch, handle).finally(endRetry);
   });
+  const nackAll = (entries: readonly Entry[]) => {
+    for (const entry of entries) void entry.end(notStarted);
+  };
+
+  /** Ends the wait of a delivery that may wait no longer: its batch starts, or the message leaves. */
+  const startOrWithdraw = (entry: Entry) => {
+    const { line } = entry;
+    if (collector.isWaiting(entry)) collector.hurry(line ?? entry);
+    if (!collector.isWaiting(entry)) return;
+    if (line) line.isStopped = true;
+    nackAll(collector.withdraw(line ?? entry));
+  };
 
   const strategy: Strategy = {
     commitsRecord: inTransaction !== undefined,
@@ -122,19 +138,27 @@ export function createBatches(
       // Only the suspect that has the turn is queued, so that no batch waits behind the others.
       const endTurn = isSuspect ? executor.takeSuspectTurn(job.holds) : undefined;
       if (typeof endTurn === 'object') return endTurn;
+      const isRetry = (job.context.attempt ?? 1) > 1;
       return new Promise((resolve) => {
         const entry: Entry = {
           job,
           line: gate?.line,
-          isAlone: isSuspect || (job.context.attempt ?? 1) > 1,
+          isRetry,
+          isAlone: isSuspect || isRetry,
           isEnded: false,
           end(outcome) {
             entry.isEnded = true;
+            cancelLimit?.();
             endTurn?.();
             resolve(outcome);
             return outcome.kind === 'done' ? undefined : gate?.decided;
           },
         };
+        const { maxWaitMs } = job.context;
+        const cancelLimit =
+          maxWaitMs === undefined
+            ? undefined
+            : system.clock.after(maxWaitMs, () => startOrWithdraw(entry));
         collector.add(
           entry,
           gate ? limits.waitMs : batchWaitMs(job.message, limits.waitMs, system.clock.nowMs()),
@@ -149,9 +173,7 @@ export function createBatches(
     flush: collector.flush,
     hurry: collector.hurry,
     /** Nacks the messages of a stream that wait for a batch, or those of all. */
-    withdraw(line?: Line): void {
-      for (const entry of line ? collector.withdraw(line) : collector.withdrawAll())
-        void entry.end(notStarted);
-    },
+    withdraw: (line?: Line): void =>
+      nackAll(line ? collector.withdraw(line) : collector.withdrawAll()),
   };
 }

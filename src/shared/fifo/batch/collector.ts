@@ -1,5 +1,6 @@
 import type { Clock } from '../../core/ports.ts';
-import { decideBatch, type Sortable } from './decide.ts';
+import { retryPauseMs, retrySlotsOf } from '../../execution/decide-slots.ts';
+import { candidatesOf, decideBatch, type Sortable } from './decide.ts';
 import type { BatchLimits } from './options.ts';
 
 type Collector<Entry> = {
@@ -9,15 +10,16 @@ type Collector<Entry> = {
    * @returns a function to call when the claim ends
    */
   expect(): () => void;
-  /** Ends the wait of a stream's messages, because no more can follow until they are handled. */
-  hurry(line: object): void;
-  /** Removes the waiting messages of a stream, and returns them. */
-  withdraw(line: object): readonly Entry[];
+  /** Ends the wait for a full batch, for the messages of a stream or a message without one. */
+  hurry(lineOrEntry: object): void;
+  /** Removes the waiting messages of a stream, or a waiting message without one, and returns them. */
+  withdraw(lineOrEntry: object): readonly Entry[];
   /**
    * Ends the wait of all messages that are here now. Their batches start at once, as far as the
    * concurrency allows.
    */
   flush(): void;
+  isWaiting(entry: Entry): boolean;
   /** Removes all waiting messages, and returns them. */
   withdrawAll(): readonly Entry[];
 };
@@ -50,6 +52,8 @@ export function createCollector<Entry extends Sortable>(
   let claimCount = 0;
   let waiting = 0;
   let running = 0;
+  let retrying = 0;
+  let retryPauseEndMs = 0;
   let isStartScheduled = false;
   const keyOf = (entry: Entry): object => entry.line ?? entry;
 
@@ -66,7 +70,10 @@ export function createCollector<Entry extends Sortable>(
 
   const run = async (batch: readonly Entry[]) => {
     const keys = batch.map(keyOf);
+    const retries = Number(batch[0]?.isRetry === true);
+    const sinceMs = clock.monotonicMs();
     running += 1;
+    retrying += retries;
     for (const key of keys) remove(key, 1);
     for (const key of keys) busy.add(key);
     try {
@@ -74,6 +81,9 @@ export function createCollector<Entry extends Sortable>(
     } finally {
       for (const key of keys) busy.delete(key);
       running -= 1;
+      retrying -= retries;
+      const nowMs = clock.monotonicMs();
+      if (retries > 0) retryPauseEndMs = nowMs + retryPauseMs(concurrency, nowMs - sinceMs);
       start();
     }
   };
@@ -86,7 +96,9 @@ export function createCollector<Entry extends Sortable>(
         queued.isDue ||= queued.lastClaim !== undefined && queued.lastClaim < oldestClaim;
         if (!busy.has(key)) free.push(queued);
       }
-      const batch = decideBatch(free, size);
+      const mayRetry = retrying < retrySlotsOf(concurrency);
+      const isRetryPaused = clock.monotonicMs() < retryPauseEndMs;
+      const batch = decideBatch(candidatesOf(free, mayRetry, isRetryPaused), size);
       if (batch.length === 0) return;
       void run(batch);
     }
@@ -146,7 +158,8 @@ export function createCollector<Entry extends Sortable>(
       };
     },
     hurry: endWait,
-    withdraw: (line) => remove(line),
+    withdraw: (key) => remove(key),
+    isWaiting: (entry) => queue.get(keyOf(entry))?.entries.includes(entry) ?? false,
     flush,
     withdrawAll: () => [...queue.keys()].flatMap((key) => remove(key)),
   };

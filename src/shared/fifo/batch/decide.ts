@@ -1,11 +1,14 @@
 import type { Message } from '../../core/message.ts';
 import type { Outcome } from '../../execution/job.ts';
 
-/**
- * `isAlone`: it is handled in a call of its own. `line`: the same object for consecutive messages
- * of one stream.
- */
-export type Sortable = { readonly isAlone: boolean; readonly line?: object | undefined };
+export interface Sortable {
+  /** The message is handled in a call of its own. */
+  readonly isAlone: boolean;
+  /** The message has failed before, and so is also alone. */
+  readonly isRetry?: boolean;
+  /** The same object for consecutive messages of one stream. */
+  readonly line?: object | undefined;
+}
 
 /**
  * Consecutive messages of one stream, or one message without a stream. `isDue`: they wait no longer
@@ -33,6 +36,22 @@ export function decideBatch<Entry extends Sortable>(
     if (batch.length >= size) return batch.slice(0, size);
   }
   return isDue ? batch : [];
+}
+
+/**
+ * The waiting messages from which the next call is chosen, in that order.
+ * @param mayRetry false while retries have their share of the calls
+ * @param isRetryPaused true for a while after a slow retry has had the only call
+ */
+export function candidatesOf<Queued extends Waiting<Sortable>>(
+  waiting: readonly Queued[],
+  mayRetry: boolean,
+  isRetryPaused: boolean,
+): readonly Queued[] {
+  if (mayRetry && !isRetryPaused) return waiting;
+  const isRetry = ({ entries }: Queued) => entries[0]?.isRetry === true;
+  const others = waiting.filter((queued) => !isRetry(queued));
+  return mayRetry ? [...others, ...waiting.filter(isRetry)] : others;
 }
 
 /** Whether a message succeeded although an earlier message of its stream must run again. */

@@ -23,6 +23,8 @@ export type BatchLimits = {
    * one that fills meanwhile.
    */
   readonly deliveries: number;
+  /** How many of those may be retries, so that a batch of other messages can still fill. */
+  readonly retryDeliveries: number;
 };
 
 /**
@@ -36,10 +38,6 @@ export function batchLimitsOf(
   transport: { readonly default: number; readonly max: number },
 ): BatchLimits {
   const calls = concurrency ?? Math.max(Math.ceil(transport.default / size), 2);
-  return {
-    size,
-    waitMs,
-    concurrency: calls,
-    deliveries: Math.min((calls + 1) * size, transport.max),
-  };
+  const deliveries = Math.min((calls + 1) * size, transport.max);
+  return { size, waitMs, concurrency: calls, deliveries, retryDeliveries: deliveries - size };
 }

@@ -12,6 +12,7 @@ import type { ParkReason } from '../store.ts';
 // | `early`, `busy`                  | for `holdMs`              | yes                        |
 // | `copyOfGuard`                    | while its original runs   | no                         |
 // | `backOff`                        | no                        | unless the wait is short   |
+// | `noConnection`                   | no                        | with its stream's timer    |
 // | `retry`, `blocked`, rare cases   | no                        | yes                        |
 
 /**
@@ -48,6 +49,8 @@ export function parkReasonOf(
 ): ParkReason | undefined {
   switch (reason) {
     case 'copyOfGuard':
+    // `fifo/delivery.ts` parks the nacked message, as it does for a worker that stops.
+    case 'noConnection':
       return undefined;
     case 'backOff':
       // Under a dead-letter policy each nack would use up a delivery attempt.
@@ -71,6 +74,8 @@ export function nackOf({ reason, retryAfterMs, delta }: StreamWait): Verdict {
     case 'busy':
     case 'backOff':
       return nack('inProgress', retryAfterMs);
+    case 'noConnection':
+      return nack('inProgress');
     case 'retry':
       return nackWithWait(waitFor(retryAfterMs));
     default:

@@ -242,6 +242,7 @@ async function recheckAfterParking(
   if (!message || neededBytes) return { ...parked, drains: true };
   const parkedHead = { position: head, message, context: delivery.context };
   const turn = await takeTurn(layer, parkedHead, position.seq, { cursor });
+  if (turn.reason === 'noConnection') return turn;
   return turn.kind === 'process' ? { ...parked, drains: true, turn } : parked;
 }
 

@@ -97,6 +97,7 @@ export async function runStream(
         fence: lease.record().rev,
         attempt: index === 0 ? attempts + 1 : 1,
         scope: item.delivery?.context.scope,
+        maxWaitMs: item.delivery?.context.maxWaitMs,
         ...(round > 0 && { round }),
         ...(item.position.seq <= replayedTo && { isReplayed: true }),
       }),

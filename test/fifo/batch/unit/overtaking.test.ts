@@ -18,7 +18,7 @@ test.each([
     const executor = createExecutor(parts, () => values, { isBatched: true });
     const { strategy } = createBatches(
       parts,
-      { size: 2, waitMs: 1_000, concurrency: 1, deliveries: 4 },
+      { size: 2, waitMs: 1_000, concurrency: 1, deliveries: 4, retryDeliveries: 2 },
       executor,
     );
     const turn = { batch: { line: { isStopped: false, close: async () => {} }, onJoined() {} } };

@@ -33,6 +33,7 @@ test('a worker that has failed to check for a replay moves no stream until a che
       deadLetters: {} as never,
       directive: () => noDirective,
       mustAvoidNack: () => false,
+      mustStore: () => false,
       isExpiring: () => false,
       isInStream: () => true,
       rejectsEarly: true,
