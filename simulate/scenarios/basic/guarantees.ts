@@ -291,14 +291,19 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
             run.fence === before &&
             run.machine === machine &&
             run.attempt === attempt;
-          return { ...run, before, isRepeated };
+          // A transaction of 0.3.0 makes no claim, which would keep a concurrent run out.
+          const isUnclaimed =
+            setup.transaction &&
+            run.fence === before &&
+            [machine, run.machine].some((one) => one && runsVersion030(one));
+          return { ...run, before, mayBeEqual: isRepeated || isUnclaimed };
         }),
       );
       return each(
         pairs,
-        ({ key, fence = 0, before, isRepeated }) =>
+        ({ key, fence = 0, before, mayBeEqual }) =>
           fence <= before &&
-          !isRepeated &&
+          !mayBeEqual &&
           !isAnew(fence) &&
           !isOfReleased(fence) &&
           `${key} ran with the fence ${fence} after ${before}`,
