@@ -1,4 +1,4 @@
-import { withCopyCleanup } from '../src/runtime/admin/copy-cleanup.ts';
+import { withCopyCleanup } from '../src/operator/dead-letters/copy-cleanup.ts';
 import { openDeployable } from '../src/runtime/deployable.ts';
 import { dedupService } from '../src/runtime/sink-services.ts';
 import type { Environment } from '../src/shared/core/options.ts';

@@ -1,4 +1,4 @@
-import { withCopyCleanup } from '../src/runtime/admin/copy-cleanup.ts';
+import { withCopyCleanup } from '../src/operator/dead-letters/copy-cleanup.ts';
 import { createInputRecorder } from '../src/runtime/delays/input-topics.ts';
 import { openDeployable } from '../src/runtime/deployable.ts';
 import type { OpenRuntime } from '../src/runtime/open.ts';

@@ -1,4 +1,4 @@
-import { withCopyCleanup } from '../src/runtime/admin/copy-cleanup.ts';
+import { withCopyCleanup } from '../src/operator/dead-letters/copy-cleanup.ts';
 import { openDeployable } from '../src/runtime/deployable.ts';
 import type { OpenRuntime } from '../src/runtime/open.ts';
 import type { PushService } from '../src/runtime/services.ts';

@@ -1,7 +1,7 @@
-import { type BulkOutcome, notWokenText } from '../runtime/admin/blocked-streams.ts';
+import { type BulkOutcome, notWokenText } from '../operator/streams/blocked-streams.ts';
 import type { OpenRuntime } from '../runtime/open.ts';
 import { quoted } from '../shared/core/quoted.ts';
-import { type BulkResult, isIncomplete } from '../shared/fifo/commands/bulk.ts';
+import { type BulkResult, isIncomplete } from '../operator/streams/bulk.ts';
 import {
   type BlockedStream,
   type BulkPlan,
@@ -9,7 +9,7 @@ import {
   causeRule,
   groupBlocked,
   isCauseName,
-} from '../shared/fifo/commands/decide-bulk.ts';
+} from '../operator/streams/decide-bulk.ts';
 import { UsageError } from './command-line/failure.ts';
 import { untilInterrupted } from './command-line/interruption.ts';
 import type { Invocation } from './command-line/invocation.ts';

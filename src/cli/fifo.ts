@@ -1,18 +1,18 @@
-import { findConsumer, findConsumers } from '../runtime/admin/find-consumer.ts';
+import { findConsumer, findConsumers } from '../operator/names/find-consumer.ts';
 import type { Diagnosis } from '../shared/core/diagnosis.ts';
 import { failureLine } from '../shared/core/errors.ts';
 import { topicName } from '../shared/core/names.ts';
 import { type Environment, trimAndUnquote } from '../shared/core/options.ts';
 import { quoted } from '../shared/core/quoted.ts';
-import type { CommandOutcome, FifoCommands } from '../shared/fifo/commands/commands.ts';
+import type { CommandOutcome, FifoCommands } from '../operator/streams/commands.ts';
 import {
   type BlockedGroup,
   blockedStreamOf,
   groupBlocked,
   isSelected,
-} from '../shared/fifo/commands/decide-bulk.ts';
-import type { StreamStatus } from '../shared/fifo/commands/status.ts';
-import { sinkAdviceOf } from '../shared/operations/diagnosis/sink-advice.ts';
+} from '../operator/streams/decide-bulk.ts';
+import type { StreamStatus } from '../operator/streams/status.ts';
+import { sinkAdviceOf } from '../operator/diagnosis/sink-advice.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { type Location, located } from './command-line/location.ts';

@@ -1,13 +1,13 @@
-import type { Uncovered } from '../runtime/admin/decide-seek.ts';
-import { refuseEmptyDatabase } from '../runtime/admin/known-names.ts';
-import { type ResumedStreams, resumeAfterRestore } from '../runtime/admin/restored.ts';
+import type { Uncovered } from '../operator/restore/decide-seek.ts';
+import { refuseEmptyDatabase } from '../operator/names/known-names.ts';
+import { type ResumedStreams, resumeAfterRestore } from '../operator/restore/restored.ts';
 import {
   planSeek,
   refuseTimeAfterBackup,
   type Seek,
   seekToBackup,
   subscriptionsToSeek,
-} from '../runtime/admin/seek-to-backup.ts';
+} from '../operator/restore/seek-to-backup.ts';
 import { decideDatabase } from '../runtime/config/decide-database.ts';
 import type { OpenRuntime } from '../runtime/open.ts';
 import { pastTimestampOf } from '../shared/core/due.ts';
@@ -16,7 +16,7 @@ import type { Environment } from '../shared/core/options.ts';
 import { quoted } from '../shared/core/quoted.ts';
 import { system } from '../shared/core/time.ts';
 import type { Repaired } from '../shared/delay/repair.ts';
-import type { RegisteredSubscription } from '../shared/operations/services/registry.ts';
+import type { RegisteredSubscription } from '../shared/registry/registry.ts';
 import { UsageError } from './command-line/failure.ts';
 import { untilInterrupted } from './command-line/interruption.ts';
 import type { Invocation } from './command-line/invocation.ts';

@@ -1,5 +1,5 @@
-import { countHandledSince } from '../runtime/admin/count-handled.ts';
-import type { SubscriptionChange } from '../runtime/admin/subscription-steps.ts';
+import { countHandledSince } from '../operator/subscriptions/count-handled.ts';
+import type { SubscriptionChange } from '../operator/subscriptions/steps.ts';
 import type { OpenRuntime } from '../runtime/open.ts';
 import { pastTimestampOf } from '../shared/core/due.ts';
 import { textOf } from '../shared/core/errors.ts';

@@ -1,4 +1,4 @@
-import { checkDeadLetterProject } from '../runtime/admin/subscription-projects.ts';
+import { checkDeadLetterProject } from '../operator/subscriptions/projects.ts';
 import { toDelivered } from '../runtime/context/message.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import { invalid, ToolkitError, textOf } from '../shared/core/errors.ts';

@@ -1,4 +1,4 @@
-import { notWokenText } from '../runtime/admin/blocked-streams.ts';
+import { notWokenText } from '../operator/streams/blocked-streams.ts';
 import type { RunningSubscription } from '../runtime/consume/subscription.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import { ToolkitError } from '../shared/core/errors.ts';

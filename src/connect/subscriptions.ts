@@ -1,4 +1,4 @@
-import type { SubscriptionChange } from '../runtime/admin/subscription-steps.ts';
+import type { SubscriptionChange } from '../operator/subscriptions/steps.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import { pastTimestampOf } from '../shared/core/due.ts';
 import { invalid } from '../shared/core/errors.ts';

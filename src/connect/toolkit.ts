@@ -1,4 +1,4 @@
-import { checkProject } from '../runtime/admin/subscription-projects.ts';
+import { checkProject } from '../operator/subscriptions/projects.ts';
 import { type Config, configOf } from '../runtime/config/config.ts';
 import type { Hooks } from '../runtime/consume/hooks.ts';
 import { NoDeadLetterTopic, noTopic } from '../runtime/context/dead-letters.ts';

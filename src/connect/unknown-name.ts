@@ -1,4 +1,4 @@
-import { unknownInFilter, unknownNameText } from '../runtime/admin/known-names.ts';
+import { unknownInFilter, unknownNameText } from '../operator/names/known-names.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 
 /** Logs the known names if the database does not know a name in a call. It never rejects. */

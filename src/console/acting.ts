@@ -1,5 +1,5 @@
-import { knowsDeadLetterTopic } from '../runtime/admin/dead-letter-topics.ts';
-import { knowsStream } from '../runtime/admin/known-names.ts';
+import { knowsDeadLetterTopic } from '../operator/dead-letters/topics.ts';
+import { knowsStream } from '../operator/names/known-names.ts';
 import { errorCodeOf, textOf } from '../shared/core/errors.ts';
 import type { Log } from '../shared/core/ports.ts';
 import { type Caller, mayAct } from './guard.ts';

@@ -1,5 +1,5 @@
 import type { Emulator } from '../emulator/server.ts';
-import { sourcesOf } from '../runtime/admin/sources.ts';
+import { sourcesOf } from '../operator/diagnosis/runtime-sources.ts';
 import { choosePostgres, withRegisteredProject } from '../runtime/choose-database.ts';
 import { configOf } from '../runtime/config/config.ts';
 import type { DatabaseFlags } from '../runtime/config/decide-database.ts';

@@ -125,7 +125,7 @@ export {
   type LatenessParts,
   type LatenessStore,
 } from '../shared/delay/status.ts';
-export type { StoredDeadLetter } from '../shared/failures/dead-letters/commands.ts';
+export type { StoredDeadLetter } from '../operator/dead-letters/commands.ts';
 export type { DeadLetterFilter } from '../shared/failures/dead-letters/filter.ts';
 export type { RetryNowResult } from '../shared/failures/retries/decide-now.ts';
 export { type RetryTime, retry } from '../shared/failures/retries/verdict.ts';
@@ -134,9 +134,9 @@ export {
   type CommandOutcome,
   createFifoCommands,
   type FifoCommands,
-} from '../shared/fifo/commands/commands.ts';
-export type { FifoCommandParts } from '../shared/fifo/commands/context.ts';
-export type { StreamStatus } from '../shared/fifo/commands/status.ts';
+} from '../operator/streams/commands.ts';
+export type { FifoCommandParts } from '../operator/streams/context.ts';
+export type { StreamStatus } from '../operator/streams/status.ts';
 export type { Cursor } from '../shared/fifo/cursor.ts';
 export {
   /** @deprecated Internal; exported only for backward compatibility. */ decideSequence,
@@ -163,7 +163,7 @@ export type {
   Step,
   Steps,
 } from '../shared/fifo/store.ts';
-export type { Stats, SubscriptionStats } from '../shared/operations/overview/stats.ts';
+export type { Stats, SubscriptionStats } from '../operator/overview/stats.ts';
 export type { Counter, Entry, RelayLease } from '../shared/outbox/decide.ts';
 export {
   /** @deprecated The low-level reference lists the defaults and ranges. */ outboxOptions,

@@ -2,7 +2,7 @@ import { invalid, ToolkitError, textOf } from '../shared/core/errors.ts';
 import type { Environment } from '../shared/core/options.ts';
 import type { Log } from '../shared/core/ports.ts';
 import { system } from '../shared/core/time.ts';
-import { readRegistry } from '../shared/operations/services/registry.ts';
+import { readRegistry } from '../shared/registry/registry.ts';
 import { configOf } from './config/config.ts';
 import {
   type DatabaseFlags,

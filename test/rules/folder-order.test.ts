@@ -12,7 +12,7 @@ const importOrders = {
     'fifo',
     'failures',
     'backends',
-    'operations',
+    'registry',
   ],
   'src/runtime': [
     'config',
@@ -22,7 +22,6 @@ const importOrders = {
     'delays',
     'background',
     'transports',
-    'admin',
     'local',
   ],
 };

@@ -13,7 +13,7 @@ import {
 const layers = {
   core: /^src\/shared\/core\/(?!schemas\/)/,
   feature:
-    /^src\/shared\/(execution|outbox|dedup|delay|fifo|failures|operations|backends\/store)\//,
+    /^src\/shared\/(execution|outbox|dedup|delay|fifo|failures|registry|backends\/store)\//,
   backend: /^src\/(shared\/backends\/(?!store\/|transports\/)|documents\/)/,
   transport: /^src\/(shared\/backends\/transports|express)\//,
   schemas: /^src\/shared\/core\/schemas\//,
@@ -22,6 +22,7 @@ const layers = {
   emulator: /^src\/emulator\//,
   testing: /^src\/testing\//,
   runtime: /^src\/runtime\//,
+  operator: /^src\/operator\//,
   deployable: /^(functions|appengine)\//,
   console: /^src\/console\//,
   command: /^src\/cli\//,
@@ -42,16 +43,17 @@ const allowed: Readonly<Record<Layer, readonly (Layer | `${'type' | 'late'} ${La
   backend: ['core', 'feature', 'backend'],
   transport: ['core', 'feature', 'transport'],
   schemas: ['core', 'schemas'],
-  entry: [...library, 'type runtime', 'connect', 'console', 'emulator'],
-  connect: [...library, 'runtime', 'type emulator', 'connect', 'late console', 'late schemas'],
+  entry: [...library, 'type runtime', 'operator', 'connect', 'console', 'emulator'],
+  connect: [...library, 'runtime', 'operator', 'type emulator', 'connect', 'late console', 'late schemas'],
   emulator: ['emulator', 'type core', 'schemas'],
-  testing: [...library, 'runtime', 'connect', 'console', 'emulator', 'testing'],
-  runtime: [...library, 'runtime'],
-  deployable: [...library, 'runtime', 'deployable'],
-  console: [...library, 'runtime', 'console', 'emulator'],
-  command: [...library, 'emulator', 'runtime', 'deployable', 'console', 'command'],
+  testing: [...library, 'runtime', 'operator', 'connect', 'console', 'emulator', 'testing'],
+  runtime: [...library, 'runtime', 'operator'],
+  operator: [...library, 'runtime', 'operator'],
+  deployable: [...library, 'runtime', 'operator', 'deployable'],
+  console: [...library, 'runtime', 'operator', 'console', 'emulator'],
+  command: [...library, 'emulator', 'runtime', 'operator', 'deployable', 'console', 'command'],
   servers: ['servers'],
-  demo: [...library, 'emulator', 'runtime', 'command', 'servers', 'demo'],
+  demo: [...library, 'emulator', 'runtime', 'operator', 'command', 'servers', 'demo'],
 };
 
 const layerOf = (path: string) =>

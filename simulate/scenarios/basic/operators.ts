@@ -1,5 +1,5 @@
 import type { Toolkit } from '../../../src/connect/api.ts';
-import type { CommandOutcome, FifoCommands } from '../../../src/shared/fifo/commands/commands.ts';
+import type { CommandOutcome, FifoCommands } from '../../../src/operator/streams/commands.ts';
 import type { Host } from '../../toolkit/ports.ts';
 import {
   billingEnvironment,

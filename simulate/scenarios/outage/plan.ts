@@ -1,4 +1,4 @@
-import type { EraseTarget } from '../../../src/shared/operations/erase/decide-selection.ts';
+import type { EraseTarget } from '../../../src/operator/erase/decide-selection.ts';
 import {
   type Choices,
   choicesOf,

@@ -1,4 +1,4 @@
-import { unknownNameText } from '../../runtime/admin/known-names.ts';
+import { unknownNameText } from '../../operator/names/known-names.ts';
 import type { Config } from '../../runtime/config/config.ts';
 import { isFirestoreByDefault } from '../../runtime/config/decide-database.ts';
 import { isDataInFirestore, type OpenRuntime } from '../../runtime/open.ts';

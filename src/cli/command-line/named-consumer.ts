@@ -1,4 +1,4 @@
-import { knownConsumers } from '../../runtime/admin/known-names.ts';
+import { knownConsumers } from '../../operator/names/known-names.ts';
 import type { Config } from '../../runtime/config/config.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
 import { quoted } from '../../shared/core/quoted.ts';

@@ -1,4 +1,4 @@
-import type { UnknownName } from '../../runtime/admin/known-names.ts';
+import type { UnknownName } from '../../operator/names/known-names.ts';
 import type { Log } from '../../shared/core/ports.ts';
 import type { Where } from './place.ts';
 

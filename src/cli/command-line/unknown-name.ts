@@ -1,11 +1,11 @@
-import { findConsumers } from '../../runtime/admin/find-consumer.ts';
+import { findConsumers } from '../../operator/names/find-consumer.ts';
 import {
   knowsStream,
   maxListed,
   type UnknownName,
   unknownConsumer,
   unknownInFilter,
-} from '../../runtime/admin/known-names.ts';
+} from '../../operator/names/known-names.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
 import { consumersNamed } from './decide-consumer.ts';
 import type { DatabaseCall } from './decide-fallback.ts';

@@ -1,29 +1,29 @@
-import { resolveDeadLetters } from '../../runtime/admin/copy-cleanup.ts';
+import { resolveDeadLetters } from '../../operator/dead-letters/copy-cleanup.ts';
 import {
   checkDeadLetterTopics,
   defaultDeadLetterSubscription,
   prepareImport,
-} from '../../runtime/admin/dead-letter-topics.ts';
-import { checkDeadLetterProject } from '../../runtime/admin/subscription-projects.ts';
+} from '../../operator/dead-letters/topics.ts';
+import { checkDeadLetterProject } from '../../operator/subscriptions/projects.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
 import type { Queries } from '../../shared/backends/store/inspection.ts';
 import { invalid } from '../../shared/core/errors.ts';
 import { shortName } from '../../shared/core/names.ts';
 import type { Environment } from '../../shared/core/options.ts';
-import { readDeadLetterBody } from '../../shared/failures/dead-letters/body.ts';
+import { readDeadLetterBody } from '../../operator/dead-letters/body.ts';
 import {
   type CauseRange,
   lettersIn,
   readCauses,
   selectedRows,
 } from '../../shared/failures/dead-letters/causes.ts';
-import type { DeadLetterAction } from '../../shared/failures/dead-letters/commands.ts';
+import type { DeadLetterAction } from '../../operator/dead-letters/commands.ts';
 import type { DeadLetterSelection } from '../../shared/failures/dead-letters/filter.ts';
 import {
   commandReads,
   findGroup,
   readDeadLetterGroups,
-} from '../../shared/failures/dead-letters/groups.ts';
+} from '../../operator/dead-letters/groups.ts';
 import { withStoredData } from '../command-line/empty-database.ts';
 import { UsageError } from '../command-line/failure.ts';
 import type { Invocation } from '../command-line/invocation.ts';

@@ -1,4 +1,4 @@
-import { queueMismatch } from '../../runtime/admin/stored-delays.ts';
+import { queueMismatch } from '../../operator/diagnosis/stored-delays.ts';
 import type { DelayCommands } from '../../runtime/delays/delays.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
 import { invalid } from '../../shared/core/errors.ts';

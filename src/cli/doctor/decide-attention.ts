@@ -1,18 +1,18 @@
-import { mostExamples } from '../../shared/core/cause-groups.ts';
+import { mostExamples } from '../../operator/diagnosis/cause-groups.ts';
 import { type Problem, stateOfCause } from '../../shared/core/diagnosis.ts';
 import { quoted } from '../../shared/core/quoted.ts';
 import type { DeadLetterGroup } from '../../shared/failures/dead-letters/causes.ts';
-import { importWarning } from '../../shared/failures/dead-letters/explanations.ts';
-import { groupProblems, isGroupCut } from '../../shared/operations/diagnosis/decide-groups.ts';
-import { describeUnowned } from '../../shared/operations/diagnosis/describe-unowned.ts';
-import { titles } from '../../shared/operations/diagnosis/titles.ts';
-import type { PauseVerdict } from '../../shared/operations/services/decide-pause.ts';
+import { importWarning } from '../../operator/dead-letters/explanations.ts';
+import { groupProblems, isGroupCut } from '../../operator/diagnosis/decide-groups.ts';
+import { describeUnowned } from '../../operator/diagnosis/describe-unowned.ts';
+import { titles } from '../../operator/diagnosis/titles.ts';
+import type { PauseVerdict } from '../../operator/subscriptions/decide-pause.ts';
 import {
   cancelReplayWords,
   deservesWarning,
   type ReplayVerdict,
-} from '../../shared/operations/services/decide-replay.ts';
-import { retiredAs, retiredText } from '../../shared/operations/services/standing.ts';
+} from '../../operator/subscriptions/decide-replay.ts';
+import { retiredAs, retiredText } from '../../operator/subscriptions/standing.ts';
 import { lettersText } from '../dead-letters/lines.ts';
 import {
   commandsOf,

@@ -6,7 +6,7 @@ import {
   type SubscriptionFacts,
 } from '../../shared/backends/transports/subscription.ts';
 import { shortName } from '../../shared/core/names.ts';
-import type { FunctionKind } from '../../shared/operations/services/decide-function.ts';
+import type { FunctionKind } from '../../operator/subscriptions/decide-function.ts';
 import type { Consuming } from './facts.ts';
 import type { SoundSettings } from './sound-settings.ts';
 

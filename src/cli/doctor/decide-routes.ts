@@ -7,8 +7,8 @@ import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
 import {
   type FunctionKind,
   functionKindOf,
-} from '../../shared/operations/services/decide-function.ts';
-import type { RegisteredSubscription } from '../../shared/operations/services/registry.ts';
+} from '../../operator/subscriptions/decide-function.ts';
+import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
 import type { CheckResult, FoundSubscription, Place } from './facts.ts';
 
 // Which URLs may be probed, and what their responses mean.

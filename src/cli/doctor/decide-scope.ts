@@ -2,7 +2,7 @@ import { type Environment, trimAndUnquote } from '../../shared/core/options.ts';
 import {
   type FunctionKind,
   functionKinds,
-} from '../../shared/operations/services/decide-function.ts';
+} from '../../operator/subscriptions/decide-function.ts';
 
 /** Why a part does not apply to a deployment, or false if it does. */
 type Absence = string | false;

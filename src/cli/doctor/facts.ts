@@ -6,7 +6,7 @@ import type {
 } from '../../shared/backends/transports/subscription.ts';
 import type { Problem } from '../../shared/core/diagnosis.ts';
 import type { QueueState } from '../../shared/core/ports.ts';
-import type { FunctionKind } from '../../shared/operations/services/decide-function.ts';
+import type { FunctionKind } from '../../operator/subscriptions/decide-function.ts';
 import type { Scope } from './decide-scope.ts';
 import type { Attention } from './read-attention.ts';
 

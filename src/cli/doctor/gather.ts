@@ -1,6 +1,6 @@
 import { dirname, join } from 'node:path';
 import type { PubSub } from '@google-cloud/pubsub';
-import { checkProject, pubsubNameOf } from '../../runtime/admin/subscription-projects.ts';
+import { checkProject, pubsubNameOf } from '../../operator/subscriptions/projects.ts';
 import { configOf } from '../../runtime/config/config.ts';
 import type { Settings } from '../../runtime/config/settings.ts';
 import { type OpenRuntime, openRuntime } from '../../runtime/open.ts';
@@ -13,12 +13,12 @@ import { errorCodeOf } from '../../shared/core/errors.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { quoted } from '../../shared/core/quoted.ts';
 import { system, waitAtMost } from '../../shared/core/time.ts';
-import { functionKindOf } from '../../shared/operations/services/decide-function.ts';
+import { functionKindOf } from '../../operator/subscriptions/decide-function.ts';
 import type {
   RegisteredSubscription,
   Registry,
-} from '../../shared/operations/services/registry.ts';
-import { retiredAs } from '../../shared/operations/services/standing.ts';
+} from '../../shared/registry/registry.ts';
+import { retiredAs } from '../../operator/subscriptions/standing.ts';
 import { consumersNamed } from '../command-line/decide-consumer.ts';
 import { manifestIn, type ownPackage } from '../command-line/package-folder.ts';
 import { type Asking, answers, nameIn, placeOf, reachOf, told } from './ask.ts';

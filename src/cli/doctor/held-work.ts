@@ -1,5 +1,5 @@
 import type { OpenRuntime } from '../../runtime/open.ts';
-import { heldAdvice, heldReason } from '../../shared/operations/services/decide-sharing.ts';
+import { heldAdvice, heldReason } from '../../shared/registry/decide-sharing.ts';
 import { toolkitCommand } from './action-commands.ts';
 import type { Facts } from './facts.ts';
 

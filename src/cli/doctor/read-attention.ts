@@ -1,6 +1,6 @@
-import { checkDeadLetterTopics, type TopicCheck } from '../../runtime/admin/dead-letter-topics.ts';
-import { sourcesOf } from '../../runtime/admin/sources.ts';
-import { retentionReaderOf } from '../../runtime/admin/subscription-projects.ts';
+import { checkDeadLetterTopics, type TopicCheck } from '../../operator/dead-letters/topics.ts';
+import { sourcesOf } from '../../operator/diagnosis/runtime-sources.ts';
+import { retentionReaderOf } from '../../operator/subscriptions/projects.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
 import type { LimitedRows, RetryingRow } from '../../shared/backends/store/inspection.ts';
 import { missingCauses, type Problem, type ProblemGroup } from '../../shared/core/diagnosis.ts';
@@ -10,26 +10,26 @@ import {
   commandReads,
   type DeadLetterGroups,
   readDeadLetterGroups,
-} from '../../shared/failures/dead-letters/groups.ts';
-import { type BlockedStream, groupBlocked } from '../../shared/fifo/commands/decide-bulk.ts';
-import { listBlocked } from '../../shared/operations/diagnosis/read-blocked.ts';
-import { consumersIn } from '../../shared/operations/diagnosis/read-consumers.ts';
+} from '../../operator/dead-letters/groups.ts';
+import { type BlockedStream, groupBlocked } from '../../operator/streams/decide-bulk.ts';
+import { listBlocked } from '../../operator/diagnosis/read-blocked.ts';
+import { consumersIn } from '../../operator/diagnosis/read-consumers.ts';
 import {
   exhaustive,
   type ProblemsReport,
   readProblems,
   thorough,
-} from '../../shared/operations/diagnosis/read-problems.ts';
+} from '../../operator/diagnosis/read-problems.ts';
 import {
   listRetrying,
   mostGroupedRetries,
-} from '../../shared/operations/diagnosis/read-retrying.ts';
-import { diagnoseStream } from '../../shared/operations/diagnosis/read-stream.ts';
-import { readUnowned, type UnownedReport } from '../../shared/operations/diagnosis/read-unowned.ts';
-import type { Sources } from '../../shared/operations/diagnosis/sources.ts';
-import { retiredAmong } from '../../shared/operations/erase/consumer-use.ts';
-import type { Registry } from '../../shared/operations/services/registry.ts';
-import { readStanding, type Standing } from '../../shared/operations/services/standing.ts';
+} from '../../operator/diagnosis/read-retrying.ts';
+import { diagnoseStream } from '../../operator/diagnosis/read-stream.ts';
+import { readUnowned, type UnownedReport } from '../../operator/diagnosis/read-unowned.ts';
+import type { Sources } from '../../operator/diagnosis/sources.ts';
+import { retiredAmong } from '../../operator/erase/consumer-use.ts';
+import type { Registry } from '../../shared/registry/registry.ts';
+import { readStanding, type Standing } from '../../operator/subscriptions/standing.ts';
 import { consumersNamed } from '../command-line/decide-consumer.ts';
 
 /** What the database says about messages and services, for `doctor` and `status`. */

@@ -1,6 +1,6 @@
 import type { OpenRuntime } from '../../runtime/open.ts';
 import { hasSink } from '../../shared/core/names.ts';
-import type { RegisteredSubscription } from '../../shared/operations/services/registry.ts';
+import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
 import { type Asking, told } from './ask.ts';
 import type { RetryQueue } from './facts.ts';
 

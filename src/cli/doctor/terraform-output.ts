@@ -5,7 +5,7 @@ import {
   type FunctionKind,
   functionKinds,
   subscriptionOfDeadLetterTopic,
-} from '../../shared/operations/services/decide-function.ts';
+} from '../../operator/subscriptions/decide-function.ts';
 import { readFileArgument } from '../command-line/json-argument.ts';
 
 type Variables = Readonly<Record<string, string>>;

@@ -1,11 +1,11 @@
-import { blockExplanations } from '../../shared/fifo/commands/block-explanations.ts';
+import { blockExplanations } from '../../operator/streams/block-explanations.ts';
 import {
   type BlockedGroup,
   type BulkVerb,
   exclusionOf,
   groupBlocked,
-} from '../../shared/fifo/commands/decide-bulk.ts';
-import { listBlocked } from '../../shared/operations/diagnosis/read-blocked.ts';
+} from '../../operator/streams/decide-bulk.ts';
+import { listBlocked } from '../../operator/diagnosis/read-blocked.ts';
 import type { BlockedGroups } from '../reads/streams.ts';
 import { confirmButton } from '../view/confirm.ts';
 import { sinkAdvice } from '../view/failure.ts';

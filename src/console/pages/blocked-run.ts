@@ -1,7 +1,7 @@
-import { type BulkOutcome, notWokenText } from '../../runtime/admin/blocked-streams.ts';
+import { type BulkOutcome, notWokenText } from '../../operator/streams/blocked-streams.ts';
 import { failureLine, malformed } from '../../shared/core/errors.ts';
-import { blockExplanations } from '../../shared/fifo/commands/block-explanations.ts';
-import { countsBefore, isIncomplete } from '../../shared/fifo/commands/bulk.ts';
+import { blockExplanations } from '../../operator/streams/block-explanations.ts';
+import { countsBefore, isIncomplete } from '../../operator/streams/bulk.ts';
 import {
   type BlockedSelection,
   type BulkPlan,
@@ -9,7 +9,7 @@ import {
   causeRule,
   groupBlocked,
   isCauseName,
-} from '../../shared/fifo/commands/decide-bulk.ts';
+} from '../../operator/streams/decide-bulk.ts';
 import { isAsking, question } from '../view/confirm.ts';
 import { type Html, html, link } from '../view/html.ts';
 import { countCell, linkTo, plural, streamLink } from '../view/parts.ts';

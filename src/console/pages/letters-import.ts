@@ -2,9 +2,9 @@ import {
   type ImportResult,
   prepareImport,
   type TopicCheck,
-} from '../../runtime/admin/dead-letter-topics.ts';
+} from '../../operator/dead-letters/topics.ts';
 import { malformed } from '../../shared/core/errors.ts';
-import { importWarning } from '../../shared/failures/dead-letters/explanations.ts';
+import { importWarning } from '../../operator/dead-letters/explanations.ts';
 import { forgetTopicChecks } from '../reads/dead-letter-topics.ts';
 import { confirmButton, isAsking, question } from '../view/confirm.ts';
 import { hiddenFields } from '../view/fields.ts';

@@ -7,7 +7,7 @@ import {
   withoutDetails,
 } from '../../shared/core/errors.ts';
 import type { DeadLetterGroup } from '../../shared/failures/dead-letters/causes.ts';
-import { reasonSentence } from '../../shared/failures/dead-letters/explanations.ts';
+import { reasonSentence } from '../../operator/dead-letters/explanations.ts';
 import type { DeadLetterRow, GroupKey } from '../../shared/failures/dead-letters/inspection.ts';
 import { evidenceOf } from '../../shared/failures/redrive/parse.ts';
 import type { Reason } from '../../shared/failures/redrive/reasons.ts';

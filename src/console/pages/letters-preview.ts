@@ -1,17 +1,17 @@
 import {
   hasDeadLetterStore,
   readableSubscription,
-} from '../../runtime/admin/dead-letter-topics.ts';
+} from '../../operator/dead-letters/topics.ts';
 import { letterStorePartsOf } from '../../runtime/context/dead-letters.ts';
 import { deadLetterSubscription } from '../../shared/backends/google/dead-letter-subscription.ts';
 import { malformed } from '../../shared/core/errors.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { keyOfSetting } from '../../shared/dedup/keys/keys.ts';
-import { reasonSentence } from '../../shared/failures/dead-letters/explanations.ts';
-import { withStoredLetters } from '../../shared/failures/dead-letters/redriven.ts';
-import { warningOfHiding } from '../../shared/failures/redrive/decide.ts';
+import { reasonSentence } from '../../operator/dead-letters/explanations.ts';
+import { withStoredLetters } from '../../operator/dead-letters/redriven.ts';
+import { warningOfHiding } from '../../operator/redrive/decide.ts';
 import type { DeadLetterInfo } from '../../shared/failures/redrive/parse.ts';
-import { forEachDeadLetter } from '../../shared/failures/redrive/scan.ts';
+import { forEachDeadLetter } from '../../operator/redrive/scan.ts';
 import type { DeadLetterSubscription } from '../../shared/failures/redrive/subscription.ts';
 import { hiddenFields } from '../view/fields.ts';
 import { type Html, html } from '../view/html.ts';

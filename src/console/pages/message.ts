@@ -1,10 +1,10 @@
-import type { HistoryEvent } from '../../shared/operations/diagnosis/history.ts';
+import type { HistoryEvent } from '../../operator/diagnosis/history.ts';
 import {
   type MessageHistory,
   type MessageReport,
   readMessage,
-} from '../../shared/operations/diagnosis/read-message.ts';
-import { readStream, type StreamReport } from '../../shared/operations/diagnosis/read-stream.ts';
+} from '../../operator/diagnosis/read-message.ts';
+import { readStream, type StreamReport } from '../../operator/diagnosis/read-stream.ts';
 import { readRegistered } from '../reads/registered.ts';
 import { diagnosisOf, toneOf } from '../view/diagnosis.ts';
 import { type Html, html } from '../view/html.ts';

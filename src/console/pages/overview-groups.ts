@@ -1,6 +1,6 @@
-import { type CauseGroup, canRetryGroup } from '../../shared/operations/diagnosis/decide-groups.ts';
-import { adviceOfGroup } from '../../shared/operations/diagnosis/describe-groups.ts';
-import type { Overview } from '../../shared/operations/overview/overview.ts';
+import { type CauseGroup, canRetryGroup } from '../../operator/diagnosis/decide-groups.ts';
+import { adviceOfGroup } from '../../operator/diagnosis/describe-groups.ts';
+import type { Overview } from '../../operator/overview/overview.ts';
 import type { CauseLists } from '../reads/cause-lists.ts';
 import { printedCommand } from '../view/command.ts';
 import { groupCard } from '../view/group-card.ts';

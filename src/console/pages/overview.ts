@@ -1,28 +1,28 @@
-import type { TopicCheck } from '../../runtime/admin/dead-letter-topics.ts';
+import type { TopicCheck } from '../../operator/dead-letters/topics.ts';
 import type { Cause } from '../../shared/core/diagnosis.ts';
 import {
   type CauseGroup,
   groupProblems,
   isGroupCut,
-} from '../../shared/operations/diagnosis/decide-groups.ts';
-import type { UnownedWork } from '../../shared/operations/diagnosis/decide-unowned.ts';
-import { describeUnowned } from '../../shared/operations/diagnosis/describe-unowned.ts';
+} from '../../operator/diagnosis/decide-groups.ts';
+import type { UnownedWork } from '../../operator/diagnosis/decide-unowned.ts';
+import { describeUnowned } from '../../operator/diagnosis/describe-unowned.ts';
 import {
   type ProblemsReport,
   readProblems,
-} from '../../shared/operations/diagnosis/read-problems.ts';
-import { titles } from '../../shared/operations/diagnosis/titles.ts';
-import type { Overview } from '../../shared/operations/overview/overview.ts';
+} from '../../operator/diagnosis/read-problems.ts';
+import { titles } from '../../operator/diagnosis/titles.ts';
+import type { Overview } from '../../operator/overview/overview.ts';
 import {
   cancelReplayWords,
   deservesWarning,
-} from '../../shared/operations/services/decide-replay.ts';
-import type { Registry } from '../../shared/operations/services/registry.ts';
+} from '../../operator/subscriptions/decide-replay.ts';
+import type { Registry } from '../../shared/registry/registry.ts';
 import {
   retiredAs,
   retiredText,
   type Standing,
-} from '../../shared/operations/services/standing.ts';
+} from '../../operator/subscriptions/standing.ts';
 import { readBadges } from '../reads/badges.ts';
 import { depthFor, readCauseLists } from '../reads/cause-lists.ts';
 import { readTopicChecks } from '../reads/dead-letter-topics.ts';

@@ -4,8 +4,8 @@ import {
   readStream,
   type SequenceState,
   type StreamReport,
-} from '../../shared/operations/diagnosis/read-stream.ts';
-import type { Registry } from '../../shared/operations/services/registry.ts';
+} from '../../operator/diagnosis/read-stream.ts';
+import type { Registry } from '../../shared/registry/registry.ts';
 import { readRegistered } from '../reads/registered.ts';
 import { readConsumers } from '../reads/streams.ts';
 import { diagnosisOf, toneOf } from '../view/diagnosis.ts';

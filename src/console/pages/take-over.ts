@@ -1,4 +1,4 @@
-import { readStream } from '../../shared/operations/diagnosis/read-stream.ts';
+import { readStream } from '../../operator/diagnosis/read-stream.ts';
 import { diagnosisOf, toneOf } from '../view/diagnosis.ts';
 import { html } from '../view/html.ts';
 import { linkTo, named } from '../view/parts.ts';

@@ -1,8 +1,8 @@
 import type { Emulator } from '../../emulator/server.ts';
-import { checkDeadLetterTopics, type TopicCheck } from '../../runtime/admin/dead-letter-topics.ts';
+import { checkDeadLetterTopics, type TopicCheck } from '../../operator/dead-letters/topics.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
 import type { System } from '../../shared/core/ports.ts';
-import type { Registry } from '../../shared/operations/services/registry.ts';
+import type { Registry } from '../../shared/registry/registry.ts';
 
 type Checking = {
   readonly runtime: OpenRuntime;

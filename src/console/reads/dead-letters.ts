@@ -10,15 +10,15 @@ import {
   type DeadLetterGroups,
   maxCountedLetters,
   readDeadLetterGroups,
-} from '../../shared/failures/dead-letters/groups.ts';
+} from '../../operator/dead-letters/groups.ts';
 import type {
   DeadLetterRow,
   GroupKey,
   GroupRange,
 } from '../../shared/failures/dead-letters/inspection.ts';
 import type { DeadLetterQuery } from '../../shared/failures/dead-letters/store.ts';
-import { resultName } from '../../shared/operations/diagnosis/read-message.ts';
-import type { Sources } from '../../shared/operations/diagnosis/sources.ts';
+import { resultName } from '../../operator/diagnosis/read-message.ts';
+import type { Sources } from '../../operator/diagnosis/sources.ts';
 import { scansByStore } from './scans.ts';
 
 const pageSize = 50;

@@ -5,8 +5,8 @@ import {
   type ProblemGroup,
   stateOfCause,
 } from '../../shared/core/diagnosis.ts';
-import type { CauseGroup } from '../../shared/operations/diagnosis/decide-groups.ts';
-import { titles } from '../../shared/operations/diagnosis/titles.ts';
+import type { CauseGroup } from '../../operator/diagnosis/decide-groups.ts';
+import { titles } from '../../operator/diagnosis/titles.ts';
 import type { Badges } from './badges.ts';
 
 /** `total` is `undefined` if the list is cut, and no index can count its problems. */

@@ -2,14 +2,14 @@ import type { Count, DelayRow } from '../../shared/backends/store/inspection.ts'
 import type { Diagnosis } from '../../shared/core/diagnosis.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { histogramTotal, hourOf, mergeHistograms, quantileMs } from '../../shared/delay/status.ts';
-import { diagnose } from '../../shared/operations/diagnosis/decide.ts';
-import { beginReading } from '../../shared/operations/diagnosis/reading.ts';
+import { diagnose } from '../../operator/diagnosis/decide.ts';
+import { beginReading } from '../../operator/diagnosis/reading.ts';
 import {
   maxCounted,
   type Page,
   type ReadResult,
   type Sources,
-} from '../../shared/operations/diagnosis/sources.ts';
+} from '../../operator/diagnosis/sources.ts';
 
 export type DiagnosedDelay = DelayRow & { readonly diagnosis: Diagnosis };
 

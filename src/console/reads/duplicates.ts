@@ -2,7 +2,7 @@ import type { DuplicatesRow, LimitedRows } from '../../shared/backends/store/ins
 import { consumerIn } from '../../shared/core/message.ts';
 import { isReadable } from '../../shared/core/records.ts';
 import { hourMs, hourOf } from '../../shared/delay/status.ts';
-import type { ReadResult, Sources } from '../../shared/operations/diagnosis/sources.ts';
+import type { ReadResult, Sources } from '../../operator/diagnosis/sources.ts';
 
 /**
  * The duplicates of the hour that begins at `hourAtMs`, by the kinds of the metric

@@ -1,9 +1,9 @@
-import { quick } from '../../shared/operations/diagnosis/read-problems.ts';
-import { readUnowned, type UnownedReport } from '../../shared/operations/diagnosis/read-unowned.ts';
-import type { ReadResult } from '../../shared/operations/diagnosis/sources.ts';
-import type { Overview } from '../../shared/operations/overview/overview.ts';
-import { readOverview } from '../../shared/operations/overview/read.ts';
-import { readStanding, type Standing } from '../../shared/operations/services/standing.ts';
+import { quick } from '../../operator/diagnosis/read-problems.ts';
+import { readUnowned, type UnownedReport } from '../../operator/diagnosis/read-unowned.ts';
+import type { ReadResult } from '../../operator/diagnosis/sources.ts';
+import type { Overview } from '../../operator/overview/overview.ts';
+import { readOverview } from '../../operator/overview/read.ts';
+import { readStanding, type Standing } from '../../operator/subscriptions/standing.ts';
 import type { PageSources } from './registered.ts';
 
 /** What the problems and the badges leave of a page's 300 reads. It includes the registry. */

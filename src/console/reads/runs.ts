@@ -6,15 +6,15 @@ import type {
 } from '../../shared/backends/store/inspection.ts';
 import type { Problem } from '../../shared/core/diagnosis.ts';
 import { dedupIdOf } from '../../shared/dedup/run.ts';
-import { diagnose } from '../../shared/operations/diagnosis/decide.ts';
-import { originsWithCursor } from '../../shared/operations/diagnosis/read-origins.ts';
-import { readOverdueRetries } from '../../shared/operations/diagnosis/read-overdue.ts';
-import { beginReading, type Reading } from '../../shared/operations/diagnosis/reading.ts';
+import { diagnose } from '../../operator/diagnosis/decide.ts';
+import { originsWithCursor } from '../../operator/diagnosis/read-origins.ts';
+import { readOverdueRetries } from '../../operator/diagnosis/read-overdue.ts';
+import { beginReading, type Reading } from '../../operator/diagnosis/reading.ts';
 import {
   maxCounted,
   type ReadResult,
   type Sources,
-} from '../../shared/operations/diagnosis/sources.ts';
+} from '../../operator/diagnosis/sources.ts';
 import { streamProblemOf } from './streams.ts';
 
 type Run = Pick<RetryingRow, 'consumer' | 'key' | 'stream'>;

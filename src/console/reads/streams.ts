@@ -11,20 +11,20 @@ import {
   type BlockedGroup,
   type BlockedStream,
   groupBlocked,
-} from '../../shared/fifo/commands/decide-bulk.ts';
-import { diagnose } from '../../shared/operations/diagnosis/decide.ts';
-import { blockedStreamsIn } from '../../shared/operations/diagnosis/read-blocked.ts';
-import { consumersIn } from '../../shared/operations/diagnosis/read-consumers.ts';
-import { readHead, unlessUnreadable } from '../../shared/operations/diagnosis/read-head.ts';
-import { lowestParked } from '../../shared/operations/diagnosis/read-parked.ts';
-import { beginReading, type Reading } from '../../shared/operations/diagnosis/reading.ts';
+} from '../../operator/streams/decide-bulk.ts';
+import { diagnose } from '../../operator/diagnosis/decide.ts';
+import { blockedStreamsIn } from '../../operator/diagnosis/read-blocked.ts';
+import { consumersIn } from '../../operator/diagnosis/read-consumers.ts';
+import { readHead, unlessUnreadable } from '../../operator/diagnosis/read-head.ts';
+import { lowestParked } from '../../operator/diagnosis/read-parked.ts';
+import { beginReading, type Reading } from '../../operator/diagnosis/reading.ts';
 import {
   maxCounted,
   type Page,
   type ReadResult,
   type Sources,
-} from '../../shared/operations/diagnosis/sources.ts';
-import { countedInOneRead } from '../../shared/operations/overview/decide.ts';
+} from '../../operator/diagnosis/sources.ts';
+import { countedInOneRead } from '../../operator/overview/decide.ts';
 import { mergedStreams, type StreamRow } from './decide-streams.ts';
 import { scansByStore } from './scans.ts';
 

@@ -1,4 +1,4 @@
-import type { RegisteredSubscription } from '../../shared/operations/services/registry.ts';
+import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
 import { type Html, html } from './html.ts';
 import { grouped } from './parts.ts';
 

@@ -1,4 +1,4 @@
-import { mostExamples } from '../../shared/core/cause-groups.ts';
+import { mostExamples } from '../../operator/diagnosis/cause-groups.ts';
 import type { Subject } from '../../shared/core/diagnosis.ts';
 import type { Failure } from '../../shared/core/errors.ts';
 import { failureLine } from './failure.ts';

@@ -8,7 +8,7 @@ import type { Count } from '../../shared/backends/store/inspection.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import type { Log, Publisher, System } from '../../shared/core/ports.ts';
 import type { CheckedDelays } from '../../shared/delay/client.ts';
-import type { Sources } from '../../shared/operations/diagnosis/sources.ts';
+import type { Sources } from '../../operator/diagnosis/sources.ts';
 import type { Badges } from '../reads/badges.ts';
 import type { Body } from '../reads/body.ts';
 import type { PageReader } from '../reads/registered.ts';

@@ -8,9 +8,9 @@ import {
   gaugesValidMs,
   reportEveryMs,
   reporterLeaseMs,
-} from '../../shared/operations/overview/decide-reporter.ts';
-import { createReporterLease } from '../../shared/operations/overview/reporter-lease.ts';
-import { type FullStats, gaugesOf } from '../../shared/operations/overview/stats.ts';
+} from './decide-reporter.ts';
+import { createReporterLease } from './reporter-lease.ts';
+import { type FullStats, gaugesOf } from '../../operator/overview/stats.ts';
 import type { RuntimeContext } from '../context/context.ts';
 
 /** Keeps the first report out of a cold start. */

@@ -4,8 +4,8 @@ import { queueFor } from '../../shared/delay/decide.ts';
 import type { DelayRecord } from '../../shared/delay/ledger.ts';
 import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
 import { isStoredQueue } from '../../shared/failures/retries/stored-tasks.ts';
-import { releaseNameOf } from '../../shared/operations/services/decide.ts';
-import type { Registry } from '../../shared/operations/services/registry.ts';
+import { releaseNameOf } from '../../shared/registry/decide.ts';
+import type { Registry } from '../../shared/registry/registry.ts';
 import type { Config } from './config.ts';
 
 export type ResolvedSettings = ReturnType<typeof resolveSettings>;

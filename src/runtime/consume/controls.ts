@@ -4,7 +4,7 @@ import { waitAtMost } from '../../shared/core/time.ts';
 import { createAdmission } from '../../shared/execution/admission.ts';
 import { captureScope } from '../../shared/execution/executor.ts';
 import type { Batches } from '../../shared/fifo/batch/batches.ts';
-import { createWorkerActivity } from '../../shared/operations/services/activity.ts';
+import { createWorkerActivity } from '../../shared/registry/activity.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import {
   type ShadowCounts,

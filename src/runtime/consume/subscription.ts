@@ -20,7 +20,7 @@ import type { Handover } from '../../shared/fifo/options.ts';
 import type { Sweep } from '../../shared/fifo/parking/sweep-stream.ts';
 import { isReplayCancelled } from '../../shared/fifo/replay/decide-progress.ts';
 import { reopenKey } from '../../shared/fifo/replay/reopen.ts';
-import type { WorkerActivity } from '../../shared/operations/services/activity.ts';
+import type { WorkerActivity } from '../../shared/registry/activity.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { deadLettersOf, retryPartsOf } from '../context/dead-letters.ts';
 import { mayBeOfTrigger } from '../context/decide-look-ups.ts';

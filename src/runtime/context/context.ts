@@ -13,7 +13,7 @@ import { createIsolation } from '../../shared/execution/admission.ts';
 import { createBodyMemory } from '../../shared/execution/body-memory.ts';
 import { createRoster } from '../../shared/execution/scheduling/roster.ts';
 import { followDirectives } from '../../shared/fifo/directives/follow.ts';
-import { readRegistry } from '../../shared/operations/services/registry.ts';
+import { readRegistry } from '../../shared/registry/registry.ts';
 import { createOrigin } from '../../shared/outbox/origin.ts';
 import type { Config } from '../config/config.ts';
 import { resolveSettings } from '../config/resolve-settings.ts';

@@ -5,14 +5,14 @@ import { invalid } from '../../shared/core/errors.ts';
 import { logFailure } from '../../shared/core/log-failure.ts';
 import { projectOf } from '../../shared/core/names.ts';
 import type { Log, Publisher, System } from '../../shared/core/ports.ts';
-import { renewEveryMs } from '../../shared/operations/services/decide.ts';
+import { renewEveryMs } from '../../shared/registry/decide.ts';
 import {
   heldAdvice,
   heldFor,
   heldReason,
   type ProjectUse,
-} from '../../shared/operations/services/decide-sharing.ts';
-import { type ProjectUpdate, updateProjects } from '../../shared/operations/services/projects.ts';
+} from '../../shared/registry/decide-sharing.ts';
+import { type ProjectUpdate, updateProjects } from '../../shared/registry/projects.ts';
 import type { Config } from '../config/config.ts';
 
 type Parts = {

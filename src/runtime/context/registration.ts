@@ -12,13 +12,13 @@ import { waitAtMost } from '../../shared/core/time.ts';
 import { toolkitVersion } from '../../shared/core/version.ts';
 import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
 import { type FifoParts, fifoOptions } from '../../shared/fifo/options.ts';
-import type { WorkerActivity } from '../../shared/operations/services/activity.ts';
-import { registrationKeyOf, renewalGroupOf } from '../../shared/operations/services/decide.ts';
+import type { WorkerActivity } from '../../shared/registry/activity.ts';
+import { registrationKeyOf, renewalGroupOf } from '../../shared/registry/decide.ts';
 import {
   createRenewal,
   type Renewal,
   type RenewalParts,
-} from '../../shared/operations/services/renewal.ts';
+} from '../../shared/registry/renewal.ts';
 import type { Config } from '../config/config.ts';
 import type { KnownSubscription } from './resources.ts';
 

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { scopeOf } from '../../../src/cli/doctor/decide-scope.ts';
 import { targetOf } from '../../../src/cli/doctor/decide-target.ts';
 import { parseTerraformOutput } from '../../../src/cli/doctor/terraform-output.ts';
-import { sinkAdviceOf } from '../../../src/shared/operations/diagnosis/sink-advice.ts';
+import { sinkAdviceOf } from '../../../src/operator/diagnosis/sink-advice.ts';
 
 const common = (name: string) => ({
   GOOGLE_CLOUD_PROJECT: 'p',

@@ -10,7 +10,7 @@ import { scopeOf } from '../../../src/cli/doctor/decide-scope.ts';
 import type { CheckResult, Place } from '../../../src/cli/doctor/facts.ts';
 import { parseTerraformOutput } from '../../../src/cli/doctor/terraform-output.ts';
 import type { Job } from '../../../src/shared/backends/google/admin.ts';
-import type { RegisteredSubscription } from '../../../src/shared/operations/services/registry.ts';
+import type { RegisteredSubscription } from '../../../src/shared/registry/registry.ts';
 
 const place: Place = { projectId: 'p', database: 'd', prefix: '', emulators: {}, folder: '/' };
 const origin = 'https://shop-123.europe-west1.run.app';

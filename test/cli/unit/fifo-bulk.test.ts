@@ -4,8 +4,8 @@ import { findingOfGroup } from '../../../src/cli/doctor/group-findings.ts';
 import { bulkVerbOf } from '../../../src/cli/fifo-bulk.ts';
 import { parseCommandLine } from '../../../src/cli/parser.ts';
 import type { Problem } from '../../../src/shared/core/diagnosis.ts';
-import { blockedStreamOf } from '../../../src/shared/fifo/commands/decide-bulk.ts';
-import { groupProblems } from '../../../src/shared/operations/diagnosis/decide-groups.ts';
+import { blockedStreamOf } from '../../../src/operator/streams/decide-bulk.ts';
+import { groupProblems } from '../../../src/operator/diagnosis/decide-groups.ts';
 
 test.each([
   ['resume s --all', 'either a stream or --all'],

@@ -9,7 +9,7 @@ import { hash, type Message } from '../../../src/shared/core/message.ts';
 import type { Log, Meter, System } from '../../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { type KeepDuplicates, storedDuplicates } from '../../../src/shared/dedup/duplicates.ts';
-import { readProblems } from '../../../src/shared/operations/diagnosis/read-problems.ts';
+import { readProblems } from '../../../src/operator/diagnosis/read-problems.ts';
 import { memoryRecordStore, silentLog } from '../../../src/testing/doubles.ts';
 import { dedupRecord } from '../../support/data/dedup-records.ts';
 import { newKeyPrefix, newProjectId } from '../../support/data/unique-names.ts';

@@ -10,8 +10,8 @@ import {
   type ProblemsReport,
   readProblems,
   thorough,
-} from '../../../src/shared/operations/diagnosis/read-problems.ts';
-import type { Page } from '../../../src/shared/operations/diagnosis/sources.ts';
+} from '../../../src/operator/diagnosis/read-problems.ts';
+import type { Page } from '../../../src/operator/diagnosis/sources.ts';
 import { dedupRecord } from '../../support/data/dedup-records.ts';
 import { consoleWorlds, minute } from '../../support/setups/emulator-console.ts';
 import { draft, upTo } from '../../support/setups/emulator-sequencing.ts';

@@ -9,8 +9,8 @@ import { shortIdOf } from '../../../src/shared/failures/dead-letters/group-key.t
 import {
   findGroup,
   readDeadLetterGroups,
-} from '../../../src/shared/failures/dead-letters/groups.ts';
-import { importDeadLetters } from '../../../src/shared/failures/dead-letters/import.ts';
+} from '../../../src/operator/dead-letters/groups.ts';
+import { importDeadLetters } from '../../../src/operator/dead-letters/import.ts';
 import type { DeadLetterRecord } from '../../../src/shared/failures/dead-letters/store.ts';
 import type { DeadLetterSubscription } from '../../../src/shared/failures/redrive/subscription.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';

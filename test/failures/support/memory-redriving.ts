@@ -15,7 +15,7 @@ import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import type { DedupParts } from '../../../src/shared/dedup/key-layer.ts';
 import type { Redrive } from '../../../src/shared/dedup/redrive.ts';
-import { type RedriveParts, redrive } from '../../../src/shared/failures/redrive/redrive.ts';
+import { type RedriveParts, redrive } from '../../../src/operator/redrive/redrive.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { silentStore } from '../../support/fakes/faulty-store.ts';

@@ -5,7 +5,7 @@ import type { VerdictHandler } from '../../../src/shared/core/delivery.ts';
 import type { OutgoingMessage } from '../../../src/shared/core/message.ts';
 import type { KeyRules } from '../../../src/shared/dedup/identity.ts';
 import { attributeKey } from '../../../src/shared/dedup/keys/keys.ts';
-import { redrive } from '../../../src/shared/failures/redrive/redrive.ts';
+import { redrive } from '../../../src/operator/redrive/redrive.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { recordingPublisher } from '../../support/fakes/recording-publisher.ts';
 import { context, dedupWorkers } from '../../support/setups/memory-dedup-workers.ts';

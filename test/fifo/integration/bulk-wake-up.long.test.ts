@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { runCli } from '../../../src/cli/program.ts';
 import type { Receiver, Toolkit } from '../../../src/connect/api.ts';
 import { manualTime } from '../../../src/emulator/core/time.ts';
-import { createBulkCommands } from '../../../src/runtime/admin/blocked-streams.ts';
+import { createBulkCommands } from '../../../src/operator/streams/blocked-streams.ts';
 import { lazy } from '../../../src/shared/core/lazy.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import { served } from '../../support/clients/pushes.ts';

@@ -1,8 +1,8 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { Toolkit } from '../../../src/connect/api.ts';
 import { keyFingerprint } from '../../../src/entry/keys.ts';
-import { readProblems } from '../../../src/shared/operations/diagnosis/read-problems.ts';
-import { readStream } from '../../../src/shared/operations/diagnosis/read-stream.ts';
+import { readProblems } from '../../../src/operator/diagnosis/read-problems.ts';
+import { readStream } from '../../../src/operator/diagnosis/read-stream.ts';
 import { onPostgres } from '../../support/databases/database-under-test.ts';
 import { storeUnderTest } from '../../support/databases/store-under-test.ts';
 import { searchSize } from '../../support/runner/seed.ts';

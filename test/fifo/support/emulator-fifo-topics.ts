@@ -11,7 +11,7 @@ import { pubsubPublisher } from '../../../src/shared/backends/google/pubsub.ts';
 import { startPull } from '../../../src/shared/backends/transports/pull.ts';
 import type { Handler } from '../../../src/shared/core/delivery.ts';
 import type { Publisher, System } from '../../../src/shared/core/ports.ts';
-import { createFifoCommands } from '../../../src/shared/fifo/commands/commands.ts';
+import { createFifoCommands } from '../../../src/operator/streams/commands.ts';
 import { createFifo, type FifoHandler } from '../../../src/shared/fifo/fifo.ts';
 import type { FifoParts } from '../../../src/shared/fifo/options.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';

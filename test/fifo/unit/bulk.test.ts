@@ -5,8 +5,8 @@ import {
   countsBefore,
   createStreamChanges,
   runBulk,
-} from '../../../src/shared/fifo/commands/bulk.ts';
-import type { FifoCommandParts } from '../../../src/shared/fifo/commands/context.ts';
+} from '../../../src/operator/streams/bulk.ts';
+import type { FifoCommandParts } from '../../../src/operator/streams/context.ts';
 import {
   type BlockedSelection,
   type BulkPlan,
@@ -15,10 +15,10 @@ import {
   blockedStreamOf,
   groupBlocked,
   planBulk,
-} from '../../../src/shared/fifo/commands/decide-bulk.ts';
+} from '../../../src/operator/streams/decide-bulk.ts';
 import type { Blocked } from '../../../src/shared/fifo/cursor.ts';
 import type { FifoStore } from '../../../src/shared/fifo/store.ts';
-import { listBlocked } from '../../../src/shared/operations/diagnosis/read-blocked.ts';
+import { listBlocked } from '../../../src/operator/diagnosis/read-blocked.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { context, fifoProcesses, numbered } from '../../support/setups/memory-fifo-processes.ts';
 

@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { Finding } from '../../../src/cli/doctor/facts.ts';
 import { deadLetter, retry } from '../../../src/entry/index.ts';
-import * as consumerUse from '../../../src/shared/operations/erase/consumer-use.ts';
+import * as consumerUse from '../../../src/operator/erase/consumer-use.ts';
 import { minute, openStage, type Stage } from '../../support/setups/incident-setup.ts';
 import { control, day, failing, large, marked, secret } from '../support/erase-setup.ts';
 import { placesWith, rawRecordsOf, recordsWith } from '../support/raw-database.ts';

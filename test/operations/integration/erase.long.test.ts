@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { manualTime } from '../../../src/emulator/core/time.ts';
 import { retry } from '../../../src/entry/index.ts';
-import { type EraseParts, eraseMessages } from '../../../src/shared/operations/erase/erase.ts';
+import { type EraseParts, eraseMessages } from '../../../src/operator/erase/erase.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { storeOf } from '../../support/databases/store-under-test.ts';
 import { connections } from '../../support/setups/connected.ts';

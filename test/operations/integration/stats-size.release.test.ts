@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { maxCounted } from '../../../src/shared/operations/diagnosis/sources.ts';
-import { readStats } from '../../../src/shared/operations/overview/read-stats.ts';
-import { gaugesOf } from '../../../src/shared/operations/overview/stats.ts';
-import { readRegistry } from '../../../src/shared/operations/services/registry.ts';
+import { maxCounted } from '../../../src/operator/diagnosis/sources.ts';
+import { readStats } from '../../../src/operator/overview/read-stats.ts';
+import { gaugesOf } from '../../../src/operator/overview/stats.ts';
+import { readRegistry } from '../../../src/shared/registry/registry.ts';
 import type { Planted } from '../../support/data/full-console.ts';
 import { onFirestore } from '../../support/databases/database-under-test.ts';
 import { searchSize } from '../../support/runner/seed.ts';

@@ -4,8 +4,8 @@ import type { Problem } from '../../../src/shared/core/diagnosis.ts';
 import {
   canRetryGroup,
   groupProblems,
-} from '../../../src/shared/operations/diagnosis/decide-groups.ts';
-import { described, type Finding } from '../../../src/shared/operations/diagnosis/describe.ts';
+} from '../../../src/operator/diagnosis/decide-groups.ts';
+import { described, type Finding } from '../../../src/operator/diagnosis/describe.ts';
 
 const groupsOf = (problems: Problem[], retrying: RetryingRow[] = []) =>
   groupProblems({ problems, retrying, registered: [], nowMs: 0 });

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { decideSeek } from '../../../src/runtime/admin/decide-seek.ts';
+import { decideSeek } from '../../../src/operator/restore/decide-seek.ts';
 
 const hour = 3_600_000;
 const nowMs = 10_000 * hour;

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { heldFor, withSightings } from '../../../src/shared/operations/services/decide-sharing.ts';
+import { heldFor, withSightings } from '../../../src/shared/registry/decide-sharing.ts';
 
 const topicIn = (project: string) => `projects/${project}/topics/orders`;
 const shop = { id: 'shop', firstMs: 1, lastMs: 10 };

@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { type Cursor, freshCursor } from '../../../src/shared/fifo/cursor.ts';
-import { diagnose } from '../../../src/shared/operations/diagnosis/decide.ts';
-import type { MessageFacts } from '../../../src/shared/operations/diagnosis/facts.ts';
+import { diagnose } from '../../../src/operator/diagnosis/decide.ts';
+import type { MessageFacts } from '../../../src/operator/diagnosis/facts.ts';
 import {
   historyEventsOf,
   type MessageRecords,
-} from '../../../src/shared/operations/diagnosis/history.ts';
+} from '../../../src/operator/diagnosis/history.ts';
 import { dedupRecord } from '../../support/data/dedup-records.ts';
 
 const nowMs = 10_000_000;

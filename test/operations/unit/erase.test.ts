@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { removalPartsOf } from '../../../src/runtime/admin/erase.ts';
+import { removalPartsOf } from '../../../src/operator/erase/run-erase.ts';
 import { manualSystem } from '../../support/time/manual-system.ts';
 
 test('an erasure wakes only the subscription that owns the stored work', async () => {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { limitWithin } from '../../../src/shared/operations/overview/decide.ts';
+import { limitWithin } from '../../../src/operator/overview/decide.ts';
 
 const counts = (length: number, count: number) => Array(length).fill({ count, isMore: false });
 

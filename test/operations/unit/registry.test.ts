@@ -7,8 +7,8 @@ import type {
   Registration,
   SubscriptionRegistration,
 } from '../../../src/shared/backends/store/services.ts';
-import { registrationKeyOf } from '../../../src/shared/operations/services/decide.ts';
-import { readRegistry } from '../../../src/shared/operations/services/registry.ts';
+import { registrationKeyOf } from '../../../src/shared/registry/decide.ts';
+import { readRegistry } from '../../../src/shared/registry/registry.ts';
 import { virtualService } from '../../support/setups/memory-runtimes.ts';
 
 const [minuteMs, dayMs] = [60_000, 86_400_000];

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import { retentionReaderOf } from '../../../src/runtime/admin/subscription-projects.ts';
-import type { RegisteredSubscription } from '../../../src/shared/operations/services/registry.ts';
+import { retentionReaderOf } from '../../../src/operator/subscriptions/projects.ts';
+import type { RegisteredSubscription } from '../../../src/shared/registry/registry.ts';
 import {
   type ReadRetention,
   readStanding,
-} from '../../../src/shared/operations/services/standing.ts';
+} from '../../../src/operator/subscriptions/standing.ts';
 
 const day = 86_400_000;
 const nowMs = Date.parse('2026-06-10T00:00:00Z');

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { Toolkit } from '../../../src/connect/api.ts';
 import { retry } from '../../../src/entry/index.ts';
 import { firestoreStore } from '../../../src/shared/backends/firestore/store.ts';
-import { readRegistry } from '../../../src/shared/operations/services/registry.ts';
+import { readRegistry } from '../../../src/shared/registry/registry.ts';
 import { virtualService } from '../../support/setups/memory-runtimes.ts';
 
 const minuteMs = 60_000;

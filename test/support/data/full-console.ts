@@ -10,11 +10,11 @@ import { readBlocked, readStreams, readWaiting } from '../../../src/console/read
 import { hash, keyHashOf, shardOf } from '../../../src/shared/core/message.ts';
 import { freshCursor } from '../../../src/shared/fifo/cursor.ts';
 import { parkedId } from '../../../src/shared/fifo/store.ts';
-import { readMessage } from '../../../src/shared/operations/diagnosis/read-message.ts';
-import { readProblems } from '../../../src/shared/operations/diagnosis/read-problems.ts';
-import { readStream } from '../../../src/shared/operations/diagnosis/read-stream.ts';
-import type { ReadResult, Sources } from '../../../src/shared/operations/diagnosis/sources.ts';
-import { readOverview } from '../../../src/shared/operations/overview/read.ts';
+import { readMessage } from '../../../src/operator/diagnosis/read-message.ts';
+import { readProblems } from '../../../src/operator/diagnosis/read-problems.ts';
+import { readStream } from '../../../src/operator/diagnosis/read-stream.ts';
+import type { ReadResult, Sources } from '../../../src/operator/diagnosis/sources.ts';
+import { readOverview } from '../../../src/operator/overview/read.ts';
 
 /** Of each stream the consumer has done number 1; where more were given, number 2 has not come. */
 export type Size = {

@@ -9,7 +9,7 @@ import { serverFault } from '../../../../src/shared/backends/postgres/decide.ts'
 import { expiryBatch } from '../../../../src/shared/backends/postgres/expiry.ts';
 import { migrationScript } from '../../../../src/shared/backends/postgres/migrations/migration-sql.ts';
 import { latestVersion } from '../../../../src/shared/backends/postgres/migrations/migrations.ts';
-import { readRegistry } from '../../../../src/shared/operations/services/registry.ts';
+import { readRegistry } from '../../../../src/shared/registry/registry.ts';
 import { dedupRecordOf } from '../../../../src/testing/contracts/record-store.ts';
 import { silentLog } from '../../../../src/testing/doubles.ts';
 import { begun, postgresConnections } from '../../../support/databases/postgres-connections.ts';

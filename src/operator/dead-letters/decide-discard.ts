@@ -1,0 +1,31 @@
+import type { Message } from '../../shared/core/message.ts';
+import type { DedupRecord } from '../../shared/dedup/decide.ts';
+import { isSameNumber } from '../../shared/dedup/outcomes.ts';
+import type { Removed } from '../../shared/failures/removed/decide.ts';
+import type { DeadLetterRecord } from '../../shared/failures/dead-letters/store.ts';
+
+/**
+ * What the discard of a dead letter removes: its message and the earlier copies. A later copy may be
+ * the operator's own republish, which is still in the backlog.
+ * @param ofKey the dedup record of its key
+ */
+export function removedByDiscard(
+  { reason, stream, epoch, seq: sequence, imported }: DeadLetterRecord,
+  { messageId, publishTimeMs = 0 }: Pick<Message, 'messageId' | 'publishTimeMs'>,
+  ofKey: DedupRecord | undefined,
+  nowMs: number,
+): Removed {
+  const hasOwnNumber =
+    reason === 'conflict'
+      ? ofKey !== undefined && !isSameNumber(ofKey.seqRef, { stream, epoch, sequence })
+      : reason !== 'sequenceReused';
+  // In manual time, a new message can follow within the same millisecond.
+  const copiesBeforeMs = nowMs >= publishTimeMs + 1 ? publishTimeMs + 1 : publishTimeMs;
+  // A republish would have a new sequence number, so every copy under this number is covered.
+  const hasPassed = stream !== '' && !imported;
+  return {
+    beforeMs: hasPassed ? Math.max(Math.ceil(nowMs) + 1, copiesBeforeMs) : copiesBeforeMs,
+    messageIds: [messageId],
+    sharesNumber: stream !== '' && !hasOwnNumber,
+  };
+}

@@ -1,0 +1,72 @@
+import { tryParseJson } from '../../shared/core/json.ts';
+import { attribute, instantMsOf, type Message } from '../../shared/core/message.ts';
+import type { RecordStore } from '../../shared/core/ports.ts';
+import { deadLetterPolicyAttributes } from '../../shared/failures/redrive/parse.ts';
+import { markIdOf, type RemovalMark, resendMarkIdOf } from '../../shared/failures/removed/decide.ts';
+import { announceMarks, writeMark } from '../../shared/failures/removed/marks.ts';
+import { asOriginal } from '../../shared/failures/dead-letters/copies.ts';
+import { deadLetterIdOf } from '../../shared/failures/dead-letters/decide.ts';
+import { removedByDiscard } from './decide-discard.ts';
+import { loadMessage } from '../../shared/failures/dead-letters/messages.ts';
+import type { DeadLetterParts } from '../../shared/failures/dead-letters/parts.ts';
+import { readRun } from '../../shared/failures/dead-letters/record.ts';
+import type { DeadLetterRecord, ListedDeadLetter, StoredMessage } from '../../shared/failures/dead-letters/store.ts';
+
+export type MarkDiscarded = (letter: ListedDeadLetter) => Promise<void>;
+
+/** An imported dead letter as its subscription has it. The origin time may precede the publish. */
+async function loadOriginal(
+  { payloads }: DeadLetterParts,
+  record: DeadLetterRecord,
+  stored: StoredMessage,
+) {
+  const { message } = await loadMessage(payloads, stored);
+  const publishTimeMs = instantMsOf(message.attributes[deadLetterPolicyAttributes.publishTime]);
+  return { ...asOriginal(record, message), ...(publishTimeMs && { publishTimeMs }) };
+}
+
+/**
+ * Keeps the messages of one command's dead letters from running again after a seek. Call the result
+ * before closing a dead letter, because a repeated command finds no closed dead letter.
+ * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE
+ */
+export function createDiscardMarks(
+  parts: DeadLetterParts,
+  store: RecordStore<RemovalMark>,
+): MarkDiscarded {
+  const marks = { ...parts, store };
+  const announced = new Map<
+    string,
+    { readonly untilMs: number; readonly done: Promise<unknown> }
+  >();
+  /** All subscriptions share one record, so it is written only for a later message than before. */
+  const announce = (subscription: string, untilMs: number) => {
+    const before = announced.get(subscription);
+    if (before && before.untilMs >= untilMs) return before.done;
+    const done = Promise.resolve(before?.done).then(() =>
+      announceMarks(marks, subscription, untilMs),
+    );
+    announced.set(subscription, { untilMs, done });
+    return done;
+  };
+
+  return async ({ id, record, nowMs }) => {
+    const { consumer, subscription, message: stored, imported, reason, stream } = record;
+    if (consumer === '' || !stored) return;
+    const original = imported ? await loadOriginal(parts, record, stored) : undefined;
+    const run = reason === 'conflict' && stream !== '' ? await readRun(parts, record) : undefined;
+    const removed = removedByDiscard(record, original ?? stored, run?.record, nowMs);
+    await writeMark(
+      marks,
+      markIdOf('letter', original ? deadLetterIdOf(record, original) : id),
+      removed,
+    );
+    const attributes: Message['attributes'] = Object(tryParseJson(stored.attributes));
+    if (attribute.key in attributes)
+      await writeMark(marks, resendMarkIdOf(subscription, { attributes }), {
+        ...removed,
+        sharesNumber: false,
+      });
+    await announce(subscription, Math.max(removed.beforeMs, stored.publishTimeMs));
+  };
+}

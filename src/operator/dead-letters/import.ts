@@ -1,0 +1,173 @@
+import { shortName } from '../../shared/core/names.ts';
+import { firstRev, isReadable, settledPut } from '../../shared/core/records.ts';
+import { forEachConcurrently } from '../../shared/core/time.ts';
+import {
+  asDelivered,
+  type DeadLetterInfo,
+  isSubscription,
+  parseDeadLetter,
+} from '../../shared/failures/redrive/parse.ts';
+import { batchesOf } from '../redrive/scan.ts';
+import type {
+  AckHandle,
+  DeadLetterMessage,
+  DeadLetterSubscription,
+} from '../../shared/failures/redrive/subscription.ts';
+import { updateDeadLetter } from './changes.ts';
+import { importIdOf } from '../../shared/failures/dead-letters/copies.ts';
+import { storedDetail } from '../../shared/failures/dead-letters/decide.ts';
+import { extendBody, storeMessage } from '../../shared/failures/dead-letters/messages.ts';
+import type { DeadLetterParts } from '../../shared/failures/dead-letters/parts.ts';
+import { runsOf } from '../../shared/failures/dead-letters/record.ts';
+import { findRecord, findUnmarked } from './redriven.ts';
+import type { DeadLetterRecord } from '../../shared/failures/dead-letters/store.ts';
+
+export type ImportCounts = {
+  readonly imported: number;
+  /** Copies of dead letters that are already stored, retried or discarded. They are only acked. */
+  readonly known: number;
+  /** They stay on the subscription. */
+  readonly left: number;
+};
+
+type ImportRequest = {
+  readonly deadLetters: DeadLetterSubscription;
+  /** The full name of the subscription's topic. */
+  readonly topic: string;
+  /** On any other topic, a message without a reason is not a dead letter, and stops the import. */
+  readonly isDeadLetterTopic: boolean;
+  /** The consumer of a source subscription; empty if it is not known. */
+  readonly consumerOf: (source: string) => string;
+  readonly keepMs: number;
+  readonly onProgress?: ((counts: ImportCounts) => void) | undefined;
+};
+
+const batchSize = 500;
+const writesAtOnce = 20;
+
+/**
+ * Moves a subscription's dead letters into the store. Each is acked only after its record is
+ * written, and record ids are deterministic, so an import can be interrupted, repeated or run
+ * concurrently.
+ * @returns `hasLiveMessages` if it stopped at a batch containing an ordinary message; nothing from
+ * that batch is imported
+ * @throws STORE_UNAVAILABLE, or an error of the subscription; messages that were not stored are
+ * nacked
+ */
+export async function importDeadLetters(
+  parts: DeadLetterParts,
+  request: ImportRequest,
+): Promise<ImportCounts & { hasLiveMessages: boolean }> {
+  const { deadLetters, isDeadLetterTopic, onProgress } = request;
+  const counts = { imported: 0, known: 0, left: 0 };
+  const unacked = new Map<string, AckHandle>();
+  try {
+    for await (const batch of batchesOf(deadLetters, unacked, batchSize)) {
+      const infos = batch.map(parseDeadLetter);
+      if (
+        !isDeadLetterTopic &&
+        infos.some(({ reason, source }) => reason === 'unknown' && source === '')
+      )
+        return { ...counts, left: unacked.size, hasLiveMessages: true };
+      const stored: DeadLetterMessage[] = [];
+      const one = async (info: DeadLetterInfo) => {
+        const result = await importOne(parts, request, info);
+        counts[result] += 1;
+        if (result !== 'left') stored.push(info.deadLetter);
+      };
+      await forEachConcurrently(writesAtOnce, infos, one);
+      await deadLetters.ack(...stored);
+      for (const { messageId } of stored) unacked.delete(messageId);
+      onProgress?.({ ...counts });
+    }
+    return { ...counts, hasLiveMessages: false };
+  } finally {
+    // If the nack fails, Pub/Sub redelivers after the ack deadline.
+    await deadLetters.release([...unacked.values()]).catch(() => {});
+  }
+}
+
+async function importOne(
+  parts: DeadLetterParts,
+  request: ImportRequest,
+  info: DeadLetterInfo,
+): Promise<keyof ImportCounts> {
+  const { topic, keepMs } = request;
+  const mayBeCopy = info.reason !== 'deliveries' && info.reason !== 'unknown';
+  const found =
+    (await findRecord(parts, info.deadLetter)) ??
+    (mayBeCopy ? await findUnmarked(parts, info) : undefined);
+  if (!found) {
+    const id = importIdOf(info.deadLetter);
+    const put = await settledPut(
+      parts,
+      id,
+      await recordOf(parts, request, id, info),
+      'absent',
+      keepMs,
+    );
+    return put.kind === 'applied' ? 'imported' : put.current ? 'known' : 'left';
+  }
+  if (!isReadable(found.record)) return 'left';
+  if (found.record.state === 'closed' || found.record.topic === topic) return 'known';
+  // Once the copy is acked, `redrive` can find the dead letter only by its topic.
+  await extendBody(parts.payloads, found.record);
+  return (await updateDeadLetter(parts, found, ({ record }) => ({ ...record, topic })))
+    ? 'known'
+    : 'left';
+}
+
+/** No subscription has a longer name. */
+const longestName = 255;
+
+async function recordOf(
+  parts: DeadLetterParts,
+  request: ImportRequest,
+  id: string,
+  info: DeadLetterInfo,
+): Promise<DeadLetterRecord> {
+  const { topic, keepMs } = request;
+  const { deadLetter, source, reason, evidence, sequenceRef } = info;
+  const { stream = '', epoch = 0, sequence: seq = 0 } = sequenceRef ?? {};
+  const nowMs = parts.system.clock.nowMs();
+  const deadAtMs = deadLetter.publishTimeMs ?? nowMs;
+  const keyed = {
+    consumer: evidence?.consumer ?? request.consumerOf(source),
+    key: info.key || info.originId,
+    round: evidence?.round ?? 0,
+  };
+  const runs = keyed.consumer === '' ? undefined : await runsOf(parts, keyed);
+  const message = {
+    ...asDelivered(deadLetter, source, deadLetter.messageId),
+    publishTimeMs: deadAtMs,
+  };
+  return {
+    v: 1,
+    rev: firstRev(nowMs),
+    runId: '',
+    opId: parts.system.randomId(),
+    leaseMs: 0,
+    state: 'dead',
+    ...keyed,
+    stream,
+    epoch,
+    seq,
+    subscription: isSubscription(source)
+      ? shortName(source).slice(0, longestName).toWellFormed()
+      : '',
+    reason,
+    detail: storedDetail(info.detail),
+    attempts: info.attempts ?? runs?.attempts ?? 0,
+    failure: runs?.failure ?? null,
+    firstDeadAtMs: deadAtMs,
+    deadAtMs,
+    retries: 0,
+    starts: 0,
+    dueAtMs: 0,
+    keepMs,
+    topic,
+    imported: true,
+    batch: '',
+    message: await storeMessage(parts.payloads, `dead-${id}`, message, keepMs),
+  };
+}

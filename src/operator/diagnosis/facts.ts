@@ -1,0 +1,114 @@
+import type { CounterRow, DelayRow, EntryRow, ParkedRow } from '../../shared/backends/store/inspection.ts';
+import type { Diagnosis } from '../../shared/core/diagnosis.ts';
+import type { Failure } from '../../shared/core/errors.ts';
+import type { SequenceRef } from '../../shared/core/message.ts';
+import type { QueueState, Stored } from '../../shared/core/ports.ts';
+import type { DedupRecord } from '../../shared/dedup/decide.ts';
+import type { DeadLetterRecord } from '../../shared/failures/dead-letters/store.ts';
+import type { Cursor } from '../../shared/fifo/cursor.ts';
+import type { Parked } from '../../shared/fifo/store.ts';
+import type { Pause } from '../subscriptions/decide-pause.ts';
+
+/** The settings of a consumer that decide when a wait is too long. */
+export type Limits = { readonly gapTimeoutMs: number; readonly startAt: number };
+
+export type EntryFacts = Pick<
+  EntryRow,
+  'state' | 'attempts' | 'keepBody' | 'dueAtMs' | 'attributes' | 'nextAttemptAtMs' | 'writtenAtMs'
+> &
+  Partial<Pick<EntryRow, 'topic'>> & {
+    /** Set for a rejected entry that has not become a dead letter yet. */
+    readonly hasBody?: true;
+  };
+
+export type DelayFacts = Pick<
+  DelayRow,
+  'id' | 'generation' | 'state' | 'dueAtMs' | 'queue' | 'messageId' | 'writtenAtMs'
+> & {
+  /** Why its release last failed. */
+  readonly failure?: Failure | null | undefined;
+  /** Both are absent if Cloud Tasks was not asked, or did not answer. */
+  readonly queueState?: QueueState | undefined;
+  readonly isTaskMissing?: boolean | undefined;
+};
+
+export type LetterFacts = Pick<
+  DeadLetterRecord,
+  'state' | 'reason' | 'attempts' | 'failure' | 'deadAtMs'
+> & {
+  readonly id: string;
+  /** While it is `retrying`. A run that is under way keeps it in the future. */
+  readonly dueAtMs?: number;
+};
+
+export type ParkedFacts = Pick<
+  ParkedRow,
+  'epoch' | 'seq' | 'reason' | 'parkedAtMs' | 'dueAtMs' | 'source'
+>;
+
+/** About the subscriptions of one consumer. */
+export type PauseFacts = {
+  readonly pause?: Pause | undefined;
+  /** When the latest pause ended. */
+  readonly resumedAtMs?: number | undefined;
+};
+
+/**
+ * What is stored about one message. A member is absent if nothing is stored, or if it was not read.
+ */
+type MessageRecords = PauseFacts & {
+  readonly entry?: EntryFacts | undefined;
+  readonly delay?: DelayFacts | undefined;
+  readonly run?: Stored<DedupRecord> | undefined;
+  readonly cursor?: Stored<Cursor> | undefined;
+  readonly letter?: LetterFacts | undefined;
+  /** By the store's clock. */
+  readonly nowMs: number;
+};
+
+/** A consumer's position in a stream, with the traces of its next message. */
+export type StreamFacts = MessageRecords & {
+  readonly of: 'stream';
+  readonly limits: Limits;
+  /** The running or latest replay of the consumer's subscriptions. */
+  readonly replay?: Diagnosis['replay'] | undefined;
+  /** The counter of that name in this database. It may be another publisher's. */
+  readonly counter?:
+    | (Pick<CounterRow, 'next' | 'epoch' | 'origin'> & Partial<Pick<CounterRow, 'topic'>>)
+    | undefined;
+  /** The lowest parked message from the next sequence number on. */
+  readonly lowest?: ParkedFacts | undefined;
+  /** All parked messages that were read are rolled back, and there may be more. */
+  readonly isParkedUnread?: boolean | undefined;
+  /** The lowest message that was set aside after a restore of the publisher's database. */
+  readonly aside?: (ParkedFacts & Partial<Pick<ParkedRow, 'stream'>>) | undefined;
+  /** The filter of the subscription that receives the stream, if it has one. */
+  readonly filter?: string | undefined;
+  readonly furtherOrigins?: readonly string[] | undefined;
+  /** When an operator last sent the next message again, as a dead letter. */
+  readonly resentAtMs?: number | undefined;
+  /** Its record in the delay ledger may exist, and could not be read. */
+  readonly isDelayUnknown?: boolean | undefined;
+  /** The topics of the consumer's registered subscriptions; one that is not known is empty. */
+  readonly consumerTopics?: readonly string[] | undefined;
+};
+
+/** One message, as far as it concerns one consumer. */
+export type MessageFacts = MessageRecords & {
+  readonly of: 'message';
+  readonly place?: SequenceRef | undefined;
+  readonly parked?: Pick<Parked, 'parkedAtMs'> | undefined;
+  /** Its stored retry, if that is long past its due time. */
+  readonly overdue?: { readonly dueAtMs: number; readonly failures: number };
+  /** Its stream, unless the consumer has passed the message. */
+  readonly stream?: StreamFacts | undefined;
+};
+
+type QueueFacts = {
+  readonly of: 'queue';
+  readonly queue: string;
+  readonly state: QueueState;
+  readonly nowMs: number;
+};
+
+export type Facts = StreamFacts | MessageFacts | QueueFacts;

@@ -1,0 +1,91 @@
+import type { DelayRow, EntryRow, Written } from '../../shared/backends/store/inspection.ts';
+import type { SequenceRef } from '../../shared/core/message.ts';
+import type { Stored } from '../../shared/core/ports.ts';
+import type { DedupRecord } from '../../shared/dedup/decide.ts';
+import { lastFailureOf } from '../../shared/dedup/retrying.ts';
+import type { Cursor } from '../../shared/fifo/cursor.ts';
+import { passedBy } from './decide.ts';
+
+/** What happened to a message. `written`: into the outbox, without a sequence number. */
+export type HistoryEvent = {
+  readonly what:
+    | ('written' | 'numbered' | 'published' | 'refused' | 'delayed' | 'released' | 'cancelled')
+    | ('parked' | 'running' | 'failed' | 'done');
+  /** `undefined` if the time was not stored. */
+  readonly atMs: number | undefined;
+};
+
+/** What is stored about one message, as far as it concerns one consumer. */
+export type MessageRecords = {
+  readonly place: SequenceRef | undefined;
+  readonly entry: (Pick<EntryRow, 'state' | 'dueAtMs'> & Written) | undefined;
+  readonly delay: (Pick<DelayRow, 'state'> & Written) | undefined;
+  readonly record: (Stored<DedupRecord> & Partial<Written>) | undefined;
+  readonly cursor: Stored<Cursor> | undefined;
+  readonly parked: Written | undefined;
+  /** A cursor moves past a dead letter as it does past a handled message. */
+  readonly isDeadLetter?: boolean;
+};
+
+/** The history of a message in order of time. */
+export function historyEventsOf({
+  place,
+  entry,
+  delay,
+  record,
+  parked,
+  cursor,
+  isDeadLetter,
+}: MessageRecords): readonly HistoryEvent[] {
+  const steps: HistoryEvent[] = [];
+  const add = (what: HistoryEvent['what'], atMs: number | undefined) =>
+    void steps.push({ what, atMs });
+  if (entry) add(place ? 'numbered' : 'written', entry.createdAtMs);
+  if (entry?.state === 'dead') add('refused', entry.writtenAtMs);
+  if (delay) add('delayed', delay.createdAtMs);
+  if (delay?.state === 'cancelled') add('cancelled', delay.writtenAtMs);
+  if (delay?.state === 'fired') add('released', delay.writtenAtMs);
+  if (parked) add('parked', parked.createdAtMs);
+  if (record) {
+    add('running', begunAtMs(record));
+    const failure = lastFailureOf(record.record);
+    if (failure) add('failed', failure.failedAtMs);
+  }
+  if (record?.record.state === 'done') add('done', record.writtenAtMs);
+  else if (
+    place &&
+    cursor &&
+    !isDeadLetter &&
+    record?.record.state !== 'failed' &&
+    passedBy(cursor.record, place) === 'done'
+  )
+    add('done', undefined);
+  if (entry?.state === 'published' && entry.dueAtMs === undefined) {
+    // The publisher marks the entry after the publish, when the message may already have been
+    // handled.
+    const later = steps.flatMap(({ what, atMs }) =>
+      what === 'numbered' || what === 'written' ? [] : (atMs ?? []),
+    );
+    steps.splice(1, 0, { what: 'published', atMs: Math.min(entry.writtenAtMs, ...later) });
+  }
+  return steps.sort(
+    (one, other) => (one.atMs ?? Number.MAX_VALUE) - (other.atMs ?? Number.MAX_VALUE),
+  );
+}
+
+/**
+ * When a message first ran, which is when its record was created. For a record from an earlier use
+ * of the key, or one created as done, only the worker's timestamp is available.
+ */
+function begunAtMs({
+  record,
+  createdAtMs,
+  writtenAtMs,
+}: NonNullable<MessageRecords['record']>): number {
+  const { firstSeenAtMs, ttlMs, state } = record;
+  const tells =
+    createdAtMs !== undefined &&
+    firstSeenAtMs - createdAtMs < ttlMs &&
+    !(state === 'done' && createdAtMs === writtenAtMs);
+  return tells ? createdAtMs : Math.min(firstSeenAtMs, writtenAtMs);
+}

@@ -1,0 +1,161 @@
+import type {
+  ConsumerStream,
+  Count,
+  CounterRow,
+  ParkedRow,
+} from '../../shared/backends/store/inspection.ts';
+import type { Diagnosis } from '../../shared/core/diagnosis.ts';
+import type { Stored, Version } from '../../shared/core/ports.ts';
+import type { Cursor } from '../../shared/fifo/cursor.ts';
+import { streamLeaseRemainingMs } from '../../shared/fifo/decide.ts';
+import { diagnose, nextOf, passedBy, seesPublisher } from './decide.ts';
+import { type Head, readHead } from './read-head.ts';
+import { readFurtherOrigins } from './read-origins.ts';
+import { beginReading, type Reading } from './reading.ts';
+import { maxCounted, type ReadResult, type Sources } from './sources.ts';
+
+/**
+ * The state of one sequence number for a consumer. `skipped`: skipped, or below the consumer's
+ * start. `missing`: assigned, but not delivered.
+ */
+export type SequenceState = { readonly seq: number } & (
+  | { readonly state: 'done' | 'skipped' | 'running' | 'missing' }
+  | ({ readonly state: 'parked' } & Pick<
+      ParkedRow,
+      'reason' | 'parkedAtMs' | 'key' | 'messageId' | 'body'
+    >)
+);
+
+/** A consumer's position in a stream. */
+export type ConsumerPosition = Pick<
+  Cursor,
+  'last' | 'start' | 'epoch' | 'round' | 'attempts' | 'prevEpoch' | 'prevLast'
+> & {
+  readonly writtenAtMs: number;
+  /** What a button sends back, so that it changes only what its page showed. */
+  readonly version: Version;
+};
+
+export type StreamReport = ReadResult & {
+  readonly consumer: string;
+  readonly stream: string;
+  /** The publisher's counter; `undefined` if it is not in this database. */
+  readonly numbering: CounterRow | undefined;
+  /** `undefined` if the consumer has no cursor in the stream. */
+  readonly position: ConsumerPosition | undefined;
+  readonly diagnosis: Diagnosis;
+  /** The key of the next message, if known. */
+  readonly key: string | undefined;
+  /** From `last` − 20 to `last` + 50, as far as there are sequence numbers. */
+  readonly squares: readonly SequenceState[];
+  /** Includes the next message, if that is parked. */
+  readonly parked: Count;
+};
+
+const [before, behind] = [20, 50];
+
+/**
+ * Why a stream does not advance.
+ * @throws MALFORMED_MESSAGE for an invalid name; RECORD_UNREADABLE; STORE_UNAVAILABLE
+ */
+export async function diagnoseStream(
+  sources: Sources,
+  consumer: string,
+  stream: string,
+): Promise<Diagnosis> {
+  const reading = beginReading(sources);
+  return reading.withNotChecked(diagnose(await readWithOrigins(reading, { consumer, stream })));
+}
+
+/**
+ * A consumer's position in a stream, and why it does not advance: about 65 reads at most.
+ * @throws MALFORMED_MESSAGE for an invalid name; RECORD_UNREADABLE for a cursor that a later
+ * version wrote; STORE_UNAVAILABLE
+ */
+export async function readStream(
+  sources: Sources,
+  consumer: string,
+  stream: string,
+): Promise<StreamReport> {
+  const reading = beginReading(sources);
+  const [head, parked] = await Promise.all([
+    readWithOrigins(reading, { consumer, stream }, behind),
+    reading.queries.countParked({ consumer, stream }, maxCounted),
+  ]);
+  return {
+    consumer,
+    stream,
+    numbering: numberingOf(head),
+    position: head.cursor && positionOf(head.cursor),
+    diagnosis: reading.withNotChecked(diagnose(head)),
+    key: head.key,
+    squares: squaresOf(head),
+    parked,
+    ...reading.summary(),
+  };
+}
+
+async function readWithOrigins(
+  reading: Reading,
+  owner: ConsumerStream,
+  parkedLimit?: number,
+): Promise<Head> {
+  const [head, furtherOrigins] = await Promise.all([
+    readHead(reading, owner, parkedLimit),
+    readFurtherOrigins(reading.queries, owner),
+  ]);
+  return furtherOrigins.length > 0 ? { ...head, furtherOrigins } : head;
+}
+
+/** The local counter, if it numbers the consumer's epoch or the newer one that waits. */
+const numberingOf = (head: Head): CounterRow | undefined =>
+  seesPublisher(head) || head.counter?.epoch === head.cursor?.record.blocked?.epoch
+    ? head.counter
+    : undefined;
+
+const positionOf = ({ record, writtenAtMs, version }: Stored<Cursor>): ConsumerPosition => {
+  const { last, start, epoch, round, attempts, prevEpoch, prevLast } = record;
+  return { last, start, epoch, round, attempts, prevEpoch, prevLast, writtenAtMs, version };
+};
+
+function parkedSquareOf({
+  seq,
+  reason,
+  parkedAtMs,
+  key,
+  messageId,
+  body,
+}: ParkedRow): SequenceState {
+  return { seq, state: 'parked', reason, parkedAtMs, key, messageId, body };
+}
+
+function squaresOf(head: Head): readonly SequenceState[] {
+  const { cursor, waiting } = head;
+  // Messages that are set aside have no position, so no number before them is missing.
+  if (head.aside && !cursor) return waiting.map(parkedSquareOf);
+  const numbering = numberingOf(head);
+  const next = nextOf(head);
+  const parked = new Map(
+    waiting.filter(({ epoch }) => epoch === next.epoch).map((row) => [row.seq, row]),
+  );
+  const highest = Math.max(
+    next.seq - 1,
+    ...parked.keys(),
+    numbering?.epoch === next.epoch ? numbering.next - 1 : 0,
+  );
+  const squares: SequenceState[] = [];
+  for (
+    let seq = Math.max(next.seq - 1 - before, 1);
+    seq <= Math.min(next.seq - 1 + behind, highest);
+    seq++
+  ) {
+    const row = parked.get(seq);
+    if (seq < next.seq) {
+      const passed = cursor && passedBy(cursor.record, { epoch: next.epoch, sequence: seq });
+      squares.push({ seq, state: passed ?? 'skipped' });
+    } else if (streamLeaseRemainingMs(cursor) > 0 && seq === next.seq)
+      squares.push({ seq, state: 'running' });
+    else squares.push(row ? parkedSquareOf(row) : { seq, state: 'missing' });
+  }
+  return squares;
+}

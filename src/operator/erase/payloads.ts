@@ -1,0 +1,81 @@
+import type { ListedPayload } from '../../shared/backends/store/scans.ts';
+import { tryParseJson } from '../../shared/core/json.ts';
+import type { Message } from '../../shared/core/message.ts';
+import { settledGet } from '../../shared/core/records.ts';
+import type { DedupRecord } from '../../shared/dedup/decide.ts';
+import type { DeadLetterRecord } from '../../shared/failures/dead-letters/store.ts';
+import { retryIdOf } from '../../shared/failures/retries/decide.ts';
+import { orphanAfterMs } from './decide.ts';
+import { type Pass, type Plan, partsFor, type RemovalParts, timed } from './pass.ts';
+
+/** The first line of a copy, or of a delayed message, which has no id or subscription. */
+export type PayloadHead = Partial<
+  Pick<Message, 'attributes' | 'orderingKey' | 'messageId' | 'subscription'>
+>;
+
+type PayloadChoice = {
+  /** Ids of payloads whose records are gone. */
+  readonly known: ReadonlySet<string>;
+  hasLetter(letter: DeadLetterRecord): boolean;
+  hasCopy(id: string, head: PayloadHead): boolean;
+  hasDelayed?: ((head: PayloadHead) => boolean) | undefined;
+  /** May replace the deletion of a chosen payload with a reason for leaving it. */
+  guard?(payload: ListedPayload, remove: Plan): Plan;
+};
+
+const pageSize = 200;
+
+/** The payloads that the finished retries of a message may have left behind. */
+export const retryPayloadsOf = (
+  { retrying, messageId }: DedupRecord,
+  consumer: string,
+  subscriptions: readonly string[],
+): string[] =>
+  retrying === undefined
+    ? []
+    : subscriptions.map(
+        (subscription) => `retry-${retryIdOf({ consumer, subscription }, { messageId })}`,
+      );
+
+/**
+ * Deletes the chosen payloads. The body of a finished retry or dead letter does not say which
+ * message it is from, so every such body is deleted, whoever it belonged to.
+ */
+export async function removePayloads(
+  parts: RemovalParts,
+  pass: Pass,
+  choice: PayloadChoice,
+): Promise<void> {
+  const { store, system } = parts;
+  const payloads = timed(parts, store.scans.payloads);
+
+  const isChosen = async ({ id, writtenAtMs, nowMs }: ListedPayload): Promise<boolean> => {
+    const isOld = nowMs - writtenAtMs >= orphanAfterMs;
+    const [, kind, recordId = ''] = /^(dead|retry|copy)-(.+)$/.exec(id) ?? [];
+    if (kind === 'dead') {
+      const letter = await settledGet(partsFor(system, store.deadLetters), recordId);
+      if (!letter) return isOld;
+      return letter.record.message === null && (isOld || choice.hasLetter(letter.record));
+    }
+    if (kind === 'retry')
+      return (
+        (isOld || choice.known.has(id)) &&
+        !(await settledGet(partsFor(system, store.retries), recordId))
+      );
+    if (kind !== 'copy' && !choice.hasDelayed) return false;
+    const line = await payloads.firstLine(id);
+    if (line === undefined) return isOld;
+    const head: PayloadHead = Object(tryParseJson(line));
+    return kind === 'copy' ? choice.hasCopy(recordId, head) : Boolean(choice.hasDelayed?.(head));
+  };
+  const planOf = async (one: ListedPayload): Promise<Plan> => {
+    if (!(await isChosen(one))) return undefined;
+    const remove = () => payloads.remove(one.id, one.version);
+    return choice.guard ? choice.guard(one, remove) : remove;
+  };
+
+  for (let page = await payloads.list(pageSize); page.length > 0; ) {
+    await pass.page('payloads', page, planOf);
+    page = await payloads.list(pageSize, page.at(-1)?.id);
+  }
+}

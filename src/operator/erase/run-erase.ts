@@ -1,0 +1,60 @@
+import type { PubSub } from '@google-cloud/pubsub';
+import { textOf } from '../../shared/core/errors.ts';
+import { isNotFound } from '../../shared/core/not-found.ts';
+import { withTimeout } from '../../shared/core/time.ts';
+import type { EraseParts } from './erase.ts';
+import type { ConsumerRemovalParts } from './remove-consumer.ts';
+import type { WakeDelays } from '../../runtime/background/wake-ups.ts';
+import type { RunningSubscription } from '../../runtime/consume/subscription.ts';
+import type { RuntimeContext } from '../../runtime/context/context.ts';
+import { wakeSubscription } from '../subscriptions/wake-subscription.ts';
+
+type Parts = RuntimeContext & {
+  readonly delays: WakeDelays;
+  readonly subscriptions: ReadonlySet<RunningSubscription>;
+  pubsub(): Promise<Pick<PubSub, 'topic'>>;
+};
+
+const lookUpMs = 30_000;
+
+/** The dependencies of `eraseMessages` and `removeConsumer`. @throws STORE_UNAVAILABLE */
+export async function removalPartsOf(runtime: Parts): Promise<EraseParts & ConsumerRemovalParts> {
+  const { system, log, broker, publisher, resources, config } = runtime;
+  const startedAtMs = system.clock.monotonicMs();
+  const [store, registry] = await Promise.all([runtime.store(), runtime.registry()]);
+
+  const readFilters = async (topic: string): Promise<string[]> => {
+    const [subscriptions] = await (await runtime.pubsub()).topic(topic).getSubscriptions();
+    const filters: string[] = [];
+    for (const { name } of subscriptions)
+      filters.push((await broker.subscription(name).getMetadata())[0].filter ?? '');
+    return filters;
+  };
+
+  return {
+    store,
+    system,
+    log,
+    publisher,
+    startedAtMs,
+    registered: registry.subscriptions,
+    projectId: config.projectId,
+    isDeleted: resources.isDeleted,
+    wake: (owner) => wakeSubscription(runtime, runtime.delays, runtime.subscriptions, owner),
+    filtersOf: (topic) =>
+      withTimeout(
+        system.clock,
+        lookUpMs,
+        'Pub/Sub',
+        readFilters(topic),
+        'SERVICE_UNAVAILABLE',
+      ).catch((error: unknown) => {
+        if (isNotFound(error)) return [];
+        log.warn(
+          { topic, reason: textOf(error) },
+          "could not read the filters of the topic's subscriptions, so tombstones keep the attributes of their messages; to avoid that, grant roles/pubsub.viewer",
+        );
+        return undefined;
+      }),
+  };
+}

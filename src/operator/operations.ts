@@ -1,0 +1,136 @@
+import { withAbsoluteDueTime } from '../shared/core/due.ts';
+import { textOf } from '../shared/core/errors.ts';
+import { forwarded } from '../shared/core/forwarded-messages.ts';
+import { lazy, memoized } from '../shared/core/lazy.ts';
+import { keyOrIdOf, type Message } from '../shared/core/message.ts';
+import { shortName } from '../shared/core/names.ts';
+import { readOptions } from '../shared/core/options.ts';
+import type { DeadLetters } from '../shared/core/ports.ts';
+import { withTimeout } from '../shared/core/time.ts';
+import { createFifoCommands, type FifoCommands } from './streams/commands.ts';
+import type { FifoCommandParts } from './streams/context.ts';
+import type { StartAt } from '../shared/fifo/cursor.ts';
+import { fifoOptions } from '../shared/fifo/options.ts';
+import { diagnoseStream } from './diagnosis/read-stream.ts';
+import type { WakeDelays } from '../runtime/background/wake-ups.ts';
+import type { RunningSubscription } from '../runtime/consume/subscription.ts';
+import type { RuntimeContext } from '../runtime/context/context.ts';
+import { deadLettersOf, loggingDeadLetters } from '../runtime/context/dead-letters.ts';
+import { withFields } from '../runtime/context/log.ts';
+import { createBulkCommands } from './streams/blocked-streams.ts';
+import { type RedriveRequest, runRedrive } from './redrive/run-redrive.ts';
+import { sourcesOf } from './diagnosis/runtime-sources.ts';
+import { wakeSubscription } from './subscriptions/wake-subscription.ts';
+
+/** Operator commands, used by `connect`, the CLI and the console. */
+export function createOperations(
+  context: RuntimeContext,
+  delays: WakeDelays,
+  running: ReadonlySet<RunningSubscription>,
+) {
+  const { broker, publisher, resources, system, log } = context;
+
+  /**
+   * A skipped message goes where the subscription's other dead letters go. The CLI and the console
+   * find that topic in the registry.
+   */
+  const deadLettersFor = (consumer: string, subscription?: string): DeadLetters => {
+    const settings = lazy(() => context.resolvedSettings());
+    const route: DeadLetters = {
+      async publish(message, verdict) {
+        const findTopic = async () =>
+          subscription === undefined
+            ? (await settings()).deadLetterTopicOf(consumer, message.subscription)
+            : resources.deadLetterPolicyTopic(subscription);
+        const policyTopic =
+          deadLettersOf(context).topic === undefined ? await findTopic() : undefined;
+        // Protection: a message that an operator skips is stored.
+        await deadLettersOf(context, { consumer, policyTopic }).publish(message, verdict);
+      },
+    };
+    return loggingDeadLetters(
+      route,
+      withFields(log, { consumer, subscription: subscription && shortName(subscription) }),
+    );
+  };
+
+  const newRedeliver = () => {
+    const topicOf = memoized((subscription: string) =>
+      lazy(async () => (await broker.subscription(subscription).getMetadata())[0].topic ?? ''),
+    );
+    return async (message: Message): Promise<void> => {
+      const topic = await topicOf(message.subscription)();
+      const again = { ...message, attributes: withAbsoluteDueTime(message) };
+      await publisher.publish(topic, [forwarded(again, keyOrIdOf(message))]);
+    };
+  };
+
+  const wakePushServices = async (only: string | undefined): Promise<void> => {
+    try {
+      for (const { consumer, name, delivery } of (await context.registry()).subscriptions)
+        if (delivery === 'push' && name !== '' && consumer === (only ?? consumer))
+          await wakeSubscription(context, delays, running, { consumer, subscription: name });
+    } catch (error) {
+      log.debug({ reason: textOf(error) }, 'wake-up not created');
+    }
+  };
+
+  return {
+    bulkCommands: createBulkCommands({
+      ...context,
+      deadLettersOf: deadLettersFor,
+      newRedeliver,
+      wakePushServices,
+    }),
+
+    /**
+     * Shows and changes a consumer's position in its streams. `skip` throws `NoDeadLetterTopic`
+     * rather than lose a message.
+     */
+    async streamCommands(
+      consumer: string,
+      more?: Partial<FifoCommandParts>,
+      subscription?: string,
+      startAt?: StartAt,
+    ): Promise<FifoCommands> {
+      // A process that handles the subscription knows its settings without the registry.
+      const own = more?.sweep && readOptions(fifoOptions, more.options, context.config.tuning);
+      const sources = await sourcesOf(
+        { ...context, delays },
+        own && { gapTimeoutMs: own.gapTimeoutMs, ...(typeof startAt === 'number' && { startAt }) },
+      );
+      const { gapTimeoutMs = fifoOptions.gapTimeoutMs.default } =
+        sources.limitsOf?.(consumer) ?? {};
+      const options = { gapTimeoutMs, ...more?.options };
+      const limited = {
+        ...sources,
+        limitsOf: () => ({ ...sources.limitsOf?.(consumer), gapTimeoutMs: options.gapTimeoutMs }),
+      };
+      const { storeTimeoutMs } = readOptions(fifoOptions, options);
+      return createFifoCommands({
+        consumer,
+        system,
+        log,
+        store: sources.store.cursors,
+        diagnose: (stream) =>
+          withTimeout(
+            system.clock,
+            storeTimeoutMs,
+            'the diagnosis',
+            diagnoseStream(limited, consumer, stream),
+          ),
+        deadLetters: deadLettersFor(consumer, subscription),
+        ...more,
+        options,
+      });
+    },
+
+    /**
+     * Publishes a parked message to its topic again: its consumer runs it at once, and other
+     * consumers see a duplicate.
+     */
+    redeliver: (message: Message): Promise<void> => newRedeliver()(message),
+
+    redrive: (request: RedriveRequest) => runRedrive(context, request),
+  };
+}

@@ -1,0 +1,161 @@
+import type { Diagnosis } from '../../shared/core/diagnosis.ts';
+import type { Stored } from '../../shared/core/ports.ts';
+import { isReadable } from '../../shared/core/records.ts';
+import { forEachConcurrently } from '../../shared/core/time.ts';
+import { type Blocked, type Cursor, cursorIn, freshCursor } from '../../shared/fifo/cursor.ts';
+import { readCursor } from '../../shared/fifo/cursor-access.ts';
+import { streamLeaseRemainingMs } from '../../shared/fifo/decide.ts';
+import { streamRetryAtMs, streamState, triedMs } from '../../shared/fifo/decide-state.ts';
+import type { StreamPosition } from '../../shared/fifo/store.ts';
+import type { CommandContext } from './context.ts';
+
+/** A consumer's position and state in a stream. */
+export type StreamStatus = {
+  readonly consumer: string;
+  readonly stream: string;
+  /**
+   * `unknown`: the consumer has no cursor in the stream. `waiting`: for a retry (see `retryAtMs`)
+   * or for a missing sequence number.
+   */
+  readonly state: 'unknown' | 'idle' | 'held' | 'blocked' | 'diverted' | 'waiting';
+  /** The last completed sequence number. */
+  readonly last: number;
+  /** Identifies the publisher's counter. A recreated counter has a newer epoch. */
+  readonly epoch: number;
+  /** How many times the stream has been replayed. */
+  readonly round: number;
+  /** The failed or interrupted attempts of the next message. */
+  readonly attempts: number;
+  /** The time remaining on the stream's lease. */
+  readonly heldMs: number;
+  /** How long the next message has been running or failing. */
+  readonly triedMs: number;
+  /**
+   * When the next message is retried, if it is waiting for a retry. Without the option `retry`, the
+   * subscription's retry policy can make the retry later. `resume` runs the message now.
+   */
+  readonly retryAtMs?: number;
+  /** Where and why the stream is blocked or diverted. */
+  readonly blocked: Blocked | null;
+  /** How many sequence numbers are recorded as skipped. */
+  readonly skipped: number;
+  /** How many messages are waiting in the database. */
+  readonly parked: number;
+  /** The first parked message in stream order. */
+  readonly lowestParked: {
+    readonly epoch: number;
+    readonly seq: number;
+    readonly parkedAtMs: number;
+  } | null;
+  /**
+   * If several databases publish the stream: the names under which the consumer orders the other
+   * origins. Every command accepts them as a stream.
+   */
+  readonly furtherOrigins?: readonly string[];
+  /** Why the stream is waiting, and which action is safe. */
+  readonly diagnosis?: Diagnosis;
+};
+
+/** How many streams have their parked messages counted concurrently. */
+const streamsAtOnce = 50;
+/** A sweep postpones a stream by at most an hour. */
+const aheadMs = 3_600_000;
+
+const continuesByItself = ({ blocked, diagnosis }: StreamStatus): boolean =>
+  blocked?.untilMs !== undefined && diagnosis !== undefined && diagnosis.level !== 'problem';
+
+/** Reads the status of a consumer's streams, and changes nothing. */
+export function createStatusReader(context: CommandContext) {
+  const { consumer, store, log, gapTimeoutMs, parts } = context;
+  const { clock } = context.system;
+
+  const statusOf = async (
+    stream: string,
+    current: Stored<Cursor> | undefined,
+  ): Promise<StreamStatus> => {
+    const [parked, lowest] = await Promise.all([
+      store.waiting(consumer, stream),
+      store.lowest(consumer, stream),
+    ]);
+    const cursor = current ? cursorIn(current, stream) : freshCursor(0, 1);
+    const { last, epoch, round, attempts, blocked } = cursor;
+    const retryAtMs = current && streamRetryAtMs(current);
+    const lowestParked = lowest
+      ? { epoch: lowest.epoch, seq: lowest.seq, parkedAtMs: lowest.parkedAtMs }
+      : null;
+    return {
+      consumer,
+      stream,
+      state: current ? streamState(current, lowest) : 'unknown',
+      last,
+      epoch,
+      round,
+      attempts,
+      heldMs: streamLeaseRemainingMs(current),
+      triedMs: current ? triedMs(current) : 0,
+      ...(retryAtMs !== undefined && { retryAtMs }),
+      blocked,
+      skipped: cursor.skipped.length,
+      parked,
+      lowestParked,
+    };
+  };
+
+  const diagnosed = async (status: StreamStatus): Promise<StreamStatus> => {
+    if (!parts.diagnose) return status;
+    const diagnosis = await parts.diagnose(status.stream);
+    const { furtherOrigins } = diagnosis;
+    return { ...status, ...(furtherOrigins && { furtherOrigins }), diagnosis };
+  };
+  const statusNow = async (stream: string) =>
+    diagnosed(await statusOf(stream, await readCursor(context, stream)));
+
+  /**
+   * Unblocked streams that have parked messages, and whose next message has been missing or
+   * unfinished for too long.
+   */
+  const stuck = async (): Promise<StreamStatus[]> => {
+    const found: StreamStatus[] = [];
+    const addIfStuck = async ({ stream }: Pick<StreamPosition, 'stream'>): Promise<void> => {
+      const status = await statusOf(stream, await readCursor(context, stream));
+      const waitsMs = status.lowestParked ? clock.nowMs() - status.lowestParked.parkedAtMs : 0;
+      // A stream whose first message is missing has no cursor yet.
+      // Protection: a stream whose first message is missing is listed.
+      const isMissing =
+        status.retryAtMs === undefined &&
+        (status.state === 'waiting' || status.state === 'unknown') &&
+        waitsMs >= gapTimeoutMs;
+      const isFailing = waitsMs > 0 && status.triedMs >= gapTimeoutMs;
+      if (status.blocked || !(isFailing || isMissing)) return;
+      const checked = await diagnosed(status);
+      if ((checked.diagnosis?.level ?? 'problem') === 'problem') found.push(checked);
+    };
+    // Look ahead to include streams that a sweep has just postponed.
+    await forEachConcurrently(
+      streamsAtOnce,
+      store.due(consumer, clock.nowMs() + aheadMs),
+      addIfStuck,
+    );
+    return found;
+  };
+
+  return {
+    statusNow,
+    async blocked() {
+      const all = await store.blockedStreams(consumer);
+      const found = all.filter(({ cursor }) => isReadable(cursor.record));
+      if (found.length < all.length)
+        log.warn(
+          { consumer, left: all.length - found.length },
+          'cursors of a later version are not listed',
+        );
+      const streams: StreamStatus[] = [];
+      for (let from = 0; from < found.length; from += streamsAtOnce) {
+        const some = found.slice(from, from + streamsAtOnce);
+        const statuses = some.map(({ stream, cursor }) => statusOf(stream, cursor).then(diagnosed));
+        streams.push(...(await Promise.all(statuses)));
+      }
+      return [...streams.filter((status) => !continuesByItself(status)), ...(await stuck())];
+    },
+  };
+}

@@ -1,0 +1,53 @@
+import type { Activity } from '../backends/store/services.ts';
+import type { Clock } from '../core/ports.ts';
+import { bucketMs, mergedActivity, noActivity } from './decide-activity.ts';
+
+export type WorkerActivity = ReturnType<typeof createWorkerActivity>;
+
+/** What one worker of a subscription has done since it last wrote its registration. */
+export function createWorkerActivity(clock: Pick<Clock, 'nowMs'>) {
+  let earlier = noActivity;
+  let open = { startMs: 0, handled: 0, failed: 0 };
+  let lastHandledMs = 0;
+  let isPaused = false;
+  let onPause = () => {};
+
+  const closeBucket = (nowMs: number): void => {
+    const buckets = open.handled + open.failed > 0 ? [open] : [];
+    earlier = mergedActivity(earlier, { lastHandledMs, buckets }, nowMs);
+    open = { startMs: Math.floor(nowMs / bucketMs) * bucketMs, handled: 0, failed: 0 };
+  };
+
+  return {
+    count(outcome: 'handled' | 'failed'): void {
+      const nowMs = clock.nowMs();
+      if (nowMs < open.startMs || nowMs >= open.startMs + bucketMs) closeBucket(nowMs);
+      open[outcome] += 1;
+      if (outcome === 'handled') lastHandledMs = Math.floor(nowMs);
+    },
+    /** 0 if this worker has handled no message. */
+    lastHandledMs: () => lastHandledMs,
+    hasUnreported: () => open.handled + open.failed + earlier.buckets.length > 0,
+    /** Removes the counts for a write. */
+    take(): Activity {
+      closeBucket(clock.nowMs());
+      const taken = earlier;
+      earlier = noActivity;
+      return taken;
+    },
+    /** Takes back the counts of a write that was not applied. */
+    restore(taken: Activity): void {
+      earlier = mergedActivity(earlier, taken, clock.nowMs());
+    },
+    /** Whether the program has paused this worker alone. */
+    isPaused: () => isPaused,
+    setPaused(value: boolean): void {
+      if (value === isPaused) return;
+      isPaused = value;
+      onPause();
+    },
+    onPauseChange(listener: () => void): void {
+      onPause = listener;
+    },
+  };
+}

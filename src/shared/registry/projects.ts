@@ -1,0 +1,98 @@
+import type { Store } from '../backends/store/store.ts';
+import { projectOf } from '../core/names.ts';
+import type { System } from '../core/ports.ts';
+import { refuseUnreadable, settledGet, settledPut, versionOrAbsent } from '../core/records.ts';
+import { withStoreTimeouts } from '../core/time.ts';
+import type { RelayLease } from '../outbox/decide.ts';
+import { outboxOptions } from '../outbox/options.ts';
+import { historyIn } from './decide-history.ts';
+import {
+  changesDecisions,
+  type ProjectUse,
+  possibleOriginals,
+  sightingsIn,
+  withSightings,
+} from './decide-sharing.ts';
+
+/** The projects of a database (**wire**). It is stored with the relays, and never expires. */
+type ProjectsRecord = RelayLease & { readonly projects?: readonly ProjectUse[] };
+
+const projectsKey = 'ptk-projects';
+const maxRows = 1_000;
+const storeTimeoutMs = outboxOptions.storeTimeoutMs.default;
+
+export type ProjectUpdate = Pick<ProjectUse, 'id' | 'topics'> & {
+  readonly allowed?: readonly string[];
+  /** The `relay` command, on a database that several projects can reach. */
+  readonly isRelay: boolean;
+  /** `ifUnregistered` also saves a single project, if it has no registration. */
+  readonly save: 'never' | 'ifSeveral' | 'ifUnregistered';
+};
+
+/**
+ * Combines the recorded projects with the registry, whose records expire and are replaced.
+ * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE
+ */
+export async function updateProjects(
+  store: Pick<Store<unknown>, 'services' | 'relayLeases' | 'inspect'>,
+  system: System,
+  { save, isRelay, ...own }: ProjectUpdate,
+): Promise<readonly ProjectUse[]> {
+  const relays = { store: store.relayLeases, system, storeTimeoutMs };
+  const timed = <S extends object>(part: S) =>
+    withStoreTimeouts(part, system.clock, storeTimeoutMs);
+  const queries = timed(store.inspect.begin());
+  // Read first: a process records a project before it replaces that project's registration.
+  const registrations = await timed(store.services).list(maxRows);
+  const nowMs =
+    Math.max(0, ...registrations.map((one) => one.nowMs)) || (await queries.fetchNowMs());
+  const sightings = [...sightingsIn(registrations), { ...own, firstMs: nowMs }];
+  for (;;) {
+    const current = await settledGet(relays, projectsKey);
+    if (current) refuseUnreadable(current.record, 'the projects of the database');
+    const before: Partial<ProjectsRecord> = current?.record ?? {};
+    let projects = withSightings(before.projects ?? [], sightings);
+    const isUnregistered = projects.some(({ id, lastMs }) => id === own.id && lastMs === 0);
+    const isCentralRelay = isRelay && isUnregistered;
+    const originals = possibleOriginals(projects, own.id);
+    if (isCentralRelay && originals.length > 0) {
+      // A project without services writes no outbox entries, so a new entry is a sign of life.
+      const { rows } = await queries.dueEntries(nowMs, maxRows);
+      const writes = rows.map(({ topic, createdAtMs }) => ({
+        id: projectOf(topic) ?? '',
+        firstMs: createdAtMs,
+        lastMs: createdAtMs,
+      }));
+      projects = withSightings(
+        projects,
+        writes.filter(({ id }) => originals.includes(id)),
+      );
+    }
+    const isWanted = projects.length > 1 || (save === 'ifUnregistered' && isUnregistered);
+    if (save !== 'never' && isWanted && changesDecisions(before.projects ?? [], projects)) {
+      const record: ProjectsRecord = {
+        ...before,
+        v: 1,
+        rev: (before.rev ?? 0) + 1,
+        runId: '',
+        opId: system.randomId(),
+        leaseMs: 0,
+        projects,
+      };
+      const put = await settledPut(
+        relays,
+        projectsKey,
+        record,
+        versionOrAbsent(current),
+        'forever',
+      );
+      if (put.kind !== 'applied') continue;
+    }
+    // Up to 0.4.0 a relay left no record, so it may have served these services all along.
+    const isBeforeUpgrade =
+      registrations.length > 0 && !registrations.some(({ record }) => historyIn(record));
+    return isCentralRelay && isBeforeUpgrade
+      ? withSightings(projects, [{ id: own.id, firstMs: nowMs, allowed: originals }])
+      : projects;
+  }
+}
