@@ -1,6 +1,6 @@
 import { fileURLToPath } from 'node:url';
-import { startGoogleEmulator } from '../scripts/servers/google-emulators.ts';
-import { type Running, run } from '../scripts/servers/processes.ts';
+import { startGoogleEmulator } from '../tools/scripts/servers/google-emulators.ts';
+import { type Running, run } from '../tools/scripts/servers/processes.ts';
 import type { FaultRule } from '../src/emulator/core/faults.ts';
 import { modeVariables } from '../src/emulator/mode.ts';
 

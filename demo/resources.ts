@@ -1,5 +1,5 @@
 import type { PubSub, Subscription } from '@google-cloud/pubsub';
-import { forward } from '../scripts/servers/push-forwarder.ts';
+import { forward } from '../tools/scripts/servers/push-forwarder.ts';
 import { createResources } from '../src/cli/dev/resources.ts';
 import { queue, type Stack, type StackOptions, topics } from './stack.ts';
 

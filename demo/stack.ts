@@ -1,14 +1,14 @@
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { startPostgresServer } from '../scripts/servers/postgres-server.ts';
+import { startPostgresServer } from '../tools/scripts/servers/postgres-server.ts';
 import {
   freePort,
   type ProcessPlan,
   type Running,
   run,
   untilAnswers,
-} from '../scripts/servers/processes.ts';
+} from '../tools/scripts/servers/processes.ts';
 import { shortLeases } from '../src/cli/dev/decide-deployment.ts';
 import { localQueue } from '../src/cli/dev/resources.ts';
 import { type Emulators, startEmulators } from './emulators.ts';

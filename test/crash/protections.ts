@@ -1,5 +1,5 @@
-import { force, rewrite, setValue } from '../../simulate/planting/mutations.ts';
-import type { Protection } from '../../simulate/planting/protection.ts';
+import { force, rewrite, setValue } from '../../tools/simulate/planting/mutations.ts';
+import type { Protection } from '../../tools/simulate/planting/protection.ts';
 import type { Control } from './controls.ts';
 
 /** A bug for the simulator's mechanism, in code that only Postgres runs. */

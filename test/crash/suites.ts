@@ -1,5 +1,5 @@
 import { parseArgs } from 'node:util';
-import { plant, readMarkedSources } from '../../simulate/planting/plant.ts';
+import { plant, readMarkedSources } from '../../tools/simulate/planting/plant.ts';
 import { seedOf } from '../support/runner/seed.ts';
 import { type Case, type Mistake, type Scenario, type StoreName, titleOf } from './case.ts';
 import { type Control, controls } from './controls.ts';

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, inject, onTestFailed, onTestFinished, test, vi } from 'vitest';
-import { freePort } from '../../scripts/servers/processes.ts';
+import { freePort } from '../../tools/scripts/servers/processes.ts';
 import type { ConnectOptions, Toolkit } from '../../src/connect/api.ts';
 import { connect } from '../../src/connect/connect.ts';
 import { startEmulator } from '../../src/entry/emulator.ts';

@@ -1,6 +1,6 @@
 import { json } from 'node:stream/consumers';
 import { onTestFinished } from 'vitest';
-import { freePort, runProgram, untilAnswers } from '../../scripts/servers/processes.ts';
+import { freePort, runProgram, untilAnswers } from '../../tools/scripts/servers/processes.ts';
 import { startFunction } from '../support/processes/deployables.ts';
 import { needPython } from '../support/processes/python.ts';
 import { burst, eventually, example, orders, publishTwice, serve } from './example.ts';

@@ -1,7 +1,7 @@
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { expect } from 'vitest';
-import { freePort, untilAnswers } from '../../scripts/servers/processes.ts';
+import { freePort, untilAnswers } from '../../tools/scripts/servers/processes.ts';
 import { documentsOf, eventually, example, orders, publishTwice } from './example.ts';
 import { evaluating, startProgram } from './program.ts';
 import { createQueue, pushTo, token, withHeaders } from './pushes.ts';

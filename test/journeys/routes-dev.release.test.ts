@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { freePort } from '../../scripts/servers/processes.ts';
+import { freePort } from '../../tools/scripts/servers/processes.ts';
 import { installedFolder } from './support/folders.ts';
 import { delayFunction, openGuide, readme } from './support/routes/guide.ts';
 import { expectGuaranteesUnderFaults, journeyMs } from './support/routes/traffic.ts';

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { freePort } from '../../scripts/servers/processes.ts';
+import { freePort } from '../../tools/scripts/servers/processes.ts';
 import { searchSize } from '../support/runner/seed.ts';
 import { existingSecret, projectId } from '../terraform/cases.ts';
 import { serveAgentGrants } from '../terraform/hooks/agent-grants.ts';

@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { listen } from '../../examples/shop/local/listen.ts';
 import { startPaymentApi } from '../../examples/shop/local/payment-api.ts';
-import { freePort } from '../../scripts/servers/processes.ts';
+import { freePort } from '../../tools/scripts/servers/processes.ts';
 import { installMs } from '../package/fresh-project.ts';
 import { textOf } from '../rules/source.ts';
 import { otlpEndpoint, seriesOf } from '../shop/otlp.ts';

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { freePort } from '../../scripts/servers/processes.ts';
+import { freePort } from '../../tools/scripts/servers/processes.ts';
 import { installMs } from '../package/fresh-project.ts';
 import { textOf } from '../rules/source.ts';
 import { startPostgresServer } from '../support/servers/postgres-server.ts';

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { onExit } from '../../scripts/servers/on-exit.ts';
+import { onExit } from '../../tools/scripts/servers/on-exit.ts';
 
 export const root = dirname(dirname(import.meta.dirname));
 

@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type Running, run } from '../../scripts/servers/processes.ts';
+import { type Running, run } from '../../tools/scripts/servers/processes.ts';
 import { searchSize } from '../support/runner/seed.ts';
 import { refusingAddress } from '../support/servers/refusing-port.ts';
 import { hangMs } from '../support/time/until.ts';

@@ -2,7 +2,7 @@ import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
-import { freePort } from '../../scripts/servers/processes.ts';
+import { freePort } from '../../tools/scripts/servers/processes.ts';
 import { openToolkit } from '../../src/connect/open.ts';
 import { runInProcess } from '../support/processes/command.ts';
 import { startNode } from '../support/processes/node-process.ts';

@@ -1,7 +1,7 @@
 import { copyFileSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { freePort } from '../../scripts/servers/processes.ts';
+import { freePort } from '../../tools/scripts/servers/processes.ts';
 import { startEmulator } from '../../src/entry/emulator.ts';
 import { isListening, openRequest } from '../support/clients/open-request.ts';
 import { startNode } from '../support/processes/node-process.ts';

@@ -1,7 +1,7 @@
 import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, inject, onTestFinished, test } from 'vitest';
-import { freePort } from '../../scripts/servers/processes.ts';
+import { freePort } from '../../tools/scripts/servers/processes.ts';
 import { startEmulator } from '../../src/entry/emulator.ts';
 import { isListening } from '../support/clients/open-request.ts';
 import { newProjectId } from '../support/data/unique-names.ts';

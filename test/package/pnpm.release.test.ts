@@ -1,7 +1,7 @@
 import { copyFileSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, inject, onTestFinished, test } from 'vitest';
-import { run as start } from '../../scripts/servers/processes.ts';
+import { run as start } from '../../tools/scripts/servers/processes.ts';
 import { quickstart } from '../examples/quickstart.ts';
 import { dropSchemas } from '../support/databases/postgres-schemas.ts';
 import { newSchema } from '../support/databases/postgres-stores.ts';

@@ -1,5 +1,5 @@
 import { onTestFinished } from 'vitest';
-import { freePort, run, untilAnswers } from '../../scripts/servers/processes.ts';
+import { freePort, run, untilAnswers } from '../../tools/scripts/servers/processes.ts';
 import { startEmulator } from '../../src/entry/emulator.ts';
 import { connect } from '../../src/entry/index.ts';
 

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { embeddedOnly, production } from '../../scripts/conformance/explanations.ts';
-import { callsIn, readNumberedTests } from '../../scripts/conformance/numbered-tests.ts';
-import { rewritten, statements } from '../../scripts/conformance/statements.ts';
-import { noteOf, readTable, renderTable } from '../../scripts/conformance/table.ts';
+import { embeddedOnly, production } from '../../tools/scripts/conformance/explanations.ts';
+import { callsIn, readNumberedTests } from '../../tools/scripts/conformance/numbered-tests.ts';
+import { rewritten, statements } from '../../tools/scripts/conformance/statements.ts';
+import { noteOf, readTable, renderTable } from '../../tools/scripts/conformance/table.ts';
 import { nonEmpty, textOf } from './source.ts';
 
 const numbers = [...statements.keys()];

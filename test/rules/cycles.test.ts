@@ -56,7 +56,7 @@ function cycleThrough(
 }
 
 describe('the product has no import cycle', () => {
-  const files = ['src', 'functions', 'appengine', 'demo', 'scripts/servers'].flatMap((root) =>
+  const files = ['src', 'functions', 'appengine', 'demo', 'tools/scripts/servers'].flatMap((root) =>
     nonEmpty(ourFiles(root).filter((path) => path.endsWith('.ts'))),
   );
   const sources = Object.fromEntries(files.map((path) => [path, textOf(path)]));

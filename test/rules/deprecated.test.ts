@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { entries } from '../../scripts/api-entries.ts';
+import { entries } from '../../tools/scripts/api-entries.ts';
 import { replacedOptions } from '../../src/connect/options.ts';
 import { nonEmpty, ourFiles, textOf } from './source.ts';
 

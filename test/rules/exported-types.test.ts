@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { entries } from '../../scripts/api-entries.ts';
-import { nestedMembersOf } from '../../scripts/api-members.ts';
-import { isType } from '../../scripts/api-sources.ts';
+import { entries } from '../../tools/scripts/api-entries.ts';
+import { nestedMembersOf } from '../../tools/scripts/api-members.ts';
+import { isType } from '../../tools/scripts/api-sources.ts';
 import { nonEmpty } from './source.ts';
 
 /**

@@ -26,7 +26,7 @@ const layers = {
   deployable: /^(functions|appengine)\//,
   console: /^src\/console\//,
   command: /^src\/cli\//,
-  servers: /^scripts\/servers\//,
+  servers: /^tools\/scripts\/servers\//,
   demo: /^demo\//,
 } as const;
 type Layer = keyof typeof layers;
@@ -59,7 +59,7 @@ const allowed: Readonly<Record<Layer, readonly (Layer | `${'type' | 'late'} ${La
 const layerOf = (path: string) =>
   (Object.keys(layers) as Layer[]).find((layer) => layers[layer].test(path));
 const isOurs = (target: string) =>
-  /^(src|demo|functions|appengine|test|scripts|bench|examples)\//.test(target);
+  /^(src|demo|functions|appengine|test|tools|examples)\//.test(target);
 const isNodes = (target: string) => target.startsWith('node:');
 
 /**

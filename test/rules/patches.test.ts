@@ -69,11 +69,11 @@ function builtInPatches(text: string): string[] {
 }
 
 describe('the build', () => {
-  const ownCode = 'scripts/build-package.ts';
+  const ownCode = 'tools/scripts/build-package.ts';
 
   test('has no plugin and replaces no text where it bundles other packages', () => {
-    const scripts = ourFiles('scripts').filter(
-      (path) => path.startsWith('scripts/build') && path !== ownCode,
+    const scripts = ourFiles('tools/scripts').filter(
+      (path) => path.startsWith('tools/scripts/build') && path !== ownCode,
     );
     expect(findings(scripts, textEdits)).toEqual([]);
   });

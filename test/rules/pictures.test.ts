@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { pictured, pictureSources, sourceOf } from '../../scripts/console-pictures.ts';
+import { pictured, pictureSources, sourceOf } from '../../tools/scripts/console-pictures.ts';
 import { nonEmpty } from './source.ts';
 
 test('the screenshots in docs/ are up to date (`npm run screenshots` updates them)', () => {

@@ -60,7 +60,7 @@ const unrelated: Readonly<Record<string, readonly string[]>> = {
 };
 
 test('only listed private members of clients are used, in one file per client', () => {
-  const files = ['src', 'functions', 'appengine', 'scripts', 'demo'].flatMap((folder) =>
+  const files = ['src', 'functions', 'appengine', 'tools/scripts', 'demo'].flatMap((folder) =>
     ourFiles(folder),
   );
   const uses = nonEmpty(files.filter((path) => path.endsWith('.ts')))

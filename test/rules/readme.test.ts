@@ -1,8 +1,8 @@
 import { posix } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { entries } from '../../scripts/api-entries.ts';
-import { options, pages, readers, renderPage, tablesOf } from '../../scripts/readme.ts';
-import { referencePages } from '../../scripts/reference.ts';
+import { entries } from '../../tools/scripts/api-entries.ts';
+import { options, pages, readers, renderPage, tablesOf } from '../../tools/scripts/readme.ts';
+import { referencePages } from '../../tools/scripts/reference.ts';
 import { checkedConnect, checkedSubscribe, transactionIn } from '../../src/connect/options.ts';
 import { settings } from '../../src/runtime/config/settings.ts';
 import { draftOf } from '../../src/runtime/context/message.ts';
@@ -212,7 +212,7 @@ describe('documents', () => {
   test.each(documents)('%s mentions only existing files', (page) => {
     const named = [
       ...textOf(page).matchAll(
-        /`((?:src|test|functions|appengine|terraform|docs|examples|scripts|bench|simulate)\/[\w./-]+\.\w+)`/g,
+        /`((?:src|test|functions|appengine|terraform|docs|examples|tools)\/[\w./-]+\.\w+)`/g,
       ),
     ];
     expect(

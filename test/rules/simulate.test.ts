@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { markersIn, plant, readMarkedSources } from '../../simulate/planting/plant.ts';
-import { sitesOf } from '../../simulate/planting/protection.ts';
-import { protections } from '../../simulate/planting/protections.ts';
-import { scenarios } from '../../simulate/scenarios.ts';
-import recorded from '../../simulate/seeds.json' with { type: 'json' };
+import { markersIn, plant, readMarkedSources } from '../../tools/simulate/planting/plant.ts';
+import { sitesOf } from '../../tools/simulate/planting/protection.ts';
+import { protections } from '../../tools/simulate/planting/protections.ts';
+import { scenarios } from '../../tools/simulate/scenarios.ts';
+import recorded from '../../tools/simulate/seeds.json' with { type: 'json' };
 import { postgresProtections } from '../crash/protections.ts';
 import { nodesOf, nonEmpty, ourFiles, type SyntaxNode, textOf } from './source.ts';
 
@@ -57,10 +57,10 @@ const factoriesIn = (text: string): readonly string[] =>
   });
 
 test('the simulator assembles no layers, except for version 0.1.0, which has no runtime', () => {
-  const assembling = ourFiles('simulate').filter(
+  const assembling = ourFiles('tools/simulate').filter(
     (file) => file.endsWith('.ts') && factoriesIn(textOf(file)).length > 0,
   );
-  expect(assembling).toEqual(['simulate/scenarios/basic/released-process.ts']);
+  expect(assembling).toEqual(['tools/simulate/scenarios/basic/released-process.ts']);
   expect(factoriesIn("import { createFifo as fifo, redrive, firestoreStore } from 'x';")).toEqual([
     'createFifo',
     'redrive',

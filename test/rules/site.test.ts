@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { sections } from '../../site/.vitepress/sidebar.ts';
+import { sections } from '../../tools/site/.vitepress/sidebar.ts';
 import { ourFiles } from './source.ts';
 
 test('the sidebar of the site lists each page of docs/ once', () => {

@@ -1,13 +1,13 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { grants } from '../../scripts/terraform-grants.ts';
-import { readConfigurations, resourcesOf, terraformFolder } from '../../scripts/terraform-hcl.ts';
+import { grants } from '../../tools/scripts/terraform-grants.ts';
+import { readConfigurations, resourcesOf, terraformFolder } from '../../tools/scripts/terraform-hcl.ts';
 import {
   documentedModules,
   grantRows,
   renderTerraformReadme,
-} from '../../scripts/terraform-readme.ts';
-import { renderSettings } from '../../scripts/terraform-settings.ts';
+} from '../../tools/scripts/terraform-readme.ts';
+import { renderSettings } from '../../tools/scripts/terraform-settings.ts';
 import { importsOf, nonEmpty, ourFiles, textOf } from './source.ts';
 
 const configurations = await readConfigurations();
@@ -66,7 +66,7 @@ describe('terraform/README.md', () => {
 
   test('cannot be generated with a missing, unknown or misattributed grant', () => {
     expect(() => grantRows(configurations, grants.slice(1))).toThrow(
-      'scripts/terraform-grants.ts does not say what these are for: modules/functions google_cloud_run_v2_service_iam_member.invoker',
+      'tools/scripts/terraform-grants.ts does not say what these are for: modules/functions google_cloud_run_v2_service_iam_member.invoker',
     );
     const [first] = grants;
     if (!first) throw new Error('there is no grant');

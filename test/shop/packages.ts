@@ -9,7 +9,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import { onExit } from '../../scripts/servers/on-exit.ts';
+import { onExit } from '../../tools/scripts/servers/on-exit.ts';
 import { root } from '../package/archive.ts';
 import { builtPackage, type Version } from '../support/processes/built-versions.ts';
 

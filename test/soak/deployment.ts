@@ -1,8 +1,8 @@
 import { fileURLToPath } from 'node:url';
 import type { PubSub } from '@google-cloud/pubsub';
 import type { CloudTasksClient } from '@google-cloud/tasks';
-import { inspected } from '../../bench/measure/inspected.ts';
-import { freePort } from '../../scripts/servers/processes.ts';
+import { inspected } from '../../tools/bench/measure/inspected.ts';
+import { freePort } from '../../tools/scripts/servers/processes.ts';
 import { startAppEngine, startFunction } from '../support/processes/deployables.ts';
 import type { Way } from './decide.ts';
 

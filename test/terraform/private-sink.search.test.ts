@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { PubSub } from '@google-cloud/pubsub';
 import { expect, onTestFinished, test } from 'vitest';
-import { freePort, runProgram, untilAnswers } from '../../scripts/servers/processes.ts';
+import { freePort, runProgram, untilAnswers } from '../../tools/scripts/servers/processes.ts';
 import { endNotRun } from '../support/runner/not-run.ts';
 import { until } from '../support/time/until.ts';
 import { applied } from './applied.ts';

@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
-import { findProgram } from '../../scripts/servers/find-program.ts';
+import { findProgram } from '../../tools/scripts/servers/find-program.ts';
 
 /** Terraform on this machine, or nothing. */
 export const findTerraform = (path?: string): string | undefined => findProgram('terraform', path);

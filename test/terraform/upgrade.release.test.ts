@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { cpSync, globSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { commitOf } from '../../simulate/toolkit/released-versions.ts';
+import { commitOf } from '../../tools/simulate/toolkit/released-versions.ts';
 import { searchSize } from '../support/runner/seed.ts';
 import {
   billingRoute,

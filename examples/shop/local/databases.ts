@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import pg from 'pg';
-import { startPostgresServer } from '../../../scripts/servers/postgres-server.ts';
+import { startPostgresServer } from '../../../tools/scripts/servers/postgres-server.ts';
 
 /** A Postgres server with the databases `orders` and `billing`. */
 export async function startDatabases() {

@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import waitFor from 'p-wait-for';
-import { freePort } from '../../../scripts/servers/processes.ts';
+import { freePort } from '../../../tools/scripts/servers/processes.ts';
 import type { Backend, LoadBalancer } from './load-balancer.ts';
 
 export type ServicePlan = {

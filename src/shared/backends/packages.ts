@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join, sep } from 'node:path';
 
-/** Where a deployable has its bundled clients (`scripts/build-clients.ts`). */
+/** Where a deployable has its bundled clients (`tools/scripts/build-clients.ts`). */
 export const clientsFolder = 'ptk-clients';
 
 export type ClientName = 'auth' | 'firestore' | 'pubsub' | 'redis' | 'tasks';

@@ -1,5 +1,5 @@
 import type { PoolClient } from 'pg';
-import { createDocuments, documentsClient } from '../../../simulate/fakes/firestore.ts';
+import { createDocuments, documentsClient } from '../../../tools/simulate/fakes/firestore.ts';
 import { postgres } from '../../../src/entry/postgres.ts';
 import { firestoreStore } from '../../../src/shared/backends/firestore/store.ts';
 import type { Driver, Session } from '../../../src/shared/backends/postgres/connection/driver.ts';

@@ -5,7 +5,7 @@ import type { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
 import type { CloudTasksClient } from '@google-cloud/tasks';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { freePort, untilAnswers } from '../../../scripts/servers/processes.ts';
+import { freePort, untilAnswers } from '../../../tools/scripts/servers/processes.ts';
 import type { Diagnosis } from '../../../src/cli/doctor/decide.ts';
 import { runCli } from '../../../src/cli/program.ts';
 import { type ManualTime, manualTime } from '../../../src/emulator/core/time.ts';

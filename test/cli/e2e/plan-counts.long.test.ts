@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { arrivalsOf } from '../../../bench/cost/arrivals.ts';
-import { ways } from '../../../bench/cost/ways.ts';
+import { arrivalsOf } from '../../../tools/bench/cost/arrivals.ts';
+import { ways } from '../../../tools/bench/cost/ways.ts';
 import { recorded } from '../../../src/cli/plan/recorded.ts';
 import { expectRecordedCost, sampledWays, stale } from '../support/cost-check.ts';
 

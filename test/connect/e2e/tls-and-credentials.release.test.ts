@@ -2,7 +2,7 @@ import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { PubSub } from '@google-cloud/pubsub';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { freePort } from '../../../scripts/servers/processes.ts';
+import { freePort } from '../../../tools/scripts/servers/processes.ts';
 import { startEmulator } from '../../../src/console/emulator.ts';
 import type { Grant } from '../../../src/emulator/iam/grants.ts';
 import { cloudTasksClient } from '../../../src/entry/tasks.ts';

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { freePort } from '../../../scripts/servers/processes.ts';
+import { freePort } from '../../../tools/scripts/servers/processes.ts';
 import { openToolkit } from '../../../src/connect/open.ts';
 import { manualTime, startEmulator } from '../../../src/entry/emulator.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';

@@ -1,4 +1,4 @@
-import type { Sources } from '../../../simulate/planting/plant.ts';
+import type { Sources } from '../../../tools/simulate/planting/plant.ts';
 import { type Case, isCut } from '../case.ts';
 import { advanceUntil, finish } from './progress.ts';
 import { openTrial, type Report, type Trial } from './trial.ts';

@@ -1,7 +1,7 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
-import { onExit } from '../../../scripts/servers/on-exit.ts';
-import type { Sources } from '../../../simulate/planting/plant.ts';
+import { onExit } from '../../../tools/scripts/servers/on-exit.ts';
+import type { Sources } from '../../../tools/simulate/planting/plant.ts';
 import { system, withTimeout } from '../../../src/shared/core/time.ts';
 import { hangMs } from '../../support/time/until.ts';
 import type { Commands } from '../worker/commands.ts';

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PubSub } from '@google-cloud/pubsub';
-import type { Sources } from '../../../simulate/planting/plant.ts';
+import type { Sources } from '../../../tools/simulate/planting/plant.ts';
 import { manualTime } from '../../../src/emulator/core/time.ts';
 import { startEmulator } from '../../../src/emulator/server.ts';
 import { pubsubSettings } from '../../../src/shared/backends/google/broker.ts';

@@ -3,7 +3,7 @@ import {
   fieldBytes,
   type RawClient,
   rawClient,
-} from '../../../bench/emulator/raw-client.ts';
+} from '../../../tools/bench/emulator/raw-client.ts';
 import { inLanes, type Part, textOf, untilKilled } from './part.ts';
 
 const database = 'projects/crash/databases/(default)';

@@ -4,7 +4,7 @@ import {
   fieldBytes,
   type RawClient,
   rawClient,
-} from '../../../bench/emulator/raw-client.ts';
+} from '../../../tools/bench/emulator/raw-client.ts';
 import { until } from '../../support/time/until.ts';
 import { inLanes, type Part, textOf, untilKilled } from './part.ts';
 

@@ -1,4 +1,4 @@
-import type { Addresses } from '../../../bench/emulator/servers.ts';
+import type { Addresses } from '../../../tools/bench/emulator/servers.ts';
 
 /** One promise after one kill: how much was confirmed, and what of it does not hold. */
 export type Finding = {

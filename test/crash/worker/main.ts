@@ -1,5 +1,5 @@
 import { enableCompileCache, flushCompileCache } from 'node:module';
-import { loadInstead } from '../../../simulate/planting/load.ts';
+import { loadInstead } from '../../../tools/simulate/planting/load.ts';
 import type { Commands } from './commands.ts';
 
 // The worker program. It plants the run's bug, if any, before it loads the toolkit. Any unhandled

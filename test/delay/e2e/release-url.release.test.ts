@@ -1,7 +1,7 @@
 import { PubSub } from '@google-cloud/pubsub';
 import type { CloudTasksClient } from '@google-cloud/tasks';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { freePort } from '../../../scripts/servers/processes.ts';
+import { freePort } from '../../../tools/scripts/servers/processes.ts';
 import { createIdentity } from '../../../src/emulator/core/oidc.ts';
 import { realTime } from '../../../src/emulator/core/time.ts';
 import { type Emulator, startEmulator } from '../../../src/emulator/server.ts';

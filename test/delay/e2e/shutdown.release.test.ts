@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { PubSub } from '@google-cloud/pubsub';
 import type { CloudTasksClient } from '@google-cloud/tasks';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { freePort, untilAnswers } from '../../../scripts/servers/processes.ts';
+import { freePort, untilAnswers } from '../../../tools/scripts/servers/processes.ts';
 import { manualTime } from '../../../src/emulator/core/time.ts';
 import { type Emulator, startEmulator } from '../../../src/emulator/server.ts';
 import { cloudTasksClient } from '../../../src/shared/backends/google/tasks-client.ts';

@@ -1,15 +1,15 @@
 import { expect, test } from 'vitest';
-import { createMachine } from '../../../simulate/engine/machine.ts';
-import { createDice } from '../../../simulate/engine/random.ts';
-import { virtualTime } from '../../../simulate/engine/virtual-time.ts';
-import { createQueue } from '../../../simulate/fakes/cloud-tasks.ts';
-import { createDocuments } from '../../../simulate/fakes/firestore.ts';
-import { createBroker } from '../../../simulate/fakes/pubsub.ts';
-import { createRedis } from '../../../simulate/fakes/redis.ts';
-import { minute, startMs } from '../../../simulate/scenarios/basic/plan.ts';
-import { connectOn } from '../../../simulate/toolkit/connect.ts';
-import { currentLibrary } from '../../../simulate/toolkit/library.ts';
-import { hostOf } from '../../../simulate/toolkit/ports.ts';
+import { createMachine } from '../../../tools/simulate/engine/machine.ts';
+import { createDice } from '../../../tools/simulate/engine/random.ts';
+import { virtualTime } from '../../../tools/simulate/engine/virtual-time.ts';
+import { createQueue } from '../../../tools/simulate/fakes/cloud-tasks.ts';
+import { createDocuments } from '../../../tools/simulate/fakes/firestore.ts';
+import { createBroker } from '../../../tools/simulate/fakes/pubsub.ts';
+import { createRedis } from '../../../tools/simulate/fakes/redis.ts';
+import { minute, startMs } from '../../../tools/simulate/scenarios/basic/plan.ts';
+import { connectOn } from '../../../tools/simulate/toolkit/connect.ts';
+import { currentLibrary } from '../../../tools/simulate/toolkit/library.ts';
+import { hostOf } from '../../../tools/simulate/toolkit/ports.ts';
 
 const reminder = { id: 'reminder', text: 'pay', delayMs: 60 * minute };
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { unzipSync } from 'fflate';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import type { LockedPackages } from '../../../scripts/build-lock.ts';
+import type { LockedPackages } from '../../../tools/scripts/build-lock.ts';
 
 const root = join(import.meta.dirname, '../../..');
 const jsonAt = (...path: string[]) => JSON.parse(readFileSync(join(...path), 'utf8'));

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { freePort, untilAnswers } from '../../../scripts/servers/processes.ts';
+import { freePort, untilAnswers } from '../../../tools/scripts/servers/processes.ts';
 import { newProjectId } from '../../support/data/unique-names.ts';
 import { type Backend, longAckDeadline, startBackend } from '../../support/servers/backend.ts';
 import { gate } from '../../support/time/manual-system.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { freePort } from '../../../scripts/servers/processes.ts';
+import { freePort } from '../../../tools/scripts/servers/processes.ts';
 import { startFunction } from '../../support/processes/deployables.ts';
 import { refusal, project as settings } from '../support/start-cases.ts';
 

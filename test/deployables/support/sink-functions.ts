@@ -1,5 +1,5 @@
 import { onTestFinished } from 'vitest';
-import { freePort } from '../../../scripts/servers/processes.ts';
+import { freePort } from '../../../tools/scripts/servers/processes.ts';
 import type { Toolkit } from '../../../src/connect/api.ts';
 import type { EmulatorOptions } from '../../../src/emulator/server.ts';
 import { served } from '../../support/clients/pushes.ts';

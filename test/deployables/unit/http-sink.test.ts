@@ -3,7 +3,7 @@ import { parseItem } from 'structured-headers';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { envelopeBodyOf } from '../../../functions/envelope-body.ts';
 import { createSink } from '../../../functions/sink.ts';
-import { freePort } from '../../../scripts/servers/processes.ts';
+import { freePort } from '../../../tools/scripts/servers/processes.ts';
 import { configOf } from '../../../src/runtime/config/config.ts';
 import {
   sinkTimeoutMsOf,

@@ -4,8 +4,8 @@ import {
   readConfigurations,
   resourcesOf,
   terraformFolder,
-} from '../../../scripts/terraform-hcl.ts';
-import { allowedSettings } from '../../../scripts/terraform-settings.ts';
+} from '../../../tools/scripts/terraform-hcl.ts';
+import { allowedSettings } from '../../../tools/scripts/terraform-settings.ts';
 import { settings } from '../../../src/runtime/config/settings.ts';
 import { dedupOptions } from '../../../src/shared/dedup/options.ts';
 import { delayOptions } from '../../../src/shared/delay/options.ts';

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { freePort } from '../../../scripts/servers/processes.ts';
+import { freePort } from '../../../tools/scripts/servers/processes.ts';
 
 const example = (file: string) => readFileSync(`examples/change-over/${file}`, 'utf8');
 

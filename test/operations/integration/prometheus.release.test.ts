@@ -1,7 +1,7 @@
 import { PrometheusExporter } from '@opentelemetry/exporter-prometheus';
 import { MeterProvider } from '@opentelemetry/sdk-metrics';
 import { expect, onTestFinished, test } from 'vitest';
-import { freePort } from '../../../scripts/servers/processes.ts';
+import { freePort } from '../../../tools/scripts/servers/processes.ts';
 import { manualTime } from '../../../src/entry/emulator.ts';
 import { otelMeter } from '../../../src/entry/otel.ts';
 import { startPrometheus } from '../../support/servers/prometheus.ts';

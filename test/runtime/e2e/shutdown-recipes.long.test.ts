@@ -1,5 +1,5 @@
 import { afterAll, describe, expect, inject, onTestFinished, test } from 'vitest';
-import { freePort } from '../../../scripts/servers/processes.ts';
+import { freePort } from '../../../tools/scripts/servers/processes.ts';
 import { startEmulator } from '../../../src/entry/emulator.ts';
 import { connect } from '../../../src/entry/index.ts';
 import { root, textOf } from '../../rules/source.ts';

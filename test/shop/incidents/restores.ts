@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { subscriptionOf } from '../../../examples/shop/local/cloud.ts';
-import { findPostgresDirectory } from '../../../scripts/servers/find-program.ts';
+import { findPostgresDirectory } from '../../../tools/scripts/servers/find-program.ts';
 import { confirm, type Stage } from '../stage.ts';
 import { idsIn } from '../tables.ts';
 

@@ -1,6 +1,6 @@
 /** @module-tag git-history */
 import { expect, test } from 'vitest';
-import { protections } from '../../../simulate/planting/protections.ts';
+import { protections } from '../../../tools/simulate/planting/protections.ts';
 import { simulate } from '../support/simulator-command.ts';
 
 test('the first 48 seeds keep every guarantee, and every planted bug is found', {

@@ -1,7 +1,7 @@
 /** @module-tag git-history */
 import { describe, expect, test } from 'vitest';
-import { runsOf } from '../../../simulate/runner/scenario-seeds.ts';
-import { run } from '../../../simulate/runner/thread.ts';
+import { runsOf } from '../../../tools/simulate/runner/scenario-seeds.ts';
+import { run } from '../../../tools/simulate/runner/thread.ts';
 import { seed } from '../../support/runner/seed.ts';
 
 const seedsPerTest = 100;

@@ -7,7 +7,7 @@ export const simulate = (...args: string[]) =>
   new Promise<Result>((resolve) =>
     execFile(
       process.execPath,
-      ['simulate/main.ts', ...args],
+      ['tools/simulate/main.ts', ...args],
       { maxBuffer: 64_000_000 },
       (error, stdout, stderr) =>
         // A process that a signal ended has no exit code.

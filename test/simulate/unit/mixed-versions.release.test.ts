@@ -1,6 +1,6 @@
 /** @module-tag git-history */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import type { Machine } from '../../../simulate/engine/machine.ts';
+import type { Machine } from '../../../tools/simulate/engine/machine.ts';
 import {
   type MixedRelease,
   mixedReleases,
@@ -8,18 +8,18 @@ import {
   type ScenarioName,
   scenarioNameOf,
   scenarioNames,
-} from '../../../simulate/runner/scenario-seeds.ts';
-import { planOf as retriesPlanOf } from '../../../simulate/scenarios/retries/plan.ts';
-import { simulate as simulateRetries } from '../../../simulate/scenarios/retries/run.ts';
-import { followedIn } from '../../../simulate/scenarios/retries/waiting-guarantees.ts';
-import { pullPlanOf, pushPlanOf } from '../../../simulate/scenarios/rollout/plan.ts';
-import { isAtOnce, isOnClose } from '../../../simulate/scenarios/rollout/situations.ts';
-import { simulate as simulateServerless } from '../../../simulate/scenarios/serverless/run.ts';
-import { planOf as teamsPlanOf } from '../../../simulate/scenarios/teams/plan.ts';
-import { simulate as simulateTeams } from '../../../simulate/scenarios/teams/run.ts';
-import { scenarios } from '../../../simulate/scenarios.ts';
-import { currentLibrary, runsVersion030 } from '../../../simulate/toolkit/library.ts';
-import { commitOf, released } from '../../../simulate/toolkit/released-versions.ts';
+} from '../../../tools/simulate/runner/scenario-seeds.ts';
+import { planOf as retriesPlanOf } from '../../../tools/simulate/scenarios/retries/plan.ts';
+import { simulate as simulateRetries } from '../../../tools/simulate/scenarios/retries/run.ts';
+import { followedIn } from '../../../tools/simulate/scenarios/retries/waiting-guarantees.ts';
+import { pullPlanOf, pushPlanOf } from '../../../tools/simulate/scenarios/rollout/plan.ts';
+import { isAtOnce, isOnClose } from '../../../tools/simulate/scenarios/rollout/situations.ts';
+import { simulate as simulateServerless } from '../../../tools/simulate/scenarios/serverless/run.ts';
+import { planOf as teamsPlanOf } from '../../../tools/simulate/scenarios/teams/plan.ts';
+import { simulate as simulateTeams } from '../../../tools/simulate/scenarios/teams/run.ts';
+import { scenarios } from '../../../tools/simulate/scenarios.ts';
+import { currentLibrary, runsVersion030 } from '../../../tools/simulate/toolkit/library.ts';
+import { commitOf, released } from '../../../tools/simulate/toolkit/released-versions.ts';
 
 const seedsOf = (name: ScenarioName) =>
   runsOf(1, 3_200)

@@ -8,9 +8,9 @@ import {
   rewrite,
   setValue,
   skipAwait,
-} from '../../../simulate/planting/mutations.ts';
-import { plant } from '../../../simulate/planting/plant.ts';
-import { plantSwitchable } from '../../../simulate/planting/switchable.ts';
+} from '../../../tools/simulate/planting/mutations.ts';
+import { plant } from '../../../tools/simulate/planting/plant.ts';
+import { plantSwitchable } from '../../../tools/simulate/planting/switchable.ts';
 
 const marker = '// Protection: it is safe.\n';
 const before = `const text = '“é😀”'; async function f() {\n${marker}`;

@@ -4,9 +4,9 @@ import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { plant, readMarkedSources, type Sources } from '../../../simulate/planting/plant.ts';
-import { protections } from '../../../simulate/planting/protections.ts';
-import { parse, variablesIn } from '../../../simulate/planting/syntax.ts';
+import { plant, readMarkedSources, type Sources } from '../../../tools/simulate/planting/plant.ts';
+import { protections } from '../../../tools/simulate/planting/protections.ts';
+import { parse, variablesIn } from '../../../tools/simulate/planting/syntax.ts';
 import { nodesOf } from '../../rules/source.ts';
 
 const sources = readMarkedSources();

@@ -1,9 +1,9 @@
 /** @module-tag git-history */
 import { expect, test } from 'vitest';
-import { promises } from '../../../simulate/scenarios/basic/guarantees.ts';
-import { planOf } from '../../../simulate/scenarios/basic/plan.ts';
-import { simulate } from '../../../simulate/scenarios/basic/run.ts';
-import { scenarioOf } from '../../../simulate/scenarios.ts';
+import { promises } from '../../../tools/simulate/scenarios/basic/guarantees.ts';
+import { planOf } from '../../../tools/simulate/scenarios/basic/plan.ts';
+import { simulate } from '../../../tools/simulate/scenarios/basic/run.ts';
+import { scenarioOf } from '../../../tools/simulate/scenarios.ts';
 
 const seeds = (from: number, count: number) =>
   Array.from({ length: count }, (_, index) => from + index);

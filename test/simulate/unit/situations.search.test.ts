@@ -1,14 +1,14 @@
 /** @module-tag git-history */
 import { expect, test } from 'vitest';
-import { runsOf, scenarioNameOf } from '../../../simulate/runner/scenario-seeds.ts';
-import { situations as outageSituations } from '../../../simulate/scenarios/outage/situations.ts';
-import { situations as retriesSituations } from '../../../simulate/scenarios/retries/situations.ts';
-import { rolloutPromise } from '../../../simulate/scenarios/rollout/guarantees.ts';
-import { pullSituations, pushSituations } from '../../../simulate/scenarios/rollout/situations.ts';
-import { situations as serverlessSituations } from '../../../simulate/scenarios/serverless/situations.ts';
-import { situations as servicesSituations } from '../../../simulate/scenarios/services/situations.ts';
-import { situations as teamsSituations } from '../../../simulate/scenarios/teams/situations.ts';
-import { scenarios } from '../../../simulate/scenarios.ts';
+import { runsOf, scenarioNameOf } from '../../../tools/simulate/runner/scenario-seeds.ts';
+import { situations as outageSituations } from '../../../tools/simulate/scenarios/outage/situations.ts';
+import { situations as retriesSituations } from '../../../tools/simulate/scenarios/retries/situations.ts';
+import { rolloutPromise } from '../../../tools/simulate/scenarios/rollout/guarantees.ts';
+import { pullSituations, pushSituations } from '../../../tools/simulate/scenarios/rollout/situations.ts';
+import { situations as serverlessSituations } from '../../../tools/simulate/scenarios/serverless/situations.ts';
+import { situations as servicesSituations } from '../../../tools/simulate/scenarios/services/situations.ts';
+import { situations as teamsSituations } from '../../../tools/simulate/scenarios/teams/situations.ts';
+import { scenarios } from '../../../tools/simulate/scenarios.ts';
 
 /** Too rare to be expected within 200 runs. */
 const rareSituation = 'without a schedule, a last tick removes copies';

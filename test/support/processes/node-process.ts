@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
-import { onExit } from '../../../scripts/servers/on-exit.ts';
+import { onExit } from '../../../tools/scripts/servers/on-exit.ts';
 
 export type NodeProgram = {
   /** The arguments of `node`: a script, and its own arguments. */

@@ -1,5 +1,5 @@
-import { findPostgresDirectory, findProgram } from '../../../scripts/servers/find-program.ts';
-import { hasReleaseCommits } from '../../../simulate/toolkit/git-history.ts';
+import { findPostgresDirectory, findProgram } from '../../../tools/scripts/servers/find-program.ts';
+import { hasReleaseCommits } from '../../../tools/simulate/toolkit/git-history.ts';
 
 /**
  * What tests need besides Node.js. Each name is a Vitest tag, and the tests with that tag are

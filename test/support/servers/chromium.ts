@@ -1,5 +1,5 @@
 import type { TestProject } from 'vitest/node';
-import { findProgram } from '../../../scripts/servers/find-program.ts';
+import { findProgram } from '../../../tools/scripts/servers/find-program.ts';
 
 declare module 'vitest' {
   export interface ProvidedContext {

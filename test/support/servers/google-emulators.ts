@@ -4,7 +4,7 @@ import {
   type GoogleService,
   type RunningGoogleEmulator,
   startGoogleEmulator,
-} from '../../../scripts/servers/google-emulators.ts';
+} from '../../../tools/scripts/servers/google-emulators.ts';
 
 declare module 'vitest' {
   interface ProvidedContext {

@@ -1,10 +1,10 @@
 import { spawn } from 'node:child_process';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { findProgram } from '../../../scripts/servers/find-program.ts';
-import { onExit } from '../../../scripts/servers/on-exit.ts';
-import { unprivileged } from '../../../scripts/servers/postgres-server.ts';
-import { freePort } from '../../../scripts/servers/processes.ts';
+import { findProgram } from '../../../tools/scripts/servers/find-program.ts';
+import { onExit } from '../../../tools/scripts/servers/on-exit.ts';
+import { unprivileged } from '../../../tools/scripts/servers/postgres-server.ts';
+import { freePort } from '../../../tools/scripts/servers/processes.ts';
 
 export type PgBouncer = { readonly url: string; stop(): Promise<void> };
 

@@ -2,14 +2,14 @@ import type { TestProject } from 'vitest/node';
 import {
   type PostgresServer,
   startPostgresServer,
-} from '../../../scripts/servers/postgres-server.ts';
+} from '../../../tools/scripts/servers/postgres-server.ts';
 import { urlIfMissing } from '../runner/requirements.ts';
 
 export {
   type PostgresServer,
   type PostgresServerOptions,
   startPostgresServer,
-} from '../../../scripts/servers/postgres-server.ts';
+} from '../../../tools/scripts/servers/postgres-server.ts';
 
 declare module 'vitest' {
   interface ProvidedContext {

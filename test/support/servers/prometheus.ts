@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished } from 'vitest';
-import { findProgram } from '../../../scripts/servers/find-program.ts';
-import { freePort, runProgram } from '../../../scripts/servers/processes.ts';
+import { findProgram } from '../../../tools/scripts/servers/find-program.ts';
+import { freePort, runProgram } from '../../../tools/scripts/servers/processes.ts';
 import { until } from '../time/until.ts';
 
 export const rulesFile = fileURLToPath(

@@ -2,7 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createClient, type RedisClientOptions } from 'redis';
-import { freePort, runProgram } from '../../../scripts/servers/processes.ts';
+import { freePort, runProgram } from '../../../tools/scripts/servers/processes.ts';
 import { until } from '../time/until.ts';
 import { type RedisServer, startRedisServer, startSecureRedisServer } from './redis-server.ts';
 

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { TestProject } from 'vitest/node';
-import { findProgram } from '../../../scripts/servers/find-program.ts';
-import { freePort, runProgram } from '../../../scripts/servers/processes.ts';
+import { findProgram } from '../../../tools/scripts/servers/find-program.ts';
+import { freePort, runProgram } from '../../../tools/scripts/servers/processes.ts';
 import { urlIfMissing } from '../runner/requirements.ts';
 
 declare module 'vitest' {

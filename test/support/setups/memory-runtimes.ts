@@ -1,7 +1,7 @@
 import { EventEmitter } from 'node:events';
 import type { Transaction } from '@google-cloud/firestore';
-import { virtualTime } from '../../../simulate/engine/virtual-time.ts';
-import { createDocuments, documentsClient } from '../../../simulate/fakes/firestore.ts';
+import { virtualTime } from '../../../tools/simulate/engine/virtual-time.ts';
+import { createDocuments, documentsClient } from '../../../tools/simulate/fakes/firestore.ts';
 import type { ConnectOptions } from '../../../src/connect/api.ts';
 import { configOfOptions, toolkitOf } from '../../../src/connect/toolkit.ts';
 import { type Config, configOf } from '../../../src/runtime/config/config.ts';

@@ -8,7 +8,7 @@ import {
   type Running,
   run,
   untilAnswers,
-} from '../../../scripts/servers/processes.ts';
+} from '../../../tools/scripts/servers/processes.ts';
 import type { Cloud } from '../provider/cloud.ts';
 import type { Hook, Hooks } from '../provider/hooks.ts';
 import { objectsOf, text, type Values } from '../provider/values.ts';

@@ -1,4 +1,4 @@
-import { freePort } from '../../../scripts/servers/processes.ts';
+import { freePort } from '../../../tools/scripts/servers/processes.ts';
 import { type Emulator, startEmulator } from '../../../src/emulator/server.ts';
 import type { Cloud, Resource } from '../provider/cloud.ts';
 import { type Provider, startProvider } from '../provider/server.ts';

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
-import { freePort, run, untilAnswers } from '../../../scripts/servers/processes.ts';
+import { freePort, run, untilAnswers } from '../../../tools/scripts/servers/processes.ts';
 import { runInProcess } from '../../support/processes/command.ts';
 import { type Applied, applied } from '../applied.ts';
 import { type Case, existingPostgres, projectId } from '../cases.ts';

@@ -1,6 +1,6 @@
 import { globSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import { runProgram } from '../../../scripts/servers/processes.ts';
+import { runProgram } from '../../../tools/scripts/servers/processes.ts';
 import { endNotRun } from '../../support/runner/not-run.ts';
 import { until } from '../../support/time/until.ts';
 import { type Provider, startProvider } from '../provider/server.ts';

@@ -20,7 +20,7 @@ describe('npm run build', () => {
     onTestFinished(() => rmSync(again, { recursive: true }));
     cpSync(`${root}dist`, again, { recursive: true });
     const { ino } = statSync(again);
-    execFileSync(process.execPath, [`${root}scripts/build.ts`, again], {
+    execFileSync(process.execPath, [`${root}tools/scripts/build.ts`, again], {
       env: { ...process.env, TZ: 'Asia/Tokyo' },
     });
     expect(digestsOf(again)).toEqual(digestsOf(`${root}dist`));

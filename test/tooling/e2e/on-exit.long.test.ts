@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { startNode } from '../../support/processes/node-process.ts';
 
-const module = new URL('../../../scripts/servers/on-exit.ts', import.meta.url).href;
+const module = new URL('../../../tools/scripts/servers/on-exit.ts', import.meta.url).href;
 
 test.each([
   ['without a handler of its own', '', { code: null, signal: 'SIGTERM' }],

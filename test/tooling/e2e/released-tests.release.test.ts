@@ -1,7 +1,7 @@
 import { readdirSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import type { Exception } from '../../../scripts/released-tests/decide-exceptions.ts';
+import type { Exception } from '../../../tools/scripts/released-tests/decide-exceptions.ts';
 import { releasedProject } from '../support/released-project.ts';
 
 const greeting = (word: string) => `export const greet = () => '${word}';`;

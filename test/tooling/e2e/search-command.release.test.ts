@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 
-const script = resolve('scripts/search/main.ts');
+const script = resolve('tools/scripts/search/main.ts');
 const search = `node '${script}'`;
 
 /** Creates a project with one test file, and returns a function that runs shell commands in it. */

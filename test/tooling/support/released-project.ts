@@ -4,8 +4,8 @@ import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } fr
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { onTestFinished } from 'vitest';
-import type { Exception } from '../../../scripts/released-tests/decide-exceptions.ts';
-import type { Release } from '../../../scripts/released-tests/decide-selection.ts';
+import type { Exception } from '../../../tools/scripts/released-tests/decide-exceptions.ts';
+import type { Release } from '../../../tools/scripts/released-tests/decide-selection.ts';
 
 const root = join(import.meta.dirname, '../../..');
 
@@ -38,7 +38,7 @@ export function releasedProject(files: Readonly<Record<string, string>>) {
   git('add', '.');
   git('-c', 'user.name=Test', '-c', 'user.email=test@example.com', 'commit', '-m', 'Release');
   symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'));
-  for (const path of ['scripts/released-tests', 'scripts/servers/find-program.ts'])
+  for (const path of ['tools/scripts/released-tests', 'tools/scripts/servers/find-program.ts'])
     cpSync(join(root, path), join(folder, path), { recursive: true });
 
   function start(exceptions: readonly Exception[] = [], changes: Partial<Release> = {}) {
@@ -54,10 +54,10 @@ export function releasedProject(files: Readonly<Record<string, string>>) {
     };
     for (const [name, value] of Object.entries({ release, exceptions }))
       write(
-        `scripts/released-tests/${name}.ts`,
+        `tools/scripts/released-tests/${name}.ts`,
         `export const ${name} = ${JSON.stringify(value)};`,
       );
-    const child = spawn(process.execPath, ['scripts/released-tests/main.ts'], { cwd: folder, env });
+    const child = spawn(process.execPath, ['tools/scripts/released-tests/main.ts'], { cwd: folder, env });
     onTestFinished(() => void child.kill());
     let output = '';
     for (const stream of [child.stdout, child.stderr])

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { chunksOf } from '../../../bench/drain/backlog.ts';
-import { figuresOf, tablesOf } from '../../../bench/drain/table.ts';
-import { timingOf } from '../../../bench/drain/timing.ts';
-import { verifyOrder, verifyRows } from '../../../bench/drain/verify.ts';
+import { chunksOf } from '../../../tools/bench/drain/backlog.ts';
+import { figuresOf, tablesOf } from '../../../tools/bench/drain/table.ts';
+import { timingOf } from '../../../tools/bench/drain/timing.ts';
+import { verifyOrder, verifyRows } from '../../../tools/bench/drain/verify.ts';
 
 const backlog = { name: 'round', messages: 3, streams: 2 };
 const call = (atMs: number, ...ids: number[]) => ({ ids, atMs, cpuUs: 100 });

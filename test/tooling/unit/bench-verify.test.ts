@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { type Handled, verify } from '../../../bench/connect/workers/verify.ts';
+import { type Handled, verify } from '../../../tools/bench/connect/workers/verify.ts';
 
 const sent = new Map([['a', 2]]);
 const run = (index: number, startMs: number): Handled => ({

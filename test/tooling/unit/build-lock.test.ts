@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { type LockedPackages, lockOf } from '../../../scripts/build-lock.ts';
+import { type LockedPackages, lockOf } from '../../../tools/scripts/build-lock.ts';
 
 const manifest = { name: 'deployable', dependencies: { a: '1' } };
 /** The locked packages of a deployable that depends on `a`. */

@@ -5,16 +5,16 @@ import {
   flawsOf,
   relax,
   roundsOf,
-} from '../../../scripts/released-tests/decide-exceptions.ts';
+} from '../../../tools/scripts/released-tests/decide-exceptions.ts';
 import {
   isSuccess,
   type Results,
   reportOf,
   summaryOf,
   type TestResult,
-} from '../../../scripts/released-tests/decide-results.ts';
-import { selectTests } from '../../../scripts/released-tests/decide-selection.ts';
-import { breaksInTable } from '../../../scripts/released-tests/decide-tables.ts';
+} from '../../../tools/scripts/released-tests/decide-results.ts';
+import { selectTests } from '../../../tools/scripts/released-tests/decide-selection.ts';
+import { breaksInTable } from '../../../tools/scripts/released-tests/decide-tables.ts';
 
 const file = 'a.test.ts';
 const resultsWith = (...states: TestResult['state'][]): Results => ({

@@ -4,7 +4,7 @@ import {
   entriesOf,
   exportedNames,
   lostExports,
-} from '../../../scripts/released-tests/imports.ts';
+} from '../../../tools/scripts/released-tests/imports.ts';
 
 const adapt = (text: string) =>
   adaptImports('test/a.ts', text, {

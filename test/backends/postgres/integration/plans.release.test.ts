@@ -1,7 +1,7 @@
 import pg from 'pg';
 import { expect, test } from 'vitest';
-import { fill } from '../../../../bench/postgres/fill.ts';
-import { startTraffic } from '../../../../bench/postgres/traffic.ts';
+import { fill } from '../../../../tools/bench/postgres/fill.ts';
+import { startTraffic } from '../../../../tools/bench/postgres/traffic.ts';
 import { statementIn } from '../../../support/databases/pg-calls.ts';
 import { begun, postgresConnections } from '../../../support/databases/postgres-connections.ts';
 import { testPool } from '../../../support/databases/postgres-schemas.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { virtualTime } from '../../../../simulate/engine/virtual-time.ts';
+import { virtualTime } from '../../../../tools/simulate/engine/virtual-time.ts';
 import { createChanges } from '../../../../src/shared/backends/postgres/connection/changes.ts';
 import { settingsOf } from '../../../../src/shared/backends/postgres/options.ts';
 import type { Clock } from '../../../../src/shared/core/ports.ts';

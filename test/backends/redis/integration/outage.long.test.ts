@@ -2,7 +2,7 @@ import { createServer, type Socket } from 'node:net';
 import { Redis } from 'ioredis';
 import { createClient } from 'redis';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { freePort } from '../../../../scripts/servers/processes.ts';
+import { freePort } from '../../../../tools/scripts/servers/processes.ts';
 import { ioredisClient, type RedisClient } from '../../../../src/shared/backends/redis/client.ts';
 import { redisRecordStore } from '../../../../src/shared/backends/redis/records.ts';
 import { ack } from '../../../../src/shared/core/delivery.ts';

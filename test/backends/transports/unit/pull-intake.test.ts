@@ -1,7 +1,7 @@
 import { EventEmitter } from 'node:events';
 import { PassThrough } from 'node:stream';
 import { expect, test } from 'vitest';
-import { virtualTime } from '../../../../simulate/engine/virtual-time.ts';
+import { virtualTime } from '../../../../tools/simulate/engine/virtual-time.ts';
 import { createIntake } from '../../../../src/shared/backends/transports/pull-intake.ts';
 import type { Clock } from '../../../../src/shared/core/ports.ts';
 import { silentLog } from '../../../../src/testing/doubles.ts';

@@ -1,5 +1,5 @@
 import { afterAll, describe, expect } from 'vitest';
-import { freePort } from '../../../../scripts/servers/processes.ts';
+import { freePort } from '../../../../tools/scripts/servers/processes.ts';
 import { createFaults } from '../../../../src/emulator/core/faults.ts';
 import { noJournal } from '../../../../src/emulator/core/journal.ts';
 import { manualTime } from '../../../../src/emulator/core/time.ts';

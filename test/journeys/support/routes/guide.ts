@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { expect } from 'vitest';
-import { untilAnswers } from '../../../../scripts/servers/processes.ts';
+import { untilAnswers } from '../../../../tools/scripts/servers/processes.ts';
 import { machineVariables } from '../../../package/fresh-project.ts';
 import { root, textOf } from '../../../rules/source.ts';
 import { endNotRun } from '../../../support/runner/not-run.ts';
@@ -11,7 +11,7 @@ import { emptyFolder, openTerminal, type TerminalPart } from '../terminal.ts';
 /** Stands for `pip install google-cloud-pubsub`: the terminal's `python3` has Google's client. */
 function pythonWithClient(): TerminalPart {
   const [folder, { PATH }] = [emptyFolder(), machineVariables()];
-  const script = `#!/bin/sh\nPATH="$MACHINE_PATH" exec '${join(root, 'scripts/python-with-pubsub')}' "$@"`;
+  const script = `#!/bin/sh\nPATH="$MACHINE_PATH" exec '${join(root, 'tools/scripts/python-with-pubsub')}' "$@"`;
   writeFileSync(join(folder, 'python3'), script, { mode: 0o755 });
   return {
     env: { PATH: [folder, PATH].join(delimiter), MACHINE_PATH: PATH, no_proxy: '127.0.0.1' },

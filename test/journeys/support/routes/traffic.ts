@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
-import { runProgram, untilAnswers } from '../../../../scripts/servers/processes.ts';
+import { runProgram, untilAnswers } from '../../../../tools/scripts/servers/processes.ts';
 import type { Database } from '../../../../src/shared/backends/store/database.ts';
 import { openLeftovers } from '../../../support/databases/leftovers.ts';
 import { searchSize } from '../../../support/runner/seed.ts';

@@ -1,5 +1,5 @@
 import { connect } from 'node:net';
-import { freePort } from '../../../../scripts/servers/processes.ts';
+import { freePort } from '../../../../tools/scripts/servers/processes.ts';
 import { type NodeProcess, type NodeProgram, startNode } from '../../processes/node-process.ts';
 import { until } from '../../time/until.ts';
 

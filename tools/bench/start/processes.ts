@@ -1,0 +1,139 @@
+import { type ChildProcessByStdio, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { createRequire } from 'node:module';
+import { connect } from 'node:net';
+import { dirname, join } from 'node:path';
+import { createInterface } from 'node:readline';
+import type { Readable } from 'node:stream';
+import { setTimeout as passed } from 'node:timers/promises';
+import { freePort } from '../../scripts/servers/processes.ts';
+import { post } from '../../../test/support/processes/deployables.ts';
+
+const root = join(import.meta.dirname, '../../..');
+/** The copy that the function itself imports: no other knows of it. */
+const frameworkOf = (source: string) =>
+  join(dirname(createRequire(source).resolve('@google-cloud/functions-framework')), 'main.js');
+
+/** What a process took from its start until it was ready. */
+export type Start = { readonly ms: number; readonly cpuMs: number };
+
+export type Environment = Readonly<Record<string, string>>;
+
+/**
+ * No compile cache and no settings of this process: as on a machine that runs the program for the
+ * first time since it booted.
+ */
+const environment = (own: Environment) => ({
+  PATH: process.env.PATH,
+  HOME: process.env.HOME,
+  METADATA_SERVER_DETECTION: 'none',
+  ...own,
+});
+
+/** Prints what the process has taken so far, without loading what a console needs. */
+const tell = `const { user, system } = process.cpuUsage();
+process.getBuiltinModule('node:fs').writeSync(1, JSON.stringify({ ms: performance.now(), cpuMs: (user + system) / 1_000 }) + '\\n');`;
+
+/** Node's arguments and the variables of a server that listens at `PORT`. */
+export type ServerPlan = { readonly args: readonly string[]; readonly env: Environment };
+/** A POST, and the status that says it is taken. */
+export type Call = {
+  readonly path: string;
+  readonly headers: Environment;
+  readonly body: object;
+  readonly status: number;
+};
+
+export type Server = {
+  readonly port: number;
+  /**
+   * What the process has taken since its start.
+   * @throws where it has logged a warning: a dead letter is acked too
+   */
+  taken(): Promise<Start>;
+  stop(signal?: NodeJS.Signals): Promise<void>;
+};
+
+export const inFramework = (target: string, source: string, env: Environment): ServerPlan => ({
+  args: [frameworkOf(source), `--source=${source}`],
+  env: { FUNCTION_TARGET: target, ...env },
+});
+
+export const pushOf = (body: object): Call => ({ path: '/', headers: {}, body, status: 204 });
+
+/** Starts a server, and resolves once it has taken a first call. */
+export async function startServer(
+  { args, env }: ServerPlan,
+  { path, headers, body, status }: Call,
+): Promise<Server> {
+  const port = await freePort();
+  const onSignal = `data:text/javascript,${encodeURIComponent(`process.on('SIGUSR2', () => {${tell}});`)}`;
+  const options = {
+    cwd: root,
+    env: environment({ PORT: String(port), ...env }),
+    stdio: outputOnly,
+  };
+  const child = spawn(process.execPath, ['--import', onSignal, ...args], options);
+  const [told, ended] = [tellings(child), once(child, 'close')];
+  const stop = async (signal: NodeJS.Signals = 'SIGKILL') => {
+    child.kill(signal);
+    await ended;
+  };
+  try {
+    while (child.exitCode === null && child.signalCode === null && !(await isListening(port)))
+      await passed(askAgainMs);
+    const answered = await post(`http://127.0.0.1:${port}${path}`, body, { headers }).catch(
+      () => 'nothing',
+    );
+    if (answered !== status)
+      throw new Error(`${args.join(' ')} answered ${answered} to its first call`);
+  } catch (error) {
+    await stop();
+    throw error;
+  }
+  const taken = () => {
+    child.kill('SIGUSR2');
+    return told();
+  };
+  return { port, taken, stop };
+}
+
+/** What a server takes from its start to its first answer. */
+export async function startOnce(plan: ServerPlan, call: Call): Promise<Start> {
+  const { taken, stop } = await startServer(plan, call);
+  return taken().finally(stop);
+}
+
+const outputOnly: ['ignore', 'pipe', 'inherit'] = ['ignore', 'pipe', 'inherit'];
+const askAgainMs = 3;
+
+/** A `fetch` that fails costs enough to slow the start that it waits for. */
+function isListening(port: number): Promise<boolean> {
+  const socket = connect(port, '127.0.0.1');
+  return once(socket, 'connect')
+    .then(
+      () => true,
+      () => false,
+    )
+    .finally(() => socket.destroy());
+}
+
+/** Reads what a process prints; the function waits for the next line of `tell`. */
+function tellings(child: ChildProcessByStdio<null, Readable, null>): () => Promise<Start> {
+  const failure = Promise.withResolvers<never>();
+  failure.promise.catch(() => {});
+  let next = Promise.withResolvers<Start>();
+  createInterface({ input: child.stdout }).on('line', (line) => {
+    if (/^\{"severity":"(WARNING|ERROR)"/.test(line))
+      failure.reject(new Error(`a process logged ${line}`));
+    if (line.startsWith('{"ms":')) next.resolve(JSON.parse(line));
+  });
+  child.once('error', failure.reject);
+  child.once('close', (code) =>
+    failure.reject(new Error(`a process ended with ${code} before it was measured`)),
+  );
+  return () => {
+    next = Promise.withResolvers();
+    return Promise.race([failure.promise, next.promise]);
+  };
+}

@@ -1,0 +1,272 @@
+import type { ToolkitError } from '../../../src/shared/core/errors.ts';
+import type { Clock, System } from '../../../src/shared/core/ports.ts';
+import type { Library } from '../toolkit/library.ts';
+import type { Dice } from './random.ts';
+import type { VirtualTime } from './virtual-time.ts';
+
+/** How likely a call of a machine to a service is to end badly. */
+export type CallTrouble = {
+  /** It never arrives. */
+  readonly refused: number;
+  /** It is done, and its caller hears an error. */
+  readonly lost: number;
+  /** Its caller hears an error, and it is done long after that. */
+  readonly late: number;
+  /** It takes seconds. */
+  readonly slow: number;
+  /** The machine is frozen before it hears the answer. */
+  readonly frozen: number;
+};
+
+export type Machine = {
+  readonly name: string;
+  readonly library: Library;
+  readonly system: System;
+  isAlive(): boolean;
+  /** Alive and not frozen. */
+  isRunning(): boolean;
+  /** Resolves when it is killed. */
+  readonly killed: Promise<undefined>;
+  /** When it was stopped, for a while or for good. */
+  readonly stops: readonly number[];
+  /** When each of its freezes ends. */
+  readonly thaws: readonly number[];
+  /**
+   * Its calls that failed or were slow. `arrivesAtMs`: when the call reaches its service, or is
+   * refused.
+   */
+  readonly badCalls: readonly {
+    readonly what: string;
+    readonly atMs: number;
+    readonly arrivesAtMs: number;
+  }[];
+  /** How many timers of its program are set: each holds what it is to work on in memory. */
+  timers(): number;
+  /** When it last called a service. */
+  calledAtMs(): number;
+  kill(): void;
+  /**
+   * Ends a process that has answered all its requests. That is no stop, so it excuses no repeat.
+   */
+  exit(): void;
+  /** Takes its CPU away until `resume`. That is a stop only if a request is still open. */
+  suspend(isRequestOpen: boolean): void;
+  /** What became due meanwhile happens at once. */
+  resume(): void;
+  /** Nothing of it happens until then; what came meanwhile happens at once after that. */
+  freeze(untilMs: number): void;
+  /** Runs on this machine, as soon as it can. */
+  here(run: () => void): void;
+  /**
+   * Does something at a service, and hears of it; `failure` is what it hears where the service
+   * gives no answer.
+   */
+  call<T>(what: string, apply: () => T | Promise<T>, failure?: () => Error): Promise<T>;
+  /**
+   * A service, each of whose methods is a call of this machine. Each version of the library knows
+   * errors of its own class alone.
+   */
+  reach<Port extends object>(
+    port: Port,
+    code: 'STORE_UNAVAILABLE' | 'SERVICE_UNAVAILABLE',
+    Failure?: typeof ToolkitError,
+  ): Port;
+};
+
+export type MachineParts = {
+  readonly name: string;
+  readonly library: Library;
+  readonly time: VirtualTime;
+  readonly dice: Dice;
+  /** How far its clock is ahead. */
+  readonly skewMs: number;
+  readonly trouble: () => CallTrouble;
+  /** A service that is down for everybody refuses all calls. */
+  readonly isDown: () => boolean;
+  readonly tell: (text: () => string) => void;
+};
+
+/** A call that its caller has given up is done after so long at most. */
+export const lateMs = 90_000;
+/**
+ * A turn of the event loop takes as long as in a busy process, so that requests often share a call.
+ */
+const turnMs = 8;
+/** A younger timer may be the timeout of a periodic call that is under way. */
+const callMs = 50;
+const lateInOutage = 0.3;
+const longestFreezeMs = 150_000;
+
+const ends = {
+  refused: 'does not arrive',
+  lost: 'is done, and its answer is lost',
+  late: 'is given up, and done later',
+  slow: 'takes seconds',
+} as const;
+
+/** What Google's clients throw for a service that gave no answer. */
+export const unavailable = () =>
+  Object.assign(new Error('14 UNAVAILABLE: no answer'), { code: 14 });
+
+export function createMachine({
+  name,
+  library,
+  time,
+  dice,
+  skewMs,
+  trouble,
+  isDown,
+  tell,
+}: MachineParts): Machine {
+  const bootedAtMs = time.nowMs();
+  let isDead = false;
+  let frozenUntilMs = 0;
+  const stops: number[] = [];
+  const thaws: number[] = [];
+  const badCalls: Machine['badCalls'][number][] = [];
+  /** With the instant at which each was set. */
+  const timers = new Map<() => void, number>();
+  const killed = Promise.withResolvers<undefined>();
+  let ids = 0;
+  let calledAtMs = 0;
+  let suspension: { readonly isStop: boolean; readonly due: Set<() => void> } | undefined;
+
+  /** Runs on this machine at an instant, or when it thaws; never, where it is dead by then. */
+  const at = (atMs: number, run: () => void): (() => void) => {
+    let cancel = time.at(atMs, () => {
+      if (isDead) return;
+      if (time.nowMs() < frozenUntilMs) cancel = at(frozenUntilMs, run);
+      else if (suspension) {
+        const { due } = suspension;
+        const resumed = () => (cancel = at(time.nowMs(), run));
+        due.add(resumed);
+        cancel = () => void due.delete(resumed);
+      } else run();
+    });
+    return () => cancel();
+  };
+  const clock: Clock = {
+    nowMs: () => time.nowMs() + skewMs,
+    monotonicMs: () => time.nowMs() - bootedAtMs,
+    after(delayMs, run) {
+      const cancel = at(time.nowMs() + delayMs, () => {
+        timers.delete(cancel);
+        run();
+      });
+      timers.set(cancel, time.nowMs());
+      return () => {
+        timers.delete(cancel);
+        cancel();
+      };
+    },
+    afterTurn: (run) => void at(Math.ceil(time.nowMs() / turnMs) * turnMs, run),
+  };
+
+  const freeze = (untilMs: number) => {
+    tell(() => `${name} is frozen for ${untilMs - time.nowMs()} ms`);
+    frozenUntilMs = Math.max(frozenUntilMs, untilMs);
+    stops.push(time.nowMs());
+    thaws.push(frozenUntilMs);
+  };
+
+  const exit = () => {
+    isDead = true;
+    killed.resolve(undefined);
+  };
+
+  const endOf = (): 'answered' | 'refused' | 'lost' | 'late' | 'slow' => {
+    const { refused, lost, late, slow, frozen } = trouble();
+    // What was sent when a service went down may be done once it is back.
+    if (isDown()) return dice.strikes('late', lateInOutage) ? 'late' : 'refused';
+    if (dice.strikes('refused', refused)) return 'refused';
+    if (dice.strikes('lost', lost)) return 'lost';
+    if (dice.strikes('late', late)) return 'late';
+    if (dice.strikes('frozen', frozen)) freeze(time.nowMs() + dice.below(longestFreezeMs));
+    return dice.strikes('slow', slow) ? 'slow' : 'answered';
+  };
+
+  const call = <T>(
+    what: string,
+    apply: () => T | Promise<T>,
+    failure: () => Error = unavailable,
+  ): Promise<T> =>
+    new Promise((resolve, reject) => {
+      calledAtMs = time.nowMs();
+      const end = endOf();
+      const record = { what, atMs: time.nowMs(), arrivesAtMs: time.nowMs() };
+      if (end !== 'answered') {
+        badCalls.push(record);
+        tell(() => `${name}: ${what} ${ends[end]}`);
+      }
+      const answer = (tell: () => void) => void at(time.nowMs() + 1 + dice.below(10), tell);
+      if (end === 'refused') return answer(() => reject(failure()));
+      const toMs =
+        end === 'late'
+          ? dice.below(lateMs)
+          : end === 'slow'
+            ? dice.below(9_000)
+            : 1 + dice.below(10);
+      if (end === 'late') answer(() => reject(failure()));
+      record.arrivesAtMs += toMs;
+      time.at(record.arrivesAtMs, () => {
+        // What is thrown at once is an answer too.
+        const done = (async () => apply())();
+        if (end === 'lost' || end === 'late') {
+          const lost = () => end === 'lost' && answer(() => reject(failure()));
+          void done.then(lost, lost);
+          return;
+        }
+        done.then(
+          (value) => answer(() => resolve(value)),
+          (error: unknown) => answer(() => reject(error)),
+        );
+      });
+    });
+
+  return {
+    name,
+    library,
+    system: { clock, randomId: () => `${name}-${++ids}`, random: () => dice.next() },
+    isAlive: () => !isDead,
+    isRunning: () => !isDead && time.nowMs() >= frozenUntilMs,
+    killed: killed.promise,
+    stops,
+    thaws,
+    badCalls,
+    timers: () => [...timers.values()].filter((setAtMs) => time.nowMs() - setAtMs >= callMs).length,
+    calledAtMs: () => calledAtMs,
+    kill() {
+      exit();
+      stops.push(time.nowMs());
+    },
+    exit,
+    suspend(isRequestOpen) {
+      if (suspension) return;
+      suspension = { isStop: isRequestOpen, due: new Set() };
+      if (isRequestOpen) stops.push(time.nowMs());
+    },
+    resume() {
+      if (suspension?.isStop) thaws.push(time.nowMs());
+      for (const resumed of suspension?.due ?? []) resumed();
+      suspension = undefined;
+    },
+    freeze,
+    here: (run) => void at(time.nowMs() + 1 + dice.below(10), run),
+    call,
+    reach<Port extends object>(
+      port: Port,
+      code: 'STORE_UNAVAILABLE' | 'SERVICE_UNAVAILABLE',
+      Failure = library.ToolkitError,
+    ): Port {
+      const failure = () => new Failure(code, 'no answer');
+      const calls = Object.entries(port).map(([name, member]: [string, unknown]) => [
+        name,
+        typeof member === 'function'
+          ? (...args: unknown[]) =>
+              call(`a call of ${name}`, () => Reflect.apply(member, port, args), failure)
+          : member,
+      ]);
+      return Object.fromEntries(calls) as Port;
+    },
+  };
+}

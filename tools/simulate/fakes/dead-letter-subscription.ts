@@ -1,0 +1,46 @@
+import type { OutgoingMessage } from '../../../src/shared/core/message.ts';
+import type {
+  DeadLetterMessage,
+  DeadLetterSubscription,
+} from '../../../src/shared/failures/redrive/subscription.ts';
+
+/** A pulled letter is kept from other pulls for so long. */
+const heldMs = 60_000;
+
+export type Letters = {
+  readonly box: DeadLetterSubscription;
+  add(message: OutgoingMessage): string;
+  waiting(): number;
+};
+
+/** The subscription of dead letters, as `redrive` pulls it. */
+export function createLetters(
+  nowMs: () => number,
+  topicOf: (subscription: string) => string,
+): Letters {
+  const letters = new Map<string, DeadLetterMessage>();
+  const heldUntilMs = new Map<string, number>();
+  let ids = 0;
+  return {
+    add(message) {
+      const messageId = `letter-${++ids}`;
+      letters.set(messageId, { ackId: messageId, messageId, message, publishTimeMs: nowMs() });
+      return messageId;
+    },
+    waiting: () => letters.size,
+    box: {
+      async pull(most) {
+        const free = [...letters.values()]
+          .filter(({ ackId }) => (heldUntilMs.get(ackId) ?? 0) <= nowMs())
+          .slice(0, most);
+        for (const { ackId } of free) heldUntilMs.set(ackId, nowMs() + heldMs);
+        return free;
+      },
+      ack: async ({ ackId }) => void letters.delete(ackId),
+      async release(held) {
+        for (const { ackId } of held) heldUntilMs.delete(ackId);
+      },
+      topicOf: async (subscription) => topicOf(subscription),
+    },
+  };
+}

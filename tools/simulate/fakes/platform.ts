@@ -1,0 +1,42 @@
+import { textOf } from '../../../src/shared/core/errors.ts';
+import { pause } from '../../../src/shared/core/time.ts';
+import { minute, startMs } from '../scenarios/basic/plan.ts';
+import type { World } from '../scenarios/basic/run.ts';
+import type { Host } from '../toolkit/ports.ts';
+
+const restartAfterMs = 1_000;
+
+/** Repeats a start that fails, as Cloud Run and App Engine do. */
+export async function untilStarted<T>(
+  { machine, ports }: Host,
+  what: string,
+  start: () => Promise<T>,
+): Promise<T> {
+  for (; ; await pause(machine.system.clock, restartAfterMs)) {
+    try {
+      return await start();
+    } catch (error) {
+      ports.log.warn({ reason: textOf(error) }, `${what} does not start`);
+    }
+  }
+}
+
+/**
+ * Cloud Scheduler, as Terraform sets it up: each minute it posts to each path of one instance of
+ * the fifo function, and ignores the answer.
+ */
+export function startSchedule({ time, programs, diceOf }: World): void {
+  const dice = diceOf('schedule');
+  const post = (path: string) => {
+    const instances = programs.filter(({ machine, post }) => post && machine.isAlive());
+    const instance = instances[dice.below(instances.length)];
+    instance?.machine.here(() => void instance.post?.(path).catch(() => {}));
+  };
+  const tick = () => {
+    post('/relay');
+    post('/sweep');
+    time.at(time.nowMs() + minute, tick);
+  };
+  // Between the whole minutes, at which a run counts the timers of processes at rest.
+  time.at(startMs + minute / 2, tick);
+}

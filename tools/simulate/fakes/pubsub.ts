@@ -1,0 +1,342 @@
+import { basename, dirname } from 'node:path';
+import { attribute, type Message, type OutgoingMessage } from '../../../src/shared/core/message.ts';
+import type { Publisher } from '../../../src/shared/core/ports.ts';
+import type { SubscriptionMetadata } from '../../../src/shared/core/pubsub-client.ts';
+import type { Machine } from '../engine/machine.ts';
+import type { Dice } from '../engine/random.ts';
+import type { VirtualTime } from '../engine/virtual-time.ts';
+import { createFlowControl } from './pubsub-flow-control.ts';
+import { createOrderedDelivery } from './pubsub-ordering.ts';
+
+/** A streaming pull or a push endpoint on one machine. */
+export type Receiver = {
+  readonly machine: Machine;
+  /** For how long a pull extends the ack deadline of a delivery. */
+  readonly extendsForMs?: number;
+  /** How many unacked messages it gets from a subscription that `hasFlowControl`. */
+  readonly maxMessages?: number | undefined;
+  receive(
+    message: Message,
+    answer: (kind: 'ack' | 'nack', reason: string | undefined) => void,
+  ): void;
+};
+
+export type BrokerTrouble = {
+  /** Of a message: that it is delivered twice at the same time. */
+  readonly duplicate: number;
+  /** Of a delivery: that it comes seconds later than others. */
+  readonly detour: number;
+  /** Of an ack, a nack or an extension of the ack deadline: that it does not reach the broker. */
+  readonly lostAck: number;
+};
+
+export type BrokerParts = {
+  readonly time: VirtualTime;
+  readonly dice: Dice;
+  readonly trouble: () => BrokerTrouble;
+  /** During an outage no ack deadline is extended. */
+  readonly isDown: () => boolean;
+  /** Told of each ack that reaches the broker. */
+  readonly onAck: (subscription: string, key: string, reason: string | undefined) => void;
+  readonly tell: (text: () => string) => void;
+};
+
+export type Subscription = {
+  readonly topic: string;
+  readonly name: string;
+  readonly isPush: boolean;
+  readonly pushEndpoint?: string;
+  /** A delivery that is neither answered nor extended within this time is repeated. */
+  readonly ackDeadlineMs: number;
+  readonly filter?: (attributes: OutgoingMessage['attributes']) => boolean;
+  /** How much later than others a message is first delivered; never, if that is infinite. */
+  readonly lateMsOf?: (message: OutgoingMessage) => number;
+  /** The filter as a subscriber reads it. */
+  readonly filterText?: string;
+  /** Pub/Sub counts deliveries only under a dead-letter policy. */
+  readonly hidesAttempts?: boolean;
+  /** It has message ordering. */
+  readonly isOrdered?: boolean;
+  /** It delivers the oldest messages first, within each receiver's limit. */
+  readonly hasFlowControl?: boolean;
+  /** Its metadata show no retry policy. */
+  readonly hasNoPolicy?: boolean;
+  /** The minimum back-off of its retry policy. */
+  readonly minBackOffMs?: number | undefined;
+  /** Its dead-letter policy removes a message after so many deliveries. */
+  readonly maxDeliveryAttempts?: number | undefined;
+  readonly retainsAcked?: boolean;
+  /** A seek brings back no message that was published before this time. */
+  readonly retainedFromMs?: number;
+};
+
+/** After so many deliveries a nacked message has a longer back-off. */
+const quickAttempts = 6;
+const longestBackOffMs = 60_000;
+
+const minBackOffMsOf = ({ hasNoPolicy, minBackOffMs }: Subscription): number =>
+  hasNoPolicy || minBackOffMs === undefined ? 100 : minBackOffMs;
+
+export type Broker = {
+  readonly publisher: Publisher;
+  subscribe(subscription: Subscription): void;
+  /** Deletes a subscription with its backlog. */
+  unsubscribe(subscription: string): void;
+  metadataOf(subscription: string): SubscriptionMetadata;
+  /**
+   * Delivers a subscription's messages to this receiver too, while its machine is alive.
+   * @returns detaches the receiver
+   */
+  attach(subscription: string, receiver: Receiver): () => void;
+  /** Delivers the messages from this time on again, and acks the earlier ones. */
+  seek(subscription: string, fromMs?: number): void;
+  /** The messages that a subscription has yet to deliver, or whose ack it awaits. */
+  backlogOf(subscription: string): readonly Published[];
+  /** The publish time of the oldest of them, or the present. */
+  backlogStartMs(subscription: string): number;
+  /** The messages that a dead-letter policy has removed. */
+  readonly forwarded: readonly Published[];
+  keyOf(stream: string, seq: number): string;
+  waiting(): number;
+  /** Whether a machine receives the messages of any subscription. */
+  deliversTo(machine: Machine): boolean;
+  /** Everything that was published, in that order. */
+  readonly log: readonly Published[];
+};
+
+export type Published = {
+  readonly topic: string;
+  readonly outgoing: OutgoingMessage;
+  readonly messageId: string;
+  readonly publishTimeMs: number;
+  /** The subscriptions that got it. */
+  readonly takenBy: Set<string>;
+};
+
+/** A message in one subscription. */
+export type Taken = {
+  readonly subscription: Subscription;
+  readonly published: Published;
+  attempts: number;
+  isAcked: boolean;
+};
+
+/**
+ * Topics and subscriptions that deliver at least once: in any order, unless a subscription has
+ * message ordering.
+ */
+export function createBroker({ time, dice, trouble, isDown, onAck, tell }: BrokerParts): Broker {
+  let subscriptions: Subscription[] = [];
+  const log: Published[] = [];
+  let attached: { readonly subscription: string; readonly receiver: Receiver }[] = [];
+  const forwarded: Published[] = [];
+  const unacked = new Set<Taken>();
+  const unackedIn = (name: string) => [...unacked].filter((one) => one.subscription.name === name);
+  const remove = (taken: Taken): void => {
+    taken.isAcked = true;
+    unacked.delete(taken);
+  };
+
+  const receiversOf = ({ name }: Subscription): Receiver[] =>
+    attached
+      .filter((one) => one.subscription === name && one.receiver.machine.isAlive())
+      .map(({ receiver }) => receiver);
+  const receiverOf = (subscription: Subscription): Receiver | undefined => {
+    const alive = receiversOf(subscription);
+    return alive[dice.below(alive.length)];
+  };
+
+  /** Starts the ack deadline of one delivery. @returns hands it to the receiver, on its machine */
+  const lease = (
+    taken: Taken,
+    receiver: Receiver,
+    next: (isAcked: boolean) => void,
+  ): (() => void) => {
+    const { subscription } = taken;
+    const onEnd = (isAcked: boolean) => {
+      const { maxDeliveryAttempts = Number.POSITIVE_INFINITY } = subscription;
+      if (isAcked || taken.isAcked || taken.attempts < maxDeliveryAttempts) return next(isAcked);
+      tell(() => `the dead-letter policy removes ${key}`);
+      forwarded.push(taken.published);
+      remove(taken);
+      next(true);
+    };
+    const { outgoing, messageId, publishTimeMs } = taken.published;
+    const key = outgoing.attributes[attribute.key] ?? '';
+    const { machine, extendsForMs = 0 } = receiver;
+    taken.attempts += 1;
+    const message: Message = {
+      deliveryAttempt: subscription.hidesAttempts ? undefined : taken.attempts,
+      subscription: subscription.name,
+      messageId,
+      publishTimeMs,
+      data: outgoing.data,
+      attributes: { ...outgoing.attributes },
+      orderingKey: outgoing.orderingKey ?? '',
+    };
+    const extendedUntilMs = time.nowMs() + extendsForMs;
+    let isExpired = false;
+    const atDeadline = () => {
+      const isExtending = time.nowMs() < extendedUntilMs && machine.isRunning() && !isDown();
+      isExpired = !isExtending || dice.strikes('extension lost', trouble().lostAck);
+      if (isExpired) onEnd(false);
+      else cancel = time.at(time.nowMs() + subscription.ackDeadlineMs, atDeadline);
+    };
+    let cancel = time.at(time.nowMs() + subscription.ackDeadlineMs, atDeadline);
+    const answer: Parameters<Receiver['receive']>[1] = (kind, reason) => {
+      if (!machine.isAlive()) return;
+      const route = extendsForMs > 0 ? 'pull' : 'push';
+      tell(
+        () =>
+          `${machine.name}: ${key} from ${basename(subscription.name)} by ${route} ends with ${kind} (${reason})`,
+      );
+      cancel();
+      // Without its answer a delivery is no longer extended either.
+      const isLost = dice.strikes('ack lost', trouble().lostAck);
+      if (isLost && !isExpired)
+        time.at(time.nowMs() + subscription.ackDeadlineMs, () => onEnd(false));
+      if (isLost) return;
+      // An expired delivery has been repeated already. Its ack may still count.
+      if (kind === 'ack' && !taken.isAcked) {
+        remove(taken);
+        onAck(subscription.name, key, reason);
+      }
+      if (!isExpired) onEnd(kind === 'ack');
+    };
+    return () => receiver.receive(message, answer);
+  };
+
+  const backOffMs = ({ attempts, subscription }: Taken) =>
+    minBackOffMsOf(subscription) +
+    dice.below(
+      attempts > quickAttempts ? longestBackOffMs : subscription.hasNoPolicy ? 100 : 5_000,
+    );
+  const onItsWayMs = () =>
+    dice.strikes('detour', trouble().detour) ? dice.below(20_000) : dice.below(50);
+  const isDuplicated = () => dice.strikes('duplicate', trouble().duplicate);
+
+  const deliver = (taken: Taken, afterMs: number): void =>
+    void time.at(time.nowMs() + afterMs, () => {
+      if (taken.isAcked) return;
+      const receiver = receiverOf(taken.subscription);
+      if (!receiver) return deliver(taken, 1_000);
+      receiver.machine.here(
+        lease(taken, receiver, (isAcked) => isAcked || deliver(taken, backOffMs(taken))),
+      );
+    });
+
+  const deliverInOrder = createOrderedDelivery({
+    time,
+    dice,
+    receiverOf,
+    lease,
+    backOffMs,
+    onItsWayMs,
+    isDuplicated,
+    takeBack(taken) {
+      unacked.add(taken);
+      taken.isAcked = false;
+    },
+  });
+
+  const flowControl = createFlowControl({ time, dice, receiversOf, lease, backOffMs });
+
+  const take = (subscription: Subscription, published: Published) => {
+    const { topic, outgoing, takenBy } = published;
+    if (topic !== subscription.topic || subscription.filter?.(outgoing.attributes) === false)
+      return;
+    const lateMs = subscription.lateMsOf?.(outgoing) ?? 0;
+    if (lateMs === Number.POSITIVE_INFINITY) return;
+    const taken: Taken = { subscription, published, attempts: 0, isAcked: false };
+    unacked.add(taken);
+    takenBy.add(subscription.name);
+    if (subscription.isOrdered && outgoing.orderingKey) return deliverInOrder(taken);
+    if (subscription.hasFlowControl) return flowControl.add(taken);
+    deliver(taken, lateMs + onItsWayMs());
+    if (isDuplicated()) deliver(taken, lateMs + onItsWayMs());
+  };
+
+  return {
+    publisher: {
+      publish: async (topic, messages) =>
+        messages.map((outgoing) => {
+          const published = {
+            topic,
+            outgoing,
+            messageId: String(log.length + 1),
+            publishTimeMs: time.nowMs(),
+            takenBy: new Set<string>(),
+          };
+          log.push(published);
+          for (const subscription of subscriptions) take(subscription, published);
+          return published.messageId;
+        }),
+    },
+    seek(name, fromMs = 0) {
+      tell(() => `an operator seeks ${basename(name)} to ${fromMs || 'its beginning'}`);
+      for (const taken of unackedIn(name))
+        if (taken.published.publishTimeMs < fromMs) remove(taken);
+      for (const subscription of subscriptions)
+        if (subscription.name === name)
+          for (const published of log)
+            if (published.publishTimeMs >= Math.max(fromMs, subscription.retainedFromMs ?? 0))
+              take(subscription, published);
+    },
+    keyOf: (stream, seq) =>
+      log
+        .map(({ outgoing }) => outgoing.attributes)
+        .find(
+          (one) => one[attribute.stream] === stream && one[attribute.sequence] === String(seq),
+        )?.[attribute.key] ?? '',
+    subscribe: (subscription) => void subscriptions.push(subscription),
+    unsubscribe(name) {
+      tell(() => `an operator deletes ${basename(name)}`);
+      for (const taken of unackedIn(name)) remove(taken);
+      subscriptions = subscriptions.filter((one) => one.name !== name);
+    },
+    metadataOf(name) {
+      const found = subscriptions.find((subscription) => subscription.name === name);
+      if (!found) throw Object.assign(new Error(`5 NOT_FOUND: ${name}`), { code: 5 });
+      return {
+        topic: found.topic,
+        filter: found.filterText ?? '',
+        ackDeadlineSeconds: found.ackDeadlineMs / 1_000,
+        retryPolicy: found.hasNoPolicy
+          ? null
+          : {
+              minimumBackoff: {
+                seconds: Math.floor(minBackOffMsOf(found) / 1_000),
+                nanos: (minBackOffMsOf(found) % 1_000) * 1e6,
+              },
+              maximumBackoff: { seconds: longestBackOffMs / 1_000 },
+            },
+        ...(found.retainsAcked && { retainAckedMessages: true }),
+        ...(found.maxDeliveryAttempts !== undefined && {
+          deadLetterPolicy: {
+            deadLetterTopic: `${dirname(found.topic)}/dead`,
+            maxDeliveryAttempts: found.maxDeliveryAttempts,
+          },
+        }),
+        enableMessageOrdering: found.isOrdered ?? false,
+        pushConfig: found.isPush
+          ? { pushEndpoint: found.pushEndpoint ?? 'https://function.invalid' }
+          : {},
+      };
+    },
+    attach(subscription, receiver) {
+      const added = { subscription, receiver };
+      attached = [...attached.filter((one) => one.receiver.machine.isAlive()), added];
+      flowControl.send();
+      return () => {
+        attached = attached.filter((one) => one !== added);
+      };
+    },
+    backlogOf: (name) => unackedIn(name).map(({ published }) => published),
+    backlogStartMs: (name) =>
+      Math.min(time.nowMs(), ...unackedIn(name).map(({ published }) => published.publishTimeMs)),
+    forwarded,
+    waiting: () => unacked.size,
+    deliversTo: (machine) => attached.some(({ receiver }) => receiver.machine === machine),
+    log,
+  };
+}

@@ -1,0 +1,149 @@
+import type { ParkReason } from '../../../../src/shared/fifo/store.ts';
+import type { Machine } from '../../engine/machine.ts';
+import { startMs } from '../basic/plan.ts';
+import type { Item, Plan, Subscriber } from './plan.ts';
+
+/** A message in one subscription. */
+export type Delivery = { readonly subscriber: Subscriber; readonly id: string };
+
+/** One message in a call of a handler. Instants are counted from the beginning of the run. */
+export type Run = Delivery & {
+  /** The short name of the subscription that the message names. */
+  readonly source: string;
+  readonly stream: string | undefined;
+  readonly seq: number;
+  readonly attempt: number;
+  readonly signal: AbortSignal;
+  readonly machine: Machine;
+  readonly beganAtMs: number;
+  /**
+   * When its transaction began, if it has one. The handler may be called much later, for example
+   * under a rate.
+   */
+  readonly transactionAtMs: number | undefined;
+  /** All runs of its call, in the order of the batch. */
+  readonly call: readonly Run[];
+  /** `split`: its batch failed. `waits`: its call returned `retry`, which is due at `untilMs`. */
+  end?: 'returned' | 'failed' | 'split' | 'waits' | 'deadLetter' | 'interrupted' | 'crashed';
+  /**
+   * Set if the run reached its timeout. It then ends as `failed` or `split`, whatever the handler
+   * does later.
+   */
+  timedOut?: { readonly isAborted: boolean };
+  /** The handler returned, but made a write that fails its commit. */
+  hasBadWrite?: true;
+  endedAtMs?: number;
+  untilMs?: number;
+};
+
+/** A run that had its effect: outside the database, or in a transaction that committed. */
+export type Effect = Run & { readonly atMs: number };
+
+export type Letter = {
+  readonly subscription: string;
+  readonly id: string;
+  readonly reason: string;
+  readonly atMs: number;
+};
+
+export const parkingFaults = ['kill', 'freeze', 'lost response'] as const;
+
+export type Parking = {
+  readonly id: string;
+  readonly reason: ParkReason;
+  /** What was injected directly after the write. */
+  readonly fault: (typeof parkingFaults)[number] | undefined;
+  readonly machine: Machine;
+  readonly atMs: number;
+};
+
+export type Seen = {
+  /** By id, the messages whose publisher was told that they are published. */
+  readonly accepted: Map<string, Item>;
+  readonly runs: Run[];
+  /** In the order in which they happened. */
+  readonly effects: Effect[];
+  /**
+   * The runs that killed their process. The other messages of their batches also end as `crashed`.
+   */
+  readonly crashes: Run[];
+  readonly machines: Machine[];
+  readonly paused: { readonly machine: Machine; readonly fromMs: number; untilMs: number }[];
+  /** When each process called `close`. */
+  readonly closing: { readonly machine: Machine; readonly atMs: number }[];
+  readonly parkings: Parking[];
+  /** Messages whose effect has committed without the record that they are done. */
+  readonly unrecorded: Delivery[];
+};
+
+export const nothingSeen = (): Seen => ({
+  accepted: new Map(),
+  runs: [],
+  effects: [],
+  crashes: [],
+  machines: [],
+  paused: [],
+  closing: [],
+  parkings: [],
+  unrecorded: [],
+});
+
+export type Outcome = Seen & {
+  readonly plan: Plan;
+  /** The ids of the messages in the topic, in its order and with copies. */
+  readonly published: readonly string[];
+  /** By id, when the first copy of each message reached the topic. */
+  readonly publishedAtMs: ReadonlyMap<string, number>;
+  readonly letters: readonly Letter[];
+  /** How much later than a timer the request may come in which the retry of a run begins. */
+  readonly wakeDelayMs?: (run: Run) => number;
+  readonly left: Readonly<Record<string, number>>;
+  readonly misfortunes: readonly string[];
+  readonly story: readonly string[];
+};
+
+export const isOf =
+  ({ id, subscriber }: Delivery) =>
+  (other: Delivery): boolean =>
+    other.id === id && other.subscriber === subscriber;
+
+export const deliveriesIn = ({ plan }: Outcome): (Delivery & { readonly item: Item })[] =>
+  plan.setup.subscribers.flatMap((subscriber) =>
+    plan.items.map((item) => ({ id: item.id, subscriber, item })),
+  );
+
+export const letterOf = ({ letters }: Outcome, { id, subscriber }: Delivery): Letter | undefined =>
+  letters.find((letter) => letter.id === id && letter.subscription === subscriber.name);
+
+/** When a message first had its effect or became a dead letter. */
+export const finishedAtMs = (outcome: Outcome, delivery: Delivery): number =>
+  Math.min(
+    outcome.effects.find(isOf(delivery))?.atMs ?? Number.POSITIVE_INFINITY,
+    letterOf(outcome, delivery)?.atMs ?? Number.POSITIVE_INFINITY,
+  );
+
+/** Whether a machine was stopped in a span of time, or one of its calls failed or was slow. */
+export const wasTroubled = (
+  { stops, badCalls }: Machine,
+  fromMs: number,
+  untilMs: number,
+): boolean =>
+  [...stops, ...badCalls.map(({ atMs }) => atMs)].some(
+    (atMs) => atMs - startMs >= fromMs && atMs - startMs <= untilMs,
+  );
+
+/** When the latest fault, restart or pause ended that had begun by this time. */
+export function lastFaultEndMs({ plan, machines, paused }: Outcome, byMs: number): number {
+  const spans = [
+    ...plan.disasters.map(({ atMs, forMs }) => [atMs, atMs + forMs]),
+    ...paused.map(({ fromMs, untilMs }) => [fromMs, untilMs]),
+    ...machines
+      .flatMap(({ stops, thaws, badCalls }) => [
+        ...stops.map((atMs) => [atMs, Math.max(atMs, ...thaws)]),
+        ...badCalls.map(({ atMs, arrivesAtMs }) => [atMs, arrivesAtMs]),
+      ])
+      .map((span) => span.map((ms) => ms - startMs)),
+  ];
+  const ends = spans.map(([fromMs = 0, untilMs = 0]) => (fromMs <= byMs ? untilMs : -Infinity));
+  return Math.max(...ends);
+}

@@ -1,0 +1,291 @@
+import { lookUpPauseMs } from '../../../../src/runtime/context/decide-look-ups.ts';
+import { mishapsIn } from '../../checks/attempts.ts';
+import { byDelivery, nameOf } from '../../checks/exactly-once.ts';
+import { each, type SimulatedPromise, together } from '../../checks/guarantee.ts';
+import { hasNoCopies, isCalm } from '../../engine/fault-plan.ts';
+import { runsVersion030 } from '../../toolkit/library.ts';
+import { minute, startMs } from '../basic/plan.ts';
+import {
+  type Delivery,
+  deliveriesIn,
+  finishedAtMs,
+  isOf,
+  lastFaultEndMs,
+  letterOf,
+  type Outcome,
+  type Run,
+  wasTroubled,
+} from './outcome.ts';
+
+/** A process records the end of a run within this time, unless something goes wrong. */
+const recordedMs = 500;
+
+/** Each run that ended in this way, with the next run of its message. */
+export const followedIn = (
+  { runs }: Outcome,
+  end: Run['end'],
+): { readonly run: Run; readonly next: Run }[] =>
+  byDelivery(runs).flatMap((same) =>
+    same.flatMap((run) => {
+      const next = same.find((other) => other !== run && other.beganAtMs >= (run.endedAtMs ?? 0));
+      return run.end === end && next ? [{ run, next }] : [];
+    }),
+  );
+
+/**
+ * Its process was frozen between its transaction's read and the call of the handler, so it acts on
+ * what it read long before.
+ */
+const beganAtThaw = ({ machine, beganAtMs }: Run): boolean =>
+  machine.thaws.includes(startMs + beganAtMs);
+
+/** Version 0.3.0 runs a transaction without a lease on its key. */
+const hasUnleasedRun = ({ runs }: Outcome, delivery: Delivery): boolean =>
+  delivery.subscriber.transaction &&
+  runs.filter(isOf(delivery)).some(({ machine }) => runsVersion030(machine));
+
+/**
+ * Whether the end of a run may be unknown to the next one: its process was in trouble, or, with
+ * 0.3.0, the transaction of a copy was open beside it.
+ */
+function mayBeUnrecorded(outcome: Outcome, run: Run, next: Run): boolean {
+  const { machine, beganAtMs, endedAtMs = 0 } = run;
+  // A stream commits only once its prefetch has ended, which may have been slow before the run.
+  const prefetchEndsMs = machine.badCalls.flatMap(({ what, atMs, arrivesAtMs }) =>
+    run.stream !== undefined && what.includes('ptk-parked') && atMs - startMs < beganAtMs
+      ? arrivesAtMs - startMs
+      : [],
+  );
+  if (wasTroubled(machine, beganAtMs, Math.max(endedAtMs, ...prefetchEndsMs) + recordedMs))
+    return true;
+  if (!hasUnleasedRun(outcome, run)) return false;
+  // Its transaction was open before the freeze, and cannot commit.
+  if (beganAtThaw(next)) return true;
+  const isBeside = (other: Run) =>
+    other !== run &&
+    (other.transactionAtMs ?? other.beganAtMs) <= endedAtMs + recordedMs &&
+    (other.endedAtMs ?? beganAtMs) + recordedMs >= beganAtMs;
+  return (
+    next.stream === undefined && (outcome.runs.filter(isOf(run)).some(isBeside) || beganAtThaw(run))
+  );
+}
+
+/** Whether the process may have received the message before it could read the subscription. */
+const mayBeUnchecked = ({ machine, subscriber, beganAtMs }: Run): boolean =>
+  machine.badCalls.some(({ what, atMs }) => {
+    const sinceMs = startMs + beganAtMs - atMs;
+    const isLookUp = what.startsWith('a look-up of') && what.endsWith(`/${subscriber.name}`);
+    return isLookUp && sinceMs >= 0 && sinceMs <= lookUpPauseMs.longest + recordedMs;
+  });
+
+/**
+ * The least wait after the failure of an attempt; 0 where the subscription's own policy decides.
+ */
+function leastBackOffMs(run: Run): number {
+  const { subscriber, stream, attempt } = run;
+  const { retry, hasNoPolicy } = subscriber;
+  if (!retry && stream === undefined && (!hasNoPolicy || mayBeUnchecked(run))) return 0;
+  const { minMs = 1_000, maxMs = 10 * minute } = retry ?? {};
+  return Math.max(minMs, Math.min(minMs * 2 ** (attempt - 1), maxMs / 1.25));
+}
+
+/** After a fault, a lease must expire, and a redelivery or the check of a standby must come. */
+const recoveryMs = ({ plan }: Outcome): number => plan.setup.leaseMs + 2 * minute;
+
+/**
+ * How late a retry may be. Only batches, a rate, other handlers, wrong clocks and a recent fault
+ * delay it.
+ */
+function allowedDelayMs(outcome: Outcome, { subscriber, untilMs = 0 }: Run, next: Run): number {
+  const { plan, runs } = outcome;
+  const recoveredAtMs = lastFaultEndMs(outcome, next.beganAtMs) + recoveryMs(outcome);
+  const skewMs = Math.max(0, ...plan.skewsMs) - Math.min(0, ...plan.skewsMs);
+  const isBusy =
+    subscriber.concurrency !== undefined ||
+    subscriber.perSecond !== undefined ||
+    subscriber.batch !== undefined;
+  const queuedMs = isBusy ? 3 * minute + runs.length * 1_000 : 3_000;
+  return Math.max(recoveredAtMs - untilMs, 0) + skewMs + queuedMs;
+}
+
+const failuresOf = (
+  { runs }: Outcome,
+  delivery: Delivery,
+  untilMs = Number.POSITIVE_INFINITY,
+): number =>
+  runs
+    .filter(isOf(delivery))
+    .filter(
+      ({ end, endedAtMs = 0 }) =>
+        (end === 'failed' || end === 'interrupted') && endedAtMs <= untilMs,
+    ).length;
+
+/**
+ * Version 0.3.0 does not renew the claim of a transaction, so a copy takes a longer run for a
+ * crash.
+ */
+const outlivedIn = ({ plan, runs }: Outcome): Run[] =>
+  runs.filter(
+    ({ machine, subscriber, beganAtMs, endedAtMs = 0 }) =>
+      runsVersion030(machine) &&
+      subscriber.transaction &&
+      endedAtMs - beganAtMs + recordedMs > plan.setup.leaseMs,
+  );
+
+/**
+ * No attempt is counted or forgotten through a fault. `close` may interrupt a handler, which may or
+ * may not count.
+ */
+const countsExactly = ({ plan, runs }: Outcome): boolean =>
+  isCalm(plan) && runs.every(({ end }) => end !== 'interrupted' && end !== undefined);
+
+const limitOf = ({ subscriber, item }: ReturnType<typeof deliveriesIn>[number]): number =>
+  subscriber.retry?.attempts ?? (item.stream === undefined ? Number.POSITIVE_INFINITY : 10);
+
+/** Why a message must not have become a dead letter. */
+export function faultOfLetter(
+  outcome: Outcome,
+  delivery: ReturnType<typeof deliveriesIn>[number],
+): string | false {
+  const letter = letterOf(outcome, delivery);
+  if (!letter) return false;
+  const runs = outcome.runs.filter(isOf(delivery));
+  if (letter.reason === 'refused' && runs.some(({ end }) => end === 'deadLetter')) return false;
+  const failures = failuresOf(outcome, delivery);
+  // A claim counts as an attempt if its process is stopped, or cannot take it back.
+  const publishedAtMs = outcome.publishedAtMs.get(delivery.id) ?? 0;
+  const mishaps = countsExactly(outcome)
+    ? 0
+    : mishapsIn(outcome.machines, publishedAtMs, letter.atMs);
+  if (
+    letter.reason === 'attempts' &&
+    failures + mishaps + outlivedIn(outcome).filter(isOf(delivery)).length >= limitOf(delivery)
+  )
+    return false;
+  return `${nameOf(delivery)} is a dead letter (${letter.reason}) after ${failures} failures`;
+}
+
+/** What must hold of waits and attempts. */
+export const waitingPromises: readonly SimulatedPromise<Outcome>[] = [
+  {
+    row: 'A retry never runs early',
+    check: (outcome) =>
+      together(
+        each(
+          followedIn(outcome, 'waits').filter(
+            ({ run, next }) => !mayBeUnrecorded(outcome, run, next),
+          ),
+          ({ run: { untilMs = 0 }, next }) =>
+            next.beganAtMs < untilMs &&
+            `${nameOf(next)} ran ${untilMs - next.beganAtMs} ms before its retry was due`,
+        ),
+        each(
+          followedIn(outcome, 'failed').filter(
+            ({ run, next }) =>
+              leastBackOffMs(run) > 0 &&
+              !letterOf(outcome, run) &&
+              !mayBeUnrecorded(outcome, run, next),
+          ),
+          ({ run, next }) => {
+            const afterMs = next.beganAtMs - (run.endedAtMs ?? 0);
+            return (
+              afterMs < leastBackOffMs(run) &&
+              `${nameOf(next)} ran ${afterMs} ms after attempt ${run.attempt} had failed`
+            );
+          },
+        ),
+      ),
+  },
+  {
+    row: 'A message that waits for a retry is never lost',
+    check: (outcome) =>
+      together(
+        each(
+          outcome.runs.filter(({ end }) => end === 'waits'),
+          (run) =>
+            finishedAtMs(outcome, run) === Number.POSITIVE_INFINITY &&
+            `${nameOf(run)} never ran again`,
+        ),
+        each(followedIn(outcome, 'waits'), ({ run, next }) => {
+          const lateMs = next.beganAtMs - (run.untilMs ?? 0);
+          // In a batch, another message of its stream or another call may have asked for a longer
+          // wait.
+          const isOwn =
+            run.call.length === 1 &&
+            !mayBeUnrecorded(outcome, run, next) &&
+            !letterOf(outcome, run);
+          return (
+            isOwn &&
+            lateMs > allowedDelayMs(outcome, run, next) + (outcome.wakeDelayMs?.(run) ?? 0) &&
+            `the retry of ${nameOf(run)} was ${lateMs} ms late`
+          );
+        }),
+        each(
+          Object.entries(outcome.left),
+          ([what, count]) => count > 0 && `${what} at the end: ${count}`,
+        ),
+      ),
+  },
+  {
+    row: 'A message is tried `retry.attempts` times',
+    check: (outcome) =>
+      together(
+        each(deliveriesIn(outcome), (delivery) => faultOfLetter(outcome, delivery)),
+        each(
+          // Version 0.3.0 repeats the last attempt while its dead letter cannot be published.
+          followedIn(outcome, 'failed').filter(
+            ({ run }) =>
+              run.stream &&
+              run.attempt === run.subscriber.retry?.attempts &&
+              !runsVersion030(run.machine),
+          ),
+          ({ run, next }) =>
+            !mayBeUnrecorded(outcome, run, next) &&
+            `${nameOf(run)} ran again after its last attempt`,
+        ),
+        each(outcome.runs, (run) => {
+          const { attempt, subscriber, beganAtMs } = run;
+          if (attempt > (subscriber.retry?.attempts ?? attempt))
+            return `${nameOf(run)} had attempt ${attempt}`;
+          const hasCopies =
+            !hasNoCopies(outcome.plan) ||
+            outcome.published.filter((id) => id === run.id).length > 1;
+          const isBeside =
+            hasCopies &&
+            hasUnleasedRun(outcome, run) &&
+            !subscriber.retry &&
+            run.stream === undefined;
+          if (
+            !countsExactly(outcome) ||
+            isBeside ||
+            run.call.length > 1 ||
+            finishedAtMs(outcome, run) < beganAtMs
+          )
+            return false;
+          if (hasCopies && outlivedIn(outcome).some(isOf(run))) return false;
+          const failures = failuresOf(outcome, run, beganAtMs - 1);
+          return (
+            attempt !== failures + 1 &&
+            `${nameOf(run)} was told attempt ${attempt} after ${failures} failures`
+          );
+        }),
+      ),
+  },
+  {
+    row: 'No other subscription sees a retry',
+    check: (outcome) =>
+      together(
+        each(
+          outcome.runs,
+          (run) =>
+            run.source !== run.subscriber.name && `${nameOf(run)} is a message of ${run.source}`,
+        ),
+        each(
+          isCalm(outcome.plan) && outcome.plan.disasters.length === 0 ? outcome.plan.items : [],
+          ({ id, againAfterMs }) =>
+            outcome.published.filter((one) => one === id).length >
+              (againAfterMs === undefined ? 1 : 2) && `${id} was published again`,
+        ),
+      ),
+  },
+];

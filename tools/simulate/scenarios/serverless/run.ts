@@ -1,0 +1,184 @@
+import { basename } from 'node:path';
+import { attribute } from '../../../../src/shared/core/message.ts';
+import { wakeUpOf } from '../../../../src/shared/delay/decide-wake-ups.ts';
+import type { DeadLetterRecord } from '../../../../src/shared/failures/dead-letters/store.ts';
+import { watchEffects } from '../../checks/exactly-once.ts';
+import { createStage } from '../../engine/environment.ts';
+import { isCalm } from '../../engine/fault-plan.ts';
+import { createQueue } from '../../fakes/cloud-tasks.ts';
+import { createBroker } from '../../fakes/pubsub.ts';
+import { minute, startMs } from '../basic/plan.ts';
+import { nothingSeen } from '../retries/outcome.ts';
+import { day, hour } from '../retries/plan.ts';
+import * as retries from '../retries/run.ts';
+import { subscriptionPath, topicPath } from '../teams/names.ts';
+import { endpointOf, pushTo, taskTo, tick, tickEachMinute } from './callers.ts';
+import type { Instance } from './instance.ts';
+import { createFront, type Front } from './load-balancer.ts';
+import { retryDeadLetters, tickForWarning } from './operators.ts';
+import type { Outcome, Seen } from './outcome.ts';
+import type { Item, Plan } from './plan.ts';
+import { publish } from './publishers.ts';
+
+export type World = Omit<retries.Handling, 'plan' | 'seen'> & {
+  readonly plan: Plan;
+  readonly seen: Seen;
+  readonly items: ReadonlyMap<string, Item>;
+  /** By the id of a message, the key of the reply that its handler last sent. */
+  readonly sentKeys: Map<string, string>;
+  /** Every instance that there was. */
+  readonly instances: Instance[];
+  askForTick(): void;
+};
+
+/** A run in which no handler was called for so long, and nothing is due later, stands still. */
+const stuckMs = 45 * minute;
+/**
+ * What is repeated is repeated once a lease is over, so a run goes on for some minutes in which
+ * nothing is left.
+ */
+const quietMinutes = 3;
+/** Requests that never end must not keep a run going. */
+const mostRequests = 3_000;
+/** Longer than all waits of a run together. */
+const longestMs = 1_000 * day;
+
+/** One service that gets pushes, has CPU only during requests, and scales to zero. */
+export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
+  const stage = createStage(plan, isTold);
+  const { time, sinceMs, diceOf, tell, isDown, deliveryTrouble: trouble } = stage;
+  const { subscribers, leaseMs: ackDeadlineMs, hidesAttempts, form, hasTicks } = plan.setup;
+  const seen: Seen = {
+    ...nothingSeen(),
+    strays: [],
+    commits: [],
+    sends: [],
+    closes: [],
+    repaired: [],
+    requests: [],
+    ticksAskedAtMs: [],
+  };
+  const broker = createBroker({ time, dice: diceOf('broker'), tell, trouble, isDown, onAck() {} });
+  const queue = createQueue({
+    time,
+    dice: diceOf('queue'),
+    trouble,
+    releasers: (_, url) => [taskTo(world, front, url)],
+  });
+  const world: World = {
+    ...stage,
+    plan,
+    seen,
+    broker,
+    queue,
+    sentKeys: new Map(),
+    instances: [],
+    stepsDone: [],
+    items: new Map(plan.items.map((item) => [item.id, item])),
+    strike: (...call) => front.strike(...call),
+    askForTick() {
+      seen.ticksAskedAtMs.push(sinceMs());
+      if (!hasTicks) void tickForWarning(world, front);
+    },
+  };
+  const front: Front = createFront(world);
+
+  watchEffects(world, seen);
+  retries.watchBatches(world);
+  for (const { name, isOrdered, hasNoPolicy } of subscribers) {
+    const pushEndpoint = `${endpointOf(name)}${form === 'event' ? '?__GCP_CloudEventsMode=CUSTOM_PUBSUB' : ''}`;
+    const names = { name: subscriptionPath(name), topic: topicPath('orders'), pushEndpoint };
+    broker.subscribe({
+      ...names,
+      isPush: true,
+      ackDeadlineMs,
+      hidesAttempts,
+      isOrdered,
+      hasNoPolicy,
+      minBackOffMs: plan.setup.minBackOffMs,
+    });
+    broker.attach(names.name, pushTo(world, front, name));
+  }
+  for (const disaster of plan.disasters)
+    time.at(startMs + disaster.atMs, () => front.strike(disaster));
+  for (const item of plan.items)
+    time.at(startMs + item.atMs, () => void publish(world, front, item));
+  retryDeadLetters(world, front);
+  if (hasTicks) void tickEachMinute(world, front);
+
+  await time.runUntil(startMs + plan.troubledMs);
+  await runToEnd(world);
+  // A write that lands late, or a `publish` that was killed and repeated, leaves a copy for which
+  // there is no wake-up.
+  const mayHaveCopies =
+    !hasTicks && !isCalm(plan) && Object.values(leftIn(world)).some((count) => count > 0);
+  const lastTickAtMs = mayHaveCopies ? sinceMs() : Number.POSITIVE_INFINITY;
+  if (mayHaveCopies) {
+    void tick(world, front);
+    await runToEnd(world);
+  }
+  return {
+    ...retries.outcomeOf(world),
+    ...seen,
+    plan,
+    lastTickAtMs,
+    left: leftIn(world),
+    publications: broker.log.flatMap(({ topic, outgoing: { data, attributes }, publishTimeMs }) => {
+      const { [attribute.stream]: stream, [attribute.sequence]: seq = '0' } = attributes;
+      return basename(topic) === 'dead'
+        ? []
+        : {
+            id: Buffer.from(data).toString(),
+            stream,
+            seq: Number(seq),
+            atMs: publishTimeMs - startMs,
+          };
+    }),
+    wakeUpsAtMs: queue.created.filter(isWakeUp).map(({ createdAtMs }) => createdAtMs - startMs),
+  };
+}
+
+const isWakeUp = ({ body }: { readonly body: Uint8Array }): boolean =>
+  wakeUpOf(Buffer.from(body).toString()) !== undefined;
+
+/**
+ * A service without instances costs no real time, so the run goes from one due time to the next.
+ */
+async function runToEnd(world: World): Promise<void> {
+  const { seen, queue, time, sinceMs } = world;
+  for (
+    let quiet = 0, idleSinceMs = sinceMs();
+    quiet < quietMinutes && sinceMs() - idleSinceMs < stuckMs;
+  ) {
+    if (seen.requests.length > mostRequests) return;
+    const runs = seen.runs.length;
+    const dueMs = [
+      ...seen.runs.map(({ untilMs = 0 }) => untilMs),
+      ...queue.created.flatMap((task) =>
+        isWakeUp(task) && task.scheduledForMs - task.createdAtMs < stuckMs / 2
+          ? []
+          : task.scheduledForMs - startMs,
+      ),
+    ].filter((atMs) => atMs > sinceMs());
+    await time.runUntil(
+      time.nowMs() +
+        minute +
+        (dueMs.length > 0 ? Math.min(Math.min(...dueMs) - sinceMs(), 3 * hour) : 0),
+    );
+    quiet =
+      seen.runs.length === runs && Object.values(leftIn(world)).every((count) => count === 0)
+        ? quiet + 1
+        : 0;
+    if (seen.runs.length > runs || (dueMs.length > 0 && sinceMs() < longestMs))
+      idleSinceMs = sinceMs();
+  }
+}
+
+const leftIn = (world: World) => ({
+  ...retries.leftIn(world),
+  tasks: world.queue.waiting(),
+  'marks of tasks': world.all('ptk-untasked').length,
+  'dead letters and retries': world
+    .all<DeadLetterRecord>('ptk-dead-letters')
+    .filter(({ state }) => state !== 'closed').length,
+});

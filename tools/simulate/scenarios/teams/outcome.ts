@@ -1,0 +1,176 @@
+import type { Diagnosis } from '../../../../src/shared/core/diagnosis.ts';
+import type { Machine } from '../../engine/machine.ts';
+import type { CreatedTask } from '../../fakes/cloud-tasks.ts';
+import type { ServiceName } from './names.ts';
+import type { Item, Plan, Publishing, Subscriber } from './plan.ts';
+
+/** A call of a handler. Instants are counted from the beginning of the run. */
+export type Run = {
+  readonly subscriber: Subscriber;
+  /** The body of its message. */
+  readonly id: string;
+  readonly stream: string | undefined;
+  readonly seq: number;
+  readonly machine: Machine;
+  readonly signal: AbortSignal;
+  readonly beganAtMs: number;
+  /** Which retry of its dead letter this is; 0 for a delivery. */
+  readonly retry: number;
+  /** The keys of the replies that it has published or sent. */
+  readonly replyKeys: string[];
+  end?: 'returned' | 'failed' | 'interrupted';
+};
+
+/** A run that had its effect: outside the database, or in a transaction that committed. */
+export type Effect = Run & { readonly atMs: number };
+
+/** A message in a topic. Tombstones are left out. */
+export type Publication = {
+  readonly id: string;
+  readonly topic: string;
+  readonly attributes: Readonly<Record<string, string>>;
+  readonly stream: string | undefined;
+  readonly seq: number;
+  readonly atMs: number;
+  /** Short names of subscriptions. */
+  readonly takenBy: readonly string[];
+};
+
+/** A `flush` or `close` that has resolved. */
+export type Finish = {
+  readonly call: 'flush' | 'close';
+  readonly machine: Machine;
+  /**
+   * The keys that its process had committed before the call, and those of them that were neither in
+   * a topic nor in a task afterwards.
+   */
+  readonly owed: readonly string[];
+  readonly unfinished: readonly string[];
+  /** It has warned that it leaves messages to others. */
+  readonly hasWarned: boolean;
+};
+
+/** What a process did after its `close` had resolved. */
+export type Closed = {
+  readonly machine: Machine;
+  readonly wasSubscribing: boolean;
+  readonly wasHandling: boolean;
+  /** Messages whose handler still ran, with a signal that had not aborted, or began later. */
+  readonly running: readonly string[];
+  readonly stillPulls: boolean;
+};
+
+/** A stored dead letter that an operator has listed, and what the operator asked for. */
+export type Letter = {
+  readonly subscription: string;
+  readonly id: string;
+  readonly reason: string;
+  readonly action: 'retry' | 'discard';
+  readonly atMs: number;
+  isConfirmed: boolean;
+  /** Whether the registry said that 0.3.0 receives the subscription, and runs no stored retries. */
+  mayRepublish: boolean;
+};
+
+/** An operator's command on a stream that was blocked. */
+export type Unblocking = {
+  readonly kind: 'skip' | 'resume';
+  readonly consumer: string;
+  readonly stream: string;
+  readonly seq: number;
+  readonly atMs: number;
+  answer?: string;
+  answeredAtMs?: number;
+};
+
+/**
+ * A diagnosis of a stream, or with `id` of a message, and their runs as they were at that instant.
+ */
+export type Look = {
+  readonly subscriber: Subscriber;
+  readonly stream?: string | undefined;
+  readonly id?: string;
+  readonly key?: string | undefined;
+  readonly diagnosis: Diagnosis;
+  readonly atMs: number;
+  readonly runs: readonly (Run & { readonly isStopped: boolean })[];
+};
+
+/** What publishers, handlers and operators write down while a run goes on. */
+export type Seen = {
+  /** By id, the messages whose publisher was told that they are published. */
+  readonly accepted: Map<string, Item>;
+  readonly done: Publishing[];
+  /** What `publish` answered to other data under a used key. */
+  readonly reuses: { readonly id: string; readonly answer: string }[];
+  readonly runs: Run[];
+  /** In the order in which they happened. */
+  readonly effects: Effect[];
+  readonly finishes: Finish[];
+  readonly closed: Closed[];
+  readonly letters: Letter[];
+  readonly unblockings: Unblocking[];
+  readonly looks: Look[];
+  /** The messages for which `retryNow` was accepted. */
+  readonly retriesNow: string[];
+  /**
+   * By subscription, when the last `subscribe` resolved that may have created it; else the first
+   * one.
+   */
+  readonly subscribedAtMs: Map<string, number>;
+  /** Calls that an account was not allowed to make. */
+  readonly denials: ('topic' | 'queue')[];
+  /**
+   * Keys whose outbox entry in a stream has counted a failed attempt, while no publish had failed
+   * except by a denial.
+   */
+  readonly backedOff: Set<string>;
+  /** Every process that there was, and its service by its name. */
+  readonly machines: Machine[];
+  readonly serviceOf: Map<string, ServiceName>;
+};
+
+export const nothingSeen = (): Seen => ({
+  accepted: new Map(),
+  done: [],
+  reuses: [],
+  runs: [],
+  effects: [],
+  finishes: [],
+  closed: [],
+  letters: [],
+  unblockings: [],
+  subscribedAtMs: new Map(),
+  denials: [],
+  backedOff: new Set(),
+  machines: [],
+  serviceOf: new Map(),
+  looks: [],
+  retriesNow: [],
+});
+
+/** What is left of a run once nothing was wrong any more, and everything had time to end. */
+export type Outcome = Seen & {
+  readonly plan: Plan;
+  readonly items: ReadonlyMap<string, Item>;
+  readonly publications: readonly Publication[];
+  readonly tasks: readonly CreatedTask[];
+  /** The consumer of each message that is still parked. */
+  readonly parked: readonly { readonly consumer: string; readonly stream: string }[];
+  /** By subscription, when its consumer recorded it in the store. */
+  readonly recordedAtMs: ReadonlyMap<string, number>;
+  readonly left: Readonly<Record<string, number>>;
+  readonly misfortunes: readonly string[];
+  readonly story: readonly string[];
+};
+
+export const firstPublicationOf = (
+  { publications }: Outcome,
+  id: string,
+): Publication | undefined => publications.find((one) => one.id === id);
+
+export const lettersOf = (
+  { letters }: Outcome,
+  { id, subscriber }: Pick<Run, 'id' | 'subscriber'>,
+): Letter[] =>
+  letters.filter((letter) => letter.id === id && letter.subscription === subscriber.name);

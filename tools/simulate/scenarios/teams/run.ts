@@ -1,0 +1,189 @@
+import { basename } from 'node:path';
+import { attribute } from '../../../../src/shared/core/message.ts';
+import type { ReleaseTarget } from '../../../../src/shared/delay/tasks.ts';
+import type { DeadLetterRecord } from '../../../../src/shared/failures/dead-letters/store.ts';
+import type { ConsumerRecord } from '../../../../src/shared/fifo/joining/consumers.ts';
+import type { Counter, Entry } from '../../../../src/shared/outbox/decide.ts';
+import { watchEffects } from '../../checks/exactly-once.ts';
+import { createStage, type Stage } from '../../engine/environment.ts';
+import type { Machine } from '../../engine/machine.ts';
+import { type Strike, strikesOn } from '../../engine/process-faults.ts';
+import { createQueue, type Queue } from '../../fakes/cloud-tasks.ts';
+import { type Broker, createBroker, type Published } from '../../fakes/pubsub.ts';
+import { releaseRouteOf } from '../../toolkit/connect.ts';
+import { runsVersion030 } from '../../toolkit/library.ts';
+import { minute, startMs } from '../basic/plan.ts';
+import { createSubscription } from './accounts.ts';
+import { type App, startApp } from './apps.ts';
+import type { ServiceName } from './names.ts';
+import { startOnCall } from './on-call.ts';
+import { startOperators } from './operators.ts';
+import { nothingSeen, type Outcome, type Publication, type Seen } from './outcome.ts';
+import { type Item, itemsOf, type Plan } from './plan.ts';
+import { startPublishers } from './publishers.ts';
+
+/** What the processes, publishers and operators of one run of the two teams share. */
+export type World = Stage & {
+  readonly plan: Plan;
+  readonly items: ReadonlyMap<string, Item>;
+  readonly seen: Seen;
+  readonly broker: Broker;
+  readonly queue: Queue;
+  /** The names of the subscriptions that exist. */
+  readonly created: Set<string>;
+  /** Every app that there was. */
+  readonly apps: readonly App[];
+  openApps(service?: ServiceName): readonly App[];
+  readonly strike: Strike;
+};
+
+/** What is not over by then stands still. */
+const longestMs = 120 * minute;
+/**
+ * What is repeated is repeated once a lease is over, so a run goes on for some minutes in which
+ * nothing is left.
+ */
+const quietMinutes = 3;
+
+/**
+ * Two services on one database, each with its own permissions, queue and release, through a plan of
+ * disasters and restarts.
+ */
+export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
+  const stage = createStage(plan, isTold);
+  const { time, sinceMs, diceOf, tell, isDown, all, deliveryTrouble: trouble } = stage;
+  const seen = nothingSeen();
+  const apps: App[] = [];
+  const items = new Map(itemsOf(plan).map((item) => [item.id, item]));
+  const releasers = (release: ReleaseTarget) =>
+    apps.flatMap(({ service, machine, toolkit }) =>
+      'service' in release && release.service === service
+        ? [{ machine, answer: releaseRouteOf(toolkit) }]
+        : [],
+    );
+  const broker = createBroker({ time, dice: diceOf('broker'), tell, trouble, isDown, onAck() {} });
+  const queue = createQueue({ time, dice: diceOf('queue'), trouble, releasers });
+  const openApps = (service?: ServiceName) =>
+    apps.filter((app) => app.isOpen() && (service === undefined || app.service === service));
+  const strike = strikesOn(stage, apps, (place) => startApp(world, place));
+  const world: World = {
+    ...stage,
+    plan,
+    items,
+    seen,
+    broker,
+    queue,
+    created: new Set(),
+    apps,
+    openApps,
+    strike,
+  };
+
+  watchCommits(world);
+  for (const subscriber of plan.setup.subscribers) {
+    const { late } = subscriber;
+    if (!late) createSubscription(world, subscriber);
+    else if (late.by === 'terraform')
+      time.at(startMs + late.atMs, () => createSubscription(world, subscriber));
+  }
+  for (const place of plan.skewsMs.keys()) apps.push(startApp(world, place));
+  for (const disaster of plan.disasters) time.at(startMs + disaster.atMs, () => strike(disaster));
+  startPublishers(world);
+  startOperators(world);
+  void startOnCall(world);
+
+  await time.runUntil(startMs + plan.troubledMs);
+  for (let quiet = 0; quiet < quietMinutes && sinceMs() < longestMs; ) {
+    upgradeForDeadLetters(world);
+    await time.runUntil(time.nowMs() + minute);
+    quiet = Object.values(leftIn(world)).every((count) => count === 0) ? quiet + 1 : 0;
+  }
+  const recorded = all<ConsumerRecord>('ptk-consumers').flatMap(
+    ({ subscriptions }) => subscriptions,
+  );
+  return {
+    ...seen,
+    plan,
+    items,
+    story: stage.story,
+    misfortunes: stage.misfortunes,
+    left: leftIn(world),
+    publications: broker.log.flatMap(publicationOf),
+    tasks: queue.created,
+    parked: all('ptk-parked'),
+    recordedAtMs: new Map(recorded.map(({ name, beganMs }) => [basename(name), beganMs - startMs])),
+  };
+}
+
+/** With keys in Redis, 0.3.0 does not retry the dead letters that a later version has stored. */
+function upgradeForDeadLetters(world: World): void {
+  if (leftIn(world)['dead letters and retries'] === 0) return;
+  for (const { machine, service, place } of world.openApps()) {
+    if (!runsVersion030(machine) || world.plan.setup.stores[service] !== 'redis') continue;
+    world.rollout.isFinished = true;
+    world.strike({ kind: 'restart', place, forMs: 0 }, machine);
+  }
+}
+
+/**
+ * Writes down the effects of transactions as they commit, and the outbox entries that a relay has
+ * put off for no other reason than a denial.
+ */
+function watchCommits(world: World): void {
+  const { documents, broker, all, seen } = world;
+  watchEffects(world, seen);
+  documents.onCommit('ptk-outbox', () => {
+    if (seen.machines.some(mayHaveFailedToPublish)) return;
+    // A relay also puts off an entry that it has published and could not mark.
+    const isPublished = (key: string) =>
+      broker.log.some(({ outgoing }) => outgoing.attributes[attribute.key] === key);
+    for (const { key, stream, attempts } of all<Entry>('ptk-outbox'))
+      if (stream !== '' && attempts > 0 && !isPublished(key)) seen.backedOff.add(key);
+  });
+}
+
+/**
+ * Whether a publish of this machine went wrong, or it was frozen, so that one may have timed out.
+ */
+const mayHaveFailedToPublish = ({ badCalls, stops, isAlive }: Machine): boolean =>
+  badCalls.some(({ what }) => what === 'a call of publish') || stops.length > (isAlive() ? 0 : 1);
+
+const leftIn = ({ plan, seen, apps, broker, queue, all }: World) => ({
+  'messages to publish': plan.publishings.length - seen.done.length,
+  'processes that close': apps.filter((app) => app.machine.isAlive() && !app.isOpen()).length,
+  deliveries: broker.waiting(),
+  'handlers at work': seen.runs.filter(({ end, machine }) => !end && machine.isAlive()).length,
+  tasks: queue.waiting(),
+  'parked messages': all('ptk-parked').length,
+  'marks of tasks': all('ptk-untasked').length,
+  'messages in the outbox': all<Entry>('ptk-outbox').filter(({ state }) => state === 'pending')
+    .length,
+  'groups in counters': all<Counter>('ptk-streams').filter(({ carried }) => carried).length,
+  'dead letters and retries': all<DeadLetterRecord>('ptk-dead-letters').filter(
+    ({ state }) => state !== 'closed',
+  ).length,
+});
+
+function publicationOf({
+  topic,
+  outgoing: { data, attributes },
+  publishTimeMs,
+  takenBy,
+}: Published): Publication[] {
+  if (attribute.tombstone in attributes || attribute.deadReason in attributes) return [];
+  const { [attribute.stream]: stream, [attribute.sequence]: seq = '0' } = attributes;
+  const about = {
+    id: Buffer.from(data).toString(),
+    topic: basename(topic),
+    attributes,
+    stream,
+    seq: Number(seq),
+  };
+  return [
+    {
+      ...about,
+      atMs: publishTimeMs - startMs,
+      takenBy: [...takenBy].map((name) => basename(name)),
+    },
+  ];
+}

@@ -1,0 +1,38 @@
+import { configOfOptions, toolkitOf } from '../../../src/connect/toolkit.ts';
+import { configOf } from '../../../src/runtime/config/config.ts';
+import { createTaskCalls } from '../../../src/runtime/delays/task-calls.ts';
+import { createRuntime } from '../../../src/runtime/runtime.ts';
+import { delayService, releaseService } from '../../../src/runtime/services.ts';
+import { dedupService, fifoService } from '../../../src/runtime/sink-services.ts';
+import { firestoreStore } from '../../../src/shared/backends/firestore/store.ts';
+import { deadLetter } from '../../../src/shared/core/delivery.ts';
+import { ToolkitError } from '../../../src/shared/core/errors.ts';
+import { toolkitVersion } from '../../../src/shared/core/version.ts';
+import { retry } from '../../../src/shared/failures/retries/verdict.ts';
+
+export const currentLibrary = {
+  toolkitVersion: toolkitVersion as string,
+  configOf,
+  configOfOptions,
+  createRuntime,
+  toolkitOf,
+  firestoreStore,
+  dedupService,
+  delayService,
+  fifoService,
+  releaseService,
+  createTaskCalls,
+  deadLetter,
+  retry,
+  ToolkitError,
+};
+
+/**
+ * The toolkit as installed on a simulated machine. If a name or signature changes here, adapt
+ * the released versions to it in `released-versions.ts`.
+ */
+export type Library = typeof currentLibrary;
+
+/** Version 0.3.0 gives fewer guarantees. Later releases must pass the checks of the current code. */
+export const runsVersion030 = ({ library }: { readonly library: Library }): boolean =>
+  library.toolkitVersion === '0.3.0';

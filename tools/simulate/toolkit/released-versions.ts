@@ -1,0 +1,111 @@
+import { execFileSync } from 'node:child_process';
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { dirname, join } from 'node:path';
+import { textOf } from '../../../src/shared/core/errors.ts';
+import { releaseCommits } from './git-history.ts';
+import type { Library } from './library.ts';
+
+/** What 0.1.0 offered works today as it did, so today's types describe it. */
+export type Released = typeof import('../../../src/entry/index.ts') &
+  typeof import('../../../src/entry/firestore.ts') &
+  typeof import('../../../src/entry/streams.ts') &
+  typeof import('../../../src/entry/delays.ts') &
+  typeof import('../../../src/entry/two-tier.ts');
+
+const sharedModules = [
+  'core/delivery',
+  'core/errors',
+  'core/version',
+  'firestore/store',
+  'retries/verdict',
+].map((name) => `shared/${name}`);
+
+/** Since 0.4.0. */
+const runtimeModules = [
+  'connect/toolkit',
+  ...['config/config', 'runtime', 'services', 'sink-services', 'delays/task-calls'].map(
+    (name) => `runtime/${name}`,
+  ),
+];
+
+/** `modules` are paths within `tree` at that commit. They do not change when today's files move. */
+const releases = {
+  '0.1.0': {
+    tree: 'src/shared',
+    modules: [
+      'index',
+      ...['firestore', 'firestore-streams', 'firestore-fifo', 'firestore-delays', 'two-tier'].map(
+        (name) => `adapters/${name}`,
+      ),
+    ],
+  },
+  '0.3.0': {
+    tree: 'src',
+    modules: [
+      'connect/toolkit',
+      ...['config', 'runtime', 'services', 'task-calls'].map((name) => `runtime/${name}`),
+      ...sharedModules,
+    ],
+  },
+  '0.4.0': {
+    tree: 'src',
+    modules: [...runtimeModules, ...sharedModules],
+  },
+  '0.5.0': {
+    tree: 'src',
+    modules: [
+      ...runtimeModules,
+      ...['core/delivery', 'core/errors', 'core/version'].map((name) => `shared/${name}`),
+      'shared/backends/firestore/store',
+      'shared/failures/retries/verdict',
+    ],
+  },
+};
+
+type Libraries = { '0.1.0': Released } & Record<'0.3.0' | '0.4.0' | '0.5.0', Library>;
+
+export const commitOf = (version: keyof Libraries): string => releaseCommits[version];
+
+const root = join(import.meta.dirname, '../../..');
+
+/**
+ * Extracts a release from the Git history, once.
+ * @returns its folder, which is inside the checkout so that it finds the installed packages
+ */
+function unpack(version: keyof Libraries): string {
+  const [commit, { tree }] = [commitOf(version), releases[version]];
+  const folder = join(root, '.released', commit);
+  if (existsSync(folder)) return folder;
+  mkdirSync(dirname(folder), { recursive: true });
+  const unpacked = mkdtempSync(`${folder}-`);
+  try {
+    const input = execFileSync('git', ['archive', `${commit}:${tree}`], {
+      cwd: root,
+      stdio: 'pipe',
+      maxBuffer: 64_000_000,
+    });
+    execFileSync('tar', ['-x', '-C', unpacked], { input });
+    renameSync(unpacked, folder);
+  } catch (error) {
+    rmSync(unpacked, { recursive: true });
+    // Another process may have been quicker.
+    if (!existsSync(folder))
+      throw new Error(
+        `cannot extract version ${version} from commit ${commit}; in a shallow clone, run git fetch --unshallow: ${textOf(error).trim()}`,
+      );
+  }
+  return folder;
+}
+
+const loaded: Partial<Libraries> = {};
+
+/** The code of an earlier release. @throws Error if the checkout does not have its commit */
+export function released<Version extends keyof Libraries>(version: Version): Libraries[Version] {
+  const load = (file: string) =>
+    createRequire(import.meta.url)(join(unpack(version), `${file}.ts`));
+  const library: Libraries[Version] =
+    loaded[version] ?? Object.assign({}, ...releases[version].modules.map(load));
+  loaded[version] = library;
+  return library;
+}
