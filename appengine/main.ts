@@ -1,5 +1,5 @@
-import { openDeployable } from '../src/runtime/deployable.ts';
-import { releaseService } from '../src/runtime/services.ts';
+import { openDeployable } from '../functions/deployable.ts';
+import { releaseService } from '../functions/release.ts';
 import { preferBundledClients } from '../src/shared/backends/packages.ts';
 import { textOf } from '../src/shared/core/errors.ts';
 import { createApp } from './app.ts';

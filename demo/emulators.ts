@@ -1,8 +1,8 @@
 import { fileURLToPath } from 'node:url';
-import { startGoogleEmulator } from '../tools/scripts/servers/google-emulators.ts';
-import { type Running, run } from '../tools/scripts/servers/processes.ts';
 import type { FaultRule } from '../src/emulator/core/faults.ts';
 import { modeVariables } from '../src/emulator/mode.ts';
+import { startGoogleEmulator } from '../tools/scripts/servers/google-emulators.ts';
+import { type Running, run } from '../tools/scripts/servers/processes.ts';
 
 /** Pub/Sub, Firestore and Cloud Tasks for the demo's processes. */
 export type Emulators = {

@@ -1,6 +1,6 @@
 import type { PubSub, Subscription } from '@google-cloud/pubsub';
-import { forward } from '../tools/scripts/servers/push-forwarder.ts';
 import { createResources } from '../src/cli/dev/resources.ts';
+import { forward } from '../tools/scripts/servers/push-forwarder.ts';
 import { queue, type Stack, type StackOptions, topics } from './stack.ts';
 
 const retryPolicy = { minimumBackoff: '0.1s', maximumBackoff: '1s' };

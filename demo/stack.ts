@@ -1,6 +1,8 @@
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { shortLeases } from '../src/cli/dev/decide-deployment.ts';
+import { localQueue } from '../src/cli/dev/resources.ts';
 import { startPostgresServer } from '../tools/scripts/servers/postgres-server.ts';
 import {
   freePort,
@@ -9,8 +11,6 @@ import {
   run,
   untilAnswers,
 } from '../tools/scripts/servers/processes.ts';
-import { shortLeases } from '../src/cli/dev/decide-deployment.ts';
-import { localQueue } from '../src/cli/dev/resources.ts';
 import { type Emulators, startEmulators } from './emulators.ts';
 import { demoDatabase } from './open-database.ts';
 

@@ -1,11 +1,31 @@
 import { withCopyCleanup } from '../src/operator/dead-letters/copy-cleanup.ts';
-import { openDeployable } from '../src/runtime/deployable.ts';
-import { dedupService } from '../src/runtime/sink-services.ts';
+import type { Runtime } from '../src/runtime/runtime.ts';
+import type { OutgoingMessage } from '../src/shared/core/message.ts';
 import type { Environment } from '../src/shared/core/options.ts';
+import { openDeployable } from './deployable.ts';
 import { type HttpFunction, httpFunction } from './http.ts';
+import type { PushService } from './push-service.ts';
 import { loadSink } from './sink.ts';
+import { consumerOf, type LoadedSink, sinkService, sinkTopicOf } from './sink-service.ts';
 
-/** Runs the sink once per message. */
+/**
+ * Runs the sink once per message. With a topic as sink, a sequence number whose message ends here
+ * is passed on as a tombstone.
+ */
+export async function dedupService<Transaction>(
+  runtime: Runtime<Transaction>,
+  sink: LoadedSink,
+): Promise<PushService> {
+  const topic = sinkTopicOf(runtime);
+  const consumer = consumerOf(runtime, sink);
+  const tombstones = topic && {
+    tombstones: async (message: OutgoingMessage) =>
+      void (await runtime.publisher.publish(topic, [message])),
+  };
+  if (consumer.mode === 'inbox') await runtime.store();
+  return sinkService(runtime, { ...consumer, lease: { ...consumer.lease, ...tombstones } }, sink);
+}
+
 export async function startDedup(environment: Environment, folder: string): Promise<HttpFunction> {
   const runtime = await openDeployable('dedup', environment);
   const service = await dedupService(runtime, await loadSink(runtime, folder));

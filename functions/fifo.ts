@@ -1,13 +1,53 @@
 import { withCopyCleanup } from '../src/operator/dead-letters/copy-cleanup.ts';
-import { openDeployable } from '../src/runtime/deployable.ts';
-import { fifoService } from '../src/runtime/sink-services.ts';
-import type { Environment } from '../src/shared/core/options.ts';
+import type { FifoConfig } from '../src/runtime/consume/layers.ts';
+import type { Runtime } from '../src/runtime/runtime.ts';
+import { type Environment, readOptions } from '../src/shared/core/options.ts';
+import { fifoOptions } from '../src/shared/fifo/options.ts';
+import { openDeployable } from './deployable.ts';
 import { type HttpFunction, httpFunction } from './http.ts';
+import type { PushService } from './push-service.ts';
 import { loadSink } from './sink.ts';
+import { type Configured, consumerOf, type LoadedSink, sinkService } from './sink-service.ts';
 
-/** Runs the sink in order and once. */
+/** Runs the sink in order and once. `/relay` publishes what crashed publishers left. */
+export async function fifoService<Transaction>(
+  runtime: Runtime<Transaction>,
+  sink: LoadedSink,
+): Promise<PushService> {
+  const consumer = { ...consumerOf(runtime, sink), fifo: streamRulesOf(runtime) };
+  // Opens the store first: its probe has a time limit, and the look-up of the subscription has a
+  // longer one.
+  const pass = await runtime.relayOnce();
+  const service = await sinkService(runtime, consumer, sink);
+  const relay: typeof pass = (how) => pass(how).finally(runtime.registration.renewed);
+  // Protection: the fifo function runs the relay on a schedule.
+  return { ...service, commands: { ...service.commands, '/relay': relay } };
+}
+
 export async function startFifo(environment: Environment, folder: string): Promise<HttpFunction> {
   const runtime = await openDeployable('fifo', environment);
   const service = await fifoService(runtime, await loadSink(runtime, folder));
   return httpFunction(withCopyCleanup(runtime, service));
+}
+
+function streamRulesOf({
+  config: { settings, tuning, preset },
+  publisher,
+}: Configured): FifoConfig {
+  const { FIFO_START_AT: startAt } = settings;
+  const onPoison = {
+    block: 'block',
+    retry: 'retry',
+    'dead-letter': 'deadLetter',
+    divert: { divert: { publisher, topic: settings.FIFO_LANE_TOPIC } },
+  } as const;
+  return {
+    options: readOptions(fifoOptions, {}, tuning),
+    // A route always parks, as `receive` does, so its subscription may have ordering enabled.
+    ...(!preset.isRoute && { early: settings.FIFO_EARLY }),
+    onPoison: onPoison[settings.FIFO_ON_POISON],
+    onNewEpoch: settings.FIFO_ON_NEW_EPOCH,
+    ...(startAt !== '' && { startAt: startAt === 'first-seen' ? 'firstSeen' : Number(startAt) }),
+    onMissing: settings.FIFO_ON_GAP,
+  };
 }

@@ -1,11 +1,11 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Request, Response } from '@google-cloud/functions-framework';
-import type { PushService } from '../src/runtime/services.ts';
 import { maxPushBytes, readUpload } from '../src/shared/backends/transports/bodies.ts';
 import { createBodyBudget } from '../src/shared/backends/transports/body-budget.ts';
 import type { PushAnswer } from '../src/shared/backends/transports/push.ts';
 import { system } from '../src/shared/core/time.ts';
 import { parsedBodyOf, sentHeaders } from './body-bytes.ts';
+import type { PushService } from './push-service.ts';
 
 export type HttpFunction = (request: Request, response: Response) => Promise<void>;
 

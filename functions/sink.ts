@@ -3,7 +3,6 @@ import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { withoutSecret } from '../src/runtime/config/settings.ts';
 import type { Runtime } from '../src/runtime/runtime.ts';
-import type { LoadedSink } from '../src/runtime/sink-services.ts';
 import type { Handler } from '../src/shared/core/delivery.ts';
 import { invalid } from '../src/shared/core/errors.ts';
 import { forwarded, forwardedInOrder } from '../src/shared/core/forwarded-messages.ts';
@@ -12,6 +11,7 @@ import { topicName } from '../src/shared/core/names.ts';
 import type { Publisher } from '../src/shared/core/ports.ts';
 import type { Reconcile } from '../src/shared/dedup/run.ts';
 import { type HttpSinkSettings, httpSink } from './http-sink.ts';
+import type { LoadedSink } from './sink-service.ts';
 
 type SinkSettings = HttpSinkSettings & {
   /** Whether the function calls the sink in the order of each stream. */

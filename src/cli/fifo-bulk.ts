@@ -1,6 +1,4 @@
 import { type BulkOutcome, notWokenText } from '../operator/streams/blocked-streams.ts';
-import type { OpenRuntime } from '../runtime/open.ts';
-import { quoted } from '../shared/core/quoted.ts';
 import { type BulkResult, isIncomplete } from '../operator/streams/bulk.ts';
 import {
   type BlockedStream,
@@ -10,6 +8,8 @@ import {
   groupBlocked,
   isCauseName,
 } from '../operator/streams/decide-bulk.ts';
+import type { OpenRuntime } from '../runtime/open.ts';
+import { quoted } from '../shared/core/quoted.ts';
 import { UsageError } from './command-line/failure.ts';
 import { untilInterrupted } from './command-line/interruption.ts';
 import type { Invocation } from './command-line/invocation.ts';

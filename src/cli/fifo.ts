@@ -1,9 +1,5 @@
+import { sinkAdviceOf } from '../operator/diagnosis/sink-advice.ts';
 import { findConsumer, findConsumers } from '../operator/names/find-consumer.ts';
-import type { Diagnosis } from '../shared/core/diagnosis.ts';
-import { failureLine } from '../shared/core/errors.ts';
-import { topicName } from '../shared/core/names.ts';
-import { type Environment, trimAndUnquote } from '../shared/core/options.ts';
-import { quoted } from '../shared/core/quoted.ts';
 import type { CommandOutcome, FifoCommands } from '../operator/streams/commands.ts';
 import {
   type BlockedGroup,
@@ -12,7 +8,11 @@ import {
   isSelected,
 } from '../operator/streams/decide-bulk.ts';
 import type { StreamStatus } from '../operator/streams/status.ts';
-import { sinkAdviceOf } from '../operator/diagnosis/sink-advice.ts';
+import type { Diagnosis } from '../shared/core/diagnosis.ts';
+import { failureLine } from '../shared/core/errors.ts';
+import { topicName } from '../shared/core/names.ts';
+import { type Environment, trimAndUnquote } from '../shared/core/options.ts';
+import { quoted } from '../shared/core/quoted.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { type Location, located } from './command-line/location.ts';

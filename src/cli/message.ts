@@ -1,10 +1,10 @@
-import { retryGroup } from '../operator/retries/retry-group.ts';
+import { type MessageHistory, readMessage } from '../operator/diagnosis/read-message.ts';
 import { sourcesOf } from '../operator/diagnosis/runtime-sources.ts';
+import { retryGroup } from '../operator/retries/retry-group.ts';
 import type { OpenRuntime } from '../runtime/open.ts';
 import type { Problem } from '../shared/core/diagnosis.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { quoted } from '../shared/core/quoted.ts';
-import { type MessageHistory, readMessage } from '../operator/diagnosis/read-message.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { commandsOf, type Shell } from './doctor/action-commands.ts';

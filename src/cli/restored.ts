@@ -1,5 +1,5 @@
-import type { Uncovered } from '../operator/restore/decide-seek.ts';
 import { refuseEmptyDatabase } from '../operator/names/known-names.ts';
+import type { Uncovered } from '../operator/restore/decide-seek.ts';
 import { type ResumedStreams, resumeAfterRestore } from '../operator/restore/restored.ts';
 import {
   planSeek,

@@ -1,11 +1,11 @@
 import { sourcesOf } from '../operator/diagnosis/runtime-sources.ts';
-import type { Count } from '../shared/backends/store/inspection.ts';
-import type { Environment } from '../shared/core/options.ts';
 import { oldestWithBlocked } from '../operator/overview/decide-wait.ts';
 import type { Counts, Overview, OverviewRow } from '../operator/overview/overview.ts';
 import { readOverview } from '../operator/overview/read.ts';
 import { replayLabels } from '../operator/subscriptions/decide-replay.ts';
 import { replayOf, retiredAs } from '../operator/subscriptions/standing.ts';
+import type { Count } from '../shared/backends/store/inspection.ts';
+import type { Environment } from '../shared/core/options.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { placeLine, whereOf } from './command-line/place.ts';
 import { printable } from './command-line/printable.ts';

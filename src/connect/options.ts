@@ -1,3 +1,5 @@
+import type { Forced } from '../operator/streams/commands.ts';
+import { causeRule, isCauseName } from '../operator/streams/decide-bulk.ts';
 import { schemaRule } from '../runtime/consume/validation.ts';
 import { messageFields } from '../runtime/context/message.ts';
 import { adapterAdviceFor } from '../shared/backends/postgres/orms/adapter-names.ts';
@@ -29,8 +31,6 @@ import { dedupOptions } from '../shared/dedup/options.ts';
 import type { Schedule } from '../shared/delay/client.ts';
 import type { DelayState } from '../shared/delay/ledger.ts';
 import { batchShape } from '../shared/fifo/batch/options.ts';
-import type { Forced } from '../operator/streams/commands.ts';
-import { causeRule, isCauseName } from '../operator/streams/decide-bulk.ts';
 import { fifoOptions } from '../shared/fifo/options.ts';
 import { adoptionHints, adoptionShape, checkAdoption } from './adoption.ts';
 import type { AnySubscribeOptions, ConnectOptions, SubscribeOptions } from './api.ts';

@@ -1,6 +1,6 @@
+import type { ReadResult } from '../operator/diagnosis/sources.ts';
 import { lazy } from '../shared/core/lazy.ts';
 import type { Clock } from '../shared/core/ports.ts';
-import type { ReadResult } from '../operator/diagnosis/sources.ts';
 import type { PageSources } from './reads/registered.ts';
 import type { View } from './view/view.ts';
 

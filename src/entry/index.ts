@@ -26,6 +26,15 @@ export {
   type VersionedDocuments,
   type VersionedParts,
 } from '../documents/versioned.ts';
+export type { StoredDeadLetter } from '../operator/dead-letters/commands.ts';
+export type { Stats, SubscriptionStats } from '../operator/overview/stats.ts';
+export {
+  type CommandOutcome,
+  createFifoCommands,
+  type FifoCommands,
+} from '../operator/streams/commands.ts';
+export type { FifoCommandParts } from '../operator/streams/context.ts';
+export type { StreamStatus } from '../operator/streams/status.ts';
 export type { Tick } from '../runtime/background/tick.ts';
 export type { Health, SubscriptionHealth } from '../runtime/consume/health.ts';
 export type { FailedCall, Hooks, Middleware } from '../runtime/consume/hooks.ts';
@@ -125,18 +134,10 @@ export {
   type LatenessParts,
   type LatenessStore,
 } from '../shared/delay/status.ts';
-export type { StoredDeadLetter } from '../operator/dead-letters/commands.ts';
 export type { DeadLetterFilter } from '../shared/failures/dead-letters/filter.ts';
 export type { RetryNowResult } from '../shared/failures/retries/decide-now.ts';
 export { type RetryTime, retry } from '../shared/failures/retries/verdict.ts';
 export type { BatchOptions } from '../shared/fifo/batch/options.ts';
-export {
-  type CommandOutcome,
-  createFifoCommands,
-  type FifoCommands,
-} from '../operator/streams/commands.ts';
-export type { FifoCommandParts } from '../operator/streams/context.ts';
-export type { StreamStatus } from '../operator/streams/status.ts';
 export type { Cursor } from '../shared/fifo/cursor.ts';
 export {
   /** @deprecated Internal; exported only for backward compatibility. */ decideSequence,
@@ -163,7 +164,6 @@ export type {
   Step,
   Steps,
 } from '../shared/fifo/store.ts';
-export type { Stats, SubscriptionStats } from '../operator/overview/stats.ts';
 export type { Counter, Entry, RelayLease } from '../shared/outbox/decide.ts';
 export {
   /** @deprecated The low-level reference lists the defaults and ranges. */ outboxOptions,

@@ -1,3 +1,8 @@
+import type { WakeDelays } from '../runtime/background/wake-ups.ts';
+import type { RunningSubscription } from '../runtime/consume/subscription.ts';
+import type { RuntimeContext } from '../runtime/context/context.ts';
+import { deadLettersOf, loggingDeadLetters } from '../runtime/context/dead-letters.ts';
+import { withFields } from '../runtime/context/log.ts';
 import { withAbsoluteDueTime } from '../shared/core/due.ts';
 import { textOf } from '../shared/core/errors.ts';
 import { forwarded } from '../shared/core/forwarded-messages.ts';
@@ -7,19 +12,14 @@ import { shortName } from '../shared/core/names.ts';
 import { readOptions } from '../shared/core/options.ts';
 import type { DeadLetters } from '../shared/core/ports.ts';
 import { withTimeout } from '../shared/core/time.ts';
-import { createFifoCommands, type FifoCommands } from './streams/commands.ts';
-import type { FifoCommandParts } from './streams/context.ts';
 import type { StartAt } from '../shared/fifo/cursor.ts';
 import { fifoOptions } from '../shared/fifo/options.ts';
 import { diagnoseStream } from './diagnosis/read-stream.ts';
-import type { WakeDelays } from '../runtime/background/wake-ups.ts';
-import type { RunningSubscription } from '../runtime/consume/subscription.ts';
-import type { RuntimeContext } from '../runtime/context/context.ts';
-import { deadLettersOf, loggingDeadLetters } from '../runtime/context/dead-letters.ts';
-import { withFields } from '../runtime/context/log.ts';
-import { createBulkCommands } from './streams/blocked-streams.ts';
-import { type RedriveRequest, runRedrive } from './redrive/run-redrive.ts';
 import { sourcesOf } from './diagnosis/runtime-sources.ts';
+import { type RedriveRequest, runRedrive } from './redrive/run-redrive.ts';
+import { createBulkCommands } from './streams/blocked-streams.ts';
+import { createFifoCommands, type FifoCommands } from './streams/commands.ts';
+import type { FifoCommandParts } from './streams/context.ts';
 import { wakeSubscription } from './subscriptions/wake-subscription.ts';
 
 /** Operator commands, used by `connect`, the CLI and the console. */

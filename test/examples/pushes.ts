@@ -1,9 +1,9 @@
 import { buffer } from 'node:stream/consumers';
 import { onTestFinished } from 'vitest';
-import { forward } from '../../tools/scripts/servers/push-forwarder.ts';
 import type { Toolkit } from '../../src/connect/api.ts';
 import { safeQueue, safeSubscription } from '../../src/shared/backends/google/safe-resources.ts';
 import { cloudTasksClient } from '../../src/shared/backends/google/tasks-client.ts';
+import { forward } from '../../tools/scripts/servers/push-forwarder.ts';
 import { type Deployment, serve } from './example.ts';
 
 export const token = {

@@ -1,8 +1,8 @@
 import { copyFileSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { freePort } from '../../tools/scripts/servers/processes.ts';
 import { startEmulator } from '../../src/entry/emulator.ts';
+import { freePort } from '../../tools/scripts/servers/processes.ts';
 import { isListening, openRequest } from '../support/clients/open-request.ts';
 import { startNode } from '../support/processes/node-process.ts';
 import { searchSize } from '../support/runner/seed.ts';

@@ -1,8 +1,8 @@
 import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, inject, onTestFinished, test } from 'vitest';
-import { freePort } from '../../tools/scripts/servers/processes.ts';
 import { startEmulator } from '../../src/entry/emulator.ts';
+import { freePort } from '../../tools/scripts/servers/processes.ts';
 import { isListening } from '../support/clients/open-request.ts';
 import { newProjectId } from '../support/data/unique-names.ts';
 import { dropSchemas, newPool, testPool } from '../support/databases/postgres-schemas.ts';

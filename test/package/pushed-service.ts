@@ -1,7 +1,7 @@
 import { onTestFinished } from 'vitest';
-import { freePort, run, untilAnswers } from '../../tools/scripts/servers/processes.ts';
 import { startEmulator } from '../../src/entry/emulator.ts';
 import { connect } from '../../src/entry/index.ts';
+import { freePort, run, untilAnswers } from '../../tools/scripts/servers/processes.ts';
 
 type Service = {
   readonly folder: string;

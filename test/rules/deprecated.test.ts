@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { entries } from '../../tools/scripts/api-entries.ts';
 import { replacedOptions } from '../../src/connect/options.ts';
+import { entries } from '../../tools/scripts/api-entries.ts';
 import { nonEmpty, ourFiles, textOf } from './source.ts';
 
 const deprecatedExports = nonEmpty(

@@ -12,8 +12,7 @@ import {
 /** From the inside out; the layer of a file is its folder. */
 const layers = {
   core: /^src\/shared\/core\/(?!schemas\/)/,
-  feature:
-    /^src\/shared\/(execution|outbox|dedup|delay|fifo|failures|registry|backends\/store)\//,
+  feature: /^src\/shared\/(execution|outbox|dedup|delay|fifo|failures|registry|backends\/store)\//,
   backend: /^src\/(shared\/backends\/(?!store\/|transports\/)|documents\/)/,
   transport: /^src\/(shared\/backends\/transports|express)\//,
   schemas: /^src\/shared\/core\/schemas\//,
@@ -44,7 +43,15 @@ const allowed: Readonly<Record<Layer, readonly (Layer | `${'type' | 'late'} ${La
   transport: ['core', 'feature', 'transport'],
   schemas: ['core', 'schemas'],
   entry: [...library, 'type runtime', 'operator', 'connect', 'console', 'emulator'],
-  connect: [...library, 'runtime', 'operator', 'type emulator', 'connect', 'late console', 'late schemas'],
+  connect: [
+    ...library,
+    'runtime',
+    'operator',
+    'type emulator',
+    'connect',
+    'late console',
+    'late schemas',
+  ],
   emulator: ['emulator', 'type core', 'schemas'],
   testing: [...library, 'runtime', 'operator', 'connect', 'console', 'emulator', 'testing'],
   runtime: [...library, 'runtime', 'operator'],

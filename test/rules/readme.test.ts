@@ -1,13 +1,13 @@
 import { posix } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { entries } from '../../tools/scripts/api-entries.ts';
-import { options, pages, readers, renderPage, tablesOf } from '../../tools/scripts/readme.ts';
-import { referencePages } from '../../tools/scripts/reference.ts';
 import { checkedConnect, checkedSubscribe, transactionIn } from '../../src/connect/options.ts';
 import { settings } from '../../src/runtime/config/settings.ts';
 import { draftOf } from '../../src/runtime/context/message.ts';
 import { settingsOf } from '../../src/shared/backends/postgres/options.ts';
 import { errorCodes } from '../../src/shared/core/errors.ts';
+import { entries } from '../../tools/scripts/api-entries.ts';
+import { options, pages, readers, renderPage, tablesOf } from '../../tools/scripts/readme.ts';
+import { referencePages } from '../../tools/scripts/reference.ts';
 import { nonEmpty, ourFiles, textOf } from './source.ts';
 
 const files = ourFiles();

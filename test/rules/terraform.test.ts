@@ -1,7 +1,11 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { grants } from '../../tools/scripts/terraform-grants.ts';
-import { readConfigurations, resourcesOf, terraformFolder } from '../../tools/scripts/terraform-hcl.ts';
+import {
+  readConfigurations,
+  resourcesOf,
+  terraformFolder,
+} from '../../tools/scripts/terraform-hcl.ts';
 import {
   documentedModules,
   grantRows,

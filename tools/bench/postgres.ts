@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import pg from 'pg';
-import { startPostgresServer } from '../scripts/servers/postgres-server.ts';
 import { connect } from '../../src/entry/index.ts';
 import { postgres } from '../../src/entry/postgres.ts';
+import { startPostgresServer } from '../scripts/servers/postgres-server.ts';
 import { startOurs } from './emulator/servers.ts';
 import { type Benchmark, type Figures, measureParts, median } from './measure/figures.ts';
 import { inTurn, medianRatio } from './measure/rounds.ts';

@@ -2,10 +2,10 @@ import { execFile } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs, promisify } from 'node:util';
 import pg from 'pg';
-import { startPostgresServer } from '../scripts/servers/postgres-server.ts';
 import { connect, type Toolkit } from '../../src/entry/index.ts';
 import { postgres } from '../../src/entry/postgres.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
+import { startPostgresServer } from '../scripts/servers/postgres-server.ts';
 import { startOurs } from './emulator/servers.ts';
 import { type Benchmark, type Figures, measureParts } from './measure/figures.ts';
 

@@ -1,13 +1,13 @@
+import { findGroup } from '../../operator/dead-letters/groups.ts';
 import { knowsDeadLetterTopic } from '../../operator/dead-letters/topics.ts';
+import { eraseMessages } from '../../operator/erase/erase.ts';
+import { hasRecords } from '../../operator/erase/pass.ts';
+import { removeConsumer } from '../../operator/erase/remove-consumer.ts';
 import { removalPartsOf } from '../../operator/erase/run-erase.ts';
 import { knowsStream } from '../../operator/names/known-names.ts';
 import { isDataInFirestore, type OpenRuntime } from '../../runtime/open.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { selectionOf } from '../../shared/failures/dead-letters/filter.ts';
-import { findGroup } from '../../operator/dead-letters/groups.ts';
-import { eraseMessages } from '../../operator/erase/erase.ts';
-import { hasRecords } from '../../operator/erase/pass.ts';
-import { removeConsumer } from '../../operator/erase/remove-consumer.ts';
 import { consumersNamed } from './decide-consumer.ts';
 import type { DatabaseCall } from './decide-fallback.ts';
 import type { Invocation } from './invocation.ts';

@@ -1,4 +1,11 @@
+import { readDeadLetterBody } from '../../operator/dead-letters/body.ts';
+import type { DeadLetterAction } from '../../operator/dead-letters/commands.ts';
 import { resolveDeadLetters } from '../../operator/dead-letters/copy-cleanup.ts';
+import {
+  commandReads,
+  findGroup,
+  readDeadLetterGroups,
+} from '../../operator/dead-letters/groups.ts';
 import {
   checkDeadLetterTopics,
   defaultDeadLetterSubscription,
@@ -10,20 +17,13 @@ import type { Queries } from '../../shared/backends/store/inspection.ts';
 import { invalid } from '../../shared/core/errors.ts';
 import { shortName } from '../../shared/core/names.ts';
 import type { Environment } from '../../shared/core/options.ts';
-import { readDeadLetterBody } from '../../operator/dead-letters/body.ts';
 import {
   type CauseRange,
   lettersIn,
   readCauses,
   selectedRows,
 } from '../../shared/failures/dead-letters/causes.ts';
-import type { DeadLetterAction } from '../../operator/dead-letters/commands.ts';
 import type { DeadLetterSelection } from '../../shared/failures/dead-letters/filter.ts';
-import {
-  commandReads,
-  findGroup,
-  readDeadLetterGroups,
-} from '../../operator/dead-letters/groups.ts';
 import { withStoredData } from '../command-line/empty-database.ts';
 import { UsageError } from '../command-line/failure.ts';
 import type { Invocation } from '../command-line/invocation.ts';

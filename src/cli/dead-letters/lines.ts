@@ -1,15 +1,15 @@
+import { reasonSentence } from '../../operator/dead-letters/explanations.ts';
+import type { DeadLetterGroups } from '../../operator/dead-letters/groups.ts';
 import type { TopicCheck } from '../../operator/dead-letters/topics.ts';
+import { sinkAdviceOf } from '../../operator/diagnosis/sink-advice.ts';
 import type { Count } from '../../shared/backends/store/inspection.ts';
 import { failureLine, withoutDetails } from '../../shared/core/errors.ts';
 import type { Message } from '../../shared/core/message.ts';
 import { quoted } from '../../shared/core/quoted.ts';
 import { type DeadLetterGroup, lettersIn } from '../../shared/failures/dead-letters/causes.ts';
-import { reasonSentence } from '../../operator/dead-letters/explanations.ts';
 import { shortIdOf } from '../../shared/failures/dead-letters/group-key.ts';
-import type { DeadLetterGroups } from '../../operator/dead-letters/groups.ts';
 import type { DeadLetterRow } from '../../shared/failures/dead-letters/inspection.ts';
 import { evidenceOf } from '../../shared/failures/redrive/parse.ts';
-import { sinkAdviceOf } from '../../operator/diagnosis/sink-advice.ts';
 import { ageText, row } from '../redrive/table.ts';
 
 const countText = ({ count, isMore }: Count): string => `${count}${isMore ? '+' : ''}`;

@@ -1,5 +1,5 @@
+import { requestSecondsFor } from '../../../functions/decide-sink-timeouts.ts';
 import { routeDefaults } from '../../runtime/config/settings.ts';
-import { requestSecondsFor } from '../../runtime/decide-sink-timeouts.ts';
 import { longestRetentionSeconds } from '../../shared/backends/google/safe-resources.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import { delayOptions } from '../../shared/delay/options.ts';

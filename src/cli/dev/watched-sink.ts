@@ -1,5 +1,5 @@
 import { connect } from 'node:net';
-import type { LoadedSink } from '../../runtime/sink-services.ts';
+import type { LoadedSink } from '../../../functions/sink-service.ts';
 import type { Handler } from '../../shared/core/delivery.ts';
 import { errorCodeOf, keptFailureOf } from '../../shared/core/errors.ts';
 import { dedupKeyOf, positionOf } from '../../shared/core/message.ts';

@@ -1,6 +1,6 @@
+import { type BlockedGroup, exclusionOf } from '../../operator/streams/decide-bulk.ts';
 import { failureLine } from '../../shared/core/errors.ts';
 import { quoted } from '../../shared/core/quoted.ts';
-import { type BlockedGroup, exclusionOf } from '../../operator/streams/decide-bulk.ts';
 import { toolkitCommand } from './action-commands.ts';
 
 export const streamsText = (count: number): string => `${count} stream${count === 1 ? '' : 's'}`;

@@ -1,8 +1,5 @@
-import { mostExamples } from '../../operator/diagnosis/cause-groups.ts';
-import { type Problem, stateOfCause } from '../../shared/core/diagnosis.ts';
-import { quoted } from '../../shared/core/quoted.ts';
-import type { DeadLetterGroup } from '../../shared/failures/dead-letters/causes.ts';
 import { importWarning } from '../../operator/dead-letters/explanations.ts';
+import { mostExamples } from '../../operator/diagnosis/cause-groups.ts';
 import { groupProblems, isGroupCut } from '../../operator/diagnosis/decide-groups.ts';
 import { describeUnowned } from '../../operator/diagnosis/describe-unowned.ts';
 import { titles } from '../../operator/diagnosis/titles.ts';
@@ -13,6 +10,9 @@ import {
   type ReplayVerdict,
 } from '../../operator/subscriptions/decide-replay.ts';
 import { retiredAs, retiredText } from '../../operator/subscriptions/standing.ts';
+import { type Problem, stateOfCause } from '../../shared/core/diagnosis.ts';
+import { quoted } from '../../shared/core/quoted.ts';
+import type { DeadLetterGroup } from '../../shared/failures/dead-letters/causes.ts';
 import { lettersText } from '../dead-letters/lines.ts';
 import {
   commandsOf,

@@ -1,3 +1,4 @@
+import type { FunctionKind } from '../../operator/subscriptions/decide-function.ts';
 import {
   checkBackOff,
   checkFifoSubscription,
@@ -6,7 +7,6 @@ import {
   type SubscriptionFacts,
 } from '../../shared/backends/transports/subscription.ts';
 import { shortName } from '../../shared/core/names.ts';
-import type { FunctionKind } from '../../operator/subscriptions/decide-function.ts';
 import type { Consuming } from './facts.ts';
 import type { SoundSettings } from './sound-settings.ts';
 

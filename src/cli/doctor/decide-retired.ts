@@ -1,6 +1,6 @@
+import { describeUnowned } from '../../operator/diagnosis/describe-unowned.ts';
 import type { Problem } from '../../shared/core/diagnosis.ts';
 import { quoted } from '../../shared/core/quoted.ts';
-import { describeUnowned } from '../../operator/diagnosis/describe-unowned.ts';
 import { located } from '../command-line/location.ts';
 import { type Shell, toolkitCommand } from './action-commands.ts';
 import type { Finding } from './facts.ts';

@@ -1,13 +1,10 @@
+import { type FunctionKind, functionKindOf } from '../../operator/subscriptions/decide-function.ts';
 import type { TaskState } from '../../shared/backends/google/admin.ts';
 import { probeStatus } from '../../shared/backends/transports/route-probes.ts';
 import { gcloudIn, withoutSecrets } from '../../shared/core/gcloud.ts';
 import { shortName } from '../../shared/core/names.ts';
 import type { CallerToken } from '../../shared/core/ports.ts';
 import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
-import {
-  type FunctionKind,
-  functionKindOf,
-} from '../../operator/subscriptions/decide-function.ts';
 import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
 import type { CheckResult, FoundSubscription, Place } from './facts.ts';
 

@@ -1,8 +1,5 @@
+import { type FunctionKind, functionKinds } from '../../operator/subscriptions/decide-function.ts';
 import { type Environment, trimAndUnquote } from '../../shared/core/options.ts';
-import {
-  type FunctionKind,
-  functionKinds,
-} from '../../operator/subscriptions/decide-function.ts';
 
 /** Why a part does not apply to a deployment, or false if it does. */
 type Absence = string | false;

@@ -1,3 +1,4 @@
+import type { FunctionKind } from '../../operator/subscriptions/decide-function.ts';
 import type { FieldSetting } from '../../shared/backends/google/admin.ts';
 import type { DatabaseHealth } from '../../shared/backends/store/inspection.ts';
 import type {
@@ -6,7 +7,6 @@ import type {
 } from '../../shared/backends/transports/subscription.ts';
 import type { Problem } from '../../shared/core/diagnosis.ts';
 import type { QueueState } from '../../shared/core/ports.ts';
-import type { FunctionKind } from '../../operator/subscriptions/decide-function.ts';
 import type { Scope } from './decide-scope.ts';
 import type { Attention } from './read-attention.ts';
 

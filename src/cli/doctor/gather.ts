@@ -1,6 +1,8 @@
 import { dirname, join } from 'node:path';
 import type { PubSub } from '@google-cloud/pubsub';
+import { functionKindOf } from '../../operator/subscriptions/decide-function.ts';
 import { checkProject, pubsubNameOf } from '../../operator/subscriptions/projects.ts';
+import { retiredAs } from '../../operator/subscriptions/standing.ts';
 import { configOf } from '../../runtime/config/config.ts';
 import type { Settings } from '../../runtime/config/settings.ts';
 import { type OpenRuntime, openRuntime } from '../../runtime/open.ts';
@@ -13,12 +15,7 @@ import { errorCodeOf } from '../../shared/core/errors.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { quoted } from '../../shared/core/quoted.ts';
 import { system, waitAtMost } from '../../shared/core/time.ts';
-import { functionKindOf } from '../../operator/subscriptions/decide-function.ts';
-import type {
-  RegisteredSubscription,
-  Registry,
-} from '../../shared/registry/registry.ts';
-import { retiredAs } from '../../operator/subscriptions/standing.ts';
+import type { RegisteredSubscription, Registry } from '../../shared/registry/registry.ts';
 import { consumersNamed } from '../command-line/decide-consumer.ts';
 import { manifestIn, type ownPackage } from '../command-line/package-folder.ts';
 import { type Asking, answers, nameIn, placeOf, reachOf, told } from './ask.ts';

@@ -1,17 +1,9 @@
-import { checkDeadLetterTopics, type TopicCheck } from '../../operator/dead-letters/topics.ts';
-import { sourcesOf } from '../../operator/diagnosis/runtime-sources.ts';
-import { retentionReaderOf } from '../../operator/subscriptions/projects.ts';
-import type { OpenRuntime } from '../../runtime/open.ts';
-import type { LimitedRows, RetryingRow } from '../../shared/backends/store/inspection.ts';
-import { missingCauses, type Problem, type ProblemGroup } from '../../shared/core/diagnosis.ts';
-import { memoized } from '../../shared/core/lazy.ts';
-import { shortName } from '../../shared/core/names.ts';
 import {
   commandReads,
   type DeadLetterGroups,
   readDeadLetterGroups,
 } from '../../operator/dead-letters/groups.ts';
-import { type BlockedStream, groupBlocked } from '../../operator/streams/decide-bulk.ts';
+import { checkDeadLetterTopics, type TopicCheck } from '../../operator/dead-letters/topics.ts';
 import { listBlocked } from '../../operator/diagnosis/read-blocked.ts';
 import { consumersIn } from '../../operator/diagnosis/read-consumers.ts';
 import {
@@ -20,16 +12,21 @@ import {
   readProblems,
   thorough,
 } from '../../operator/diagnosis/read-problems.ts';
-import {
-  listRetrying,
-  mostGroupedRetries,
-} from '../../operator/diagnosis/read-retrying.ts';
+import { listRetrying, mostGroupedRetries } from '../../operator/diagnosis/read-retrying.ts';
 import { diagnoseStream } from '../../operator/diagnosis/read-stream.ts';
 import { readUnowned, type UnownedReport } from '../../operator/diagnosis/read-unowned.ts';
+import { sourcesOf } from '../../operator/diagnosis/runtime-sources.ts';
 import type { Sources } from '../../operator/diagnosis/sources.ts';
 import { retiredAmong } from '../../operator/erase/consumer-use.ts';
-import type { Registry } from '../../shared/registry/registry.ts';
+import { type BlockedStream, groupBlocked } from '../../operator/streams/decide-bulk.ts';
+import { retentionReaderOf } from '../../operator/subscriptions/projects.ts';
 import { readStanding, type Standing } from '../../operator/subscriptions/standing.ts';
+import type { OpenRuntime } from '../../runtime/open.ts';
+import type { LimitedRows, RetryingRow } from '../../shared/backends/store/inspection.ts';
+import { missingCauses, type Problem, type ProblemGroup } from '../../shared/core/diagnosis.ts';
+import { memoized } from '../../shared/core/lazy.ts';
+import { shortName } from '../../shared/core/names.ts';
+import type { Registry } from '../../shared/registry/registry.ts';
 import { consumersNamed } from '../command-line/decide-consumer.ts';
 
 /** What the database says about messages and services, for `doctor` and `status`. */

@@ -1,11 +1,11 @@
 import { savedJson } from '../../emulator/saved-json.ts';
-import { invalid, textOf } from '../../shared/core/errors.ts';
-import type { Environment } from '../../shared/core/options.ts';
 import {
   type FunctionKind,
   functionKinds,
   subscriptionOfDeadLetterTopic,
 } from '../../operator/subscriptions/decide-function.ts';
+import { invalid, textOf } from '../../shared/core/errors.ts';
+import type { Environment } from '../../shared/core/options.ts';
 import { readFileArgument } from '../command-line/json-argument.ts';
 
 type Variables = Readonly<Record<string, string>>;

@@ -1,8 +1,12 @@
+import { withStoredLetters } from '../../operator/dead-letters/redriven.ts';
 import {
   defaultDeadLetterSubscription,
   hasDeadLetterStore,
   readableSubscription,
 } from '../../operator/dead-letters/topics.ts';
+import { warningOfHiding } from '../../operator/redrive/decide.ts';
+import type { RedriveCounts } from '../../operator/redrive/redrive.ts';
+import { forEachDeadLetter, type RedriveSelection } from '../../operator/redrive/scan.ts';
 import { letterStorePartsOf } from '../../runtime/context/dead-letters.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
 import { deadLetterSubscription } from '../../shared/backends/google/dead-letter-subscription.ts';
@@ -10,10 +14,6 @@ import { textOf } from '../../shared/core/errors.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import { system } from '../../shared/core/time.ts';
 import { keyOfSetting } from '../../shared/dedup/keys/keys.ts';
-import { withStoredLetters } from '../../operator/dead-letters/redriven.ts';
-import { warningOfHiding } from '../../operator/redrive/decide.ts';
-import type { RedriveCounts } from '../../operator/redrive/redrive.ts';
-import { forEachDeadLetter, type RedriveSelection } from '../../operator/redrive/scan.ts';
 import type { DeadLetterSubscription } from '../../shared/failures/redrive/subscription.ts';
 import type { Invocation } from '../command-line/invocation.ts';
 import { withNamedConsumer } from '../command-line/named-consumer.ts';

@@ -1,3 +1,4 @@
+import { listBlocked } from '../../operator/diagnosis/read-blocked.ts';
 import { blockExplanations } from '../../operator/streams/block-explanations.ts';
 import {
   type BlockedGroup,
@@ -5,7 +6,6 @@ import {
   exclusionOf,
   groupBlocked,
 } from '../../operator/streams/decide-bulk.ts';
-import { listBlocked } from '../../operator/diagnosis/read-blocked.ts';
 import type { BlockedGroups } from '../reads/streams.ts';
 import { confirmButton } from '../view/confirm.ts';
 import { sinkAdvice } from '../view/failure.ts';

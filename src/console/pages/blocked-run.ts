@@ -1,6 +1,5 @@
-import { type BulkOutcome, notWokenText } from '../../operator/streams/blocked-streams.ts';
-import { failureLine, malformed } from '../../shared/core/errors.ts';
 import { blockExplanations } from '../../operator/streams/block-explanations.ts';
+import { type BulkOutcome, notWokenText } from '../../operator/streams/blocked-streams.ts';
 import { countsBefore, isIncomplete } from '../../operator/streams/bulk.ts';
 import {
   type BlockedSelection,
@@ -10,6 +9,7 @@ import {
   groupBlocked,
   isCauseName,
 } from '../../operator/streams/decide-bulk.ts';
+import { failureLine, malformed } from '../../shared/core/errors.ts';
 import { isAsking, question } from '../view/confirm.ts';
 import { type Html, html, link } from '../view/html.ts';
 import { countCell, linkTo, plural, streamLink } from '../view/parts.ts';

@@ -1,7 +1,7 @@
+import { diagnose } from '../../operator/diagnosis/decide.ts';
 import { queueMismatch } from '../../operator/diagnosis/stored-delays.ts';
 import { errorCodeOf, textOf } from '../../shared/core/errors.ts';
 import type { Delayed } from '../../shared/delay/client.ts';
-import { diagnose } from '../../operator/diagnosis/decide.ts';
 import { isAsking, question } from '../view/confirm.ts';
 import { html } from '../view/html.ts';
 import { distance, instant, named, topicName } from '../view/parts.ts';

@@ -1,4 +1,6 @@
+import type { DeadLetterAction } from '../../operator/dead-letters/commands.ts';
 import { resolveDeadLetters } from '../../operator/dead-letters/copy-cleanup.ts';
+import { maxCountedLetters } from '../../operator/dead-letters/groups.ts';
 import type { Count } from '../../shared/backends/store/inspection.ts';
 import { malformed } from '../../shared/core/errors.ts';
 import {
@@ -6,9 +8,7 @@ import {
   lettersIn,
   readCauses,
 } from '../../shared/failures/dead-letters/causes.ts';
-import type { DeadLetterAction } from '../../operator/dead-letters/commands.ts';
 import { decodeGroup, encodeGroup } from '../../shared/failures/dead-letters/group-key.ts';
-import { maxCountedLetters } from '../../operator/dead-letters/groups.ts';
 import type { GroupKey } from '../../shared/failures/dead-letters/inspection.ts';
 import { type BatchCounts, readBatch } from '../reads/dead-letters.ts';
 import { confirmButton, isAsking, question } from '../view/confirm.ts';

@@ -1,10 +1,10 @@
+import { importWarning } from '../../operator/dead-letters/explanations.ts';
 import {
   type ImportResult,
   prepareImport,
   type TopicCheck,
 } from '../../operator/dead-letters/topics.ts';
 import { malformed } from '../../shared/core/errors.ts';
-import { importWarning } from '../../operator/dead-letters/explanations.ts';
 import { forgetTopicChecks } from '../reads/dead-letter-topics.ts';
 import { confirmButton, isAsking, question } from '../view/confirm.ts';
 import { hiddenFields } from '../view/fields.ts';

@@ -1,5 +1,5 @@
-import { malformed } from '../../shared/core/errors.ts';
 import { reasonSentence } from '../../operator/dead-letters/explanations.ts';
+import { malformed } from '../../shared/core/errors.ts';
 import { causeDetailOf, decodeGroup } from '../../shared/failures/dead-letters/group-key.ts';
 import type { DeadLetterRow } from '../../shared/failures/dead-letters/inspection.ts';
 import type { DeadLetterQuery } from '../../shared/failures/dead-letters/store.ts';

@@ -1,12 +1,12 @@
-import { resolveDeadLetters } from '../../operator/dead-letters/copy-cleanup.ts';
-import { malformed } from '../../shared/core/errors.ts';
-import { isLeased } from '../../shared/core/records.ts';
 import type {
   DeadLetterAction,
   DeadLetterCommandResult,
 } from '../../operator/dead-letters/commands.ts';
-import { isDeadLetterId } from '../../shared/failures/dead-letters/decide.ts';
+import { resolveDeadLetters } from '../../operator/dead-letters/copy-cleanup.ts';
 import { reasonSentence } from '../../operator/dead-letters/explanations.ts';
+import { malformed } from '../../shared/core/errors.ts';
+import { isLeased } from '../../shared/core/records.ts';
+import { isDeadLetterId } from '../../shared/failures/dead-letters/decide.ts';
 import { encodeGroup, groupOf } from '../../shared/failures/dead-letters/group-key.ts';
 import type { DeadLetterRow } from '../../shared/failures/dead-letters/inspection.ts';
 import { evidenceOf } from '../../shared/failures/redrive/parse.ts';

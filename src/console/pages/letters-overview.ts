@@ -1,15 +1,15 @@
+import { reasonSentence } from '../../operator/dead-letters/explanations.ts';
+import type { DeadLetterGroups } from '../../operator/dead-letters/groups.ts';
 import {
   type DeadLetterGroup,
   lettersIn,
   readCauses,
 } from '../../shared/failures/dead-letters/causes.ts';
-import { reasonSentence } from '../../operator/dead-letters/explanations.ts';
 import {
   decodeGroup,
   encodeGroup,
   shortIdOf,
 } from '../../shared/failures/dead-letters/group-key.ts';
-import type { DeadLetterGroups } from '../../operator/dead-letters/groups.ts';
 import { readTopicChecks } from '../reads/dead-letter-topics.ts';
 import { readGroups } from '../reads/dead-letters.ts';
 import { readRegistered } from '../reads/registered.ts';

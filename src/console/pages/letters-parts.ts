@@ -1,3 +1,4 @@
+import { reasonSentence } from '../../operator/dead-letters/explanations.ts';
 import { configOf } from '../../runtime/config/config.ts';
 import { type OpenRuntime, openRuntime } from '../../runtime/open.ts';
 import type { Count } from '../../shared/backends/store/inspection.ts';
@@ -7,7 +8,6 @@ import {
   withoutDetails,
 } from '../../shared/core/errors.ts';
 import type { DeadLetterGroup } from '../../shared/failures/dead-letters/causes.ts';
-import { reasonSentence } from '../../operator/dead-letters/explanations.ts';
 import type { DeadLetterRow, GroupKey } from '../../shared/failures/dead-letters/inspection.ts';
 import { evidenceOf } from '../../shared/failures/redrive/parse.ts';
 import type { Reason } from '../../shared/failures/redrive/reasons.ts';

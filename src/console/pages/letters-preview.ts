@@ -1,17 +1,14 @@
-import {
-  hasDeadLetterStore,
-  readableSubscription,
-} from '../../operator/dead-letters/topics.ts';
+import { reasonSentence } from '../../operator/dead-letters/explanations.ts';
+import { withStoredLetters } from '../../operator/dead-letters/redriven.ts';
+import { hasDeadLetterStore, readableSubscription } from '../../operator/dead-letters/topics.ts';
+import { warningOfHiding } from '../../operator/redrive/decide.ts';
+import { forEachDeadLetter } from '../../operator/redrive/scan.ts';
 import { letterStorePartsOf } from '../../runtime/context/dead-letters.ts';
 import { deadLetterSubscription } from '../../shared/backends/google/dead-letter-subscription.ts';
 import { malformed } from '../../shared/core/errors.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { keyOfSetting } from '../../shared/dedup/keys/keys.ts';
-import { reasonSentence } from '../../operator/dead-letters/explanations.ts';
-import { withStoredLetters } from '../../operator/dead-letters/redriven.ts';
-import { warningOfHiding } from '../../operator/redrive/decide.ts';
 import type { DeadLetterInfo } from '../../shared/failures/redrive/parse.ts';
-import { forEachDeadLetter } from '../../operator/redrive/scan.ts';
 import type { DeadLetterSubscription } from '../../shared/failures/redrive/subscription.ts';
 import { hiddenFields } from '../view/fields.ts';
 import { type Html, html } from '../view/html.ts';

@@ -1,8 +1,8 @@
+import { readMessage } from '../../operator/diagnosis/read-message.ts';
+import { readStream } from '../../operator/diagnosis/read-stream.ts';
 import { retryGroup } from '../../operator/retries/retry-group.ts';
 import { type Failure, malformed } from '../../shared/core/errors.ts';
 import { isNestedDeeper } from '../../shared/core/json.ts';
-import { readMessage } from '../../operator/diagnosis/read-message.ts';
-import { readStream } from '../../operator/diagnosis/read-stream.ts';
 import { failureDetails } from '../view/failure.ts';
 import type { Fields } from '../view/fields.ts';
 import { type Html, html } from '../view/html.ts';

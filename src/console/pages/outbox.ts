@@ -1,6 +1,6 @@
+import { diagnose } from '../../operator/diagnosis/decide.ts';
 import type { EntryRow } from '../../shared/backends/store/inspection.ts';
 import type { Diagnosis } from '../../shared/core/diagnosis.ts';
-import { diagnose } from '../../operator/diagnosis/decide.ts';
 import { readOutbox } from '../reads/outbox.ts';
 import { diagnosisOf, toneOf } from '../view/diagnosis.ts';
 import { html, link } from '../view/html.ts';

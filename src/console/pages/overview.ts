@@ -1,5 +1,4 @@
 import type { TopicCheck } from '../../operator/dead-letters/topics.ts';
-import type { Cause } from '../../shared/core/diagnosis.ts';
 import {
   type CauseGroup,
   groupProblems,
@@ -7,22 +6,13 @@ import {
 } from '../../operator/diagnosis/decide-groups.ts';
 import type { UnownedWork } from '../../operator/diagnosis/decide-unowned.ts';
 import { describeUnowned } from '../../operator/diagnosis/describe-unowned.ts';
-import {
-  type ProblemsReport,
-  readProblems,
-} from '../../operator/diagnosis/read-problems.ts';
+import { type ProblemsReport, readProblems } from '../../operator/diagnosis/read-problems.ts';
 import { titles } from '../../operator/diagnosis/titles.ts';
 import type { Overview } from '../../operator/overview/overview.ts';
-import {
-  cancelReplayWords,
-  deservesWarning,
-} from '../../operator/subscriptions/decide-replay.ts';
+import { cancelReplayWords, deservesWarning } from '../../operator/subscriptions/decide-replay.ts';
+import { retiredAs, retiredText, type Standing } from '../../operator/subscriptions/standing.ts';
+import type { Cause } from '../../shared/core/diagnosis.ts';
 import type { Registry } from '../../shared/registry/registry.ts';
-import {
-  retiredAs,
-  retiredText,
-  type Standing,
-} from '../../operator/subscriptions/standing.ts';
 import { readBadges } from '../reads/badges.ts';
 import { depthFor, readCauseLists } from '../reads/cause-lists.ts';
 import { readTopicChecks } from '../reads/dead-letter-topics.ts';

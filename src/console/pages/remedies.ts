@@ -1,5 +1,5 @@
-import type { Diagnosis, SafeAction } from '../../shared/core/diagnosis.ts';
 import type { StreamReport } from '../../operator/diagnosis/read-stream.ts';
+import type { Diagnosis, SafeAction } from '../../shared/core/diagnosis.ts';
 import { confirmButton } from '../view/confirm.ts';
 import { type Html, html, link } from '../view/html.ts';
 import { askedButton, button, count, type Deed } from '../view/parts.ts';

@@ -1,8 +1,8 @@
+import type { CommandOutcome, FifoCommands } from '../../operator/streams/commands.ts';
 import { NoDeadLetterTopic } from '../../runtime/context/dead-letters.ts';
 import { invalid, malformed } from '../../shared/core/errors.ts';
 import type { Log, Stored } from '../../shared/core/ports.ts';
 import { pause } from '../../shared/core/time.ts';
-import type { CommandOutcome, FifoCommands } from '../../operator/streams/commands.ts';
 import { type Cursor, cursorKeyOf, cursorOf, freshCursor } from '../../shared/fifo/cursor.ts';
 import { streamLeaseRemainingMs } from '../../shared/fifo/decide.ts';
 import type { FifoStore } from '../../shared/fifo/store.ts';

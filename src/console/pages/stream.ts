@@ -1,10 +1,10 @@
-import type { Diagnosis } from '../../shared/core/diagnosis.ts';
-import { shortName } from '../../shared/core/names.ts';
 import {
   readStream,
   type SequenceState,
   type StreamReport,
 } from '../../operator/diagnosis/read-stream.ts';
+import type { Diagnosis } from '../../shared/core/diagnosis.ts';
+import { shortName } from '../../shared/core/names.ts';
 import type { Registry } from '../../shared/registry/registry.ts';
 import { readRegistered } from '../reads/registered.ts';
 import { readConsumers } from '../reads/streams.ts';

@@ -1,9 +1,9 @@
-import type { ProblemGroup } from '../../shared/core/diagnosis.ts';
-import type { BlockedStream } from '../../operator/streams/decide-bulk.ts';
 import { oldestWithBlocked } from '../../operator/overview/decide-wait.ts';
 import type { Overview, OverviewRow } from '../../operator/overview/overview.ts';
+import type { BlockedStream } from '../../operator/streams/decide-bulk.ts';
 import { replayLabels } from '../../operator/subscriptions/decide-replay.ts';
 import { replayOf, retiredAs, type Standing } from '../../operator/subscriptions/standing.ts';
+import type { ProblemGroup } from '../../shared/core/diagnosis.ts';
 import { activityChart } from '../view/activity.ts';
 import { type Html, html, link } from '../view/html.ts';
 import {

@@ -1,11 +1,11 @@
-import type { Count, Queries } from '../../shared/backends/store/inspection.ts';
-import { fifoOptions } from '../../shared/fifo/options.ts';
 import { graceMs, isHungRun } from '../../operator/diagnosis/decide.ts';
 import type { ReadResult, Sources } from '../../operator/diagnosis/sources.ts';
 import { countedInOneRead } from '../../operator/overview/decide.ts';
 import type { Totals } from '../../operator/overview/overview.ts';
 import { readTotals } from '../../operator/overview/read.ts';
 import { lengthOf } from '../../operator/overview/read-counts.ts';
+import type { Count, Queries } from '../../shared/backends/store/inspection.ts';
+import { fifoOptions } from '../../shared/fifo/options.ts';
 
 /** The counts in the menu. */
 export type Badges = ReadResult &

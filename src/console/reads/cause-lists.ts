@@ -1,11 +1,8 @@
-import type { LimitedRows, RetryingRow } from '../../shared/backends/store/inspection.ts';
 import type { DeadLetterGroups } from '../../operator/dead-letters/groups.ts';
 import { quick } from '../../operator/diagnosis/read-problems.ts';
-import {
-  listRetrying,
-  retryListOverhead,
-} from '../../operator/diagnosis/read-retrying.ts';
+import { listRetrying, retryListOverhead } from '../../operator/diagnosis/read-retrying.ts';
 import { countedInOneRead } from '../../operator/overview/decide.ts';
+import type { LimitedRows, RetryingRow } from '../../shared/backends/store/inspection.ts';
 import type { Badges } from './badges.ts';
 import { readFirstGroups } from './dead-letters.ts';
 import type { PageReader } from './registered.ts';

@@ -1,3 +1,10 @@
+import {
+  type DeadLetterGroups,
+  maxCountedLetters,
+  readDeadLetterGroups,
+} from '../../operator/dead-letters/groups.ts';
+import { resultName } from '../../operator/diagnosis/read-message.ts';
+import type { Sources } from '../../operator/diagnosis/sources.ts';
 import type { Count, ReadSummary, RowPage } from '../../shared/backends/store/inspection.ts';
 import { dedupIdOf } from '../../shared/dedup/run.ts';
 import {
@@ -6,19 +13,12 @@ import {
   scanPageSize,
 } from '../../shared/failures/dead-letters/causes.ts';
 import { hasCause } from '../../shared/failures/dead-letters/group-key.ts';
-import {
-  type DeadLetterGroups,
-  maxCountedLetters,
-  readDeadLetterGroups,
-} from '../../operator/dead-letters/groups.ts';
 import type {
   DeadLetterRow,
   GroupKey,
   GroupRange,
 } from '../../shared/failures/dead-letters/inspection.ts';
 import type { DeadLetterQuery } from '../../shared/failures/dead-letters/store.ts';
-import { resultName } from '../../operator/diagnosis/read-message.ts';
-import type { Sources } from '../../operator/diagnosis/sources.ts';
 import { scansByStore } from './scans.ts';
 
 const pageSize = 50;

@@ -1,3 +1,5 @@
+import type { CauseGroup } from '../../operator/diagnosis/decide-groups.ts';
+import { titles } from '../../operator/diagnosis/titles.ts';
 import type { Count } from '../../shared/backends/store/inspection.ts';
 import {
   type Cause,
@@ -5,8 +7,6 @@ import {
   type ProblemGroup,
   stateOfCause,
 } from '../../shared/core/diagnosis.ts';
-import type { CauseGroup } from '../../operator/diagnosis/decide-groups.ts';
-import { titles } from '../../operator/diagnosis/titles.ts';
 import type { Badges } from './badges.ts';
 
 /** `total` is `undefined` if the list is cut, and no index can count its problems. */

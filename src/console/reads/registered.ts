@@ -1,11 +1,11 @@
 import { sourcesOf } from '../../operator/diagnosis/runtime-sources.ts';
+import type { ReadResult, Sources } from '../../operator/diagnosis/sources.ts';
 import { retentionReaderOf } from '../../operator/subscriptions/projects.ts';
+import type { ReadRetention } from '../../operator/subscriptions/standing.ts';
 import { resolveSettings } from '../../runtime/config/resolve-settings.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
 import { textOf } from '../../shared/core/errors.ts';
-import type { ReadResult, Sources } from '../../operator/diagnosis/sources.ts';
 import { type Registry, readRegistry } from '../../shared/registry/registry.ts';
-import type { ReadRetention } from '../../operator/subscriptions/standing.ts';
 
 /** What a page reads from, with the registry as it was a moment ago. */
 export type PageSources = Sources &

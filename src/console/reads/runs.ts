@@ -1,3 +1,8 @@
+import { diagnose } from '../../operator/diagnosis/decide.ts';
+import { originsWithCursor } from '../../operator/diagnosis/read-origins.ts';
+import { readOverdueRetries } from '../../operator/diagnosis/read-overdue.ts';
+import { beginReading, type Reading } from '../../operator/diagnosis/reading.ts';
+import { maxCounted, type ReadResult, type Sources } from '../../operator/diagnosis/sources.ts';
 import type {
   ConsumerStream,
   Count,
@@ -6,15 +11,6 @@ import type {
 } from '../../shared/backends/store/inspection.ts';
 import type { Problem } from '../../shared/core/diagnosis.ts';
 import { dedupIdOf } from '../../shared/dedup/run.ts';
-import { diagnose } from '../../operator/diagnosis/decide.ts';
-import { originsWithCursor } from '../../operator/diagnosis/read-origins.ts';
-import { readOverdueRetries } from '../../operator/diagnosis/read-overdue.ts';
-import { beginReading, type Reading } from '../../operator/diagnosis/reading.ts';
-import {
-  maxCounted,
-  type ReadResult,
-  type Sources,
-} from '../../operator/diagnosis/sources.ts';
 import { streamProblemOf } from './streams.ts';
 
 type Run = Pick<RetryingRow, 'consumer' | 'key' | 'stream'>;

@@ -1,17 +1,3 @@
-import type {
-  BlockedRow,
-  ConsumerStream,
-  Count,
-  LimitedRows,
-  ParkedRow,
-} from '../../shared/backends/store/inspection.ts';
-import { continueScan } from '../../shared/core/continued-scan.ts';
-import type { Problem } from '../../shared/core/diagnosis.ts';
-import {
-  type BlockedGroup,
-  type BlockedStream,
-  groupBlocked,
-} from '../../operator/streams/decide-bulk.ts';
 import { diagnose } from '../../operator/diagnosis/decide.ts';
 import { blockedStreamsIn } from '../../operator/diagnosis/read-blocked.ts';
 import { consumersIn } from '../../operator/diagnosis/read-consumers.ts';
@@ -25,6 +11,20 @@ import {
   type Sources,
 } from '../../operator/diagnosis/sources.ts';
 import { countedInOneRead } from '../../operator/overview/decide.ts';
+import {
+  type BlockedGroup,
+  type BlockedStream,
+  groupBlocked,
+} from '../../operator/streams/decide-bulk.ts';
+import type {
+  BlockedRow,
+  ConsumerStream,
+  Count,
+  LimitedRows,
+  ParkedRow,
+} from '../../shared/backends/store/inspection.ts';
+import { continueScan } from '../../shared/core/continued-scan.ts';
+import type { Problem } from '../../shared/core/diagnosis.ts';
 import { mergedStreams, type StreamRow } from './decide-streams.ts';
 import { scansByStore } from './scans.ts';
 

@@ -1,5 +1,5 @@
-import { type Failure, failureLine as lineOf, withoutDetails } from '../../shared/core/errors.ts';
 import { sinkAdviceOf } from '../../operator/diagnosis/sink-advice.ts';
+import { type Failure, failureLine as lineOf, withoutDetails } from '../../shared/core/errors.ts';
 import { type Html, html } from './html.ts';
 
 /**

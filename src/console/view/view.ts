@@ -1,5 +1,6 @@
 import type { PubSub } from '@google-cloud/pubsub';
 import type { Emulator } from '../../emulator/server.ts';
+import type { Sources } from '../../operator/diagnosis/sources.ts';
 import type { Settings } from '../../runtime/config/settings.ts';
 import type { DelayCommands } from '../../runtime/delays/delays.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
@@ -8,7 +9,6 @@ import type { Count } from '../../shared/backends/store/inspection.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import type { Log, Publisher, System } from '../../shared/core/ports.ts';
 import type { CheckedDelays } from '../../shared/delay/client.ts';
-import type { Sources } from '../../operator/diagnosis/sources.ts';
 import type { Badges } from '../reads/badges.ts';
 import type { Body } from '../reads/body.ts';
 import type { PageReader } from '../reads/registered.ts';

@@ -1,8 +1,15 @@
 import type { Stored } from '../../shared/core/ports.ts';
 import { type ConditionalWriteResult, settledPut } from '../../shared/core/records.ts';
-import { closed, isAvailable, withoutRetryLease } from '../../shared/failures/dead-letters/decide.ts';
+import {
+  closed,
+  isAvailable,
+  withoutRetryLease,
+} from '../../shared/failures/dead-letters/decide.ts';
 import type { LetterStoreParts } from '../../shared/failures/dead-letters/parts.ts';
-import type { DeadLetterRecord, ListedDeadLetter } from '../../shared/failures/dead-letters/store.ts';
+import type {
+  DeadLetterRecord,
+  ListedDeadLetter,
+} from '../../shared/failures/dead-letters/store.ts';
 
 /** The reason reported when another command or a retry claimed the dead letter first. */
 export const alreadyClaimedReason =

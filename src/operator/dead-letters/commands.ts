@@ -3,22 +3,35 @@ import type { Message } from '../../shared/core/message.ts';
 import type { RecordStore } from '../../shared/core/ports.ts';
 import { isLeased } from '../../shared/core/records.ts';
 import { forEachConcurrently } from '../../shared/core/time.ts';
+import type { CauseRange } from '../../shared/failures/dead-letters/causes.ts';
+import { asOriginal, asTopicLetter } from '../../shared/failures/dead-letters/copies.ts';
+import {
+  closed,
+  isOfRelease,
+  queueNameOf,
+  retryRequested,
+} from '../../shared/failures/dead-letters/decide.ts';
+import type { DeadLetterSelection } from '../../shared/failures/dead-letters/filter.ts';
+import type { DeadLetterInspection } from '../../shared/failures/dead-letters/inspection.ts';
+import {
+  extendBody,
+  type Loaded,
+  loadMessage,
+} from '../../shared/failures/dead-letters/messages.ts';
+import type { DeadLetterParts } from '../../shared/failures/dead-letters/parts.ts';
+import { inRetryOrder } from '../../shared/failures/dead-letters/retry-order.ts';
+import { countSelected, ofGroup, selected } from '../../shared/failures/dead-letters/selecting.ts';
+import type {
+  DeadLetterRecord,
+  ListedDeadLetter,
+  RetryOwner,
+} from '../../shared/failures/dead-letters/store.ts';
 import { type DeadLetterInfo, parseDeadLetter } from '../../shared/failures/redrive/parse.ts';
 import type { Reason } from '../../shared/failures/redrive/reasons.ts';
 import type { RemovalMark } from '../../shared/failures/removed/decide.ts';
-import type { CauseRange } from '../../shared/failures/dead-letters/causes.ts';
 import { alreadyClaimedReason, lockDeadLetter, updateDeadLetter } from './changes.ts';
-import { asOriginal, asTopicLetter } from '../../shared/failures/dead-letters/copies.ts';
-import { closed, isOfRelease, queueNameOf, retryRequested } from '../../shared/failures/dead-letters/decide.ts';
 import { createDiscardMarks } from './discarded.ts';
-import type { DeadLetterSelection } from '../../shared/failures/dead-letters/filter.ts';
-import type { DeadLetterInspection } from '../../shared/failures/dead-letters/inspection.ts';
-import { extendBody, type Loaded, loadMessage } from '../../shared/failures/dead-letters/messages.ts';
-import type { DeadLetterParts } from '../../shared/failures/dead-letters/parts.ts';
 import type { Republish } from './republish.ts';
-import { inRetryOrder } from '../../shared/failures/dead-letters/retry-order.ts';
-import { countSelected, ofGroup, selected } from '../../shared/failures/dead-letters/selecting.ts';
-import type { DeadLetterRecord, ListedDeadLetter, RetryOwner } from '../../shared/failures/dead-letters/store.ts';
 
 /** A dead letter in the store. */
 export type StoredDeadLetter<M = Message> = {

@@ -1,4 +1,10 @@
 import type { PubSub } from '@google-cloud/pubsub';
+import type { RuntimeContext } from '../../runtime/context/context.ts';
+import {
+  type DeadLetterContext,
+  letterStorePartsOf,
+  namedDeadLetterTopic,
+} from '../../runtime/context/dead-letters.ts';
 import { deadLetterSubscription } from '../../shared/backends/google/dead-letter-subscription.ts';
 import { codeOf, grpcCode } from '../../shared/backends/google/grpc.ts';
 import { isHeld } from '../../shared/core/denials.ts';
@@ -6,21 +12,12 @@ import { textOf } from '../../shared/core/errors.ts';
 import { logFailure } from '../../shared/core/log-failure.ts';
 import { delayConsumer } from '../../shared/core/names.ts';
 import { waitAtMost } from '../../shared/core/time.ts';
-import type {
-  DeadLetterAction,
-  DeadLetterCommandWork,
-} from './commands.ts';
-import { ackResolvedCopies } from './resolved-copies.ts';
 import {
   isTopicOfFunction,
   subscriptionOfDeadLetterTopic,
 } from '../subscriptions/decide-function.ts';
-import type { RuntimeContext } from '../../runtime/context/context.ts';
-import {
-  type DeadLetterContext,
-  letterStorePartsOf,
-  namedDeadLetterTopic,
-} from '../../runtime/context/dead-letters.ts';
+import type { DeadLetterAction, DeadLetterCommandWork } from './commands.ts';
+import { ackResolvedCopies } from './resolved-copies.ts';
 import type { deadLetterCommandsOf } from './runtime-commands.ts';
 
 // The root module alerts while a function's dead-letter subscription has a backlog, so the copy of

@@ -1,8 +1,8 @@
 import type { Message } from '../../shared/core/message.ts';
 import type { DedupRecord } from '../../shared/dedup/decide.ts';
 import { isSameNumber } from '../../shared/dedup/outcomes.ts';
-import type { Removed } from '../../shared/failures/removed/decide.ts';
 import type { DeadLetterRecord } from '../../shared/failures/dead-letters/store.ts';
+import type { Removed } from '../../shared/failures/removed/decide.ts';
 
 /**
  * What the discard of a dead letter removes: its message and the earlier copies. A later copy may be

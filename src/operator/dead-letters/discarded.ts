@@ -1,16 +1,24 @@
 import { tryParseJson } from '../../shared/core/json.ts';
 import { attribute, instantMsOf, type Message } from '../../shared/core/message.ts';
 import type { RecordStore } from '../../shared/core/ports.ts';
-import { deadLetterPolicyAttributes } from '../../shared/failures/redrive/parse.ts';
-import { markIdOf, type RemovalMark, resendMarkIdOf } from '../../shared/failures/removed/decide.ts';
-import { announceMarks, writeMark } from '../../shared/failures/removed/marks.ts';
 import { asOriginal } from '../../shared/failures/dead-letters/copies.ts';
 import { deadLetterIdOf } from '../../shared/failures/dead-letters/decide.ts';
-import { removedByDiscard } from './decide-discard.ts';
 import { loadMessage } from '../../shared/failures/dead-letters/messages.ts';
 import type { DeadLetterParts } from '../../shared/failures/dead-letters/parts.ts';
 import { readRun } from '../../shared/failures/dead-letters/record.ts';
-import type { DeadLetterRecord, ListedDeadLetter, StoredMessage } from '../../shared/failures/dead-letters/store.ts';
+import type {
+  DeadLetterRecord,
+  ListedDeadLetter,
+  StoredMessage,
+} from '../../shared/failures/dead-letters/store.ts';
+import { deadLetterPolicyAttributes } from '../../shared/failures/redrive/parse.ts';
+import {
+  markIdOf,
+  type RemovalMark,
+  resendMarkIdOf,
+} from '../../shared/failures/removed/decide.ts';
+import { announceMarks, writeMark } from '../../shared/failures/removed/marks.ts';
+import { removedByDiscard } from './decide-discard.ts';
 
 export type MarkDiscarded = (letter: ListedDeadLetter) => Promise<void>;
 

@@ -1,4 +1,8 @@
-import { isKnownReason, type KnownReason, type Reason } from '../../shared/failures/redrive/reasons.ts';
+import {
+  isKnownReason,
+  type KnownReason,
+  type Reason,
+} from '../../shared/failures/redrive/reasons.ts';
 
 const sentences: Readonly<Record<KnownReason, string>> = {
   attempts: 'The message failed on every attempt that it was allowed.',

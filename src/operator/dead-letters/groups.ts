@@ -9,7 +9,12 @@ import {
   largestFirst,
   readCauses,
 } from '../../shared/failures/dead-letters/causes.ts';
-import { causeIdOf, groupOf, sharedIdDigits, shortIdOf } from '../../shared/failures/dead-letters/group-key.ts';
+import {
+  causeIdOf,
+  groupOf,
+  sharedIdDigits,
+  shortIdOf,
+} from '../../shared/failures/dead-letters/group-key.ts';
 import type {
   DeadLetterInspection,
   DeadLetterQueries,

@@ -1,26 +1,26 @@
 import { shortName } from '../../shared/core/names.ts';
 import { firstRev, isReadable, settledPut } from '../../shared/core/records.ts';
 import { forEachConcurrently } from '../../shared/core/time.ts';
+import { importIdOf } from '../../shared/failures/dead-letters/copies.ts';
+import { storedDetail } from '../../shared/failures/dead-letters/decide.ts';
+import { extendBody, storeMessage } from '../../shared/failures/dead-letters/messages.ts';
+import type { DeadLetterParts } from '../../shared/failures/dead-letters/parts.ts';
+import { runsOf } from '../../shared/failures/dead-letters/record.ts';
+import type { DeadLetterRecord } from '../../shared/failures/dead-letters/store.ts';
 import {
   asDelivered,
   type DeadLetterInfo,
   isSubscription,
   parseDeadLetter,
 } from '../../shared/failures/redrive/parse.ts';
-import { batchesOf } from '../redrive/scan.ts';
 import type {
   AckHandle,
   DeadLetterMessage,
   DeadLetterSubscription,
 } from '../../shared/failures/redrive/subscription.ts';
+import { batchesOf } from '../redrive/scan.ts';
 import { updateDeadLetter } from './changes.ts';
-import { importIdOf } from '../../shared/failures/dead-letters/copies.ts';
-import { storedDetail } from '../../shared/failures/dead-letters/decide.ts';
-import { extendBody, storeMessage } from '../../shared/failures/dead-letters/messages.ts';
-import type { DeadLetterParts } from '../../shared/failures/dead-letters/parts.ts';
-import { runsOf } from '../../shared/failures/dead-letters/record.ts';
 import { findRecord, findUnmarked } from './redriven.ts';
-import type { DeadLetterRecord } from '../../shared/failures/dead-letters/store.ts';
 
 export type ImportCounts = {
   readonly imported: number;

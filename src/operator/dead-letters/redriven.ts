@@ -2,20 +2,25 @@ import { attribute } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { isReadable, settledGet } from '../../shared/core/records.ts';
 import { dedupIdOf } from '../../shared/dedup/run.ts';
+import {
+  asTopicLetter,
+  importIdOf,
+  onceIdOf,
+  recordIdOfCopy,
+} from '../../shared/failures/dead-letters/copies.ts';
+import { loadMessage } from '../../shared/failures/dead-letters/messages.ts';
+import type { LetterStoreParts } from '../../shared/failures/dead-letters/parts.ts';
+import { selected } from '../../shared/failures/dead-letters/selecting.ts';
+import type { ListedDeadLetter } from '../../shared/failures/dead-letters/store.ts';
 import { type DeadLetterInfo, isSubscription } from '../../shared/failures/redrive/parse.ts';
-import type { StoredLetters } from '../redrive/redrive.ts';
 import type {
   AckHandle,
   DeadLetterMessage,
   DeadLetterSubscription,
 } from '../../shared/failures/redrive/subscription.ts';
+import type { StoredLetters } from '../redrive/redrive.ts';
 import { alreadyClaimedReason, type EndHold, lockDeadLetter } from './changes.ts';
-import { asTopicLetter, importIdOf, onceIdOf, recordIdOfCopy } from '../../shared/failures/dead-letters/copies.ts';
 import type { MarkDiscarded } from './discarded.ts';
-import { loadMessage } from '../../shared/failures/dead-letters/messages.ts';
-import type { LetterStoreParts } from '../../shared/failures/dead-letters/parts.ts';
-import { selected } from '../../shared/failures/dead-letters/selecting.ts';
-import type { ListedDeadLetter } from '../../shared/failures/dead-letters/store.ts';
 
 /**
  * Finds the record, in any state, for a dead letter on a topic: its stored original, or the record

@@ -1,11 +1,11 @@
 import { isReadable } from '../../shared/core/records.ts';
-import { batchesOf } from '../redrive/scan.ts';
+import type { LetterStoreParts } from '../../shared/failures/dead-letters/parts.ts';
 import type {
   AckHandle,
   DeadLetterMessage,
   DeadLetterSubscription,
 } from '../../shared/failures/redrive/subscription.ts';
-import type { LetterStoreParts } from '../../shared/failures/dead-letters/parts.ts';
+import { batchesOf } from '../redrive/scan.ts';
 import { findRecord } from './redriven.ts';
 
 const batchSize = 100;

@@ -1,29 +1,26 @@
+import type { RunningSubscription } from '../../runtime/consume/subscription.ts';
+import type { RuntimeContext } from '../../runtime/context/context.ts';
+import { deadLetterPartsOf } from '../../runtime/context/dead-letters.ts';
 import { lazy, memoized } from '../../shared/core/lazy.ts';
 import { fullSubscriptionName } from '../../shared/core/message.ts';
 import { hasSink, shortName } from '../../shared/core/names.ts';
 import { keyOfSetting } from '../../shared/dedup/keys/keys.ts';
+import { isRunByService, type ServiceKind } from '../../shared/failures/dead-letters/decide.ts';
+import type { DeadLetterSelection } from '../../shared/failures/dead-letters/filter.ts';
+import type { DeadLetterParts } from '../../shared/failures/dead-letters/parts.ts';
+import type { DeadLetterRecord, RetryOwner } from '../../shared/failures/dead-letters/store.ts';
+import { successorsOf } from '../../shared/fifo/joining/consumers.ts';
+import type { RegisteredSubscription, Registry } from '../../shared/registry/registry.ts';
+import { acceptNew } from '../redrive/redrive.ts';
+import { redrivePartsOf } from '../redrive/run-redrive.ts';
+import { recordedSubscriptions } from '../subscriptions/projects.ts';
 import {
   createDeadLetterCommands,
   type DeadLetterAction,
   type DeadLetterCommandWork,
   type Retrier,
 } from './commands.ts';
-import { isRunByService, type ServiceKind } from '../../shared/failures/dead-letters/decide.ts';
-import type { DeadLetterSelection } from '../../shared/failures/dead-letters/filter.ts';
-import type { DeadLetterParts } from '../../shared/failures/dead-letters/parts.ts';
 import { createRepublish } from './republish.ts';
-import type { DeadLetterRecord, RetryOwner } from '../../shared/failures/dead-letters/store.ts';
-import { acceptNew } from '../redrive/redrive.ts';
-import { successorsOf } from '../../shared/fifo/joining/consumers.ts';
-import type {
-  RegisteredSubscription,
-  Registry,
-} from '../../shared/registry/registry.ts';
-import type { RunningSubscription } from '../../runtime/consume/subscription.ts';
-import type { RuntimeContext } from '../../runtime/context/context.ts';
-import { deadLetterPartsOf } from '../../runtime/context/dead-letters.ts';
-import { redrivePartsOf } from '../redrive/run-redrive.ts';
-import { recordedSubscriptions } from '../subscriptions/projects.ts';
 
 /**
  * Opens the commands for stored dead letters. A retry starts at once if one of `subscriptions` owns

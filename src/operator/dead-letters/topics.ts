@@ -1,4 +1,11 @@
 import type { PubSub } from '@google-cloud/pubsub';
+import type { RuntimeContext } from '../../runtime/context/context.ts';
+import {
+  type DeadLetterContext,
+  deadLetterPartsOf,
+  namedDeadLetterTopic,
+} from '../../runtime/context/dead-letters.ts';
+import { defaultDeadLetterTopic } from '../../runtime/context/resources.ts';
 import {
   deadLetterSubscription,
   listSubscriptions,
@@ -10,7 +17,8 @@ import { invalid, textOf } from '../../shared/core/errors.ts';
 import { fullSubscriptionName, fullTopicName, type Message } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { recordIdOfCopy } from '../../shared/failures/dead-letters/copies.ts';
-import { type ImportCounts, importDeadLetters } from './import.ts';
+import type { SubscriptionSetup } from '../../shared/failures/redrive/subscription.ts';
+import type { Registry } from '../../shared/registry/registry.ts';
 import {
   defaultSubscriptionOf,
   ofDeadLetterTopics,
@@ -18,15 +26,7 @@ import {
   refusalOfReading,
   warningOfHiding,
 } from '../redrive/decide.ts';
-import type { SubscriptionSetup } from '../../shared/failures/redrive/subscription.ts';
-import type { Registry } from '../../shared/registry/registry.ts';
-import type { RuntimeContext } from '../../runtime/context/context.ts';
-import {
-  type DeadLetterContext,
-  deadLetterPartsOf,
-  namedDeadLetterTopic,
-} from '../../runtime/context/dead-letters.ts';
-import { defaultDeadLetterTopic } from '../../runtime/context/resources.ts';
+import { type ImportCounts, importDeadLetters } from './import.ts';
 import { registrationOf } from './runtime-commands.ts';
 
 type TopicContext = DeadLetterContext &

@@ -1,5 +1,4 @@
 import type { LimitedRows, RetryingRow } from '../../shared/backends/store/inspection.ts';
-import { causeIdOf, type Grouped, groupByCause } from './cause-groups.ts';
 import {
   type Cause,
   type Diagnosis,
@@ -9,8 +8,9 @@ import {
   type Subject,
 } from '../../shared/core/diagnosis.ts';
 import { type Failure, withoutDetails } from '../../shared/core/errors.ts';
-import type { BlockCause, BlockedStream } from '../streams/decide-bulk.ts';
 import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
+import type { BlockCause, BlockedStream } from '../streams/decide-bulk.ts';
+import { causeIdOf, type Grouped, groupByCause } from './cause-groups.ts';
 
 // The grouping of `status`, `doctor` and the console's overview. Dead letters need no step here,
 // because `readDeadLetterGroups` reads them already grouped by subscription and cause.

@@ -1,7 +1,7 @@
 import type { Cause } from '../../shared/core/diagnosis.ts';
 import { redeliveryMs } from '../../shared/dedup/retrying.ts';
-import { pauseOf } from '../subscriptions/decide-pause.ts';
 import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
+import { pauseOf } from '../subscriptions/decide-pause.ts';
 import type { Finding } from './describe.ts';
 import type { PauseFacts } from './facts.ts';
 

@@ -1,4 +1,9 @@
-import { type Cause, type Diagnosis, formatInstant, stateOfCause } from '../../shared/core/diagnosis.ts';
+import {
+  type Cause,
+  type Diagnosis,
+  formatInstant,
+  stateOfCause,
+} from '../../shared/core/diagnosis.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { cancelReplayWords } from '../subscriptions/decide-replay.ts';
 import { sinkAdviceOf } from './sink-advice.ts';

@@ -1,4 +1,9 @@
-import type { CounterRow, DelayRow, EntryRow, ParkedRow } from '../../shared/backends/store/inspection.ts';
+import type {
+  CounterRow,
+  DelayRow,
+  EntryRow,
+  ParkedRow,
+} from '../../shared/backends/store/inspection.ts';
 import type { Diagnosis } from '../../shared/core/diagnosis.ts';
 import type { Failure } from '../../shared/core/errors.ts';
 import type { SequenceRef } from '../../shared/core/message.ts';

@@ -1,4 +1,8 @@
-import type { LimitedRows, Queries, StoredRetryRow } from '../../shared/backends/store/inspection.ts';
+import type {
+  LimitedRows,
+  Queries,
+  StoredRetryRow,
+} from '../../shared/backends/store/inspection.ts';
 import type { Problem } from '../../shared/core/diagnosis.ts';
 import { lastFailureOf, redeliveryMs } from '../../shared/dedup/retrying.ts';
 import { dedupIdOf } from '../../shared/dedup/run.ts';

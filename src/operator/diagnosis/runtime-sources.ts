@@ -1,3 +1,5 @@
+import type { RuntimeContext } from '../../runtime/context/context.ts';
+import type { RuntimeDelays } from '../../runtime/delays/delays.ts';
 import { invalid } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import { readOptions } from '../../shared/core/options.ts';
@@ -7,8 +9,6 @@ import { isStoredQueue } from '../../shared/failures/retries/stored-tasks.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import type { Limits } from './facts.ts';
 import type { Sources } from './sources.ts';
-import type { RuntimeContext } from '../../runtime/context/context.ts';
-import type { RuntimeDelays } from '../../runtime/delays/delays.ts';
 
 type Parts = Pick<RuntimeContext, 'config' | 'store' | 'redis' | 'system' | 'resolvedSettings'> & {
   readonly delays: Pick<RuntimeDelays<unknown>, 'services'>;

@@ -1,4 +1,8 @@
-import type { DuplicatesRow, ReadSummary, RowPage } from '../../shared/backends/store/inspection.ts';
+import type {
+  DuplicatesRow,
+  ReadSummary,
+  RowPage,
+} from '../../shared/backends/store/inspection.ts';
 import type { Store } from '../../shared/backends/store/store.ts';
 import type { Clock, QueueState, RecordStore } from '../../shared/core/ports.ts';
 import type { DedupRecord } from '../../shared/dedup/decide.ts';

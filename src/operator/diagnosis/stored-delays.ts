@@ -1,5 +1,5 @@
-import { rethrowUnless, textOf } from '../../shared/core/errors.ts';
 import type { RuntimeContext } from '../../runtime/context/context.ts';
+import { rethrowUnless, textOf } from '../../shared/core/errors.ts';
 
 const sampleSize = 50;
 

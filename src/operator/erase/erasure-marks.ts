@@ -1,5 +1,9 @@
 import type { Stored } from '../../shared/core/ports.ts';
-import { markIdOf, publishClockMarginMs, type Removed } from '../../shared/failures/removed/decide.ts';
+import {
+  markIdOf,
+  publishClockMarginMs,
+  type Removed,
+} from '../../shared/failures/removed/decide.ts';
 import { announceMarks, writeMark } from '../../shared/failures/removed/marks.ts';
 import type { Cursor } from '../../shared/fifo/cursor.ts';
 import { allSubscriptions } from '../../shared/fifo/directives/decide.ts';

@@ -10,8 +10,8 @@ import { directivesIn, directivesKey, noDirective } from '../../shared/fifo/dire
 import { changeDirective } from '../../shared/fifo/directives/store.ts';
 import { expiryKeyOf } from '../../shared/fifo/retention/expiry.ts';
 import type { Listed, ListedRecords } from '../../shared/fifo/retention/stream-records.ts';
-import { isOwnConsumer } from '../diagnosis/read-consumers.ts';
 import { registrationIn } from '../../shared/registry/decide.ts';
+import { isOwnConsumer } from '../diagnosis/read-consumers.ts';
 import { type ConsumerParts, readConsumerUse } from './consumer-use.ts';
 import {
   isWrittenWithin,

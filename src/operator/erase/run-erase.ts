@@ -1,13 +1,13 @@
 import type { PubSub } from '@google-cloud/pubsub';
-import { textOf } from '../../shared/core/errors.ts';
-import { isNotFound } from '../../shared/core/not-found.ts';
-import { withTimeout } from '../../shared/core/time.ts';
-import type { EraseParts } from './erase.ts';
-import type { ConsumerRemovalParts } from './remove-consumer.ts';
 import type { WakeDelays } from '../../runtime/background/wake-ups.ts';
 import type { RunningSubscription } from '../../runtime/consume/subscription.ts';
 import type { RuntimeContext } from '../../runtime/context/context.ts';
+import { textOf } from '../../shared/core/errors.ts';
+import { isNotFound } from '../../shared/core/not-found.ts';
+import { withTimeout } from '../../shared/core/time.ts';
 import { wakeSubscription } from '../subscriptions/wake-subscription.ts';
+import type { EraseParts } from './erase.ts';
+import type { ConsumerRemovalParts } from './remove-consumer.ts';
 
 type Parts = RuntimeContext & {
   readonly delays: WakeDelays;

@@ -1,6 +1,6 @@
+import type { RuntimeContext } from '../../runtime/context/context.ts';
 import { invalid } from '../../shared/core/errors.ts';
 import { quotedConsumer } from '../../shared/core/quoted.ts';
-import type { RuntimeContext } from '../../runtime/context/context.ts';
 
 type Parts = Pick<RuntimeContext, 'config' | 'store' | 'resolvedSettings'>;
 

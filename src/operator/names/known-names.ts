@@ -1,9 +1,9 @@
+import type { RuntimeContext } from '../../runtime/context/context.ts';
 import type { ConsumerStream } from '../../shared/backends/store/inspection.ts';
 import { invalid } from '../../shared/core/errors.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { quoted } from '../../shared/core/quoted.ts';
 import { searchConsumers } from '../diagnosis/read-consumers.ts';
-import type { RuntimeContext } from '../../runtime/context/context.ts';
 
 type Parts = Pick<RuntimeContext, 'store' | 'registry'>;
 

@@ -1,6 +1,6 @@
 import type { Count } from '../../shared/backends/store/inspection.ts';
-import type { ReadResult } from '../diagnosis/sources.ts';
 import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
+import type { ReadResult } from '../diagnosis/sources.ts';
 
 /**
  * A count with `isMore` is a lower bound. An unavailable count is `undefined`, never 0: its index

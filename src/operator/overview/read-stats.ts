@@ -1,6 +1,6 @@
 import type { Count } from '../../shared/backends/store/inspection.ts';
-import type { Sources } from '../diagnosis/sources.ts';
 import type { Registry } from '../../shared/registry/registry.ts';
+import type { Sources } from '../diagnosis/sources.ts';
 import { isAny } from './decide.ts';
 import type { Overview, OverviewRow } from './overview.ts';
 import { maxCountedInFull, readOverview } from './read.ts';

@@ -1,9 +1,14 @@
-import type { Count, LimitedRows, Queries, RetryingRow } from '../../shared/backends/store/inspection.ts';
+import type {
+  Count,
+  LimitedRows,
+  Queries,
+  RetryingRow,
+} from '../../shared/backends/store/inspection.ts';
 import { shortName } from '../../shared/core/names.ts';
+import { type Registry, readRegistry } from '../../shared/registry/registry.ts';
 import { isOwnConsumer } from '../diagnosis/read-consumers.ts';
 import { maxCounted, type ReadResult, type Sources } from '../diagnosis/sources.ts';
 import { functionKinds } from '../subscriptions/decide-function.ts';
-import { type Registry, readRegistry } from '../../shared/registry/registry.ts';
 import {
   consumerOfPage,
   countedInOneRead,

@@ -1,11 +1,11 @@
+import type { RunningSubscription } from '../../runtime/consume/subscription.ts';
+import type { RuntimeContext } from '../../runtime/context/context.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { withTimeout } from '../../shared/core/time.ts';
 import { warnOnce } from '../../shared/core/warn-once.ts';
+import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
 import { readStats } from './read-stats.ts';
 import type { FullStats } from './stats.ts';
-import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
-import type { RunningSubscription } from '../../runtime/consume/subscription.ts';
-import type { RuntimeContext } from '../../runtime/context/context.ts';
 
 const readTimeoutMs = 45_000;
 

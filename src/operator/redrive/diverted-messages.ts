@@ -1,3 +1,4 @@
+import type { RuntimeContext } from '../../runtime/context/context.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { diverterOf } from '../../shared/core/forwarded-messages.ts';
 import { lazy } from '../../shared/core/lazy.ts';
@@ -7,6 +8,10 @@ import {
   type SequenceRef,
   validSequenceRefOf,
 } from '../../shared/core/message.ts';
+import type { DeadLetterInfo } from '../../shared/failures/redrive/parse.ts';
+import { type Cursor, cursorKeyOf } from '../../shared/fifo/cursor.ts';
+import { rewindOf } from '../../shared/fifo/replay/rewind.ts';
+import { publishedNameOf } from '../../shared/fifo/stream-names.ts';
 import {
   type Objection,
   objectionOfAnyConsumer,
@@ -17,11 +22,6 @@ import {
   remainingStepsOf,
   type StreamConsumer,
 } from './decide-diverted.ts';
-import type { DeadLetterInfo } from '../../shared/failures/redrive/parse.ts';
-import { type Cursor, cursorKeyOf } from '../../shared/fifo/cursor.ts';
-import { rewindOf } from '../../shared/fifo/replay/rewind.ts';
-import { publishedNameOf } from '../../shared/fifo/stream-names.ts';
-import type { RuntimeContext } from '../../runtime/context/context.ts';
 import { createStreamConsumers, type StreamConsumerParts } from './stream-consumers.ts';
 
 export interface DiversionCheck {

@@ -1,15 +1,12 @@
+import type { RuntimeContext } from '../../runtime/context/context.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { lazy, memoized } from '../../shared/core/lazy.ts';
 import { type FirstPublication, fullSubscriptionName } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { warnOnce } from '../../shared/core/warn-once.ts';
 import { dedupIdOf } from '../../shared/dedup/run.ts';
-import {
-  hasOwnKey,
-  publicationInRecords,
-} from './decide-publication.ts';
 import type { DeadLetterInfo } from '../../shared/failures/redrive/parse.ts';
-import type { RuntimeContext } from '../../runtime/context/context.ts';
+import { hasOwnKey, publicationInRecords } from './decide-publication.ts';
 
 /** The most records of failed messages that one command reads. */
 const maxFailedRuns = 1_000;

@@ -11,13 +11,22 @@ import { settledGet, settledPut, versionOrAbsent } from '../../shared/core/recor
 import type { DedupRecord } from '../../shared/dedup/decide.ts';
 import { createIdempotent } from '../../shared/dedup/idempotent.ts';
 import { decideRedrive, decideResend, type Redrive } from '../../shared/dedup/redrive.ts';
+import {
+  type DeadLetterInfo,
+  isSubscription,
+  ownTopicOf,
+  withDivertingSource,
+} from '../../shared/failures/redrive/parse.ts';
+import {
+  restoreMessage,
+  whyUnsendable,
+  withoutSequence,
+} from '../../shared/failures/redrive/restore.ts';
+import type { DeadLetterSubscription } from '../../shared/failures/redrive/subscription.ts';
 import type { Objection } from './decide-diverted.ts';
 import { withFormerId, withFormerPosition, withFormerSequence } from './former.ts';
-import { type DeadLetterInfo, isSubscription, ownTopicOf, withDivertingSource } from '../../shared/failures/redrive/parse.ts';
-import { restoreMessage, whyUnsendable, withoutSequence } from '../../shared/failures/redrive/restore.ts';
 import { forEachDeadLetter, type Pulled, type RedriveSelection } from './scan.ts';
 import { retentionMs, type SendNext } from './send-next.ts';
-import type { DeadLetterSubscription } from '../../shared/failures/redrive/subscription.ts';
 import { withTaskMessage } from './task-message.ts';
 
 /**

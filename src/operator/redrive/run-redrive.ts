@@ -1,22 +1,17 @@
+import type { RuntimeContext } from '../../runtime/context/context.ts';
+import { letterStorePartsOf } from '../../runtime/context/dead-letters.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { memoized } from '../../shared/core/lazy.ts';
 import { documentId, hash, type KeyOf } from '../../shared/core/message.ts';
 import { consumerScope } from '../../shared/dedup/run.ts';
+import { type DeadLetterInfo, keyOfDeadLetter } from '../../shared/failures/redrive/parse.ts';
 import { createDiscardMarks } from '../dead-letters/discarded.ts';
 import { withStoredLetters } from '../dead-letters/redriven.ts';
-import { type DeadLetterInfo, keyOfDeadLetter } from '../../shared/failures/redrive/parse.ts';
-import {
-  type AcceptParts,
-  type RedriveCounts,
-  type RedriveParts,
-  redrive,
-} from './redrive.ts';
-import type { RedriveSelection } from './scan.ts';
-import { createSendNext, type SendNext } from './send-next.ts';
-import type { RuntimeContext } from '../../runtime/context/context.ts';
-import { letterStorePartsOf } from '../../runtime/context/dead-letters.ts';
 import { createDiversionCheck } from './diverted-messages.ts';
 import { createPublicationSearch } from './lost-message-ids.ts';
+import { type AcceptParts, type RedriveCounts, type RedriveParts, redrive } from './redrive.ts';
+import type { RedriveSelection } from './scan.ts';
+import { createSendNext, type SendNext } from './send-next.ts';
 
 export type RedriveRequest = RedriveSelection &
   Pick<RedriveParts, 'as' | 'topic' | 'dryRun' | 'namesUnhandled' | 'report'> & {

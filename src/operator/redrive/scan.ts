@@ -1,6 +1,10 @@
 import type { SequenceRef } from '../../shared/core/message.ts';
 import { type DeadLetterInfo, parseDeadLetter } from '../../shared/failures/redrive/parse.ts';
-import type { AckHandle, DeadLetterMessage, DeadLetterSubscription } from '../../shared/failures/redrive/subscription.ts';
+import type {
+  AckHandle,
+  DeadLetterMessage,
+  DeadLetterSubscription,
+} from '../../shared/failures/redrive/subscription.ts';
 
 /** A dead letter and the number of the pull that returned it. */
 export type Pulled = { readonly info: DeadLetterInfo; readonly pull: number };

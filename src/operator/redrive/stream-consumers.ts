@@ -1,3 +1,4 @@
+import type { RuntimeContext } from '../../runtime/context/context.ts';
 import { lazy, memoized } from '../../shared/core/lazy.ts';
 import {
   fullSubscriptionName,
@@ -6,18 +7,17 @@ import {
 } from '../../shared/core/message.ts';
 import { isGivenUp } from '../../shared/dedup/retrying.ts';
 import { dedupIdOf } from '../../shared/dedup/run.ts';
-import type { StreamConsumer } from './decide-diverted.ts';
 import {
   type DeadLetterInfo,
   divertingSubscriptionOf,
 } from '../../shared/failures/redrive/parse.ts';
 import { arrivalOf } from '../../shared/fifo/arrival.ts';
-import { divertedOf } from '../streams/decide-diversion.ts';
 import { type Cursor, cursorIn, cursorKeyOf, isBefore } from '../../shared/fifo/cursor.ts';
 import { decideTurn } from '../../shared/fifo/reconcile/decide.ts';
 import { rewindOf } from '../../shared/fifo/replay/rewind.ts';
 import { cursorNamesOf } from '../../shared/fifo/stream-names.ts';
-import type { RuntimeContext } from '../../runtime/context/context.ts';
+import { divertedOf } from '../streams/decide-diversion.ts';
+import type { StreamConsumer } from './decide-diverted.ts';
 
 export interface StreamConsumerParts {
   /** The full name of the topic that the messages are taken from, if known. */

@@ -1,10 +1,10 @@
+import type { RuntimeContext } from '../../runtime/context/context.ts';
 import type { ConsumerStream } from '../../shared/backends/store/inspection.ts';
 import { logFailure } from '../../shared/core/log-failure.ts';
 import { isReadable } from '../../shared/core/records.ts';
 import { forEachConcurrently, withStoreTimeouts } from '../../shared/core/time.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import { confirmNewEpoch } from '../../shared/fifo/restore/epochs.ts';
-import type { RuntimeContext } from '../../runtime/context/context.ts';
 import type { createOperations } from '../operations.ts';
 
 type Parts = Pick<RuntimeContext, 'store' | 'system' | 'log'> &

@@ -1,3 +1,4 @@
+import type { RuntimeContext } from '../../runtime/context/context.ts';
 import { factsOf } from '../../shared/backends/transports/subscription.ts';
 import { invalid, textOf } from '../../shared/core/errors.ts';
 import { logFailure } from '../../shared/core/log-failure.ts';
@@ -8,9 +9,8 @@ import { fifoOptions } from '../../shared/fifo/options.ts';
 import { replayRefusalOf, seekMarginMs } from '../../shared/fifo/replay/decide.ts';
 import { silentAfterMs } from '../../shared/registry/decide.ts';
 import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
-import type { RuntimeContext } from '../../runtime/context/context.ts';
-import { type ConsumerEvidence, decideSeek, type SeekPlan } from './decide-seek.ts';
 import { pubsubNameOf, recordedSubscriptions } from '../subscriptions/projects.ts';
+import { type ConsumerEvidence, decideSeek, type SeekPlan } from './decide-seek.ts';
 
 type Parts = Pick<
   RuntimeContext,

@@ -2,13 +2,13 @@ import type { Problem } from '../../shared/core/diagnosis.ts';
 import { invalid } from '../../shared/core/errors.ts';
 import { quoted } from '../../shared/core/quoted.ts';
 import { forEachConcurrently } from '../../shared/core/time.ts';
-import type { FifoCommands } from '../streams/commands.ts';
-import type { FifoCommandParts } from '../streams/context.ts';
 import { retryCauseOf } from '../diagnosis/decide-groups.ts';
 import { readProblems } from '../diagnosis/read-problems.ts';
 import { mostGroupedRetries } from '../diagnosis/read-retrying.ts';
 import { diagnoseStream } from '../diagnosis/read-stream.ts';
 import type { Sources } from '../diagnosis/sources.ts';
+import type { FifoCommands } from '../streams/commands.ts';
+import type { FifoCommandParts } from '../streams/context.ts';
 import type { createRetryNow } from './retry-now.ts';
 
 const depth = { rows: mostGroupedRetries, reads: 100_000, tasks: 1 };

@@ -1,14 +1,14 @@
+import type { WakeDelays } from '../../runtime/background/wake-ups.ts';
+import { waitPartsOf } from '../../runtime/consume/retries.ts';
+import type { RunningSubscription } from '../../runtime/consume/subscription.ts';
+import type { RuntimeContext } from '../../runtime/context/context.ts';
 import { invalid } from '../../shared/core/errors.ts';
 import { logFailure } from '../../shared/core/log-failure.ts';
 import { checkedKey } from '../../shared/core/message.ts';
 import { checkedOptions, is } from '../../shared/core/option-checks.ts';
 import type { RetryNowRequest, RetryNowResult } from '../../shared/failures/retries/decide-now.ts';
-import { requestRetry } from './make-due.ts';
-import type { WakeDelays } from '../../runtime/background/wake-ups.ts';
-import { waitPartsOf } from '../../runtime/consume/retries.ts';
-import type { RunningSubscription } from '../../runtime/consume/subscription.ts';
-import type { RuntimeContext } from '../../runtime/context/context.ts';
 import { wakeSubscription } from '../subscriptions/wake-subscription.ts';
+import { requestRetry } from './make-due.ts';
 
 const isName = (name: unknown) => typeof name === 'string' && name !== '';
 const shape = {

@@ -1,25 +1,15 @@
+import type { RunningSubscription } from '../../runtime/consume/subscription.ts';
+import { noSweep } from '../../runtime/consume/sweeps.ts';
+import type { RuntimeContext } from '../../runtime/context/context.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { memoized } from '../../shared/core/lazy.ts';
 import { logFailure } from '../../shared/core/log-failure.ts';
 import type { Message } from '../../shared/core/message.ts';
 import type { DeadLetters, Log } from '../../shared/core/ports.ts';
-import {
-  type BulkCounts,
-  type BulkOptions,
-  createStreamChanges,
-  runBulk,
-} from './bulk.ts';
-import type { FifoCommandParts } from './context.ts';
-import {
-  type BlockedSelection,
-  type BulkPlan,
-  type BulkVerb,
-  planBulk,
-} from './decide-bulk.ts';
 import { listBlocked } from '../diagnosis/read-blocked.ts';
-import type { RunningSubscription } from '../../runtime/consume/subscription.ts';
-import { noSweep } from '../../runtime/consume/sweeps.ts';
-import type { RuntimeContext } from '../../runtime/context/context.ts';
+import { type BulkCounts, type BulkOptions, createStreamChanges, runBulk } from './bulk.ts';
+import type { FifoCommandParts } from './context.ts';
+import { type BlockedSelection, type BulkPlan, type BulkVerb, planBulk } from './decide-bulk.ts';
 
 type Parts = Pick<RuntimeContext, 'store' | 'system' | 'log'> & {
   /** Wakes the push services of a consumer, or of all consumers. It never rejects. */

@@ -1,7 +1,7 @@
-import { causeIdOf, groupByCause, mostExamples } from '../diagnosis/cause-groups.ts';
 import type { Cause } from '../../shared/core/diagnosis.ts';
 import { type Failure, withoutDetails } from '../../shared/core/errors.ts';
 import type { Blocked, Cursor } from '../../shared/fifo/cursor.ts';
+import { causeIdOf, groupByCause, mostExamples } from '../diagnosis/cause-groups.ts';
 
 // How blocked streams are grouped, and which of them a command for many streams may change.
 

@@ -1,3 +1,7 @@
+import type { WakeDelays } from '../../runtime/background/wake-ups.ts';
+import { takesProductionPaths } from '../../runtime/config/emulation.ts';
+import type { RunningSubscription } from '../../runtime/consume/subscription.ts';
+import type { RuntimeContext } from '../../runtime/context/context.ts';
 import { invalid, ToolkitError } from '../../shared/core/errors.ts';
 import { logFailure } from '../../shared/core/log-failure.ts';
 import { fullSubscriptionName } from '../../shared/core/message.ts';
@@ -11,16 +15,12 @@ import {
 } from '../../shared/fifo/directives/decide.ts';
 import { changeDirective } from '../../shared/fifo/directives/store.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
-import { functionKindOf, kindOfName } from './decide-function.ts';
 import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
-import type { WakeDelays } from '../../runtime/background/wake-ups.ts';
-import { takesProductionPaths } from '../../runtime/config/emulation.ts';
-import type { RunningSubscription } from '../../runtime/consume/subscription.ts';
-import type { RuntimeContext } from '../../runtime/context/context.ts';
-import { pauseRefusalOf } from './decide-pause-refusal.ts';
 import { maxListed, refuseEmptyDatabase, unknownNameText } from '../names/known-names.ts';
-import { createReplayCommands } from './replay-commands.ts';
+import { functionKindOf, kindOfName } from './decide-function.ts';
+import { pauseRefusalOf } from './decide-pause-refusal.ts';
 import { checkProject, pubsubNameOf } from './projects.ts';
+import { createReplayCommands } from './replay-commands.ts';
 import type { DryRun, SubscriptionChange } from './steps.ts';
 import { wakeSubscription } from './wake-subscription.ts';
 

@@ -1,7 +1,7 @@
+import type { RuntimeContext } from '../../runtime/context/context.ts';
 import { withStoreTimeouts } from '../../shared/core/time.ts';
 import { consumerScope } from '../../shared/dedup/run.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
-import type { RuntimeContext } from '../../runtime/context/context.ts';
 
 const maxRead = 2_000;
 

@@ -1,3 +1,6 @@
+import type { RunningSubscription } from '../../runtime/consume/subscription.ts';
+import type { RuntimeContext } from '../../runtime/context/context.ts';
+import { deadLetterPartsOf } from '../../runtime/context/dead-letters.ts';
 import { invalid } from '../../shared/core/errors.ts';
 import { encodeName, fullSubscriptionName } from '../../shared/core/message.ts';
 import { projectOf, shortName } from '../../shared/core/names.ts';
@@ -7,11 +10,8 @@ import type { DeadLetterSelection } from '../../shared/failures/dead-letters/fil
 import { selected } from '../../shared/failures/dead-letters/selecting.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
-import type { ReadRetention } from './standing.ts';
-import type { RunningSubscription } from '../../runtime/consume/subscription.ts';
-import type { RuntimeContext } from '../../runtime/context/context.ts';
-import { deadLetterPartsOf } from '../../runtime/context/dead-letters.ts';
 import { compareProjects, unverifiedProjectWarning } from './decide-projects.ts';
+import type { ReadRetention } from './standing.ts';
 
 // Registrations, directives and stored work identify a subscription by its short name. These
 // functions recover its project, so that a command never reaches a namesake in another project.

@@ -1,3 +1,5 @@
+import { takesProductionPaths } from '../../runtime/config/emulation.ts';
+import type { RuntimeContext } from '../../runtime/context/context.ts';
 import { factsOf } from '../../shared/backends/transports/subscription.ts';
 import { invalid, ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { shortName } from '../../shared/core/names.ts';
@@ -9,8 +11,6 @@ import {
   withReplay,
   withReplayCancelled,
 } from '../../shared/fifo/replay/decide-progress.ts';
-import { takesProductionPaths } from '../../runtime/config/emulation.ts';
-import type { RuntimeContext } from '../../runtime/context/context.ts';
 import { refuseEmptyDatabase } from '../names/known-names.ts';
 import type { DryRun, SubscriptionChange, SubscriptionSteps } from './steps.ts';
 

@@ -1,6 +1,6 @@
+import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
 import { decidePause, type PauseVerdict, pauseOf } from './decide-pause.ts';
 import { decideReplay, type ReplayVerdict } from './decide-replay.ts';
-import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
 
 /** A registration that no service will renew. */
 export type Retired = Pick<RegisteredSubscription, 'consumer' | 'name' | 'lastSeenAtMs'> & {

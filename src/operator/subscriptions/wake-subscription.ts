@@ -1,11 +1,11 @@
-import { fullSubscriptionName } from '../../shared/core/message.ts';
-import { shortName } from '../../shared/core/names.ts';
-import type { RetryOwner } from '../../shared/failures/dead-letters/store.ts';
 import type { WakeDelays } from '../../runtime/background/wake-ups.ts';
 import { createWakeUps } from '../../runtime/background/wake-ups.ts';
 import type { RunningSubscription } from '../../runtime/consume/subscription.ts';
 import type { RuntimeContext } from '../../runtime/context/context.ts';
 import { endpointOf } from '../../runtime/transports/push-subscription.ts';
+import { fullSubscriptionName } from '../../shared/core/message.ts';
+import { shortName } from '../../shared/core/names.ts';
+import type { RetryOwner } from '../../shared/failures/dead-letters/store.ts';
 import { pubsubNameOf } from './projects.ts';
 
 /**

@@ -1,17 +1,13 @@
+import { type FullStats, gaugesOf } from '../../operator/overview/stats.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import type { GaugeValue } from '../../shared/core/ports.ts';
 import { waitAtMost } from '../../shared/core/time.ts';
 import type { DueSource } from '../../shared/execution/scheduling/due-source.ts';
 import { type RunningWork, startDueWork } from '../../shared/execution/scheduling/timer-driver.ts';
-import {
-  gaugesValidMs,
-  reportEveryMs,
-  reporterLeaseMs,
-} from './decide-reporter.ts';
-import { createReporterLease } from './reporter-lease.ts';
-import { type FullStats, gaugesOf } from '../../operator/overview/stats.ts';
 import type { RuntimeContext } from '../context/context.ts';
+import { gaugesValidMs, reportEveryMs, reporterLeaseMs } from './decide-reporter.ts';
+import { createReporterLease } from './reporter-lease.ts';
 
 /** Keeps the first report out of a cold start. */
 const firstReportMs = 5_000;

@@ -14,11 +14,7 @@ import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
 import { type FifoParts, fifoOptions } from '../../shared/fifo/options.ts';
 import type { WorkerActivity } from '../../shared/registry/activity.ts';
 import { registrationKeyOf, renewalGroupOf } from '../../shared/registry/decide.ts';
-import {
-  createRenewal,
-  type Renewal,
-  type RenewalParts,
-} from '../../shared/registry/renewal.ts';
+import { createRenewal, type Renewal, type RenewalParts } from '../../shared/registry/renewal.ts';
 import type { Config } from '../config/config.ts';
 import type { KnownSubscription } from './resources.ts';
 

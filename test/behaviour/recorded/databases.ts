@@ -1,5 +1,4 @@
 import type { PoolClient } from 'pg';
-import { createDocuments, documentsClient } from '../../../tools/simulate/fakes/firestore.ts';
 import { postgres } from '../../../src/entry/postgres.ts';
 import { firestoreStore } from '../../../src/shared/backends/firestore/store.ts';
 import type { Driver, Session } from '../../../src/shared/backends/postgres/connection/driver.ts';
@@ -14,6 +13,7 @@ import type { System } from '../../../src/shared/core/ports.ts';
 import { pause } from '../../../src/shared/core/time.ts';
 import { createSemaphore } from '../../../src/shared/execution/semaphore.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
+import { createDocuments, documentsClient } from '../../../tools/simulate/fakes/firestore.ts';
 import { dropSchemas, newPool } from '../../support/databases/postgres-schemas.ts';
 import { newSchema } from '../../support/databases/postgres-stores.ts';
 import { patientSystem } from '../../support/time/patient-system.ts';

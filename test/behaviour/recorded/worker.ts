@@ -1,3 +1,5 @@
+import { dedupService } from '../../../functions/dedup.ts';
+import { fifoService } from '../../../functions/fifo.ts';
 import { configOfOptions, toolkitOf } from '../../../src/connect/toolkit.ts';
 import {
   createInbox,
@@ -10,7 +12,6 @@ import { startPull } from '../../../src/entry/pull.ts';
 import { configOf } from '../../../src/runtime/config/config.ts';
 import type { Ports } from '../../../src/runtime/context/ports.ts';
 import { createRuntime } from '../../../src/runtime/runtime.ts';
-import { dedupService, fifoService } from '../../../src/runtime/sink-services.ts';
 import { push } from '../../support/clients/pushes.ts';
 import type { TestDatabase } from './databases.ts';
 

@@ -5,7 +5,6 @@ import type { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
 import type { CloudTasksClient } from '@google-cloud/tasks';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { freePort, untilAnswers } from '../../../tools/scripts/servers/processes.ts';
 import type { Diagnosis } from '../../../src/cli/doctor/decide.ts';
 import { runCli } from '../../../src/cli/program.ts';
 import { type ManualTime, manualTime } from '../../../src/emulator/core/time.ts';
@@ -16,6 +15,7 @@ import { cloudTasksScheduler } from '../../../src/shared/backends/google/tasks.t
 import { cloudTasksClient } from '../../../src/shared/backends/google/tasks-client.ts';
 import { createDelays } from '../../../src/shared/delay/client.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
+import { freePort, untilAnswers } from '../../../tools/scripts/servers/processes.ts';
 import { type Inbox, listenTo } from '../../support/clients/received.ts';
 import { firestoreClient } from '../../support/clients/targets.ts';
 import { longProbe } from '../../support/data/long-probe.ts';

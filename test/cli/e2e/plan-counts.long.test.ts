@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { recorded } from '../../../src/cli/plan/recorded.ts';
 import { arrivalsOf } from '../../../tools/bench/cost/arrivals.ts';
 import { ways } from '../../../tools/bench/cost/ways.ts';
-import { recorded } from '../../../src/cli/plan/recorded.ts';
 import { expectRecordedCost, sampledWays, stale } from '../support/cost-check.ts';
 
 test('the cost table covers every benchmark scenario and arrival pattern', () => {

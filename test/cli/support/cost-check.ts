@@ -1,12 +1,12 @@
 import { isDeepStrictEqual } from 'node:util';
 import { expect } from 'vitest';
+import { recorded } from '../../../src/cli/plan/recorded.ts';
+import { type Counts, countedIn, nameOf, type Way } from '../../../src/cli/plan/ways.ts';
+import { manualTime } from '../../../src/emulator/core/time.ts';
 import { warmedUp } from '../../../tools/bench/cost/arrivals.ts';
 import { startProgram } from '../../../tools/bench/cost/programs.ts';
 import { openRig } from '../../../tools/bench/cost/rig.ts';
 import { ways } from '../../../tools/bench/cost/ways.ts';
-import { recorded } from '../../../src/cli/plan/recorded.ts';
-import { type Counts, countedIn, nameOf, type Way } from '../../../src/cli/plan/ways.ts';
-import { manualTime } from '../../../src/emulator/core/time.ts';
 
 export const stale = 'the table of `plan` is stale: npm run bench -- cost --only counts --record';
 

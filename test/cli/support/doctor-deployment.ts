@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { PubSub } from '@google-cloud/pubsub';
+import { releaseService } from '../../../functions/release.ts';
 import type { CheckResult } from '../../../src/cli/doctor/facts.ts';
 import type { Step } from '../../../src/cli/doctor/live-steps.ts';
 import { runCli } from '../../../src/cli/program.ts';
@@ -16,7 +17,6 @@ import { configOf } from '../../../src/runtime/config/config.ts';
 import { httpHandlerOf } from '../../../src/runtime/context/http.ts';
 import { createTaskCalls } from '../../../src/runtime/delays/task-calls.ts';
 import { openRuntime } from '../../../src/runtime/open.ts';
-import { releaseService } from '../../../src/runtime/services.ts';
 import { cloudTasksClient } from '../../../src/shared/backends/google/tasks-client.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 

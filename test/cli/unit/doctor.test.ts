@@ -10,11 +10,11 @@ import { fixesFor } from '../../../src/cli/doctor/fixes.ts';
 import { checkedLines, problemLines } from '../../../src/cli/doctor/lines.ts';
 import type { Attention } from '../../../src/cli/doctor/read-attention.ts';
 import { soundSettings } from '../../../src/cli/doctor/sound-settings.ts';
+import { described, type Finding } from '../../../src/operator/diagnosis/describe.ts';
+import { readStanding } from '../../../src/operator/subscriptions/standing.ts';
 import type { SubscriptionFacts } from '../../../src/shared/backends/transports/subscription.ts';
 import type { Subject } from '../../../src/shared/core/diagnosis.ts';
-import { described, type Finding } from '../../../src/operator/diagnosis/describe.ts';
 import type { RegisteredSubscription } from '../../../src/shared/registry/registry.ts';
-import { readStanding } from '../../../src/operator/subscriptions/standing.ts';
 import { secret } from '../../support/data/secret.ts';
 
 const nowMs = Date.UTC(2026, 0, 1, 12);

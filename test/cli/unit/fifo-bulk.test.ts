@@ -3,9 +3,9 @@ import type { Invocation } from '../../../src/cli/command-line/invocation.ts';
 import { findingOfGroup } from '../../../src/cli/doctor/group-findings.ts';
 import { bulkVerbOf } from '../../../src/cli/fifo-bulk.ts';
 import { parseCommandLine } from '../../../src/cli/parser.ts';
-import type { Problem } from '../../../src/shared/core/diagnosis.ts';
-import { blockedStreamOf } from '../../../src/operator/streams/decide-bulk.ts';
 import { groupProblems } from '../../../src/operator/diagnosis/decide-groups.ts';
+import { blockedStreamOf } from '../../../src/operator/streams/decide-bulk.ts';
+import type { Problem } from '../../../src/shared/core/diagnosis.ts';
 
 test.each([
   ['resume s --all', 'either a stream or --all'],

@@ -2,8 +2,8 @@ import { expect, test } from 'vitest';
 import { letterLines } from '../../../src/cli/dead-letters/lines.ts';
 import { stateText } from '../../../src/cli/doctor/diagnosis-lines.ts';
 import { diagnosisBadge } from '../../../src/console/view/states.ts';
-import type { DeadLetterRow } from '../../../src/shared/failures/dead-letters/inspection.ts';
 import { described } from '../../../src/operator/diagnosis/describe.ts';
+import type { DeadLetterRow } from '../../../src/shared/failures/dead-letters/inspection.ts';
 
 test('a process that died is not called hung', () => {
   const died = described({ cause: 'process-died', level: 'problem' });

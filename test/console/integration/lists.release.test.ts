@@ -1,17 +1,17 @@
 import { describe, expect, test } from 'vitest';
 import { readDelayed, readDueTimes } from '../../../src/console/reads/delayed.ts';
 import { readOutbox } from '../../../src/console/reads/outbox.ts';
-import { ToolkitError } from '../../../src/shared/core/errors.ts';
-import { hash } from '../../../src/shared/core/message.ts';
-import type { QueueState } from '../../../src/shared/core/ports.ts';
-import { notingLongRuns } from '../../../src/shared/dedup/long-runs.ts';
-import { createTaskChecks } from '../../../src/shared/delay/task-checks.ts';
 import {
   type ProblemsReport,
   readProblems,
   thorough,
 } from '../../../src/operator/diagnosis/read-problems.ts';
 import type { Page } from '../../../src/operator/diagnosis/sources.ts';
+import { ToolkitError } from '../../../src/shared/core/errors.ts';
+import { hash } from '../../../src/shared/core/message.ts';
+import type { QueueState } from '../../../src/shared/core/ports.ts';
+import { notingLongRuns } from '../../../src/shared/dedup/long-runs.ts';
+import { createTaskChecks } from '../../../src/shared/delay/task-checks.ts';
 import { dedupRecord } from '../../support/data/dedup-records.ts';
 import { consoleWorlds, minute } from '../../support/setups/emulator-console.ts';
 import { draft, upTo } from '../../support/setups/emulator-sequencing.ts';

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import type { StreamRow } from '../../../src/console/reads/decide-streams.ts';
 import { readStreams, readWaiting } from '../../../src/console/reads/streams.ts';
+import { readStream } from '../../../src/operator/diagnosis/read-stream.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { attribute } from '../../../src/shared/core/message.ts';
 import { freshCursor } from '../../../src/shared/fifo/cursor.ts';
-import { readStream } from '../../../src/operator/diagnosis/read-stream.ts';
 import { consoleWorlds, minute } from '../../support/setups/emulator-console.ts';
 import { draft, upTo } from '../../support/setups/emulator-sequencing.ts';
 

@@ -1,8 +1,8 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
+import { system, withTimeout } from '../../../src/shared/core/time.ts';
 import { onExit } from '../../../tools/scripts/servers/on-exit.ts';
 import type { Sources } from '../../../tools/simulate/planting/plant.ts';
-import { system, withTimeout } from '../../../src/shared/core/time.ts';
 import { hangMs } from '../../support/time/until.ts';
 import type { Commands } from '../worker/commands.ts';
 import type { Request, Response } from '../worker/main.ts';

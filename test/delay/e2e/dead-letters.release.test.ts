@@ -1,8 +1,8 @@
 import { PubSub } from '@google-cloud/pubsub';
 import { expect, onTestFinished, test } from 'vitest';
-import { freePort } from '../../../tools/scripts/servers/processes.ts';
 import { startEmulator } from '../../../src/emulator/server.ts';
 import { cloudTasksClient } from '../../../src/shared/backends/google/tasks-client.ts';
+import { freePort } from '../../../tools/scripts/servers/processes.ts';
 import { commandOutput } from '../../support/processes/command.ts';
 import {
   startAppEngine,

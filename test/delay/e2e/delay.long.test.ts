@@ -2,8 +2,8 @@ import { Buffer } from 'node:buffer';
 import { PubSub } from '@google-cloud/pubsub';
 import type { CloudTasksClient } from '@google-cloud/tasks';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { freePort } from '../../../tools/scripts/servers/processes.ts';
 import { cloudTasksClient } from '../../../src/shared/backends/google/tasks-client.ts';
+import { freePort } from '../../../tools/scripts/servers/processes.ts';
 import { type Inbox, listenTo } from '../../support/clients/received.ts';
 import { newProjectId } from '../../support/data/unique-names.ts';
 import {

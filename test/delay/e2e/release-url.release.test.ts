@@ -1,11 +1,11 @@
 import { PubSub } from '@google-cloud/pubsub';
 import type { CloudTasksClient } from '@google-cloud/tasks';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { freePort } from '../../../tools/scripts/servers/processes.ts';
 import { createIdentity } from '../../../src/emulator/core/oidc.ts';
 import { realTime } from '../../../src/emulator/core/time.ts';
 import { type Emulator, startEmulator } from '../../../src/emulator/server.ts';
 import { cloudTasksClient } from '../../../src/shared/backends/google/tasks-client.ts';
+import { freePort } from '../../../tools/scripts/servers/processes.ts';
 import { type Inbox, listenTo } from '../../support/clients/received.ts';
 import {
   type Deployed,

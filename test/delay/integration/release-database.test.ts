@@ -1,10 +1,10 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { releaseService } from '../../../functions/release.ts';
 import { toolkitOf } from '../../../src/connect/toolkit.ts';
 import { configOf } from '../../../src/runtime/config/config.ts';
 import type { Program } from '../../../src/runtime/config/settings.ts';
 import type { Ports } from '../../../src/runtime/context/ports.ts';
 import { createRuntime } from '../../../src/runtime/runtime.ts';
-import { releaseService } from '../../../src/runtime/services.ts';
 import { firestoreStore } from '../../../src/shared/backends/firestore/store.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';

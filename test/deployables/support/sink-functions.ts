@@ -1,7 +1,7 @@
 import { onTestFinished } from 'vitest';
-import { freePort } from '../../../tools/scripts/servers/processes.ts';
 import type { Toolkit } from '../../../src/connect/api.ts';
 import type { EmulatorOptions } from '../../../src/emulator/server.ts';
+import { freePort } from '../../../tools/scripts/servers/processes.ts';
 import { served } from '../../support/clients/pushes.ts';
 import { onPostgres } from '../../support/databases/database-under-test.ts';
 import { post, startFunction } from '../../support/processes/deployables.ts';

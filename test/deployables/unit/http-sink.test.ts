@@ -1,20 +1,17 @@
 import { createServer, type IncomingMessage } from 'node:http';
 import { parseItem } from 'structured-headers';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { sinkTimeoutMsOf, sinkTimeoutWarningOf } from '../../../functions/decide-sink-timeouts.ts';
 import { envelopeBodyOf } from '../../../functions/envelope-body.ts';
 import { createSink } from '../../../functions/sink.ts';
-import { freePort } from '../../../tools/scripts/servers/processes.ts';
 import { configOf } from '../../../src/runtime/config/config.ts';
-import {
-  sinkTimeoutMsOf,
-  sinkTimeoutWarningOf,
-} from '../../../src/runtime/decide-sink-timeouts.ts';
 import { envelopeOf } from '../../../src/shared/backends/transports/push.ts';
 import { failureOf, keptFailureOf } from '../../../src/shared/core/errors.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
+import { freePort } from '../../../tools/scripts/servers/processes.ts';
 import { manualSystem } from '../../support/time/manual-system.ts';
 
 type Seen = {

@@ -1,16 +1,16 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
+import { settings } from '../../../src/runtime/config/settings.ts';
+import { dedupOptions } from '../../../src/shared/dedup/options.ts';
+import { delayOptions } from '../../../src/shared/delay/options.ts';
+import { fifoOptions } from '../../../src/shared/fifo/options.ts';
+import { outboxOptions } from '../../../src/shared/outbox/options.ts';
 import {
   readConfigurations,
   resourcesOf,
   terraformFolder,
 } from '../../../tools/scripts/terraform-hcl.ts';
 import { allowedSettings } from '../../../tools/scripts/terraform-settings.ts';
-import { settings } from '../../../src/runtime/config/settings.ts';
-import { dedupOptions } from '../../../src/shared/dedup/options.ts';
-import { delayOptions } from '../../../src/shared/delay/options.ts';
-import { fifoOptions } from '../../../src/shared/fifo/options.ts';
-import { outboxOptions } from '../../../src/shared/outbox/options.ts';
 
 /** Terraform deploys no Redis Cluster, and names the secret in place of the URL of Postgres. */
 const notDeployed = ['REDIS_CLUSTER', 'DATABASE_URL'];

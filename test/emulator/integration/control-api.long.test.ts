@@ -5,7 +5,6 @@ import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { freePort } from '../../../tools/scripts/servers/processes.ts';
 import { manualTime } from '../../../src/emulator/core/time.ts';
 import type { IndexDefinitions } from '../../../src/emulator/firestore/index-definitions.ts';
 import {
@@ -14,6 +13,7 @@ import {
   startEmulator,
 } from '../../../src/emulator/server.ts';
 import type { AppEngineScope } from '../../../src/emulator/tasks/app-engine.ts';
+import { freePort } from '../../../tools/scripts/servers/processes.ts';
 import { firestoreClient, pubsubClient } from '../../support/clients/targets.ts';
 import { refusingAddress } from '../../support/servers/refusing-port.ts';
 import { tasksClient } from '../../support/setups/emulator-tasks.ts';

@@ -1,4 +1,6 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { findGroup, readDeadLetterGroups } from '../../../src/operator/dead-letters/groups.ts';
+import { importDeadLetters } from '../../../src/operator/dead-letters/import.ts';
 import { configOf } from '../../../src/runtime/config/config.ts';
 import { deadLetterPartsOf } from '../../../src/runtime/context/dead-letters.ts';
 import { openRuntime } from '../../../src/runtime/open.ts';
@@ -6,11 +8,6 @@ import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { hash } from '../../../src/shared/core/message.ts';
 import type { DeadLetterFilter } from '../../../src/shared/failures/dead-letters/filter.ts';
 import { shortIdOf } from '../../../src/shared/failures/dead-letters/group-key.ts';
-import {
-  findGroup,
-  readDeadLetterGroups,
-} from '../../../src/operator/dead-letters/groups.ts';
-import { importDeadLetters } from '../../../src/operator/dead-letters/import.ts';
 import type { DeadLetterRecord } from '../../../src/shared/failures/dead-letters/store.ts';
 import type { DeadLetterSubscription } from '../../../src/shared/failures/redrive/subscription.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';

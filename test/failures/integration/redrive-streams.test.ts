@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { RedriveParts } from '../../../src/operator/redrive/redrive.ts';
+import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
 import { redrivenStream } from '../support/emulator-redriven-stream.ts';
 

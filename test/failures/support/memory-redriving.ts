@@ -3,6 +3,7 @@
  * clock; nothing is started.
  */
 
+import { type RedriveParts, redrive } from '../../../src/operator/redrive/redrive.ts';
 import { deadLetterTopic } from '../../../src/shared/backends/transports/dead-letters.ts';
 import {
   documentId,
@@ -15,7 +16,6 @@ import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import type { DedupParts } from '../../../src/shared/dedup/key-layer.ts';
 import type { Redrive } from '../../../src/shared/dedup/redrive.ts';
-import { type RedriveParts, redrive } from '../../../src/operator/redrive/redrive.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { silentStore } from '../../support/fakes/faulty-store.ts';

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import { createSink } from '../../../functions/sink.ts';
+import { redrive } from '../../../src/operator/redrive/redrive.ts';
 import { deadLetterTopic } from '../../../src/shared/backends/transports/dead-letters.ts';
 import type { VerdictHandler } from '../../../src/shared/core/delivery.ts';
 import type { OutgoingMessage } from '../../../src/shared/core/message.ts';
 import type { KeyRules } from '../../../src/shared/dedup/identity.ts';
 import { attributeKey } from '../../../src/shared/dedup/keys/keys.ts';
-import { redrive } from '../../../src/operator/redrive/redrive.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { recordingPublisher } from '../../support/fakes/recording-publisher.ts';
 import { context, dedupWorkers } from '../../support/setups/memory-dedup-workers.ts';

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
+import type { RedriveParts } from '../../../src/operator/redrive/redrive.ts';
 import type { Message } from '../../../src/shared/core/message.ts';
 import type { RecordStore } from '../../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import type { RedriveParts } from '../../../src/operator/redrive/redrive.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { manualSystem } from '../../support/time/manual-system.ts';
 import { keyed, recordId, redriving, withConflict } from '../support/memory-redriving.ts';

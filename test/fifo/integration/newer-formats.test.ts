@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
+import { createFifoCommands } from '../../../src/operator/streams/commands.ts';
 import { firestoreFifoStore } from '../../../src/shared/backends/firestore/fifo.ts';
 import type { Handler } from '../../../src/shared/core/delivery.ts';
-import { createFifoCommands } from '../../../src/operator/streams/commands.ts';
 import { cursorKeyOf } from '../../../src/shared/fifo/cursor.ts';
 import { createFifo } from '../../../src/shared/fifo/fifo.ts';
 import type { FifoParts } from '../../../src/shared/fifo/options.ts';

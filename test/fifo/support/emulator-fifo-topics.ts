@@ -6,12 +6,12 @@
 import { Duration, PubSub } from '@google-cloud/pubsub';
 import { afterAll, expect, onTestFinished, vi } from 'vitest';
 import type { ManualTime, Time } from '../../../src/emulator/core/time.ts';
+import { createFifoCommands } from '../../../src/operator/streams/commands.ts';
 import { firestoreFifoStore } from '../../../src/shared/backends/firestore/fifo.ts';
 import { pubsubPublisher } from '../../../src/shared/backends/google/pubsub.ts';
 import { startPull } from '../../../src/shared/backends/transports/pull.ts';
 import type { Handler } from '../../../src/shared/core/delivery.ts';
 import type { Publisher, System } from '../../../src/shared/core/ports.ts';
-import { createFifoCommands } from '../../../src/operator/streams/commands.ts';
 import { createFifo, type FifoHandler } from '../../../src/shared/fifo/fifo.ts';
 import type { FifoParts } from '../../../src/shared/fifo/options.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';

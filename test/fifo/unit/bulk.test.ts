@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { type Failure, ToolkitError } from '../../../src/shared/core/errors.ts';
+import { listBlocked } from '../../../src/operator/diagnosis/read-blocked.ts';
 import {
   type BulkOptions,
   countsBefore,
@@ -16,9 +16,9 @@ import {
   groupBlocked,
   planBulk,
 } from '../../../src/operator/streams/decide-bulk.ts';
+import { type Failure, ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { Blocked } from '../../../src/shared/fifo/cursor.ts';
 import type { FifoStore } from '../../../src/shared/fifo/store.ts';
-import { listBlocked } from '../../../src/operator/diagnosis/read-blocked.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { context, fifoProcesses, numbered } from '../../support/setups/memory-fifo-processes.ts';
 

@@ -7,10 +7,10 @@
 
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { Finding } from '../../../src/cli/doctor/facts.ts';
+import { reasonSentence } from '../../../src/operator/dead-letters/explanations.ts';
 import type { Outgoing } from '../../../src/runtime/context/message.ts';
 import { cloudTasksClient } from '../../../src/shared/backends/google/tasks-client.ts';
 import type { Cause, Diagnosis } from '../../../src/shared/core/diagnosis.ts';
-import { reasonSentence } from '../../../src/operator/dead-letters/explanations.ts';
 import type { PlainPage } from '../../support/clients/plain-page.ts';
 import { onPostgres } from '../../support/databases/database-under-test.ts';
 import { dropSchemas } from '../../support/databases/postgres-schemas.ts';

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import { readRunning } from '../../../src/console/reads/runs.ts';
-import type { SubscriptionRegistration } from '../../../src/shared/backends/store/services.ts';
-import { hash, shardOf } from '../../../src/shared/core/message.ts';
-import { parkedId } from '../../../src/shared/fifo/store.ts';
 import { readProblems } from '../../../src/operator/diagnosis/read-problems.ts';
 import type { OverviewRow } from '../../../src/operator/overview/overview.ts';
 import { readOverview, readTotals } from '../../../src/operator/overview/read.ts';
+import type { SubscriptionRegistration } from '../../../src/shared/backends/store/services.ts';
+import { hash, shardOf } from '../../../src/shared/core/message.ts';
+import { parkedId } from '../../../src/shared/fifo/store.ts';
 import { documentsOf, type Planted } from '../../support/data/full-console.ts';
 import { onFirestore } from '../../support/databases/database-under-test.ts';
 import { consoleWorlds, minute, shippedIndexes } from '../../support/setups/emulator-console.ts';

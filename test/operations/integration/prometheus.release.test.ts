@@ -1,9 +1,9 @@
 import { PrometheusExporter } from '@opentelemetry/exporter-prometheus';
 import { MeterProvider } from '@opentelemetry/sdk-metrics';
 import { expect, onTestFinished, test } from 'vitest';
-import { freePort } from '../../../tools/scripts/servers/processes.ts';
 import { manualTime } from '../../../src/entry/emulator.ts';
 import { otelMeter } from '../../../src/entry/otel.ts';
+import { freePort } from '../../../tools/scripts/servers/processes.ts';
 import { startPrometheus } from '../../support/servers/prometheus.ts';
 import { connections } from '../../support/setups/connected.ts';
 import { hangMs } from '../../support/time/until.ts';

@@ -1,11 +1,8 @@
 import { expect, test } from 'vitest';
+import { canRetryGroup, groupProblems } from '../../../src/operator/diagnosis/decide-groups.ts';
+import { described, type Finding } from '../../../src/operator/diagnosis/describe.ts';
 import type { RetryingRow } from '../../../src/shared/backends/store/inspection.ts';
 import type { Problem } from '../../../src/shared/core/diagnosis.ts';
-import {
-  canRetryGroup,
-  groupProblems,
-} from '../../../src/operator/diagnosis/decide-groups.ts';
-import { described, type Finding } from '../../../src/operator/diagnosis/describe.ts';
 
 const groupsOf = (problems: Problem[], retrying: RetryingRow[] = []) =>
   groupProblems({ problems, retrying, registered: [], nowMs: 0 });

@@ -1,12 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import { type Cursor, freshCursor } from '../../../src/shared/fifo/cursor.ts';
 import { diagnose } from '../../../src/operator/diagnosis/decide.ts';
 import type { MessageFacts } from '../../../src/operator/diagnosis/facts.ts';
-import {
-  historyEventsOf,
-  type MessageRecords,
-} from '../../../src/operator/diagnosis/history.ts';
+import { historyEventsOf, type MessageRecords } from '../../../src/operator/diagnosis/history.ts';
+import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
+import { type Cursor, freshCursor } from '../../../src/shared/fifo/cursor.ts';
 import { dedupRecord } from '../../support/data/dedup-records.ts';
 
 const nowMs = 10_000_000;

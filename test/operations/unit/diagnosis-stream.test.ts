@@ -1,12 +1,8 @@
 import { describe, expect, test } from 'vitest';
+import { diagnose } from '../../../src/operator/diagnosis/decide.ts';
+import type { DelayFacts, EntryFacts, StreamFacts } from '../../../src/operator/diagnosis/facts.ts';
 import type { Stored } from '../../../src/shared/core/ports.ts';
 import { type Cursor, freshCursor } from '../../../src/shared/fifo/cursor.ts';
-import { diagnose } from '../../../src/operator/diagnosis/decide.ts';
-import type {
-  DelayFacts,
-  EntryFacts,
-  StreamFacts,
-} from '../../../src/operator/diagnosis/facts.ts';
 
 const nowMs = 100_000_000;
 const minute = 60_000;

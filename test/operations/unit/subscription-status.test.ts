@@ -1,10 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { retentionReaderOf } from '../../../src/operator/subscriptions/projects.ts';
+import { type ReadRetention, readStanding } from '../../../src/operator/subscriptions/standing.ts';
 import type { RegisteredSubscription } from '../../../src/shared/registry/registry.ts';
-import {
-  type ReadRetention,
-  readStanding,
-} from '../../../src/operator/subscriptions/standing.ts';
 
 const day = 86_400_000;
 const nowMs = Date.parse('2026-06-10T00:00:00Z');

@@ -1,10 +1,10 @@
 import { describe, expect, test, vi } from 'vitest';
 import { readBody } from '../../../src/console/reads/body.ts';
 import { readOutbox } from '../../../src/console/reads/outbox.ts';
-import { firestoreStore } from '../../../src/shared/backends/firestore/store.ts';
-import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { readMessage } from '../../../src/operator/diagnosis/read-message.ts';
 import { readProblems } from '../../../src/operator/diagnosis/read-problems.ts';
+import { firestoreStore } from '../../../src/shared/backends/firestore/store.ts';
+import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
 import { connections, recorder } from '../../support/setups/connected.ts';

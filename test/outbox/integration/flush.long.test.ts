@@ -1,10 +1,10 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { delayService } from '../../../functions/delay.ts';
 import { configOf, type Overrides } from '../../../src/runtime/config/config.ts';
 import type { Program } from '../../../src/runtime/config/settings.ts';
 import type { Outgoing } from '../../../src/runtime/context/message.ts';
 import { createOwnWrites } from '../../../src/runtime/context/own-writes.ts';
 import { createRuntime } from '../../../src/runtime/runtime.ts';
-import { delayService } from '../../../src/runtime/services.ts';
 import { firestoreStore } from '../../../src/shared/backends/firestore/store.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { ReleaseTarget } from '../../../src/shared/delay/tasks.ts';

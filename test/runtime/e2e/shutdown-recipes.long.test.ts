@@ -1,7 +1,7 @@
 import { afterAll, describe, expect, inject, onTestFinished, test } from 'vitest';
-import { freePort } from '../../../tools/scripts/servers/processes.ts';
 import { startEmulator } from '../../../src/entry/emulator.ts';
 import { connect } from '../../../src/entry/index.ts';
+import { freePort } from '../../../tools/scripts/servers/processes.ts';
 import { root, textOf } from '../../rules/source.ts';
 import { isListening, openRequest } from '../../support/clients/open-request.ts';
 import { longProbe } from '../../support/data/long-probe.ts';

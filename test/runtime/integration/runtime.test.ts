@@ -1,8 +1,9 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { dedupService } from '../../../functions/dedup.ts';
+import { fifoService } from '../../../functions/fifo.ts';
 import { configOf, type Overrides } from '../../../src/runtime/config/config.ts';
 import type { Program } from '../../../src/runtime/config/settings.ts';
 import { createRuntime } from '../../../src/runtime/runtime.ts';
-import { dedupService, fifoService } from '../../../src/runtime/sink-services.ts';
 import { firestoreStore } from '../../../src/shared/backends/firestore/store.ts';
 import type { Store } from '../../../src/shared/backends/store/store.ts';
 import { parkedFor } from '../../../src/shared/fifo/store.ts';

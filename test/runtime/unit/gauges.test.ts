@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
+import type { FullStats } from '../../../src/operator/overview/stats.ts';
 import { createGauges } from '../../../src/runtime/background/gauges.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { GaugeValue, Meter } from '../../../src/shared/core/ports.ts';
-import type { FullStats } from '../../../src/operator/overview/stats.ts';
 import type { RelayLease } from '../../../src/shared/outbox/decide.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';

@@ -30,7 +30,7 @@ test('every planted bug makes the same change after its file is moved and reform
     cwd: folder,
     stdio: 'pipe',
   });
-  const moved = readMarkedSources(folder);
+  const moved = readMarkedSources([folder]);
 
   expect(new Set(moved.values())).not.toEqual(new Set(sources.values()));
   for (const one of protections)

@@ -4,7 +4,10 @@ import { runsOf, scenarioNameOf } from '../../../tools/simulate/runner/scenario-
 import { situations as outageSituations } from '../../../tools/simulate/scenarios/outage/situations.ts';
 import { situations as retriesSituations } from '../../../tools/simulate/scenarios/retries/situations.ts';
 import { rolloutPromise } from '../../../tools/simulate/scenarios/rollout/guarantees.ts';
-import { pullSituations, pushSituations } from '../../../tools/simulate/scenarios/rollout/situations.ts';
+import {
+  pullSituations,
+  pushSituations,
+} from '../../../tools/simulate/scenarios/rollout/situations.ts';
 import { situations as serverlessSituations } from '../../../tools/simulate/scenarios/serverless/situations.ts';
 import { situations as servicesSituations } from '../../../tools/simulate/scenarios/services/situations.ts';
 import { situations as teamsSituations } from '../../../tools/simulate/scenarios/teams/situations.ts';

@@ -5,7 +5,9 @@ import { run } from '../../../tools/simulate/runner/thread.ts';
 
 /** A job for one `teams` run, with this body in place of the scenario's simulation. */
 function jobWith(body: string) {
-  const path = fileURLToPath(new URL('../../../tools/simulate/scenarios/teams/run.ts', import.meta.url));
+  const path = fileURLToPath(
+    new URL('../../../tools/simulate/scenarios/teams/run.ts', import.meta.url),
+  );
   const source = `import { createStage } from '../../engine/environment.ts';
     export async function simulate(plan, isTold) {
       const { time, tell } = createStage(plan, isTold);

@@ -7,14 +7,14 @@ import { readDuplicates } from '../../../src/console/reads/duplicates.ts';
 import { readOutbox } from '../../../src/console/reads/outbox.ts';
 import { readRetrying, readRunning } from '../../../src/console/reads/runs.ts';
 import { readBlocked, readStreams, readWaiting } from '../../../src/console/reads/streams.ts';
-import { hash, keyHashOf, shardOf } from '../../../src/shared/core/message.ts';
-import { freshCursor } from '../../../src/shared/fifo/cursor.ts';
-import { parkedId } from '../../../src/shared/fifo/store.ts';
 import { readMessage } from '../../../src/operator/diagnosis/read-message.ts';
 import { readProblems } from '../../../src/operator/diagnosis/read-problems.ts';
 import { readStream } from '../../../src/operator/diagnosis/read-stream.ts';
 import type { ReadResult, Sources } from '../../../src/operator/diagnosis/sources.ts';
 import { readOverview } from '../../../src/operator/overview/read.ts';
+import { hash, keyHashOf, shardOf } from '../../../src/shared/core/message.ts';
+import { freshCursor } from '../../../src/shared/fifo/cursor.ts';
+import { parkedId } from '../../../src/shared/fifo/store.ts';
 
 /** Of each stream the consumer has done number 1; where more were given, number 2 has not come. */
 export type Size = {

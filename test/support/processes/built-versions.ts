@@ -11,8 +11,8 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { commitOf } from '../../../tools/simulate/toolkit/released-versions.ts';
 import { textOf } from '../../../src/shared/core/errors.ts';
+import { commitOf } from '../../../tools/simulate/toolkit/released-versions.ts';
 
 export type Version = '0.3.0' | '0.4.0' | 'current';
 

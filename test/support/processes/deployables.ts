@@ -1,7 +1,12 @@
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { freePort, type Running, run, untilAnswers } from '../../../tools/scripts/servers/processes.ts';
+import {
+  freePort,
+  type Running,
+  run,
+  untilAnswers,
+} from '../../../tools/scripts/servers/processes.ts';
 import { longProbe } from '../data/long-probe.ts';
 
 const dist = fileURLToPath(new URL('../../../dist/', import.meta.url));

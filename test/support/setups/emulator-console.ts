@@ -11,6 +11,9 @@ import {
   type IndexDefinitions,
 } from '../../../src/emulator/firestore/index-definitions.ts';
 import { startEmulator } from '../../../src/emulator/server.ts';
+import { diagnoseStream } from '../../../src/operator/diagnosis/read-stream.ts';
+import type { ReadResult, Sources } from '../../../src/operator/diagnosis/sources.ts';
+import { createFifoCommands } from '../../../src/operator/streams/commands.ts';
 import { calendar } from '../../../src/shared/backends/calendar.ts';
 import type { RedisClient } from '../../../src/shared/backends/redis/client.ts';
 import { duplicatesInRedis } from '../../../src/shared/backends/redis/duplicates.ts';
@@ -21,11 +24,8 @@ import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import type { DedupParts } from '../../../src/shared/dedup/key-layer.ts';
 import { createDelays, type Delays } from '../../../src/shared/delay/client.ts';
-import { createFifoCommands } from '../../../src/operator/streams/commands.ts';
 import { createFifo } from '../../../src/shared/fifo/fifo.ts';
 import type { FifoParts } from '../../../src/shared/fifo/options.ts';
-import { diagnoseStream } from '../../../src/operator/diagnosis/read-stream.ts';
-import type { ReadResult, Sources } from '../../../src/operator/diagnosis/sources.ts';
 import { createOutbox } from '../../../src/shared/outbox/outbox.ts';
 import { createRelay } from '../../../src/shared/outbox/relay.ts';
 import { createSequencer } from '../../../src/shared/outbox/sequencer.ts';

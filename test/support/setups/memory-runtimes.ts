@@ -1,19 +1,19 @@
 import { EventEmitter } from 'node:events';
 import type { Transaction } from '@google-cloud/firestore';
-import { virtualTime } from '../../../tools/simulate/engine/virtual-time.ts';
-import { createDocuments, documentsClient } from '../../../tools/simulate/fakes/firestore.ts';
+import { fifoService } from '../../../functions/fifo.ts';
 import type { ConnectOptions } from '../../../src/connect/api.ts';
 import { configOfOptions, toolkitOf } from '../../../src/connect/toolkit.ts';
 import { type Config, configOf } from '../../../src/runtime/config/config.ts';
 import type { Sink } from '../../../src/runtime/consume/layers.ts';
 import { createRuntime } from '../../../src/runtime/runtime.ts';
-import { fifoService } from '../../../src/runtime/sink-services.ts';
 import { firestoreStore } from '../../../src/shared/backends/firestore/store.ts';
 import type { Store } from '../../../src/shared/backends/store/store.ts';
 import type { OutgoingMessage } from '../../../src/shared/core/message.ts';
 import type { Clock, Meter, Publisher, Scheduler, System } from '../../../src/shared/core/ports.ts';
 import { createSemaphore } from '../../../src/shared/execution/semaphore.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
+import { virtualTime } from '../../../tools/simulate/engine/virtual-time.ts';
+import { createDocuments, documentsClient } from '../../../tools/simulate/fakes/firestore.ts';
 import { recordingPublisher } from '../fakes/recording-publisher.ts';
 
 /**

@@ -1,5 +1,5 @@
-import { freePort } from '../../../tools/scripts/servers/processes.ts';
 import { type Emulator, startEmulator } from '../../../src/emulator/server.ts';
+import { freePort } from '../../../tools/scripts/servers/processes.ts';
 import type { Cloud, Resource } from '../provider/cloud.ts';
 import { type Provider, startProvider } from '../provider/server.ts';
 import { createAccounts } from './accounts.ts';

@@ -1,4 +1,4 @@
-import { requestSecondsFor } from '../../../src/runtime/decide-sink-timeouts.ts';
+import { requestSecondsFor } from '../../../functions/decide-sink-timeouts.ts';
 import {
   checkFifoSubscription,
   checkSubscription,

@@ -57,7 +57,10 @@ export function releasedProject(files: Readonly<Record<string, string>>) {
         `tools/scripts/released-tests/${name}.ts`,
         `export const ${name} = ${JSON.stringify(value)};`,
       );
-    const child = spawn(process.execPath, ['tools/scripts/released-tests/main.ts'], { cwd: folder, env });
+    const child = spawn(process.execPath, ['tools/scripts/released-tests/main.ts'], {
+      cwd: folder,
+      env,
+    });
     onTestFinished(() => void child.kill());
     let output = '';
     for (const stream of [child.stdout, child.stderr])

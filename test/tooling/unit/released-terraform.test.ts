@@ -1,5 +1,8 @@
 import { expect, test } from 'vitest';
-import { breaksOf, interfaceOf } from '../../../tools/scripts/released-tests/terraform-interface.ts';
+import {
+  breaksOf,
+  interfaceOf,
+} from '../../../tools/scripts/released-tests/terraform-interface.ts';
 
 const released = `
 variable "region" { default = "west" }

@@ -1,4 +1,10 @@
-import { type Arrival, type Counts, nameOf, type Way, weighted } from '../../../src/cli/plan/ways.ts';
+import {
+  type Arrival,
+  type Counts,
+  nameOf,
+  type Way,
+  weighted,
+} from '../../../src/cli/plan/ways.ts';
 import { median } from '../measure/figures.ts';
 import { firstTopicOf, names } from './programs.ts';
 import type { Rig } from './rig.ts';

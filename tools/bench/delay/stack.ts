@@ -1,6 +1,5 @@
 import { PubSub } from '@google-cloud/pubsub';
 import type { CloudTasksClient } from '@google-cloud/tasks';
-import { freePort } from '../../scripts/servers/processes.ts';
 import { cloudTasksClient } from '../../../src/shared/backends/google/tasks-client.ts';
 import type { OutgoingMessage } from '../../../src/shared/core/message.ts';
 import {
@@ -8,6 +7,7 @@ import {
   startAppEngine,
   startFunction,
 } from '../../../test/support/processes/deployables.ts';
+import { freePort } from '../../scripts/servers/processes.ts';
 import { leanClient } from '../emulator/lean-client.ts';
 import { encoderOf } from '../emulator/raw-client.ts';
 import { type Ours, startOurs } from '../emulator/servers.ts';

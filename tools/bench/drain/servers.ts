@@ -1,6 +1,6 @@
 import pg from 'pg';
-import { startPostgresServer } from '../../scripts/servers/postgres-server.ts';
 import { startRedisServer } from '../../../test/support/servers/redis-server.ts';
+import { startPostgresServer } from '../../scripts/servers/postgres-server.ts';
 import { slowUrl } from '../connect/slow-link.ts';
 import { createEffects, firestoreStore, postgresStore, redisStore } from './stores.ts';
 

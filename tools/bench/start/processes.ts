@@ -6,8 +6,8 @@ import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { setTimeout as passed } from 'node:timers/promises';
-import { freePort } from '../../scripts/servers/processes.ts';
 import { post } from '../../../test/support/processes/deployables.ts';
+import { freePort } from '../../scripts/servers/processes.ts';
 
 const root = join(import.meta.dirname, '../../..');
 /** The copy that the function itself imports: no other knows of it. */

@@ -24,12 +24,21 @@ export type Marker = {
 
 const prefix = '// Protection:';
 
-/** Reads the TypeScript files under a folder that contain a marker. */
-export function readMarkedSources(folder = join(import.meta.dirname, '../../../src')): Sources {
+const productFolders = ['src', 'functions'].map((name) =>
+  join(import.meta.dirname, '../../..', name),
+);
+
+/** Reads the TypeScript files under some folders that contain a marker. */
+export function readMarkedSources(folders: readonly string[] = productFolders): Sources {
   return new Map(
-    readdirSync(folder, { recursive: true, encoding: 'utf8' })
-      .filter((file) => file.endsWith('.ts'))
-      .map((file) => [join(folder, file), readFileSync(join(folder, file), 'utf8')] as const)
+    folders
+      .flatMap((folder) =>
+        readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((file) =>
+          join(folder, file),
+        ),
+      )
+      .filter((path) => path.endsWith('.ts'))
+      .map((path) => [path, readFileSync(path, 'utf8')] as const)
       .filter(([, source]) => source.includes(prefix)),
   );
 }

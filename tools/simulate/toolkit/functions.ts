@@ -1,7 +1,7 @@
 import type { Transaction } from '@google-cloud/firestore';
+import type { PushService } from '../../../functions/push-service.ts';
 import type { Deployable } from '../../../src/runtime/config/settings.ts';
 import type { Runtime } from '../../../src/runtime/runtime.ts';
-import type { PushService } from '../../../src/runtime/services.ts';
 import { envelopeOf } from '../../../src/shared/backends/transports/push.ts';
 import { lazy } from '../../../src/shared/core/lazy.ts';
 import { shortName } from '../../../src/shared/core/names.ts';

@@ -1,9 +1,11 @@
+import { dedupService } from '../../../functions/dedup.ts';
+import { delayService } from '../../../functions/delay.ts';
+import { fifoService } from '../../../functions/fifo.ts';
+import { releaseService } from '../../../functions/release.ts';
 import { configOfOptions, toolkitOf } from '../../../src/connect/toolkit.ts';
 import { configOf } from '../../../src/runtime/config/config.ts';
 import { createTaskCalls } from '../../../src/runtime/delays/task-calls.ts';
 import { createRuntime } from '../../../src/runtime/runtime.ts';
-import { delayService, releaseService } from '../../../src/runtime/services.ts';
-import { dedupService, fifoService } from '../../../src/runtime/sink-services.ts';
 import { firestoreStore } from '../../../src/shared/backends/firestore/store.ts';
 import { deadLetter } from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';

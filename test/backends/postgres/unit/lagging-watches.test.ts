@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { virtualTime } from '../../../../tools/simulate/engine/virtual-time.ts';
 import { createChanges } from '../../../../src/shared/backends/postgres/connection/changes.ts';
 import { settingsOf } from '../../../../src/shared/backends/postgres/options.ts';
 import type { Clock } from '../../../../src/shared/core/ports.ts';
+import { virtualTime } from '../../../../tools/simulate/engine/virtual-time.ts';
 
 test.each([
   { mayLag: [true, true], pollMs: 1_000, expected: 0 },

@@ -1,10 +1,10 @@
 import { EventEmitter } from 'node:events';
 import { PassThrough } from 'node:stream';
 import { expect, test } from 'vitest';
-import { virtualTime } from '../../../../tools/simulate/engine/virtual-time.ts';
 import { createIntake } from '../../../../src/shared/backends/transports/pull-intake.ts';
 import type { Clock } from '../../../../src/shared/core/ports.ts';
 import { silentLog } from '../../../../src/testing/doubles.ts';
+import { virtualTime } from '../../../../tools/simulate/engine/virtual-time.ts';
 import { sharedPull } from '../support/shared-pull.ts';
 
 test.for([

@@ -1,10 +1,10 @@
 import { afterAll, describe, expect } from 'vitest';
-import { freePort } from '../../../../tools/scripts/servers/processes.ts';
 import { createFaults } from '../../../../src/emulator/core/faults.ts';
 import { noJournal } from '../../../../src/emulator/core/journal.ts';
 import { manualTime } from '../../../../src/emulator/core/time.ts';
 import { listen } from '../../../../src/emulator/listen.ts';
 import { createPubsubEmulator } from '../../../../src/emulator/pubsub/service.ts';
+import { freePort } from '../../../../tools/scripts/servers/processes.ts';
 import { statement, type Target } from '../../../support/clients/targets.ts';
 import { acking, withPubsub } from '../../support/pubsub-targets.ts';
 

@@ -1,8 +1,8 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
-import { runProgram, untilAnswers } from '../../../../tools/scripts/servers/processes.ts';
 import type { Database } from '../../../../src/shared/backends/store/database.ts';
+import { runProgram, untilAnswers } from '../../../../tools/scripts/servers/processes.ts';
 import { openLeftovers } from '../../../support/databases/leftovers.ts';
 import { searchSize } from '../../../support/runner/seed.ts';
 import { emptyFolder, type Terminal } from '../terminal.ts';

@@ -1,9 +1,9 @@
 import type { Toolkit } from '../../../../src/connect/api.ts';
+import type { EraseTarget } from '../../../../src/operator/erase/decide-selection.ts';
+import { eraseMessages } from '../../../../src/operator/erase/erase.ts';
 import { removalPartsOf } from '../../../../src/operator/erase/run-erase.ts';
 import type { DeadLetterRecord } from '../../../../src/shared/failures/dead-letters/store.ts';
 import { type Cursor, cursorKeyOf } from '../../../../src/shared/fifo/cursor.ts';
-import type { EraseTarget } from '../../../../src/operator/erase/decide-selection.ts';
-import { eraseMessages } from '../../../../src/operator/erase/erase.ts';
 import { isCalm } from '../../engine/fault-plan.ts';
 import type { Machine } from '../../engine/machine.ts';
 import { minute, startMs } from '../basic/plan.ts';

@@ -1,9 +1,9 @@
+import { totalOf } from '../../../../src/operator/erase/pass.ts';
+import { removeConsumer } from '../../../../src/operator/erase/remove-consumer.ts';
 import { removalPartsOf } from '../../../../src/operator/erase/run-erase.ts';
 import type { Delivered } from '../../../../src/runtime/context/message.ts';
 import { attribute } from '../../../../src/shared/core/message.ts';
 import { pause } from '../../../../src/shared/core/time.ts';
-import { totalOf } from '../../../../src/operator/erase/pass.ts';
-import { removeConsumer } from '../../../../src/operator/erase/remove-consumer.ts';
 import { untilStarted } from '../../fakes/platform.ts';
 import { gapTimeoutMs, maxExtensionMs } from '../../toolkit/settings.ts';
 import { minute } from '../basic/plan.ts';

@@ -1,9 +1,9 @@
+import { readProblems, thorough } from '../../../../src/operator/diagnosis/read-problems.ts';
+import type { Sources } from '../../../../src/operator/diagnosis/sources.ts';
 import { firestoreStore } from '../../../../src/shared/backends/firestore/store.ts';
 import type { Problem } from '../../../../src/shared/core/diagnosis.ts';
 import { type Cursor, cursorKeyOf } from '../../../../src/shared/fifo/cursor.ts';
 import type { StreamPosition } from '../../../../src/shared/fifo/store.ts';
-import { readProblems, thorough } from '../../../../src/operator/diagnosis/read-problems.ts';
-import type { Sources } from '../../../../src/operator/diagnosis/sources.ts';
 import { runsVersion030 } from '../../toolkit/library.ts';
 import { gapTimeoutMs } from '../../toolkit/settings.ts';
 import { minute } from '../basic/plan.ts';

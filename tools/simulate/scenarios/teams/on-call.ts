@@ -1,10 +1,10 @@
-import { firestoreStore } from '../../../../src/shared/backends/firestore/store.ts';
-import type { Diagnosis } from '../../../../src/shared/core/diagnosis.ts';
-import { attribute } from '../../../../src/shared/core/message.ts';
 import { readMessage } from '../../../../src/operator/diagnosis/read-message.ts';
 import { readProblems, thorough } from '../../../../src/operator/diagnosis/read-problems.ts';
 import { diagnoseStream } from '../../../../src/operator/diagnosis/read-stream.ts';
 import type { Sources } from '../../../../src/operator/diagnosis/sources.ts';
+import { firestoreStore } from '../../../../src/shared/backends/firestore/store.ts';
+import type { Diagnosis } from '../../../../src/shared/core/diagnosis.ts';
+import { attribute } from '../../../../src/shared/core/message.ts';
 import type { Dice } from '../../engine/random.ts';
 import { documentsClient } from '../../fakes/firestore.ts';
 import { gapTimeoutMs } from '../../toolkit/settings.ts';

@@ -1,17 +1,17 @@
-import { readSecret } from '../shared/backends/google/secrets.ts';
-import { postgresAt, type Tunnel } from '../shared/backends/postgres/open.ts';
-import type { Database } from '../shared/backends/store/database.ts';
-import { invalid, textOf } from '../shared/core/errors.ts';
-import { isDisabledApi, textWithGrant } from '../shared/core/grants.ts';
-import type { Environment } from '../shared/core/options.ts';
-import { system } from '../shared/core/time.ts';
 import {
   checkPostgresSettings,
   explicitPostgresOf,
   urlInSecret,
-} from './config/decide-database.ts';
-import { type Deployable, readSettings, type Settings } from './config/settings.ts';
-import { probe } from './context/readiness.ts';
+} from '../src/runtime/config/decide-database.ts';
+import { type Deployable, readSettings, type Settings } from '../src/runtime/config/settings.ts';
+import { probe } from '../src/runtime/context/readiness.ts';
+import { readSecret } from '../src/shared/backends/google/secrets.ts';
+import { postgresAt, type Tunnel } from '../src/shared/backends/postgres/open.ts';
+import type { Database } from '../src/shared/backends/store/database.ts';
+import { invalid, textOf } from '../src/shared/core/errors.ts';
+import { isDisabledApi, textWithGrant } from '../src/shared/core/grants.ts';
+import type { Environment } from '../src/shared/core/options.ts';
+import { system } from '../src/shared/core/time.ts';
 
 /**
  * The Postgres of a deployable, if it has one. The process reads the secret and connects to Cloud

@@ -1,7 +1,7 @@
-import { readOptions } from '../shared/core/options.ts';
-import { requestRunMs } from '../shared/core/time.ts';
-import { dedupOptions } from '../shared/dedup/options.ts';
-import type { Config } from './config/config.ts';
+import type { Config } from '../src/runtime/config/config.ts';
+import { readOptions } from '../src/shared/core/options.ts';
+import { requestRunMs } from '../src/shared/core/time.ts';
+import { dedupOptions } from '../src/shared/dedup/options.ts';
 
 const httpSinkTimeoutMs = 60_000;
 /** Node's `fetch` gives up on a response after this long. */

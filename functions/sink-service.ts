@@ -1,25 +1,24 @@
-import { createPushReader } from '../shared/backends/transports/push.ts';
-import { textOf } from '../shared/core/errors.ts';
-import { fullSubscriptionName, type OutgoingMessage } from '../shared/core/message.ts';
-import { readOptions } from '../shared/core/options.ts';
-import { warnOnce } from '../shared/core/warn-once.ts';
-import { readingOfSettings } from '../shared/dedup/keys/keys.ts';
-import { dedupOptions } from '../shared/dedup/options.ts';
-import type { Reconcile } from '../shared/dedup/run.ts';
-import type { UserHandler } from '../shared/execution/executor.ts';
-import { duringRequests } from '../shared/execution/scheduling/request-driver.ts';
-import { fifoOptions } from '../shared/fifo/options.ts';
-import { expireEveryMs, expirySource } from './background/expiry.ts';
-import { consumerNameWarning } from './config/settings.ts';
-import type { ConsumerConfig, FifoConfig, Sink } from './consume/layers.ts';
-import { deadLettersOf } from './context/dead-letters.ts';
+import { expireEveryMs, expirySource } from '../src/runtime/background/expiry.ts';
+import { consumerNameWarning } from '../src/runtime/config/settings.ts';
+import type { ConsumerConfig, Sink } from '../src/runtime/consume/layers.ts';
+import { deadLettersOf } from '../src/runtime/context/dead-letters.ts';
+import { holdUnlessDelayInput } from '../src/runtime/delays/input-topics.ts';
+import type { Runtime } from '../src/runtime/runtime.ts';
+import type { RunningReceiver } from '../src/runtime/transports/receive.ts';
+import { createPushReader } from '../src/shared/backends/transports/push.ts';
+import { textOf } from '../src/shared/core/errors.ts';
+import { fullSubscriptionName } from '../src/shared/core/message.ts';
+import { readOptions } from '../src/shared/core/options.ts';
+import { warnOnce } from '../src/shared/core/warn-once.ts';
+import { readingOfSettings } from '../src/shared/dedup/keys/keys.ts';
+import { dedupOptions } from '../src/shared/dedup/options.ts';
+import type { Reconcile } from '../src/shared/dedup/run.ts';
+import type { UserHandler } from '../src/shared/execution/executor.ts';
+import { duringRequests } from '../src/shared/execution/scheduling/request-driver.ts';
 import { sinkTimeoutMsOf, sinkTimeoutWarningOf } from './decide-sink-timeouts.ts';
-import { holdUnlessDelayInput } from './delays/input-topics.ts';
-import type { Runtime } from './runtime.ts';
-import type { PushService } from './services.ts';
-import type { RunningReceiver } from './transports/receive.ts';
+import type { PushService } from './push-service.ts';
 
-// The dedup, fifo and route functions: the receiver of `receive`, configured by variables.
+// What the dedup, fifo and route functions share: the receiver of `receive`, configured by variables.
 
 export type LoadedSink = { readonly handle: Sink; readonly reconcile?: Reconcile | undefined };
 
@@ -27,44 +26,11 @@ export type LoadedSink = { readonly handle: Sink; readonly reconcile?: Reconcile
 const shortSweepMs = 5_000;
 
 /**
- * Runs the sink once per message. With a topic as sink, a sequence number whose message ends here
- * is passed on as a tombstone.
- */
-export async function dedupService<Transaction>(
-  runtime: Runtime<Transaction>,
-  sink: LoadedSink,
-): Promise<PushService> {
-  const topic = sinkTopicOf(runtime);
-  const consumer = consumerOf(runtime, sink);
-  const tombstones = topic && {
-    tombstones: async (message: OutgoingMessage) =>
-      void (await runtime.publisher.publish(topic, [message])),
-  };
-  if (consumer.mode === 'inbox') await runtime.store();
-  return sinkService(runtime, { ...consumer, lease: { ...consumer.lease, ...tombstones } }, sink);
-}
-
-/** Runs the sink in order and once. `/relay` publishes what crashed publishers left. */
-export async function fifoService<Transaction>(
-  runtime: Runtime<Transaction>,
-  sink: LoadedSink,
-): Promise<PushService> {
-  const consumer = { ...consumerOf(runtime, sink), fifo: streamRulesOf(runtime) };
-  // Opens the store first: its probe has a time limit, and the look-up of the subscription has a
-  // longer one.
-  const pass = await runtime.relayOnce();
-  const service = await sinkService(runtime, consumer, sink);
-  const relay: typeof pass = (how) => pass(how).finally(runtime.registration.renewed);
-  // Protection: the fifo function runs the relay on a schedule.
-  return { ...service, commands: { ...service.commands, '/relay': relay } };
-}
-
-/**
  * `/sweep` runs the stored work that no request or wake-up has run: parked messages, retries, and
  * retried dead letters.
  * @throws INVALID_SETTINGS if the subscription has incompatible settings
  */
-async function sinkService<Transaction>(
+export async function sinkService<Transaction>(
   runtime: Runtime<Transaction>,
   consumer: ConsumerConfig,
   { handle }: LoadedSink,
@@ -137,13 +103,13 @@ async function sinkService<Transaction>(
   };
 }
 
-type Configured = Pick<Runtime, 'config' | 'publisher' | 'log'>;
+export type Configured = Pick<Runtime, 'config' | 'publisher' | 'log'>;
 
-const sinkTopicOf = ({ config }: Configured): string | undefined =>
+export const sinkTopicOf = ({ config }: Configured): string | undefined =>
   /^topic:(.+)$/s.exec(config.settings.SINK)?.[1];
 
 /** The consumer that the variables describe. @throws INVALID_SETTINGS */
-function consumerOf({ config, log }: Configured, { reconcile }: LoadedSink): ConsumerConfig {
+export function consumerOf({ config, log }: Configured, { reconcile }: LoadedSink): ConsumerConfig {
   const { settings } = config;
   const { CONSUMER: name, DEDUP_MODE: mode } = settings;
   const dedup = readOptions(dedupOptions, {}, config.tuning);
@@ -158,26 +124,4 @@ function consumerOf({ config, log }: Configured, { reconcile }: LoadedSink): Con
     ...(reconcile && { reconcile }),
   } as const;
   return { name, mode: mode === 'inbox' || mode === 'off' ? mode : 'lease', dedup, keys, lease };
-}
-
-function streamRulesOf({
-  config: { settings, tuning, preset },
-  publisher,
-}: Configured): FifoConfig {
-  const { FIFO_START_AT: startAt } = settings;
-  const onPoison = {
-    block: 'block',
-    retry: 'retry',
-    'dead-letter': 'deadLetter',
-    divert: { divert: { publisher, topic: settings.FIFO_LANE_TOPIC } },
-  } as const;
-  return {
-    options: readOptions(fifoOptions, {}, tuning),
-    // A route always parks, as `receive` does, so its subscription may have ordering enabled.
-    ...(!preset.isRoute && { early: settings.FIFO_EARLY }),
-    onPoison: onPoison[settings.FIFO_ON_POISON],
-    onNewEpoch: settings.FIFO_ON_NEW_EPOCH,
-    ...(startAt !== '' && { startAt: startAt === 'first-seen' ? 'firstSeen' : Number(startAt) }),
-    onMissing: settings.FIFO_ON_GAP,
-  };
 }

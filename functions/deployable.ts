@@ -1,11 +1,11 @@
-import { otelMeter } from '../shared/backends/otel.ts';
-import type { Environment } from '../shared/core/options.ts';
-import { configOf } from './config/config.ts';
-import type { Deployable } from './config/settings.ts';
-import { lineLog } from './context/log.ts';
-import { otelTracing } from './context/otel-tracing.ts';
+import { configOf } from '../src/runtime/config/config.ts';
+import type { Deployable } from '../src/runtime/config/settings.ts';
+import { lineLog } from '../src/runtime/context/log.ts';
+import { otelTracing } from '../src/runtime/context/otel-tracing.ts';
+import { type OpenRuntime, openRuntime } from '../src/runtime/open.ts';
+import { otelMeter } from '../src/shared/backends/otel.ts';
+import type { Environment } from '../src/shared/core/options.ts';
 import { deployedPostgres } from './deployed-postgres.ts';
-import { type OpenRuntime, openRuntime } from './open.ts';
 
 /**
  * The runtime of a function or of the App Engine app: it logs to standard output, and reports to
