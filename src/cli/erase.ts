@@ -5,11 +5,11 @@ import { hasRecords, type Place, places, type Removal } from '../operator/erase/
 import { removeConsumer } from '../operator/erase/remove-consumer.ts';
 import { removalPartsOf } from '../operator/erase/run-erase.ts';
 import { refuseEmptyDatabase } from '../operator/names/known-names.ts';
+import { resolveName } from '../operator/names/resolve-name.ts';
 import type { OpenRuntime } from '../runtime/open.ts';
 import { lazy } from '../shared/core/lazy.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { quoted } from '../shared/core/quoted.ts';
-import { consumersOfSubscription } from './command-line/decide-consumer.ts';
 import type { DatabaseCall } from './command-line/decide-fallback.ts';
 import { withStoredData } from './command-line/empty-database.ts';
 import { UsageError } from './command-line/failure.ts';
@@ -160,7 +160,7 @@ export async function runConsumer(call: Invocation<'consumer'>, context: Context
       removeConsumer(parts, consumer, { isPreview: !isConfirmed, force: flags.force });
     const first = await remove();
     if (consumer !== given || !hasRecords(first))
-      owners = consumersOfSubscription(given, (await runtime.registry()).subscriptions);
+      owners = (await resolveName(runtime, given, 'subscription')).sort();
     if (isConfirmed || first.isRefused || !hasRecords(first)) return { consumer, removal: first };
     isConfirmed = await confirm(call, () => [
       ...countLines(first, `This would delete the records of consumer ${quoted(consumer)}:`, ''),

@@ -1,4 +1,4 @@
-import { checkProject } from '../operator/subscriptions/projects.ts';
+import { findTarget } from '../operator/subscriptions/find-target.ts';
 import { type Config, configOf } from '../runtime/config/config.ts';
 import type { Hooks } from '../runtime/consume/hooks.ts';
 import { NoDeadLetterTopic, noTopic } from '../runtime/context/dead-letters.ts';
@@ -7,7 +7,6 @@ import type { Runtime } from '../runtime/runtime.ts';
 import type { ReceiverConfig } from '../runtime/transports/receive.ts';
 import { invalid } from '../shared/core/errors.ts';
 import { checkHandler } from '../shared/core/guards.ts';
-import { fullSubscriptionName } from '../shared/core/message.ts';
 import { shortName } from '../shared/core/names.ts';
 import { checkValue, is } from '../shared/core/option-checks.ts';
 import type { Environment } from '../shared/core/options.ts';
@@ -126,10 +125,12 @@ export function toolkitOf<Transaction>(
     async retryNow(subscription, key, given) {
       const { attempts } = checkedRetryNow(subscription, key, given);
       return runtime.whileOpen(async () => {
-        const consumer =
-          (await resolveSubscription(runtime, subscription)).consumer ??
-          findSubscription((await runtime.registry()).subscriptions, subscription)?.consumer ??
-          shortName(subscription);
+        const { consumer } = await findTarget(
+          runtime,
+          runtime.subscriptions,
+          subscription,
+          'subscription',
+        );
         return runtime.retryNow({ consumer, key, attempts });
       });
     },
@@ -171,25 +172,6 @@ export function toolkitOf<Transaction>(
     toolkit,
     started: hasDatabase ? runtime.whileOpen(runtime.startBackground) : Promise.resolve(),
   };
-}
-
-const findSubscription = <One extends { name: string }>(all: Iterable<One>, name: string) =>
-  [...all].find((one) => shortName(one.name) === shortName(name));
-
-/**
- * The subscription of this connection that a call names, and its consumer if that is known.
- * @throws INVALID_SETTINGS for the full name of a subscription that uses another database
- */
-async function resolveSubscription<Transaction>(runtime: Runtime<Transaction>, name: string) {
-  const running = [...runtime.subscriptions];
-  const exact = running.find(
-    (one) => fullSubscriptionName(one.name, runtime.config.projectId) === name,
-  );
-  if (exact) return { here: exact, consumer: exact.consumer };
-  const { warning, consumer } = await checkProject(runtime, running, name);
-  if (warning) warnOnce(runtime.log, warning);
-  const here = consumer === undefined ? findSubscription(running, name) : undefined;
-  return { here, consumer: consumer ?? here?.consumer };
 }
 
 function subscriptionOf(name: string, options: AnySubscribeOptions): ReceiverConfig {
@@ -240,26 +222,20 @@ function subscriptionOf(name: string, options: AnySubscribeOptions): ReceiverCon
 /** A message that a command unblocks runs in this process if it can, and is otherwise redelivered. */
 function streamsOf<Transaction>(runtime: Runtime<Transaction>, warn: Warn): Toolkit['streams'] {
   const { subscriptions, streamCommands, redeliver } = runtime;
-  /** Programs for earlier versions pass a consumer's name here, so that takes precedence. */
-  const registeredConsumerOf = async (subscription: string): Promise<string | undefined> => {
-    const name = shortName(subscription);
-    const all = (await runtime.registry()).subscriptions;
-    const [latest] = all
-      .filter((one) => one.name === name)
-      .sort((a, b) => b.lastSeenAtMs - a.lastSeenAtMs);
-    const isConsumer = all.some((one) => one.consumer === name && one.name !== name);
-    return isConsumer ? name : latest?.consumer;
-  };
   const commandsOf = async (subscription: string) => {
-    const { here, consumer } = await resolveSubscription(runtime, subscription);
-    const sweep = here?.sweep;
-    const known = consumer ?? (await registeredConsumerOf(subscription));
-    if (known === undefined) await warnIfUnknown(runtime, { consumer: shortName(subscription) });
+    const { consumer, isKnown, own } = await findTarget(
+      runtime,
+      subscriptions,
+      subscription,
+      'either',
+    );
+    const sweep = own?.sweep;
+    if (!isKnown) await warnIfUnknown(runtime, { consumer });
     return streamCommands(
-      known ?? shortName(subscription),
-      { options: here?.fifoOptions ?? {}, ...(sweep ? { sweep } : { bring: redeliver }) },
-      here?.name ?? subscription,
-      here?.startAt,
+      consumer,
+      { options: own?.fifoOptions ?? {}, ...(sweep ? { sweep } : { bring: redeliver }) },
+      own?.name ?? subscription,
+      own?.startAt,
     );
   };
   return {
@@ -300,11 +276,14 @@ function streamsOf<Transaction>(runtime: Runtime<Transaction>, warn: Warn): Tool
     async resumeAll(subscription, given) {
       const { cause } = checkedResumeAll(subscription, given);
       return runtime.whileOpen(async () => {
-        const { here: own, consumer: named } = await resolveSubscription(runtime, subscription);
-        const known = named ?? (await registeredConsumerOf(subscription));
-        const consumer = known ?? shortName(subscription);
+        const { consumer, isKnown, own } = await findTarget(
+          runtime,
+          subscriptions,
+          subscription,
+          'either',
+        );
         const count = await resumeAll(runtime, { consumer, cause, own });
-        if (count === 0 && known === undefined) await warnIfUnknown(runtime, { consumer });
+        if (count === 0 && !isKnown) await warnIfUnknown(runtime, { consumer });
         return count;
       });
     },

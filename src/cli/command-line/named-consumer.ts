@@ -1,15 +1,15 @@
-import { knownConsumers } from '../../operator/names/known-names.ts';
+import { resolveName } from '../../operator/names/resolve-name.ts';
 import type { Config } from '../../runtime/config/config.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
 import { quoted } from '../../shared/core/quoted.ts';
-import { consumersNamed, consumersOfSubscription } from './decide-consumer.ts';
 import { UsageError } from './failure.ts';
 import { withRuntime } from './with-runtime.ts';
 
+/** A command that changes data must not guess among several consumers. */
 function onlyConsumer(given: string, found: readonly string[]): string {
   if (found.length > 1)
     throw new UsageError(
-      `the subscription ${quoted(given)} has several consumers (${found.map(quoted).join(', ')}): name the consumer instead`,
+      `the subscription ${quoted(given)} has several consumers (${found.toSorted().map(quoted).join(', ')}): name the consumer instead`,
     );
   return found[0] ?? given;
 }
@@ -19,15 +19,13 @@ function onlyConsumer(given: string, found: readonly string[]): string {
  * @throws UsageError, STORE_UNAVAILABLE
  */
 export async function resolveConsumer(runtime: OpenRuntime, given: string): Promise<string> {
-  const { subscriptions } = await runtime.registry();
-  if (consumersNamed(given, subscriptions).includes(given)) return given;
-  return onlyConsumer(given, consumersNamed(given, subscriptions, await knownConsumers(runtime)));
+  return onlyConsumer(given, await resolveName(runtime, given, 'consumer'));
 }
 
 async function resolveSubscription(runtime: OpenRuntime, given: string): Promise<string> {
-  const { subscriptions } = await runtime.registry();
-  const found = consumersOfSubscription(given, subscriptions);
+  const found = await resolveName(runtime, given, 'subscription');
   if (found.length > 0) return onlyConsumer(given, found);
+  const { subscriptions } = await runtime.registry();
   const known = [...new Set(subscriptions.flatMap(({ name }) => name || []))].sort();
   throw new UsageError(
     `--subscription is "${given}", which no service has registered in this database (known: ${known.map(quoted).join(', ') || 'none'}); check the name, or pass --consumer`,

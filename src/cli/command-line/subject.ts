@@ -4,11 +4,11 @@ import { eraseMessages } from '../../operator/erase/erase.ts';
 import { hasRecords } from '../../operator/erase/pass.ts';
 import { removeConsumer } from '../../operator/erase/remove-consumer.ts';
 import { removalPartsOf } from '../../operator/erase/run-erase.ts';
+import { consumersNamed } from '../../operator/names/decide-consumers.ts';
 import { knowsStream } from '../../operator/names/known-names.ts';
 import { isDataInFirestore, type OpenRuntime } from '../../runtime/open.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { selectionOf } from '../../shared/failures/dead-letters/filter.ts';
-import { consumersNamed } from './decide-consumer.ts';
 import type { DatabaseCall } from './decide-fallback.ts';
 import type { Invocation } from './invocation.ts';
 import { unknownNameOf, unknownOwner } from './unknown-name.ts';
@@ -70,8 +70,11 @@ async function hasStreams(runtime: OpenRuntime, call: Invocation<'fifo'>): Promi
   } = call;
   const owner = subscription ?? config.settings.CONSUMER;
   if (owner && stream) {
-    const [consumer = owner] = consumersNamed(owner, (await runtime.registry()).subscriptions);
-    return knowsStream(runtime, { consumer, stream });
+    const consumers = consumersNamed(owner, (await runtime.registry()).subscriptions);
+    const known = await Promise.all(
+      consumers.map((consumer) => knowsStream(runtime, { consumer, stream })),
+    );
+    return known.includes(true);
   }
   if (owner) return !(await unknownOwner(runtime, owner));
   if (stream) return !(await unknownNameOf(runtime, call));

@@ -1,3 +1,4 @@
+import { consumersNamed } from '../../operator/names/decide-consumers.ts';
 import { findConsumers } from '../../operator/names/find-consumer.ts';
 import {
   knowsStream,
@@ -7,7 +8,6 @@ import {
   unknownInFilter,
 } from '../../operator/names/known-names.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
-import { consumersNamed } from './decide-consumer.ts';
 import type { DatabaseCall } from './decide-fallback.ts';
 
 type Finding = Promise<UnknownName | undefined>;

@@ -1,5 +1,6 @@
 import { dirname, join } from 'node:path';
 import type { PubSub } from '@google-cloud/pubsub';
+import { consumersNamed } from '../../operator/names/decide-consumers.ts';
 import { functionKindOf } from '../../operator/subscriptions/decide-function.ts';
 import { checkProject, pubsubNameOf } from '../../operator/subscriptions/projects.ts';
 import { retiredAs } from '../../operator/subscriptions/standing.ts';
@@ -16,7 +17,6 @@ import { shortName } from '../../shared/core/names.ts';
 import { quoted } from '../../shared/core/quoted.ts';
 import { system, waitAtMost } from '../../shared/core/time.ts';
 import type { RegisteredSubscription, Registry } from '../../shared/registry/registry.ts';
-import { consumersNamed } from '../command-line/decide-consumer.ts';
 import { manifestIn, type ownPackage } from '../command-line/package-folder.ts';
 import { type Asking, answers, nameIn, placeOf, reachOf, told } from './ask.ts';
 import { consumingOf, hasVariablesOf } from './decide-consuming.ts';

@@ -18,6 +18,7 @@ import { readUnowned, type UnownedReport } from '../../operator/diagnosis/read-u
 import { sourcesOf } from '../../operator/diagnosis/runtime-sources.ts';
 import type { Sources } from '../../operator/diagnosis/sources.ts';
 import { retiredAmong } from '../../operator/erase/consumer-use.ts';
+import { consumersNamed, decideConsumers } from '../../operator/names/decide-consumers.ts';
 import { type BlockedStream, groupBlocked } from '../../operator/streams/decide-bulk.ts';
 import { retentionReaderOf } from '../../operator/subscriptions/projects.ts';
 import { readStanding, type Standing } from '../../operator/subscriptions/standing.ts';
@@ -27,7 +28,6 @@ import { missingCauses, type Problem, type ProblemGroup } from '../../shared/cor
 import { memoized } from '../../shared/core/lazy.ts';
 import { shortName } from '../../shared/core/names.ts';
 import type { Registry } from '../../shared/registry/registry.ts';
-import { consumersNamed } from '../command-line/decide-consumer.ts';
 
 /** What the database says about messages and services, for `doctor` and `status`. */
 export type Attention = {
@@ -148,11 +148,10 @@ export async function readAttention(
   );
   const named = [...registry.subscriptions, ...(unowned?.work ?? [])];
   const known = [...stored, ...named.map(({ consumer }) => consumer)];
-  const ofNamed = subscriptions.map(
-    (name) =>
-      registry.subscriptions.find((one) => one.name === shortName(name))?.consumer ??
-      shortName(name),
-  );
+  const ofNamed = subscriptions.map(shortName).flatMap((name) => {
+    const all = decideConsumers(name, 'subscription', registry.subscriptions);
+    return all.length > 0 ? all : name;
+  });
   // The consumer of an unregistered subscription may have any name.
   const only =
     CONSUMER !== ''

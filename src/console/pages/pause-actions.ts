@@ -1,3 +1,4 @@
+import { registrationsOf } from '../../operator/names/decide-consumers.ts';
 import { malformed } from '../../shared/core/errors.ts';
 import type { Html } from '../view/html.ts';
 import { button } from '../view/parts.ts';
@@ -30,10 +31,8 @@ export const resumeButton = (
 
 /** @throws MALFORMED_MESSAGE */
 async function registeredIn({ runtime }: View, form: URLSearchParams) {
-  const all = (await runtime.registry()).subscriptions.filter(
-    ({ name, consumer }) => (name || consumer) === form.get('subscription'),
-  );
-  const [latest] = all.toSorted((a, b) => b.lastSeenAtMs - a.lastSeenAtMs);
+  const { subscriptions } = await runtime.registry();
+  const [latest] = registrationsOf(form.get('subscription') ?? '', subscriptions);
   if (!latest) throw malformed('no service has registered this subscription');
   return { ...latest, name: latest.name || latest.consumer };
 }

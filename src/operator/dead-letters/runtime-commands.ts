@@ -2,8 +2,7 @@ import type { RunningSubscription } from '../../runtime/consume/subscription.ts'
 import type { RuntimeContext } from '../../runtime/context/context.ts';
 import { deadLetterPartsOf } from '../../runtime/context/dead-letters.ts';
 import { lazy, memoized } from '../../shared/core/lazy.ts';
-import { fullSubscriptionName } from '../../shared/core/message.ts';
-import { hasSink, shortName } from '../../shared/core/names.ts';
+import { hasSink, projectOf, shortName } from '../../shared/core/names.ts';
 import { keyOfSetting } from '../../shared/dedup/keys/keys.ts';
 import { isRunByService, type ServiceKind } from '../../shared/failures/dead-letters/decide.ts';
 import type { DeadLetterSelection } from '../../shared/failures/dead-letters/filter.ts';
@@ -11,6 +10,7 @@ import type { DeadLetterParts } from '../../shared/failures/dead-letters/parts.t
 import type { DeadLetterRecord, RetryOwner } from '../../shared/failures/dead-letters/store.ts';
 import { successorsOf } from '../../shared/fifo/joining/consumers.ts';
 import type { RegisteredSubscription, Registry } from '../../shared/registry/registry.ts';
+import { registrationsOf } from '../names/decide-consumers.ts';
 import { acceptNew } from '../redrive/redrive.ts';
 import { redrivePartsOf } from '../redrive/run-redrive.ts';
 import { recordedSubscriptions } from '../subscriptions/projects.ts';
@@ -75,9 +75,7 @@ export const registrationOf = (
   { subscriptions }: Pick<Registry, 'subscriptions'>,
   source: string,
 ): RegisteredSubscription | undefined =>
-  subscriptions
-    .filter(({ name, service }) => fullSubscriptionName(name, service.project) === source)
-    .sort((a, b) => b.lastSeenAtMs - a.lastSeenAtMs)[0];
+  projectOf(source) === undefined ? undefined : registrationsOf(source, subscriptions)[0];
 
 function createRetrier(context: RuntimeContext, parts: DeadLetterParts): Retrier {
   const { resources, broker } = context;

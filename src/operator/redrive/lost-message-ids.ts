@@ -1,11 +1,12 @@
 import type { RuntimeContext } from '../../runtime/context/context.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { lazy, memoized } from '../../shared/core/lazy.ts';
-import { type FirstPublication, fullSubscriptionName } from '../../shared/core/message.ts';
+import type { FirstPublication } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { warnOnce } from '../../shared/core/warn-once.ts';
 import { dedupIdOf } from '../../shared/dedup/run.ts';
 import type { DeadLetterInfo } from '../../shared/failures/redrive/parse.ts';
+import { registrationsOf } from '../names/decide-consumers.ts';
 import { hasOwnKey, publicationInRecords } from './decide-publication.ts';
 
 /** The most records of failed messages that one command reads. */
@@ -23,14 +24,14 @@ export function createPublicationSearch(context: RuntimeContext) {
   const failedRecordsOf = memoized(async (source: string) => {
     if (!(await context.storesDeadLetters())) return { isAlone: false, records: [] };
     const { subscriptions } = await registry();
-    const own = subscriptions.find(
-      ({ name, service }) => fullSubscriptionName(name, service.project) === source,
-    );
+    const all = registrationsOf(source, subscriptions);
+    const [own] = all;
     const isAlone = !subscriptions.some(
       ({ name, topic }) => name !== shortName(source) && (!own?.topic || topic === own.topic),
     );
     const runs = (await failedRuns()).filter(
-      ({ consumer, key }) => consumer === own?.consumer || key.startsWith(`${source}/`),
+      ({ consumer, key }) =>
+        all.some((one) => one.consumer === consumer) || key.startsWith(`${source}/`),
     );
     const stored = await (await queries()).records(runs.map(dedupIdOf));
     return { isAlone, records: stored.flatMap((one) => one?.record ?? []) };

@@ -16,6 +16,7 @@ import {
 import { changeDirective } from '../../shared/fifo/directives/store.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
+import { registrationsOf } from '../names/decide-consumers.ts';
 import { maxListed, refuseEmptyDatabase, unknownNameText } from '../names/known-names.ts';
 import { functionKindOf, kindOfName } from './decide-function.ts';
 import { pauseRefusalOf } from './decide-pause-refusal.ts';
@@ -51,12 +52,15 @@ export function createSubscriptionCommands(
   const { resources, system, log } = context;
   const { clock } = system;
 
-  /** A mistyped name must not look like a pause. @throws NOT_FOUND, INVALID_SETTINGS */
+  /**
+   * Takes all consumers of a subscription. A mistyped name must not look like a pause.
+   * @throws NOT_FOUND, INVALID_SETTINGS
+   */
   const find = async (given: string, mayBeGone = false) => {
     const name = shortName(given);
     const registry = await context.registry();
     const { subscriptions } = registry;
-    const registered = subscriptions.filter((one) => (one.name || one.consumer) === name);
+    const registered = registrationsOf(name, subscriptions);
     const here = [...running].filter((one) => shortName(one.name) === name);
     const consumers = [...new Set([...here, ...registered].map(({ consumer }) => consumer))];
     const { warning, consumer: amongSeveral } = await checkProject(context, running, given);

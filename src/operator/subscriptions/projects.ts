@@ -10,6 +10,7 @@ import type { DeadLetterSelection } from '../../shared/failures/dead-letters/fil
 import { selected } from '../../shared/failures/dead-letters/selecting.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
+import { registrationsOf } from '../names/decide-consumers.ts';
 import { compareProjects, unverifiedProjectWarning } from './decide-projects.ts';
 import type { ReadRetention } from './standing.ts';
 
@@ -111,13 +112,11 @@ export async function checkProject(
       name: fullSubscriptionName(name, parts.config.projectId),
       consumer,
     }));
-  const registered = (await parts.registry()).subscriptions.filter(
-    ({ name, consumer }) => (name || consumer) === short,
-  );
+  const registered = registrationsOf(short, (await parts.registry()).subscriptions);
   for (const one of consumed.length + registered.length > 0 ? registered : [undefined])
     for (const name of await consumedNames(parts, given, one))
       consumed.push({ name, consumer: one?.consumer ?? short });
-  const known = [...new Set(consumed.map(({ name }) => name))];
+  const known = [...new Set(consumed.map(({ name }) => name))].sort();
   switch (compareProjects(given, known)) {
     case 'same':
       return {};

@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest';
-import { consumersNamed } from '../../../src/cli/command-line/decide-consumer.ts';
 import { commands, shownNameOf } from '../../../src/cli/command-line/definitions.ts';
 import { parseCommandLine } from '../../../src/cli/parser.ts';
 
@@ -24,25 +23,4 @@ test.each(['streams', 'fifo'])('%s runs the stream commands, and names itself in
     flags: { subscription: 'crm' },
   });
   expect(helpOf(word, 'skip')).toContain(`Usage: pubsub-toolkit ${word} skip`);
-});
-
-const registered = (
-  [
-    ['orders', 'billing'],
-    ['billing', 'audit'],
-    ['old', 'new'],
-    ['moved', 'a'],
-    ['moved', 'b'],
-  ] as const
-).map(([name, consumer]) => ({ name, consumer, service: { project: 'shop' } }));
-
-test.each([
-  ['orders', ['billing']],
-  ['projects/shop/subscriptions/orders', ['billing']],
-  ['projects/other/subscriptions/orders', ['projects/other/subscriptions/orders']],
-  ['billing', ['billing']],
-  ['old', ['old']],
-  ['moved', ['a', 'b']],
-])('the name %s stands for the consumers %j', (name, consumers) => {
-  expect(consumersNamed(name, registered, ['old'])).toEqual(consumers);
 });

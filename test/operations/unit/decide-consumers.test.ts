@@ -1,0 +1,46 @@
+import { expect, test } from 'vitest';
+import {
+  consumersNamed,
+  decideConsumers,
+  registrationsOf,
+} from '../../../src/operator/names/decide-consumers.ts';
+
+/** Later rows were seen later. */
+const registered = (
+  [
+    ['orders', 'billing'],
+    ['billing', 'audit'],
+    ['old', 'new'],
+    ['renamed', 'renamed'],
+    ['renamed', 'renamed-v2'],
+    ['', 'function'],
+  ] as const
+).map(([name, consumer], lastSeenAtMs) => ({
+  name,
+  consumer,
+  lastSeenAtMs,
+  service: { project: 'shop' },
+}));
+
+const both = ['renamed-v2', 'renamed'];
+
+test.each([
+  ['orders', ['billing'], ['billing'], ['billing']],
+  ['projects/shop/subscriptions/orders', ['billing'], ['billing'], ['billing']],
+  ['projects/other/subscriptions/orders', [], [], []],
+  ['billing', ['audit'], ['billing'], ['billing']],
+  ['old', ['new'], ['old'], ['new']],
+  ['renamed', both, ['renamed'], both],
+  ['function', [], ['function'], ['function']],
+])('%s stands for %j as a subscription, %j as a consumer and %j as either', (name, ...expected) => {
+  const kinds = ['subscription', 'consumer', 'either'] as const;
+  expect(kinds.map((kind) => decideConsumers(name, kind, registered, ['old']))).toEqual(expected);
+});
+
+test('CONSUMER selects an unknown name as a consumer', () => {
+  expect(consumersNamed('unknown', registered)).toEqual(['unknown']);
+});
+
+test('a function without a subscription is found by the name of its consumer', () => {
+  expect(registrationsOf('function', registered)).toEqual([registered.at(-1)]);
+});
