@@ -1,43 +1,153 @@
 import { hostname } from 'node:os';
+import type { Broker } from '../../shared/backends/google/broker.ts';
+import type { TaskQueues } from '../../shared/backends/google/task-queues.ts';
+import type { RedisStore } from '../../shared/backends/redis/store.ts';
 import type { KeyStore, Store } from '../../shared/backends/store/store.ts';
 import { invalid } from '../../shared/core/errors.ts';
-import { lazy } from '../../shared/core/lazy.ts';
+import { type Lazy, lazy } from '../../shared/core/lazy.ts';
 import { consumerIn } from '../../shared/core/message.ts';
-import type { RecordStore } from '../../shared/core/ports.ts';
+import type { Log, Meter, Publisher, RecordStore, System } from '../../shared/core/ports.ts';
 import type { DedupRecord } from '../../shared/dedup/decide.ts';
-import { storedDuplicates } from '../../shared/dedup/duplicates.ts';
+import { type StoredDuplicates, storedDuplicates } from '../../shared/dedup/duplicates.ts';
 import { notingLongRuns } from '../../shared/dedup/long-runs.ts';
 import { checkStore } from '../../shared/dedup/store-check.ts';
 import { twoTierRecordStore } from '../../shared/dedup/two-tier.ts';
-import { createIsolation } from '../../shared/execution/admission.ts';
-import { createBodyMemory } from '../../shared/execution/body-memory.ts';
-import { createRoster } from '../../shared/execution/scheduling/roster.ts';
-import { followDirectives } from '../../shared/fifo/directives/follow.ts';
-import { createOrigin } from '../../shared/outbox/origin.ts';
-import { readRegistry } from '../../shared/registry/registry.ts';
+import { type CrashIsolation, createIsolation } from '../../shared/execution/admission.ts';
+import { type BodyMemory, createBodyMemory } from '../../shared/execution/body-memory.ts';
+import { createRoster, type Roster } from '../../shared/execution/scheduling/roster.ts';
+import { type FollowedDirectives, followDirectives } from '../../shared/fifo/directives/follow.ts';
+import { createOrigin, type StreamOrigin } from '../../shared/outbox/origin.ts';
+import { type Registry, readRegistry } from '../../shared/registry/registry.ts';
 import type { Config } from '../config/config.ts';
-import { resolveSettings } from '../config/resolve-settings.ts';
-import { createForwarding } from './forwarding.ts';
-import { createOwnWrites } from './own-writes.ts';
-import type { Ports } from './ports.ts';
-import { createProjectGuard } from './project-guard.ts';
+import { type ResolvedSettings, resolveSettings } from '../config/resolve-settings.ts';
+import { createForwarding, type Forwarding } from './forwarding.ts';
+import { createOwnWrites, type ProcessWrites } from './own-writes.ts';
+import type { EmbeddedEmulator, Ports, SchemaValidators } from './ports.ts';
+import { createProjectGuard, type ProjectGuard } from './project-guard.ts';
 import { restoringResources } from './recreate-resources.ts';
-import { createRegistration } from './registration.ts';
-import { createStoreSetup } from './store-setup.ts';
-import { noTracing } from './tracing.ts';
+import { createRegistration, type OwnRegistration } from './registration.ts';
+import type { Resources } from './resources.ts';
+import { createStoreSetup, type StoreSetup } from './store-setup.ts';
+import { noTracing, type Tracing } from './tracing.ts';
 
 /** A command reads the whole registry, up to this many records. */
 const maxRegistrations = 1_000;
 
-export type RuntimeContext<Transaction = unknown> = ReturnType<
-  typeof createRuntimeContext<Transaction>
->;
+/** What the parts of a runtime share. A part picks the members that it needs. */
+export interface RuntimeContext<Transaction = unknown>
+  extends ProcessContext,
+    CloudContext,
+    StorageContext<Transaction>,
+    RegistryContext,
+    SharedState {}
 
-/**
- * What the parts of a runtime share: its configuration, and its ports with each store opened at
- * most once.
- */
-export function createRuntimeContext<Transaction>(config: Config, ports: Ports<Transaction>) {
+/** The settings of this process, and where it reports to. */
+interface ProcessContext {
+  /** The resolved options and environment variables. */
+  readonly config: Config;
+  /** Names this process for an operator who must restart it. */
+  readonly processName: string;
+  /** The clock and the source of randomness. */
+  readonly system: System;
+  readonly log: Log;
+  /** Spans around publishes and handlers. It does nothing unless tracing is configured. */
+  readonly tracing: Tracing;
+  /**
+   * The user's meter, which also stores duplicate counts next to the dedup records, for the console.
+   * A custom record store gets no counts.
+   */
+  readonly meter: StoredDuplicates;
+  /** The user's meter alone, for what is measured with every message. */
+  readonly userMeter: Meter | undefined;
+  /** The emulator, if it runs in this process. */
+  readonly emulator: EmbeddedEmulator | undefined;
+}
+
+/** Pub/Sub and Cloud Tasks. */
+interface CloudContext {
+  /** The calls on topics and subscriptions. Its own publisher bypasses `projectGuard`. */
+  readonly broker: Broker;
+  /** Publishes to a topic, unless `projectGuard` holds it. */
+  readonly publisher: Publisher;
+  /** Creates and deletes tasks, unless `projectGuard` holds their queue. */
+  readonly tasks: TaskQueues;
+  /** Checks topics, subscriptions and queues, and creates them if this runtime may. */
+  readonly resources: Resources;
+  /**
+   * Creates the known resources again after an emulator has lost them. On Google Cloud it does
+   * nothing.
+   * @throws SERVICE_UNAVAILABLE
+   */
+  readonly restore: () => Promise<void>;
+  /** Keeps a process on a copy of a database from acting on the original's resources. */
+  readonly projectGuard: ProjectGuard;
+  /** Loads the code that checks a message against its topic's schema. Without it, none is checked. */
+  readonly loadSchemaValidators: (() => Promise<SchemaValidators>) | undefined;
+}
+
+/** The stores. Each is opened at most once, on first use. */
+interface StorageContext<Transaction> {
+  /** The database, with its schema checked. */
+  readonly store: Lazy<Store<Transaction>>;
+  /** Finds out whether there is a database, and what it lacks. */
+  readonly storeSetup: StoreSetup;
+  /** @throws INVALID_SETTINGS without a Redis client */
+  readonly redis: Lazy<RedisStore>;
+  /** The dedup records of consumers without transactions. @throws INVALID_SETTINGS */
+  readonly records: Lazy<RecordStore<DedupRecord>>;
+  /**
+   * A consumer's dedup records. With transactions they are in the database, whichever store other
+   * consumers use.
+   * @param isTransactional if omitted, the registry says so for the consumer of each record
+   */
+  readonly recordsOf: (isTransactional?: boolean) => Promise<RecordStore<DedupRecord>>;
+  /**
+   * Whether dead letters are kept in the database. With keys in Redis or a custom store, Firestore
+   * may not exist.
+   * @throws if the database does not respond
+   */
+  readonly storesDeadLetters: () => Promise<boolean>;
+  /** The origin of the streams that this database numbers. */
+  readonly origin: Lazy<StreamOrigin<Transaction>>;
+  /** Opens the store in Terraform's default database for one piece of work. */
+  readonly readTerraformStore: Ports<Transaction>['readTerraformStore'];
+}
+
+/** What the processes of one database tell each other through it. */
+interface RegistryContext {
+  /** Records what this process does, for commands and the console. */
+  readonly registration: OwnRegistration;
+  /** Reads what running services have registered. @throws STORE_UNAVAILABLE */
+  readonly registry: (limit?: number) => Promise<Registry>;
+  /**
+   * The settings of an operator's tool, with the missing ones filled from the registry as it is now.
+   * @throws STORE_UNAVAILABLE
+   */
+  readonly resolvedSettings: () => Promise<ResolvedSettings>;
+  /** What operators have ordered for the subscriptions of this database. */
+  readonly directives: FollowedDirectives;
+  /** Which process looks for each kind of due records. */
+  readonly roster: Roster;
+}
+
+/** What the publishers, consumers and background work of one runtime share in memory. */
+interface SharedState {
+  /** Knows the messages that are being handled, so that a handler can forward their attributes. */
+  readonly forwarding: Forwarding;
+  /** The outbox entries and task marks that a flush waits for. */
+  readonly ownWrites: ProcessWrites;
+  /** Lets a handler that may have crashed a process run alone. */
+  readonly isolation: CrashIsolation;
+  /** Limits the memory for stored bodies. Only a deployed function has a known amount of memory. */
+  readonly bodyMemory: BodyMemory | undefined;
+  /** Whether this program is known to run due work: it has CPU, or `tick` is called. */
+  readonly dueWork: { isRun: boolean };
+}
+
+export function createRuntimeContext<Transaction>(
+  config: Config,
+  ports: Ports<Transaction>,
+): RuntimeContext<Transaction> {
   const { keyStore, preset } = config;
   const { system, log, tracing = noTracing } = ports;
   const { deployment } = config.platform;
@@ -109,19 +219,10 @@ export function createRuntimeContext<Transaction>(config: Config, ports: Ports<T
     return opened;
   });
 
-  /**
-   * With keys in Redis or a custom store, Firestore may not exist.
-   * @throws if it does not respond
-   */
   const storesDeadLetters = async (): Promise<boolean> =>
     config.deadLetters.records ||
     (preset.recordsDeadLetters && (config.database === 'postgres' || storeSetup.exists()));
 
-  /**
-   * A consumer's dedup records. With transactions they are in the database, whichever store other
-   * consumers use.
-   * @param isTransactional if omitted, the registry says so for the consumer of each record
-   */
   const recordsOf = async (isTransactional?: boolean): Promise<RecordStore<DedupRecord>> => {
     if (isTransactional === false || keyStore === 'database' || keyStore === 'two-tier')
       return records();
@@ -145,7 +246,6 @@ export function createRuntimeContext<Transaction>(config: Config, ports: Ports<T
 
   return {
     config,
-    /** Names this process for an operator who must restart it. */
     processName,
     ...cloud,
     projectGuard,
@@ -165,7 +265,6 @@ export function createRuntimeContext<Transaction>(config: Config, ports: Ports<T
     tracing,
     forwarding: createForwarding(tracing.withoutReceived),
     store,
-    /** The origin of the streams that this database numbers. */
     origin: lazy(async () =>
       createOrigin({
         store: await store(),
@@ -179,17 +278,11 @@ export function createRuntimeContext<Transaction>(config: Config, ports: Ports<T
     readTerraformStore: ports.readTerraformStore,
     loadSchemaValidators: ports.loadSchemaValidators,
     ownWrites,
-    /** Whether this program is known to run due work: it has CPU, or `tick` is called. */
     dueWork: { isRun: config.platform.cpu === 'requests' || !config.platform.isThrottled },
     redis,
-    /** The dedup records. @throws INVALID_SETTINGS */
     records,
     recordsOf,
     storesDeadLetters,
-    /**
-     * Also stores duplicate counts next to the records, for the console. A custom record store does
-     * not support this.
-     */
     meter: storedDuplicates({
       keep: async (hour) =>
         typeof keyStore === 'object' ? undefined : (await keys()).duplicates(hour),
@@ -197,24 +290,14 @@ export function createRuntimeContext<Transaction>(config: Config, ports: Ports<T
       log,
       meter: ports.meter,
     }),
-    /** The user's own meter, for what is measured with every message. */
     userMeter: ports.meter,
     isolation: createIsolation(),
-    /** Only a deployed function has a known amount of memory. */
     bodyMemory: preset.isFunction ? createBodyMemory() : undefined,
     storeSetup,
     registration,
-    /** What operators have ordered for the subscriptions of this database. */
     directives: followDirectives({ store: storeInUse, system, log }),
-    /** Which process looks for each kind of due records. */
     roster: createRoster(rosterStore, system, log),
-    /** Reads what running services have registered. @throws STORE_UNAVAILABLE */
     registry,
-    /**
-     * The settings of an operator's tool, with the missing ones filled from the registry as it is
-     * now.
-     * @throws STORE_UNAVAILABLE
-     */
     resolvedSettings: async () => resolveSettings(config, await registry()),
   };
 }

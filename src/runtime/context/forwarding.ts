@@ -63,9 +63,40 @@ const deliveredAttributes = new WeakMap<object, string>();
 /**
  * Distinguishes the attributes of a received message from those that a publisher has set on
  * purpose, and keeps the toolkit's own out of a new message.
- * @param withoutReceivedTrace removes the trace context that a handler passes on
  */
-export function createForwarding(withoutReceivedTrace: (attributes: Attributes) => Attributes) {
+export interface Forwarding {
+  /** Notes the topic of a subscription, both by their full names. */
+  subscribed(subscription: string, topic: string): void;
+  /** Runs a handler, and remembers its messages meanwhile. */
+  handling(jobs: Jobs, handle: () => unknown): Promise<unknown>;
+  /** Whether a handler is running for the message with this key from this topic. */
+  isHandling(key: string, topic: string): boolean;
+  /**
+   * The stream that a message's attributes were copied from, if any, and what this connection's
+   * handlers are doing with it.
+   */
+  originOf(message: Outgoing, topic: string, isInTransaction: boolean): CopiedStream | undefined;
+  /**
+   * The draft without the toolkit's attributes of a received message. Without its own key it gets
+   * one that is derived from the received key and its content: the same when the handler runs again,
+   * and different for each message that the handler publishes.
+   */
+  cleaned(copy: Draft, topic: string, given: Outgoing): Draft;
+}
+
+type CopiedStream = {
+  /** The name of the stream. */
+  readonly source: string;
+  /** The subscription that delivered the message, if it is known. */
+  readonly subscription: string | undefined;
+  /** The handler's transaction has forwarded to the same topic, so it holds that counter. */
+  readonly isCounterHeld: boolean;
+};
+
+/** @param withoutReceivedTrace removes the trace context that a handler passes on */
+export function createForwarding(
+  withoutReceivedTrace: (attributes: Attributes) => Attributes,
+): Forwarding {
   const running = new Set<Handled>();
   /** The key of a running message whose `ptk-key` belongs to another sender. */
   const keyUnderSenderOf = (source: Attributes): string | undefined => {
@@ -109,16 +140,11 @@ export function createForwarding(withoutReceivedTrace: (attributes: Attributes) 
 
   return {
     subscribed: (subscription: string, topic: string): void => void topics.set(subscription, topic),
-    /** Whether a handler is running for the message with this key from this topic. */
     isHandling: (key: string, topic: string): boolean =>
       runningWith(attribute.key, key).some(
         ({ subscription }) => topics.get(subscription) === topic,
       ),
 
-    /**
-     * The stream that a message's attributes were copied from, if any, and what this connection's
-     * handlers are doing with it.
-     */
     originOf({ attributes }: Outgoing, topic: string, isInTransaction: boolean) {
       const source = attributes && positionOf({ attributes }).stream;
       if (!attributes || !source) return undefined;
@@ -136,7 +162,6 @@ export function createForwarding(withoutReceivedTrace: (attributes: Attributes) 
       };
     },
 
-    /** Runs a handler, and remembers its messages meanwhile. */
     async handling(jobs: Jobs, handle: () => unknown): Promise<unknown> {
       const handled = jobs.map(
         ({ message, input: { data, attributes, subscription } = message, key = '' }): Handled => {
@@ -153,11 +178,6 @@ export function createForwarding(withoutReceivedTrace: (attributes: Attributes) 
       }
     },
 
-    /**
-     * The draft without the toolkit's attributes of a received message. Without its own key it gets
-     * one that is derived from the received key and its content: the same when the handler runs
-     * again, and different for each message that the handler publishes.
-     */
     cleaned(copy: Draft, topic: string, given: Outgoing): Draft {
       const attributes = copy.attributes && withoutReceivedTrace(copy.attributes);
       const draft = attributes ? { ...copy, attributes } : copy;

@@ -10,14 +10,56 @@ import type { OwnEntries } from '../../shared/outbox/flush.ts';
  */
 const capacity = 10_000;
 
-export type OwnWrites = ReturnType<typeof createWrites>;
-
 /**
  * Records the outbox entries and task marks that are left to the background, for a flush. It sees
  * writes and not commits, so some never reach the store. After it has evicted some, it also claims
  * other processes' writes that could be its own.
  */
-function createWrites(isOneTransaction: boolean) {
+export interface OwnWrites {
+  /** The outbox entries, as a flush asks about them. */
+  readonly entries: OwnEntries;
+  /** Records entries that the sequencer has left to a relay. */
+  left(entries: readonly Entry[], mayBeCarried: boolean): void;
+  /** Whether neither an entry nor a mark is recorded. */
+  isEmpty(): boolean;
+  hasStream(stream: string): boolean;
+  hasTopic(topic: string): boolean;
+  hasMarks(): boolean;
+  /** Whether a mark may be one of these. */
+  hasMark(id: string): boolean;
+  /** The earliest due time of a mark. */
+  marksFromMs(): number | undefined;
+}
+
+/** The writes of this process, and those of each of its transactions. */
+export interface ProcessWrites extends WriteRecorder {
+  /** The store, with its writes recorded here. */
+  recording<Transaction>(store: Store<Transaction>): Store<Transaction>;
+  /** The writes of one transaction. */
+  of(transaction: unknown): OwnWrites;
+  /**
+   * The pending entries that were written since the last call. `of` cannot tell these apart: a
+   * Postgres client carries one transaction after another.
+   */
+  takeEntries(transaction: unknown): readonly EntryRef[];
+  /**
+   * Records entries that a transaction has found under its keys. Their publisher may have died
+   * before it published them.
+   */
+  found(transaction: unknown, entries: readonly Entry[]): void;
+  /** Reports each mark before it is written. @returns a function that stops the reports */
+  observeMarks(observer: (id: string, dueAtMs: number) => void): () => void;
+}
+
+/** The calls that the recording store makes for each write. */
+interface WriteRecorder extends OwnWrites {
+  addTopic(topic: string): void;
+  addNumbered(stream: string, entries: readonly Entry[]): void;
+  addUnordered(id: string, entry: Entry): void;
+  addMark(id: string, dueAtMs: number): void;
+}
+
+function createWrites(isOneTransaction: boolean): WriteRecorder {
   const lastOfStream = new BoundedCache<string, Pick<Entry, 'epoch' | 'seq'>>(capacity);
   const unordered = new BoundedCache<string, true>(capacity);
   const marks = new BoundedCache<string, true>(capacity);
@@ -55,7 +97,6 @@ function createWrites(isOneTransaction: boolean) {
 
   return {
     entries,
-    /** Records entries that the sequencer has left to a relay. */
     left(entries: readonly Entry[], mayBeCarried: boolean): void {
       hasCarried ||= mayBeCarried;
       for (const entry of entries) addNumbered(entry.stream, [entry]);
@@ -79,11 +120,10 @@ function createWrites(isOneTransaction: boolean) {
   };
 }
 
-/** The writes of this process, and those of each of its transactions. */
-export function createOwnWrites() {
+export function createOwnWrites(): ProcessWrites {
   const all = createWrites(false);
-  const byTransaction = new WeakMap<object, OwnWrites>();
-  const of = (transaction: unknown): OwnWrites => {
+  const byTransaction = new WeakMap<object, WriteRecorder>();
+  const of = (transaction: unknown): WriteRecorder => {
     const writes = byTransaction.get(Object(transaction)) ?? createWrites(true);
     byTransaction.set(Object(transaction), writes);
     return writes;
@@ -105,28 +145,18 @@ export function createOwnWrites() {
   return {
     ...all,
     of,
-    /** Reports each mark before it is written. @returns a function that stops the reports */
     observeMarks(observer: (id: string, dueAtMs: number) => void): () => void {
       markObservers.add(observer);
       return () => void markObservers.delete(observer);
     },
-    /**
-     * The pending entries that were written since the last call. `of` cannot tell these apart: a
-     * Postgres client carries one transaction after another.
-     */
     takeEntries(transaction: unknown): readonly EntryRef[] {
       const entries = untaken.get(Object(transaction)) ?? [];
       untaken.delete(Object(transaction));
       return entries;
     },
-    /**
-     * Records entries that a transaction has found under its keys. Their publisher may have died
-     * before it published them.
-     */
     found(transaction: unknown, entries: readonly Entry[]): void {
       if (entries.length > 0) for (const writes of both(transaction)) writes.left(entries, true);
     },
-    /** The store, with its writes recorded here. */
     recording<Transaction>(store: Store<Transaction>): Store<Transaction> {
       const { streams, delayTransactions } = store;
       return {

@@ -19,7 +19,7 @@ import {
 } from '../../shared/outbox/outbox.ts';
 import type { Config } from '../config/config.ts';
 import { decideForward } from './decide-forwarding.ts';
-import type { createForwarding } from './forwarding.ts';
+import type { Forwarding } from './forwarding.ts';
 import { draftOf, type Outgoing } from './message.ts';
 
 /** When a message is due. `name` is the field that set the time, for error messages. */
@@ -44,7 +44,7 @@ type Preparing = {
   readonly config: Config;
   readonly system: System;
   readonly log: Log;
-  readonly forwarding: ReturnType<typeof createForwarding>;
+  readonly forwarding: Forwarding;
 };
 
 /**

@@ -37,7 +37,35 @@ const configuredNames = ({ settings, delays, wakeUps, deadLetterTopic = '' }: Co
  * Keeps a process on a copy of a database from acting on the original's resources. It reads nothing
  * until it meets another project.
  */
-export function createProjectGuard(config: Config, { store, system, log }: Parts) {
+export interface ProjectGuard {
+  /** Acts on a resource whose name may come from the database. @throws HeldError, STORE_UNAVAILABLE */
+  actOn<T>(name: string, act: () => Promise<T>): Promise<T>;
+  /** The publisher, with each topic checked by `actOn`. */
+  publisher(publisher: Publisher): Publisher;
+  /** The queues, with each new or deleted task checked by `actOn`. */
+  tasks(tasks: TaskQueues): TaskQueues;
+  /** Whether this process has held any work. */
+  hasHeld(): boolean;
+  /** The project for which a name is held, as of the last read. */
+  heldFor(name: string): string | undefined;
+  /** Reads the projects for `heldFor`, and writes nothing. */
+  read(): Promise<readonly ProjectUse[]>;
+  /** Records this project, and the others before their registrations are replaced. */
+  join(): Promise<readonly ProjectUse[]>;
+  /** Records an operator's confirmation. @throws INVALID_SETTINGS, STORE_UNAVAILABLE */
+  allow(allowed: readonly string[]): Promise<void>;
+  /** Notes that this program's own code publishes to a topic. */
+  usesTopic(name: string): void;
+  /**
+   * Records the noted topics of other projects. No publish waits for this, because a transaction
+   * must not wait for a second connection.
+   */
+  saveTopics(): void;
+  /** The unfinished write of `saveTopics`, if any. */
+  saving(): Promise<unknown> | undefined;
+}
+
+export function createProjectGuard(config: Config, { store, system, log }: Parts): ProjectGuard {
   const { projectId } = config;
   const configured = new Set(configuredNames(config));
   const topics = new Set<string>();
@@ -86,11 +114,9 @@ export function createProjectGuard(config: Config, { store, system, log }: Parts
     throw new HeldError(name, `stored work for ${name} is held, because ${why}`);
   };
 
-  /** Acts on a resource whose name may come from the database. @throws HeldError, STORE_UNAVAILABLE */
   const actOn = <T>(name: string, act: () => Promise<T>): Promise<T> =>
     isCleared(name) ? act() : check(name).then(act);
 
-  /** No publish waits for this, because a transaction must not wait for a second connection. */
   const saveTopics = (): void => {
     if (savedTopics === topics.size || !config.registers) return;
     savedTopics = topics.size;
@@ -103,22 +129,16 @@ export function createProjectGuard(config: Config, { store, system, log }: Parts
     actOn,
     saveTopics,
     hasHeld: () => warned.size > 0,
-    /** The unfinished write of `saveTopics`, if any. */
     saving: () => saving,
-    /** Notes that this program's own code publishes to a topic. */
     usesTopic(name: string): void {
       if ((projectOf(name) ?? projectId) === projectId) return;
       topics.add(name);
       if (store.current()) saveTopics();
     },
-    /** The project for which a name is held, as of the last read. */
     heldFor: (name: string) =>
       known && !isOwn(name) ? heldFor(name, projectId, known.projects) : undefined,
-    /** Reads the projects for `heldFor`, and writes nothing. */
     read: () => update({ save: 'never' }),
-    /** Records this project, and the others before their registrations are replaced. */
     join: () => update({ save: 'ifUnregistered' }),
-    /** Records an operator's confirmation. @throws INVALID_SETTINGS, STORE_UNAVAILABLE */
     async allow(allowed: readonly string[]): Promise<void> {
       const all = await update({ save: 'never' });
       const others = all.flatMap(({ id }) => (id === projectId ? [] : id));

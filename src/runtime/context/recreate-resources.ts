@@ -5,11 +5,8 @@ import { fullTopicName } from '../../shared/core/message.ts';
 import { isNotFound } from '../../shared/core/not-found.ts';
 import type { Config } from '../config/config.ts';
 import type { Ports } from './ports.ts';
-import { createResources } from './resources.ts';
+import { createResources, type Resources } from './resources.ts';
 
-type Resources = ReturnType<typeof createResources>;
-
-/** Matches both the service's error and the toolkit's wrapper for it. */
 /**
  * The resources of a runtime, and the ports that use them. A runtime that may create topics,
  * subscriptions and queues on an emulator creates them again when they are gone, as after its

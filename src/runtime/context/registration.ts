@@ -41,10 +41,28 @@ type Handled = {
  * it, and it never throws. A timer renews the records only while a subscription is pulled, which
  * keeps the process alive anyway; otherwise requests and calls do.
  */
+export interface OwnRegistration {
+  /** Registers a subscription. @returns a function to call when the subscription is closed */
+  handles(subscription: Handled): () => void;
+  /** Registers a publisher. Call it with each publish. */
+  publishes(): void;
+  /**
+   * Registers the queues and their release target. Call it once this process creates or handles
+   * tasks. A program that never does has no release target, whatever its defaults are.
+   */
+  delays(target: ReleaseTarget): void;
+  /** A heartbeat: starts the renewals that are due. */
+  touch(): void;
+  /** Like `touch`, but waits briefly for the renewals. For requests that no message depends on. */
+  renewed(): Promise<void>;
+  /** Starts no more renewals. A job that has just published still gets its record written. */
+  close(): Promise<void>;
+}
+
 export function createRegistration(
   config: Config,
   { store, system, log, beforeReplacing }: Omit<RenewalParts, 'onFailure'> & { readonly log: Log },
-) {
+): OwnRegistration {
   const { clock } = system;
   const { projectId, keyStore, delays, deadLetterTopic } = config;
   const renewals = new Map<string, Renewal & { readonly isPulled: boolean }>();
@@ -151,16 +169,11 @@ export function createRegistration(
   const leaseKeys = typeof keyStore === 'object' ? 'custom' : (keyStore as KeyStoreKind);
 
   return {
-    /** A heartbeat: starts the renewals that are due. */
     touch,
-    /**
-     * Like `touch`, but waits briefly for the renewals. For requests that no message depends on.
-     */
     renewed(): Promise<void> {
       touch();
       return ended();
     },
-    /** @returns a function to call when the subscription is closed */
     handles({ name, delivery, consumer, known, activity, dedupTtlMs }: Handled): () => void {
       const { fifo } = consumer;
       const gapTimeoutMs = fifo
@@ -179,16 +192,11 @@ export function createRegistration(
       };
       return add({ subscription }, activity, dedupTtlMs);
     },
-    /** Call it with each publish. */
     publishes(): void {
       if (isPublisher) touch();
       else add({});
       isPublisher = true;
     },
-    /**
-     * Call it once this process creates or handles tasks. A program that never does has no release
-     * target, whatever its defaults are.
-     */
     delays(target: ReleaseTarget): void {
       const release =
         'url' in target
@@ -197,7 +205,6 @@ export function createRegistration(
       if (delays.hasQueue)
         add({ delays: { queues: delays.queues, drainingQueues: delays.drainingQueues, release } });
     },
-    /** Starts no more renewals. A job that has just published still gets its record written. */
     close(): Promise<void> {
       for (const one of renewals.values()) one.hurry();
       if ([...renewals.values()].some((one) => one.isReportDue())) touch();

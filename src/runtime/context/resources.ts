@@ -81,10 +81,59 @@ export const defaultDeadLetterTopic = 'dead-letters';
  * wait forever. An account that may not read them continues without the check, and so does every
  * account while look-ups are unavailable.
  */
+export interface Resources {
+  /**
+   * Resolves once the topic is known to exist, or cannot be checked.
+   * @throws NOT_FOUND, SERVICE_UNAVAILABLE
+   */
+  topic(name: string): Promise<void>;
+  /** Whether a topic had a schema when it was looked up. */
+  hasSchema(fullName: string): boolean;
+  /** Whether this account is known to lack the permission to publish. It never rejects. */
+  isPublishDenied(fullName: string): Promise<boolean>;
+
+  /**
+   * Checks a subscription.
+   * @param of the topic that it must belong to
+   * @returns `undefined` if it may not be read; `unavailable` if the caller must ask again later
+   * @throws NOT_FOUND, INVALID_SETTINGS; SERVICE_UNAVAILABLE if it might have to be created, because
+   * a topic drops the messages that are published before then
+   */
+  subscription(
+    name: string,
+    of: string | undefined,
+    readClock?: () => Promise<number>,
+    forPush?: ForPush,
+  ): Promise<KnownSubscription | undefined | 'unavailable'>;
+  /** Whether this runtime found the subscription missing, and created it. */
+  hasCreated(subscription: string): boolean;
+  /** Whether a subscription is known not to exist. @throws SERVICE_UNAVAILABLE */
+  isDeleted(subscription: string): Promise<boolean>;
+  /** All settings of a subscription. @throws NOT_FOUND, INVALID_SETTINGS, SERVICE_UNAVAILABLE */
+  settings(subscription: string): Promise<SubscriptionMetadata>;
+  /**
+   * The topic of a subscription's dead-letter policy, if it has one and may be read.
+   * @throws SERVICE_UNAVAILABLE
+   */
+  deadLetterPolicyTopic(subscription: string): Promise<string | undefined>;
+  /**
+   * How long a subscription keeps its backlog; `undefined` if it may not be read.
+   * @throws SERVICE_UNAVAILABLE
+   */
+  retentionMs(subscription: string): Promise<number | 'missing' | undefined>;
+  /** Where a subscription pushes to, if it does and may be read. @throws SERVICE_UNAVAILABLE */
+  pushConfig(subscription: string): Promise<PushConfig | undefined>;
+
+  /** Checks a queue, given by its full name. @throws NOT_FOUND, INVALID_SETTINGS */
+  queue(name: string): Promise<void>;
+  /** How many tasks a queue dispatches concurrently, if `queue` could read that. */
+  dispatchLimit(queue: string): number | undefined;
+}
+
 export function createResources(
   { projectId, mayCreate, isLocal, deadLetterTopic, platform, preset }: Config,
   { broker, tasks, system, log, emulator }: Omit<Ports<unknown>, 'store'>,
-) {
+): Resources {
   const deadLetters = fullTopicName(deadLetterTopic ?? defaultDeadLetterTopic, projectId);
   const gcloud = gcloudIn(projectId);
   const createdSubscriptions = new Set<string>();
@@ -160,10 +209,6 @@ export function createResources(
     }
   };
 
-  /**
-   * Resolves once the topic is known to exist, or cannot be checked.
-   * @throws NOT_FOUND, SERVICE_UNAVAILABLE
-   */
   const topic = (given: string, onCreated?: () => void): Promise<void> => {
     checkTopicName(given);
     if (postponed.size > 0) repeatPostponed();
@@ -197,20 +242,12 @@ export function createResources(
   return {
     topic: (given: string) => topic(given),
 
-    /** How many tasks a queue dispatches concurrently, if `queue` could read that. */
     dispatchLimit: (queue: string): number | undefined => dispatchLimits.get(queue),
 
-    /** Whether a topic had a schema when it was looked up. */
     hasSchema: (fullName: string): boolean => topicsWithSchema.has(fullName),
 
-    /** Whether this runtime found the subscription missing, and created it. */
     hasCreated: (subscription: string): boolean => createdSubscriptions.has(subscription),
 
-    /**
-     * The topic of a subscription's dead-letter policy, if it has one and may be read. Creates
-     * nothing.
-     * @throws SERVICE_UNAVAILABLE
-     */
     async deadLetterPolicyTopic(name: string): Promise<string | undefined> {
       const found = await readSubscription(name);
       return typeof found === 'string'
@@ -218,7 +255,6 @@ export function createResources(
         : found.deadLetterPolicy?.deadLetterTopic || undefined;
     },
 
-    /** @throws NOT_FOUND, INVALID_SETTINGS, SERVICE_UNAVAILABLE */
     async settings(name: string): Promise<SubscriptionMetadata> {
       const found = await readSubscription(name);
       if (typeof found !== 'string') return found;
@@ -229,7 +265,6 @@ export function createResources(
           );
     },
 
-    /** Whether this account is known to lack the permission to publish. It never rejects. */
     async isPublishDenied(fullName: string): Promise<boolean> {
       if (!broker.mayPublish) return false;
       try {
@@ -241,32 +276,20 @@ export function createResources(
       }
     },
 
-    /** Whether a subscription is known not to exist. @throws SERVICE_UNAVAILABLE */
     isDeleted: async (name: string): Promise<boolean> =>
       (await readSubscription(name)) === 'missing',
 
-    /**
-     * How long a subscription keeps its backlog; `undefined` if it may not be read.
-     * @throws SERVICE_UNAVAILABLE
-     */
     async retentionMs(name: string): Promise<number | 'missing' | undefined> {
       const found = await readSubscription(name);
       if (typeof found === 'string') return found === 'missing' ? found : undefined;
       return factsOf(found).retentionSeconds * 1_000;
     },
 
-    /** @throws SERVICE_UNAVAILABLE */
     async pushConfig(name: string): Promise<PushConfig | undefined> {
       const found = await readSubscription(name);
       return typeof found === 'string' ? undefined : pushConfigIn(found);
     },
 
-    /**
-     * @param of the topic that it must belong to
-     * @returns `unavailable` if the caller must ask again later
-     * @throws NOT_FOUND, INVALID_SETTINGS; SERVICE_UNAVAILABLE if it might have to be created,
-     * because a topic drops the messages that are published before then
-     */
     async subscription(
       name: string,
       of: string | undefined,
@@ -355,7 +378,6 @@ export function createResources(
       };
     },
 
-    /** @throws NOT_FOUND, INVALID_SETTINGS */
     async queue(name: string): Promise<void> {
       const [, parent] = /^(projects\/[^/]+\/locations\/[^/]+)\/queues\/[^/]+$/.exec(name) ?? [];
       if (parent === undefined)

@@ -25,12 +25,34 @@ const absentCodes: readonly unknown[] = [
 export const absentMs = 600_000;
 
 /** Finds out what the database lacks, such as an index, before background work fails on it. */
+export interface StoreSetup {
+  /**
+   * Logs one warning with the fix. It never throws: a program may use nothing that needs what is
+   * missing. A slow check continues in the background.
+   * @param checkExpiry always runs in the background, and may fail
+   */
+  check(checkExpiry: CheckExpiry): Promise<void>;
+  /**
+   * Whether there is a database that this program may use. It costs one read, unless the answer is
+   * known.
+   * @throws if the database does not respond
+   */
+  exists(): Promise<boolean>;
+  /** Resolves when `exists` first finds the database. */
+  readonly found: Promise<void>;
+  /**
+   * Checks again only while something is known to be missing.
+   * @throws NOT_FOUND if no relay could publish an outbox entry
+   */
+  requireRelay(): Promise<void>;
+}
+
 export function createStoreSetup(
   config: Config,
   store: () => Promise<Pick<Store<unknown>, 'checkSetup' | 'ready'>>,
   system: System,
   log: Log,
-) {
+): StoreSetup {
   let isThere = false;
   const found = Promise.withResolvers<void>();
   let absentUntilMs = config.lacksDatabase ? Number.POSITIVE_INFINITY : Number.NEGATIVE_INFINITY;
@@ -63,17 +85,7 @@ export function createStoreSetup(
     }
   };
   return {
-    /**
-     * Logs one warning with the fix. It never throws: a program may use nothing that needs
-     * what is missing. A slow check continues in the background.
-     * @param checkExpiry always runs in the background, and may fail
-     */
     check: (checkExpiry: CheckExpiry): Promise<void> => inTime(report(checkExpiry)).catch(() => {}),
-    /**
-     * Whether there is a database that this program may use. It costs one read, unless the answer
-     * is known.
-     * @throws if the database does not respond
-     */
     async exists(): Promise<boolean> {
       if (isThere || system.clock.monotonicMs() < absentUntilMs) return isThere;
       try {
@@ -89,12 +101,7 @@ export function createStoreSetup(
         return false;
       }
     },
-    /** Resolves when `exists` first finds the database. */
     found: found.promise,
-    /**
-     * Checks again only while something is known to be missing.
-     * @throws NOT_FOUND if no relay could publish an outbox entry
-     */
     async requireRelay(): Promise<void> {
       if (stopsRelay.length > 0) await inTime(findFaults());
       if (stopsRelay.length > 0)

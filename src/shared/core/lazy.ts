@@ -1,5 +1,5 @@
 /** A value that is opened at its first use. After a failure the next use opens it again. */
-type Lazy<T> = (() => Promise<T>) & {
+export type Lazy<T> = (() => Promise<T>) & {
   /** The value, if it was asked for and could be opened. Opens nothing. */
   opened(): Promise<T | undefined>;
   /** The value, if it is open already. */

@@ -22,7 +22,7 @@ type DuplicatesParts = {
 };
 
 /** `close` flushes unwritten counts, waiting at most a second. */
-type StoredDuplicates = Meter & { close(): Promise<void> };
+export type StoredDuplicates = Meter & { close(): Promise<void> };
 
 /** The minimum interval between two writes of a document. */
 const writeIntervalMs = 10_000;

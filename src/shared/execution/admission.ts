@@ -20,7 +20,7 @@ import {
 import type { Hold, Outcome, Phase, Phased } from './job.ts';
 import { createRate } from './rate.ts';
 import type { Semaphore } from './semaphore.ts';
-import { createSuspectTurns } from './suspects.ts';
+import { createSuspectTurns, type SuspectTurn } from './suspects.ts';
 import { createTurns, type Turn } from './turns.ts';
 
 /**
@@ -39,14 +39,17 @@ type IsolatedRun = {
 };
 
 /** What the consumers of one process share, because any of their handlers can crash it. */
-export function createIsolation() {
-  return {
-    takeSuspectTurn: createSuspectTurns(),
-    /** The slots in use. */
-    slots: 0,
-    /** Set during an isolated run. */
-    exclusive: undefined as IsolatedRun | undefined,
-  };
+export interface CrashIsolation {
+  /** Lets the suspects of a crash run one at a time. */
+  readonly takeSuspectTurn: (owner: object, clock: Clock) => SuspectTurn;
+  /** The slots in use. */
+  slots: number;
+  /** Set during an isolated run. */
+  exclusive: IsolatedRun | undefined;
+}
+
+export function createIsolation(): CrashIsolation {
+  return { takeSuspectTurn: createSuspectTurns(), slots: 0, exclusive: undefined };
 }
 
 /** Permission to call the handler, once or repeatedly, until `release`. */

@@ -55,10 +55,29 @@ type OriginParts<Transaction> = {
   readonly isTemporary?: boolean;
 };
 
-export type StreamOrigin<Transaction = unknown> = ReturnType<typeof createOrigin<Transaction>>;
-
 /** The origin of the streams that are numbered in one database. */
-export function createOrigin<Transaction>(parts: OriginParts<Transaction>) {
+export interface StreamOrigin<Transaction = unknown> {
+  /**
+   * Reads the origin, unless it was read recently. The first call creates it.
+   * @param how `alone` if the caller has not read a counter
+   * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE, or the error of the transaction
+   */
+  get(how: keyof typeof rereadMs, transaction?: Transaction): Origin | Promise<Origin>;
+  /** Resolves once this process has no unfinished write of the record. */
+  settled(): Promise<unknown>;
+  /** Records that an operator has confirmed a restore. @throws STORE_UNAVAILABLE */
+  confirmRestore(): Promise<Origin>;
+  /**
+   * Brings a counter's list of late messages up to date. It reads nothing for a stream that is in use
+   * and has no delayed messages.
+   * @throws STORE_UNAVAILABLE, or the error of the transaction
+   */
+  checked(stream: string, state: CounterState, transaction?: Transaction): Promise<CounterState>;
+}
+
+export function createOrigin<Transaction>(
+  parts: OriginParts<Transaction>,
+): StreamOrigin<Transaction> {
   const { store, system, log, retentionDays } = parts;
   const storeTimeoutMs = outboxOptions.storeTimeoutMs.default;
   const { clock } = withStoreClock(store.streams, system);
@@ -127,10 +146,6 @@ export function createOrigin<Transaction>(parts: OriginParts<Transaction>) {
   };
 
   return {
-    /**
-     * @param how `alone` if the caller has not read a counter
-     * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE, or the error of the transaction
-     */
     get(how: keyof typeof rereadMs, transaction?: Transaction): Origin | Promise<Origin> {
       if (parts.isTemporary) return remember(newId());
       if (known && Math.abs(clock.nowMs() - known.atMs) < rereadMs[how]) return known.origin;
@@ -140,18 +155,11 @@ export function createOrigin<Transaction>(parts: OriginParts<Transaction>) {
       return readWithin(transaction);
     },
 
-    /** Resolves once this process has no unfinished write of the record. */
     settled: async (): Promise<unknown> => reading?.catch(() => {}),
 
-    /** Records that an operator has confirmed a restore. @throws STORE_UNAVAILABLE */
     confirmRestore: async (): Promise<Origin> =>
       save({ restoredMs: Math.ceil((await store.streams.readClock?.()) ?? clock.nowMs()) }),
 
-    /**
-     * Brings a counter's list of late messages up to date. It reads nothing for a stream that is in
-     * use and has no delayed messages.
-     * @throws STORE_UNAVAILABLE, or the error of the transaction
-     */
     async checked(
       stream: string,
       state: CounterState,

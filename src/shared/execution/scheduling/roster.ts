@@ -25,7 +25,34 @@ type RosterRecord = Revised & {
 };
 type RosterStore = Pick<SharedRecordParts<RosterRecord>, 'leases' | 'watchLease'>;
 
-export type Roster = ReturnType<typeof createRoster>;
+/**
+ * A process's view of the record that lists the members of every duty. All its runners share one
+ * listener, and their changes share writes.
+ */
+export interface Roster {
+  /**
+   * Follows a duty, and calls `onChange` whenever it may have changed.
+   * @param name the same in all processes that can run the same records
+   */
+  join(name: readonly string[], onChange: () => void): Membership;
+  /** Only such a process becomes an owner by starting. Any other may be a script that soon exits. */
+  markLongLived(): void;
+  isLongLived(): boolean;
+}
+
+/** One runner's part in a duty. */
+interface Membership {
+  /** The ids of the duty and of this member. */
+  readonly own: { readonly id: string; readonly member: string };
+  /** `undefined` while it is unknown. */
+  duty(): Duty | undefined;
+  /**
+   * Sends no request for a change that does not apply to the known duty.
+   * @returns whether the record has the change, or does not need it
+   */
+  change(change: DutyChange): Promise<boolean>;
+  leave(): Promise<void>;
+}
 
 /** The subscriptions that a process starts within this time share a write. It doubles with each write. */
 const gatherMs = 200;
@@ -37,16 +64,12 @@ const dutiesOf = (record: RosterRecord | undefined): readonly Duty[] =>
     ? record.duties.filter((duty) => Array.isArray(duty?.members))
     : [];
 
-/**
- * A process's view of the record that lists the members of every duty. All its runners share one
- * listener, and their changes share writes.
- * @param open may stay pending while there is no database. Without a store, the process works alone
- */
+/** @param open may stay pending while there is no database. Without a store, the process works alone */
 export function createRoster(
   open: () => Promise<RosterStore | undefined>,
   system: System,
   log: Log,
-) {
+): Roster {
   const { clock } = system;
   const observers = new Set<() => void>();
   let processId: string | undefined;
@@ -127,7 +150,6 @@ export function createRoster(
   };
 
   return {
-    /** Only such a process becomes an owner by starting. Any other may be a script that soon exits. */
     markLongLived(): void {
       if (isLongLived) return;
       isLongLived = true;
@@ -135,7 +157,6 @@ export function createRoster(
     },
     isLongLived: () => isLongLived,
 
-    /** @param name the same in all processes that can run the same records */
     join(name: readonly string[], onChange: () => void) {
       const id = hash(JSON.stringify(name)).slice(0, 12);
       const own = { id, member: hash(`${ownId()} ${++joined}`).slice(0, 8) };
@@ -144,9 +165,7 @@ export function createRoster(
       watch().catch(logFailure(log, 'debug', 'roster not opened'));
       return {
         own,
-        /** `undefined` while it is unknown. */
         duty,
-        /** Sends no request for a change that does not apply to the known duty. */
         async change(change: DutyChange): Promise<boolean> {
           const current = duty();
           return current && decideChange(current, change) ? submit(change) : true;

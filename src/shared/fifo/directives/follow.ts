@@ -32,7 +32,42 @@ const checkListenerMs = 60_000;
  * current with a listener. A receiver, which may have no CPU between requests, reads it in a
  * request. While the store is unavailable, the last copy applies.
  */
-export function followDirectives({ store, system: { clock }, log }: FollowParts) {
+export interface FollowedDirectives {
+  /** The directive of a subscription, by its short name. */
+  of(name: string): Directive;
+  /** The collection of the record; `undefined` while this process has no database. */
+  records(): Promise<RecordStore<DirectivesRecord> | undefined>;
+  /** Reads the record now. It never rejects. */
+  read(): Promise<void>;
+  /**
+   * Reads the record again if the copy is old. Each delivery must call this function.
+   * @returns a read that the delivery must wait for. Directly after a failed read, no delivery waits.
+   */
+  check(): Promise<void> | undefined;
+  /** Whether the last read has failed. */
+  hasFailed(): boolean;
+  /** Keeps the copy current until a long request has ended. No read outlives the request. */
+  during<T>(request: Promise<T>): Promise<T>;
+  /**
+   * Waits for a read if one is under way, or the last one has failed.
+   * @returns how many reads in a row have failed
+   */
+  confirm(): Promise<number>;
+  /**
+   * Calls `listener` after each change of the copy.
+   * @param isWatching keeps a listener on the store open, from the next read on
+   * @returns a function that ends the calls
+   */
+  onChange(listener: () => void, isWatching: boolean): () => void;
+  /** Resolves once a pull may start: the copy is current, and a listener keeps it so. */
+  started(): Promise<void>;
+}
+
+export function followDirectives({
+  store,
+  system: { clock },
+  log,
+}: FollowParts): FollowedDirectives {
   const listeners = new Set<() => void>();
   let record: DirectivesRecord | undefined;
   let directives = directivesIn(undefined);
@@ -124,18 +159,10 @@ export function followDirectives({ store, system: { clock }, log }: FollowParts)
 
   return {
     of: (name: string): Directive => directives.get(name) ?? noDirective,
-    /** The collection of the record; `undefined` while this process has no database. */
     records: async () => (await store())?.relayLeases,
-    /** Reads the record now. It never rejects. */
     read: (): Promise<void> => reading?.then(read) ?? read(),
-    /**
-     * Reads the record again if the copy is old. Each delivery must call this function.
-     * @returns a read that the delivery must wait for. Directly after a failed read, no delivery
-     * waits.
-     */
     check,
     hasFailed: (): boolean => failures > 0,
-    /** Keeps the copy current until a long request has ended. No read outlives the request. */
     async during<T>(request: Promise<T>): Promise<T> {
       let checking: Promise<void> | undefined;
       const poll = (): void => {
@@ -151,19 +178,11 @@ export function followDirectives({ store, system: { clock }, log }: FollowParts)
         await checking;
       }
     },
-    /**
-     * Waits for a read if one is under way, or the last one has failed.
-     * @returns how many reads in a row have failed
-     */
     async confirm(): Promise<number> {
       await reading;
       if (failures > 0) await read();
       return failures;
     },
-    /**
-     * @param isWatching keeps a listener on the store open, from the next read on
-     * @returns a function that ends the calls
-     */
     onChange(listener: () => void, isWatching: boolean): () => void {
       listeners.add(listener);
       watchers += Number(isWatching);
@@ -173,7 +192,6 @@ export function followDirectives({ store, system: { clock }, log }: FollowParts)
         if (watchers === 0) unwatch();
       };
     },
-    /** Resolves once a pull may start: the copy is current, and a listener keeps it so. */
     started: async (): Promise<void> => (stopWatch ? undefined : read()),
   };
 }
