@@ -1,8 +1,8 @@
+import { createPublisher } from '../src/low-level/publisher.ts';
+import { createSequencer } from '../src/low-level/sequencer.ts';
 import { lineLog } from '../src/runtime/context/log.ts';
 import type { Publisher } from '../src/shared/core/ports.ts';
-import { createPublisher } from '../src/shared/core/publishing.ts';
 import { system } from '../src/shared/core/time.ts';
-import { createSequencer } from '../src/shared/outbox/sequencer.ts';
 import type { StreamStore } from '../src/shared/outbox/store.ts';
 import { type Delivery, dueAttribute } from './input.ts';
 

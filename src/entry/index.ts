@@ -26,6 +26,26 @@ export {
   type VersionedDocuments,
   type VersionedParts,
 } from '../documents/versioned.ts';
+export { deadLetterTopic } from '../low-level/dead-letter-topic.ts';
+export {
+  /** @deprecated Internal; exported only for backward compatibility. */ decideSequence,
+} from '../low-level/decide-sequence.ts';
+export { createDedup } from '../low-level/dedup.ts';
+export { createFifo } from '../low-level/fifo.ts';
+export {
+  /** @deprecated Use `ptk.subscribe` with `transaction: true`. */ createInbox,
+  /** @deprecated Use `ptk.subscribe` with `transaction: true`. */ type InboxParts,
+} from '../low-level/inbox.ts';
+export type {
+  /** @deprecated Use `ptk.subscribe` with `transaction: true`. */ InboxFifoParts,
+} from '../low-level/inbox-fifo.ts';
+export {
+  /** @deprecated Use `ptk.subscribe` with `transaction: true`. */ createInboxFifo,
+} from '../low-level/inbox-fifo.ts';
+export { createOutbox } from '../low-level/outbox.ts';
+export { createPublisher } from '../low-level/publisher.ts';
+export { createRelay, startRelay } from '../low-level/relay.ts';
+export { createSequencer } from '../low-level/sequencer.ts';
 export type { StoredDeadLetter } from '../operator/dead-letters/commands.ts';
 export type { Stats, SubscriptionStats } from '../operator/overview/stats.ts';
 export {
@@ -42,10 +62,7 @@ export type { StandardSchema } from '../runtime/consume/standard-schema.ts';
 export type { HttpHandler } from '../runtime/context/http.ts';
 export type { Delivered, Outgoing, Published } from '../runtime/context/message.ts';
 export type { SentMessage } from '../runtime/publish/send.ts';
-export {
-  deadLetterTopic,
-  rejectedDeadLetters,
-} from '../shared/backends/transports/dead-letters.ts';
+export { rejectedDeadLetters } from '../shared/backends/transports/dead-letters.ts';
 export {
   /** @deprecated The low-level reference lists the defaults and ranges. */ pullOptions,
 } from '../shared/backends/transports/pull.ts';
@@ -81,7 +98,6 @@ export {
 export { type MetricName, metrics } from '../shared/core/metrics.ts';
 export type * from '../shared/core/ports.ts';
 export {
-  createPublisher,
   type Draft,
   type Json,
   /** @deprecated Use `ptk.publish` or `createPublisher`. */ stamped,
@@ -92,18 +108,12 @@ export {
   type DedupRecord,
   /** @deprecated Internal; exported only for backward compatibility. */ decideClaim,
 } from '../shared/dedup/decide.ts';
-export { createDedup } from '../shared/dedup/dedup.ts';
 export {
   createIdempotent,
   type Idempotent,
   type IdempotentParts,
 } from '../shared/dedup/idempotent.ts';
-export {
-  /** @deprecated Use `ptk.subscribe` with `transaction: true`. */ createInbox,
-  type InboxContext,
-  /** @deprecated Use `ptk.subscribe` with `transaction: true`. */ type InboxParts,
-  type InboxStore,
-} from '../shared/dedup/inbox.ts';
+export type { InboxContext, InboxStore } from '../shared/dedup/inbox.ts';
 export type { DedupParts } from '../shared/dedup/key-layer.ts';
 export {
   /** @deprecated The low-level reference lists the defaults and ranges. */ dedupOptions,
@@ -139,22 +149,13 @@ export type { RetryNowResult } from '../shared/failures/retries/decide-now.ts';
 export { type RetryTime, retry } from '../shared/failures/retries/verdict.ts';
 export type { BatchOptions } from '../shared/fifo/batch/options.ts';
 export type { Cursor } from '../shared/fifo/cursor.ts';
-export {
-  /** @deprecated Internal; exported only for backward compatibility. */ decideSequence,
-} from '../shared/fifo/decide-sequence.ts';
-export { createFifo, type FifoHandler } from '../shared/fifo/fifo.ts';
-export {
-  /** @deprecated Use `ptk.subscribe` with `transaction: true`. */ createInboxFifo,
-} from '../shared/fifo/inbox-fifo.ts';
+export type { FifoHandler } from '../shared/fifo/fifo.ts';
 export type { Gaps, Lane } from '../shared/fifo/options.ts';
 export {
   type FifoParts,
   /** @deprecated The low-level reference lists the defaults and ranges. */ fifoOptions,
 } from '../shared/fifo/options.ts';
 export type { Sweep } from '../shared/fifo/parking/sweep-stream.ts';
-export type {
-  /** @deprecated Use `ptk.subscribe` with `transaction: true`. */ InboxFifoParts,
-} from '../shared/fifo/run/transactional.ts';
 export type {
   CursorWrite,
   FifoStore,
@@ -168,19 +169,14 @@ export type { Counter, Entry, RelayLease } from '../shared/outbox/decide.ts';
 export {
   /** @deprecated The low-level reference lists the defaults and ranges. */ outboxOptions,
 } from '../shared/outbox/options.ts';
-export type { OutboxDraft, SequencedDraft } from '../shared/outbox/outbox.ts';
-export { createOutbox, type Outbox, type OutboxParts, type Sent } from '../shared/outbox/outbox.ts';
-export {
-  createRelay,
-  type RelayPass,
-  type RunningRelay,
-  startRelay,
-} from '../shared/outbox/relay.ts';
+export type {
+  Outbox,
+  OutboxDraft,
+  OutboxParts,
+  Sent,
+  SequencedDraft,
+} from '../shared/outbox/outbox.ts';
+export type { RelayPass, RunningRelay } from '../shared/outbox/relay.ts';
 export type { RelayParts } from '../shared/outbox/relay-turns.ts';
-export {
-  createSequencer,
-  type Sequenced,
-  type Sequencer,
-  type SequencerParts,
-} from '../shared/outbox/sequencer.ts';
+export type { Sequenced, Sequencer, SequencerParts } from '../shared/outbox/sequencer.ts';
 export type { StreamStore } from '../shared/outbox/store.ts';

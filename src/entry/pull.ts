@@ -1,1 +1,2 @@
-export { type Pull, type PullParts, startPull } from '../shared/backends/transports/pull.ts';
+export { type Pull, startPull } from '../low-level/pull.ts';
+export type { PullParts } from '../shared/backends/transports/pull.ts';

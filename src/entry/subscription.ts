@@ -3,4 +3,4 @@ export {
   checkedSubscription,
   type SubscriptionCheck,
   subscriptionOf,
-} from '../shared/backends/transports/subscription.ts';
+} from '../low-level/subscription.ts';

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { nameOf, nodesOf, ourFiles, type SyntaxNode, textOf } from './source.ts';
 
 const executor = 'src/shared/execution/executor.ts';
-const library = ['src/connect', 'src/runtime', 'src/shared']
+const library = ['src/connect', 'src/low-level', 'src/runtime', 'src/shared']
   .flatMap((folder) => ourFiles(folder))
   .filter((path) => path.endsWith('.ts'));
 

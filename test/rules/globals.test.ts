@@ -78,6 +78,10 @@ describe('time, randomness and environment', () => {
     ).toEqual([]);
   });
 
+  test('are injected into the low-level API', () => {
+    expect(offences('src/low-level', [])).toEqual([]);
+  });
+
   test('are injected into the emulator, except in the listed files', () => {
     const withIds = [
       'firestore/transactions',

@@ -16,6 +16,7 @@ const layers = {
   backend: /^src\/(shared\/backends\/(?!store\/|transports\/)|documents\/)/,
   transport: /^src\/(shared\/backends\/transports|express)\//,
   schemas: /^src\/shared\/core\/schemas\//,
+  lowLevel: /^src\/low-level\//,
   entry: /^src\/entry\//,
   connect: /^src\/connect\//,
   emulator: /^src\/emulator\//,
@@ -42,7 +43,8 @@ const allowed: Readonly<Record<Layer, readonly (Layer | `${'type' | 'late'} ${La
   backend: ['core', 'feature', 'backend'],
   transport: ['core', 'feature', 'transport'],
   schemas: ['core', 'schemas'],
-  entry: [...library, 'type runtime', 'operator', 'connect', 'console', 'emulator'],
+  lowLevel: [...library, 'lowLevel'],
+  entry: [...library, 'lowLevel', 'type runtime', 'operator', 'connect', 'console', 'emulator'],
   connect: [
     ...library,
     'runtime',
@@ -60,7 +62,7 @@ const allowed: Readonly<Record<Layer, readonly (Layer | `${'type' | 'late'} ${La
   console: [...library, 'runtime', 'operator', 'console', 'emulator'],
   command: [...library, 'emulator', 'runtime', 'operator', 'deployable', 'console', 'command'],
   servers: ['servers'],
-  demo: [...library, 'emulator', 'runtime', 'operator', 'command', 'servers', 'demo'],
+  demo: [...library, 'lowLevel', 'emulator', 'runtime', 'operator', 'command', 'servers', 'demo'],
 };
 
 const layerOf = (path: string) =>

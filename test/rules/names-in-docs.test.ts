@@ -30,7 +30,7 @@ const entries = new Map(
 entries.set('pubsub-toolkit/testing', new Set(ourFiles('src/testing').flatMap(exportsOf)));
 const importable = new Set([...entries.values()].flatMap((names) => [...names]));
 const inner = new Set(
-  ourFiles('src/shared')
+  [...ourFiles('src/shared'), ...ourFiles('src/low-level')]
     .flatMap(exportsOf)
     .filter((name) => !importable.has(name)),
 );

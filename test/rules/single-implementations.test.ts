@@ -1,7 +1,9 @@
 import { expect, test } from 'vitest';
 import { ourFiles, textOf } from './source.ts';
 
-const library = ['src/shared', 'src/runtime', 'src/connect'].flatMap((folder) => ourFiles(folder));
+const library = ['src/shared', 'src/low-level', 'src/runtime', 'src/connect'].flatMap((folder) =>
+  ourFiles(folder),
+);
 
 test.each([
   ['back-off.ts', 'computes an exponential back-off', /\w \*\*\s+[a-z(]|Math\.pow/],

@@ -16,7 +16,14 @@ import { importsOf, nonEmpty, ourFiles, textOf } from './source.ts';
 
 const configurations = await readConfigurations();
 const readme = readFileSync(`${terraformFolder}README.md`, 'utf8');
-const source = ['src/shared', 'src/connect', 'src/runtime', 'functions', 'appengine']
+const source = [
+  'src/shared',
+  'src/low-level',
+  'src/connect',
+  'src/runtime',
+  'functions',
+  'appengine',
+]
   .flatMap((folder) => ourFiles(folder).map(textOf))
   .join('\n');
 

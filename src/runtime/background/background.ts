@@ -18,7 +18,7 @@ import { withCurrentSources } from '../../shared/outbox/late-sources.ts';
 import { outboxOptions } from '../../shared/outbox/options.ts';
 import { convertRejected } from '../../shared/outbox/rejected.ts';
 import {
-  createRelay,
+  createRuntimeRelay,
   type RelayPass,
   type RuntimeRelay,
   startRuntimeRelay,
@@ -97,7 +97,7 @@ export function createBackground<Transaction>(
       delays.storedSource(),
     ]);
     const { streams, delayTransactions } = store;
-    const relayPass = createRelay(parts);
+    const relayPass = createRuntimeRelay(parts);
     const isHeld = ({ entry }: PendingEntry) => projectGuard.heldFor(entry.topic) !== undefined;
     const areUnorderedHeld = async () =>
       (await streams.dueUnordered(system.clock.nowMs(), 1, (one) => !isHeld(one))).length === 0;
@@ -256,7 +256,7 @@ export function createBackground<Transaction>(
    */
   const relayOnce = async (tuning?: typeof config.tuning) => {
     const parts = await relayParts(tuning);
-    const relay = createRelay(parts);
+    const relay = createRuntimeRelay(parts);
     return async (how?: { readonly signal?: AbortSignal }): Promise<BackgroundPass> => {
       const [pass, tasks] = await Promise.all([relay(how), createTasks(how?.signal)]);
       await Promise.all([expiry.runDue(), convertRejected(parts, how?.signal)]);

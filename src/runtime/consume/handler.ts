@@ -1,6 +1,6 @@
 import { hasDueTime } from '../../shared/core/message.ts';
-import { runLimitOf } from '../../shared/dedup/dedup.ts';
 import { outboxSender } from '../../shared/dedup/inbox.ts';
+import { runLimitOf } from '../../shared/dedup/run-limit.ts';
 import {
   createExecutor,
   type Executor,
@@ -10,7 +10,7 @@ import {
 import type { Job } from '../../shared/execution/job.ts';
 import type { Sender } from '../../shared/execution/sends.ts';
 import { withoutSequence } from '../../shared/failures/redrive/restore.ts';
-import { createOutbox } from '../../shared/outbox/outbox.ts';
+import { createRuntimeOutbox } from '../../shared/outbox/outbox.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { copyOf, type Published, toDelivered } from '../context/message.ts';
 import type { Prepared } from '../context/prepare.ts';
@@ -50,7 +50,7 @@ export async function executorOf<Transaction>(
       outboxParts &&
       (config.preset.sendsByPublish
         ? byPublish
-        : outboxSender({ consumer, outbox: createOutbox(outboxParts) })),
+        : outboxSender({ consumer, outbox: createRuntimeOutbox(outboxParts) })),
     trustsErrorCodes: config.preset.trustsErrorCodes,
     errorDetails: errorDetails ?? config.errorDetails,
     ...options,

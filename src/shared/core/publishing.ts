@@ -1,6 +1,5 @@
 import { dueOf, dueTimestampOf } from './due.ts';
 import { errorCodeOf, malformed } from './errors.ts';
-import { checkParts } from './guards.ts';
 import { warnOfIgnored } from './ignored-members.ts';
 import { attribute, type OutgoingMessage } from './message.ts';
 import {
@@ -10,7 +9,7 @@ import {
   refuseUnpublishable,
   typeNameOf,
 } from './message-limits.ts';
-import type { Publisher, System } from './ports.ts';
+import type { System } from './ports.ts';
 
 /** A JSON-serializable value, including objects with a `toJSON` method. */
 export type Json = string | number | boolean | object | null;
@@ -132,26 +131,6 @@ function dueAttributes(
     [attribute.deliverAt]: new Date(
       dueTimestampOf({ at: deliverAtMs }, nowMs, 'deliverAtMs'),
     ).toISOString(),
-  };
-}
-
-/**
- * Creates a function that publishes to one topic. `dedup` treats copies as one message, whether
- * they come from the client's retries or from your own retries with the same `key`.
- * @example
- * const publish = createPublisher({ publisher: pubsubPublisher(new PubSub(keepalive)), topic: 'orders', system });
- * await publish({ key: 'order-17', json: { id: 17 } });
- */
-export function createPublisher(parts: {
-  publisher: Publisher;
-  topic: string;
-  system: System;
-}): (draft: WithBody<Draft>) => Promise<{ messageId: string; key: string }> {
-  checkParts('createPublisher', parts, { publisher: 'publisher', system: 'system' });
-  return async (draft) => {
-    const message = stamped(draft, parts.system);
-    const [messageId = ''] = await parts.publisher.publish(parts.topic, [message]);
-    return { messageId, key: message.attributes[attribute.key] ?? '' };
   };
 }
 

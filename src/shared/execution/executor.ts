@@ -2,14 +2,11 @@ import { AsyncResource } from 'node:async_hooks';
 import {
   anySignal,
   type Context,
-  extendContext,
   handlerContextOf,
   type LayerParts,
   lazyContext,
-  orderingOf,
   ShutdownError,
   type Verdict,
-  type VerdictHandler,
   verdictOf,
 } from '../core/delivery.ts';
 import { failureOf, invalid, isStoreFault, withExternalCause } from '../core/errors.ts';
@@ -427,25 +424,6 @@ class TimeoutError extends Error {
 const maxAbandoned = 10_000;
 
 export const captureScope = (): AsyncResource => new AsyncResource('pubsub-toolkit');
-
-/**
- * The entry to a layer of the low-level API. The handler keeps the caller's async context. A public
- * context states no source or ordering, but only a pull sets `places`, and only an enclosing layer
- * sets `attempt`.
- */
-export const asPublicLayer = <Layers extends VerdictHandler>(layers: Layers): Layers =>
-  Object.assign<VerdictHandler, Layers>(
-    (message, context) =>
-      layers(
-        message,
-        extendContext(context, {
-          scope: captureScope(),
-          deliverySource: context.places === undefined ? 'push' : 'pull',
-          deliveryOrdering: context.attempt === undefined ? orderingOf(message) : 'stream',
-        }),
-      ),
-    layers,
-  );
 
 export const holdsOf = (jobs: Jobs): readonly Hold[] =>
   jobs.length === 1 ? jobs[0].holds : jobs.flatMap(({ holds }) => holds);

@@ -1,18 +1,14 @@
-import { type Handler, neverThrowing, telemetry, type VerdictHandler } from '../core/delivery.ts';
-import { checkedParts, checkHandler } from '../core/guards.ts';
+import { neverThrowing, telemetry, type VerdictHandler } from '../core/delivery.ts';
 import { readOptions } from '../core/options.ts';
 import type { SweepPlaces } from '../core/ports.ts';
 import { withStoreTimeouts } from '../core/time.ts';
 import { createTimedOutClaims } from '../core/timed-out-claims.ts';
-import { keyLayers } from '../dedup/dedup.ts';
 import type { KeyLayer } from '../dedup/key-layer.ts';
-import { withoutDedup } from '../dedup/without-dedup.ts';
-import { asPublicLayer, createExecutor } from '../execution/executor.ts';
 import { basicRetryPlan } from '../execution/retry-plan.ts';
 import { cursorKeyOf } from './cursor.ts';
 import { createStreamDelivery } from './delivery.ts';
 import { createPassOver } from './gaps/pass-over.ts';
-import { type FifoLayer, type FifoParts, fifoOptions, type RuntimeFifoParts } from './options.ts';
+import { type FifoLayer, fifoOptions, type RuntimeFifoParts } from './options.ts';
 import { createBacklog } from './parking/backlog.ts';
 import { aheadLimitOf, withBriefReads } from './parking/large-messages.ts';
 import { createLocalDeliveries } from './parking/local-deliveries.ts';
@@ -20,7 +16,7 @@ import { createPeers } from './parking/peers.ts';
 import { createSweep } from './parking/sweep.ts';
 import type { Sweep } from './parking/sweep-stream.ts';
 import { releaseTimedOutClaim } from './run/claim.ts';
-import { type RunStream, runWithoutTransaction } from './run/run.ts';
+import type { RunStream } from './run/run.ts';
 
 export type FifoHandler = VerdictHandler & {
   /**
@@ -29,40 +25,6 @@ export type FifoHandler = VerdictHandler & {
    */
   sweep(stream?: string, slots?: SweepPlaces): Promise<Sweep>;
 };
-
-/** The dependencies that a fifo layer validates when it is created. */
-export const requiredFifoParts = {
-  store: 'fifo',
-  deadLetters: 'deadLetters',
-  system: 'system',
-  log: 'log',
-} as const;
-
-/**
- * Runs a handler in sequence order, one message at a time per stream across all processes. The
- * cursor advances by compare-and-set, and only after the handler has finished (protocol 4). A
- * message without a stream goes straight to the handler.
- *
- * ```ts
- * const fifo = createFifo({ consumer: 'billing', store: firestoreFifoStore(db, system.clock), system, log, deadLetters });
- * startPull({ subscription, handle: fifo(dedup(charge)), deadLetters, system, log });
- * ```
- *
- * @throws INVALID_SETTINGS here, and never while messages are handled
- */
-export function createFifo(parts: FifoParts): (handle: Handler) => FifoHandler {
-  parts = checkedParts('createFifo', parts, requiredFifoParts);
-  const withRun = createFifoHandler(parts);
-  return (handle) => {
-    checkHandler('fifo', handle);
-    return asPublicLayer(
-      withRun(
-        runWithoutTransaction,
-        keyLayers.get(handle) ?? withoutDedup(parts.consumer, createExecutor(parts, handle)),
-      ),
-    );
-  };
-}
 
 /**
  * Assembles a stream engine.

@@ -104,18 +104,10 @@ export type Outbox<Transaction> = {
   ): { send(draft: WithBody<OutboxDraft>): Promise<Sent>; write(): Promise<void> };
 };
 
-/**
- * Creates a transactional outbox. It uses the same counters and entries as the sequencer, but
- * publishes no sequence numbers.
- *
- * @example
- * const outbox = createOutbox({ streams: firestoreStreamStore(db, system.clock), system });
- * await db.runTransaction(async (transaction) => {
- *   await outbox.add(transaction, { topic: 'orders', key: 'order-17', json: { id: 17 } });
- *   transaction.update(order, { state: 'paid' });
- * });
- */
-export function createOutbox<Transaction>(parts: OutboxParts<Transaction>): Outbox<Transaction> {
+/** An outbox that publishes no sequence numbers. `createOutbox` is its public form. */
+export function createRuntimeOutbox<Transaction>(
+  parts: OutboxParts<Transaction>,
+): Outbox<Transaction> {
   checkParts('createOutbox', parts, { streams: 'streams', system: 'system' });
   return {
     add: toleratingRollback<Outbox<Transaction>['add']>(async (transaction, drafts) => {

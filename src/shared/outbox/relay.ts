@@ -43,20 +43,8 @@ export type RelayPass = {
 /** A watch of the counters that has failed is not opened again for this long. */
 const counterRetryMs = 30_000;
 
-/**
- * Creates a relay, which publishes the outbox entries left by transactions and crashed publishers.
- * A pass processes several streams concurrently, each in sequence order (protocol 3.6), until
- * nothing is due. Any number of relays may run.
- *
- * @returns a function that runs one pass. When its signal aborts, or after 30 seconds without a
- * signal, it finishes in-flight work and stops. It throws STORE_UNAVAILABLE if the due entries
- * cannot be read
- * @example
- * const leases = firestoreRecordStore<RelayLease>(db, system.clock, 'ptk-relays');
- * const relay = createRelay({ streams: firestoreStreamStore(db, system.clock), leases, publisher: pubsubPublisher(pubsub), system, log });
- * const { published, failed } = await relay();
- */
-export function createRelay(
+/** Returns a function that runs one pass of a relay. `createRelay` is its public form. */
+export function createRuntimeRelay(
   parts: RelayParts,
 ): (how?: { readonly signal?: AbortSignal }) => Promise<RelayPass> {
   const { round } = createRounds(parts);
@@ -81,30 +69,6 @@ export function createRelay(
 /** A running relay. `stop` also releases its stream leases. */
 export type RunningRelay = RunningWork;
 
-/**
- * Starts a relay that runs until it is stopped. When there is nothing to publish, it sleeps until
- * the store reports a due entry (`StreamStore.watch`), or for at most `relayPollMs`. Entries for
- * topics that it has no permission to publish to are left to other relays.
- *
- * @param parts `onPass` is called after each pass that did any work. `idlePollMs` is the poll
- * interval while nothing is due (default: `relayPollMs`). `watchesCounters` also wakes the relay
- * for compact streams. `own` describes what this process has written; if set, entries for topics
- * that this process has never used are left to their writer for 2 s
- * @example
- * const relay = startRelay({ streams, leases, publisher: pubsubPublisher(pubsub), system, log });
- * process.once('SIGTERM', () => void relay.stop());
- */
-export function startRelay(
-  parts: RelayParts & {
-    readonly onPass?: (pass: RelayPass) => void;
-    readonly idlePollMs?: number;
-    readonly watchesCounters?: boolean;
-    readonly own?: OwnOutbox;
-  },
-): RunningRelay {
-  return { stop: startRuntimeRelay(parts).stop };
-}
-
 /** A running relay that is told about the transactions of its process. */
 export type RuntimeRelay = RunningRelay & {
   /** Publishes entries that this process has committed. */
@@ -113,12 +77,23 @@ export type RuntimeRelay = RunningRelay & {
   keepListening(): void;
 };
 
+type RunningRelayOptions = {
+  /** Called after each pass that did any work. */
+  readonly onPass?: (pass: RelayPass) => void;
+  /** The poll interval while nothing is due; by default `relayPollMs`. */
+  readonly idlePollMs?: number;
+  /** Also wakes the relay for compact streams. */
+  readonly watchesCounters?: boolean;
+  /** What this process has written. Entries for other topics are left to their writer for 2 s. */
+  readonly own?: OwnOutbox;
+};
+
 /**
- * `startRelay` for the runtime. Not exported from the package.
+ * Starts a relay that runs until it is stopped. `startRelay` is its public form.
  * @param fleet makes the relay share its work with the other relays of the database
  */
 export function startRuntimeRelay(
-  parts: Parameters<typeof startRelay>[0],
+  parts: RelayParts & RunningRelayOptions,
   fleet?: { readonly alwaysListens: boolean; readonly watchLease: WatchRelayLease | undefined },
 ): RuntimeRelay {
   const { streams, leases, log, onPass } = withGuardedObservers(parts);

@@ -1,11 +1,11 @@
 import { createHash } from 'node:crypto';
 import { type DocumentData, Timestamp } from '@google-cloud/firestore';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { createDedup } from '../../../src/low-level/dedup.ts';
+import { createFifo } from '../../../src/low-level/fifo.ts';
 import { firestoreFifoStore } from '../../../src/shared/backends/firestore/fifo.ts';
 import { firestoreRecordStore } from '../../../src/shared/backends/firestore/records.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import { createDedup } from '../../../src/shared/dedup/dedup.ts';
-import { createFifo } from '../../../src/shared/fifo/fifo.ts';
 import { keptDeadLetters, silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { firestoreClient } from '../../support/clients/targets.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';

@@ -1,9 +1,9 @@
 import { FieldValue } from '@google-cloud/firestore';
 import { describe, expect, test } from 'vitest';
+import { createFifo } from '../../../src/low-level/fifo.ts';
 import { createFifoCommands } from '../../../src/operator/streams/commands.ts';
 import { firestoreFifoStore } from '../../../src/shared/backends/firestore/fifo.ts';
 import type { Message } from '../../../src/shared/core/message.ts';
-import { createFifo } from '../../../src/shared/fifo/fifo.ts';
 import type { FifoParts } from '../../../src/shared/fifo/options.ts';
 import type { FifoStore } from '../../../src/shared/fifo/store.ts';
 import { keptDeadLetters, silentLog, testMessage } from '../../../src/testing/doubles.ts';

@@ -1,16 +1,14 @@
 import type { Subscription } from '@google-cloud/pubsub';
 import { describe, expect, test } from 'vitest';
+import { deadLetterTopic } from '../../../src/low-level/dead-letter-topic.ts';
+import { createDedup } from '../../../src/low-level/dedup.ts';
+import { createInbox } from '../../../src/low-level/inbox.ts';
+import { startPull } from '../../../src/low-level/pull.ts';
 import { firestoreRecordStore } from '../../../src/shared/backends/firestore/records.ts';
 import { pubsubPublisher } from '../../../src/shared/backends/google/pubsub.ts';
-import {
-  deadLetterTopic,
-  rejectedDeadLetters,
-} from '../../../src/shared/backends/transports/dead-letters.ts';
-import { startPull } from '../../../src/shared/backends/transports/pull.ts';
+import { rejectedDeadLetters } from '../../../src/shared/backends/transports/dead-letters.ts';
 import { checkClient } from '../../../src/shared/backends/transports/pull-client.ts';
-import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import { createIdempotent } from '../../../src/shared/dedup/idempotent.ts';
-import { createInbox } from '../../../src/shared/dedup/inbox.ts';
 import { twoTierRecordStore } from '../../../src/shared/dedup/two-tier.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';

@@ -1,11 +1,11 @@
 import { metrics as openTelemetry } from '@opentelemetry/api';
 import { describe, expect, test } from 'vitest';
+import { createDedup } from '../../../src/low-level/dedup.ts';
 import { otelMeter } from '../../../src/shared/backends/otel.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { metrics } from '../../../src/shared/core/metrics.ts';
 import type { RecordStore } from '../../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import type { DedupParts } from '../../../src/shared/dedup/key-layer.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';

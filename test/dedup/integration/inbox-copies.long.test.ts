@@ -1,14 +1,11 @@
 import type { Firestore, Transaction } from '@google-cloud/firestore';
 import { describe, expect, test } from 'vitest';
+import { createInbox, type InboxParts } from '../../../src/low-level/inbox.ts';
 import { firestoreInbox } from '../../../src/shared/backends/firestore/transactions.ts';
 import { ack, type Handler, type Verdict } from '../../../src/shared/core/delivery.ts';
 import { hash } from '../../../src/shared/core/message.ts';
 import type { System } from '../../../src/shared/core/ports.ts';
-import {
-  createInbox,
-  type InboxContext,
-  type InboxParts,
-} from '../../../src/shared/dedup/inbox.ts';
+import type { InboxContext } from '../../../src/shared/dedup/inbox.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
 import { secondFirestore } from '../../support/databases/second-firestore.ts';

@@ -1,8 +1,8 @@
 import type { Firestore, Transaction } from '@google-cloud/firestore';
 import { describe, expect, test } from 'vitest';
+import { createInbox } from '../../../src/low-level/inbox.ts';
 import { firestoreInbox } from '../../../src/shared/backends/firestore/transactions.ts';
 import { ack } from '../../../src/shared/core/delivery.ts';
-import { createInbox } from '../../../src/shared/dedup/inbox.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
 import { manualSystem } from '../../support/time/manual-system.ts';

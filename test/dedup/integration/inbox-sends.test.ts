@@ -1,16 +1,13 @@
 import type { Transaction } from '@google-cloud/firestore';
 import { describe, expect, test } from 'vitest';
+import { createInbox, type InboxParts } from '../../../src/low-level/inbox.ts';
 import { firestoreRecordStore } from '../../../src/shared/backends/firestore/records.ts';
 import { firestoreInbox } from '../../../src/shared/backends/firestore/transactions.ts';
 import { ack, type Handler, nack } from '../../../src/shared/core/delivery.ts';
 import { fingerprintOf, hash } from '../../../src/shared/core/message.ts';
 import type { Log } from '../../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import {
-  createInbox,
-  type InboxContext,
-  type InboxParts,
-} from '../../../src/shared/dedup/inbox.ts';
+import type { InboxContext } from '../../../src/shared/dedup/inbox.ts';
 import { decideRedrive } from '../../../src/shared/dedup/redrive.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';

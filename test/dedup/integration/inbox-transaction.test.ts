@@ -1,15 +1,12 @@
 import type { Firestore, Transaction } from '@google-cloud/firestore';
 import grpc from '@grpc/grpc-js';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { createInbox, type InboxParts } from '../../../src/low-level/inbox.ts';
 import { firestoreSettings } from '../../../src/shared/backends/firestore/settings.ts';
 import { firestoreInbox } from '../../../src/shared/backends/firestore/transactions.ts';
 import { ack, type Handler, nack } from '../../../src/shared/core/delivery.ts';
 import type { Log } from '../../../src/shared/core/ports.ts';
-import {
-  createInbox,
-  type InboxContext,
-  type InboxParts,
-} from '../../../src/shared/dedup/inbox.ts';
+import type { InboxContext } from '../../../src/shared/dedup/inbox.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { firestoreClient } from '../../support/clients/targets.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';

@@ -1,15 +1,12 @@
 import type { Transaction } from '@google-cloud/firestore';
 import { describe, expect, test } from 'vitest';
+import { createInbox } from '../../../src/low-level/inbox.ts';
 import { firestoreInbox } from '../../../src/shared/backends/firestore/transactions.ts';
 import { ack, deadLetter, type Handler, nack } from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { hash } from '../../../src/shared/core/message.ts';
 import type { Log } from '../../../src/shared/core/ports.ts';
-import {
-  createInbox,
-  type InboxContext,
-  type InboxStore,
-} from '../../../src/shared/dedup/inbox.ts';
+import type { InboxContext, InboxStore } from '../../../src/shared/dedup/inbox.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
 import { manualSystem } from '../../support/time/manual-system.ts';

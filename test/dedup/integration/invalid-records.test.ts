@@ -1,5 +1,7 @@
 import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, inject, test } from 'vitest';
+import { createDedup } from '../../../src/low-level/dedup.ts';
+import { createInbox } from '../../../src/low-level/inbox.ts';
 import { firestoreRecordStore } from '../../../src/shared/backends/firestore/records.ts';
 import { firestoreInbox } from '../../../src/shared/backends/firestore/transactions.ts';
 import type { RedisClient } from '../../../src/shared/backends/redis/client.ts';
@@ -7,9 +9,7 @@ import { redisRecordStore } from '../../../src/shared/backends/redis/records.ts'
 import { hash } from '../../../src/shared/core/message.ts';
 import type { Log, RecordStore } from '../../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import { createIdempotent } from '../../../src/shared/dedup/idempotent.ts';
-import { createInbox } from '../../../src/shared/dedup/inbox.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { dedupRecord } from '../../support/data/dedup-records.ts';
 import { newKeyPrefix } from '../../support/data/unique-names.ts';

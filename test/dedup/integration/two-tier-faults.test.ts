@@ -1,11 +1,11 @@
 import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { createDedup } from '../../../src/low-level/dedup.ts';
 import { firestoreRecordStore } from '../../../src/shared/backends/firestore/records.ts';
 import { redisDoneCache } from '../../../src/shared/backends/redis/records.ts';
 import { ack } from '../../../src/shared/core/delivery.ts';
 import type { Log } from '../../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import { type DoneCache, twoTierRecordStore } from '../../../src/shared/dedup/two-tier.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';

@@ -1,9 +1,10 @@
 import { expect, test } from 'vitest';
+import { createInbox } from '../../../src/low-level/inbox.ts';
 import { ack, nack } from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { RecordStore } from '../../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import { createInbox, type InboxStore } from '../../../src/shared/dedup/inbox.ts';
+import type { InboxStore } from '../../../src/shared/dedup/inbox.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { context, counting, dedupWorkers } from '../../support/setups/memory-dedup-workers.ts';

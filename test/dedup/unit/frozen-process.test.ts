@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
+import { createDedup } from '../../../src/low-level/dedup.ts';
 import { ack, deadLetter, type Handler, nack } from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { RecordStore } from '../../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import { markedGivenUp } from '../../../src/shared/dedup/retrying.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';

@@ -1,8 +1,9 @@
 import { describe, expect, test } from 'vitest';
+import { createInbox } from '../../../src/low-level/inbox.ts';
 import { ack, nack } from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { Clock } from '../../../src/shared/core/ports.ts';
-import { createInbox, type InboxStore } from '../../../src/shared/dedup/inbox.ts';
+import type { InboxStore } from '../../../src/shared/dedup/inbox.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { context, counting } from '../../support/setups/memory-dedup-workers.ts';
 import { gate, manualSystem } from '../../support/time/manual-system.ts';

@@ -1,9 +1,9 @@
 import { expect, test, vi } from 'vitest';
 import { manualTime } from '../../../src/emulator/core/time.ts';
+import { createDedup } from '../../../src/low-level/dedup.ts';
 import type { Clock } from '../../../src/shared/core/ports.ts';
 import { system } from '../../../src/shared/core/time.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { gate } from '../../support/time/manual-system.ts';

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { createVersioned } from '../../../src/documents/versioned.ts';
+import { createInbox } from '../../../src/low-level/inbox.ts';
 import { ack, deadLetter, nack, type VerdictHandler } from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import { createInbox } from '../../../src/shared/dedup/inbox.ts';
 import type { DedupParts } from '../../../src/shared/dedup/key-layer.ts';
 import { attributeKey } from '../../../src/shared/dedup/keys/keys.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';

@@ -1,6 +1,6 @@
 import express from 'express';
 import { afterEach, describe, expect, test } from 'vitest';
-import { deadLetterTopic } from '../../../src/shared/backends/transports/dead-letters.ts';
+import { deadLetterTopic } from '../../../src/low-level/dead-letter-topic.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { Publisher } from '../../../src/shared/core/ports.ts';
 import type { ReleaseParts } from '../../../src/shared/delay/dispatch.ts';

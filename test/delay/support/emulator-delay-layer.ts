@@ -11,6 +11,7 @@ import { createApp } from '../../../appengine/app.ts';
 import { httpFunction } from '../../../functions/http.ts';
 import { manualTime } from '../../../src/emulator/core/time.ts';
 import { type EmulatorOptions, startEmulator } from '../../../src/emulator/server.ts';
+import { deadLetterTopic } from '../../../src/low-level/dead-letter-topic.ts';
 import { calendar } from '../../../src/shared/backends/calendar.ts';
 import { firestoreDelayLedger } from '../../../src/shared/backends/firestore/delays.ts';
 import { firestorePayloadStore } from '../../../src/shared/backends/firestore/payloads.ts';
@@ -18,7 +19,6 @@ import { firestoreRecordStore } from '../../../src/shared/backends/firestore/rec
 import { pubsubPublisher } from '../../../src/shared/backends/google/pubsub.ts';
 import { cloudTasksScheduler } from '../../../src/shared/backends/google/tasks.ts';
 import { cloudTasksClient } from '../../../src/shared/backends/google/tasks-client.ts';
-import { deadLetterTopic } from '../../../src/shared/backends/transports/dead-letters.ts';
 import { createPush } from '../../../src/shared/backends/transports/push.ts';
 import type { Clock } from '../../../src/shared/core/ports.ts';
 import { system as real } from '../../../src/shared/core/time.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { deadLetterTopic } from '../../../src/shared/backends/transports/dead-letters.ts';
+import { deadLetterTopic } from '../../../src/low-level/dead-letter-topic.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { createDelay } from '../../../src/shared/delay/on-message.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';

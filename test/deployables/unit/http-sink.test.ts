@@ -4,11 +4,11 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { sinkTimeoutMsOf, sinkTimeoutWarningOf } from '../../../functions/decide-sink-timeouts.ts';
 import { envelopeBodyOf } from '../../../functions/envelope-body.ts';
 import { createSink } from '../../../functions/sink.ts';
+import { createDedup } from '../../../src/low-level/dedup.ts';
 import { configOf } from '../../../src/runtime/config/config.ts';
 import { envelopeOf } from '../../../src/shared/backends/transports/push.ts';
 import { failureOf, keptFailureOf } from '../../../src/shared/core/errors.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { freePort } from '../../../tools/scripts/servers/processes.ts';

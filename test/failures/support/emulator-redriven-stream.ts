@@ -4,13 +4,13 @@
  */
 
 import type { Time } from '../../../src/emulator/core/time.ts';
+import { deadLetterTopic } from '../../../src/low-level/dead-letter-topic.ts';
+import { createDedup } from '../../../src/low-level/dedup.ts';
+import { createFifo } from '../../../src/low-level/fifo.ts';
 import type { RedriveParts } from '../../../src/operator/redrive/redrive.ts';
 import { createSendNext } from '../../../src/operator/redrive/send-next.ts';
 import { createFifoCommands } from '../../../src/operator/streams/commands.ts';
-import { deadLetterTopic } from '../../../src/shared/backends/transports/dead-letters.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import { createDedup } from '../../../src/shared/dedup/dedup.ts';
-import { createFifo } from '../../../src/shared/fifo/fifo.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryFifoStore, memoryRecordStore } from '../../../src/testing/memory.ts';
 import type { Databases } from '../../support/databases/firestore-databases.ts';

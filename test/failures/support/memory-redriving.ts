@@ -3,8 +3,9 @@
  * clock; nothing is started.
  */
 
+import { deadLetterTopic } from '../../../src/low-level/dead-letter-topic.ts';
+import { createDedup } from '../../../src/low-level/dedup.ts';
 import { type RedriveParts, redrive } from '../../../src/operator/redrive/redrive.ts';
-import { deadLetterTopic } from '../../../src/shared/backends/transports/dead-letters.ts';
 import {
   documentId,
   hash,
@@ -13,7 +14,6 @@ import {
 } from '../../../src/shared/core/message.ts';
 import type { RecordStore } from '../../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import type { DedupParts } from '../../../src/shared/dedup/key-layer.ts';
 import type { Redrive } from '../../../src/shared/dedup/redrive.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';

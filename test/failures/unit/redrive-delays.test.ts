@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { deadLetterTopic } from '../../../src/shared/backends/transports/dead-letters.ts';
+import { deadLetterTopic } from '../../../src/low-level/dead-letter-topic.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { Message } from '../../../src/shared/core/message.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { createSink } from '../../../functions/sink.ts';
+import { deadLetterTopic } from '../../../src/low-level/dead-letter-topic.ts';
 import { redrive } from '../../../src/operator/redrive/redrive.ts';
-import { deadLetterTopic } from '../../../src/shared/backends/transports/dead-letters.ts';
 import type { VerdictHandler } from '../../../src/shared/core/delivery.ts';
 import type { OutgoingMessage } from '../../../src/shared/core/message.ts';
 import type { KeyRules } from '../../../src/shared/dedup/identity.ts';

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { createSink } from '../../../functions/sink.ts';
-import { deadLetterTopic } from '../../../src/shared/backends/transports/dead-letters.ts';
+import { deadLetterTopic } from '../../../src/low-level/dead-letter-topic.ts';
+import { createDedup } from '../../../src/low-level/dedup.ts';
 import type { Handler } from '../../../src/shared/core/delivery.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { recordingPublisher } from '../../support/fakes/recording-publisher.ts';

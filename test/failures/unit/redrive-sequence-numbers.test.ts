@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
+import { deadLetterTopic } from '../../../src/low-level/dead-letter-topic.ts';
+import { createDedup } from '../../../src/low-level/dedup.ts';
+import { createFifo } from '../../../src/low-level/fifo.ts';
 import { redrive } from '../../../src/operator/redrive/redrive.ts';
-import { deadLetterTopic } from '../../../src/shared/backends/transports/dead-letters.ts';
 import { ack } from '../../../src/shared/core/delivery.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import { createDedup } from '../../../src/shared/dedup/dedup.ts';
-import { createFifo } from '../../../src/shared/fifo/fifo.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryFifoStore, memoryRecordStore } from '../../../src/testing/memory.ts';
 import { recordingPublisher } from '../../support/fakes/recording-publisher.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { manualTime } from '../../../src/emulator/core/time.ts';
-import { checkedFifoSubscription } from '../../../src/shared/backends/transports/subscription.ts';
+import { checkedFifoSubscription } from '../../../src/low-level/subscription.ts';
 import type { Handler } from '../../../src/shared/core/delivery.ts';
 import { pause } from '../../../src/shared/core/time.ts';
 import type { FifoParts } from '../../../src/shared/fifo/options.ts';

@@ -1,8 +1,8 @@
 import type { Transaction } from '@google-cloud/firestore';
 import { expect, onTestFinished, test } from 'vitest';
+import { createInboxFifo } from '../../../src/low-level/inbox-fifo.ts';
 import { ack, deadLetter, nack } from '../../../src/shared/core/delivery.ts';
 import { retry } from '../../../src/shared/failures/retries/verdict.ts';
-import { createInboxFifo } from '../../../src/shared/fifo/inbox-fifo.ts';
 import type { FifoStore } from '../../../src/shared/fifo/store.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import { onFirestore } from '../../support/databases/database-under-test.ts';

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
+import { createFifo } from '../../../src/low-level/fifo.ts';
 import { createFifoCommands } from '../../../src/operator/streams/commands.ts';
 import { firestoreFifoStore } from '../../../src/shared/backends/firestore/fifo.ts';
 import type { Handler } from '../../../src/shared/core/delivery.ts';
 import { cursorKeyOf } from '../../../src/shared/fifo/cursor.ts';
-import { createFifo } from '../../../src/shared/fifo/fifo.ts';
 import type { FifoParts } from '../../../src/shared/fifo/options.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';

@@ -6,13 +6,14 @@
 import { Duration, PubSub } from '@google-cloud/pubsub';
 import { afterAll, expect, onTestFinished, vi } from 'vitest';
 import type { ManualTime, Time } from '../../../src/emulator/core/time.ts';
+import { createFifo } from '../../../src/low-level/fifo.ts';
+import { startPull } from '../../../src/low-level/pull.ts';
 import { createFifoCommands } from '../../../src/operator/streams/commands.ts';
 import { firestoreFifoStore } from '../../../src/shared/backends/firestore/fifo.ts';
 import { pubsubPublisher } from '../../../src/shared/backends/google/pubsub.ts';
-import { startPull } from '../../../src/shared/backends/transports/pull.ts';
 import type { Handler } from '../../../src/shared/core/delivery.ts';
 import type { Publisher, System } from '../../../src/shared/core/ports.ts';
-import { createFifo, type FifoHandler } from '../../../src/shared/fifo/fifo.ts';
+import type { FifoHandler } from '../../../src/shared/fifo/fifo.ts';
 import type { FifoParts } from '../../../src/shared/fifo/options.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import type { Databases } from '../../support/databases/firestore-databases.ts';

@@ -6,6 +6,8 @@
 import type { Firestore, Transaction } from '@google-cloud/firestore';
 import type { FaultKind } from '../../../src/emulator/core/faults.ts';
 import type { Time } from '../../../src/emulator/core/time.ts';
+import type { InboxFifoParts } from '../../../src/low-level/inbox-fifo.ts';
+import { createInboxFifo } from '../../../src/low-level/inbox-fifo.ts';
 import { firestoreFifoStore } from '../../../src/shared/backends/firestore/fifo.ts';
 import {
   firestoreFifoTransactions,
@@ -14,8 +16,6 @@ import {
 import type { Handler } from '../../../src/shared/core/delivery.ts';
 import type { System } from '../../../src/shared/core/ports.ts';
 import type { InboxContext } from '../../../src/shared/dedup/inbox.ts';
-import { createInboxFifo } from '../../../src/shared/fifo/inbox-fifo.ts';
-import type { InboxFifoParts } from '../../../src/shared/fifo/run/transactional.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import type { Databases } from '../../support/databases/firestore-databases.ts';
 import { sequencing } from '../../support/setups/emulator-sequencing.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
+import { createFifo } from '../../../src/low-level/fifo.ts';
 import { pause } from '../../../src/shared/core/time.ts';
-import { createFifo } from '../../../src/shared/fifo/fifo.ts';
 import type { Parked } from '../../../src/shared/fifo/store.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import { memoryFifoStore } from '../../../src/testing/memory.ts';

@@ -1,9 +1,10 @@
 import { describe, expect, test } from 'vitest';
+import { createDedup } from '../../../src/low-level/dedup.ts';
+import { createFifo } from '../../../src/low-level/fifo.ts';
 import { ack } from '../../../src/shared/core/delivery.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import { freshCursor } from '../../../src/shared/fifo/cursor.ts';
-import { createFifo, type FifoHandler } from '../../../src/shared/fifo/fifo.ts';
+import type { FifoHandler } from '../../../src/shared/fifo/fifo.ts';
 import { parkedFor } from '../../../src/shared/fifo/store.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';

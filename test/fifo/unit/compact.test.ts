@@ -1,11 +1,11 @@
 import { describe, expect, test, vi } from 'vitest';
+import { createDedup } from '../../../src/low-level/dedup.ts';
 import { ack, type Handler, nack } from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { forwarded } from '../../../src/shared/core/forwarded-messages.ts';
 import { hash } from '../../../src/shared/core/message.ts';
 import { stamped } from '../../../src/shared/core/publishing.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import type { DedupParts } from '../../../src/shared/dedup/key-layer.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';

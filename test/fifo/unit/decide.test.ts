@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { decideSequence } from '../../../src/low-level/decide-sequence.ts';
 import { type Arrival, arrivalOf } from '../../../src/shared/fifo/arrival.ts';
 import {
   advancedTo,
@@ -13,7 +14,6 @@ import {
   withLeaseReleased,
   withStreamBlocked,
 } from '../../../src/shared/fifo/cursor.ts';
-import { decideSequence } from '../../../src/shared/fifo/decide-sequence.ts';
 import { resumeWarningOf } from '../../../src/shared/fifo/decide-state.ts';
 import { earlyRetryMs } from '../../../src/shared/fifo/parking/decide-wait.ts';
 import { decideNewEpoch } from '../../../src/shared/fifo/reconcile/decide.ts';

@@ -1,11 +1,11 @@
 import { expect, test, vi } from 'vitest';
+import { createDedup } from '../../../src/low-level/dedup.ts';
+import { createFifo } from '../../../src/low-level/fifo.ts';
 import { ack, deadLetter, type Handler, nack } from '../../../src/shared/core/delivery.ts';
 import { hash } from '../../../src/shared/core/message.ts';
 import type { RecordStore } from '../../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import type { Cursor } from '../../../src/shared/fifo/cursor.ts';
-import { createFifo } from '../../../src/shared/fifo/fifo.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import { memoryFifoStore, memoryRecordStore } from '../../../src/testing/memory.ts';
 import { context, leaseMs, numbered } from '../../support/setups/memory-fifo-processes.ts';

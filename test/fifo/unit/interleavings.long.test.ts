@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../src/emulator/core/faults.ts';
+import { createFifo } from '../../../src/low-level/fifo.ts';
 import type { Message } from '../../../src/shared/core/message.ts';
 import type { Options } from '../../../src/shared/core/options.ts';
 import type { Cursor } from '../../../src/shared/fifo/cursor.ts';
-import { createFifo } from '../../../src/shared/fifo/fifo.ts';
 import type { fifoOptions } from '../../../src/shared/fifo/options.ts';
 import type { FifoStore, Parked } from '../../../src/shared/fifo/store.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
+import { createInboxFifo } from '../../../src/low-level/inbox-fifo.ts';
 import { pause } from '../../../src/shared/core/time.ts';
 import { type Cursor, cursorKeyOf } from '../../../src/shared/fifo/cursor.ts';
 import type { FifoHandler } from '../../../src/shared/fifo/fifo.ts';
-import { createInboxFifo } from '../../../src/shared/fifo/inbox-fifo.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import { memoryFifoStore, memoryRecordStore } from '../../../src/testing/memory.ts';
 import { lateStore } from '../../support/fakes/late-store.ts';

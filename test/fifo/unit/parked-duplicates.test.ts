@@ -1,12 +1,12 @@
 import { expect, test, vi } from 'vitest';
+import { createDedup } from '../../../src/low-level/dedup.ts';
+import { createFifo } from '../../../src/low-level/fifo.ts';
 import { nackWithWait } from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { waitFor } from '../../../src/shared/core/wait.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import { dedupIdOf } from '../../../src/shared/dedup/run.ts';
 import { cursorKeyOf } from '../../../src/shared/fifo/cursor.ts';
-import { createFifo } from '../../../src/shared/fifo/fifo.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import { memoryFifoStore, memoryRecordStore } from '../../../src/testing/memory.ts';
 import { context, numbered } from '../../support/setups/memory-fifo-processes.ts';

@@ -1,8 +1,8 @@
 import { describe, expect, test, vi } from 'vitest';
+import { createFifo } from '../../../src/low-level/fifo.ts';
 import { ack, type Handler, nack } from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { freshCursor } from '../../../src/shared/fifo/cursor.ts';
-import { createFifo } from '../../../src/shared/fifo/fifo.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { recordingPublisher } from '../../support/fakes/recording-publisher.ts';
 import {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { decideSequence } from '../../../src/low-level/decide-sequence.ts';
 import { type Cursor, freshCursor, withPassedSource } from '../../../src/shared/fifo/cursor.ts';
-import { decideSequence } from '../../../src/shared/fifo/decide-sequence.ts';
 import {
   decideSkipAfterRestore,
   relationToRestore,

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
+import { createFifo } from '../../../src/low-level/fifo.ts';
 import { ack, nack } from '../../../src/shared/core/delivery.ts';
 import type { RecordStore } from '../../../src/shared/core/ports.ts';
 import type { Cursor } from '../../../src/shared/fifo/cursor.ts';
-import { createFifo } from '../../../src/shared/fifo/fifo.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { silentStore } from '../../support/fakes/faulty-store.ts';
 import {

@@ -1,13 +1,13 @@
 import { describe, expect, test } from 'vitest';
+import { createInboxFifo } from '../../../src/low-level/inbox-fifo.ts';
+import { createOutbox } from '../../../src/low-level/outbox.ts';
 import { deadLetter, type Handler, nack } from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import type { InboxContext } from '../../../src/shared/dedup/inbox.ts';
-import { createInboxFifo } from '../../../src/shared/fifo/inbox-fifo.ts';
 import type { FifoParts } from '../../../src/shared/fifo/options.ts';
 import { parkedFor } from '../../../src/shared/fifo/store.ts';
 import type { Entry } from '../../../src/shared/outbox/decide.ts';
-import { createOutbox } from '../../../src/shared/outbox/outbox.ts';
 import { fifoTransactionsContract } from '../../../src/testing/contracts/fifo-transactions.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import { memoryFifoStore } from '../../../src/testing/memory.ts';

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
+import { decideSequence } from '../../../src/low-level/decide-sequence.ts';
 import { ack } from '../../../src/shared/core/delivery.ts';
 import type { Arrival } from '../../../src/shared/fifo/arrival.ts';
 import { type Cursor, freshCursor, skippedNext } from '../../../src/shared/fifo/cursor.ts';
-import { decideSequence } from '../../../src/shared/fifo/decide-sequence.ts';
 import { isAwaitingRedelivery, triedMs } from '../../../src/shared/fifo/decide-state.ts';
 import { recordingPublisher } from '../../support/fakes/recording-publisher.ts';
 import {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { decideSequence } from '../../../src/low-level/decide-sequence.ts';
 import { type Cursor, freshCursor } from '../../../src/shared/fifo/cursor.ts';
-import { decideSequence } from '../../../src/shared/fifo/decide-sequence.ts';
 
 const origin = 'aaaaaaaaaaaa';
 

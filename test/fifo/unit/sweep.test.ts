@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
+import { createFifo } from '../../../src/low-level/fifo.ts';
 import { ack, nack } from '../../../src/shared/core/delivery.ts';
 import { freshCursor } from '../../../src/shared/fifo/cursor.ts';
-import { createFifo } from '../../../src/shared/fifo/fifo.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { recordingPublisher } from '../../support/fakes/recording-publisher.ts';
 import {

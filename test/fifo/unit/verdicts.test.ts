@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
+import { createDedup } from '../../../src/low-level/dedup.ts';
 import { ack, deadLetter, nack } from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import {

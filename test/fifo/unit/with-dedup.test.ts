@@ -1,8 +1,8 @@
 import { expect, test, vi } from 'vitest';
+import { createDedup } from '../../../src/low-level/dedup.ts';
+import { createFifo } from '../../../src/low-level/fifo.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import type { DedupParts } from '../../../src/shared/dedup/key-layer.ts';
-import { createFifo } from '../../../src/shared/fifo/fifo.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import { memoryFifoStore, memoryRecordStore } from '../../../src/testing/memory.ts';
 import { context, numbered, recording } from '../../support/setups/memory-fifo-processes.ts';

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
+import { createOutbox } from '../../../src/low-level/outbox.ts';
 import { firestoreStreamStore } from '../../../src/shared/backends/firestore/streams.ts';
 import { firestoreDelayTransactions } from '../../../src/shared/backends/firestore/task-marks.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { System } from '../../../src/shared/core/ports.ts';
-import { createOutbox } from '../../../src/shared/outbox/outbox.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
 import { draft, sequencing } from '../../support/setups/emulator-sequencing.ts';
 import { manualSystem } from '../../support/time/manual-system.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { createOutbox } from '../../../src/low-level/outbox.ts';
 import { createOwnWrites } from '../../../src/runtime/context/own-writes.ts';
 import { createOutboxFlush } from '../../../src/shared/outbox/flush.ts';
-import { createOutbox } from '../../../src/shared/outbox/outbox.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { consoleWorlds } from '../../support/setups/emulator-console.ts';
 import { draft } from '../../support/setups/emulator-sequencing.ts';

@@ -1,10 +1,10 @@
 import type { Transaction } from '@google-cloud/firestore';
 import { describe, expect, test } from 'vitest';
+import { createDedup } from '../../../src/low-level/dedup.ts';
+import { createInbox } from '../../../src/low-level/inbox.ts';
 import { firestoreRecordStore } from '../../../src/shared/backends/firestore/records.ts';
 import { firestoreInbox } from '../../../src/shared/backends/firestore/transactions.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import { createDedup } from '../../../src/shared/dedup/dedup.ts';
-import { createInbox } from '../../../src/shared/dedup/inbox.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
 import { upTo } from '../../support/setups/emulator-sequencing.ts';

@@ -1,8 +1,9 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { startRelay } from '../../../src/low-level/relay.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { headStartMs } from '../../../src/shared/outbox/decide.ts';
 import { slowMs } from '../../../src/shared/outbox/publishing.ts';
-import { type RelayPass, startRelay } from '../../../src/shared/outbox/relay.ts';
+import type { RelayPass } from '../../../src/shared/outbox/relay.ts';
 import type { StreamStore } from '../../../src/shared/outbox/store.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';

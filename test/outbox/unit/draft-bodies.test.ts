@@ -1,6 +1,7 @@
 import { runInNewContext } from 'node:vm';
 import { describe, expect, test } from 'vitest';
-import { createPublisher, stamped } from '../../../src/shared/core/publishing.ts';
+import { createPublisher } from '../../../src/low-level/publisher.ts';
+import { stamped } from '../../../src/shared/core/publishing.ts';
 import { recordingPublisher } from '../../support/fakes/recording-publisher.ts';
 import { manualSystem } from '../../support/time/manual-system.ts';
 

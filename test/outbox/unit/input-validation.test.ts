@@ -1,8 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import { createPublisher } from '../../../src/shared/core/publishing.ts';
+import { createOutbox } from '../../../src/low-level/outbox.ts';
+import { createPublisher } from '../../../src/low-level/publisher.ts';
+import { createSequencer } from '../../../src/low-level/sequencer.ts';
 import { outboxSender } from '../../../src/shared/dedup/inbox.ts';
-import { createOutbox } from '../../../src/shared/outbox/outbox.ts';
-import { createSequencer, type SequencerParts } from '../../../src/shared/outbox/sequencer.ts';
+import type { SequencerParts } from '../../../src/shared/outbox/sequencer.ts';
 import type { StreamStore } from '../../../src/shared/outbox/store.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { setUpDelay } from '../../support/setups/memory-delay-layer.ts';

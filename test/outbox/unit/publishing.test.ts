@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest';
+import { createPublisher } from '../../../src/low-level/publisher.ts';
 import { dueOf } from '../../../src/shared/core/due.ts';
 import type { OutgoingMessage } from '../../../src/shared/core/message.ts';
-import { createPublisher, type Draft, stamped } from '../../../src/shared/core/publishing.ts';
+import { type Draft, stamped } from '../../../src/shared/core/publishing.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { setUpDelay } from '../../support/setups/memory-delay-layer.ts';
 import { manualSystem } from '../../support/time/manual-system.ts';

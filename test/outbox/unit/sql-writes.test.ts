@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { createOutbox } from '../../../src/low-level/outbox.ts';
 import type { Entry } from '../../../src/shared/outbox/decide.ts';
-import { createOutbox } from '../../../src/shared/outbox/outbox.ts';
 import {
   type SqlTransaction,
   sqlDatabase,

@@ -11,6 +11,11 @@ import {
   type IndexDefinitions,
 } from '../../../src/emulator/firestore/index-definitions.ts';
 import { startEmulator } from '../../../src/emulator/server.ts';
+import { createDedup } from '../../../src/low-level/dedup.ts';
+import { createFifo } from '../../../src/low-level/fifo.ts';
+import { createOutbox } from '../../../src/low-level/outbox.ts';
+import { createRelay } from '../../../src/low-level/relay.ts';
+import { createSequencer } from '../../../src/low-level/sequencer.ts';
 import { diagnoseStream } from '../../../src/operator/diagnosis/read-stream.ts';
 import type { ReadResult, Sources } from '../../../src/operator/diagnosis/sources.ts';
 import { createFifoCommands } from '../../../src/operator/streams/commands.ts';
@@ -21,14 +26,9 @@ import { redisRecordStore } from '../../../src/shared/backends/redis/records.ts'
 import type { Handler } from '../../../src/shared/core/delivery.ts';
 import type { Message, OutgoingMessage } from '../../../src/shared/core/message.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import type { DedupParts } from '../../../src/shared/dedup/key-layer.ts';
 import { createDelays, type Delays } from '../../../src/shared/delay/client.ts';
-import { createFifo } from '../../../src/shared/fifo/fifo.ts';
 import type { FifoParts } from '../../../src/shared/fifo/options.ts';
-import { createOutbox } from '../../../src/shared/outbox/outbox.ts';
-import { createRelay } from '../../../src/shared/outbox/relay.ts';
-import { createSequencer } from '../../../src/shared/outbox/sequencer.ts';
 import { keptDeadLetters, silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { firestoreClient } from '../clients/targets.ts';
 import { newProjectId } from '../data/unique-names.ts';

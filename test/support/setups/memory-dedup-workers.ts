@@ -3,11 +3,11 @@
  * nothing is started.
  */
 
+import { createDedup } from '../../../src/low-level/dedup.ts';
 import type { Handler } from '../../../src/shared/core/delivery.ts';
 import { hash } from '../../../src/shared/core/message.ts';
 import type { Log, Meter } from '../../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import type { DedupParts } from '../../../src/shared/dedup/key-layer.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';

@@ -3,13 +3,13 @@
  * messages and dead letters. A test moves their clock; no process is started.
  */
 
+import { createFifo } from '../../../src/low-level/fifo.ts';
 import { createFifoCommands } from '../../../src/operator/streams/commands.ts';
 import type { FifoCommandParts } from '../../../src/operator/streams/context.ts';
 import type { Handler, Verdict } from '../../../src/shared/core/delivery.ts';
 import type { Message } from '../../../src/shared/core/message.ts';
 import type { RecordStore } from '../../../src/shared/core/ports.ts';
 import type { Cursor } from '../../../src/shared/fifo/cursor.ts';
-import { createFifo } from '../../../src/shared/fifo/fifo.ts';
 import type { FifoParts, RuntimeFifoParts } from '../../../src/shared/fifo/options.ts';
 import type { FifoStore, Parked } from '../../../src/shared/fifo/store.ts';
 import { keptDeadLetters, silentLog, testMessage } from '../../../src/testing/doubles.ts';

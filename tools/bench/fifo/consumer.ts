@@ -1,10 +1,10 @@
 import type { Firestore } from '@google-cloud/firestore';
 import type { Subscription } from '@google-cloud/pubsub';
+import { createFifo } from '../../../src/low-level/fifo.ts';
+import { startPull } from '../../../src/low-level/pull.ts';
 import { firestoreFifoStore } from '../../../src/shared/backends/firestore/fifo.ts';
-import { startPull } from '../../../src/shared/backends/transports/pull.ts';
 import type { Message } from '../../../src/shared/core/message.ts';
 import { system } from '../../../src/shared/core/time.ts';
-import { createFifo } from '../../../src/shared/fifo/fifo.ts';
 import type { FifoParts } from '../../../src/shared/fifo/options.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 

@@ -16,17 +16,6 @@ import { guardedLog } from '../../core/observers.ts';
 import type { DeadLetters, Log, Publisher } from '../../core/ports.ts';
 
 /**
- * Publishes dead letters to a topic: `deadLetterTopic(publisher, 'orders-dead')`. Each is the
- * original message plus attributes for the reason and source. Attributes and ordering keys that
- * exceed Pub/Sub's limits, as is possible for messages from a task or the delay ledger, are
- * truncated, and the detail attribute reports it.
- */
-export function deadLetterTopic(publisher: Publisher, topic: string): DeadLetters {
-  checkParts('deadLetterTopic', { publisher, topic }, { publisher: 'publisher', topic: 'name' });
-  return deadLetterCopies(publisher, topic);
-}
-
-/**
  * @param markOf the value of `ptk-dead-record`, for a message that is also stored
  * @param policyAttributes added only if there is room for all of them
  */

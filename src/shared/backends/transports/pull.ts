@@ -102,16 +102,6 @@ export type PullParts = {
   readonly options?: Partial<Options<typeof pullOptions>>;
 };
 
-export type Pull = {
-  /**
-   * Stops receiving, nacks messages that have not started, and waits for running handlers. After
-   * `timeoutMs` (by default the `closeTimeoutMs` option) their signals abort. Handlers still
-   * running a second later are abandoned and their messages nacked. Repeated calls return the same
-   * promise.
-   */
-  close(within?: { readonly timeoutMs?: number }): Promise<void>;
-};
-
 export type PullRules = {
   /**
    * Whether the subscription has message ordering. If so, messages with the same ordering key run
@@ -153,25 +143,6 @@ const stopMs = 1_000;
 const leaveMs = 60_000;
 /** Covers the client's batch of acks, and the deliveries that Pub/Sub sends for them. */
 const fillWindowMs = 250;
-
-/**
- * Starts a streaming pull that handles up to `concurrency` messages at a time and acks or nacks
- * each delivery exactly once.
- *
- * ```ts
- * const subscription = pubsub.subscription('orders');
- * const pull = startPull({ subscription, handle: dedup(handler), deadLetters, system, log });
- * process.once('SIGTERM', () => pull.close());
- * ```
- *
- * The client extends a delivery's ack deadline while it waits for a slot and while it runs. If the
- * extension ends, Pub/Sub may redeliver the message, so the delivery is never acked. A waiting
- * delivery is then nacked immediately. A running handler's signal aborts, and its slot is released
- * after 60 s even if the handler continues.
- */
-export function startPull(parts: PullParts): Pull {
-  return { close: startSharedPull(parts).close };
-}
 
 /** `startPull` with the additional controls that `subscribe` needs. */
 export function startSharedPull(parts: PullParts, rules: PullRules = {}) {

@@ -1,11 +1,5 @@
 import { exponentialBackOff } from '../../core/back-off.ts';
-import { invalid, textOf } from '../../core/errors.ts';
-import { warnOfIgnored } from '../../core/ignored-members.ts';
-import { guardedLog } from '../../core/observers.ts';
-import { type Options, readOptions } from '../../core/options.ts';
-import type { Log } from '../../core/ports.ts';
-import type { ReadSubscription, SubscriptionMetadata } from '../../core/pubsub-client.ts';
-import { dedupOptions } from '../../dedup/options.ts';
+import type { SubscriptionMetadata } from '../../core/pubsub-client.ts';
 
 /** The subscription settings that affect redelivery. */
 export type SubscriptionFacts = {
@@ -30,7 +24,7 @@ export type SubscriptionFacts = {
 };
 
 /** `refuse`: the consumer must not start. */
-type Finding = { readonly level: 'refuse' | 'warn'; readonly text: string };
+export type Finding = { readonly level: 'refuse' | 'warn'; readonly text: string };
 
 /** The change that ends a mismatch. `leaseMs` and `ttlSeconds` are settings of the consumer. */
 export type SubscriptionFix =
@@ -208,16 +202,6 @@ const unset = {
   maximumSeconds: 600,
 };
 
-/**
- * Reads a subscription's settings in one request, which requires `pubsub.subscriptions.get`:
- * `const { exactlyOnce } = await subscriptionOf(pubsub.subscription('orders'))`.
- * @throws the client's error
- */
-export async function subscriptionOf(subscription: ReadSubscription): Promise<SubscriptionFacts> {
-  const [read] = await subscription.getMetadata();
-  return factsOf(read);
-}
-
 /** Converts subscription metadata, filling in Pub/Sub's defaults. */
 export function factsOf(read: SubscriptionMetadata): SubscriptionFacts {
   const { deadLetterPolicy, retryPolicy } = read;
@@ -246,72 +230,4 @@ function secondsOf(duration: unknown): number | undefined {
   if (typeof duration !== 'object' || duration === null) return undefined;
   const { seconds, nanos } = duration as { readonly seconds?: unknown; readonly nanos?: unknown };
   return Number(seconds ?? 0) + Number(nanos ?? 0) / 1e9;
-}
-
-export type SubscriptionCheck = {
-  /** The options that you pass to `createDedup`. */
-  readonly options?: Partial<Options<typeof dedupOptions>>;
-  readonly log: Log;
-};
-
-/**
- * Reads a subscription at startup and checks it against the dedup lease and TTL. Warnings, and a
- * failure to read the subscription, are logged and do not prevent startup.
- *
- * `await checkedSubscription(pubsub.subscription('orders'), { options: { leaseMs: 120_000 }, log: console })`
- * @returns the settings, or `undefined` if they could not be read
- * @throws INVALID_SETTINGS listing every incompatible setting
- */
-export async function checkedSubscription(
-  subscription: ReadSubscription,
-  check: SubscriptionCheck,
-): Promise<SubscriptionFacts | undefined> {
-  warnOfIgnored('checkedSubscription', check);
-  const { options, log } = check;
-  const settings = readOptions(dedupOptions, options);
-  return await checked(subscription, log, 'dedup', (facts) => checkSubscription(facts, settings));
-}
-
-/**
- * Like `checkedSubscription`, for a fifo consumer. Checks that the subscription supports the
- * `early` mode and that its dead-letter policy cannot remove a stream's next message.
- *
- * `await checkedFifoSubscription(pubsub.subscription('orders'), { early: 'park', leaseMs: 60_000, log: console })`
- * @throws INVALID_SETTINGS listing every incompatible setting
- */
-export const checkedFifoSubscription = (
-  subscription: ReadSubscription,
-  { log, ...rules }: FifoSubscriptionRules & { readonly log: Log },
-): Promise<SubscriptionFacts | undefined> => {
-  warnOfIgnored('checkedFifoSubscription', rules, log);
-  return checked(subscription, log, 'fifo', (facts) => checkFifoSubscription(facts, rules));
-};
-
-async function checked(
-  subscription: ReadSubscription,
-  log: Log,
-  what: string,
-  findingsOf: (facts: SubscriptionFacts) => readonly Finding[],
-): Promise<SubscriptionFacts | undefined> {
-  log = guardedLog(log);
-  const { name } = subscription;
-  let facts: SubscriptionFacts;
-  try {
-    facts = await subscriptionOf(subscription);
-  } catch (error) {
-    log.warn(
-      { subscription: name, reason: textOf(error) },
-      `could not read the subscription; its settings were not checked for ${what}`,
-    );
-    return undefined;
-  }
-  const findings = findingsOf(facts);
-  const textsOf = (level: Finding['level']) =>
-    findings.flatMap((finding) => (finding.level === level ? [finding.text] : []));
-  for (const reason of textsOf('warn'))
-    log.warn({ subscription: name, reason }, `subscription does not fit ${what}`);
-  const refusals = textsOf('refuse');
-  if (refusals.length > 0)
-    throw invalid(`${name} does not fit ${what}: ${refusals.join('; and ')}`);
-  return facts;
 }

@@ -20,7 +20,6 @@ import {
   releasedRecord,
 } from '../../dedup/decide.ts';
 import { claimedBy, isNumberedOnce, type KeyRules, validWorkOf } from '../../dedup/identity.ts';
-import type { InboxStore } from '../../dedup/inbox.ts';
 import { type KeyLayer, nextAttemptOf } from '../../dedup/key-layer.ts';
 import { dedupOptions } from '../../dedup/options.ts';
 import { type Refusal, verdictOfRefusal } from '../../dedup/outcomes.ts';
@@ -32,7 +31,6 @@ import type { LockRecords, PendingWrite } from '../../dedup/transactions.ts';
 import type { Slot } from '../../execution/admission.ts';
 import { notStarted, outcomeOf } from '../../execution/decide.ts';
 import type { Job, Outcome } from '../../execution/job.ts';
-import type { Outbox } from '../../outbox/outbox.ts';
 import { cursorKeyOf } from '../cursor.ts';
 import { createFifoHandler, type FifoHandler } from '../fifo.ts';
 import type { FifoLayer, FifoParts } from '../options.ts';
@@ -43,24 +41,17 @@ import { streamLostError } from './failures.ts';
 import { type Group, type GroupEnd, mayRun, performGroup } from './group.ts';
 import { runStream } from './run.ts';
 
-export type InboxFifoParts<Transaction> = FifoParts &
+type TransactionalFifoParts<Transaction> = FifoParts &
   RetryFacts &
   KeyRules & {
     readonly transactions: FifoTransactions<Transaction>;
-    /** Handles messages without a stream. */
-    readonly inbox: InboxStore<Transaction>;
-    /** Required only if handlers call `send`. */
-    readonly outbox?: Outbox<Transaction>;
     /** Runs duplicates and conflicts too, and counts them. */
     readonly shadow?: boolean | undefined;
     readonly dedup?: Partial<Options<typeof dedupOptions>>;
+    readonly records: RecordStore<DedupRecord>;
+    /** Called when a handler starts. @returns a function that is called when it has ended */
+    readonly watch?: (job: Job) => () => void;
   };
-
-type TransactionalFifoParts<Transaction> = Omit<InboxFifoParts<Transaction>, 'inbox'> & {
-  readonly records: RecordStore<DedupRecord>;
-  /** Called when a handler starts. @returns a function that is called when it has ended */
-  readonly watch?: (job: Job) => () => void;
-};
 
 /** One message of a transaction. */
 type StepRun = {

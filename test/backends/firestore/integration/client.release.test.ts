@@ -1,10 +1,10 @@
 import { AggregateField, type Firestore, type Transaction } from '@google-cloud/firestore';
 import { afterAll, describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../../src/emulator/core/faults.ts';
+import { createInbox } from '../../../../src/low-level/inbox.ts';
 import { loadFirestore } from '../../../../src/shared/backends/firestore/open.ts';
 import { firestoreSettings } from '../../../../src/shared/backends/firestore/settings.ts';
 import { firestoreInbox } from '../../../../src/shared/backends/firestore/transactions.ts';
-import { createInbox } from '../../../../src/shared/dedup/inbox.ts';
 import { silentLog, testMessage } from '../../../../src/testing/doubles.ts';
 import { firestoreClient } from '../../../support/clients/targets.ts';
 import { firestoreDatabases } from '../../../support/databases/firestore-databases.ts';

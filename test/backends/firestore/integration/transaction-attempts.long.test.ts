@@ -6,11 +6,11 @@
 import { createRequire } from 'node:module';
 import type * as firestore from '@google-cloud/firestore';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { createOutbox } from '../../../../src/low-level/outbox.ts';
 import { firestoreStreamStore } from '../../../../src/shared/backends/firestore/streams.ts';
 import { firestoreBatchTransactions } from '../../../../src/shared/backends/firestore/transactions.ts';
 import { RolledBackError } from '../../../../src/shared/core/rolled-back.ts';
 import { planNumbers } from '../../../../src/shared/outbox/decide.ts';
-import { createOutbox } from '../../../../src/shared/outbox/outbox.ts';
 import { callsIn } from '../../../../src/shared/outbox/transaction-calls.ts';
 import { newProjectId } from '../../../support/data/unique-names.ts';
 import { firestoreDatabases } from '../../../support/databases/firestore-databases.ts';

@@ -1,7 +1,7 @@
 import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { createPublisher } from '../../../../src/low-level/publisher.ts';
 import { pubsubPublisher } from '../../../../src/shared/backends/google/pubsub.ts';
-import { createPublisher } from '../../../../src/shared/core/publishing.ts';
 import { listenTo } from '../../../support/clients/received.ts';
 import { newProjectId } from '../../../support/data/unique-names.ts';
 import { type Backend, startBackend } from '../../../support/servers/backend.ts';

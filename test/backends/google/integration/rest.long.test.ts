@@ -3,6 +3,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
+import { subscriptionOf } from '../../../../src/low-level/subscription.ts';
 import { firestoreRecordStore } from '../../../../src/shared/backends/firestore/records.ts';
 import { restDatabase } from '../../../../src/shared/backends/firestore/rest.ts';
 import {
@@ -10,7 +11,6 @@ import {
   restSubscription,
 } from '../../../../src/shared/backends/google/pubsub-rest.ts';
 import { restAt } from '../../../../src/shared/backends/google/rest.ts';
-import { subscriptionOf } from '../../../../src/shared/backends/transports/subscription.ts';
 import { listenTo } from '../../../support/clients/received.ts';
 import { firestoreClient } from '../../../support/clients/targets.ts';
 import { newProjectId } from '../../../support/data/unique-names.ts';

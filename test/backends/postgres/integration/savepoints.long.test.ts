@@ -12,7 +12,7 @@ import {
   postgres,
   type Queryable,
 } from '../../../../src/entry/postgres.ts';
-import { createOutbox } from '../../../../src/shared/outbox/outbox.ts';
+import { createOutbox } from '../../../../src/low-level/outbox.ts';
 import { dropSchemas, testPool } from '../../../support/databases/postgres-schemas.ts';
 import { emptyStore } from '../../../support/databases/postgres-stores.ts';
 import { patientSystem } from '../../../support/time/patient-system.ts';

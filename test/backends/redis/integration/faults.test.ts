@@ -1,12 +1,12 @@
 /** @module-tag redis-server */
 import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { createDedup } from '../../../../src/low-level/dedup.ts';
 import { redisRecordStore } from '../../../../src/shared/backends/redis/records.ts';
 import { ack } from '../../../../src/shared/core/delivery.ts';
 import type { Message } from '../../../../src/shared/core/message.ts';
 import type { Revised } from '../../../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../../../src/shared/dedup/decide.ts';
-import { createDedup } from '../../../../src/shared/dedup/dedup.ts';
 import { silentLog, testMessage } from '../../../../src/testing/doubles.ts';
 import { type FaultyRedis, startFaultyRedis } from '../../../support/servers/redis-faults.ts';
 import { type RedisServer, startRedisServer } from '../../../support/servers/redis-server.ts';

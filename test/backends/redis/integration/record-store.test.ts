@@ -1,10 +1,10 @@
 /** @module-tag redis-server */
 import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, inject, onTestFinished, test } from 'vitest';
+import { createDedup } from '../../../../src/low-level/dedup.ts';
 import type { RedisClient } from '../../../../src/shared/backends/redis/client.ts';
 import { checkRedis, redisRecordStore } from '../../../../src/shared/backends/redis/records.ts';
 import type { DedupRecord } from '../../../../src/shared/dedup/decide.ts';
-import { createDedup } from '../../../../src/shared/dedup/dedup.ts';
 import { silentLog, testMessage } from '../../../../src/testing/doubles.ts';
 import { newKeyPrefix } from '../../../support/data/unique-names.ts';
 import {

@@ -1,11 +1,11 @@
 import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { manualTime } from '../../../../src/emulator/core/time.ts';
-import { startPull } from '../../../../src/shared/backends/transports/pull.ts';
+import { createDedup } from '../../../../src/low-level/dedup.ts';
+import { startPull } from '../../../../src/low-level/pull.ts';
 import { ack } from '../../../../src/shared/core/delivery.ts';
 import type { RecordStore } from '../../../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../../../src/shared/dedup/decide.ts';
-import { createDedup } from '../../../../src/shared/dedup/dedup.ts';
 import { keptDeadLetters, silentLog } from '../../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../../src/testing/memory.ts';
 import { newProjectId } from '../../../support/data/unique-names.ts';

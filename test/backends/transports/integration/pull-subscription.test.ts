@@ -1,9 +1,6 @@
 import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
-import {
-  checkedSubscription,
-  subscriptionOf,
-} from '../../../../src/shared/backends/transports/subscription.ts';
+import { checkedSubscription, subscriptionOf } from '../../../../src/low-level/subscription.ts';
 import { silentLog } from '../../../../src/testing/doubles.ts';
 import { newProjectId } from '../../../support/data/unique-names.ts';
 import { isOfficial } from '../../../support/runner/official.ts';

@@ -1,9 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { checkPublish } from '../../../../src/emulator/pubsub/messages.ts';
-import {
-  deadLetterTopic,
-  rejectedDeadLetters,
-} from '../../../../src/shared/backends/transports/dead-letters.ts';
+import { deadLetterTopic } from '../../../../src/low-level/dead-letter-topic.ts';
+import { createDedup } from '../../../../src/low-level/dedup.ts';
+import { rejectedDeadLetters } from '../../../../src/shared/backends/transports/dead-letters.ts';
 import { ToolkitError } from '../../../../src/shared/core/errors.ts';
 import {
   dataFingerprintOf,
@@ -12,7 +11,6 @@ import {
   type OutgoingMessage,
 } from '../../../../src/shared/core/message.ts';
 import type { DedupRecord } from '../../../../src/shared/dedup/decide.ts';
-import { createDedup } from '../../../../src/shared/dedup/dedup.ts';
 import type { Evidence } from '../../../../src/shared/dedup/outcomes.ts';
 import { silentLog, testMessage } from '../../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../../src/testing/memory.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
+import { createDedup } from '../../../../src/low-level/dedup.ts';
 import { ack, nack } from '../../../../src/shared/core/delivery.ts';
 import type { DedupRecord } from '../../../../src/shared/dedup/decide.ts';
-import { createDedup } from '../../../../src/shared/dedup/dedup.ts';
 import { silentLog } from '../../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../../src/testing/memory.ts';
 import { fakePull } from '../../../support/fakes/fake-subscription.ts';

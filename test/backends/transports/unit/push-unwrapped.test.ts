@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { createDedup } from '../../../../src/low-level/dedup.ts';
 import {
   createPush,
   messageOf,
@@ -7,7 +8,6 @@ import {
 import { ack } from '../../../../src/shared/core/delivery.ts';
 import { dedupKeyOf, type Message } from '../../../../src/shared/core/message.ts';
 import type { DedupRecord } from '../../../../src/shared/dedup/decide.ts';
-import { createDedup } from '../../../../src/shared/dedup/dedup.ts';
 import { payloadKey } from '../../../../src/shared/dedup/keys/keys.ts';
 import { keptDeadLetters, silentLog } from '../../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../../src/testing/memory.ts';

@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { createServer, request as send } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { describe, expect, test } from 'vitest';
+import { createDedup } from '../../../../src/low-level/dedup.ts';
 import { createPush } from '../../../../src/shared/backends/transports/push.ts';
 import {
   ack,
@@ -15,7 +16,6 @@ import { ToolkitError } from '../../../../src/shared/core/errors.ts';
 import type { Message } from '../../../../src/shared/core/message.ts';
 import type { DeadLetters } from '../../../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../../../src/shared/dedup/decide.ts';
-import { createDedup } from '../../../../src/shared/dedup/dedup.ts';
 import { keptDeadLetters, silentLog } from '../../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../../src/testing/memory.ts';
 import { gate, manualSystem } from '../../../support/time/manual-system.ts';

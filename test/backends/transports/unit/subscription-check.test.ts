@@ -1,7 +1,7 @@
 import type { Subscription } from '@google-cloud/pubsub';
 import { describe, expect, test } from 'vitest';
+import { checkedSubscription } from '../../../../src/low-level/subscription.ts';
 import {
-  checkedSubscription,
   checkSubscription,
   type SubscriptionFacts,
 } from '../../../../src/shared/backends/transports/subscription.ts';

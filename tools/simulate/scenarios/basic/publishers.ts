@@ -1,5 +1,5 @@
+import { createPublisher } from '../../../../src/low-level/publisher.ts';
 import type { Outgoing } from '../../../../src/runtime/context/message.ts';
-import { createPublisher } from '../../../../src/shared/core/publishing.ts';
 import { untilDone } from '../../engine/retry-until-done.ts';
 import { topics } from '../../toolkit/settings.ts';
 import { type Act, minute, type Sent, startMs } from './plan.ts';

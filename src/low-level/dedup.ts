@@ -1,10 +1,9 @@
-import type { Handler, LayerParts, VerdictHandler } from '../core/delivery.ts';
-import { checkedParts, checkHandler } from '../core/guards.ts';
-import { readOptions } from '../core/options.ts';
-import { asPublicLayer, createExecutor } from '../execution/executor.ts';
-import { createKeyLayer, type DedupParts, type KeyLayer } from './key-layer.ts';
-import { dedupOptions } from './options.ts';
-import { consumerScope } from './run.ts';
+import type { Handler, VerdictHandler } from '../shared/core/delivery.ts';
+import { checkedParts, checkHandler } from '../shared/core/guards.ts';
+import { createKeyLayer, type DedupParts, type KeyLayer } from '../shared/dedup/key-layer.ts';
+import { runLimitOf } from '../shared/dedup/run-limit.ts';
+import { createExecutor } from '../shared/execution/executor.ts';
+import { asPublicLayer } from './public-layer.ts';
 
 /** Lets `createFifo` find the layer behind a handler, where users write `fifo(dedup(handle))`. */
 export const keyLayers = new WeakMap<Handler, KeyLayer>();
@@ -35,17 +34,4 @@ export function createDedup(parts: DedupParts): (handle: Handler) => VerdictHand
     keyLayers.set(handler, layer);
     return handler;
   };
-}
-
-/**
- * The deadline that `maxRunMs` sets.
- * @throws INVALID_SETTINGS if the consumer's name or an option is invalid
- */
-export function runLimitOf(
-  { consumer }: Pick<LayerParts, 'consumer'>,
-  options: DedupParts['options'],
-) {
-  consumerScope(consumer);
-  const { maxRunMs, leaseMs } = readOptions(dedupOptions, options);
-  return { ms: maxRunMs, graceMs: leaseMs, option: 'maxRunMs' };
 }

@@ -1,8 +1,8 @@
-import type { Stored } from '../core/ports.ts';
-import type { Arrival } from './arrival.ts';
-import { type Cursor, cursorOf, type StartAt } from './cursor.ts';
-import { decideTurn } from './reconcile/decide.ts';
-import { claimedCursor, type LeaseRequest } from './run/decide-claim.ts';
+import type { Stored } from '../shared/core/ports.ts';
+import type { Arrival } from '../shared/fifo/arrival.ts';
+import { type Cursor, cursorOf, type StartAt } from '../shared/fifo/cursor.ts';
+import { decideTurn } from '../shared/fifo/reconcile/decide.ts';
+import { claimedCursor, type LeaseRequest } from '../shared/fifo/run/decide-claim.ts';
 
 // The deprecated export `decideSequence`, in terms of today's rules. The engine does not use it.
 

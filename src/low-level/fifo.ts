@@ -1,0 +1,43 @@
+import type { Handler } from '../shared/core/delivery.ts';
+import { checkedParts, checkHandler } from '../shared/core/guards.ts';
+import { withoutDedup } from '../shared/dedup/without-dedup.ts';
+import { createExecutor } from '../shared/execution/executor.ts';
+import { createFifoHandler, type FifoHandler } from '../shared/fifo/fifo.ts';
+import type { FifoParts } from '../shared/fifo/options.ts';
+import { runWithoutTransaction } from '../shared/fifo/run/run.ts';
+import { keyLayers } from './dedup.ts';
+import { asPublicLayer } from './public-layer.ts';
+
+/** The dependencies that a fifo layer validates when it is created. */
+export const requiredFifoParts = {
+  store: 'fifo',
+  deadLetters: 'deadLetters',
+  system: 'system',
+  log: 'log',
+} as const;
+
+/**
+ * Runs a handler in sequence order, one message at a time per stream across all processes. The
+ * cursor advances by compare-and-set, and only after the handler has finished (protocol 4). A
+ * message without a stream goes straight to the handler.
+ *
+ * ```ts
+ * const fifo = createFifo({ consumer: 'billing', store: firestoreFifoStore(db, system.clock), system, log, deadLetters });
+ * startPull({ subscription, handle: fifo(dedup(charge)), deadLetters, system, log });
+ * ```
+ *
+ * @throws INVALID_SETTINGS here, and never while messages are handled
+ */
+export function createFifo(parts: FifoParts): (handle: Handler) => FifoHandler {
+  parts = checkedParts('createFifo', parts, requiredFifoParts);
+  const withRun = createFifoHandler(parts);
+  return (handle) => {
+    checkHandler('fifo', handle);
+    return asPublicLayer(
+      withRun(
+        runWithoutTransaction,
+        keyLayers.get(handle) ?? withoutDedup(parts.consumer, createExecutor(parts, handle)),
+      ),
+    );
+  };
+}

@@ -1,0 +1,51 @@
+import type { OwnOutbox } from '../shared/outbox/head-start.ts';
+import {
+  createRuntimeRelay,
+  type RelayPass,
+  type RunningRelay,
+  startRuntimeRelay,
+} from '../shared/outbox/relay.ts';
+import type { RelayParts } from '../shared/outbox/relay-turns.ts';
+
+/**
+ * Creates a relay, which publishes the outbox entries left by transactions and crashed publishers.
+ * A pass processes several streams concurrently, each in sequence order (protocol 3.6), until
+ * nothing is due. Any number of relays may run.
+ *
+ * @returns a function that runs one pass. When its signal aborts, or after 30 seconds without a
+ * signal, it finishes in-flight work and stops. It throws STORE_UNAVAILABLE if the due entries
+ * cannot be read
+ * @example
+ * const leases = firestoreRecordStore<RelayLease>(db, system.clock, 'ptk-relays');
+ * const relay = createRelay({ streams: firestoreStreamStore(db, system.clock), leases, publisher: pubsubPublisher(pubsub), system, log });
+ * const { published, failed } = await relay();
+ */
+export function createRelay(
+  parts: RelayParts,
+): (how?: { readonly signal?: AbortSignal }) => Promise<RelayPass> {
+  return createRuntimeRelay(parts);
+}
+
+/**
+ * Starts a relay that runs until it is stopped. When there is nothing to publish, it sleeps until
+ * the store reports a due entry (`StreamStore.watch`), or for at most `relayPollMs`. Entries for
+ * topics that it has no permission to publish to are left to other relays.
+ *
+ * @param parts `onPass` is called after each pass that did any work. `idlePollMs` is the poll
+ * interval while nothing is due (default: `relayPollMs`). `watchesCounters` also wakes the relay
+ * for compact streams. `own` describes what this process has written; if set, entries for topics
+ * that this process has never used are left to their writer for 2 s
+ * @example
+ * const relay = startRelay({ streams, leases, publisher: pubsubPublisher(pubsub), system, log });
+ * process.once('SIGTERM', () => void relay.stop());
+ */
+export function startRelay(
+  parts: RelayParts & {
+    readonly onPass?: (pass: RelayPass) => void;
+    readonly idlePollMs?: number;
+    readonly watchesCounters?: boolean;
+    readonly own?: OwnOutbox;
+  },
+): RunningRelay {
+  return { stop: startRuntimeRelay(parts).stop };
+}
