@@ -1,3 +1,4 @@
+import { keyPlanOf } from './retry-plans.ts';
 import type { Handler, VerdictHandler } from '../shared/core/delivery.ts';
 import { checkedParts, checkHandler } from '../shared/core/guards.ts';
 import { createKeyLayer, type DedupParts, type KeyLayer } from '../shared/dedup/key-layer.ts';
@@ -28,6 +29,7 @@ export function createDedup(parts: DedupParts): (handle: Handler) => VerdictHand
   return (handle) => {
     checkHandler('dedup', handle, true);
     const layer = createKeyLayer(parts, createExecutor(parts, handle, { limit }), {
+      plan: keyPlanOf(parts),
       storeMeter: parts.meter,
     });
     const handler = asPublicLayer(layer.deliver);

@@ -1,3 +1,4 @@
+import { streamPlanOf } from './retry-plans.ts';
 import type { Handler } from '../shared/core/delivery.ts';
 import { checkedParts, checkHandler } from '../shared/core/guards.ts';
 import { withoutDedup } from '../shared/dedup/without-dedup.ts';
@@ -33,11 +34,8 @@ export function createFifo(parts: FifoParts): (handle: Handler) => FifoHandler {
   const withRun = createFifoHandler(parts);
   return (handle) => {
     checkHandler('fifo', handle);
-    return asPublicLayer(
-      withRun(
-        runWithoutTransaction,
-        keyLayers.get(handle) ?? withoutDedup(parts.consumer, createExecutor(parts, handle)),
-      ),
-    );
+    const keys =
+      keyLayers.get(handle) ?? withoutDedup(parts.consumer, createExecutor(parts, handle));
+    return asPublicLayer(withRun(runWithoutTransaction, keys, streamPlanOf(parts, keys)));
   };
 }

@@ -1,3 +1,4 @@
+import { streamPlanOf } from './retry-plans.ts';
 import type { Handler } from '../shared/core/delivery.ts';
 import { checkedParts } from '../shared/core/guards.ts';
 import type { Options } from '../shared/core/options.ts';
@@ -46,11 +47,13 @@ export function createInboxFifo<Transaction>(
 ): (handle: Handler<InboxContext<Transaction>>) => FifoHandler {
   parts = checkedParts('createInboxFifo', parts, { ...requiredFifoParts, inbox: 'inbox' });
   runLimitOf(parts, parts.dedup);
-  const withKeys = transactionalFifoWith({ ...parts, records: recordsOf(parts.inbox) });
-  return (handle) =>
-    asPublicLayer(
-      withKeys(
-        createInboxLayer({ ...parts, store: parts.inbox, options: parts.dedup ?? {} }, handle),
-      ),
+  const streamParts = { ...parts, records: recordsOf(parts.inbox) };
+  const withKeys = transactionalFifoWith(streamParts);
+  return (handle) => {
+    const keys = createInboxLayer(
+      { ...parts, store: parts.inbox, options: parts.dedup ?? {} },
+      handle,
     );
+    return asPublicLayer(withKeys(keys, streamPlanOf(streamParts, keys)));
+  };
 }

@@ -1,3 +1,4 @@
+import { keyPlanOf } from './retry-plans.ts';
 import type { Handler, LayerParts, VerdictHandler } from '../shared/core/delivery.ts';
 import { checkedParts, checkHandler } from '../shared/core/guards.ts';
 import type { Options } from '../shared/core/options.ts';
@@ -85,11 +86,8 @@ export function createInboxLayer<Transaction>(
     ...strategyOf(createTransactionalRun(parts, executor, transactions)),
     readsRecord: true,
   };
-  return createKeyLayer(
-    { ...parts, shadow: parts.shadow ?? false, store: recordsOf(inbox) },
-    executor,
-    { strategy },
-  );
+  const keyParts = { ...parts, shadow: parts.shadow ?? false, store: recordsOf(inbox) };
+  return createKeyLayer(keyParts, executor, { strategy, plan: keyPlanOf(keyParts) });
 }
 
 /** An inbox store as a record store. */

@@ -32,7 +32,7 @@ import { gapsOf } from './gaps.ts';
 import { ownDatabaseOf } from './own-database.ts';
 
 export type FifoConfig = Partial<
-  Omit<RuntimeFifoParts, 'backOffMs' | 'retry'> & Pick<Gaps, 'onMissing'>
+  RuntimeFifoParts & Pick<Gaps, 'onMissing'>
 >;
 
 /** Built from the options of `subscribe` or from a function's environment variables. */
@@ -107,10 +107,9 @@ export async function keyLayerOf(
     meter,
     retryFacts,
     ...keys,
-    retryPlan: plan,
     options: dedup,
   };
-  if (mode === 'off') return { parts, keys: withoutDedup(consumer, executor) };
+  if (mode === 'off') return { parts, plan, keys: withoutDedup(consumer, executor) };
   const store = mode === 'inbox' ? await context.store() : undefined;
   const transactions = store && transactionsOf(store, transactionSettings);
   const watch =
@@ -142,6 +141,7 @@ export async function keyLayerOf(
   const strategy = batches?.strategy ?? (inTransaction && strategyOf(inTransaction));
   return {
     parts,
+    plan,
     batches,
     inStream: transactions && watch && { transactions: transactions.cursorTransactions, watch },
     keys: createKeyLayer({ ...parts, ...rules, system: keySystem }, executor, {
@@ -157,7 +157,7 @@ export async function keyLayerOf(
 export async function createConsumer(
   context: RuntimeContext,
   { name, lease, fifo }: ConsumerConfig,
-  { parts, keys, batches, inStream }: Awaited<ReturnType<typeof keyLayerOf>>,
+  { parts, plan, keys, batches, inStream }: Awaited<ReturnType<typeof keyLayerOf>>,
   deadLetters: DeadLetterRoute,
 ): Promise<Consumer> {
   if (!fifo) return keys.deliver;
@@ -181,6 +181,7 @@ export async function createConsumer(
     return createFifoHandler(fifoParts)(
       batches ? runInBatches(batches) : runWithoutTransaction,
       keys,
+      plan,
     );
   return transactionalFifoWith({
     ...fifoParts,
@@ -188,5 +189,5 @@ export async function createConsumer(
     dedup: parts.options,
     records,
     ...inStream,
-  })(keys);
+  })(keys, plan);
 }

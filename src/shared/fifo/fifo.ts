@@ -4,7 +4,7 @@ import type { SweepPlaces } from '../core/ports.ts';
 import { withStoreTimeouts } from '../core/time.ts';
 import { createTimedOutClaims } from '../core/timed-out-claims.ts';
 import type { KeyLayer } from '../dedup/key-layer.ts';
-import { basicRetryPlan } from '../execution/retry-plan.ts';
+import type { RetryPlan } from '../execution/retry-plan.ts';
 import { cursorKeyOf } from './cursor.ts';
 import { createStreamDelivery } from './delivery.ts';
 import { createPassOver } from './gaps/pass-over.ts';
@@ -28,7 +28,8 @@ export type FifoHandler = VerdictHandler & {
 
 /**
  * Assembles a stream engine.
- * @returns a function that takes the way to run a leased stream, and the layer for each message
+ * @returns a function that takes the way to run a leased stream, the layer for each message, and
+ * the retry plan
  */
 export function createFifoHandler(parts: RuntimeFifoParts & Pick<FifoLayer, 'fencesByCursor'>) {
   const { system, log, receives, early = 'park', startAt = 1, onPoison = 'block' } = parts;
@@ -67,22 +68,14 @@ export function createFifoHandler(parts: RuntimeFifoParts & Pick<FifoLayer, 'fen
   cursorKeyOf(parts.consumer, 'any');
   parts.onDeliveries?.(deliveries.replaceMessages);
 
-  return (run: RunStream, dedup: KeyLayer): FifoHandler => {
+  return (run: RunStream, dedup: KeyLayer, plan: RetryPlan): FifoHandler => {
     const layer: FifoLayer = {
       ...shared,
       backlog,
       dedup,
       locksRows: dedup.rowLocks !== undefined,
       timedOutClaims: createTimedOutClaims(shared, log, releaseTimedOutClaim),
-      plan: parts.retryPlan ?? {
-        ...basicRetryPlan,
-        backOff: parts.retry,
-        keyAttempts: dedup.rules.options?.maxAttempts ?? 0,
-        streamAttempts: options.maxAttempts,
-        streamBackOffMs: parts.backOffMs,
-        stores: parts.wake ? 'delays' : 'nothing',
-        redelivery: receives?.hasKnownBackOff ? 'delayed' : 'unknown',
-      },
+      plan,
     };
     const engine = { ...layer, run, passOver: receives && createPassOver(layer, receives) };
     const { deliver, redeliver } = createStreamDelivery(engine);

@@ -172,12 +172,10 @@ export type FifoParts = LayerParts & {
   readonly options?: Partial<Options<typeof fifoOptions>>;
 };
 
-/** The parts that only the runtime passes. */
-export type RuntimeFifoParts = FifoParts & {
+/** The parts of a stream engine. Its retry plan replaces `backOffMs` and `retry`. */
+export type RuntimeFifoParts = Omit<FifoParts, 'backOffMs' | 'retry'> & {
   readonly handover?: Handover | undefined;
   readonly database?: OwnDatabase | undefined;
-  /** By default, the plan follows `retry`, `backOffMs`, `wake` and the attempt limits. */
-  readonly retryPlan?: RetryPlan;
   /** What operators have ordered for the subscription. */
   readonly directive?: (() => Directive) | undefined;
   /** Receives the function by which an erasure reaches the deliveries that wait in memory. */
@@ -234,8 +232,6 @@ export type SubscriptionParts = {
   readonly topic?: string;
   /** The subscription's filter, for the log. */
   readonly filter?: string;
-  /** False if the subscription cannot be read. */
-  readonly hasKnownBackOff?: boolean;
   /**
    * Whether the consumer name differs from the subscription name, in which case several
    * subscriptions may share the consumer.
@@ -314,7 +310,7 @@ export type Lane = { readonly publisher: Publisher; readonly topic: string };
  * every store call.
  */
 export type FifoLayer = Omit<Options<typeof fifoOptions>, 'maxAttempts'> &
-  Omit<RuntimeFifoParts, 'backOffMs' | 'retry' | 'options'> &
+  Omit<RuntimeFifoParts, 'options'> &
   Required<Pick<FifoParts, 'early' | 'onPoison' | 'startAt'>> & {
     readonly plan: RetryPlan;
     readonly timedOutClaims: ReturnType<typeof createTimedOutClaims<Cursor>>;

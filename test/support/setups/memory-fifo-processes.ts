@@ -49,7 +49,7 @@ export function recording(...answers: (Error | Verdict)[]): Handler & { readonly
   return Object.assign(handle, { runs });
 }
 
-type ProcessParts = Partial<Omit<RuntimeFifoParts, 'store'>> & {
+type ProcessParts = Partial<Omit<FifoParts & RuntimeFifoParts, 'store'>> & {
   readonly store?: RecordStore<Cursor>;
   /** What happens to what is to be parked, where it is not just parked. */
   readonly park?: FifoStore['park'];

@@ -63,6 +63,10 @@ export interface Store<Transaction> extends KeyStore {
   readonly location: string;
   /** @deprecated Relays now stand by on every database. */
   readonly billsReads?: boolean;
+  /**
+   * @deprecated Use `ptk.subscribe` with `transaction: true`. The toolkit does not read it, but
+   * 0.3.0 and 0.4.0 documented it, and it is the only store for `createInbox` on Postgres.
+   */
   readonly inbox: InboxStore<Transaction>;
   /** Limits how many handlers have a transaction at once. */
   readonly handlerSlots?: Semaphore;

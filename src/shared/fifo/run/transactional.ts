@@ -1,3 +1,4 @@
+import type { RetryPlan } from '../../execution/retry-plan.ts';
 import {
   extendContext,
   neverThrowing,
@@ -33,7 +34,7 @@ import { notStarted, outcomeOf } from '../../execution/decide.ts';
 import type { Job, Outcome } from '../../execution/job.ts';
 import { cursorKeyOf } from '../cursor.ts';
 import { createFifoHandler, type FifoHandler } from '../fifo.ts';
-import type { FifoLayer, FifoParts } from '../options.ts';
+import type { FifoLayer, RuntimeFifoParts } from '../options.ts';
 import type { FifoTransactions, Step, Steps } from '../store.ts';
 import type { StreamItem } from '../stream-item.ts';
 import { commitCursor, planCursorMove } from './commit.ts';
@@ -41,7 +42,7 @@ import { streamLostError } from './failures.ts';
 import { type Group, type GroupEnd, mayRun, performGroup } from './group.ts';
 import { runStream } from './run.ts';
 
-type TransactionalFifoParts<Transaction> = FifoParts &
+type TransactionalFifoParts<Transaction> = RuntimeFifoParts &
   RetryFacts &
   KeyRules & {
     readonly transactions: FifoTransactions<Transaction>;
@@ -69,11 +70,11 @@ type StepRun = {
  * Commits each group in one transaction: the handlers' writes, their dedup records and the cursor.
  * The stream's lease is the only claim. A transaction commits only successes; any other outcome is
  * recorded afterwards, as it is without a transaction.
- * @returns a function that takes the layer for messages without a stream
+ * @returns a function that takes the layer for messages without a stream, and the retry plan
  */
 export function transactionalFifoWith<Transaction>(
   parts: TransactionalFifoParts<Transaction>,
-): (keys: KeyLayer) => FifoHandler {
+): (keys: KeyLayer, plan: RetryPlan) => FifoHandler {
   const { consumer, system, log, transactions } = parts;
   const { maxResultBytes, storeTimeoutMs, ...options } = readOptions(dedupOptions, parts.dedup);
   const claimOf = createClaims(parts, options);
@@ -302,10 +303,11 @@ export function transactionalFifoWith<Transaction>(
     return end ?? (head?.unsuccessful && withoutTransaction(head.unsuccessful));
   };
 
-  return (keys) => {
+  return (keys, plan) => {
     const fifo = withRun(
       (layer, turn, guard) => runStream(layer, turn, guard, (group) => commit(layer, group)),
       keys,
+      plan,
     );
     // The owner of a derived key must be stored even if the stream's transaction rolls back.
     const deliverSent = neverThrowing(log, async (message, context) => {
