@@ -1,10 +1,10 @@
-import { keyPlanOf } from './retry-plans.ts';
 import type { Handler, VerdictHandler } from '../shared/core/delivery.ts';
 import { checkedParts, checkHandler } from '../shared/core/guards.ts';
 import { createKeyLayer, type DedupParts, type KeyLayer } from '../shared/dedup/key-layer.ts';
 import { runLimitOf } from '../shared/dedup/run-limit.ts';
 import { createExecutor } from '../shared/execution/executor.ts';
 import { asPublicLayer } from './public-layer.ts';
+import { keyPlanOf } from './retry-plans.ts';
 
 /** Lets `createFifo` find the layer behind a handler, where users write `fifo(dedup(handle))`. */
 export const keyLayers = new WeakMap<Handler, KeyLayer>();

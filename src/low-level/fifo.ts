@@ -1,4 +1,3 @@
-import { streamPlanOf } from './retry-plans.ts';
 import type { Handler } from '../shared/core/delivery.ts';
 import { checkedParts, checkHandler } from '../shared/core/guards.ts';
 import { withoutDedup } from '../shared/dedup/without-dedup.ts';
@@ -8,6 +7,7 @@ import type { FifoParts } from '../shared/fifo/options.ts';
 import { runWithoutTransaction } from '../shared/fifo/run/run.ts';
 import { keyLayers } from './dedup.ts';
 import { asPublicLayer } from './public-layer.ts';
+import { streamPlanOf } from './retry-plans.ts';
 
 /** The dependencies that a fifo layer validates when it is created. */
 export const requiredFifoParts = {

@@ -1,4 +1,3 @@
-import { streamPlanOf } from './retry-plans.ts';
 import type { Handler } from '../shared/core/delivery.ts';
 import { checkedParts } from '../shared/core/guards.ts';
 import type { Options } from '../shared/core/options.ts';
@@ -15,6 +14,7 @@ import type { Outbox } from '../shared/outbox/outbox.ts';
 import { requiredFifoParts } from './fifo.ts';
 import { createInboxLayer, recordsOf } from './inbox.ts';
 import { asPublicLayer } from './public-layer.ts';
+import { streamPlanOf } from './retry-plans.ts';
 
 export type InboxFifoParts<Transaction> = FifoParts &
   RetryFacts &

@@ -1,4 +1,3 @@
-import { keyPlanOf } from './retry-plans.ts';
 import type { Handler, LayerParts, VerdictHandler } from '../shared/core/delivery.ts';
 import { checkedParts, checkHandler } from '../shared/core/guards.ts';
 import type { Options } from '../shared/core/options.ts';
@@ -23,6 +22,7 @@ import type { HandlerTransactions } from '../shared/dedup/transactions.ts';
 import { createExecutor, type UserHandler } from '../shared/execution/executor.ts';
 import type { Outbox } from '../shared/outbox/outbox.ts';
 import { asPublicLayer } from './public-layer.ts';
+import { keyPlanOf } from './retry-plans.ts';
 
 export type InboxParts<Transaction> = LayerParts &
   RetryFacts &
@@ -72,6 +72,7 @@ export function createInboxLayer<Transaction>(
   });
   const { store: inbox } = parts;
   const transactions: HandlerTransactions<Transaction> = {
+    allowsRenewals: false,
     isBusy: () => inbox.isBusy?.() ?? false,
     transact([id = ''], work, keepMs = 0, _lock, series) {
       const recordOf: Work<Transaction> = async (marker, transaction) => {

@@ -1,4 +1,6 @@
+import { checkParts } from '../shared/core/guards.ts';
 import { createRuntimeOutbox, type Outbox, type OutboxParts } from '../shared/outbox/outbox.ts';
+import { withStreamDefaults } from './stream-store.ts';
 
 /**
  * Creates a transactional outbox. It uses the same counters and entries as the sequencer, but
@@ -12,5 +14,6 @@ import { createRuntimeOutbox, type Outbox, type OutboxParts } from '../shared/ou
  * });
  */
 export function createOutbox<Transaction>(parts: OutboxParts<Transaction>): Outbox<Transaction> {
-  return createRuntimeOutbox(parts);
+  checkParts('createOutbox', parts, { streams: 'streams', system: 'system' });
+  return createRuntimeOutbox<Transaction>(withStreamDefaults(parts));
 }

@@ -1,3 +1,4 @@
+import { checkedParts } from '../shared/core/guards.ts';
 import type { OwnOutbox } from '../shared/outbox/head-start.ts';
 import {
   createRuntimeRelay,
@@ -6,6 +7,7 @@ import {
   startRuntimeRelay,
 } from '../shared/outbox/relay.ts';
 import type { RelayParts } from '../shared/outbox/relay-turns.ts';
+import { withStreamDefaults } from './stream-store.ts';
 
 /**
  * Creates a relay, which publishes the outbox entries left by transactions and crashed publishers.
@@ -23,7 +25,7 @@ import type { RelayParts } from '../shared/outbox/relay-turns.ts';
 export function createRelay(
   parts: RelayParts,
 ): (how?: { readonly signal?: AbortSignal }) => Promise<RelayPass> {
-  return createRuntimeRelay(parts);
+  return createRuntimeRelay(checkedRelayParts(parts));
 }
 
 /**
@@ -47,5 +49,14 @@ export function startRelay(
     readonly own?: OwnOutbox;
   },
 ): RunningRelay {
-  return { stop: startRuntimeRelay(parts).stop };
+  return { stop: startRuntimeRelay(checkedRelayParts(parts)).stop };
 }
+
+const checkedRelayParts = <Parts extends RelayParts>(parts: Parts) =>
+  withStreamDefaults(
+    checkedParts('a relay', parts, {
+      streams: 'streams',
+      leases: 'records',
+      publisher: 'publisher',
+    }),
+  );

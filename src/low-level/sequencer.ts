@@ -1,8 +1,10 @@
+import { checkedParts } from '../shared/core/guards.ts';
 import {
   createRuntimeSequencer,
   type Sequencer,
   type SequencerParts,
 } from '../shared/outbox/sequencer.ts';
+import { withStreamDefaults } from './stream-store.ts';
 
 /**
  * Creates a sequencer, which gives each message the next sequence number of its stream and
@@ -19,6 +21,9 @@ import {
 export function createSequencer<Transaction = unknown>(
   parts: SequencerParts<Transaction>,
 ): Sequencer<Transaction> {
-  const { enqueue: _, ...sequencer } = createRuntimeSequencer(parts);
+  parts = checkedParts('createSequencer', parts, { streams: 'streams', publisher: 'publisher' });
+  const { enqueue: _, ...sequencer } = createRuntimeSequencer<Transaction>(
+    withStreamDefaults(parts),
+  );
   return sequencer;
 }

@@ -2,7 +2,7 @@ import type { RuntimeDependencies } from '../../runtime/open.ts';
 import { grpcCode } from '../../shared/backends/google/grpc.ts';
 import { safeRetries } from '../../shared/backends/google/safe-resources.ts';
 import type { ProbeRun } from '../../shared/backends/store/probes.ts';
-import { invalid, textOf } from '../../shared/core/errors.ts';
+import { textOf } from '../../shared/core/errors.ts';
 import { fullTopicName, hash } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { system } from '../../shared/core/time.ts';
@@ -38,9 +38,8 @@ export async function createStage(
   onLost: () => void,
 ) {
   const { place, settings, account, runtime, pubsub } = live;
-  const { probes: store, name: product } = await runtime.uncheckedStore();
+  const { probes: store } = await runtime.uncheckedStore();
   const { storesTasks } = runtime.config.delays;
-  if (!store) throw invalid(`doctor --live does not support ${product}`);
   const fixes = fixesFor(place);
   const name = `ptk-doctor-${hash(system.randomId()).slice(0, 12)}`;
   const parent = `projects/${place.projectId}/locations/local`;

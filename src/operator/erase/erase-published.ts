@@ -13,7 +13,7 @@ import {
 import { isNotFound } from '../../shared/core/not-found.ts';
 import type { Publisher } from '../../shared/core/ports.ts';
 import { isLeased, settledGet } from '../../shared/core/records.ts';
-import { withTimeout } from '../../shared/core/time.ts';
+import { endOfTimeMs, withTimeout } from '../../shared/core/time.ts';
 import { isActive } from '../../shared/delay/decide.ts';
 import { getEntry, putEntry } from '../../shared/delay/entries.ts';
 import { type DelayRecord, type PendingTombstone, packedOf } from '../../shared/delay/ledger.ts';
@@ -47,8 +47,6 @@ export type PublisherParts = RemovalParts & {
 
 type Attributes = Message['attributes'];
 
-/** Every carried group is due by then. */
-const endOfTimeMs = Date.UTC(9_000, 0);
 const publishTimeoutMs = 20_000;
 
 /**

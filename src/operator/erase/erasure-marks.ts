@@ -25,7 +25,7 @@ export async function openErasureMarks(
 ) {
   const { store, system } = parts;
   const localMs = system.clock.nowMs();
-  const storeMs = (await timed(parts, store.streams).readClock?.()) ?? localMs;
+  const storeMs = await timed(parts, store.streams).readClock();
   const beforeMs = Math.floor(Math.min(localMs, storeMs)) - publishClockMarginMs;
   let latestMs = Math.max(localMs, storeMs);
   const messageIds = new Set<string>();

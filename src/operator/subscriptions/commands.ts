@@ -109,7 +109,7 @@ export function createSubscriptionCommands(
 
   const storeNowMs = async (): Promise<number> => {
     const streams = withStoreTimeouts((await context.store()).streams, clock, storeTimeoutMs);
-    return (await streams.readClock?.()) ?? clock.nowMs();
+    return streams.readClock();
   };
 
   /** @returns whether anything has changed; the subscriptions of this process then know of it */

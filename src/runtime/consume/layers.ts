@@ -31,9 +31,7 @@ import { type DeadLetterRoute, loggingDeadLetters } from '../context/dead-letter
 import { gapsOf } from './gaps.ts';
 import { ownDatabaseOf } from './own-database.ts';
 
-export type FifoConfig = Partial<
-  RuntimeFifoParts & Pick<Gaps, 'onMissing'>
->;
+export type FifoConfig = Partial<RuntimeFifoParts & Pick<Gaps, 'onMissing'>>;
 
 /** Built from the options of `subscribe` or from a function's environment variables. */
 export type ConsumerConfig = {

@@ -27,8 +27,8 @@ export async function storeTimeOf({ config, store, system }: RuntimeContext): Pr
       (await store()).streams,
       system.clock,
       fifoOptions.storeTimeoutMs.default,
-    ).readClock?.();
-  return (await read().catch(() => undefined)) ?? 0;
+    ).readClock();
+  return read().catch(() => 0);
 }
 
 /**
@@ -101,11 +101,9 @@ async function subscriptionPartsOf(
     get: async (key) => (await context.store()).consumers.get(key),
     put: async (...call) => (await context.store()).consumers.put(...call),
   };
-  // In a store without these methods, the subscription is older than every stream and no entry is
-  // known, so nothing is skipped.
-  const readClock = async () => (await (await streams()).readClock?.()) ?? 0;
+  const readClock = async () => (await streams()).readClock();
   const history: SubscriptionParts['history'] = async (...call) =>
-    (await (await streams()).history?.(...call)) ?? [];
+    (await streams()).history(...call);
   const { topic = '', absentMs = 0 } = known ?? {};
   // Another subscription may push to a function what this filter excludes.
   const filter = known && !config.preset.sharesEndpoint ? known.filter : '';

@@ -98,7 +98,7 @@ export function skippingIdleSweeps(
       const { cursors } = await store();
       if (cursors.pollsWatches) nextSweepAtMs = Number.POSITIVE_INFINITY;
       if (unwatched.left > 0) unwatched.left -= 1;
-      else if (!isStopped) stopWatch ??= cursors.watchParked?.(consumer, onParked, closeWatch);
+      else if (!isStopped) stopWatch ??= cursors.watchParked(consumer, onParked, closeWatch);
       return found;
     },
     async stop() {

@@ -113,14 +113,14 @@ export function createCommitPublisher<Transaction>(
       const entries = ownWrites.takeEntries(transaction);
       if (!store || handled.has(Object(transaction))) return;
       const risk = mayLoseCpu();
-      if (risk && store.afterCommit?.(transaction, () => publishAfterCommit(transaction))) {
+      if (risk && store.afterCommit(transaction, () => publishAfterCommit(transaction))) {
         handled.add(Object(transaction));
         return;
       }
       if (risk === 'certain') void warnOfNoHook();
       const relay = ownRelay();
       if (!relay || entries.length === 0) return;
-      if (store.afterCommit?.(transaction, async () => relay.publish(entries))) return;
+      if (store.afterCommit(transaction, async () => relay.publish(entries))) return;
       if (store.watchCommit) store.watchCommit(transaction, () => relay.publish(entries));
       else relay.keepListening();
     },

@@ -100,12 +100,7 @@ export function createOrderingKeys(context: RuntimeContext) {
       if (ordered.length === 0) return new Map();
       const { streams } = await context.store();
       const nowMs = await (streams.readClockWithin?.(transaction as never) ??
-        withStoreTimeouts(
-          streams,
-          system.clock,
-          outboxOptions.storeTimeoutMs.default,
-        ).readClock?.());
-      if (nowMs === undefined) return new Map();
+        withStoreTimeouts(streams, system.clock, outboxOptions.storeTimeoutMs.default).readClock());
       return new Map(
         ordered.map((one) => {
           const entry = orderedEntry(one, last, nowMs);

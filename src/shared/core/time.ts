@@ -49,6 +49,9 @@ export function requestTimeLimit(clock: Clock): () => boolean {
   return () => clock.monotonicMs() < untilMs;
 }
 
+/** Later than any due time, and still a valid timestamp in both databases. */
+export const endOfTimeMs = Date.UTC(9_000, 0);
+
 /**
  * Replaces the wall clock with the store's, if available. Timestamps that are compared across
  * machines must come from one clock.

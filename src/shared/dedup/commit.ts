@@ -131,7 +131,7 @@ export function createTransactionalRun<Transaction>(
   const run = async (jobs: Jobs<KeyJob>) => {
     const slot = await executor.acquire(holdsOf(jobs), jobs.length === 1);
     if ('kind' in slot) return jobs.map(() => slot);
-    let renews = transactions.allowsRenewals === true;
+    let renews = transactions.allowsRenewals;
     const result = await driveTransaction(driver, slot, async (transact) => {
       const before = jobs.map(({ lease }) => lease?.record());
       const result = await tryOnce(transact, jobs, slot, renews);

@@ -89,7 +89,7 @@ export interface HandlerTransactions<Transaction, CursorWrite = unknown> {
    * Whether a transaction can write a record that it has not read, and whose lease was renewed
    * after it began.
    */
-  readonly allowsRenewals?: boolean;
+  readonly allowsRenewals: boolean;
   /** As `InboxStore.isBusy`. */
   isBusy?(): boolean;
 }

@@ -157,6 +157,13 @@ export interface FifoStore extends RecordStore<Cursor> {
   ): Promise<readonly { readonly stream: string; readonly cursor: Stored<Cursor> }[]>;
 }
 
+/**
+ * A FIFO store with the optional members that both databases implement. The stream engine also runs
+ * on a store without them, and then has a different fallback for each use of `lowestFrom`.
+ */
+export type CompleteFifoStore = FifoStore &
+  Required<Pick<FifoStore, 'lowestFrom' | 'watchParked'>> & { readonly pollsWatches: boolean };
+
 /** @param sweepAfterMs how long until a sweep checks whether the message was left behind */
 export const parkedFor = (
   position: StreamPosition,

@@ -107,8 +107,7 @@ export function createCommittedEntries(parts: TurnParts, onTurn: (turn: RelayTur
   const publishBatch = async (ids: readonly string[]) => {
     // A claim fails as a whole if another relay has claimed one of its entries.
     for (let tries = 0; tries < mostWaits && !signal.aborted; tries++) {
-      const pending = await (streams.pendingUnordered?.(ids) ??
-        streams.dueUnordered(clock.nowMs() + clockErrorMs, entriesAtOnce));
+      const pending = await streams.pendingUnordered(ids);
       const due = pending.filter(({ entry }) => entry.attempts === 0 && !denials?.has(entry.topic));
       if (due.length === 0) return;
       const claimed = await streams.claimUnordered(due, clock.nowMs() + parts.relayLeaseMs);

@@ -7,8 +7,8 @@ import {
   emptyTurn,
   entriesAtOnce,
   publishClaimed,
-  type RelayParts,
   type RelayTurn,
+  type RuntimeRelayParts,
   resolveRelayParts,
   streamsAtOnce,
 } from './relay-turns.ts';
@@ -47,7 +47,7 @@ const claimWaitMs = 5_000;
  * entries complete; `one` flushes one stream
  * @throws STORE_UNAVAILABLE, SERVICE_UNAVAILABLE; REFUSED if a topic permanently rejected a message
  */
-export function createOutboxFlush(given: RelayParts, own: OwnEntries) {
+export function createOutboxFlush(given: RuntimeRelayParts, own: OwnEntries) {
   const parts = resolveRelayParts(given);
   const { streams, relayLeaseMs } = parts;
   const { clock } = parts.system;
@@ -96,10 +96,11 @@ export function createOutboxFlush(given: RelayParts, own: OwnEntries) {
 
   const flushUnordered = async ({ signal, turns, onProgress }: Flush): Promise<void> => {
     const startMs = clock.monotonicMs();
-    const listed = streams.pendingUnordered && own.listed?.()?.unorderedIds;
-    const pendingOf = async (accepts: (pending: PendingEntry) => boolean) =>
-      (listed && (await streams.pendingUnordered?.([...ids].slice(0, entriesAtOnce)))) ??
-      streams.dueUnordered(clock.nowMs() + horizonMs, entriesAtOnce, accepts);
+    const listed = own.listed?.()?.unorderedIds;
+    const pendingOf = (accepts: (pending: PendingEntry) => boolean) =>
+      listed
+        ? streams.pendingUnordered([...ids].slice(0, entriesAtOnce))
+        : streams.dueUnordered(clock.nowMs() + horizonMs, entriesAtOnce, accepts);
     // Entries that are written from now on are left out, or a busy process would never finish.
     const ids = new Set<string>(listed);
     const collectId = (pending: PendingEntry) => {

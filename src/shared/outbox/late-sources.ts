@@ -57,8 +57,10 @@ export function withCurrentSources<Transaction>(
   ) {
     // Read first, so that an entry which is published meanwhile is found by the next read.
     const [pending] = await streams.pending(stream, 1);
-    const [previous] =
-      (await streams.history?.({ stream, epoch, from: sequence - 1, to: sequence - 1 }, 1)) ?? [];
+    const [previous] = await streams.history(
+      { stream, epoch, from: sequence - 1, to: sequence - 1 },
+      1,
+    );
     const isUnpublished = [pending?.entry, carried?.entries[0]].some(
       (entry) => entry?.epoch === epoch && entry.seq < sequence,
     );

@@ -12,7 +12,7 @@ import {
   withUnpublished,
 } from './decide-source.ts';
 import { outboxOptions } from './options.ts';
-import type { StreamStore } from './store.ts';
+import type { CompleteStreamStore } from './store.ts';
 
 /** The record that names a database (**wire**, protocol 3.14). It is stored with the relays. */
 type OriginRecord = RelayLease & {
@@ -42,7 +42,7 @@ export interface OriginReads<Transaction> {
 
 /** The parts of a store that know which messages of a stream are late. */
 export type SourceStores<Transaction> = {
-  readonly streams: StreamStore<Transaction>;
+  readonly streams: CompleteStreamStore<Transaction>;
   readonly streamRecords: OriginReads<Transaction>;
 };
 
@@ -158,7 +158,7 @@ export function createOrigin<Transaction>(
     settled: async (): Promise<unknown> => reading?.catch(() => {}),
 
     confirmRestore: async (): Promise<Origin> =>
-      save({ restoredMs: Math.ceil((await store.streams.readClock?.()) ?? clock.nowMs()) }),
+      save({ restoredMs: Math.ceil(await store.streams.readClock()) }),
 
     async checked(
       stream: string,

@@ -1,6 +1,5 @@
 import { malformed, ToolkitError } from '../core/errors.ts';
 import { droppedResend } from '../core/forwarded-messages.ts';
-import { checkParts } from '../core/guards.ts';
 import { warnOfIgnored } from '../core/ignored-members.ts';
 import { attribute, dataFingerprintOf, documentId, encodeName } from '../core/message.ts';
 import { checkedText, refuseUnpublishable, sizeOf } from '../core/message-limits.ts';
@@ -29,6 +28,7 @@ import {
 } from './decide.ts';
 import type { Origin } from './decide-source.ts';
 import type { StreamOrigin } from './origin.ts';
+import type { WithCompleteStreams } from './store.ts';
 import { entryIdOf, orderedIdOf, type StreamStore, unorderedIdOf } from './store.ts';
 import { allEnded, callsIn } from './transaction-calls.ts';
 
@@ -104,11 +104,12 @@ export type Outbox<Transaction> = {
   ): { send(draft: WithBody<OutboxDraft>): Promise<Sent>; write(): Promise<void> };
 };
 
+type RuntimeOutboxParts<Transaction> = WithCompleteStreams<OutboxParts<Transaction>, Transaction>;
+
 /** An outbox that publishes no sequence numbers. `createOutbox` is its public form. */
 export function createRuntimeOutbox<Transaction>(
-  parts: OutboxParts<Transaction>,
+  parts: RuntimeOutboxParts<Transaction>,
 ): Outbox<Transaction> {
-  checkParts('createOutbox', parts, { streams: 'streams', system: 'system' });
   return {
     add: toleratingRollback<Outbox<Transaction>['add']>(async (transaction, drafts) => {
       const group = toDraftList(drafts).map((draft) =>
@@ -162,7 +163,7 @@ export function createRuntimeOutbox<Transaction>(
  */
 export const writeWithin = <Transaction>(
   transaction: Transaction,
-  parts: OutboxParts<Transaction>,
+  parts: RuntimeOutboxParts<Transaction>,
   group: readonly Unnumbered[],
 ) =>
   callsIn(parts.streams, transaction).run(async () => {

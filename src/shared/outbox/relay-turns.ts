@@ -22,7 +22,7 @@ import {
   requestsOf,
 } from './publishing.ts';
 import { endRejected, type KeepsRejected } from './rejected.ts';
-import type { PendingEntry, StreamStore } from './store.ts';
+import type { PendingEntry, StreamStore, WithCompleteStreams } from './store.ts';
 
 export type RelayParts = {
   readonly streams: StreamStore;
@@ -33,11 +33,13 @@ export type RelayParts = {
   readonly options?: Partial<Options<typeof outboxOptions>>;
 };
 
+export type RuntimeRelayParts = WithCompleteStreams<RelayParts>;
+
 /**
  * Resolves a relay's options and wraps its ports. Store calls need timeouts: the lease keeps being
  * renewed, so a hung call would hold its stream forever.
  */
-export function resolveRelayParts(given: RelayParts & KeepsRejected) {
+export function resolveRelayParts(given: RuntimeRelayParts & KeepsRejected) {
   const options = readOptions(outboxOptions, given.options);
   const system = withStoreClock(given.streams, given.system);
   const streams = withStoreTimeouts(given.streams, system.clock, options.storeTimeoutMs);
@@ -362,7 +364,7 @@ function noteDenial(
 
 /** Logs, stores and counts a publish failure. @returns the entry's back-off, or 0 if it is dead */
 async function noteFailure(
-  parts: RelayParts & KeepsRejected,
+  parts: RuntimeRelayParts & KeepsRejected,
   pending: PendingEntry,
   error: unknown,
   turn: RelayTurn,

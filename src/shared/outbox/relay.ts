@@ -1,7 +1,5 @@
 import { createDenials, deniedMs } from '../core/denials.ts';
 import { textOf } from '../core/errors.ts';
-import { checkedParts } from '../core/guards.ts';
-import { withGuardedObservers } from '../core/observers.ts';
 import { readOptions } from '../core/options.ts';
 import type { Clock } from '../core/ports.ts';
 import { forEachConcurrently, requestRunMs, waitAtMost, withStoreClock } from '../core/time.ts';
@@ -19,8 +17,8 @@ import { slowMs } from './publishing.ts';
 import {
   createStreamRelay,
   emptyTurn,
-  type RelayParts,
   type RelayTurn,
+  type RuntimeRelayParts,
   relayUnordered,
   resolveRelayParts,
   streamsAtOnce,
@@ -45,7 +43,7 @@ const counterRetryMs = 30_000;
 
 /** Returns a function that runs one pass of a relay. `createRelay` is its public form. */
 export function createRuntimeRelay(
-  parts: RelayParts,
+  parts: RuntimeRelayParts,
 ): (how?: { readonly signal?: AbortSignal }) => Promise<RelayPass> {
   const { round } = createRounds(parts);
   return async ({ signal } = {}) => {
@@ -93,10 +91,10 @@ type RunningRelayOptions = {
  * @param fleet makes the relay share its work with the other relays of the database
  */
 export function startRuntimeRelay(
-  parts: RelayParts & RunningRelayOptions,
-  fleet?: { readonly alwaysListens: boolean; readonly watchLease: WatchRelayLease | undefined },
+  parts: RuntimeRelayParts & RunningRelayOptions,
+  fleet?: { readonly alwaysListens: boolean; readonly watchLease: WatchRelayLease },
 ): RuntimeRelay {
-  const { streams, leases, log, onPass } = withGuardedObservers(parts);
+  const { streams, leases, log, onPass } = parts;
   const { relayPollMs } = readOptions(outboxOptions, parts.options);
   const { idlePollMs = relayPollMs, watchesCounters } = parts;
   const { round, committed, atWork, denials, headStart, system } = createRounds(
@@ -159,7 +157,7 @@ export function startRuntimeRelay(
  * counter would cost one too.
  */
 function createCounterWatch(
-  streams: RelayParts['streams'],
+  streams: RuntimeRelayParts['streams'],
   clock: Clock,
 ): { readonly watch: DueWork['watch']; stop(): void } {
   let stopCounters: (() => void) | undefined;
@@ -205,15 +203,10 @@ function createCounterWatch(
  * turns that are not over
  */
 function createRounds(
-  given: RelayParts,
+  given: RuntimeRelayParts,
   own?: OwnOutbox,
   onOwnTurn: (turn: RelayTurn) => void = () => {},
 ) {
-  given = checkedParts('a relay', given, {
-    streams: 'streams',
-    leases: 'records',
-    publisher: 'publisher',
-  });
   const { clock } = withStoreClock(given.streams, given.system);
   const denials = createDenials(clock);
   const headStart = own && createHeadStart(own, clock);

@@ -1,5 +1,4 @@
 import { invalid, ToolkitError, textOf } from '../core/errors.ts';
-import { checkedParts } from '../core/guards.ts';
 import { logFailure } from '../core/log-failure.ts';
 import { readOptions } from '../core/options.ts';
 import type { RecordStore } from '../core/ports.ts';
@@ -31,6 +30,7 @@ import { markDead, publishInOrder } from './publish-group.ts';
 import { countThatFits, createMarker } from './publishing.ts';
 import type { KeepsRejected } from './rejected.ts';
 import { createStreamRelay, type RelayParts, resolveRelayParts } from './relay-turns.ts';
+import type { WithCompleteStreams } from './store.ts';
 import { entryIdOf, type StreamStore } from './store.ts';
 
 export type SequencerParts<Transaction = unknown> = Pick<
@@ -52,6 +52,11 @@ export type SequencerParts<Transaction = unknown> = Pick<
      */
     readonly onLeft?: (entries: readonly Entry[]) => void;
   };
+
+export type RuntimeSequencerParts<Transaction> = WithCompleteStreams<
+  SequencerParts<Transaction>,
+  Transaction
+>;
 
 /**
  * A numbered message. `messageId` is absent if publishing was left to the relay, or if the key was
@@ -128,10 +133,9 @@ const lateMarkMs = 60_000;
  * package.
  */
 export function createRuntimeSequencer<Transaction>(
-  parts: SequencerParts<Transaction> & KeepsRejected,
+  parts: RuntimeSequencerParts<Transaction> & KeepsRejected,
   origin?: StreamOrigin<Transaction>,
 ): Sequencer<Transaction> & { enqueue(unnumbered: Unnumbered): Promise<Sequenced> } {
-  parts = checkedParts('createSequencer', parts, { streams: 'streams', publisher: 'publisher' });
   const { publisher, system, log } = parts;
   const { handoffMs, storeTimeoutMs, stubTtlSeconds } = readOptions(outboxOptions, parts.options);
   const isDirect = parts.mode === 'direct';

@@ -235,6 +235,23 @@ export interface StreamStore<Transaction = unknown> {
 }
 
 /**
+ * A stream store with the optional members that both databases implement. The low-level API adds
+ * defaults to a store that lacks them.
+ */
+export type CompleteStreamStore<Transaction = unknown> = StreamStore<Transaction> &
+  Required<
+    Pick<
+      StreamStore<Transaction>,
+      'nowMs' | 'callsIn' | 'history' | 'readClock' | 'pendingUnordered' | 'rejected'
+    >
+  >;
+
+/** The parts of an outbox, relay or sequencer, with a complete store. */
+export type WithCompleteStreams<Parts, Transaction = unknown> = Parts & {
+  readonly streams: CompleteStreamStore<Transaction>;
+};
+
+/**
  * Reports a record of the relay leases, at once and after each write that has an `alert`.
  * @returns a function that stops watching
  */

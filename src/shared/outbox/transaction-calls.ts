@@ -72,10 +72,10 @@ const byTransaction = new WeakMap<object, TransactionCalls>();
 
 /** The store's queue for a transaction, or else a plain one. */
 export function callsIn<Transaction>(
-  store: { callsIn?(transaction: Transaction): TransactionCalls | undefined },
+  store: { callsIn(transaction: Transaction): TransactionCalls | undefined },
   transaction: Transaction,
 ): TransactionCalls {
-  const known = store.callsIn?.(transaction) ?? byTransaction.get(Object(transaction));
+  const known = store.callsIn(transaction) ?? byTransaction.get(Object(transaction));
   if (known) return known;
   const calls = createTransactionCalls();
   byTransaction.set(Object(transaction), calls);

@@ -176,12 +176,11 @@ export function storeMembersContract<Transaction>(
   test('watchRelayLease reports a missing record, and then an alert', async () => {
     const { store } = await open();
     const reports = [Promise.withResolvers(), Promise.withResolvers()] as const;
-    const stop = store.watchRelayLease?.(
+    const stop = store.watchRelayLease(
       'key',
       (record) => reports[record ? 1 : 0].resolve(record?.alert),
       reports[0].reject,
     );
-    assert.ok(stop);
     await reports[0].promise;
     const alert = { v: 1, rev: 1, runId: '', leaseMs: 0, alert: 'failed' } as const;
     await store.relayLeases.put('key', alert, 'absent', 60_000);

@@ -9,7 +9,7 @@ import type { Store } from '../store/store.ts';
 import { firestoreDeadLetterStore } from './dead-letters.ts';
 import { firestoreDelayLedger, firestoreLatenessStore } from './delays.ts';
 import { storeError, withStoreErrors } from './errors.ts';
-import { firestoreFifoStore } from './fifo.ts';
+import { firestoreCompleteFifoStore } from './fifo.ts';
 import { hourlyCounts } from './hourly-counts.ts';
 import { firestoreInspection } from './inspection.ts';
 import { afterCommit } from './internals.ts';
@@ -22,7 +22,7 @@ import { firestoreRetryStore } from './retries.ts';
 import { firestoreScans } from './scans.ts';
 import { checkFirestoreSetup } from './setup.ts';
 import { firestoreStreamRecords } from './stream-records.ts';
-import { firestoreStreamStore } from './streams.ts';
+import { firestoreCompleteStreamStore } from './streams.ts';
 import { firestoreDelayTransactions } from './task-marks.ts';
 import {
   firestoreBatchTransactions,
@@ -56,11 +56,11 @@ export function firestoreStore(
       duplicatesKeepMs,
     ),
     inbox: firestoreInbox(db, clock, keys),
-    cursors: firestoreFifoStore(db, clock, prefix),
+    cursors: firestoreCompleteFifoStore(db, clock, prefix),
     consumers: firestoreRecordStore(db, clock, `${prefix}ptk-consumers`),
     cursorTransactions: firestoreFifoTransactions(db, clock, prefix),
     batchTransactions: firestoreBatchTransactions(db, clock, prefix),
-    streams: firestoreStreamStore(db, clock, prefix),
+    streams: firestoreCompleteStreamStore(db, clock, prefix),
     streamRecords: firestoreStreamRecords(parts),
     relayLeases: firestoreRecordStore(db, clock, relays),
     watchRelayLease: (key, onNext, onError) =>

@@ -12,6 +12,7 @@ import {
   type Numbering,
 } from '../../outbox/decide.ts';
 import {
+  type CompleteStreamStore,
   type DatedEntry,
   delayedIdOf,
   delayedKeepMs,
@@ -96,6 +97,15 @@ export function firestoreStreamStore(
   clock: Pick<Clock, 'nowMs'>,
   prefix = '',
 ): StreamStore<Transaction> {
+  return firestoreCompleteStreamStore(db, clock, prefix);
+}
+
+/** `firestoreStreamStore` with the type that the runtime requires. */
+export function firestoreCompleteStreamStore(
+  db: Firestore,
+  clock: Pick<Clock, 'nowMs'>,
+  prefix: string,
+): CompleteStreamStore<Transaction> {
   withWorkarounds(db);
   const { nowMs: storeMs, aheadMs, asked } = streamClockOf(db, clock);
   const calls = sharedCallsOf(db, clock);

@@ -2,7 +2,12 @@ import { BoundedCache } from '../../core/bounded-cache.ts';
 import { ToolkitError } from '../../core/errors.ts';
 import type { Numbering } from '../../outbox/decide.ts';
 import { type Counter, type CounterState, counterFault, type Entry } from '../../outbox/decide.ts';
-import { delayedIdOf, delayedKeepMs, entryIdOf, type StreamStore } from '../../outbox/store.ts';
+import {
+  type CompleteStreamStore,
+  delayedIdOf,
+  delayedKeepMs,
+  entryIdOf,
+} from '../../outbox/store.ts';
 import type { StoredEntry } from '../store/rows.ts';
 import { counterIdOf } from './append.ts';
 import type { Queryable, Row } from './connection/driver.ts';
@@ -34,7 +39,7 @@ const rememberedCounters = 10_000;
 const epochErrorMs = 1_000;
 
 type StreamsWithin = Pick<
-  StreamStore<Queryable>,
+  CompleteStreamStore<Queryable>,
   | 'callsIn'
   | 'lookWithin'
   | 'appendWithin'

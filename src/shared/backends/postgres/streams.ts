@@ -2,10 +2,10 @@ import { BoundedCache } from '../../core/bounded-cache.ts';
 import { isReadable, refuseUnreadable } from '../../core/records.ts';
 import { type Entry, orderingStreamOf, type Position } from '../../outbox/decide.ts';
 import {
+  type CompleteStreamStore,
   type PendingEntry,
   publishedEntry,
   type SequenceRange,
-  type StreamStore,
   untilUnreadable,
 } from '../../outbox/store.ts';
 import type { StoredEntry } from '../store/rows.ts';
@@ -53,7 +53,10 @@ export function entriesIn(
 }
 
 /** Counters in the table `streams`, and entries in `outbox`. */
-export function postgresStreamStore(server: Server, tables: Tables): StreamStore<Queryable> {
+export function postgresStreamStore(
+  server: Server,
+  tables: Tables,
+): CompleteStreamStore<Queryable> {
   const { run, clock } = server;
   const { streams, outbox } = tables;
 

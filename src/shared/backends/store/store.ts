@@ -12,9 +12,9 @@ import type { RetryStore } from '../../failures/retries/store.ts';
 import type { BatchTransactions } from '../../fifo/batch/store.ts';
 import type { ConsumerRecord } from '../../fifo/joining/consumers.ts';
 import type { StreamRecords } from '../../fifo/retention/stream-records.ts';
-import type { FifoStore, FifoTransactions } from '../../fifo/store.ts';
+import type { CompleteFifoStore, FifoTransactions } from '../../fifo/store.ts';
 import type { RelayLease } from '../../outbox/decide.ts';
-import type { StreamStore, WatchRelayLease } from '../../outbox/store.ts';
+import type { CompleteStreamStore, WatchRelayLease } from '../../outbox/store.ts';
 import type { Inspection } from './inspection.ts';
 import type { ProbeStore } from './probes.ts';
 import type { RecordScans } from './scans.ts';
@@ -70,7 +70,7 @@ export interface Store<Transaction> extends KeyStore {
   readonly inbox: InboxStore<Transaction>;
   /** Limits how many handlers have a transaction at once. */
   readonly handlerSlots?: Semaphore;
-  readonly cursors: FifoStore;
+  readonly cursors: CompleteFifoStore;
   readonly consumers: RecordStore<ConsumerRecord>;
   readonly cursorTransactions: FifoTransactions<Transaction>;
   readonly batchTransactions: BatchTransactions<Transaction>;
@@ -78,11 +78,10 @@ export interface Store<Transaction> extends KeyStore {
   transactionsFor?(
     settings: TransactionSettings,
   ): Pick<Store<Transaction>, 'cursorTransactions' | 'batchTransactions'>;
-  readonly streams: StreamStore<Transaction>;
+  readonly streams: CompleteStreamStore<Transaction>;
   readonly streamRecords: StreamRecords<Transaction>;
   readonly relayLeases: RecordStore<RelayLease>;
-  /** Without it, the work of a relay that stops or fails waits for the next sweep. */
-  readonly watchRelayLease?: WatchRelayLease;
+  readonly watchRelayLease: WatchRelayLease;
   readonly delays: DelayLedger;
   readonly delayTransactions: DelayTransactions<Transaction>;
   readonly releases: RecordStore<ReleaseRecord>;
@@ -93,8 +92,8 @@ export interface Store<Transaction> extends KeyStore {
   readonly lateness: LatenessStore;
   readonly inspect: Inspection;
   readonly scans: RecordScans;
-  /** Absent where `doctor --live` cannot run. */
-  readonly probes?: ProbeStore;
+  /** What `doctor --live` needs. */
+  readonly probes: ProbeStore;
   /**
    * Commits what `work` writes, or nothing if it throws. After a conflict `work` may run again.
    * @param how `isUsers`: the work is the user's, so the transaction has the user's connection and
@@ -111,7 +110,7 @@ export interface Store<Transaction> extends KeyStore {
    * for it.
    * @returns false if the end of this transaction cannot be observed
    */
-  afterCommit?(transaction: Transaction, work: () => Promise<void>): boolean;
+  afterCommit(transaction: Transaction, work: () => Promise<void>): boolean;
   /**
    * For a transaction that `afterCommit` cannot observe, and that has just written outbox entries:
    * calls `work` soon after its commit. The transaction does not wait for that.

@@ -1,10 +1,10 @@
 import { decodeName, encodeName, hash } from '../../core/message.ts';
 import type { RecordStore, System } from '../../core/ports.ts';
 import { refuseUnreadable, settledGet, settledPut, versionOrAbsent } from '../../core/records.ts';
-import { forEachConcurrently, withStoreTimeouts } from '../../core/time.ts';
+import { endOfTimeMs, forEachConcurrently, withStoreTimeouts } from '../../core/time.ts';
 import { type Counter, isCounterOf, type RelayLease } from '../../outbox/decide.ts';
 import { withLedger } from '../../outbox/decide-source.ts';
-import type { StreamStore } from '../../outbox/store.ts';
+import type { CompleteStreamStore } from '../../outbox/store.ts';
 import { type Cursor, cursorKeyOf, originOf } from '../cursor.ts';
 import { fifoOptions } from '../options.ts';
 import type { FifoStore } from '../store.ts';
@@ -23,8 +23,6 @@ const pageSize = 200;
 const recordsAtOnce = 16;
 /** An idle stream usually has no outbox entries left, unless the database deletes them late. */
 const entriesRead = 100;
-/** Every parked message is due by then. */
-const endOfTimeMs = Date.UTC(9_000, 0);
 const storeTimeoutMs = fifoOptions.storeTimeoutMs.default;
 
 /** The id of an `ExpiryRecord` among the relay leases (**wire**). */
@@ -33,7 +31,7 @@ export const expiryKeyOf = (consumer?: string): string =>
 
 type ExpiryStore<Transaction> = {
   readonly streamRecords: StreamRecords<Transaction>;
-  readonly streams: StreamStore<Transaction>;
+  readonly streams: CompleteStreamStore<Transaction>;
   readonly cursors: FifoStore;
   readonly relayLeases: RecordStore<RelayLease>;
 };
@@ -118,9 +116,9 @@ export function createStreamExpiry<Transaction>(store: ExpiryStore<Transaction>,
     // Protection: a counter with delayed messages does not expire.
     if (!hasNoLateMessage(withLedger(source, { stream, epoch }, entries, listed.nowMs), untilMs))
       return false;
-    const [hasPending, kept = [], onOtherTopics] = await Promise.all([
+    const [hasPending, kept, onOtherTopics] = await Promise.all([
       records.hasPending(stream),
-      streams.history?.({ stream, epoch, from: 1, to: next }, entriesRead),
+      streams.history({ stream, epoch, from: 1, to: next }, entriesRead),
       counters.list(encodeName(`${stream}@`, 'the stream'), 1),
     ]);
     // Protection: a counter with unpublished messages does not expire.

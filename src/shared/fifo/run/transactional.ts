@@ -1,4 +1,3 @@
-import type { RetryPlan } from '../../execution/retry-plan.ts';
 import {
   extendContext,
   neverThrowing,
@@ -32,6 +31,7 @@ import type { LockRecords, PendingWrite } from '../../dedup/transactions.ts';
 import type { Slot } from '../../execution/admission.ts';
 import { notStarted, outcomeOf } from '../../execution/decide.ts';
 import type { Job, Outcome } from '../../execution/job.ts';
+import type { RetryPlan } from '../../execution/retry-plan.ts';
 import { cursorKeyOf } from '../cursor.ts';
 import { createFifoHandler, type FifoHandler } from '../fifo.ts';
 import type { FifoLayer, RuntimeFifoParts } from '../options.ts';

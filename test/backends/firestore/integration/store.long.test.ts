@@ -58,7 +58,7 @@ const broken: Broken<UnderTest>[] = [
     'watchRelayLease reports a missing record, and then an alert',
     breaking((store) => ({
       watchRelayLease: (key, onNext, onError) =>
-        store.watchRelayLease?.(
+        store.watchRelayLease(
           key,
           (record) => onNext(record && { rev: record.rev, runId: '', leaseMs: 0 }),
           onError,

@@ -102,7 +102,7 @@ function recordStoresOf(store: Store<Transaction>) {
     'deadLetters',
     'retries',
   ] as const;
-  const all = [...names.map((name) => [name, store[name]]), ['probes.locks', store.probes?.locks]];
+  const all = [...names.map((name) => [name, store[name]]), ['probes.locks', store.probes.locks]];
   return all as [string, RecordStore<Revised>][];
 }
 
@@ -218,7 +218,7 @@ export const reads = (store: Store<Transaction>): Calls => ({
   ...callsOf('payloads', store.payloads, { get: [payload] }),
   ...callsOf('lateness', store.lateness, { since: [0] }),
   ...callsOf('scans.payloads', store.scans.payloads, { list: [limit], firstLine: [payload.id] }),
-  'streams.readClock': () => store.streams.readClock?.().then(Math.floor),
+  'streams.readClock': () => store.streams.readClock().then(Math.floor),
   'inspect.indexChecks': () =>
     store.inspect
       .indexChecks?.([{ table: 'ptk-parked', fields: ['consumer', 'dueAt'] }])[0]
@@ -235,13 +235,13 @@ const firstReport = (watch: (...callbacks: Callbacks) => (() => void) | undefine
 };
 
 export const watches = (store: Store<Transaction>): Calls => ({
-  'cursors.watchParked': firstReport((...on) => store.cursors.watchParked?.(consumer, ...on)),
+  'cursors.watchParked': firstReport((...on) => store.cursors.watchParked(consumer, ...on)),
   'streams.watch': firstReport((...on) => store.streams.watch(0, ...on)),
   'streams.watchCounters': firstReport((...on) => store.streams.watchCounters?.(0, ...on)),
   'delayTransactions.watch': firstReport((...on) => store.delayTransactions.watch(0, ...on)),
   'deadLetters.watch': firstReport((...on) => store.deadLetters.watch(owner, ...on)),
   'retries.watch': firstReport((...on) => store.retries.watch(owner, ...on)),
-  watchRelayLease: firstReport((...on) => store.watchRelayLease?.('r0', ...on)),
+  watchRelayLease: firstReport((...on) => store.watchRelayLease('r0', ...on)),
 });
 
 /** No document has this version, so a write conflicts, and `put` then reads the document. */
@@ -316,8 +316,8 @@ export function transactions(store: Store<Transaction>): Calls {
     store.transaction(async (transaction) => void (await work(transaction)), { isUsers: true });
   return {
     transaction: () => store.transaction((own) => streams.lookWithin(own, 'order-1', [])),
-    afterCommit: within((own) => store.afterCommit?.(own, async () => {})),
-    'streams.callsIn': within((own) => streams.callsIn?.(own)),
+    afterCommit: within((own) => store.afterCommit(own, async () => {})),
+    'streams.callsIn': within((own) => streams.callsIn(own)),
     'streams.lookWithin': within((own) => streams.lookWithin(own, stream, [{ key: 'k0' }])),
     'streams.appendWithin': within((own) => streams.appendWithin(own, 'new', numbering)),
     'streams.setWithin': within((own) => streams.setWithin(own, '~new', entry)),

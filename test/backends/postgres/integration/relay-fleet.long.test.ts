@@ -87,7 +87,7 @@ test('watchCommit reports neither an open transaction nor a rollback', async () 
       await store.streams.lookWithin(transaction.client, name, []);
       store.watchCommit?.(transaction.client, () => reported.push(name));
     };
-    await store.streams.callsIn?.(transaction.client)?.run(watch);
+    await store.streams.callsIn(transaction.client)?.run(watch);
     return transaction;
   };
   const slow = await watched('slow');
@@ -106,7 +106,7 @@ test("an idle relay's watches share the statement that polls for missing tasks",
   await new Promise((resolve, reject) => store.delayTransactions.watch(0, resolve, reject));
   await system.time.advance(300);
   await new Promise((resolve, reject) => store.streams.watch(0, resolve, reject));
-  await new Promise((resolve, reject) => store.watchRelayLease?.('key', resolve, reject));
+  await new Promise((resolve, reject) => store.watchRelayLease('key', resolve, reject));
   await store.ready();
   sent.length = 0;
   await system.time.advance(700);

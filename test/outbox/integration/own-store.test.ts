@@ -1,0 +1,124 @@
+import type { Transaction } from '@google-cloud/firestore';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { createOutbox } from '../../../src/low-level/outbox.ts';
+import { startRelay } from '../../../src/low-level/relay.ts';
+import { withStreamDefaults } from '../../../src/low-level/stream-store.ts';
+import { type StreamStore, unorderedIdOf } from '../../../src/shared/outbox/store.ts';
+import { silentLog } from '../../../src/testing/doubles.ts';
+import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
+import { draft, sequencing } from '../../support/setups/emulator-sequencing.ts';
+import { patientSystem as system } from '../../support/time/patient-system.ts';
+
+const databases = await firestoreDatabases();
+
+type Inner = StreamStore<Transaction>;
+
+/** Only the required members, as methods that work only with the original `this`. */
+class OwnStore implements Inner {
+  readonly #inner: Inner;
+  constructor(inner: Inner) {
+    this.#inner = inner;
+    Object.freeze(this);
+  }
+  look(...call: Parameters<Inner['look']>) {
+    return this.#inner.look(...call);
+  }
+  append(...call: Parameters<Inner['append']>) {
+    return this.#inner.append(...call);
+  }
+  lookWithin(...call: Parameters<Inner['lookWithin']>) {
+    return this.#inner.lookWithin(...call);
+  }
+  appendWithin(...call: Parameters<Inner['appendWithin']>) {
+    return this.#inner.appendWithin(...call);
+  }
+  setWithin(...call: Parameters<Inner['setWithin']>) {
+    return this.#inner.setWithin(...call);
+  }
+  markPublished(...call: Parameters<Inner['markPublished']>) {
+    return this.#inner.markPublished(...call);
+  }
+  find(...call: Parameters<Inner['find']>) {
+    return this.#inner.find(...call);
+  }
+  dueStreams(...call: Parameters<Inner['dueStreams']>) {
+    return this.#inner.dueStreams(...call);
+  }
+  pending(...call: Parameters<Inner['pending']>) {
+    return this.#inner.pending(...call);
+  }
+  dueUnordered(...call: Parameters<Inner['dueUnordered']>) {
+    return this.#inner.dueUnordered(...call);
+  }
+  claimUnordered(...call: Parameters<Inner['claimUnordered']>) {
+    return this.#inner.claimUnordered(...call);
+  }
+  note(...call: Parameters<Inner['note']>) {
+    return this.#inner.note(...call);
+  }
+  watch(...call: Parameters<Inner['watch']>) {
+    return this.#inner.watch(...call);
+  }
+}
+
+function setUp() {
+  const parts = sequencing(databases, system);
+  const streams = new OwnStore(parts.streams());
+  const addUnordered = (...keys: string[]) =>
+    parts.db.runTransaction((transaction) =>
+      createOutbox({ streams, system }).add(
+        transaction,
+        keys.map((key) => ({ topic: 't', key, json: {} })),
+      ),
+    );
+  return { ...parts, streams, addUnordered };
+}
+
+describe('a stream store without optional members', () => {
+  test('numbers overlapping calls of one transaction in their order, and a relay publishes them', async () => {
+    const { db, streams, sequencer, relay, publisher } = setUp();
+    const { publishWithin } = sequencer({ streams });
+    const numbered = await db.runTransaction((transaction) =>
+      Promise.all(['a', 'b'].map((key) => publishWithin(transaction, draft(key)))),
+    );
+    expect(numbered.flat()).toMatchObject([
+      { key: 'a', sequence: 1 },
+      { key: 'b', sequence: 2 },
+    ]);
+    await expect.poll(() => relay({ streams })().then(() => publisher.numbers())).toEqual([1, 2]);
+  });
+
+  test('leaves it to the local clock when an entry is due', async () => {
+    const { streams, relay, addUnordered } = setUp();
+    const passAt = (offsetMs: number) => {
+      const clock = { ...system.clock, nowMs: () => system.clock.nowMs() + offsetMs };
+      return relay({ streams, system: { ...system, clock } })();
+    };
+    await addUnordered('a');
+    expect(await passAt(-60_000)).toMatchObject({ published: 0 });
+    expect(await passAt(60_000)).toMatchObject({ published: 1 });
+  });
+
+  test('gives a running relay the entries of an outbox', async () => {
+    const { streams, leases, publisher, entries, addUnordered } = setUp();
+    onTestFinished(startRelay({ streams, leases, publisher, system, log: silentLog }).stop);
+    await addUnordered('a');
+    await expect.poll(entries).toMatchObject([{ key: 'a', state: 'published' }]);
+  });
+
+  test('finds pending entries by their ids', async () => {
+    const { streams, addUnordered } = setUp();
+    await addUnordered('a', 'b');
+    const pending = await withStreamDefaults({ streams, system }).streams.pendingUnordered([
+      unorderedIdOf({ topic: 't', key: 'b' }, ''),
+    ]);
+    expect(pending).toMatchObject([{ entry: { key: 'b' } }]);
+  });
+});
+
+test('a stream store keeps the optional members that it has, and a complete store is not wrapped', () => {
+  const complete = sequencing(databases, system).streams();
+  expect(withStreamDefaults({ streams: complete, system }).streams).toBe(complete);
+  const { rejected: _, ...partial } = { ...complete, nowMs: () => 17 };
+  expect(withStreamDefaults({ streams: partial, system }).streams.nowMs()).toBe(17);
+});
