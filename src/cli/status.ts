@@ -11,7 +11,7 @@ import { placeLine, whereOf } from './command-line/place.ts';
 import { printable } from './command-line/printable.ts';
 import { decideAttention } from './doctor/decide-attention.ts';
 import { exitCodeOf, locatedResult, problemLines, summaryLines } from './doctor/lines.ts';
-import { type Attention, readAttention } from './doctor/read-attention.ts';
+import { type Attention, readAttention } from '../operator/reports/attention.ts';
 import { withShell } from './doctor/session.ts';
 import { ageText } from './redrive/table.ts';
 

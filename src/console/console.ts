@@ -9,7 +9,7 @@ import { checkedOptions, is, type Shape } from '../shared/core/option-checks.ts'
 import type { Environment } from '../shared/core/options.ts';
 import type { Log } from '../shared/core/ports.ts';
 import type { Caller } from './guard.ts';
-import type { Body } from './reads/body.ts';
+import type { Body } from '../operator/reports/body.ts';
 
 export type ConsoleOptions = {
   /** The environment variables that select the project and database. Defaults to `process.env`. */

@@ -7,7 +7,7 @@ import { type Answers, createAnswers } from './answers.ts';
 import { assets } from './assets.ts';
 import { type Caller, mayAct, refusalOf } from './guard.ts';
 import { pageReply, type Reply } from './page.ts';
-import { type Body, readBody } from './reads/body.ts';
+import { type Body, readBody } from '../operator/reports/body.ts';
 import { readSources } from './reads/registered.ts';
 import { decodedFields } from './view/fields.ts';
 import type { Connection, Cost, View } from './view/view.ts';

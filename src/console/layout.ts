@@ -1,4 +1,4 @@
-import type { Badges } from './reads/badges.ts';
+import type { Badges } from '../operator/reports/badges.ts';
 import { type Html, html, link } from './view/html.ts';
 import { instant, plural, shortCount } from './view/parts.ts';
 import type { ActionResult, Badge, Cost, Place, Section, View } from './view/view.ts';

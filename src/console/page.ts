@@ -1,7 +1,7 @@
 import { isFirestoreByDefault } from '../runtime/config/decide-database.ts';
 import { errorCodeOf, failureOf, textOf } from '../shared/core/errors.ts';
 import { framed } from './layout.ts';
-import { readBadges } from './reads/badges.ts';
+import { readBadges } from '../operator/reports/badges.ts';
 import { readRegistered } from './reads/registered.ts';
 import { sections } from './sections.ts';
 import { type Html, html, link } from './view/html.ts';

@@ -1,5 +1,5 @@
 import { deadLetterCommandsOf } from '../operator/dead-letters/runtime-commands.ts';
-import { createOperations } from '../operator/operations.ts';
+import { createOperations } from '../operator/streams/runtime-commands.ts';
 import { statsOf } from '../operator/overview/runtime-stats.ts';
 import { publicStatsOf } from '../operator/overview/stats.ts';
 import { createRetryNow } from '../operator/retries/retry-now.ts';

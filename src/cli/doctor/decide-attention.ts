@@ -25,7 +25,7 @@ import { withRetiredConsumers } from './decide-retired.ts';
 import { detailsOf, instant, subjectText, withoutErrorDetails } from './diagnosis-lines.ts';
 import { type Checked, type CheckResult, type Finding, merged } from './facts.ts';
 import { findingOfGroup, findingOfLetters, withResumeAll } from './group-findings.ts';
-import type { Attention } from './read-attention.ts';
+import type { Attention } from '../../operator/reports/attention.ts';
 
 /** Turns diagnoses, dead letters and signs of life into findings. It judges no message itself. */
 export function decideAttention(attention: Attention, shell: Shell): Required<CheckResult> {

@@ -4,7 +4,7 @@ import { quoted } from '../../shared/core/quoted.ts';
 import { located } from '../command-line/location.ts';
 import { type Shell, toolkitCommand } from './action-commands.ts';
 import type { Finding } from './facts.ts';
-import type { Attention } from './read-attention.ts';
+import type { Attention } from '../../operator/reports/attention.ts';
 
 function problemsIn(finding: Finding): readonly Problem[] {
   const { level, what, why, command, otherCommands, details, problems, diagnosis, ...subject } =

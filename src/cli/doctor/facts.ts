@@ -8,7 +8,7 @@ import type {
 import type { Problem } from '../../shared/core/diagnosis.ts';
 import type { QueueState } from '../../shared/core/ports.ts';
 import type { Scope } from './decide-scope.ts';
-import type { Attention } from './read-attention.ts';
+import type { Attention } from '../../operator/reports/attention.ts';
 
 /** What a service answered, or why that could not be found out. */
 export type Told<T> = { readonly value: T } | { readonly unchecked: string };

@@ -24,7 +24,7 @@ import { isReadable } from './decide-postgres.ts';
 import type { Scope } from './decide-scope.ts';
 import type { Facts, Place, Reach, Subscription, Told } from './facts.ts';
 import { heldWorkFindings } from './held-work.ts';
-import { readAttention } from './read-attention.ts';
+import { readAttention } from '../../operator/reports/attention.ts';
 import { fieldsOf, indexesOf } from './read-indexes.ts';
 import { type PostgresTarget, readPostgres } from './read-postgres.ts';
 import { type Need, readSubscription, readTopic } from './read-pubsub.ts';

@@ -6,7 +6,7 @@ import {
   exclusionOf,
   groupBlocked,
 } from '../../operator/streams/decide-bulk.ts';
-import type { BlockedGroups } from '../reads/streams.ts';
+import type { BlockedGroups } from '../../operator/reports/streams.ts';
 import { confirmButton } from '../view/confirm.ts';
 import { sinkAdvice } from '../view/failure.ts';
 import { groupCard } from '../view/group-card.ts';

@@ -8,7 +8,7 @@ import {
   readDelayed,
   readDueTimes,
   readLateness,
-} from '../reads/delayed.ts';
+} from '../../operator/reports/delayed.ts';
 import { diagnosisOf, notCheckedHints, toneOf } from '../view/diagnosis.ts';
 import { hiddenFields } from '../view/fields.ts';
 import { type Html, html } from '../view/html.ts';

@@ -1,4 +1,4 @@
-import { type DuplicatesHour, readDuplicates } from '../reads/duplicates.ts';
+import { type DuplicatesHour, readDuplicates } from '../../operator/reports/duplicates.ts';
 import { type Html, html } from '../view/html.ts';
 import { empty, grouped, instant, numberColumn, table } from '../view/parts.ts';
 import type { Page } from '../view/view.ts';

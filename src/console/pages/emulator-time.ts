@@ -1,7 +1,7 @@
 import type { ManualTime } from '../../emulator/core/time.ts';
 import type { Emulator } from '../../emulator/server.ts';
 import { readTask } from '../../shared/delay/tasks.ts';
-import { readDelayed } from '../reads/delayed.ts';
+import { readDelayed } from '../../operator/reports/delayed.ts';
 import { type Html, html } from '../view/html.ts';
 import { button, distance, instant, lengthOf } from '../view/parts.ts';
 import type { Action, View } from '../view/view.ts';

@@ -1,6 +1,6 @@
 import { failureLine as textOfFailure, withoutDetails } from '../../shared/core/errors.ts';
-import { readBadges } from '../reads/badges.ts';
-import { type Retrying, readRetrying, readRunning } from '../reads/runs.ts';
+import { readBadges } from '../../operator/reports/badges.ts';
+import { type Retrying, readRetrying, readRunning } from '../../operator/reports/runs.ts';
 import { failureLine, sinkAdvice } from '../view/failure.ts';
 import { type Html, html, link } from '../view/html.ts';
 import {

@@ -10,7 +10,7 @@ import {
 } from '../../shared/failures/dead-letters/causes.ts';
 import { decodeGroup, encodeGroup } from '../../shared/failures/dead-letters/group-key.ts';
 import type { GroupKey } from '../../shared/failures/dead-letters/inspection.ts';
-import { type BatchCounts, readBatch } from '../reads/dead-letters.ts';
+import { type BatchCounts, readBatch } from '../../operator/reports/dead-letters.ts';
 import { confirmButton, isAsking, question } from '../view/confirm.ts';
 import { type Html, html, link } from '../view/html.ts';
 import {

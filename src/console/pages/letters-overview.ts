@@ -11,7 +11,7 @@ import {
   shortIdOf,
 } from '../../shared/failures/dead-letters/group-key.ts';
 import { readTopicChecks } from '../reads/dead-letter-topics.ts';
-import { readGroups } from '../reads/dead-letters.ts';
+import { readGroups } from '../../operator/reports/dead-letters.ts';
 import { readRegistered } from '../reads/registered.ts';
 import { sinkAdvice } from '../view/failure.ts';
 import { type Html, html, link } from '../view/html.ts';

@@ -1,7 +1,7 @@
 import { diagnose } from '../../operator/diagnosis/decide.ts';
 import type { EntryRow } from '../../shared/backends/store/inspection.ts';
 import type { Diagnosis } from '../../shared/core/diagnosis.ts';
-import { readOutbox } from '../reads/outbox.ts';
+import { readOutbox } from '../../operator/reports/outbox.ts';
 import { diagnosisOf, toneOf } from '../view/diagnosis.ts';
 import { html, link } from '../view/html.ts';
 import {

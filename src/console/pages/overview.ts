@@ -13,7 +13,7 @@ import { cancelReplayWords, deservesWarning } from '../../operator/subscriptions
 import { retiredAs, retiredText, type Standing } from '../../operator/subscriptions/standing.ts';
 import type { Cause } from '../../shared/core/diagnosis.ts';
 import type { Registry } from '../../shared/registry/registry.ts';
-import { readBadges } from '../reads/badges.ts';
+import { readBadges } from '../../operator/reports/badges.ts';
 import { depthFor, readCauseLists } from '../reads/cause-lists.ts';
 import { readTopicChecks } from '../reads/dead-letter-topics.ts';
 import { type Panel, panelsOf } from '../reads/decide-problems.ts';

@@ -7,7 +7,7 @@ import type { Diagnosis } from '../../shared/core/diagnosis.ts';
 import { shortName } from '../../shared/core/names.ts';
 import type { Registry } from '../../shared/registry/registry.ts';
 import { readRegistered } from '../reads/registered.ts';
-import { readConsumers } from '../reads/streams.ts';
+import { readConsumers } from '../../operator/reports/streams.ts';
 import { diagnosisOf, toneOf } from '../view/diagnosis.ts';
 import { type Html, html, link } from '../view/html.ts';
 import {

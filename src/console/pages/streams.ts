@@ -1,12 +1,12 @@
 import type { ParkReason } from '../../shared/fifo/store.ts';
-import type { Progress, StreamRow } from '../reads/decide-streams.ts';
+import type { Progress, StreamRow } from '../../operator/reports/decide-streams.ts';
 import {
   readBlocked,
   readBlockedGroups,
   readConsumers,
   readStreams,
   readWaiting,
-} from '../reads/streams.ts';
+} from '../../operator/reports/streams.ts';
 import { type Html, html, link } from '../view/html.ts';
 import {
   cutNote,

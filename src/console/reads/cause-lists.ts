@@ -3,10 +3,10 @@ import { quick } from '../../operator/diagnosis/read-problems.ts';
 import { listRetrying, retryListOverhead } from '../../operator/diagnosis/read-retrying.ts';
 import { countedInOneRead } from '../../operator/overview/decide.ts';
 import type { LimitedRows, RetryingRow } from '../../shared/backends/store/inspection.ts';
-import type { Badges } from './badges.ts';
-import { readFirstGroups } from './dead-letters.ts';
+import type { Badges } from '../../operator/reports/badges.ts';
+import { readFirstGroups } from '../../operator/reports/dead-letters.ts';
 import type { PageReader } from './registered.ts';
-import { readBlockedGroups } from './streams.ts';
+import { readBlockedGroups } from '../../operator/reports/streams.ts';
 
 /** A list is absent if it is too short to need groups, or the page has no reads left for it. */
 export type CauseLists = {

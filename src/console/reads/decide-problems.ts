@@ -7,7 +7,7 @@ import {
   type ProblemGroup,
   stateOfCause,
 } from '../../shared/core/diagnosis.ts';
-import type { Badges } from './badges.ts';
+import type { Badges } from '../../operator/reports/badges.ts';
 
 /** `total` is `undefined` if the list is cut, and no index can count its problems. */
 export type CountedGroup = ProblemGroup & {

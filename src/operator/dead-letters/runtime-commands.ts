@@ -12,7 +12,7 @@ import { successorsOf } from '../../shared/fifo/joining/consumers.ts';
 import type { RegisteredSubscription, Registry } from '../../shared/registry/registry.ts';
 import { registrationsOf } from '../names/decide-consumers.ts';
 import { acceptNew } from '../redrive/redrive.ts';
-import { redrivePartsOf } from '../redrive/run-redrive.ts';
+import { redrivePartsOf } from './run-redrive.ts';
 import { recordedSubscriptions } from '../subscriptions/projects.ts';
 import {
   createDeadLetterCommands,

@@ -5,7 +5,7 @@ import { isReadable } from '../../shared/core/records.ts';
 import { forEachConcurrently, withStoreTimeouts } from '../../shared/core/time.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import { confirmNewEpoch } from '../../shared/fifo/restore/epochs.ts';
-import type { createOperations } from '../operations.ts';
+import type { createOperations } from '../streams/runtime-commands.ts';
 
 type Parts = Pick<RuntimeContext, 'store' | 'system' | 'log'> &
   Pick<ReturnType<typeof createOperations>, 'streamCommands' | 'redeliver'>;

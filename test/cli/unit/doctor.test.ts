@@ -8,7 +8,7 @@ import { scopeOf } from '../../../src/cli/doctor/decide-scope.ts';
 import type { Facts, FoundSubscription, Place } from '../../../src/cli/doctor/facts.ts';
 import { fixesFor } from '../../../src/cli/doctor/fixes.ts';
 import { checkedLines, problemLines } from '../../../src/cli/doctor/lines.ts';
-import type { Attention } from '../../../src/cli/doctor/read-attention.ts';
+import type { Attention } from '../../../src/operator/reports/attention.ts';
 import { soundSettings } from '../../../src/cli/doctor/sound-settings.ts';
 import { described, type Finding } from '../../../src/operator/diagnosis/describe.ts';
 import { readStanding } from '../../../src/operator/subscriptions/standing.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { readDuplicates } from '../../../src/console/reads/duplicates.ts';
+import { readDuplicates } from '../../../src/operator/reports/duplicates.ts';
 import { readMessage } from '../../../src/operator/diagnosis/read-message.ts';
 import { readProblems } from '../../../src/operator/diagnosis/read-problems.ts';
 import type { ReadResult, Sources } from '../../../src/operator/diagnosis/sources.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { readDelayed, readDueTimes } from '../../../src/console/reads/delayed.ts';
-import { readOutbox } from '../../../src/console/reads/outbox.ts';
+import { readDelayed, readDueTimes } from '../../../src/operator/reports/delayed.ts';
+import { readOutbox } from '../../../src/operator/reports/outbox.ts';
 import {
   type ProblemsReport,
   readProblems,

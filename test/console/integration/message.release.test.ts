@@ -1,7 +1,7 @@
 import { createClient } from 'redis';
 import { describe, expect, inject, onTestFinished, test } from 'vitest';
-import { readBody } from '../../../src/console/reads/body.ts';
-import { readDelay } from '../../../src/console/reads/delayed.ts';
+import { readBody } from '../../../src/operator/reports/body.ts';
+import { readDelay } from '../../../src/operator/reports/delayed.ts';
 import { readMessage } from '../../../src/operator/diagnosis/read-message.ts';
 import { readStream } from '../../../src/operator/diagnosis/read-stream.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { readBadges } from '../../../src/console/reads/badges.ts';
+import { readBadges } from '../../../src/operator/reports/badges.ts';
 import { countedGroups } from '../../../src/console/reads/decide-problems.ts';
 import { readProblems } from '../../../src/operator/diagnosis/read-problems.ts';
 import { maxCounted } from '../../../src/operator/diagnosis/sources.ts';

@@ -1,7 +1,7 @@
 import { hostname } from 'node:os';
 import { expect, onTestFinished, test } from 'vitest';
 import type { Toolkit } from '../../../src/connect/api.ts';
-import { readRetrying } from '../../../src/console/reads/runs.ts';
+import { readRetrying } from '../../../src/operator/reports/runs.ts';
 import { manualTime } from '../../../src/emulator/core/time.ts';
 import { deadLetter } from '../../../src/entry/index.ts';
 import { readProblems } from '../../../src/operator/diagnosis/read-problems.ts';

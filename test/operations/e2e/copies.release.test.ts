@@ -5,7 +5,7 @@ import { expect, inject, onTestFinished, test, vi } from 'vitest';
 import { runCli } from '../../../src/cli/program.ts';
 import type { ConnectOptions, Toolkit } from '../../../src/connect/api.ts';
 import { deadLetter } from '../../../src/entry/index.ts';
-import { redrivePartsOf } from '../../../src/operator/redrive/run-redrive.ts';
+import { redrivePartsOf } from '../../../src/operator/dead-letters/run-redrive.ts';
 import { wakeSubscription } from '../../../src/operator/subscriptions/wake-subscription.ts';
 import { configOf } from '../../../src/runtime/config/config.ts';
 import { openRuntime } from '../../../src/runtime/open.ts';

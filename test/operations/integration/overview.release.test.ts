@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { readRunning } from '../../../src/console/reads/runs.ts';
+import { readRunning } from '../../../src/operator/reports/runs.ts';
 import { readProblems } from '../../../src/operator/diagnosis/read-problems.ts';
 import type { OverviewRow } from '../../../src/operator/overview/overview.ts';
 import { readOverview, readTotals } from '../../../src/operator/overview/read.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, test, vi } from 'vitest';
-import { readBody } from '../../../src/console/reads/body.ts';
-import { readOutbox } from '../../../src/console/reads/outbox.ts';
+import { readBody } from '../../../src/operator/reports/body.ts';
+import { readOutbox } from '../../../src/operator/reports/outbox.ts';
 import { readMessage } from '../../../src/operator/diagnosis/read-message.ts';
 import { readProblems } from '../../../src/operator/diagnosis/read-problems.ts';
 import { firestoreStore } from '../../../src/shared/backends/firestore/store.ts';

@@ -1,12 +1,12 @@
 /** A database as full as the console has to bear, and everything that its pages read. */
 
 import type { Firestore } from '@google-cloud/firestore';
-import { readBadges } from '../../../src/console/reads/badges.ts';
-import { readDelayed, readDueTimes } from '../../../src/console/reads/delayed.ts';
-import { readDuplicates } from '../../../src/console/reads/duplicates.ts';
-import { readOutbox } from '../../../src/console/reads/outbox.ts';
-import { readRetrying, readRunning } from '../../../src/console/reads/runs.ts';
-import { readBlocked, readStreams, readWaiting } from '../../../src/console/reads/streams.ts';
+import { readBadges } from '../../../src/operator/reports/badges.ts';
+import { readDelayed, readDueTimes } from '../../../src/operator/reports/delayed.ts';
+import { readDuplicates } from '../../../src/operator/reports/duplicates.ts';
+import { readOutbox } from '../../../src/operator/reports/outbox.ts';
+import { readRetrying, readRunning } from '../../../src/operator/reports/runs.ts';
+import { readBlocked, readStreams, readWaiting } from '../../../src/operator/reports/streams.ts';
 import { readMessage } from '../../../src/operator/diagnosis/read-message.ts';
 import { readProblems } from '../../../src/operator/diagnosis/read-problems.ts';
 import { readStream } from '../../../src/operator/diagnosis/read-stream.ts';

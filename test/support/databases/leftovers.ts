@@ -1,6 +1,6 @@
 import { decideAttention } from '../../../src/cli/doctor/decide-attention.ts';
-import { type Narrowing, readAttention } from '../../../src/cli/doctor/read-attention.ts';
-import { readOutbox } from '../../../src/console/reads/outbox.ts';
+import { type Narrowing, readAttention } from '../../../src/operator/reports/attention.ts';
+import { readOutbox } from '../../../src/operator/reports/outbox.ts';
 import { configOf } from '../../../src/runtime/config/config.ts';
 import { openRuntime, type RuntimeDependencies } from '../../../src/runtime/open.ts';
 import type { Cause } from '../../../src/shared/core/diagnosis.ts';

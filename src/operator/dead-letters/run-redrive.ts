@@ -7,11 +7,11 @@ import { consumerScope } from '../../shared/dedup/run.ts';
 import { type DeadLetterInfo, keyOfDeadLetter } from '../../shared/failures/redrive/parse.ts';
 import { createDiscardMarks } from '../dead-letters/discarded.ts';
 import { withStoredLetters } from '../dead-letters/redriven.ts';
-import { createDiversionCheck } from './diverted-messages.ts';
-import { createPublicationSearch } from './lost-message-ids.ts';
-import { type AcceptParts, type RedriveCounts, type RedriveParts, redrive } from './redrive.ts';
-import type { RedriveSelection } from './scan.ts';
-import { createSendNext, type SendNext } from './send-next.ts';
+import { createDiversionCheck } from '../redrive/diverted-messages.ts';
+import { createPublicationSearch } from '../redrive/lost-message-ids.ts';
+import { type AcceptParts, type RedriveCounts, type RedriveParts, redrive } from '../redrive/redrive.ts';
+import type { RedriveSelection } from '../redrive/scan.ts';
+import { createSendNext, type SendNext } from '../redrive/send-next.ts';
 
 export type RedriveRequest = RedriveSelection &
   Pick<RedriveParts, 'as' | 'topic' | 'dryRun' | 'namesUnhandled' | 'report'> & {
