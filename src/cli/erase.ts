@@ -1,11 +1,8 @@
 import type { Obstacle } from '../operator/erase/decide-retired.ts';
 import type { EraseTarget } from '../operator/erase/decide-selection.ts';
-import { eraseMessages } from '../operator/erase/erase.ts';
 import { hasRecords, type Place, places, type Removal } from '../operator/erase/pass.ts';
-import { removeConsumer } from '../operator/erase/remove-consumer.ts';
-import { removalPartsOf } from '../operator/erase/run-erase.ts';
-import { refuseEmptyDatabase } from '../operator/names/known-names.ts';
-import { resolveName } from '../operator/names/resolve-name.ts';
+import type { Removals } from '../operator/erase/run-erase.ts';
+import { operatorOf } from '../operator/operator.ts';
 import type { OpenRuntime } from '../runtime/open.ts';
 import { lazy } from '../shared/core/lazy.ts';
 import type { Environment } from '../shared/core/options.ts';
@@ -21,7 +18,6 @@ import { commandConfig } from './command-line/with-runtime.ts';
 type Context = Readonly<Record<'print' | 'say', (text: string) => void>> & {
   readonly environment: Environment;
 };
-type Parts = Awaited<ReturnType<typeof removalPartsOf>>;
 
 const labels: Readonly<Record<Place, string>> = {
   outbox: 'outbox entries',
@@ -52,10 +48,10 @@ const notReached = {
   consumer: ['dead-letter and diversion topics', ...elsewhere],
 };
 
-const withParts = async <T>(
+const withRemovals = async <T>(
   call: DatabaseCall,
   { environment, say }: Context,
-  run: (parts: Parts, runtime: OpenRuntime) => Promise<T>,
+  run: (removals: Removals, runtime: OpenRuntime) => Promise<T>,
 ): Promise<T> =>
   withStoredData(
     call,
@@ -63,10 +59,9 @@ const withParts = async <T>(
     environment,
     async (runtime) =>
       run(
-        {
-          ...(await removalPartsOf(runtime)),
-          onProgress: (place, read) => say(`${labels[place].split(',')[0]}: ${read} read`),
-        },
+        await operatorOf(runtime).removals((place, read) =>
+          say(`${labels[place].split(',')[0]}: ${read} read`),
+        ),
         runtime,
       ),
   );
@@ -113,13 +108,15 @@ export async function runErase(call: Invocation<'erase'>, context: Context): Pro
     ),
     `If Pub/Sub delivers an earlier message of that ${'key' in target ? 'key' : 'stream or ordering key'}, the workers of this database ${isPreview ? 'would ' : ''}drop it. New messages still run.`,
   ];
-  const erasure = await withParts(call, context, async (parts, runtime) => {
-    const preview = lazy(() => eraseMessages(parts, target, { isPreview: true }));
-    await refuseEmptyDatabase(runtime).catch(async (error: unknown) => {
-      if (!hasRecords(await preview())) throw error;
-    });
+  const erasure = await withRemovals(call, context, async (removals, runtime) => {
+    const preview = lazy(() => removals.messages(target, { isPreview: true }));
+    await operatorOf(runtime)
+      .names.refuseEmptyDatabase()
+      .catch(async (error: unknown) => {
+        if (!hasRecords(await preview())) throw error;
+      });
     if (await confirm(call, async () => effectsOf(await preview()))) isPreview = false;
-    return isPreview ? preview() : eraseMessages(parts, target, { isPreview });
+    return isPreview ? preview() : removals.messages(target, { isPreview });
   });
   const lines = [
     ...effectsOf(erasure),
@@ -152,15 +149,15 @@ export async function runConsumer(call: Invocation<'consumer'>, context: Context
   if (extra !== undefined) throw new UsageError('remove takes the name of one consumer');
   let isConfirmed = flags.yes;
   let owners: readonly string[] = [];
-  const { consumer, removal } = await withParts(call, context, async (parts, runtime) => {
+  const { consumer, removal } = await withRemovals(call, context, async (removals, runtime) => {
     // A repeated removal must not reach the consumer that has taken over the subscription, so a
     // subscription's name works only where the user sees the consumer first.
     const consumer = flags.yes ? given : await resolveConsumer(runtime, given);
     const remove = () =>
-      removeConsumer(parts, consumer, { isPreview: !isConfirmed, force: flags.force });
+      removals.consumer(consumer, { isPreview: !isConfirmed, force: flags.force });
     const first = await remove();
     if (consumer !== given || !hasRecords(first))
-      owners = (await resolveName(runtime, given, 'subscription')).sort();
+      owners = (await operatorOf(runtime).names.resolve(given, 'subscription')).sort();
     if (isConfirmed || first.isRefused || !hasRecords(first)) return { consumer, removal: first };
     isConfirmed = await confirm(call, () => [
       ...countLines(first, `This would delete the records of consumer ${quoted(consumer)}:`, ''),

@@ -1,3 +1,4 @@
+import { operatorOf } from '../operator/operator.ts';
 import { type BulkOutcome, notWokenText } from '../operator/streams/blocked-streams.ts';
 import { type BulkResult, isIncomplete } from '../operator/streams/bulk.ts';
 import {
@@ -46,14 +47,15 @@ export function bulkVerbOf({ verb, flags, operands }: Call): BulkVerb | undefine
 
 /** Runs `streams resume` or `streams skip` for many streams. Resolves to the exit code. */
 export async function runFifoBulk(
-  { bulkCommands, config }: OpenRuntime,
+  runtime: OpenRuntime,
   verb: BulkVerb,
   call: Call,
   { print, say }: Pick<Progress, 'print' | 'say'>,
 ): Promise<number> {
   const { cause, force, json, 'dry-run': dryRun } = call.flags;
-  const selection = { cause, consumer: config.settings.CONSUMER || undefined };
-  const plan = await bulkCommands.plan(verb, selection, (count) => say(`${count} listed`));
+  const { streams } = operatorOf(runtime);
+  const selection = { cause, consumer: runtime.config.settings.CONSUMER || undefined };
+  const plan = await streams.plan(verb, selection, (count) => say(`${count} listed`));
   const groups = groupBlocked(plan.streams);
   const consumers = [...new Set(groups.map(({ consumer }) => consumer))].sort();
   if (verb === 'skip' && consumers.length > 1 && !dryRun)
@@ -68,7 +70,7 @@ export async function runFifoBulk(
     ]);
   const reported: object[] = [];
   const outcome = await untilInterrupted((signal) =>
-    bulkCommands.run(plan, {
+    streams.run(plan, {
       force,
       dryRun,
       signal,

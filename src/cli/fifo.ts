@@ -1,5 +1,5 @@
 import { sinkAdviceOf } from '../operator/diagnosis/sink-advice.ts';
-import { findConsumer, findConsumers } from '../operator/names/find-consumer.ts';
+import { operatorOf } from '../operator/operator.ts';
 import type { CommandOutcome, FifoCommands } from '../operator/streams/commands.ts';
 import {
   type BlockedGroup,
@@ -55,10 +55,11 @@ export async function runFifo(
     { ...environment, DEAD_LETTER_TOPIC: topic },
     async (runtime, shell) => {
       if (bulkVerb) return runFifoBulk(runtime, bulkVerb, invocation, { print, say });
+      const operator = operatorOf(runtime);
       const commandsFor = (consumer: string) =>
-        runtime.streamCommands(consumer, { bring: runtime.redeliver });
+        operator.streams.commands(consumer, { bring: operator.streams.redeliver });
       if (!act) {
-        const consumers = await findConsumers(runtime);
+        const consumers = await operator.names.consumers();
         const lists: (readonly StreamStatus[])[] = [];
         for (const consumer of consumers) lists.push(await (await commandsFor(consumer)).blocked());
         const streams = lists.flat().filter(hasCause(flags.cause)).map(shown);
@@ -71,7 +72,7 @@ export async function runFifo(
         report({ streams, consumers, groups }, streams.length > 0 ? lines : [none]);
         return 0;
       }
-      const commands = await commandsFor(await findConsumer(runtime, stream));
+      const commands = await commandsFor(await operator.names.consumerOfStream(stream));
       if (verb !== 'status' && verb !== 'resume')
         await confirm(invocation, async () => {
           const status = shown(await commands.status(stream));

@@ -1,6 +1,5 @@
-import { type MessageHistory, readMessage } from '../operator/diagnosis/read-message.ts';
-import { sourcesOf } from '../operator/diagnosis/runtime-sources.ts';
-import { retryGroup } from '../operator/retries/retry-group.ts';
+import type { MessageHistory } from '../operator/diagnosis/read-message.ts';
+import { operatorOf } from '../operator/operator.ts';
 import type { OpenRuntime } from '../runtime/open.ts';
 import type { Problem } from '../shared/core/diagnosis.ts';
 import type { Environment } from '../shared/core/options.ts';
@@ -34,7 +33,7 @@ export async function runMessage(
   };
   return withShell('statusCommand', call, environment, async (runtime, shell) => {
     const { CONSUMER } = runtime.config.settings;
-    const found = await readMessage(await sourcesOf(runtime), key, flags.stream);
+    const found = await (await operatorOf(runtime).reports()).message(key, flags.stream);
     const lives = found.lives.filter(
       ({ consumer = CONSUMER }) => CONSUMER === '' || consumer === CONSUMER,
     );
@@ -76,7 +75,7 @@ function runGroupRetry(
   return withShell('statusCommand', call, environment, async (runtime) => {
     const consumer = runtime.config.settings.CONSUMER;
     if (consumer === '') throw new UsageError('--cause needs --consumer');
-    const result = await retryGroup(runtime, await sourcesOf(runtime), { consumer, cause });
+    const result = await operatorOf(runtime).retries.group({ consumer, cause });
     print(
       flags.json ? JSON.stringify({ message: { consumer, cause, retry: result } }) : result.text,
     );
@@ -85,11 +84,7 @@ function runGroupRetry(
 }
 
 /** @throws UsageError if the message is retrying at several consumers */
-async function retry(
-  { config, retryNow }: OpenRuntime,
-  key: string,
-  lives: readonly MessageHistory[],
-) {
+async function retry(runtime: OpenRuntime, key: string, lives: readonly MessageHistory[]) {
   const consumersOf = (some: readonly MessageHistory[]) => [
     ...new Set(some.flatMap(({ consumer }) => consumer ?? [])),
   ];
@@ -98,10 +93,10 @@ async function retry(
     throw new UsageError(
       `the message is retrying at several consumers (${retrying.map(quoted).join(', ')}): pass --consumer`,
     );
-  const consumer = config.settings.CONSUMER || retrying[0] || consumersOf(lives)[0];
+  const consumer = runtime.config.settings.CONSUMER || retrying[0] || consumersOf(lives)[0];
   if (!consumer)
     return { outcome: 'refused', reason: 'unknown', text: 'No consumer has a record of this key.' };
-  return { consumer, ...(await retryNow({ consumer, key })) };
+  return { consumer, ...(await operatorOf(runtime).retries.now({ consumer, key })) };
 }
 
 function explained(

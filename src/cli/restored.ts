@@ -1,13 +1,7 @@
-import { refuseEmptyDatabase } from '../operator/names/known-names.ts';
+import { operatorOf } from '../operator/operator.ts';
 import type { Uncovered } from '../operator/restore/decide-seek.ts';
-import { type ResumedStreams, resumeAfterRestore } from '../operator/restore/restored.ts';
-import {
-  planSeek,
-  refuseTimeAfterBackup,
-  type Seek,
-  seekToBackup,
-  subscriptionsToSeek,
-} from '../operator/restore/seek-to-backup.ts';
+import type { ResumedStreams } from '../operator/restore/restored.ts';
+import type { Seek } from '../operator/restore/seek-to-backup.ts';
 import { decideDatabase } from '../runtime/config/decide-database.ts';
 import type { OpenRuntime } from '../runtime/open.ts';
 import { pastTimestampOf } from '../shared/core/due.ts';
@@ -49,10 +43,11 @@ export async function runRestored(
     flags.seek === undefined || flags.seek === 'earliest' ? undefined : seekTimeOf(flags.seek);
   return withShell('restoredCommand', call, environment, async (runtime, shell) => {
     if (!runtime.config.postgres) rejectFallback(environment);
-    await refuseEmptyDatabase(runtime);
-    const registered = await subscriptionsToSeek(runtime);
+    const { names, restore } = operatorOf(runtime);
+    await names.refuseEmptyDatabase();
+    const registered = await restore.subscriptions();
     const subscriptions = [...registered.keys()];
-    const plan = () => Promise.all([...registered].map((one) => planSeek(runtime, one, seekMs)));
+    const plan = () => Promise.all([...registered].map((one) => restore.planSeek(one, seekMs)));
     if (flags.seek !== undefined) {
       if (subscriptions.length > 0 && !environment.GOOGLE_CLOUD_PROJECT?.trim())
         checkInferredProject(
@@ -68,16 +63,14 @@ export async function runRestored(
     // The check seeks there and back, so Ctrl-C must wait for its end.
     if (seekMs !== undefined)
       await untilInterrupted(async (signal) => {
-        await refuseTimeAfterBackup(runtime, subscriptions, seekMs);
+        await restore.refuseTimeAfterBackup(subscriptions, seekMs);
         if (signal.aborted) throw new Declined('Nothing was changed.');
       });
-    const { id: origin, restoredAtMs = 0 } = await (await runtime.origin()).confirmRestore();
-    const { resumed, refused } = await resumeAfterRestore(runtime);
+    const { id: origin, restoredAtMs = 0 } = await restore.record();
+    const { resumed, refused } = await restore.resumeStreams();
     const { repaired, why, hasFailed } = await repairDelays(runtime);
     const seeks =
-      flags.seek === undefined
-        ? undefined
-        : await Promise.all((await plan()).map((one) => seekToBackup(runtime, one)));
+      flags.seek === undefined ? undefined : await Promise.all((await plan()).map(restore.seek));
     const hasSeekFailed = seeks?.some((seek) => 'reason' in seek) ?? false;
     const toRun = (what: string, words: string, given = {}): Remaining => ({
       what,
@@ -127,7 +120,7 @@ function rejectFallback(environment: Environment): void {
 /** Unknown queues or an unreachable Cloud Tasks must not hide what the other steps have done. */
 async function repairDelays(runtime: OpenRuntime): Promise<Repair> {
   try {
-    const delays = await runtime.delays.commands();
+    const delays = await operatorOf(runtime).delays.commands();
     await checkSettings('repair', runtime);
     const repaired = await delays.repair();
     const hasFailed = repaired.failed > 0;

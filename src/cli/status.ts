@@ -1,7 +1,7 @@
-import { sourcesOf } from '../operator/diagnosis/runtime-sources.ts';
+import { operatorOf } from '../operator/operator.ts';
 import { oldestWithBlocked } from '../operator/overview/decide-wait.ts';
 import type { Counts, Overview, OverviewRow } from '../operator/overview/overview.ts';
-import { readOverview } from '../operator/overview/read.ts';
+import type { Attention } from '../operator/reports/attention.ts';
 import { replayLabels } from '../operator/subscriptions/decide-replay.ts';
 import { replayOf, retiredAs } from '../operator/subscriptions/standing.ts';
 import type { Count } from '../shared/backends/store/inspection.ts';
@@ -11,7 +11,6 @@ import { placeLine, whereOf } from './command-line/place.ts';
 import { printable } from './command-line/printable.ts';
 import { decideAttention } from './doctor/decide-attention.ts';
 import { exitCodeOf, locatedResult, problemLines, summaryLines } from './doctor/lines.ts';
-import { type Attention, readAttention } from '../operator/reports/attention.ts';
 import { withShell } from './doctor/session.ts';
 import { ageText } from './redrive/table.ts';
 
@@ -30,14 +29,15 @@ export function runStatus(
   const { flags } = call;
   return withShell('statusCommand', call, environment, async (runtime, { location, ...shell }) => {
     const { config } = runtime;
-    const [sources, registry] = await Promise.all([sourcesOf(runtime), runtime.registry()]);
+    const operator = operatorOf(runtime);
+    const reports = await operator.reports();
     const [attention, first] = await Promise.all([
-      readAttention(runtime),
-      readOverview(sources, { registry, reads }),
+      operator.attention(),
+      reports.overview({ reads }),
     ]);
     const all = [...first.rows];
     for (let page: Overview = first; page.next !== undefined; all.push(...page.rows))
-      page = await readOverview(sources, { registry, reads, after: page.next });
+      page = await reports.overview({ reads, after: page.next });
     const rows = all
       .filter(
         ({ consumer }) =>

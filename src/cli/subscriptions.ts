@@ -1,6 +1,5 @@
-import { countHandledSince } from '../operator/subscriptions/count-handled.ts';
+import { type Operator, operatorOf } from '../operator/operator.ts';
 import type { SubscriptionChange } from '../operator/subscriptions/steps.ts';
-import type { OpenRuntime } from '../runtime/open.ts';
 import { pastTimestampOf } from '../shared/core/due.ts';
 import { textOf } from '../shared/core/errors.ts';
 import { idRule, subscriptionName } from '../shared/core/names.ts';
@@ -13,8 +12,7 @@ import { instant } from './doctor/diagnosis-lines.ts';
 import { withShell } from './doctor/session.ts';
 
 type Act = (
-  commands: OpenRuntime['subscriptionCommands'],
-  runtime: OpenRuntime,
+  commands: Operator['subscriptions'],
 ) => Promise<readonly [change: SubscriptionChange, text: string, exitCode?: number]>;
 
 /** Pauses, resumes or replays a subscription, or skips its lost messages. */
@@ -32,7 +30,7 @@ export async function runSubscriptions(
     throw new UsageError(`the subscription is "${name}"; a subscription name has ${idRule}`);
   const act = actOf(invocation, name);
   return withShell('subscriptionsCommand', invocation, environment, async (runtime) => {
-    const [change, text, exitCode = 0] = await act(runtime.subscriptionCommands, runtime);
+    const [change, text, exitCode = 0] = await act(operatorOf(runtime).subscriptions);
     const lines = flags.json
       ? [JSON.stringify({ subscriptions: change })]
       : [...warningLines(change), text];
@@ -120,14 +118,14 @@ const cancelReplay =
 
 const replay =
   (call: Invocation<'subscriptions'>, name: string, fromMs: number): Act =>
-  async (commands, runtime) => {
+  async (commands) => {
     const consumers = await commands.consumersOf(name);
     const unknown = (verb: string) =>
       `Pub/Sub ${verb} the messages of ${name}, but no worker is known to replay them: workers of another database drop them as duplicates`;
     const preview = async () => {
       const change = await commands.replay(name, { fromMs, dryRun: true });
       if (consumers.length === 0) return [change, unknown('would redeliver')] as const;
-      const { messages, streams, isMore } = await countHandledSince(runtime, consumers, fromMs);
+      const { messages, streams, isMore } = await commands.countHandledSince(consumers, fromMs);
       const more = isMore ? '+' : '';
       const text = `${name} would handle its messages from ${instant(fromMs)} on again. Messages that this database has recorded since then: ${messages}${more}. Streams: ${streams}${more}.`;
       return [change, text] as const;

@@ -1,4 +1,4 @@
-import { checkDeadLetterProject } from '../operator/subscriptions/projects.ts';
+import type { Operator } from '../operator/operator.ts';
 import { toDelivered } from '../runtime/context/message.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import { invalid, ToolkitError, textOf } from '../shared/core/errors.ts';
@@ -16,10 +16,11 @@ const unavailable = (error: unknown) =>
 
 /** Each argument is checked and copied before the store opens. */
 export function deadLetterCallsOf<Transaction>(
-  runtime: Runtime<Transaction>,
+  { storesDeadLetters, whileOpen, log }: Runtime<Transaction>,
+  operator: Operator,
 ): Toolkit['deadLetters'] {
-  const { storesDeadLetters, deadLetterCommands, whileOpen } = runtime;
-  const open = async (
+  const { deadLetters } = operator;
+  const check = async (
     subscription: string | undefined,
     selection: DeadLetterSelection,
     purpose: 'read' | 'change',
@@ -28,20 +29,22 @@ export function deadLetterCallsOf<Transaction>(
       throw invalid(
         'dead letters are not stored without a database: create a Firestore database and grant access to it, or use deadLetterTopic',
       );
-    await checkDeadLetterProject(runtime, subscription, selection, purpose);
-    if (purpose === 'change') await warnIfUnknown(runtime, selection.query);
-    return deadLetterCommands();
+    await deadLetters.checkProject(subscription, selection, purpose);
+    if (purpose === 'change') await warnIfUnknown(operator, log, selection.query);
   };
   const changing = (name: 'retry' | 'discard') => async (idOrFilter: string | DeadLetterFilter) => {
     const selection = explicitSelectionOf(`deadLetters.${name}`, idOrFilter);
     const subscription = typeof idOrFilter === 'string' ? undefined : idOrFilter.subscription;
-    return whileOpen(async () => (await open(subscription, selection, 'change'))[name](selection));
+    return whileOpen(async () => {
+      await check(subscription, selection, 'change');
+      return deadLetters.change(name, selection);
+    });
   };
   return {
     async *list(filter) {
       const selection = selectionOf('deadLetters.list', filter);
-      const commands = await whileOpen(() => open(filter?.subscription, selection, 'read'));
-      const letters = commands.list(selection);
+      await whileOpen(() => check(filter?.subscription, selection, 'read'));
+      const letters = deadLetters.list(selection);
       for (;;) {
         const next = await whileOpen(() => letters.next());
         if (next.done) return;
@@ -50,9 +53,10 @@ export function deadLetterCallsOf<Transaction>(
     },
     async count(filter) {
       const selection = selectionOf('deadLetters.count', filter);
-      return whileOpen(async () =>
-        (await open(filter?.subscription, selection, 'read')).count(selection),
-      );
+      return whileOpen(async () => {
+        await check(filter?.subscription, selection, 'read');
+        return deadLetters.count(selection);
+      });
     },
     retry: changing('retry'),
     discard: changing('discard'),

@@ -1,7 +1,8 @@
+import type { Operator } from '../operator/operator.ts';
 import { notWokenText } from '../operator/streams/blocked-streams.ts';
 import type { RunningSubscription } from '../runtime/consume/subscription.ts';
-import type { Runtime } from '../runtime/runtime.ts';
 import { ToolkitError } from '../shared/core/errors.ts';
+import type { Log } from '../shared/core/ports.ts';
 
 type Asked = {
   readonly consumer: string;
@@ -11,19 +12,20 @@ type Asked = {
 
 /** `streams.resumeAll`. @throws INVALID_SETTINGS, STORE_UNAVAILABLE */
 export async function resumeAll(
-  { bulkCommands, log }: Pick<Runtime, 'bulkCommands' | 'log'>,
+  { streams }: Operator,
+  log: Log,
   { consumer, cause, own }: Asked,
 ): Promise<number> {
-  const plan = await bulkCommands.plan('resume', { consumer, cause });
+  const plan = await streams.plan('resume', { consumer, cause });
   let firstFailure = '';
-  const { changed, failed, held, pending, notWoken } = await bulkCommands.run(plan, {
+  const { changed, failed, held, pending, notWoken } = await streams.run(plan, {
     own,
     onResult({ stream }, result) {
       if (result.kind === 'failed') firstFailure ||= `stream ${stream}: ${result.why}`;
     },
   });
-  const notResumed = (streams: number, reason: string, id?: string) =>
-    log.warn({ consumer, streams, reason, cause: id }, 'blocked streams not resumed');
+  const notResumed = (count: number, reason: string, id?: string) =>
+    log.warn({ consumer, streams: count, reason, cause: id }, 'blocked streams not resumed');
   for (const { count, why, cause } of plan.excluded) notResumed(count, why, cause.id);
   if (held > 0) notResumed(held, 'a worker or another command holds them');
   if (notWoken) log.warn({ consumer, reason: notWokenText(notWoken) }, 'left to the next sweep');

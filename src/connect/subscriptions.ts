@@ -1,3 +1,4 @@
+import type { Operator } from '../operator/operator.ts';
 import type { SubscriptionChange } from '../operator/subscriptions/steps.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import { pastTimestampOf } from '../shared/core/due.ts';
@@ -13,11 +14,10 @@ const time = is.rule(
 );
 
 /** The calls of `ptk.subscriptions`. What a command cannot achieve is logged as a warning. */
-export function subscriptionCallsOf<Transaction>({
-  subscriptionCommands: commands,
-  whileOpen,
-  log,
-}: Runtime<Transaction>): Toolkit['subscriptions'] {
+export function subscriptionCallsOf<Transaction>(
+  { whileOpen, log }: Runtime<Transaction>,
+  { subscriptions: commands }: Operator,
+): Toolkit['subscriptions'] {
   const run = async (
     call: string,
     subscription: string,

@@ -1,4 +1,4 @@
-import { findTarget } from '../operator/subscriptions/find-target.ts';
+import { type Operator, operatorOf } from '../operator/operator.ts';
 import { type Config, configOf } from '../runtime/config/config.ts';
 import type { Hooks } from '../runtime/consume/hooks.ts';
 import { NoDeadLetterTopic, noTopic } from '../runtime/context/dead-letters.ts';
@@ -60,6 +60,8 @@ export function toolkitOf<Transaction>(
 ): { toolkit: Toolkit<Transaction>; started: Promise<void> } {
   const { projectId, hasDatabase } = runtime.config;
   const warn: Warn = (text) => warnOnce(runtime.log, text);
+  const operator = operatorOf({ ...runtime, pubsub: async () => clients.pubsub });
+  runtime.reportGauges(operator.gauges);
 
   /** Validates a call of `subscribe` or `receive`. */
   const configFor = (
@@ -125,16 +127,11 @@ export function toolkitOf<Transaction>(
     async retryNow(subscription, key, given) {
       const { attempts } = checkedRetryNow(subscription, key, given);
       return runtime.whileOpen(async () => {
-        const { consumer } = await findTarget(
-          runtime,
-          runtime.subscriptions,
-          subscription,
-          'subscription',
-        );
-        return runtime.retryNow({ consumer, key, attempts });
+        const { consumer } = await operator.names.target(subscription, 'subscription');
+        return operator.retries.now({ consumer, key, attempts });
       });
     },
-    stats: runtime.stats,
+    stats: () => runtime.whileOpen(operator.stats),
     tick: runtime.tick,
     flush: runtime.flush,
     settled: (options) => runtime.settled(options),
@@ -150,9 +147,9 @@ export function toolkitOf<Transaction>(
     ...rejectingExtraOptions('', strictCalls),
     topic: topicCallOf(runtime, calls),
     delays: rejectingExtraOptions('delays.', delayCallsOf(runtime, warn), warn),
-    streams: rejectingExtraOptions('streams.', streamsOf(runtime, warn), warn),
-    subscriptions: rejectingExtraOptions('subscriptions.', subscriptionCallsOf(runtime)),
-    deadLetters: rejectingExtraOptions('deadLetters.', deadLetterCallsOf(runtime)),
+    streams: rejectingExtraOptions('streams.', streamsOf(runtime, operator, warn), warn),
+    subscriptions: rejectingExtraOptions('subscriptions.', subscriptionCallsOf(runtime, operator)),
+    deadLetters: rejectingExtraOptions('deadLetters.', deadLetterCallsOf(runtime, operator)),
     health: async () => runtime.health(),
     release: runtime.delays.release,
     work: runtime.work,
@@ -220,20 +217,20 @@ function subscriptionOf(name: string, options: AnySubscribeOptions): ReceiverCon
 }
 
 /** A message that a command unblocks runs in this process if it can, and is otherwise redelivered. */
-function streamsOf<Transaction>(runtime: Runtime<Transaction>, warn: Warn): Toolkit['streams'] {
-  const { subscriptions, streamCommands, redeliver } = runtime;
+function streamsOf<Transaction>(
+  runtime: Runtime<Transaction>,
+  operator: Operator,
+  warn: Warn,
+): Toolkit['streams'] {
+  const { subscriptions, log } = runtime;
+  const { names, streams } = operator;
   const commandsOf = async (subscription: string) => {
-    const { consumer, isKnown, own } = await findTarget(
-      runtime,
-      subscriptions,
-      subscription,
-      'either',
-    );
+    const { consumer, isKnown, own } = await names.target(subscription, 'either');
     const sweep = own?.sweep;
-    if (!isKnown) await warnIfUnknown(runtime, { consumer });
-    return streamCommands(
+    if (!isKnown) await warnIfUnknown(operator, log, { consumer });
+    return streams.commands(
       consumer,
-      { options: own?.fifoOptions ?? {}, ...(sweep ? { sweep } : { bring: redeliver }) },
+      { options: own?.fifoOptions ?? {}, ...(sweep ? { sweep } : { bring: streams.redeliver }) },
       own?.name ?? subscription,
       own?.startAt,
     );
@@ -276,14 +273,9 @@ function streamsOf<Transaction>(runtime: Runtime<Transaction>, warn: Warn): Tool
     async resumeAll(subscription, given) {
       const { cause } = checkedResumeAll(subscription, given);
       return runtime.whileOpen(async () => {
-        const { consumer, isKnown, own } = await findTarget(
-          runtime,
-          subscriptions,
-          subscription,
-          'either',
-        );
-        const count = await resumeAll(runtime, { consumer, cause, own });
-        if (count === 0 && !isKnown) await warnIfUnknown(runtime, { consumer });
+        const { consumer, isKnown, own } = await names.target(subscription, 'either');
+        const count = await resumeAll(operator, log, { consumer, cause, own });
+        if (count === 0 && !isKnown) await warnIfUnknown(operator, log, { consumer });
         return count;
       });
     },

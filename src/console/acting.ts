@@ -1,5 +1,3 @@
-import { knowsDeadLetterTopic } from '../operator/dead-letters/topics.ts';
-import { knowsStream } from '../operator/names/known-names.ts';
 import { errorCodeOf, textOf } from '../shared/core/errors.ts';
 import type { Log } from '../shared/core/ports.ts';
 import { type Caller, mayAct } from './guard.ts';
@@ -20,12 +18,12 @@ export const isAllowed = ({ access }: Caller, form: URLSearchParams): boolean =>
   looks.has(actionIn(form)) || mayAct(access, actionIn(form));
 
 /** Most actions change only a record that they have read. These actions accept any name. */
-async function hasSubject({ runtime }: View, form: URLSearchParams): Promise<boolean> {
+async function hasSubject({ operator }: View, form: URLSearchParams): Promise<boolean> {
   const field = (name: string) => form.get(name) ?? '';
   if (['letters.import', 'letters.redrive'].includes(actionIn(form)))
-    return knowsDeadLetterTopic(runtime, field('subscription').trim() || undefined);
+    return operator.deadLetterTopics.isKnown(field('subscription').trim() || undefined);
   if (['fifo.skip', 'fifo.reset', 'fifo.replay'].includes(actionIn(form)))
-    return knowsStream(runtime, { consumer: field('consumer'), stream: field('stream') });
+    return operator.names.knowsStream({ consumer: field('consumer'), stream: field('stream') });
   return true;
 }
 

@@ -1,5 +1,5 @@
 import type { Emulator } from '../emulator/server.ts';
-import { sourcesOf } from '../operator/diagnosis/runtime-sources.ts';
+import { type Operator, operatorOf } from '../operator/operator.ts';
 import { choosePostgres, withRegisteredProject } from '../runtime/choose-database.ts';
 import { configOf } from '../runtime/config/config.ts';
 import type { DatabaseFlags } from '../runtime/config/decide-database.ts';
@@ -69,6 +69,7 @@ async function connectionOf(
   const pubsub = await runtime.pubsub();
   if (!isEmulated) await checkCredentials(pubsub);
   const { system, publisher } = runtime;
+  const operator = operatorOf(runtime);
   const store = await runtime.store();
   const where = isPostgres
     ? {
@@ -80,8 +81,8 @@ async function connectionOf(
   return {
     place: { kind: isEmulated ? 'emulator' : 'project', project, ...where },
     isFallback,
-    sources: await sourcesOf(runtime, {}),
-    delays: await delaysOf(runtime),
+    operator,
+    delays: await delaysOf(operator),
     runtime,
     pubsub,
     publisher,
@@ -100,7 +101,7 @@ async function connectionOf(
  */
 async function delaysOf({
   delays: { commands, entries },
-}: OpenRuntime): Promise<Connection['delays']> {
+}: Operator): Promise<Connection['delays']> {
   const { get, list, cancel, cancelSeen } = await entries();
   return {
     get,

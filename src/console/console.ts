@@ -1,5 +1,6 @@
 import type { IncomingMessage, RequestListener } from 'node:http';
 import type { Emulator } from '../emulator/server.ts';
+import type { Body } from '../operator/reports/body.ts';
 import type { DatabaseFlags } from '../runtime/config/decide-database.ts';
 import { lineLog } from '../runtime/context/log.ts';
 import type { Database } from '../shared/backends/store/database.ts';
@@ -9,7 +10,6 @@ import { checkedOptions, is, type Shape } from '../shared/core/option-checks.ts'
 import type { Environment } from '../shared/core/options.ts';
 import type { Log } from '../shared/core/ports.ts';
 import type { Caller } from './guard.ts';
-import type { Body } from '../operator/reports/body.ts';
 
 export type ConsoleOptions = {
   /** The environment variables that select the project and database. Defaults to `process.env`. */

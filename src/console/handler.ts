@@ -1,4 +1,5 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
+import type { Body } from '../operator/reports/body.ts';
 import { type BodyRefusal, readUpload } from '../shared/backends/transports/bodies.ts';
 import { failureOf, textOf } from '../shared/core/errors.ts';
 import type { Log } from '../shared/core/ports.ts';
@@ -7,8 +8,7 @@ import { type Answers, createAnswers } from './answers.ts';
 import { assets } from './assets.ts';
 import { type Caller, mayAct, refusalOf } from './guard.ts';
 import { pageReply, type Reply } from './page.ts';
-import { type Body, readBody } from '../operator/reports/body.ts';
-import { readSources } from './reads/registered.ts';
+import { openPageReports } from './reads/page-reports.ts';
 import { decodedFields } from './view/fields.ts';
 import type { Connection, Cost, View } from './view/view.ts';
 
@@ -51,10 +51,14 @@ export function createHandler({
   let opened: Promise<{ readonly connection: Connection; readonly answers: Answers }> | undefined;
   const connected = () => {
     opened ??= open().then((connection) => {
-      const { runtime, system, place } = connection;
+      const { system, place } = connection;
       return {
         connection,
-        answers: createAnswers(() => readSources(runtime), system.clock, place.kind === 'emulator'),
+        answers: createAnswers(
+          () => openPageReports(connection),
+          system.clock,
+          place.kind === 'emulator',
+        ),
       };
     });
     opened.catch(() => {
@@ -91,7 +95,7 @@ export function createHandler({
       showsPayloads: payloads,
       async readBody(name) {
         if (!payloads) throw new Error('This console shows no payloads.');
-        const body = await readBody(connection.sources, name);
+        const body = await connection.operator.body(name);
         return body && redact(body);
       },
       redactError({ message, stack }) {

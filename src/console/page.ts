@@ -1,8 +1,6 @@
 import { isFirestoreByDefault } from '../runtime/config/decide-database.ts';
 import { errorCodeOf, failureOf, textOf } from '../shared/core/errors.ts';
 import { framed } from './layout.ts';
-import { readBadges } from '../operator/reports/badges.ts';
-import { readRegistered } from './reads/registered.ts';
 import { sections } from './sections.ts';
 import { type Html, html, link } from './view/html.ts';
 import type { ActionResult, Cost, Section, View } from './view/view.ts';
@@ -32,7 +30,7 @@ export async function pageReply({ view, path, query, outcome, cost }: AskedPage)
   if (outcome?.location !== undefined)
     return { status: 303, headers: { location: outcome.location } };
   // A page that does not need the store works without it.
-  const badges = view.read(readBadges).catch(() => undefined);
+  const badges = view.read('badges').catch(() => undefined);
   const mayBeWrongDatabase = isUnusedDefault(view).catch(() => false);
   const reply = async (status: number, main: Html): Promise<Reply> => {
     const about = query.get('stream') ?? query.get('key');
@@ -72,7 +70,7 @@ export async function pageReply({ view, path, query, outcome, cost }: AskedPage)
 /** Whether the console reads Firestore only by default, and no service has registered there. */
 async function isUnusedDefault(view: View): Promise<boolean> {
   if (!isFirestoreByDefault(view.runtime.config.database, view.environment)) return false;
-  const { registry, whyUnread } = await view.read(readRegistered);
+  const { registry, whyUnread } = await view.read('registered');
   return whyUnread === undefined && registry.services.length === 0;
 }
 

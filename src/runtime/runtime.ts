@@ -1,16 +1,10 @@
-import { deadLetterCommandsOf } from '../operator/dead-letters/runtime-commands.ts';
-import { createOperations } from '../operator/streams/runtime-commands.ts';
-import { statsOf } from '../operator/overview/runtime-stats.ts';
-import { publicStatsOf } from '../operator/overview/stats.ts';
-import { createRetryNow } from '../operator/retries/retry-now.ts';
-import { createSubscriptionCommands } from '../operator/subscriptions/commands.ts';
 import { pullOptions } from '../shared/backends/transports/pull.ts';
 import { failOwnCall, ToolkitError } from '../shared/core/errors.ts';
 import { shortName } from '../shared/core/names.ts';
 import { createTimerGroup } from '../shared/core/time.ts';
 import type { UserHandler } from '../shared/execution/executor.ts';
 import { createBackground } from './background/background.ts';
-import { createGauges } from './background/gauges.ts';
+import { createGauges, type ReadGauges } from './background/gauges.ts';
 import { tick, workHandlerOf } from './background/tick.ts';
 import type { Config } from './config/config.ts';
 import { healthOf } from './consume/health.ts';
@@ -54,7 +48,8 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     [...receivers].find(({ name }) => shortName(name) === wakeUp.subscription)?.wake(wakeUp),
   );
   const subscriptions = new Set<RunningSubscription>();
-  const gauges = createGauges(context, () => statsOf(context, subscriptions));
+  let readGauges: ReadGauges = () => Promise.reject(new Error('reportGauges was not called'));
+  const gauges = createGauges(context, () => readGauges());
   const background = createBackground(context, delays, subscriptions, gauges.source);
   const platform = createPlatform(context, receivers, background.setTimers);
   const commits = createCommitPublisher(context, { ...background, ...platform });
@@ -219,14 +214,11 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
   ];
   return {
     ...context,
-    ...createOperations(context, delays, subscriptions),
-    deadLetterCommands: deadLetterCommandsOf(context, subscriptions),
-    /** Runs the next attempt of a retrying message without a stream now. */
-    retryNow: createRetryNow(context, delays, subscriptions),
+
     delays,
     whileOpen,
     subscriptions: subscriptions as ReadonlySet<RunningSubscription>,
-    subscriptionCommands: createSubscriptionCommands(context, delays, subscriptions),
+
     relayOnce: background.relayOnce,
     createMissingTasks: background.createTasks,
     /** Waits for the calls in flight, and finishes what this process wrote. */
@@ -235,7 +227,9 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
       await background.flush(Promise.allSettled([...inFlight]).then(publishing.flush));
     },
     health: () => healthOf(subscriptions, closeCalled.signal.aborted),
-    stats: () => whileOpen(async () => publicStatsOf(await statsOf(context, subscriptions))),
+    reportGauges(read: ReadGauges) {
+      readGauges = read;
+    },
     settled: settling.settled,
     joinSettling: settling.join,
     startBackground: background.start,

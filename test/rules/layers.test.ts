@@ -56,7 +56,7 @@ const allowed: Readonly<Record<Layer, readonly (Layer | `${'type' | 'late'} ${La
   ],
   emulator: ['emulator', 'type core', 'schemas'],
   testing: [...library, 'runtime', 'operator', 'connect', 'console', 'emulator', 'testing'],
-  runtime: [...library, 'runtime', 'operator'],
+  runtime: [...library, 'runtime'],
   operator: [...library, 'runtime', 'operator'],
   deployable: [...library, 'runtime', 'operator', 'deployable'],
   console: [...library, 'runtime', 'operator', 'console', 'emulator'],

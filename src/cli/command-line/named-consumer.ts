@@ -1,4 +1,4 @@
-import { resolveName } from '../../operator/names/resolve-name.ts';
+import { operatorOf } from '../../operator/operator.ts';
 import type { Config } from '../../runtime/config/config.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
 import { quoted } from '../../shared/core/quoted.ts';
@@ -19,11 +19,11 @@ function onlyConsumer(given: string, found: readonly string[]): string {
  * @throws UsageError, STORE_UNAVAILABLE
  */
 export async function resolveConsumer(runtime: OpenRuntime, given: string): Promise<string> {
-  return onlyConsumer(given, await resolveName(runtime, given, 'consumer'));
+  return onlyConsumer(given, await operatorOf(runtime).names.resolve(given, 'consumer'));
 }
 
 async function resolveSubscription(runtime: OpenRuntime, given: string): Promise<string> {
-  const found = await resolveName(runtime, given, 'subscription');
+  const found = await operatorOf(runtime).names.resolve(given, 'subscription');
   if (found.length > 0) return onlyConsumer(given, found);
   const { subscriptions } = await runtime.registry();
   const known = [...new Set(subscriptions.flatMap(({ name }) => name || []))].sort();

@@ -1,11 +1,6 @@
-import { findGroup } from '../../operator/dead-letters/groups.ts';
-import { knowsDeadLetterTopic } from '../../operator/dead-letters/topics.ts';
-import { eraseMessages } from '../../operator/erase/erase.ts';
 import { hasRecords } from '../../operator/erase/pass.ts';
-import { removeConsumer } from '../../operator/erase/remove-consumer.ts';
-import { removalPartsOf } from '../../operator/erase/run-erase.ts';
 import { consumersNamed } from '../../operator/names/decide-consumers.ts';
-import { knowsStream } from '../../operator/names/known-names.ts';
+import { operatorOf } from '../../operator/operator.ts';
 import { isDataInFirestore, type OpenRuntime } from '../../runtime/open.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { selectionOf } from '../../shared/failures/dead-letters/filter.ts';
@@ -18,6 +13,7 @@ const preview = { isPreview: true };
 /** Whether a database has what a call would change. It only reads. */
 export async function hasSubject(runtime: OpenRuntime, call: DatabaseCall): Promise<boolean> {
   const [operand = ''] = call.operands;
+  const operator = operatorOf(runtime);
   const hasAny = (...collections: string[]) =>
     isDataInFirestore(runtime.config, runtime.config.settings, collections);
   switch (call.name) {
@@ -26,13 +22,13 @@ export async function hasSubject(runtime: OpenRuntime, call: DatabaseCall): Prom
     case 'erase': {
       const [[key], [stream = '']] = [call.flags.key, call.flags.stream];
       const target = key === undefined ? { stream } : { key };
-      return hasRecords(await eraseMessages(await removalPartsOf(runtime), target, preview));
+      return hasRecords(await (await operator.removals()).messages(target, preview));
     }
     case 'consumer':
-      return hasRecords(await removeConsumer(await removalPartsOf(runtime), operand, preview));
+      return hasRecords(await (await operator.removals()).consumer(operand, preview));
     case 'dead-letters':
       return call.verb === 'import'
-        ? knowsDeadLetterTopic(runtime, call.flags.subscription)
+        ? operator.deadLetterTopics.isKnown(call.flags.subscription)
         : hasDeadLetters(runtime, call);
     // An outbox is usually empty, so the traces of earlier messages count too.
     case 'relay':
@@ -41,7 +37,7 @@ export async function hasSubject(runtime: OpenRuntime, call: DatabaseCall): Prom
       const { CONSUMER } = runtime.config.settings;
       return CONSUMER
         ? !(await unknownOwner(runtime, CONSUMER))
-        : knowsDeadLetterTopic(runtime, call.flags.subscription);
+        : operator.deadLetterTopics.isKnown(call.flags.subscription);
     }
     case 'fifo':
       return hasStreams(runtime, call);
@@ -62,17 +58,17 @@ async function isRegistered(runtime: OpenRuntime, given: string | undefined): Pr
 }
 
 async function hasStreams(runtime: OpenRuntime, call: Invocation<'fifo'>): Promise<boolean> {
-  const { bulkCommands, config } = runtime;
+  const { names, streams } = operatorOf(runtime);
   const {
     verb,
     operands: [stream],
     flags: { cause, subscription },
   } = call;
-  const owner = subscription ?? config.settings.CONSUMER;
+  const owner = subscription ?? runtime.config.settings.CONSUMER;
   if (owner && stream) {
     const consumers = consumersNamed(owner, (await runtime.registry()).subscriptions);
     const known = await Promise.all(
-      consumers.map((consumer) => knowsStream(runtime, { consumer, stream })),
+      consumers.map((consumer) => names.knowsStream({ consumer, stream })),
     );
     return known.includes(true);
   }
@@ -80,7 +76,7 @@ async function hasStreams(runtime: OpenRuntime, call: Invocation<'fifo'>): Promi
   if (stream) return !(await unknownNameOf(runtime, call));
   // Without a name, the streams of any other service would match, and a skip is final.
   if (verb === 'skip' && cause === undefined) return false;
-  return (await bulkCommands.plan(verb === 'skip' ? verb : 'resume', { cause })).streams.length > 0;
+  return (await streams.plan(verb === 'skip' ? verb : 'resume', { cause })).streams.length > 0;
 }
 
 async function hasDeadLetters(
@@ -88,8 +84,9 @@ async function hasDeadLetters(
   { verb, operands: [id], flags }: Invocation<'dead-letters'>,
 ): Promise<boolean> {
   const { group, subscription, consumer, key, stream } = flags;
+  const { deadLetters } = operatorOf(runtime);
   if (group !== undefined)
-    return (await findGroup((await runtime.store()).inspect.begin(), group)) !== undefined;
+    return (await (await deadLetters.search()).findGroup(group)) !== undefined;
   if (await isRegistered(runtime, subscription ?? consumer)) return true;
   const names = { id, subscription, consumer, key, stream };
   // Without a name, the dead letters of any other service would match, and a discard is final.
@@ -98,5 +95,5 @@ async function hasDeadLetters(
     ...names,
     state: flags.retrying ? 'retrying' : 'dead',
   });
-  return (await (await runtime.deadLetterCommands()).count(selection)) > 0;
+  return (await deadLetters.count(selection)) > 0;
 }

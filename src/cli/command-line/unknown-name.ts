@@ -1,12 +1,6 @@
 import { consumersNamed } from '../../operator/names/decide-consumers.ts';
-import { findConsumers } from '../../operator/names/find-consumer.ts';
-import {
-  knowsStream,
-  maxListed,
-  type UnknownName,
-  unknownConsumer,
-  unknownInFilter,
-} from '../../operator/names/known-names.ts';
+import type { UnknownName } from '../../operator/names/known-names.ts';
+import { operatorOf } from '../../operator/operator.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
 import type { DatabaseCall } from './decide-fallback.ts';
 
@@ -16,8 +10,8 @@ type Finding = Promise<UnknownName | undefined>;
 export async function unknownNameOf(runtime: OpenRuntime, call: DatabaseCall): Finding {
   const [operand] = call.operands;
   const { CONSUMER } = runtime.config.settings;
-  const ifUnknown = async (consumer: string | undefined) =>
-    consumer ? unknownConsumer(runtime, consumer) : undefined;
+  const { names } = operatorOf(runtime);
+  const ifUnknown = (consumer: string | undefined) => names.unknown({ consumer });
   switch (call.name) {
     case 'consumer':
       return call.flags.yes ? ifUnknown(operand) : unknownOwner(runtime, operand);
@@ -26,15 +20,15 @@ export async function unknownNameOf(runtime: OpenRuntime, call: DatabaseCall): F
     case 'fifo': {
       if (call.verb === 'blocked') return ifUnknown(call.flags.consumer && CONSUMER);
       if (!operand) return ifUnknown(CONSUMER);
-      const stream = await unknownStream(runtime, operand);
+      const stream = await names.unknownStream(operand);
       return stream && ((await ifUnknown(CONSUMER)) ?? stream);
     }
     case 'delay':
-      return operand ? unknownDelay(runtime, operand) : undefined;
+      return operand ? names.unknownDelay(operand) : undefined;
     case 'dead-letters': {
       if (call.verb === 'import') return undefined;
       const { subscription, consumer } = call.flags;
-      return (await unknownInFilter(runtime, { subscription })) ?? unknownOwner(runtime, consumer);
+      return (await names.unknown({ subscription })) ?? unknownOwner(runtime, consumer);
     }
     default:
       return undefined;
@@ -44,26 +38,6 @@ export async function unknownNameOf(runtime: OpenRuntime, call: DatabaseCall): F
 /** @param name of a consumer, or of its subscription */
 export async function unknownOwner(runtime: OpenRuntime, name: string | undefined): Finding {
   if (!name) return undefined;
-  const [consumer = name] = consumersNamed(name, (await runtime.registry()).subscriptions);
-  return unknownConsumer(runtime, consumer);
-}
-
-async function unknownStream(runtime: OpenRuntime, stream: string): Finding {
-  const queries = (await runtime.store()).inspect.begin();
-  const places = (await findConsumers(runtime)).map((consumer) => ({ consumer, stream }));
-  const known = new Set<string>();
-  for (const place of places) {
-    if (await knowsStream(runtime, place)) return undefined;
-    if (known.size > maxListed) continue;
-    for (const row of (await queries.cursors(place.consumer, '', maxListed + 1)).rows)
-      known.add(row.stream);
-  }
-  return { kind: 'stream', name: stream, known: [...known] };
-}
-
-async function unknownDelay(runtime: OpenRuntime, name: string): Finding {
-  const queries = (await runtime.store()).inspect.begin();
-  if (await queries.delayById(name)) return undefined;
-  const { rows } = await queries.pendingDelays(maxListed + 1);
-  return { kind: 'delay id', name, known: rows.flatMap(({ id }) => id ?? []) };
+  const [latest] = consumersNamed(name, (await runtime.registry()).subscriptions);
+  return operatorOf(runtime).names.unknown({ consumer: latest });
 }

@@ -1,28 +1,12 @@
-import { readDeadLetterBody } from '../../operator/dead-letters/body.ts';
 import type { DeadLetterAction } from '../../operator/dead-letters/commands.ts';
-import { resolveDeadLetters } from '../../operator/dead-letters/copy-cleanup.ts';
-import {
-  commandReads,
-  findGroup,
-  readDeadLetterGroups,
-} from '../../operator/dead-letters/groups.ts';
-import {
-  checkDeadLetterTopics,
-  defaultDeadLetterSubscription,
-  prepareImport,
-} from '../../operator/dead-letters/topics.ts';
-import { checkDeadLetterProject } from '../../operator/subscriptions/projects.ts';
+import { commandReads } from '../../operator/dead-letters/groups.ts';
+import type { DeadLetterSearch } from '../../operator/dead-letters/search.ts';
+import { type Operator, operatorOf } from '../../operator/operator.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
-import type { Queries } from '../../shared/backends/store/inspection.ts';
 import { invalid } from '../../shared/core/errors.ts';
 import { shortName } from '../../shared/core/names.ts';
 import type { Environment } from '../../shared/core/options.ts';
-import {
-  type CauseRange,
-  lettersIn,
-  readCauses,
-  selectedRows,
-} from '../../shared/failures/dead-letters/causes.ts';
+import { type CauseRange, lettersIn } from '../../shared/failures/dead-letters/causes.ts';
 import type { DeadLetterSelection } from '../../shared/failures/dead-letters/filter.ts';
 import { withStoredData } from '../command-line/empty-database.ts';
 import { UsageError } from '../command-line/failure.ts';
@@ -55,7 +39,10 @@ type Output = Readonly<Record<'print' | 'say', (text: string) => void>>;
  * Checks the command line, before anything is opened. Its result runs the verb, and resolves to the
  * exit code.
  */
-type Runner = (call: Call, output: Output) => (runtime: OpenRuntime) => Promise<number>;
+type Runner = (
+  call: Call,
+  output: Output,
+) => (operator: Operator, runtime: Pick<OpenRuntime, 'system' | 'log'>) => Promise<number>;
 
 export async function runDeadLetters(
   call: Call,
@@ -66,22 +53,22 @@ export async function runDeadLetters(
   return withStoredData(call, config, context.environment, async (runtime) => {
     const { consumer: given, subscription } = call.flags;
     const consumer = given && (await resolveConsumer(runtime, given));
-    if (!given || consumer === given) return run(runtime);
+    const operator = operatorOf(runtime);
+    if (!given || consumer === given) return run(operator, runtime);
     // A subscription's name must not select the dead letters of its consumer's other subscriptions.
     const flags = { ...call.flags, consumer, subscription: subscription ?? given };
-    return runners[call.verb]({ ...call, flags }, context)(runtime);
+    return runners[call.verb]({ ...call, flags }, context)(operator, runtime);
   });
 }
 
 const grouping = { mostGroups: 500, reads: commandReads, mostCauses: Number.POSITIVE_INFINITY };
-const pageSize = 200;
 
 const groups: Runner =
   ({ flags }, { print }) =>
-  async (runtime) => {
+  async ({ deadLetters, deadLetterTopics }) => {
     const [found, topics] = await Promise.all([
-      readDeadLetterGroups({ store: await runtime.store() }, grouping),
-      checkDeadLetterTopics(runtime),
+      deadLetters.groups(grouping),
+      deadLetterTopics.check(),
     ]);
     const { total, retrying, isMore, lacksIndex } = found;
     if (flags.json)
@@ -106,33 +93,32 @@ const missingIndex = () =>
 
 /** `undefined` for a group without dead letters. */
 async function targetOf(
-  queries: Queries,
+  search: DeadLetterSearch,
   choice: Choice,
 ): Promise<DeadLetterSelection | CauseRange | undefined> {
   if (!('groupId' in choice)) return choice;
-  const range = await findGroup(queries, choice.groupId);
-  if (queries.summary().lacksIndex) throw missingIndex();
+  const range = await search.findGroup(choice.groupId);
+  if (search.summary().lacksIndex) throw missingIndex();
   return range;
 }
 
 const list: Runner = (call, { print }) => {
   const [choice, limit, { json }] = [choiceOf(call), checkedLimit(call.flags.limit), call.flags];
-  return async (runtime) => {
-    const queries = (await runtime.store()).inspect.begin();
-    if ('query' in choice)
-      await checkDeadLetterProject(runtime, call.flags.subscription, choice, 'read');
-    const target = await targetOf(queries, choice);
+  return async ({ deadLetters }) => {
+    const search = await deadLetters.search();
+    if ('query' in choice) await deadLetters.checkProject(call.flags.subscription, choice, 'read');
+    const target = await targetOf(search, choice);
     const show = withHeader(print, json ? undefined : letterHeader);
     let [listed, isMore] = [0, false];
-    for await (const { row } of target ? selectedRows(queries, target, pageSize) : []) {
+    for await (const { row } of target ? search.rows(target) : []) {
       isMore = listed === limit;
       if (isMore) break;
       show(
-        json ? JSON.stringify({ deadLetter: letterJson(row) }) : letterLine(row, queries.nowMs()),
+        json ? JSON.stringify({ deadLetter: letterJson(row) }) : letterLine(row, search.nowMs()),
       );
       listed += 1;
     }
-    if (queries.summary().lacksIndex) throw missingIndex();
+    if (search.summary().lacksIndex) throw missingIndex();
     print(
       json
         ? JSON.stringify({ deadLetters: { listed, isMore } })
@@ -144,9 +130,8 @@ const list: Runner = (call, { print }) => {
 
 const show: Runner = ({ operands: [given = ''], flags }, { print }) => {
   const id = checkedId(given);
-  return async (runtime) => {
-    const store = await runtime.store();
-    const letter = await store.inspect.begin().deadLetter(id);
+  return async ({ deadLetters }) => {
+    const letter = await deadLetters.get(id);
     if (!letter || letter.state === 'closed') {
       print(
         flags.json
@@ -155,7 +140,7 @@ const show: Runner = ({ operands: [given = ''], flags }, { print }) => {
       );
       return 1;
     }
-    const body = flags.body ? await readDeadLetterBody(store, id) : undefined;
+    const body = flags.body ? await deadLetters.message(id) : undefined;
     const lines = flags.json
       ? [
           JSON.stringify({
@@ -183,28 +168,25 @@ const changing =
       call.flags,
     ];
     const id = 'groupId' in choice ? undefined : choice.id;
-    return async (runtime) => {
-      const [commands, queries] = [
-        await runtime.deadLetterCommands(),
-        (await runtime.store()).inspect.begin(),
-      ];
-      const batch = { id: runtime.system.randomId(), untilMs: await queries.fetchNowMs() };
+    return async ({ deadLetters }, { system }) => {
+      const search = await deadLetters.search();
+      const batch = { id: system.randomId(), untilMs: await search.fetchNowMs() };
       if ('query' in choice)
-        await checkDeadLetterProject(runtime, call.flags.subscription, choice, 'change');
-      const of = await targetOf(queries, choice);
+        await deadLetters.checkProject(call.flags.subscription, choice, 'change');
+      const of = await targetOf(search, choice);
       const isListed = verb === 'discard' && id === undefined;
       const causes =
-        of && (isListed || 'cause' in of) ? (await readCauses(queries, of, limit)).rows : undefined;
-      if (queries.summary().lacksIndex) throw missingIndex();
+        of && (isListed || 'cause' in of) ? (await search.causes(of, limit)).rows : undefined;
+      if (search.summary().lacksIndex) throw missingIndex();
       const counted = causes
         ? lettersIn(causes)
         : of &&
           ('group' in of
-            ? (await queries.countDeadLetterGroup(of, 2 ** 30)).count
-            : await commands.count(of));
+            ? (await search.countDeadLetterGroup(of, 2 ** 30)).count
+            : await deadLetters.count(of));
       const selected = Math.min(counted ?? 0, limit);
       if (isListed && !json)
-        for (const line of discardLines(causes ?? [], queries.nowMs())) print(line);
+        for (const line of discardLines(causes ?? [], search.nowMs())) print(line);
       if (isDryRun) {
         const groups = isListed ? (causes ?? []).map(groupJson) : undefined;
         print(
@@ -224,7 +206,7 @@ const changing =
         );
       const counts = { requested: 0, published: 0, discarded: 0, left: 0 };
       if (of)
-        await resolveDeadLetters(runtime, verb, {
+        await deadLetters.resolve(verb, {
           of,
           limit,
           batch: id === undefined ? batch : undefined,
@@ -273,15 +255,15 @@ function summaryOf(
 
 const importing: Runner = ({ flags: { subscription: given, json } }, { print, say }) => {
   checkSubscriptionFlag(given);
-  return async (runtime) => {
-    const name = given ?? (await defaultDeadLetterSubscription(runtime));
-    const run = await prepareImport(runtime, name);
+  return async ({ deadLetterTopics }, { log }) => {
+    const name = given ?? (await deadLetterTopics.defaultSubscription());
+    const run = await deadLetterTopics.prepareImport(name);
     const { warning, ...counts } = await run(({ imported, known }) =>
       say(`${imported + known} imported`),
     );
     const { imported, known, left } = counts;
     const subscription = shortName(name);
-    if (warning !== undefined) runtime.log.warn({}, warning);
+    if (warning !== undefined) log.warn({}, warning);
     print(
       json
         ? JSON.stringify({

@@ -1,4 +1,4 @@
-import { queueMismatch } from '../../operator/diagnosis/stored-delays.ts';
+import { operatorOf } from '../../operator/operator.ts';
 import type { DelayCommands } from '../../runtime/delays/delays.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
 import { invalid } from '../../shared/core/errors.ts';
@@ -48,7 +48,8 @@ export async function runDelay(
   }
   const config = await commandConfig('delayCommand', invocation, environment);
   return withStoredData(invocation, config, environment, async (runtime) => {
-    const delays = await runtime.delays.commands();
+    const operator = operatorOf(runtime);
+    const delays = await operator.delays.commands();
     await checkSettings(command.verb, runtime);
     if (command.verb === 'cancel')
       await confirm(invocation, async () => {
@@ -63,7 +64,7 @@ export async function runDelay(
       });
     const exitCode = await execute(command, delays, report);
     if ('id' in command) {
-      const { afterCancel, afterMiss } = runtime.delays.idWarnings;
+      const { afterCancel, afterMiss } = operator.delays.idWarnings;
       const warning = await (command.verb === 'cancel' ? afterCancel : afterMiss)(command.id);
       if (warning && command.json) warn(invocation, runtime.log, warning);
       else if (warning) print(`warning: ${warning}`);
@@ -94,7 +95,7 @@ export async function checkSettings(
   if (verb !== 'repair' || registry.delays.length > 0) return;
   // With a registry, a repair goes on and lists the messages whose service it does not know.
   for (const queue of delays.namedQueues) releaseOf(queue);
-  const mismatch = await queueMismatch(runtime);
+  const mismatch = await operatorOf(runtime).delays.queueMismatch();
   if (mismatch) throw invalid(mismatch);
 }
 

@@ -3,6 +3,7 @@ import { mostExamples } from '../../operator/diagnosis/cause-groups.ts';
 import { groupProblems, isGroupCut } from '../../operator/diagnosis/decide-groups.ts';
 import { describeUnowned } from '../../operator/diagnosis/describe-unowned.ts';
 import { titles } from '../../operator/diagnosis/titles.ts';
+import type { Attention } from '../../operator/reports/attention.ts';
 import type { PauseVerdict } from '../../operator/subscriptions/decide-pause.ts';
 import {
   cancelReplayWords,
@@ -25,7 +26,6 @@ import { withRetiredConsumers } from './decide-retired.ts';
 import { detailsOf, instant, subjectText, withoutErrorDetails } from './diagnosis-lines.ts';
 import { type Checked, type CheckResult, type Finding, merged } from './facts.ts';
 import { findingOfGroup, findingOfLetters, withResumeAll } from './group-findings.ts';
-import type { Attention } from '../../operator/reports/attention.ts';
 
 /** Turns diagnoses, dead letters and signs of life into findings. It judges no message itself. */
 export function decideAttention(attention: Attention, shell: Shell): Required<CheckResult> {

@@ -1,10 +1,10 @@
 import { describeUnowned } from '../../operator/diagnosis/describe-unowned.ts';
+import type { Attention } from '../../operator/reports/attention.ts';
 import type { Problem } from '../../shared/core/diagnosis.ts';
 import { quoted } from '../../shared/core/quoted.ts';
 import { located } from '../command-line/location.ts';
 import { type Shell, toolkitCommand } from './action-commands.ts';
 import type { Finding } from './facts.ts';
-import type { Attention } from '../../operator/reports/attention.ts';
 
 function problemsIn(finding: Finding): readonly Problem[] {
   const { level, what, why, command, otherCommands, details, problems, diagnosis, ...subject } =

@@ -1,3 +1,4 @@
+import type { Attention } from '../../operator/reports/attention.ts';
 import type { FunctionKind } from '../../operator/subscriptions/decide-function.ts';
 import type { FieldSetting } from '../../shared/backends/google/admin.ts';
 import type { DatabaseHealth } from '../../shared/backends/store/inspection.ts';
@@ -8,7 +9,6 @@ import type {
 import type { Problem } from '../../shared/core/diagnosis.ts';
 import type { QueueState } from '../../shared/core/ports.ts';
 import type { Scope } from './decide-scope.ts';
-import type { Attention } from '../../operator/reports/attention.ts';
 
 /** What a service answered, or why that could not be found out. */
 export type Told<T> = { readonly value: T } | { readonly unchecked: string };

@@ -1,8 +1,8 @@
 import { dirname, join } from 'node:path';
 import type { PubSub } from '@google-cloud/pubsub';
 import { consumersNamed } from '../../operator/names/decide-consumers.ts';
+import { operatorOf } from '../../operator/operator.ts';
 import { functionKindOf } from '../../operator/subscriptions/decide-function.ts';
-import { checkProject, pubsubNameOf } from '../../operator/subscriptions/projects.ts';
 import { retiredAs } from '../../operator/subscriptions/standing.ts';
 import { configOf } from '../../runtime/config/config.ts';
 import type { Settings } from '../../runtime/config/settings.ts';
@@ -24,7 +24,6 @@ import { isReadable } from './decide-postgres.ts';
 import type { Scope } from './decide-scope.ts';
 import type { Facts, Place, Reach, Subscription, Told } from './facts.ts';
 import { heldWorkFindings } from './held-work.ts';
-import { readAttention } from '../../operator/reports/attention.ts';
 import { fieldsOf, indexesOf } from './read-indexes.ts';
 import { type PostgresTarget, readPostgres } from './read-postgres.ts';
 import { type Need, readSubscription, readTopic } from './read-pubsub.ts';
@@ -75,6 +74,7 @@ export async function gatherFacts({
   const runtime = openRuntime(configOf('doctor', environment, { postgres: target?.address }), {
     log: { debug() {}, info() {}, warn() {}, error() {} },
   });
+  const operator = operatorOf(runtime);
   try {
     const [pubsub, firestore] = await Promise.all([
       runtime.pubsub(),
@@ -103,7 +103,7 @@ export async function gatherFacts({
     const resolved = hasDatabase ? await told(place, runtime.resolvedSettings) : unread;
     // The findings about stored work would otherwise be those of a namesake in another project.
     for (const name of 'value' in resolved && isPubsub ? named : [])
-      await checkProject(runtime, [], name).catch((error: unknown) => {
+      await operator.subscriptions.checkProject(name).catch((error: unknown) => {
         if (errorCodeOf(error) === 'INVALID_SETTINGS') throw error;
       });
     const registry = 'value' in resolved ? resolved.value.registry : { subscriptions: [] };
@@ -121,7 +121,7 @@ export async function gatherFacts({
     };
     const located = await Promise.all(
       registered.map(async (one) => {
-        const found = await told(place, () => pubsubNameOf(runtime, one));
+        const found = await told(place, () => operator.subscriptions.pubsubNameOf(one));
         return 'value' in found ? { ...one, name: found.value } : one;
       }),
     );
@@ -134,7 +134,7 @@ export async function gatherFacts({
       hasDatabase
         ? told(
             { ...place, timeoutMs: place.timeoutMs * requestsInTurn },
-            () => readAttention(runtime, narrowing),
+            () => operator.attention(narrowing),
             [],
             'datastore.viewer',
           )

@@ -1,3 +1,4 @@
+import { operatorOf } from '../../operator/operator.ts';
 import type { TaskState } from '../../shared/backends/google/admin.ts';
 import { grpcCode } from '../../shared/backends/google/grpc.ts';
 import type { ProbeRun, ProbeStore } from '../../shared/backends/store/probes.ts';
@@ -44,7 +45,7 @@ async function endDelay(live: Live, id: string): Promise<boolean> {
   const isOpen = record.state === 'pending' || record.state === 'releasing';
   const wereIdle =
     isOpen && (await Promise.all(tasks.map((task) => untilIdle(live, task)))).every(Boolean);
-  if (record.state === 'pending') await (await runtime.delays.commands()).cancel(id);
+  if (record.state === 'pending') await (await operatorOf(runtime).delays.commands()).cancel(id);
   await remove(tasks);
   const deletedAtMs = (await ledger.look(ledgerKeyOf(id))).nowMs;
   if (

@@ -1,3 +1,4 @@
+import { operatorOf } from '../../operator/operator.ts';
 import { configOf } from '../../runtime/config/config.ts';
 import { type ReleaseServer, serveReleases } from '../../runtime/delays/release-server.ts';
 import { openRuntime, type RuntimeDependencies } from '../../runtime/open.ts';
@@ -80,6 +81,7 @@ export function createProbes(
     observe: () => () => {},
   };
   const runtime = openRuntime(config, { ...clients, log, meter });
+  const { streams, deadLetters } = operatorOf(runtime);
 
   const handled: { readonly key: string; readonly message: Message }[] = [];
   const runsOf = (start: string) => handled.filter(({ key }) => key.startsWith(start));
@@ -213,7 +215,7 @@ export function createProbes(
         const attributes = { [attribute.key]: keyOf(sequence), ...position };
         return runtime.publisher.publish(run.topic, [{ data: Buffer.from(text), attributes }]);
       };
-      const commands = await runtime.streamCommands(run.name);
+      const commands = await streams.commands(run.name);
       await sendNumber(3);
       await sendNumber(2);
       await until(
@@ -319,13 +321,13 @@ export function createProbes(
     },
 
     async deadLetter(until: Until): Promise<CheckResult> {
-      const commands = await runtime.deadLetterCommands();
       await send(names.poison);
       await until(
         'the message has not become a dead letter',
         async () =>
-          (await commands.count(selectionOf('doctor', { consumer: run.name, key: names.poison }))) >
-          0,
+          (await deadLetters.count(
+            selectionOf('doctor', { consumer: run.name, key: names.poison }),
+          )) > 0,
       );
       return ok('dead letter', 'a rejected message was stored as a dead letter');
     },

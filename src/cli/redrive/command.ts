@@ -1,13 +1,7 @@
-import { withStoredLetters } from '../../operator/dead-letters/redriven.ts';
-import {
-  defaultDeadLetterSubscription,
-  hasDeadLetterStore,
-  readableSubscription,
-} from '../../operator/dead-letters/topics.ts';
+import { type Operator, operatorOf } from '../../operator/operator.ts';
 import { warningOfHiding } from '../../operator/redrive/decide.ts';
 import type { RedriveCounts } from '../../operator/redrive/redrive.ts';
-import { forEachDeadLetter, type RedriveSelection } from '../../operator/redrive/scan.ts';
-import { letterStorePartsOf } from '../../runtime/context/dead-letters.ts';
+import type { RedriveSelection } from '../../operator/redrive/scan.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
 import { deadLetterSubscription } from '../../shared/backends/google/dead-letter-subscription.ts';
 import { textOf } from '../../shared/core/errors.ts';
@@ -42,11 +36,12 @@ export async function runRedrive(
   const config = await withNamedConsumer(given, { consumer: invocation.flags.consumer });
   const { CONSUMER: consumer, DEDUP_KEY } = config.settings;
   return withRuntime(config, async (runtime) => {
-    const name = command.subscription ?? (await defaultDeadLetterSubscription(runtime));
-    const setup = await readableSubscription(runtime, name, invocation.flags.force);
+    const topics = operatorOf(runtime).deadLetterTopics;
+    const name = command.subscription ?? (await topics.defaultSubscription());
+    const setup = await topics.checkReadable(name, invocation.flags.force);
     // A stored letter does not say which subscriptions of its topic got it.
     const deadLetterTopic = setup?.isFiltered ? undefined : setup?.topic;
-    if (setup?.isFiltered && (await hasDeadLetterStore(runtime)))
+    if (setup?.isFiltered && (await topics.hasStore()))
       runtime.log.warn(
         { subscription: name },
         'this subscription has a filter, so imported dead letters are left out; use the dead-letters command',
@@ -74,17 +69,13 @@ export async function runRedrive(
           deadLetterSubscription(await runtime.pubsub(), name),
           deadLetterTopic,
         );
-        let count = 0;
-        await forEachDeadLetter({ ...selection, deadLetters }, async () => {
-          count += 1;
-          return false;
-        });
+        const count = await topics.scan({ ...selection, deadLetters }, () => {});
         found = 0;
         return [`${effect} the selected dead letters of ${name}. Selected now: ${count}.`];
       });
     const show = withHeader(print, json ? undefined : header);
     const counts = as
-      ? await runtime.redrive({
+      ? await topics.redrive({
           ...selection,
           as,
           topic,
@@ -97,6 +88,7 @@ export async function runRedrive(
             show(json ? jsonOf(info, system.clock.nowMs(), outcome) : rowOf(info, outcome)),
         })
       : await list(
+          topics,
           command,
           {
             ...selection,
@@ -121,12 +113,8 @@ async function withStore(
   deadLetters: DeadLetterSubscription,
   topic: string | undefined,
 ): Promise<DeadLetterSubscription> {
-  if (!(await hasDeadLetterStore(runtime))) return deadLetters;
   try {
-    return withStoredLetters(await letterStorePartsOf(runtime), deadLetters, {
-      topic,
-      isLooking: true,
-    });
+    return await operatorOf(runtime).deadLetterTopics.withStored(deadLetters, topic);
   } catch (error) {
     runtime.log.warn(
       { reason: textOf(error) },
@@ -137,15 +125,15 @@ async function withStore(
 }
 
 async function list(
+  topics: Operator['deadLetterTopics'],
   { json }: RedriveCommand,
   selection: RedriveSelection,
   print: Print,
 ): Promise<RedriveCounts> {
   const show = withHeader(print, json ? undefined : listHeader);
-  const left = await forEachDeadLetter(selection, async ({ info }) => {
+  const left = await topics.scan(selection, (info) => {
     const nowMs = system.clock.nowMs();
     show(json ? jsonOf(info, nowMs) : listRowOf(info, nowMs));
-    return false;
   });
   return { accepted: 0, kept: 0, left };
 }

@@ -1,4 +1,4 @@
-import { listBlocked } from '../../operator/diagnosis/read-blocked.ts';
+import type { BlockedGroups } from '../../operator/reports/streams.ts';
 import { blockExplanations } from '../../operator/streams/block-explanations.ts';
 import {
   type BlockedGroup,
@@ -6,7 +6,6 @@ import {
   exclusionOf,
   groupBlocked,
 } from '../../operator/streams/decide-bulk.ts';
-import type { BlockedGroups } from '../../operator/reports/streams.ts';
 import { confirmButton } from '../view/confirm.ts';
 import { sinkAdvice } from '../view/failure.ts';
 import { groupCard } from '../view/group-card.ts';
@@ -79,9 +78,8 @@ export function blockedCard(
 
 /** Reads every blocked cursor, which is more than a page that refreshes may read. */
 export const countBlocked: Action = async (view) => {
-  const queries = view.sources.store.inspect.begin();
-  const streams = await listBlocked(queries);
-  const shown = { groups: groupBlocked(streams), nowMs: queries.nowMs() };
+  const { streams, nowMs } = await view.operator.streams.blocked();
+  const shown = { groups: groupBlocked(streams), nowMs };
   const cards = groupCards(view, shown) ?? linkTo('streams', {}, 'No stream is blocked.');
   return {
     kind: 'done',

@@ -80,8 +80,8 @@ const actOnBlocked =
     const location = link('streams', { run: id });
     const repeated: ActionResult = { kind: 'nothing', text: 'This was already started.', about };
     if (!isAsking(form) && jobs.find(view, id)) return { ...repeated, location };
-    const { bulkCommands } = view.runtime;
-    const plan = await bulkCommands.plan(verb, selection);
+
+    const plan = await view.operator.streams.plan(verb, selection);
     if (plan.streams.length === 0) {
       const why = plan.excluded[0]?.why ?? 'these streams are no longer blocked';
       return { kind: 'nothing', text: `Nothing was changed: ${why}.`, about };
@@ -91,7 +91,7 @@ const actOnBlocked =
     if (jobs.find(view, id)) return { ...repeated, location };
     const run: Run = { verb, selection, outcome: countsBefore(plan.streams.length), failures: [] };
     await jobs.start(view, id, run, async () => {
-      run.outcome = await bulkCommands.run(plan, {
+      run.outcome = await view.operator.streams.run(plan, {
         log: withoutInfo(view.log),
         onResult({ consumer, stream }, result, counts) {
           run.outcome = counts;

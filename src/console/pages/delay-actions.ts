@@ -1,5 +1,4 @@
 import { diagnose } from '../../operator/diagnosis/decide.ts';
-import { queueMismatch } from '../../operator/diagnosis/stored-delays.ts';
 import { errorCodeOf, textOf } from '../../shared/core/errors.ts';
 import type { Delayed } from '../../shared/delay/client.ts';
 import { isAsking, question } from '../view/confirm.ts';
@@ -56,7 +55,7 @@ const cancel: Action = (view, form) =>
     const { outcome } = await view.delays.cancelSeen(id, { generation });
     if (outcome !== 'cancelled')
       return { kind: 'refused', text: outcome === 'changed' ? changedSince : tooLate };
-    const warning = await view.runtime.delays.idWarnings.afterCancel(id);
+    const warning = await view.operator.delays.idWarnings.afterCancel(id);
     return {
       kind: 'done',
       text: html`${named(key || id)} was cancelled, and will not be published.${warning ? ` Warning: ${warning}.` : ''}`,
@@ -69,7 +68,7 @@ const reschedule = oncePerForm((view, form) =>
     const { id, key, generation } = current;
     const at = form.get('at') ?? '';
     const refusal =
-      (await queueMismatch(view.runtime, id)) ??
+      (await view.operator.delays.queueMismatch(id)) ??
       (at === 'now' ? await whyStopped(view, id) : undefined);
     if (refusal !== undefined) return { kind: 'refused', text: `Nothing was changed: ${refusal}.` };
     if (isAsking(form)) return dueNowQuestion(view, form, current);

@@ -1,14 +1,7 @@
+import type { Bar, DiagnosedDelay } from '../../operator/reports/delayed.ts';
 import type { Recurrence } from '../../shared/core/ports.ts';
 import { isActive } from '../../shared/delay/decide.ts';
 import { isTaskId } from '../../shared/delay/tasks.ts';
-import {
-  type Bar,
-  type DiagnosedDelay,
-  readDelay,
-  readDelayed,
-  readDueTimes,
-  readLateness,
-} from '../../operator/reports/delayed.ts';
 import { diagnosisOf, notCheckedHints, toneOf } from '../view/diagnosis.ts';
 import { hiddenFields } from '../view/fields.ts';
 import { type Html, html } from '../view/html.ts';
@@ -43,7 +36,7 @@ const page: Page = async (view, query) => {
   if (id !== null) return one(view, id);
   const topic = query.get('topic') || undefined;
   const { rows, next, isMore, notChecked, nowMs } = await view.read(
-    readDelayed,
+    'delayed',
     query.get('after') ?? undefined,
     topic,
   );
@@ -105,7 +98,7 @@ const repeats = (recurrence: Recurrence): string =>
     : `${recurrence.cron} in ${recurrence.timeZone}`;
 
 async function lateness(view: View): Promise<Html | false> {
-  const { count: published, p50Ms, p99Ms } = await view.read(readLateness);
+  const { count: published, p50Ms, p99Ms } = await view.read('lateness');
   return (
     published > 0 &&
     html`<p>Published in this hour and the one before: ${plural(published, 'message')}. Lateness: median ${lengthOf(p50Ms)}, p99 ${lengthOf(p99Ms)}.</p>`
@@ -118,7 +111,7 @@ const mostInBar = 2_000;
 /** Counting costs up to 240 reads, which only an emulator does not bill. */
 const dueTimes = async (view: View): Promise<Html> =>
   view.place.kind === 'emulator'
-    ? timeLine(await view.read(readDueTimes, mostInBar))
+    ? timeLine(await view.read('dueTimes', mostInBar))
     : html`<div class="buttons">${form({ action: 'delayed.times', label: 'Chart by due time', fields: {} }, 'quiet')}</div>`;
 
 const barWidth = 50;
@@ -159,12 +152,12 @@ function timeLine({
 const showTimes: Action = async (view) => ({
   kind: 'done',
   isPage: true,
-  text: html`<h1>Delayed</h1>${timeLine(await view.read(readDueTimes))}`,
+  text: html`<h1>Delayed</h1>${timeLine(await view.read('dueTimes'))}`,
 });
 
 /** One message that is or was delayed. */
 async function one(view: View, id: string): Promise<Html> {
-  const { found, nowMs } = await view.read(readDelay, id);
+  const { found, nowMs } = await view.read('delay', id);
   if (!found)
     return html`<h1>${named(id)}</h1><p class="notice">No delayed message has this id.</p>`;
   const { state, dueAtMs, target, key, recurrence, messageId, diagnosis, body } = found;

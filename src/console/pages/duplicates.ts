@@ -1,10 +1,10 @@
-import { type DuplicatesHour, readDuplicates } from '../../operator/reports/duplicates.ts';
+import type { DuplicatesHour } from '../../operator/reports/duplicates.ts';
 import { type Html, html } from '../view/html.ts';
 import { empty, grouped, instant, numberColumn, table } from '../view/parts.ts';
 import type { Page } from '../view/view.ts';
 
 export const duplicates: Page = async (view) => {
-  const { rows, isMore, nowMs } = await view.read(readDuplicates);
+  const { rows, isMore, nowMs } = await view.read('duplicates');
   if (rows.length === 0 && !isMore) return empty('No duplicates in the last 24 hours.');
   return html`
 <p class="hint">Duplicates that were detected in the last 24 hours. They need no action.</p>

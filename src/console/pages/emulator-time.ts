@@ -1,7 +1,6 @@
 import type { ManualTime } from '../../emulator/core/time.ts';
 import type { Emulator } from '../../emulator/server.ts';
 import { readTask } from '../../shared/delay/tasks.ts';
-import { readDelayed } from '../../operator/reports/delayed.ts';
 import { type Html, html } from '../view/html.ts';
 import { button, distance, instant, lengthOf } from '../view/parts.ts';
 import type { Action, View } from '../view/view.ts';
@@ -41,7 +40,7 @@ export async function timeOf(view: View): Promise<Html | undefined> {
   if (!isManual(emulator))
     return html`<p>Emulator time: ${instant(nowMs)}, from the system clock. Start with <code>--time manual</code> to advance it here.</p>`;
   // Without a queue, the tasks are in the database and not in the emulator.
-  const stored = view.runtime.config.delays.storesTasks ? (await view.read(readDelayed)).rows : [];
+  const stored = view.runtime.config.delays.storesTasks ? (await view.read('delayed')).rows : [];
   const due = [nextDueMs(emulator), stored.find(({ dueAtMs }) => dueAtMs > nowMs)?.dueAtMs].flatMap(
     (atMs) => atMs ?? [],
   );

@@ -1,6 +1,5 @@
+import type { Retrying } from '../../operator/reports/runs.ts';
 import { failureLine as textOfFailure, withoutDetails } from '../../shared/core/errors.ts';
-import { readBadges } from '../../operator/reports/badges.ts';
-import { type Retrying, readRetrying, readRunning } from '../../operator/reports/runs.ts';
 import { failureLine, sinkAdvice } from '../view/failure.ts';
 import { type Html, html, link } from '../view/html.ts';
 import {
@@ -33,8 +32,8 @@ const onlyNote = (consumer: string | undefined, list?: string) =>
 const retrying: Page = async (view, query) => {
   const consumer = query.get('consumer') || undefined;
   const [answer, { hung, retrying: total }] = await Promise.all([
-    view.read(readRetrying, consumer),
-    view.read(readBadges),
+    view.read('retrying', consumer),
+    view.read('badges'),
   ]);
   const groups = Map.groupBy(answer.rows, ({ failure }) =>
     failure ? textOfFailure(withoutDetails(failure)) : '',
@@ -101,7 +100,7 @@ function rowOf(
 
 const running: Page = async (view, query) => {
   const consumer = query.get('consumer') || undefined;
-  const answer = await view.read(readRunning, consumer);
+  const answer = await view.read('running', consumer);
   const cut = html`<p class="cut">Too many handlers are running to search them all, so this consumer may have more.</p>`;
   return html`
 ${onlyNote(consumer, 'running')}
@@ -118,7 +117,7 @@ const lists = [
 
 const page: Page = async (view, query) => {
   const current = lists.find(({ name }) => name === query.get('list')) ?? lists[0];
-  const isInRedis = view.sources.redis !== undefined && current.name !== 'duplicates';
+  const isInRedis = view.runtime.config.keyStore === 'redis' && current.name !== 'duplicates';
   return html`
 <h1>Failures</h1>
 ${tabs(

@@ -1,16 +1,11 @@
 import type { DeadLetterAction } from '../../operator/dead-letters/commands.ts';
-import { resolveDeadLetters } from '../../operator/dead-letters/copy-cleanup.ts';
 import { maxCountedLetters } from '../../operator/dead-letters/groups.ts';
+import type { BatchCounts } from '../../operator/reports/dead-letters.ts';
 import type { Count } from '../../shared/backends/store/inspection.ts';
 import { malformed } from '../../shared/core/errors.ts';
-import {
-  type DeadLetterGroup,
-  lettersIn,
-  readCauses,
-} from '../../shared/failures/dead-letters/causes.ts';
+import { type DeadLetterGroup, lettersIn } from '../../shared/failures/dead-letters/causes.ts';
 import { decodeGroup, encodeGroup } from '../../shared/failures/dead-letters/group-key.ts';
 import type { GroupKey } from '../../shared/failures/dead-letters/inspection.ts';
-import { type BatchCounts, readBatch } from '../../operator/reports/dead-letters.ts';
 import { confirmButton, isAsking, question } from '../view/confirm.ts';
 import { type Html, html, link } from '../view/html.ts';
 import {
@@ -37,7 +32,7 @@ import {
   path,
   sourceOf,
   wholeNumberIn,
-  withCheckedRuntime,
+  withCheckedOperator,
 } from './letters-parts.ts';
 
 /** "Retry all" and "Discard all". */
@@ -101,18 +96,18 @@ export const actOnGroup =
     const batch = batchIn(form);
     const { id, group, cause, untilMs, untilOrderMs } = batch;
     const about = { ...group, cause, batch: id };
-    const queries = view.sources.store.inspect.begin();
+    const search = await view.operator.deadLetters.search();
     const isListed = cause !== undefined || (verb === 'discard' && isAsking(form));
     const [causes, latest] = await Promise.all([
-      isListed ? readCauses(queries, batch) : undefined,
-      queries.latestOfDeadLetterGroup(group),
+      isListed ? search.causes(batch) : undefined,
+      search.latestOfDeadLetterGroup(group),
     ]);
     const count = causes
       ? { count: lettersIn(causes.rows), isMore: false }
-      : await queries.countDeadLetterGroup(batch, maxCountedLetters);
-    if (queries.summary().lacksIndex)
+      : await search.countDeadLetterGroup(batch, maxCountedLetters);
+    if (search.summary().lacksIndex)
       return { kind: 'refused', text: 'Nothing was changed: a database index is missing.', about };
-    if (untilMs > queries.nowMs())
+    if (untilMs > search.nowMs())
       return {
         kind: 'refused',
         text: 'Nothing was changed: the form names a time in the future.',
@@ -132,15 +127,15 @@ export const actOnGroup =
       return question(form, {
         title: `${verb === 'retry' ? 'Retry' : 'Discard'} ${letters(count)}?`,
         about: factsOfGroup(group),
-        list: causes && causeTable(causes.rows, queries.nowMs()),
+        list: causes && causeTable(causes.rows, search.nowMs()),
         label: labels[verb],
         consequence: `${consequence} Messages that failed after the page was shown are not included.`,
       });
     }
     const known = jobs.find(view, id);
     const run = ({ progress: left }: Job<Map<string, number>>) =>
-      withCheckedRuntime(view, (runtime) =>
-        resolveDeadLetters(runtime, verb, {
+      withCheckedOperator(view, ({ deadLetters }) =>
+        deadLetters.resolve(verb, {
           of: { group, cause, untilOrderMs },
           batch: { id, untilMs },
           onResult(_, result) {
@@ -193,7 +188,7 @@ export async function batchPage(view: View, query: URLSearchParams): Promise<Htm
   const job = jobs.find(view, id);
   const [isRunning, error] = [job?.isRunning ?? false, job?.error];
   const isOver = job !== undefined && !isRunning && error === undefined;
-  const read = await view.read(readBatchAt, { group, untilOrderMs }, id, selected, isOver);
+  const read = await view.read('batchProgress', isOver, { group, untilOrderMs }, id, selected);
   const counts = { ...read, pending: isOver ? none : read.pending };
   const { pending, retrying, done, failed } = counts;
   const isStopped = !isRunning && pending.count > 0;
@@ -224,18 +219,6 @@ ${facts(factsOfGroup(group))}
 </section>
 </article>`;
 }
-
-/**
- * `isOver` is only part of the key under which viewers share the answer, so that the final counts
- * are read anew.
- */
-const readBatchAt = (
-  sources: View['sources'],
-  range: Parameters<typeof readBatch>[1],
-  id: string,
-  selected: number | undefined,
-  _isOver: boolean,
-) => readBatch(sources, range, id, selected);
 
 function statusOf(
   verb: DeadLetterAction,

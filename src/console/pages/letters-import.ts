@@ -1,9 +1,5 @@
 import { importWarning } from '../../operator/dead-letters/explanations.ts';
-import {
-  type ImportResult,
-  prepareImport,
-  type TopicCheck,
-} from '../../operator/dead-letters/topics.ts';
+import type { ImportResult, TopicCheck } from '../../operator/dead-letters/topics.ts';
 import { malformed } from '../../shared/core/errors.ts';
 import { forgetTopicChecks } from '../reads/dead-letter-topics.ts';
 import { confirmButton, isAsking, question } from '../view/confirm.ts';
@@ -61,7 +57,7 @@ const waitMs = 3_000;
 export const importLetters: Action = async (view, form) => {
   const subscription = form.get('subscription')?.trim() ?? '';
   if (subscription === '') throw malformed('no subscription is selected');
-  const run = await prepareImport(view.runtime, subscription, waitMs);
+  const run = await view.operator.deadLetterTopics.prepareImport(subscription, waitMs);
   if (isAsking(form))
     return question(form, {
       title: 'Import dead letters?',

@@ -1,10 +1,10 @@
 import { reasonSentence } from '../../operator/dead-letters/explanations.ts';
+import { letterBodyName } from '../../operator/reports/body.ts';
+import type { LetterList } from '../../operator/reports/dead-letters.ts';
 import { malformed } from '../../shared/core/errors.ts';
 import { causeDetailOf, decodeGroup } from '../../shared/failures/dead-letters/group-key.ts';
 import type { DeadLetterRow } from '../../shared/failures/dead-letters/inspection.ts';
 import type { DeadLetterQuery } from '../../shared/failures/dead-letters/store.ts';
-import { letterBodyName } from '../../operator/reports/body.ts';
-import { type LetterList, readLetters } from '../../operator/reports/dead-letters.ts';
 import { sinkAdvice } from '../view/failure.ts';
 import { hiddenFields } from '../view/fields.ts';
 import { type Html, html, link } from '../view/html.ts';
@@ -37,7 +37,7 @@ import {
 export async function groupPage(view: View, query: URLSearchParams): Promise<Html> {
   const group = decodeGroup(query.get('group') ?? '');
   const cause = causeIn(query);
-  const list = await view.read(readLetters, { group, cause }, query.get('after') ?? undefined);
+  const list = await view.read('deadLetters', { group, cause }, query.get('after') ?? undefined);
   const { latest, total, rows, startedAtMs: untilMs } = list;
   const [first] = rows;
   const common =
@@ -69,7 +69,7 @@ export async function listPage(view: View, query: URLSearchParams): Promise<Html
     query.get(name) ? [[name, query.get(name) ?? ''] as const] : [],
   );
   const filter: DeadLetterQuery = { state, ...Object.fromEntries(given) };
-  const list = await view.read(readLetters, filter, query.get('after') ?? undefined);
+  const list = await view.read('deadLetters', filter, query.get('after') ?? undefined);
   const about = given.map(([name, value]) =>
     name === 'batch' ? ' of this "Retry all"' : html` with ${name} ${named(value)}`,
   );

@@ -2,16 +2,15 @@ import type {
   DeadLetterAction,
   DeadLetterCommandResult,
 } from '../../operator/dead-letters/commands.ts';
-import { resolveDeadLetters } from '../../operator/dead-letters/copy-cleanup.ts';
 import { reasonSentence } from '../../operator/dead-letters/explanations.ts';
+import { letterBodyName } from '../../operator/reports/body.ts';
+import type { Handled } from '../../operator/reports/dead-letters.ts';
 import { malformed } from '../../shared/core/errors.ts';
 import { isLeased } from '../../shared/core/records.ts';
 import { isDeadLetterId } from '../../shared/failures/dead-letters/decide.ts';
 import { encodeGroup, groupOf } from '../../shared/failures/dead-letters/group-key.ts';
 import type { DeadLetterRow } from '../../shared/failures/dead-letters/inspection.ts';
 import { evidenceOf } from '../../shared/failures/redrive/parse.ts';
-import { letterBodyName } from '../../operator/reports/body.ts';
-import { type Handled, readLetter } from '../../operator/reports/dead-letters.ts';
 import { confirmButton, isAsking, question } from '../view/confirm.ts';
 import { failureDetails, sinkAdvice } from '../view/failure.ts';
 import { type Html, html } from '../view/html.ts';
@@ -42,7 +41,7 @@ import {
   reasonBadge,
   sourceOf,
   wholeNumberIn,
-  withCheckedRuntime,
+  withCheckedOperator,
 } from './letters-parts.ts';
 
 /** One dead letter. */
@@ -83,7 +82,7 @@ export function letterButtons(
 }
 
 export async function letterPage(view: View, query: URLSearchParams): Promise<Html> {
-  const { letter, handled, nowMs } = await view.read(readLetter, idIn(query));
+  const { letter, handled, nowMs } = await view.read('deadLetter', idIn(query));
   if (!letter)
     return html`${heading('Dead letter', allGroups)}${empty('There is no such dead letter. It was retried, discarded or has expired.')}`;
   const group = linkTo(
@@ -189,7 +188,7 @@ export const showError: Action = async (view, posted) => {
       text: 'This console shows no payloads, and an error message may quote one.',
       about: { id },
     };
-  const { failure } = (await readLetter(view.sources, id)).letter ?? {};
+  const { failure } = (await view.operator.deadLetters.get(id)) ?? {};
   if (!failure?.message && !failure?.stack)
     return { kind: 'nothing', text: 'No error message is stored.', about: { id } };
   return { kind: 'done', text: failureDetails(view.redactError(failure)), about: { id } };
@@ -205,7 +204,7 @@ export const actOnLetter =
   (verb: DeadLetterAction): Action =>
   async (view, posted) => {
     const [id, rev] = [idIn(posted), wholeNumberIn(posted, 'rev')];
-    const { letter } = await readLetter(view.sources, id);
+    const letter = await view.operator.deadLetters.get(id);
     const about = { id, consumer: letter?.consumer, key: letter?.key, before: letter?.state };
     if (!letter || letter.state === 'closed')
       return { kind: 'nothing', text: 'This dead letter was already retried or discarded.', about };
@@ -232,7 +231,7 @@ export const actOnLetter =
       of: { id, rev, query: { state: letter.state } },
       onResult: (_: unknown, result: DeadLetterCommandResult) => void results.push(result),
     };
-    await withCheckedRuntime(view, (runtime) => resolveDeadLetters(runtime, verb, work));
+    await withCheckedOperator(view, ({ deadLetters }) => deadLetters.resolve(verb, work));
     const [result] = results;
     if (!result) return changed;
     if (result.kind === 'left')

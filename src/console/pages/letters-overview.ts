@@ -1,18 +1,12 @@
 import { reasonSentence } from '../../operator/dead-letters/explanations.ts';
 import type { DeadLetterGroups } from '../../operator/dead-letters/groups.ts';
-import {
-  type DeadLetterGroup,
-  lettersIn,
-  readCauses,
-} from '../../shared/failures/dead-letters/causes.ts';
+import { type DeadLetterGroup, lettersIn } from '../../shared/failures/dead-letters/causes.ts';
 import {
   decodeGroup,
   encodeGroup,
   shortIdOf,
 } from '../../shared/failures/dead-letters/group-key.ts';
 import { readTopicChecks } from '../reads/dead-letter-topics.ts';
-import { readGroups } from '../../operator/reports/dead-letters.ts';
-import { readRegistered } from '../reads/registered.ts';
 import { sinkAdvice } from '../view/failure.ts';
 import { type Html, html, link } from '../view/html.ts';
 import {
@@ -37,9 +31,9 @@ import { allGroups, causeOfGroup, heading, path, reasonBadge, sourceOf } from '.
 export async function overviewPage(view: View, query: URLSearchParams): Promise<Html> {
   const [subscription, after] = [query.get('subscription') || undefined, query.get('after')];
   const importing = importStatus(view, query.get('import') ?? '');
-  const { registry } = await view.read(readRegistered);
+  const { registry } = await view.read('registered');
   const [found, checks] = await Promise.all([
-    view.read(readGroups, subscription, after === null ? undefined : decodeGroup(after)),
+    view.read('deadLetterGroups', subscription, after === null ? undefined : decodeGroup(after)),
     // An import would see the letters that a check holds too late.
     importing?.isRunning ? [] : readTopicChecks(view, registry),
   ]);
@@ -70,13 +64,13 @@ ${topicSection(view, checks, subscription)}`;
 /** Splits a key that is too large for a page that refreshes. */
 export const showCauses: Action = async (view, fields) => {
   const group = decodeGroup(fields.get('group') ?? '');
-  const queries = view.sources.store.inspect.begin();
-  const startedAtMs = await queries.fetchNowMs();
-  const { rows } = await readCauses(queries, { group });
+  const search = await view.operator.deadLetters.search();
+  const startedAtMs = await search.fetchNowMs();
+  const { rows } = await search.causes({ group });
   const about = { ...group, letters: lettersIn(rows) };
-  if (queries.summary().lacksIndex)
+  if (search.summary().lacksIndex)
     return { kind: 'refused', text: 'A database index is missing.', about };
-  const times = { nowMs: queries.nowMs(), startedAtMs };
+  const times = { nowMs: search.nowMs(), startedAtMs };
   const text = html`
 <h1>${plural(about.letters, 'dead letter')} with ${plural(rows.length, 'cause')}</h1>
 ${rows.slice(0, mostCausesShown).map((one) => card(view, one, { ...times, groups: rows }))}${otherCauses(rows)}`;

@@ -1,6 +1,7 @@
 import { reasonSentence } from '../../operator/dead-letters/explanations.ts';
+import { type Operator, operatorOf } from '../../operator/operator.ts';
 import { configOf } from '../../runtime/config/config.ts';
-import { type OpenRuntime, openRuntime } from '../../runtime/open.ts';
+import { openRuntime } from '../../runtime/open.ts';
 import type { Count } from '../../shared/backends/store/inspection.ts';
 import {
   malformed,
@@ -115,15 +116,15 @@ export function wholeNumberIn(fields: URLSearchParams, name: string): number {
  * Redis must pass its checks before records are changed in it. The console's own runtime only reads
  * there, and skips them.
  */
-export async function withCheckedRuntime<T>(
-  { runtime, environment, settings, database, log }: View,
-  work: (runtime: OpenRuntime) => Promise<T>,
+export async function withCheckedOperator<T>(
+  { runtime, operator, environment, settings, database, log }: View,
+  work: (operator: Operator) => Promise<T>,
 ): Promise<T> {
   const { keyStore, postgres } = runtime.config;
-  if (keyStore === 'database') return work(runtime);
+  if (keyStore === 'database') return work(operator);
   const checked = openRuntime(
     configOf('redrive', { ...environment, ...settings }, { database, postgres }),
     { log, database },
   );
-  return work(checked).finally(checked.close);
+  return work(operatorOf(checked)).finally(checked.close);
 }

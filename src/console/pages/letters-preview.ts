@@ -1,9 +1,5 @@
 import { reasonSentence } from '../../operator/dead-letters/explanations.ts';
-import { withStoredLetters } from '../../operator/dead-letters/redriven.ts';
-import { hasDeadLetterStore, readableSubscription } from '../../operator/dead-letters/topics.ts';
 import { warningOfHiding } from '../../operator/redrive/decide.ts';
-import { forEachDeadLetter } from '../../operator/redrive/scan.ts';
-import { letterStorePartsOf } from '../../runtime/context/dead-letters.ts';
 import { deadLetterSubscription } from '../../shared/backends/google/dead-letter-subscription.ts';
 import { malformed } from '../../shared/core/errors.ts';
 import { shortName } from '../../shared/core/names.ts';
@@ -14,7 +10,7 @@ import { hiddenFields } from '../view/fields.ts';
 import { type Html, html } from '../view/html.ts';
 import { button, distance, keyLink, named, numberColumn, plural, table } from '../view/parts.ts';
 import type { Action, View } from '../view/view.ts';
-import { reasonBadge, withCheckedRuntime } from './letters-parts.ts';
+import { reasonBadge, withCheckedOperator } from './letters-parts.ts';
 
 /**
  * Works on a subscription without importing it: for read-only viewers, and where the keys are in
@@ -70,21 +66,14 @@ function subscriptionIn(form: URLSearchParams): string {
 }
 
 export const fetchLetters: Action = async (view, form) => {
-  const { runtime } = view;
+  const topics = view.operator.deadLetterTopics;
   const subscription = subscriptionIn(form);
-  const setup = await readableSubscription(runtime, subscription);
+  const setup = await topics.checkReadable(subscription);
   const pulled = searched(deadLetterSubscription(view.pubsub, subscription, { waitMs }), 1);
-  const rules = { topic: undefined, isLooking: true };
-  const deadLetters = (await hasDeadLetterStore(runtime))
-    ? withStoredLetters(await letterStorePartsOf(runtime), pulled, rules)
-    : pulled;
+  const deadLetters = await topics.withStored(pulled);
   const found: DeadLetterInfo[] = [];
-  await forEachDeadLetter(
-    { deadLetters, messageIds: new Set(), limit: lettersAtOnce },
-    async ({ info }) => {
-      found.push(info);
-      return false;
-    },
+  await topics.scan({ deadLetters, messageIds: new Set(), limit: lettersAtOnce }, (info) =>
+    found.push(info),
   );
   const warning = setup && warningOfHiding(setup);
   const groups = Map.groupBy(found, ({ reason, source, evidence }) =>
@@ -143,16 +132,16 @@ export const redriveLetters =
     ];
     const about = { subscription, as, letters: ids.length };
     if (ids.length === 0) return { kind: 'refused', text: 'No dead letter is selected.', about };
-    await readableSubscription(view.runtime, subscription);
+    await view.operator.deadLetterTopics.checkReadable(subscription);
     const { settings, system } = view;
     const owner = consumer || settings.CONSUMER;
     const outcomes: (readonly [DeadLetterInfo, string])[] = [];
     // The checks write a probe record, which a dry run must not.
-    const open: typeof withCheckedRuntime = dryRun
-      ? ({ runtime }, work) => work(runtime)
-      : withCheckedRuntime;
-    const counts = await open(view, (runtime) =>
-      runtime.redrive({
+    const open: typeof withCheckedOperator = dryRun
+      ? ({ operator }, work) => work(operator)
+      : withCheckedOperator;
+    const counts = await open(view, ({ deadLetterTopics }) =>
+      deadLetterTopics.redrive({
         deadLetters: searched(
           deadLetterSubscription(view.pubsub, subscription, { waitMs: waitAgainMs }),
           mostPulls,

@@ -1,6 +1,3 @@
-import { readMessage } from '../../operator/diagnosis/read-message.ts';
-import { readStream } from '../../operator/diagnosis/read-stream.ts';
-import { retryGroup } from '../../operator/retries/retry-group.ts';
 import { type Failure, malformed } from '../../shared/core/errors.ts';
 import { isNestedDeeper } from '../../shared/core/json.ts';
 import { failureDetails } from '../view/failure.ts';
@@ -88,8 +85,8 @@ const showError: Action = async (view, form) => {
     return { kind: 'refused', text: 'This console shows no payloads.', about };
   const found =
     key === undefined
-      ? [await view.read(readStream, consumer ?? '', stream ?? '')]
-      : (await view.read(readMessage, key, stream, { consumer })).lives.filter(
+      ? [await view.read('stream', consumer ?? '', stream ?? '')]
+      : (await view.read('message', key, stream, { consumer })).lives.filter(
           (life) => life.consumer === consumer,
         );
   const failure = found.map(({ diagnosis }) => diagnosis.failure).find(hasDetails);
@@ -97,13 +94,13 @@ const showError: Action = async (view, form) => {
   return { kind: 'done', text: failureDetails(view.redactError(failure)), about };
 };
 
-const retryNow: Action = async ({ runtime }, form) => {
+const retryNow: Action = async ({ operator }, form) => {
   const [consumer = '', key = '', shown] = ['consumer', 'key', 'attempts'].map(
     (name) => form.get(name) ?? undefined,
   );
   if (shown !== undefined && !/^\d{1,15}$/.test(shown))
     throw malformed(`attempts is "${shown.slice(0, 100)}"; it must be a whole number`);
-  const result = await runtime.retryNow({
+  const result = await operator.retries.now({
     consumer,
     key,
     ...(shown !== undefined && { attempts: Number(shown) }),
@@ -117,9 +114,9 @@ const retryNow: Action = async ({ runtime }, form) => {
   };
 };
 
-const retryAll: Action = async ({ runtime, sources }, form) => {
+const retryAll: Action = async ({ operator }, form) => {
   const group = { consumer: form.get('consumer') ?? '', cause: form.get('cause') ?? '' };
-  const { text, ...counts } = await retryGroup(runtime, sources, group);
+  const { text, ...counts } = await operator.retries.group(group);
   return { kind: counts.requested > 0 ? 'done' : 'nothing', text, about: { ...group, ...counts } };
 };
 

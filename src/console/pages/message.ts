@@ -1,11 +1,6 @@
 import type { HistoryEvent } from '../../operator/diagnosis/history.ts';
-import {
-  type MessageHistory,
-  type MessageReport,
-  readMessage,
-} from '../../operator/diagnosis/read-message.ts';
-import { readStream, type StreamReport } from '../../operator/diagnosis/read-stream.ts';
-import { readRegistered } from '../reads/registered.ts';
+import type { MessageHistory, MessageReport } from '../../operator/diagnosis/read-message.ts';
+import type { StreamReport } from '../../operator/diagnosis/read-stream.ts';
 import { diagnosisOf, toneOf } from '../view/diagnosis.ts';
 import { type Html, html } from '../view/html.ts';
 import {
@@ -38,8 +33,8 @@ const page: Page = async (view, query) => {
 </form>`;
   if (key === '') return html`<h1>Message</h1>${form}`;
   const consumer = query.get('consumer') || undefined;
-  const reads = pageReads - (await view.read(readRegistered)).registry.reads;
-  const answer = await view.read(readMessage, key, stream || undefined, { consumer, reads });
+  const reads = pageReads - (await view.read('registered')).registry.reads;
+  const answer = await view.read('message', key, stream || undefined, { consumer, reads });
   const { lives, nowMs } = answer;
   // One stream fits into the reads of a page. Any other has its buttons on its own page.
   const waiting =
@@ -47,7 +42,7 @@ const page: Page = async (view, query) => {
     lives.find(waitsInStream);
   const fits = waiting && answer.reads + streamReads <= reads;
   const inStream = fits
-    ? await view.read(readStream, waiting.consumer ?? '', orderedStreamOf(waiting) ?? '')
+    ? await view.read('stream', waiting.consumer ?? '', orderedStreamOf(waiting) ?? '')
     : undefined;
   const panels = lives.map((life) =>
     panelOf(view, key, life, nowMs, life === waiting ? inStream : undefined),

@@ -1,7 +1,6 @@
 import { diagnose } from '../../operator/diagnosis/decide.ts';
 import type { EntryRow } from '../../shared/backends/store/inspection.ts';
 import type { Diagnosis } from '../../shared/core/diagnosis.ts';
-import { readOutbox } from '../../operator/reports/outbox.ts';
 import { diagnosisOf, toneOf } from '../view/diagnosis.ts';
 import { html, link } from '../view/html.ts';
 import {
@@ -24,7 +23,7 @@ import { remedies } from './remedies.ts';
 const page: Page = async (view, query) => {
   const isDead = query.get('list') === 'dead';
   const { rows, next, nowMs } = await view.read(
-    readOutbox,
+    'outbox',
     isDead ? 'dead' : 'pending',
     query.get('after') ?? undefined,
   );

@@ -6,19 +6,16 @@ import {
 } from '../../operator/diagnosis/decide-groups.ts';
 import type { UnownedWork } from '../../operator/diagnosis/decide-unowned.ts';
 import { describeUnowned } from '../../operator/diagnosis/describe-unowned.ts';
-import { type ProblemsReport, readProblems } from '../../operator/diagnosis/read-problems.ts';
+import type { ProblemsReport } from '../../operator/diagnosis/read-problems.ts';
 import { titles } from '../../operator/diagnosis/titles.ts';
 import type { Overview } from '../../operator/overview/overview.ts';
 import { cancelReplayWords, deservesWarning } from '../../operator/subscriptions/decide-replay.ts';
 import { retiredAs, retiredText, type Standing } from '../../operator/subscriptions/standing.ts';
 import type { Cause } from '../../shared/core/diagnosis.ts';
 import type { Registry } from '../../shared/registry/registry.ts';
-import { readBadges } from '../../operator/reports/badges.ts';
 import { depthFor, readCauseLists } from '../reads/cause-lists.ts';
 import { readTopicChecks } from '../reads/dead-letter-topics.ts';
 import { type Panel, panelsOf } from '../reads/decide-problems.ts';
-import { readServices, readSubscriptions, readUnownedWork } from '../reads/overview.ts';
-import { readRegistered } from '../reads/registered.ts';
 import { printedCommand } from '../view/command.ts';
 import { toneOf } from '../view/diagnosis.ts';
 import { type Html, html } from '../view/html.ts';
@@ -45,14 +42,14 @@ type NotChecked = ProblemsReport['notChecked'];
 const pageReads = 285;
 
 const page: Page = async (view, query) => {
-  const { registry, whyUnread } = await view.read(readRegistered);
-  const badges = await view.read(readBadges);
+  const { registry, whyUnread } = await view.read('registered');
+  const badges = await view.read('badges');
   const [overview, problems, topics, unowned, standing] = await Promise.all([
-    view.read(readSubscriptions, query.get('after') ?? undefined),
-    view.read(readProblems, depthFor(badges)),
+    view.read('subscriptions', query.get('after') ?? undefined),
+    view.read('problems', depthFor(badges)),
     readTopicChecks(view, registry),
-    view.read(readUnownedWork),
-    view.read(readServices),
+    view.read('unowned'),
+    view.read('standing'),
   ]);
   const listed = await readCauseLists(
     view,

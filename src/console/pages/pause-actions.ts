@@ -45,7 +45,7 @@ const pause: Action = async (view, form) => {
   const about = { subscription: name };
   if (pausedSinceMs !== undefined)
     return { kind: 'nothing', text: `${name} is already paused.`, about };
-  const { warnings, reach } = await view.runtime.subscriptionCommands.pause(name);
+  const { warnings, reach } = await view.operator.subscriptions.pause(name);
   const effect =
     reach === 'all' ? 'This takes effect within ten seconds.' : 'Some workers may keep running.';
   const text = withWarnings(`Paused ${name}. ${effect}`, warnings);
@@ -63,7 +63,7 @@ const resume: Action = async (view, form) => {
       text: `Nothing was changed: ${name} was paused again after the page was shown.`,
       about,
     };
-  const { warnings } = await view.runtime.subscriptionCommands.resume(name);
+  const { warnings } = await view.operator.subscriptions.resume(name);
   return { kind: 'done', text: withWarnings(`Resumed ${name}.`, warnings), about };
 };
 

@@ -119,7 +119,7 @@ const mostTries = 30;
 
 async function change(view: View, shown: Shown, plan: Plan): Promise<ActionResult> {
   const { consumer, stream, number } = shown;
-  const store = view.sources.store.cursors;
+  const store = (await view.runtime.store()).cursors;
   const key = cursorKeyOf(consumer, stream);
   for (let tries = 1; ; tries++) {
     const current = await store.get(key);
@@ -166,13 +166,18 @@ export const withoutInfo = (log: Log): Log => ({
 });
 
 /** @returns `isSent`: the next message was redelivered to its consumer */
-async function run({ runtime, log }: View, shown: Shown, plan: Plan, store: FifoStore) {
+async function run(
+  { operator: { streams }, log }: View,
+  shown: Shown,
+  plan: Plan,
+  store: FifoStore,
+) {
   let isSent = false;
-  const commands = await runtime.streamCommands(shown.consumer, {
+  const commands = await streams.commands(shown.consumer, {
     store,
     log: withoutInfo(log),
     async bring(message) {
-      await runtime.redeliver(message);
+      await streams.redeliver(message);
       isSent = true;
     },
   });

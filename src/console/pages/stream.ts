@@ -1,13 +1,7 @@
-import {
-  readStream,
-  type SequenceState,
-  type StreamReport,
-} from '../../operator/diagnosis/read-stream.ts';
+import type { SequenceState, StreamReport } from '../../operator/diagnosis/read-stream.ts';
 import type { Diagnosis } from '../../shared/core/diagnosis.ts';
 import { shortName } from '../../shared/core/names.ts';
 import type { Registry } from '../../shared/registry/registry.ts';
-import { readRegistered } from '../reads/registered.ts';
-import { readConsumers } from '../../operator/reports/streams.ts';
 import { diagnosisOf, toneOf } from '../view/diagnosis.ts';
 import { type Html, html, link } from '../view/html.ts';
 import {
@@ -37,18 +31,18 @@ import { parkReasons } from './streams.ts';
 
 const page: Page = async (view, query) => {
   const stream = query.get('stream') ?? '';
-  const { consumers } = await view.read(readConsumers);
+  const { consumers } = await view.read('consumers');
   const asked = query.get('consumer') ?? consumers[0] ?? '';
   if (stream === '' || asked === '')
     return html`<h1>Stream</h1>${empty(html`${stream !== '' && 'No subscription is known yet. '}Choose a ${linkTo('streams', {}, 'stream')}.`)}`;
   const [first, { registry }] = await Promise.all([
-    view.read(readStream, asked, stream),
-    view.read(readRegistered),
+    view.read('stream', asked, stream),
+    view.read('registered'),
   ]);
   const candidates = consumers.filter((name) => mayReceive(registry, name, first.numbering?.topic));
   const consumer =
     query.has('consumer') || first.diagnosis.cause !== 'unknown' ? asked : (candidates[0] ?? asked);
-  const answer = consumer === asked ? first : await view.read(readStream, consumer, stream);
+  const answer = consumer === asked ? first : await view.read('stream', consumer, stream);
   const { diagnosis, key, nowMs } = answer;
   const tabOf = (name: string) => ({
     label: name,

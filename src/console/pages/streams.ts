@@ -1,12 +1,5 @@
-import type { ParkReason } from '../../shared/fifo/store.ts';
 import type { Progress, StreamRow } from '../../operator/reports/decide-streams.ts';
-import {
-  readBlocked,
-  readBlockedGroups,
-  readConsumers,
-  readStreams,
-  readWaiting,
-} from '../../operator/reports/streams.ts';
+import type { ParkReason } from '../../shared/fifo/store.ts';
 import { type Html, html, link } from '../view/html.ts';
 import {
   cutNote,
@@ -39,7 +32,7 @@ const page: Page = async (view, query) => {
   const [waiting, isBlocked] = [query.get('waiting'), query.get('list') === 'blocked'];
   // Finding the consumers and diagnosing the blocked streams do not both fit into the reads of a
   // page.
-  const consumers = isBlocked ? [] : (await view.read(readConsumers)).consumers;
+  const consumers = isBlocked ? [] : (await view.read('consumers')).consumers;
   const filters = tabs('Filter', [
     { label: 'All', href: 'streams', isCurrent: waiting === null && !isBlocked },
     { label: 'Blocked', href: link('streams', { list: 'blocked' }), isCurrent: isBlocked },
@@ -53,12 +46,12 @@ const page: Page = async (view, query) => {
   const reads = isBlocked ? groupReads.blocked : groupReads.all + unused;
   const groups =
     (isBlocked || waiting === null) &&
-    html`<div id="groups" data-live>${groupCards(view, await view.read(readBlockedGroups, reads))}</div>`;
+    html`<div id="groups" data-live>${groupCards(view, await view.read('blockedGroups', reads))}</div>`;
   return html`<h1>Streams</h1>${filters}${groups}${await (isBlocked ? blocked(view) : waiting === null ? all(view, query, consumers) : parked(view, query))}`;
 };
 
 async function blocked(view: View): Promise<Html> {
-  const answer = await view.read(readBlocked);
+  const answer = await view.read('blocked');
   const list =
     answer.rows.length > 0 ? problemTable(answer.rows, answer.nowMs) : empty('No blocked streams.');
   return html`<div id="blocked" data-live>${list}${cutNote(answer, 'These have been blocked longest.')}</div>`;
@@ -74,7 +67,7 @@ export const parkReasons: Readonly<Record<ParkReason, string>> = {
 
 const parked: Page = async (view, query) => {
   const { rows, next, nowMs } = await view.read(
-    readWaiting,
+    'waiting',
     query.get('waiting') ?? '',
     query.get('after') ?? undefined,
   );
@@ -102,7 +95,7 @@ async function all(
   const [prefix, consumer] = [query.get('prefix') ?? '', query.get('consumer') ?? ''];
   const of = consumer || (consumers.length > manyConsumers ? 1 : mostShown);
   const { rows, next, hasMoreConsumers } = await view.read(
-    readStreams,
+    'streams',
     prefix,
     query.get('after') ?? undefined,
     of,

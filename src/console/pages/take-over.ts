@@ -1,4 +1,3 @@
-import { readStream } from '../../operator/diagnosis/read-stream.ts';
 import { diagnosisOf, toneOf } from '../view/diagnosis.ts';
 import { html } from '../view/html.ts';
 import { linkTo, named } from '../view/parts.ts';
@@ -10,7 +9,7 @@ import { noTakeOver } from './stream-actions.ts';
  */
 const page: Page = async (view, query) => {
   const [consumer, stream] = [query.get('consumer') ?? '', query.get('stream') ?? ''];
-  const { diagnosis, nowMs } = await view.read(readStream, consumer, stream);
+  const { diagnosis, nowMs } = await view.read('stream', consumer, stream);
   const isHeld = diagnosis.cause === 'running' || diagnosis.cause === 'handler-hung';
   return html`
 <h1>${named(stream)}</h1>

@@ -1,16 +1,15 @@
 import type { DeadLetterGroups } from '../../operator/dead-letters/groups.ts';
 import { quick } from '../../operator/diagnosis/read-problems.ts';
-import { listRetrying, retryListOverhead } from '../../operator/diagnosis/read-retrying.ts';
+import { retryListOverhead } from '../../operator/diagnosis/read-retrying.ts';
 import { countedInOneRead } from '../../operator/overview/decide.ts';
-import type { LimitedRows, RetryingRow } from '../../shared/backends/store/inspection.ts';
 import type { Badges } from '../../operator/reports/badges.ts';
-import { readFirstGroups } from '../../operator/reports/dead-letters.ts';
-import type { PageReader } from './registered.ts';
-import { readBlockedGroups } from '../../operator/reports/streams.ts';
+import type { Reports } from '../../operator/reports/reports.ts';
+import type { LimitedRows, RetryingRow } from '../../shared/backends/store/inspection.ts';
+import type { PageReader } from './page-reports.ts';
 
 /** A list is absent if it is too short to need groups, or the page has no reads left for it. */
 export type CauseLists = {
-  readonly blocked: Awaited<ReturnType<typeof readBlockedGroups>> | undefined;
+  readonly blocked: Awaited<ReturnType<Reports['blockedGroups']>> | undefined;
   readonly letters: DeadLetterGroups | undefined;
   readonly retrying: LimitedRows<RetryingRow> | undefined;
 };
@@ -46,15 +45,17 @@ export async function readCauseLists(
         )
       : 0;
   const blocked =
-    limitOf('blocked') > 0 ? await view.read(readBlockedGroups, limitOf('blocked')) : undefined;
+    limitOf('blocked') > 0 ? await view.read('blockedGroups', limitOf('blocked')) : undefined;
   left -= blocked?.reads ?? 0;
   const letters =
-    limitOf('letters') === scanReads ? await view.read(readFirstGroups, scanReads) : undefined;
+    limitOf('letters') === scanReads
+      ? await view.read('firstDeadLetterGroups', scanReads)
+      : undefined;
   left -= letters?.reads ?? 0;
   const rows = rounded(left - retryListOverhead);
   const retrying =
     Math.min(badges.retrying?.count ?? 0, rows) > quick.rows
-      ? await view.read(listRetrying, rows)
+      ? await view.read('retryingRows', rows)
       : undefined;
   return { blocked, letters, retrying };
 }

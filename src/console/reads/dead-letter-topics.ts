@@ -1,11 +1,11 @@
 import type { Emulator } from '../../emulator/server.ts';
-import { checkDeadLetterTopics, type TopicCheck } from '../../operator/dead-letters/topics.ts';
-import type { OpenRuntime } from '../../runtime/open.ts';
+import type { TopicCheck } from '../../operator/dead-letters/topics.ts';
+import type { Operator } from '../../operator/operator.ts';
 import type { System } from '../../shared/core/ports.ts';
 import type { Registry } from '../../shared/registry/registry.ts';
 
 type Checking = {
-  readonly runtime: OpenRuntime;
+  readonly operator: Operator;
   readonly emulator: Emulator | undefined;
   readonly system: System;
   readonly place: { readonly kind: 'emulator' | 'project' };
@@ -23,22 +23,21 @@ const checks = new WeakMap<
  * rejects.
  */
 export function readTopicChecks(
-  { runtime, emulator, system, place }: Checking,
+  { operator, emulator, system, place }: Checking,
   registry?: Registry,
 ): Promise<readonly TopicCheck[]> {
   if (emulator)
-    return checkDeadLetterTopics(
-      runtime,
+    return operator.deadLetterTopics.check(
       (name) => emulator.pubsub.messages(name).map(({ message }) => message.attributes),
       registry,
     );
-  const [known, nowMs] = [checks.get(runtime), system.clock.monotonicMs()];
+  const [known, nowMs] = [checks.get(operator), system.clock.monotonicMs()];
   if (known && known.untilMs > nowMs) return known.answer;
-  const answer = checkDeadLetterTopics(runtime, undefined, registry);
-  if (place.kind === 'project') checks.set(runtime, { untilMs: nowMs + sharedMs, answer });
+  const answer = operator.deadLetterTopics.check(undefined, registry);
+  if (place.kind === 'project') checks.set(operator, { untilMs: nowMs + sharedMs, answer });
   return answer;
 }
 
 /** After an import. */
-export const forgetTopicChecks = ({ runtime }: Pick<Checking, 'runtime'>): void =>
-  void checks.delete(runtime);
+export const forgetTopicChecks = ({ operator }: Pick<Checking, 'operator'>): void =>
+  void checks.delete(operator);

@@ -1,5 +1,6 @@
 import type { CauseGroup } from '../../operator/diagnosis/decide-groups.ts';
 import { titles } from '../../operator/diagnosis/titles.ts';
+import type { Badges } from '../../operator/reports/badges.ts';
 import type { Count } from '../../shared/backends/store/inspection.ts';
 import {
   type Cause,
@@ -7,7 +8,6 @@ import {
   type ProblemGroup,
   stateOfCause,
 } from '../../shared/core/diagnosis.ts';
-import type { Badges } from '../../operator/reports/badges.ts';
 
 /** `total` is `undefined` if the list is cut, and no index can count its problems. */
 export type CountedGroup = ProblemGroup & {

@@ -1,6 +1,8 @@
 import type { PubSub } from '@google-cloud/pubsub';
 import type { Emulator } from '../../emulator/server.ts';
-import type { Sources } from '../../operator/diagnosis/sources.ts';
+import type { Operator } from '../../operator/operator.ts';
+import type { Badges } from '../../operator/reports/badges.ts';
+import type { Body } from '../../operator/reports/body.ts';
 import type { Settings } from '../../runtime/config/settings.ts';
 import type { DelayCommands } from '../../runtime/delays/delays.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
@@ -9,9 +11,7 @@ import type { Count } from '../../shared/backends/store/inspection.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import type { Log, Publisher, System } from '../../shared/core/ports.ts';
 import type { CheckedDelays } from '../../shared/delay/client.ts';
-import type { Badges } from '../../operator/reports/badges.ts';
-import type { Body } from '../../operator/reports/body.ts';
-import type { PageReader } from '../reads/registered.ts';
+import type { PageReader } from '../reads/page-reports.ts';
 import type { ErrorDetails } from './failure.ts';
 import type { Html } from './html.ts';
 
@@ -30,7 +30,7 @@ export type Connection = {
   readonly place: Place;
   /** Firestore is used only because the database at DATABASE_URL was down or full. */
   readonly isFallback?: boolean;
-  readonly sources: Sources;
+  readonly operator: Operator;
   readonly runtime: OpenRuntime;
   readonly pubsub: PubSub;
   readonly publisher: Publisher;
@@ -51,8 +51,8 @@ export type View = Connection & {
   /** Where the console is mounted, with a slash at its end. */
   readonly mount: string;
   /**
-   * What a function of `reads/` answers: `await view.read(readStream, consumer, stream)`. Its reads
-   * are added to the page's.
+   * A report by its name: `await view.read('stream', consumer, stream)`. Its reads are
+   * added to the page's.
    */
   readonly read: PageReader;
   /** Whether a page may offer to show payloads. */

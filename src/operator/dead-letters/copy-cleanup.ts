@@ -54,15 +54,13 @@ async function cleanUp(context: Context, topic: string, forMs: number): Promise<
 
 /** Retries or discards dead letters, and acks the copies of those that the command has closed. */
 export async function resolveDeadLetters(
-  runtime: Context &
-    Pick<RuntimeContext, 'registry'> & {
-      readonly deadLetterCommands: ReturnType<typeof deadLetterCommandsOf>;
-    },
+  runtime: Context & Pick<RuntimeContext, 'registry'>,
+  commands: ReturnType<typeof deadLetterCommandsOf>,
   verb: DeadLetterAction,
   work: DeadLetterCommandWork,
 ): Promise<number> {
   const topics = new Set<string>();
-  const count = await (await runtime.deadLetterCommands()).work(verb, {
+  const count = await (await commands()).work(verb, {
     ...work,
     onResult(letter, result) {
       if (result.kind === 'published' || result.kind === 'discarded')

@@ -41,7 +41,7 @@ export type DeadLetterGroups = ReadSummary & {
   readonly startedAtMs: number;
 };
 
-type GroupOptions = {
+export type GroupOptions = {
   /** The most keys to list. Each has a group for each of its causes. */
   readonly mostGroups?: number;
   /** A key is split by cause only if the total stays within these reads. */

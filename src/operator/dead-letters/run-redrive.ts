@@ -9,7 +9,12 @@ import { createDiscardMarks } from '../dead-letters/discarded.ts';
 import { withStoredLetters } from '../dead-letters/redriven.ts';
 import { createDiversionCheck } from '../redrive/diverted-messages.ts';
 import { createPublicationSearch } from '../redrive/lost-message-ids.ts';
-import { type AcceptParts, type RedriveCounts, type RedriveParts, redrive } from '../redrive/redrive.ts';
+import {
+  type AcceptParts,
+  type RedriveCounts,
+  type RedriveParts,
+  redrive,
+} from '../redrive/redrive.ts';
 import type { RedriveSelection } from '../redrive/scan.ts';
 import { createSendNext, type SendNext } from '../redrive/send-next.ts';
 

@@ -5,14 +5,12 @@ import { lazy, memoized } from '../../shared/core/lazy.ts';
 import { hasSink, projectOf, shortName } from '../../shared/core/names.ts';
 import { keyOfSetting } from '../../shared/dedup/keys/keys.ts';
 import { isRunByService, type ServiceKind } from '../../shared/failures/dead-letters/decide.ts';
-import type { DeadLetterSelection } from '../../shared/failures/dead-letters/filter.ts';
 import type { DeadLetterParts } from '../../shared/failures/dead-letters/parts.ts';
 import type { DeadLetterRecord, RetryOwner } from '../../shared/failures/dead-letters/store.ts';
 import { successorsOf } from '../../shared/fifo/joining/consumers.ts';
 import type { RegisteredSubscription, Registry } from '../../shared/registry/registry.ts';
 import { registrationsOf } from '../names/decide-consumers.ts';
 import { acceptNew } from '../redrive/redrive.ts';
-import { redrivePartsOf } from './run-redrive.ts';
 import { recordedSubscriptions } from '../subscriptions/projects.ts';
 import {
   createDeadLetterCommands,
@@ -21,6 +19,7 @@ import {
   type Retrier,
 } from './commands.ts';
 import { createRepublish } from './republish.ts';
+import { redrivePartsOf } from './run-redrive.ts';
 
 /**
  * Opens the commands for stored dead letters. A retry starts at once if one of `subscriptions` owns
@@ -59,12 +58,7 @@ export const deadLetterCommandsOf = (
         await Promise.all([...subscriptions].map((subscription) => subscription.checkRetries?.()));
       return count;
     };
-    return {
-      ...commands,
-      work,
-      retry: (of: DeadLetterSelection) => work('retry', { of }),
-      discard: (of: DeadLetterSelection) => work('discard', { of }),
-    };
+    return { ...commands, work };
   });
 
 /**

@@ -3,6 +3,7 @@ import type { RuntimeContext } from '../../runtime/context/context.ts';
 import {
   type DeadLetterContext,
   deadLetterPartsOf,
+  letterStorePartsOf,
   namedDeadLetterTopic,
 } from '../../runtime/context/dead-letters.ts';
 import { defaultDeadLetterTopic } from '../../runtime/context/resources.ts';
@@ -17,7 +18,10 @@ import { invalid, textOf } from '../../shared/core/errors.ts';
 import { fullSubscriptionName, fullTopicName, type Message } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { recordIdOfCopy } from '../../shared/failures/dead-letters/copies.ts';
-import type { SubscriptionSetup } from '../../shared/failures/redrive/subscription.ts';
+import type {
+  DeadLetterSubscription,
+  SubscriptionSetup,
+} from '../../shared/failures/redrive/subscription.ts';
 import type { Registry } from '../../shared/registry/registry.ts';
 import {
   defaultSubscriptionOf,
@@ -27,6 +31,7 @@ import {
   warningOfHiding,
 } from '../redrive/decide.ts';
 import { type ImportCounts, importDeadLetters } from './import.ts';
+import { withStoredLetters } from './redriven.ts';
 import { registrationOf } from './runtime-commands.ts';
 
 type TopicContext = DeadLetterContext &
@@ -97,8 +102,27 @@ export async function readableSubscription(
   return setup;
 }
 
+/**
+ * For a read that changes nothing: omits the copies of resolved dead letters, and adds the imported
+ * dead letters of `topic`.
+ * @throws STORE_UNAVAILABLE
+ */
+export async function withStoredIfAny(
+  runtime: TopicContext,
+  subscription: DeadLetterSubscription,
+  topic: string | undefined,
+): Promise<DeadLetterSubscription> {
+  if (!(await hasDeadLetterStore(runtime))) return subscription;
+  return withStoredLetters(await letterStorePartsOf(runtime), subscription, {
+    topic,
+    isLooking: true,
+  });
+}
+
 /** `warning`: why dead letters may still be on the subscription. */
 export type ImportResult = ImportCounts & { readonly warning: string | undefined };
+
+export type RunImport = (onProgress?: (counts: ImportCounts) => void) => Promise<ImportResult>;
 
 /**
  * Checks that dead letters may be taken off a subscription.
@@ -106,7 +130,11 @@ export type ImportResult = ImportCounts & { readonly warning: string | undefined
  * out to hold live messages
  * @throws INVALID_SETTINGS, STORE_UNAVAILABLE
  */
-export async function prepareImport(runtime: TopicContext, name: string, waitMs?: number) {
+export async function prepareImport(
+  runtime: TopicContext,
+  name: string,
+  waitMs?: number,
+): Promise<RunImport> {
   const { config } = runtime;
   if (!(await hasDeadLetterStore(runtime)))
     throw invalid(
@@ -133,7 +161,7 @@ export async function prepareImport(runtime: TopicContext, name: string, waitMs?
     isDeadLetterTopic: knownTopicsOf(runtime, registry).includes(setup.topic),
     consumerOf: (source: string) => registrationOf(registry, source)?.consumer ?? '',
   };
-  return async (onProgress?: (counts: ImportCounts) => void): Promise<ImportResult> => {
+  return async (onProgress) => {
     const { hasLiveMessages, ...counts } = await importDeadLetters(
       await deadLetterPartsOf(runtime),
       { ...request, onProgress },
@@ -179,7 +207,7 @@ export type TopicCheck = { readonly subscription: string } & (
  * The attributes of the first messages of a subscription, read without a delivery. Only an emulator
  * in this process can do that.
  */
-type Peek = (subscription: string) => readonly Message['attributes'][];
+export type Peek = (subscription: string) => readonly Message['attributes'][];
 
 const peekedAtOnce = 100;
 

@@ -60,7 +60,7 @@ export type MessageReport = ReadResult & {
   readonly paused: readonly string[];
 };
 
-type MessageOptions = {
+export type MessageOptions = {
   /** Read only this consumer. */
   readonly consumer?: string | undefined;
   /**

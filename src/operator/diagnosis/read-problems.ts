@@ -28,7 +28,7 @@ export type ProblemsReport = ReadResult & {
  * How far to look: the rows of each list, the reads after which no more streams are diagnosed, and
  * the tasks checked at each of six due times.
  */
-type Depth = { readonly rows: number; readonly reads: number; readonly tasks: number };
+export type Depth = { readonly rows: number; readonly reads: number; readonly tasks: number };
 
 /** For a page that refreshes. */
 export const quick: Depth = { rows: 10, reads: 130, tasks: 1 };

@@ -10,7 +10,10 @@ import { fifoOptions } from '../../shared/fifo/options.ts';
 import type { Limits } from './facts.ts';
 import type { Sources } from './sources.ts';
 
-type Parts = Pick<RuntimeContext, 'config' | 'store' | 'redis' | 'system' | 'resolvedSettings'> & {
+export type SourceParts = Pick<
+  RuntimeContext,
+  'config' | 'store' | 'redis' | 'system' | 'resolvedSettings'
+> & {
   readonly delays: Pick<RuntimeDelays<unknown>, 'services'>;
 };
 
@@ -21,7 +24,7 @@ type Parts = Pick<RuntimeContext, 'config' | 'store' | 'redis' | 'system' | 'res
  * for its topics and pauses
  * @throws STORE_UNAVAILABLE
  */
-export async function sourcesOf(parts: Parts, own?: Partial<Limits>): Promise<Sources> {
+export async function sourcesOf(parts: SourceParts, own?: Partial<Limits>): Promise<Sources> {
   const { config, system } = parts;
   const { tuning, settings } = config;
   const [store, resolved] = await Promise.all([

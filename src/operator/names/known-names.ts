@@ -14,6 +14,8 @@ export type UnknownName = {
   readonly known: readonly string[];
 };
 
+export type NameFilter = { readonly [Name in 'subscription' | 'consumer']?: string | undefined };
+
 export const maxListed = 10;
 const maxScanned = 200;
 /** Longer than any back-off of an outbox entry. */
@@ -38,10 +40,7 @@ export async function knownConsumers({ store, registry }: Parts): Promise<string
 }
 
 /** @returns `undefined` if the database knows the consumer */
-export async function unknownConsumer(
-  parts: Parts,
-  name: string,
-): Promise<UnknownName | undefined> {
+async function unknownConsumer(parts: Parts, name: string): Promise<UnknownName | undefined> {
   if ((await parts.registry()).subscriptions.some(({ consumer }) => consumer === name))
     return undefined;
   const known = await knownConsumers(parts);
@@ -51,10 +50,7 @@ export async function unknownConsumer(
 /** @returns `undefined` if the database knows the names in a filter for dead letters */
 export async function unknownInFilter(
   parts: Parts,
-  {
-    subscription,
-    consumer,
-  }: { readonly [Name in 'subscription' | 'consumer']?: string | undefined },
+  { subscription, consumer }: NameFilter,
 ): Promise<UnknownName | undefined> {
   if (subscription) {
     const name = shortName(subscription);

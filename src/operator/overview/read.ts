@@ -34,7 +34,7 @@ import {
 import { readParkedSinceMs } from './read-parked-wait.ts';
 import { readStoredRetries } from './read-stored.ts';
 
-type OverviewOptions = {
+export type OverviewOptions = {
   /** The `next` of the previous page. */
   readonly after?: string | undefined;
   /**

@@ -1,3 +1,4 @@
+import type { PubSub } from '@google-cloud/pubsub';
 import {
   commandReads,
   type DeadLetterGroups,
@@ -15,14 +16,14 @@ import {
 import { listRetrying, mostGroupedRetries } from '../../operator/diagnosis/read-retrying.ts';
 import { diagnoseStream } from '../../operator/diagnosis/read-stream.ts';
 import { readUnowned, type UnownedReport } from '../../operator/diagnosis/read-unowned.ts';
-import { sourcesOf } from '../../operator/diagnosis/runtime-sources.ts';
+import { type SourceParts, sourcesOf } from '../../operator/diagnosis/runtime-sources.ts';
 import type { Sources } from '../../operator/diagnosis/sources.ts';
 import { retiredAmong } from '../../operator/erase/consumer-use.ts';
 import { consumersNamed, decideConsumers } from '../../operator/names/decide-consumers.ts';
 import { type BlockedStream, groupBlocked } from '../../operator/streams/decide-bulk.ts';
 import { retentionReaderOf } from '../../operator/subscriptions/projects.ts';
 import { readStanding, type Standing } from '../../operator/subscriptions/standing.ts';
-import type { OpenRuntime } from '../../runtime/open.ts';
+import type { RuntimeContext } from '../../runtime/context/context.ts';
 import type { LimitedRows, RetryingRow } from '../../shared/backends/store/inspection.ts';
 import { missingCauses, type Problem, type ProblemGroup } from '../../shared/core/diagnosis.ts';
 import { memoized } from '../../shared/core/lazy.ts';
@@ -108,7 +109,7 @@ async function readBlockedSamples(
  * @throws STORE_UNAVAILABLE
  */
 export async function readAttention(
-  runtime: OpenRuntime,
+  runtime: RuntimeContext & SourceParts & { pubsub(): Promise<PubSub> },
   narrowing: Narrowing = {},
 ): Promise<Attention> {
   const { subscriptions = [], storesLetters = true, hasPubsub = true } = narrowing;

@@ -5,10 +5,9 @@ import { isReadable } from '../../shared/core/records.ts';
 import { forEachConcurrently, withStoreTimeouts } from '../../shared/core/time.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import { confirmNewEpoch } from '../../shared/fifo/restore/epochs.ts';
-import type { createOperations } from '../streams/runtime-commands.ts';
+import type { StreamCommands } from '../streams/runtime-commands.ts';
 
-type Parts = Pick<RuntimeContext, 'store' | 'system' | 'log'> &
-  Pick<ReturnType<typeof createOperations>, 'streamCommands' | 'redeliver'>;
+type Parts = Pick<RuntimeContext, 'store' | 'system' | 'log'>;
 
 export type ResumedStreams = {
   readonly resumed: readonly ConsumerStream[];
@@ -23,7 +22,10 @@ const storeTimeoutMs = fifoOptions.storeTimeoutMs.default;
  * Resumes every stream in this database that a restore of its publisher has blocked (protocol 4.15).
  * @throws STORE_UNAVAILABLE, after which the call is safe to repeat
  */
-export async function resumeAfterRestore(parts: Parts): Promise<ResumedStreams> {
+export async function resumeAfterRestore(
+  parts: Parts,
+  streams: StreamCommands,
+): Promise<ResumedStreams> {
   const store = await parts.store();
   const queries = store.inspect.begin();
   const resumed: ConsumerStream[] = [];
@@ -40,7 +42,7 @@ export async function resumeAfterRestore(parts: Parts): Promise<ResumedStreams> 
       });
     if (typeof first !== 'object') return;
     resumed.push(name);
-    await parts.redeliver(first).catch(logFailure(log, 'warn', 'left to the next sweep', name));
+    await streams.redeliver(first).catch(logFailure(log, 'warn', 'left to the next sweep', name));
   };
 
   const resumeAll = async (consumer: string): Promise<void> => {
@@ -49,7 +51,7 @@ export async function resumeAfterRestore(parts: Parts): Promise<ResumedStreams> 
         isReadable(record) && (record.blocked?.isRestore || record.blocked?.untilMs),
     );
     if (blocked.length === 0) return;
-    const commands = await parts.streamCommands(consumer, { bring: parts.redeliver });
+    const commands = await streams.commands(consumer, { bring: streams.redeliver });
     await forEachConcurrently(streamsAtOnce, blocked, async ({ stream, cursor }) => {
       const epoch = cursor.record.blocked?.epoch;
       if (epoch !== undefined) return continueIn(epoch, { consumer, stream });

@@ -7,8 +7,7 @@ import { readProblems } from '../diagnosis/read-problems.ts';
 import { mostGroupedRetries } from '../diagnosis/read-retrying.ts';
 import { diagnoseStream } from '../diagnosis/read-stream.ts';
 import type { Sources } from '../diagnosis/sources.ts';
-import type { FifoCommands } from '../streams/commands.ts';
-import type { FifoCommandParts } from '../streams/context.ts';
+import type { StreamCommands } from '../streams/runtime-commands.ts';
 import type { createRetryNow } from './retry-now.ts';
 
 const depth = { rows: mostGroupedRetries, reads: 100_000, tasks: 1 };
@@ -16,11 +15,10 @@ const messagesAtOnce = 8;
 
 type RetryParts = {
   readonly retryNow: ReturnType<typeof createRetryNow>;
-  readonly redeliver: NonNullable<FifoCommandParts['bring']>;
-  streamCommands(consumer: string, more: Partial<FifoCommandParts>): Promise<FifoCommands>;
+  readonly streams: StreamCommands;
 };
 
-type RetryGroupResult = {
+export type RetryGroupResult = {
   readonly requested: number;
   /** Messages of the group that cannot run now. */
   readonly unchanged: number;
@@ -35,7 +33,7 @@ type RetryGroupResult = {
  * @throws INVALID_SETTINGS, STORE_UNAVAILABLE
  */
 export async function retryGroup(
-  runtime: RetryParts,
+  { retryNow, streams }: RetryParts,
   sources: Sources,
   { consumer, cause }: { readonly consumer: string; readonly cause: string },
 ): Promise<RetryGroupResult> {
@@ -43,7 +41,7 @@ export async function retryGroup(
     throw invalid(
       `the cause is ${quoted(cause.slice(0, 100))}; it must be the 12 hexadecimal digits that status prints`,
     );
-  const commands = await runtime.streamCommands(consumer, { bring: runtime.redeliver });
+  const commands = await streams.commands(consumer, { bring: streams.redeliver });
   const { groups } = await readProblems(sources, depth);
   const selected = groups
     .flatMap(({ problems }) => problems)
@@ -53,7 +51,7 @@ export async function retryGroup(
     const { action, attempts, sequence } = diagnosis;
     if (action !== 'retry') return false;
     if (stream === undefined)
-      return (await runtime.retryNow({ consumer, key, attempts })).outcome === 'requested';
+      return (await retryNow({ consumer, key, attempts })).outcome === 'requested';
     // The stream may have been blocked or diverted since it was listed.
     const now = await diagnoseStream(sources, consumer, stream);
     if (retryCauseOf(now)?.id !== cause || now.sequence !== sequence) return false;

@@ -19,7 +19,7 @@ type Parts = Pick<RuntimeContext, 'store' | 'system' | 'log'> & {
   readonly newRedeliver: () => (message: Message) => Promise<void>;
 };
 
-type RunOptions = BulkOptions & {
+export type RunOptions = BulkOptions & {
   /** The subscription of this process that runs the messages. Without it they are redelivered. */
   readonly own?: Pick<RunningSubscription, 'sweep' | 'wakeNow' | 'fifoOptions'> | undefined;
   readonly log?: Log;

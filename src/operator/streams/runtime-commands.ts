@@ -16,14 +16,15 @@ import type { StartAt } from '../../shared/fifo/cursor.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import { diagnoseStream } from '../diagnosis/read-stream.ts';
 import { sourcesOf } from '../diagnosis/runtime-sources.ts';
-import { type RedriveRequest, runRedrive } from '../dead-letters/run-redrive.ts';
+import { wakeSubscription } from '../subscriptions/wake-subscription.ts';
 import { createBulkCommands } from './blocked-streams.ts';
 import { createFifoCommands, type FifoCommands } from './commands.ts';
 import type { FifoCommandParts } from './context.ts';
-import { wakeSubscription } from '../subscriptions/wake-subscription.ts';
 
-/** Operator commands, used by `connect`, the CLI and the console. */
-export function createOperations(
+export type StreamCommands = Pick<ReturnType<typeof streamCommandsOf>, 'commands' | 'redeliver'>;
+
+/** The commands for streams, with the dead letters, diagnosis and wake-ups of a runtime. */
+export function streamCommandsOf(
   context: RuntimeContext,
   delays: WakeDelays,
   running: ReadonlySet<RunningSubscription>,
@@ -76,18 +77,14 @@ export function createOperations(
   };
 
   return {
-    bulkCommands: createBulkCommands({
+    ...createBulkCommands({
       ...context,
       deadLettersOf: deadLettersFor,
       newRedeliver,
       wakePushServices,
     }),
 
-    /**
-     * Shows and changes a consumer's position in its streams. `skip` throws `NoDeadLetterTopic`
-     * rather than lose a message.
-     */
-    async streamCommands(
+    async commands(
       consumer: string,
       more?: Partial<FifoCommandParts>,
       subscription?: string,
@@ -125,12 +122,6 @@ export function createOperations(
       });
     },
 
-    /**
-     * Publishes a parked message to its topic again: its consumer runs it at once, and other
-     * consumers see a duplicate.
-     */
     redeliver: (message: Message): Promise<void> => newRedeliver()(message),
-
-    redrive: (request: RedriveRequest) => runRedrive(context, request),
   };
 }

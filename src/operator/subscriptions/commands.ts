@@ -33,6 +33,14 @@ export type PauseChange = SubscriptionChange & {
   readonly reach: 'all' | 'unconfirmed' | 'later';
 };
 
+export type SkipLostRequest = DryRun & { readonly beforeMs?: number | undefined };
+
+export type SkipLostChange = SubscriptionChange & {
+  readonly beforeMs: number;
+  /** The number of streams with parked messages, which are checked now. */
+  readonly waiting: number;
+};
+
 const storeTimeoutMs = fifoOptions.storeTimeoutMs.default;
 /** An operator's clock may be this far ahead. */
 const clockMarginMs = 5_000;
@@ -201,13 +209,12 @@ export function createSubscriptionCommands(
 
     /**
      * Lets every stream continue past messages that were published before a time and never arrive.
-     * @returns in `waiting` the number of streams with parked messages, which are checked now
      * @throws NOT_FOUND, INVALID_SETTINGS, STORE_UNAVAILABLE
      */
     async skipLost(
       subscription: string,
-      { beforeMs, dryRun }: { readonly beforeMs?: number | undefined } & DryRun,
-    ): Promise<SubscriptionChange & { readonly beforeMs: number; readonly waiting: number }> {
+      { beforeMs, dryRun }: SkipLostRequest,
+    ): Promise<SkipLostChange> {
       const [{ name, consumers, warnings }, nowMs] = await Promise.all([
         find(subscription),
         storeNowMs(),

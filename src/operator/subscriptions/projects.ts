@@ -1,13 +1,9 @@
 import type { RunningSubscription } from '../../runtime/consume/subscription.ts';
 import type { RuntimeContext } from '../../runtime/context/context.ts';
-import { deadLetterPartsOf } from '../../runtime/context/dead-letters.ts';
 import { invalid } from '../../shared/core/errors.ts';
 import { encodeName, fullSubscriptionName } from '../../shared/core/message.ts';
 import { projectOf, shortName } from '../../shared/core/names.ts';
 import { isReadable, settledGet } from '../../shared/core/records.ts';
-import { warnOnce } from '../../shared/core/warn-once.ts';
-import type { DeadLetterSelection } from '../../shared/failures/dead-letters/filter.ts';
-import { selected } from '../../shared/failures/dead-letters/selecting.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
 import { registrationsOf } from '../names/decide-consumers.ts';
@@ -135,35 +131,5 @@ export async function checkProject(
       throw invalid(
         `${given} is not consumed with this database, where ${short} is ${known.join(' or ')}; connect to the project and database of its workers, or pass ${short} to address the workers of this database`,
       );
-  }
-}
-
-/** Bounds the cost of the check for a call that changes nothing. */
-const checkedBeforeReading = 100;
-
-/**
- * Checks that a filter with a full name selects no dead letter of another project. It asks the dead
- * letters themselves, because they outlive their workers and can be imported from any project.
- * @throws INVALID_SETTINGS, STORE_UNAVAILABLE
- */
-export async function checkDeadLetterProject(
-  context: RuntimeContext,
-  given: string | undefined,
-  selection: DeadLetterSelection,
-  purpose: 'read' | 'change',
-): Promise<void> {
-  if (given === undefined || projectOf(given) === undefined) return;
-  let count = 0;
-  for await (const { record } of selected(await deadLetterPartsOf(context), selection)) {
-    const project = projectOf(record.message?.source ?? '');
-    const known = project ? [fullSubscriptionName(record.subscription, project)] : [];
-    const match = compareProjects(given, known);
-    if (match === 'unverified') warnOnce(context.log, unverifiedProjectWarning(given, known));
-    if (match === 'other')
-      throw invalid(
-        `the filter for ${given} would select dead letters of ${known[0]}; connect to the project and database of its workers, select by id, or pass ${record.subscription} to select the dead letters of every project`,
-      );
-    count += 1;
-    if (purpose === 'read' && count === checkedBeforeReading) return;
   }
 }

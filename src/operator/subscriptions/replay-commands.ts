@@ -14,7 +14,13 @@ import {
 import { refuseEmptyDatabase } from '../names/known-names.ts';
 import type { DryRun, SubscriptionChange, SubscriptionSteps } from './steps.ts';
 
-type ReplayRequest = DryRun & {
+export type ReplayCancellation = SubscriptionChange & {
+  readonly wasRunning: boolean;
+  /** A replay was running, or had finished and may have left messages waiting. */
+  readonly wasCancellable: boolean;
+};
+
+export type ReplayRequest = DryRun & {
   readonly fromMs: number;
   /** Cancels the replay, if it aborts before the call has returned. */
   readonly signal?: AbortSignal;
@@ -162,13 +168,9 @@ export function createReplayCommands(context: RuntimeContext, steps: Subscriptio
 
     /**
      * Ends the running replay. Its remaining messages are duplicates again.
-     * @returns `wasCancellable`: a replay was running, or had finished and may have left messages waiting
      * @throws NOT_FOUND, INVALID_SETTINGS, STORE_UNAVAILABLE
      */
-    async cancelReplay(
-      given: string,
-      { dryRun }: DryRun = {},
-    ): Promise<SubscriptionChange & Readonly<Record<'wasRunning' | 'wasCancellable', boolean>>> {
+    async cancelReplay(given: string, { dryRun }: DryRun = {}): Promise<ReplayCancellation> {
       await directives.read();
       const before = directives.of(shortName(given));
       const isRunning = before.replay !== undefined;

@@ -1,4 +1,3 @@
-import { type FullStats, gaugesOf } from '../../operator/overview/stats.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import type { GaugeValue } from '../../shared/core/ports.ts';
@@ -18,19 +17,22 @@ const collectionWaitMs = 5_000;
 const collectedWithinMs = 3 * reporterLeaseMs;
 const closeWaitMs = 1_000;
 
+/** Reads the current values from the database. */
+export type ReadGauges = () => Promise<readonly GaugeValue[]>;
+
 type Parts = Pick<
   RuntimeContext,
   'config' | 'userMeter' | 'store' | 'storeSetup' | 'system' | 'log'
 >;
 
 /**
- * Reports `stats` as gauges, from the one process that holds the lease. A meter that observes
+ * Reports the gauges, from the one process that holds the lease. A meter that observes
  * decides when: its collections start the reads. Any other meter gets the values from a timer.
  * Ticks serve both. Times are by the wall clock, which runs while a process is frozen.
  */
 export function createGauges(
   { config, userMeter, store, storeSetup, system, log }: Parts,
-  readStats: () => Promise<FullStats>,
+  read: ReadGauges,
 ) {
   const { clock } = system;
   const meter = config.preset.hasTicks ? userMeter : undefined;
@@ -52,8 +54,8 @@ export function createGauges(
       latest = { values: [], atMs: never };
       return standByMs;
     }
-    const stats = await readStats();
-    latest = { values: gaugesOf(stats), atMs: clock.nowMs() };
+    const values = await read();
+    latest = { values, atMs: clock.nowMs() };
     hasFailed = false;
     if (!meter?.observe && !isClosed)
       for (const { name, attributes, value } of latest.values)

@@ -24,7 +24,7 @@ const distinct = <T>(items: readonly T[], nameOf: (item: T) => string = String):
  * or variable.
  *
  * The runtime applies it by itself in `delays.commands()` (queues and release targets) and
- * `streamCommands()` (the dead-letter topic of `skip`).
+ * `streams.commands()` (the dead-letter topic of `skip`).
  */
 export function resolveSettings(config: Given, registry: Registry) {
   const { CONSUMER } = config.settings;

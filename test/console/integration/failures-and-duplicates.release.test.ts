@@ -1,9 +1,9 @@
 import { createClient } from 'redis';
 import { describe, expect, inject, onTestFinished, test } from 'vitest';
+import { readProblems } from '../../../src/operator/diagnosis/read-problems.ts';
 import { readDuplicates } from '../../../src/operator/reports/duplicates.ts';
 import { readRetrying } from '../../../src/operator/reports/runs.ts';
 import { readConsumers } from '../../../src/operator/reports/streams.ts';
-import { readProblems } from '../../../src/operator/diagnosis/read-problems.ts';
 import type { Store } from '../../../src/shared/backends/store/store.ts';
 import { malformed } from '../../../src/shared/core/errors.ts';
 import { hash, type Message } from '../../../src/shared/core/message.ts';

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { readDuplicates } from '../../../src/operator/reports/duplicates.ts';
 import { readMessage } from '../../../src/operator/diagnosis/read-message.ts';
 import { readProblems } from '../../../src/operator/diagnosis/read-problems.ts';
 import type { ReadResult, Sources } from '../../../src/operator/diagnosis/sources.ts';
+import { readDuplicates } from '../../../src/operator/reports/duplicates.ts';
 import { consoleWorlds, shippedIndexes } from '../../support/setups/emulator-console.ts';
 
 const { indexes = [], fieldOverrides = [] } = shippedIndexes;

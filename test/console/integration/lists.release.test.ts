@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest';
-import { readDelayed, readDueTimes } from '../../../src/operator/reports/delayed.ts';
-import { readOutbox } from '../../../src/operator/reports/outbox.ts';
 import {
   type ProblemsReport,
   readProblems,
   thorough,
 } from '../../../src/operator/diagnosis/read-problems.ts';
 import type { Page } from '../../../src/operator/diagnosis/sources.ts';
+import { readDelayed, readDueTimes } from '../../../src/operator/reports/delayed.ts';
+import { readOutbox } from '../../../src/operator/reports/outbox.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { hash } from '../../../src/shared/core/message.ts';
 import type { QueueState } from '../../../src/shared/core/ports.ts';

@@ -1,9 +1,9 @@
 import { createClient } from 'redis';
 import { describe, expect, inject, onTestFinished, test } from 'vitest';
-import { readBody } from '../../../src/operator/reports/body.ts';
-import { readDelay } from '../../../src/operator/reports/delayed.ts';
 import { readMessage } from '../../../src/operator/diagnosis/read-message.ts';
 import { readStream } from '../../../src/operator/diagnosis/read-stream.ts';
+import { readBody } from '../../../src/operator/reports/body.ts';
+import { readDelay } from '../../../src/operator/reports/delayed.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { hash } from '../../../src/shared/core/message.ts';
 import { fetchPage } from '../../support/clients/plain-page.ts';

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { readBadges } from '../../../src/operator/reports/badges.ts';
 import { countedGroups } from '../../../src/console/reads/decide-problems.ts';
 import { readProblems } from '../../../src/operator/diagnosis/read-problems.ts';
 import { maxCounted } from '../../../src/operator/diagnosis/sources.ts';
 import { readOverview } from '../../../src/operator/overview/read.ts';
+import { readBadges } from '../../../src/operator/reports/badges.ts';
 import { documentsOf, pages, type Size } from '../../support/data/full-console.ts';
 import { onPostgres } from '../../support/databases/database-under-test.ts';
 import { newPool, schemaOf, testPool } from '../../support/databases/postgres-schemas.ts';

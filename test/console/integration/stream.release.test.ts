@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
+import { readStream } from '../../../src/operator/diagnosis/read-stream.ts';
 import type { StreamRow } from '../../../src/operator/reports/decide-streams.ts';
 import { readStreams, readWaiting } from '../../../src/operator/reports/streams.ts';
-import { readStream } from '../../../src/operator/diagnosis/read-stream.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { attribute } from '../../../src/shared/core/message.ts';
 import { freshCursor } from '../../../src/shared/fifo/cursor.ts';

@@ -1,24 +1,23 @@
 import { expect, test } from 'vitest';
 import { createAnswers } from '../../../src/console/answers.ts';
-import type { PageSources } from '../../../src/console/reads/registered.ts';
 
 /** Answers of a store that counts how often it is asked, in a time that the test moves. */
 function world(isFree = false) {
   const clock = { ms: 0, monotonicMs: () => clock.ms };
   const cost: number[] = [];
+  const store = { isDown: false };
+  const page = async (name: string) => {
+    if (store.isDown) throw new Error('away');
+    return { reads: 7, nowMs: clock.ms, lacksIndex: false, name };
+  };
   const answers = createAnswers(
-    async () => ({ sources: {} as PageSources, reads: 2, nowMs: clock.ms, lacksIndex: false }),
+    async () => ({ reports: { page }, reads: 2, nowMs: clock.ms, lacksIndex: false }),
     clock,
     isFree,
   );
   /** A request has a reader of its own. */
   const reader = () => answers.reader(({ reads }) => cost.push(reads));
-  const store = { isDown: false };
-  const readPage = async (_: PageSources, name: string) => {
-    if (store.isDown) throw new Error('away');
-    return { reads: 7, nowMs: clock.ms, lacksIndex: false, name };
-  };
-  return { answers, clock, cost, ask: (name: string) => reader()(readPage, name), store };
+  return { answers, clock, cost, ask: (name: string) => reader()('page', name), store };
 }
 
 test('an identical query within 5 s is served from the cache without reads', async () => {

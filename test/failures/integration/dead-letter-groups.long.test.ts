@@ -1,6 +1,7 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { findGroup, readDeadLetterGroups } from '../../../src/operator/dead-letters/groups.ts';
 import { importDeadLetters } from '../../../src/operator/dead-letters/import.ts';
+import { deadLetterCommandsOf } from '../../../src/operator/dead-letters/runtime-commands.ts';
 import { configOf } from '../../../src/runtime/config/config.ts';
 import { deadLetterPartsOf } from '../../../src/runtime/context/dead-letters.ts';
 import { openRuntime } from '../../../src/runtime/open.ts';
@@ -102,7 +103,7 @@ describe('groups', () => {
     const { groups } = await readDeadLetterGroups({ store });
     expect(groups.map(({ count }) => count.count)).toEqual([2, 1, 1, 1, 1]);
 
-    const commands = await runtime.deadLetterCommands();
+    const commands = await deadLetterCommandsOf(runtime, runtime.subscriptions)();
     const discard = async (id: string) => {
       const of = await findGroup(store.inspect.begin(), id);
       return of ? commands.work('discard', { of }) : 0;

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { operatorOf } from '../../../src/operator/operator.ts';
 import { configOf } from '../../../src/runtime/config/config.ts';
 import { openRuntime } from '../../../src/runtime/open.ts';
 import { deadLetterSubscription } from '../../../src/shared/backends/google/dead-letter-subscription.ts';
@@ -54,7 +55,11 @@ test.each([false, true])(
         pull: async (most: number) => (pulls++ === 0 ? deadLetters.pull(most) : []),
       };
       expect(
-        await operator.redrive({ ...request, deadLetters: once, as: 'accept-new' }),
+        await operatorOf(operator).deadLetterTopics.redrive({
+          ...request,
+          deadLetters: once,
+          as: 'accept-new',
+        }),
       ).toMatchObject({ accepted: 1 });
     }
     await operator.close();

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { readRunning } from '../../../src/operator/reports/runs.ts';
 import { readProblems } from '../../../src/operator/diagnosis/read-problems.ts';
 import type { OverviewRow } from '../../../src/operator/overview/overview.ts';
 import { readOverview, readTotals } from '../../../src/operator/overview/read.ts';
+import { readRunning } from '../../../src/operator/reports/runs.ts';
 import type { SubscriptionRegistration } from '../../../src/shared/backends/store/services.ts';
 import { hash, shardOf } from '../../../src/shared/core/message.ts';
 import { parkedId } from '../../../src/shared/fifo/store.ts';

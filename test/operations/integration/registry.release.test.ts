@@ -5,12 +5,13 @@ import { commandConfig } from '../../../src/cli/command-line/with-runtime.ts';
 import { runCli } from '../../../src/cli/program.ts';
 import { openToolkit } from '../../../src/connect/open.ts';
 import { openConnection } from '../../../src/console/connection.ts';
-import { readSources } from '../../../src/console/reads/registered.ts';
+import { openPageReports } from '../../../src/console/reads/page-reports.ts';
 import { manualTime } from '../../../src/emulator/core/time.ts';
 import { prepareImport } from '../../../src/operator/dead-letters/topics.ts';
 import { readProblems } from '../../../src/operator/diagnosis/read-problems.ts';
 import { sourcesOf } from '../../../src/operator/diagnosis/runtime-sources.ts';
 import { findConsumer } from '../../../src/operator/names/find-consumer.ts';
+import { operatorOf } from '../../../src/operator/operator.ts';
 import { openRuntime } from '../../../src/runtime/open.ts';
 import { toolkitVersion } from '../../../src/shared/core/version.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
@@ -120,7 +121,7 @@ test('skip finds the consumer of a stream, and the dead-letter topic of that con
     '("billing", "shipping"): check its name',
   );
   expect(await findConsumer(await operator({ CONSUMER: 'shipping' }), 's')).toBe('shipping');
-  expect(await (await runtime.streamCommands('billing')).skip('s', 1)).toMatchObject({
+  expect(await (await operatorOf(runtime).streams.commands('billing')).skip('s', 1)).toMatchObject({
     kind: 'done',
   });
   expect(waitingKeys('watch')).toEqual(['pay-1']);
@@ -219,11 +220,12 @@ test('a release that fails is stored with its cause until it succeeds, and repai
 
 test('a console that is open finds the queue and release of a service that starts later', async () => {
   const { projectId } = await connectedAnew();
-  const { delays, runtime } = await openConnection({
+  const connection = await openConnection({
     environment: environment(),
     log: silentLog,
     emulator: emulator(),
   });
+  const { delays, runtime } = connection;
   onTestFinished(() => runtime.close());
   const ptk = await connected({
     queues: [`${queueOf(projectId)}-late`],
@@ -232,9 +234,8 @@ test('a console that is open finds the queue and release of a service that start
   await createSubscription(ptk, 'calls');
   await ptk.publish('calls', { key: 'a', id: 'a', text: 'a', delayMs: 60 * minuteMs });
   await ptk.settled();
-  expect((await readSources(runtime)).sources.queues?.names).toEqual([
-    `${queueOf(projectId)}-late`,
-  ]);
+  const { reports } = await openPageReports(connection);
+  expect((await reports.registered()).registry.queues).toEqual([`${queueOf(projectId)}-late`]);
   expect(await delays.reschedule('a', 'PT0S')).toMatchObject({ outcome: 'rescheduled' });
   await emulator().time.advance(minuteMs);
   expect(waitingKeys('calls')).toEqual(['a']);
@@ -279,7 +280,7 @@ test('a consumer that starts at a later number waits for that one, and a skip of
     await ptk.settled();
   };
   await publish(101);
-  const commands = await (await operator()).streamCommands('billing');
+  const commands = await operatorOf(await operator()).streams.commands('billing');
   const statuses = [await commands.status('s'), await ptk.streams.status('billing', 's')];
   expect(statuses.map(({ diagnosis }) => diagnosis?.sequence)).toEqual([100, 100]);
   expect(await commands.skip('s', 1)).toMatchObject({ kind: 'refused' });
@@ -324,7 +325,7 @@ test('skip is not offered for a dead letter that has just been published again',
   await subscribed.close();
   const runtime = await operator();
   const diagnosis = async () =>
-    (await (await runtime.streamCommands('billing')).status('s')).diagnosis;
+    (await (await operatorOf(runtime).streams.commands('billing')).status('s')).diagnosis;
   expect(await diagnosis()).toMatchObject({ action: 'skip' });
 
   await createSubscription(ptk, 'dead-letters');
@@ -356,7 +357,7 @@ test('skip is not offered for a message that was published to another topic than
   };
   await ptk.pubsub.topic('orders').publishMessage({ data: Buffer.from('x'), attributes });
   await emulator().time.advance(16 * minuteMs);
-  const commands = await (await operator()).streamCommands('billing');
+  const commands = await operatorOf(await operator()).streams.commands('billing');
   for (const { diagnosis } of [
     await commands.status('s'),
     await ptk.streams.status('billing', 's'),

@@ -1,8 +1,8 @@
 import { describe, expect, test, vi } from 'vitest';
-import { readBody } from '../../../src/operator/reports/body.ts';
-import { readOutbox } from '../../../src/operator/reports/outbox.ts';
 import { readMessage } from '../../../src/operator/diagnosis/read-message.ts';
 import { readProblems } from '../../../src/operator/diagnosis/read-problems.ts';
+import { readBody } from '../../../src/operator/reports/body.ts';
+import { readOutbox } from '../../../src/operator/reports/outbox.ts';
 import { firestoreStore } from '../../../src/shared/backends/firestore/store.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';

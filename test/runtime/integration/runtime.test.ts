@@ -1,6 +1,7 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { dedupService } from '../../../functions/dedup.ts';
 import { fifoService } from '../../../functions/fifo.ts';
+import { streamCommandsOf } from '../../../src/operator/streams/runtime-commands.ts';
 import { configOf, type Overrides } from '../../../src/runtime/config/config.ts';
 import type { Program } from '../../../src/runtime/config/settings.ts';
 import { createRuntime } from '../../../src/runtime/runtime.ts';
@@ -102,7 +103,11 @@ describe('a runtime', () => {
   test('stores a message that a command skips, though it knows no dead-letter topic', async () => {
     const { runtime, publisher } = runtimeOn('connect', {}, { relay: false });
     const message = testMessage({ subscription: 'projects/p/subscriptions/billing' });
-    const commands = await runtime.streamCommands('c');
+    const commands = await streamCommandsOf(
+      runtime,
+      runtime.delays,
+      runtime.subscriptions,
+    ).commands('c');
     await (await runtime.store()).cursors.park(
       parkedFor({ consumer: 'c', stream: 's', epoch: 1, seq: 1 }, message, 'blocked', 0, 0),
     );

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { FullStats } from '../../../src/operator/overview/stats.ts';
+import { type FullStats, gaugesOf } from '../../../src/operator/overview/stats.ts';
 import { createGauges } from '../../../src/runtime/background/gauges.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { GaugeValue, Meter } from '../../../src/shared/core/ports.ts';
@@ -34,7 +34,7 @@ function fleet() {
       async () => {
         if (isDown()) throw new ToolkitError('STORE_UNAVAILABLE', 'down');
         state.reports += 1;
-        return stats;
+        return gaugesOf(stats);
       },
     );
     gauges.source.start?.();

@@ -1,17 +1,17 @@
 /** A database as full as the console has to bear, and everything that its pages read. */
 
 import type { Firestore } from '@google-cloud/firestore';
+import { readMessage } from '../../../src/operator/diagnosis/read-message.ts';
+import { readProblems } from '../../../src/operator/diagnosis/read-problems.ts';
+import { readStream } from '../../../src/operator/diagnosis/read-stream.ts';
+import type { ReadResult, Sources } from '../../../src/operator/diagnosis/sources.ts';
+import { readOverview } from '../../../src/operator/overview/read.ts';
 import { readBadges } from '../../../src/operator/reports/badges.ts';
 import { readDelayed, readDueTimes } from '../../../src/operator/reports/delayed.ts';
 import { readDuplicates } from '../../../src/operator/reports/duplicates.ts';
 import { readOutbox } from '../../../src/operator/reports/outbox.ts';
 import { readRetrying, readRunning } from '../../../src/operator/reports/runs.ts';
 import { readBlocked, readStreams, readWaiting } from '../../../src/operator/reports/streams.ts';
-import { readMessage } from '../../../src/operator/diagnosis/read-message.ts';
-import { readProblems } from '../../../src/operator/diagnosis/read-problems.ts';
-import { readStream } from '../../../src/operator/diagnosis/read-stream.ts';
-import type { ReadResult, Sources } from '../../../src/operator/diagnosis/sources.ts';
-import { readOverview } from '../../../src/operator/overview/read.ts';
 import { hash, keyHashOf, shardOf } from '../../../src/shared/core/message.ts';
 import { freshCursor } from '../../../src/shared/fifo/cursor.ts';
 import { parkedId } from '../../../src/shared/fifo/store.ts';

@@ -1,5 +1,6 @@
 import { decideAttention } from '../../../src/cli/doctor/decide-attention.ts';
-import { type Narrowing, readAttention } from '../../../src/operator/reports/attention.ts';
+import { operatorOf } from '../../../src/operator/operator.ts';
+import type { Narrowing } from '../../../src/operator/reports/attention.ts';
 import { readOutbox } from '../../../src/operator/reports/outbox.ts';
 import { configOf } from '../../../src/runtime/config/config.ts';
 import { openRuntime, type RuntimeDependencies } from '../../../src/runtime/open.ts';
@@ -26,13 +27,14 @@ export function openLeftovers(
 ) {
   const config = configOf('statusCommand', environment, { relay: false, database: parts.database });
   const runtime = openRuntime(config, { ...parts, log: silentLog });
+  const operator = operatorOf(runtime);
   const shell = { projectId: config.projectId, tasksEmulator: config.emulators.tasks };
 
   async function read(narrowing?: Narrowing): Promise<Leftover[]> {
     const sources = { store: await runtime.store(), clock: runtime.system.clock };
     const [stats, attention, refused] = await Promise.all([
-      runtime.stats(),
-      readAttention(runtime, narrowing),
+      operator.stats(),
+      operator.attention(narrowing),
       readOutbox(sources, 'dead'),
     ]);
     return [

@@ -3,6 +3,9 @@ import type { Exception } from './decide-exceptions.ts';
 const projectLine =
   'With --json, the line on standard error broke scripts that read both outputs. The JSON has `place`.';
 
+const operatorOfRuntime = "(await import('../../../src/operator/operator.ts')).operatorOf(runtime)";
+const operatorMoved = 'The commands have moved from the internal runtime to the internal Operator.';
+
 /** The assertions and paths of the last release that no longer hold. CONTRIBUTING.md has the rules. */
 export const exceptions: readonly Exception[] = [
   {
@@ -46,5 +49,33 @@ export const exceptions: readonly Exception[] = [
     kind: 'corrected result',
     reason: projectLine,
     test: { title: 'message --retry --cause' },
+  },
+  {
+    file: 'test/support/databases/leftovers.ts',
+    text: 'runtime.stats()',
+    replacement: `${operatorOfRuntime}.stats()`,
+    kind: 'internals',
+    reason: operatorMoved,
+    test: {
+      file: 'test/examples/handlers.release.test.ts',
+      title: 'each order has its ledger entry',
+    },
+  },
+  {
+    file: 'test/runtime/integration/runtime.test.ts',
+    text: "runtime.streamCommands('c')",
+    replacement: `${operatorOfRuntime}.streams.commands('c')`,
+    kind: 'internals',
+    reason: operatorMoved,
+    test: { title: 'stores a message that a command skips' },
+  },
+  {
+    file: 'test/runtime/unit/gauges.test.ts',
+    text: 'return stats;',
+    replacement:
+      "return (await import('../../../src/operator/overview/stats.ts')).gaugesOf(stats);",
+    kind: 'internals',
+    reason: 'The internal reader of the gauges returns their values instead of the stats.',
+    test: { title: 'a worker that cannot read keeps its values' },
   },
 ];

@@ -3,8 +3,11 @@ import { delayService } from '../../../functions/delay.ts';
 import { fifoService } from '../../../functions/fifo.ts';
 import { releaseService } from '../../../functions/release.ts';
 import { configOfOptions, toolkitOf } from '../../../src/connect/toolkit.ts';
+import type { Operator } from '../../../src/operator/operator.ts';
+import { operatorOf } from '../../../src/operator/operator.ts';
 import { configOf } from '../../../src/runtime/config/config.ts';
 import { createTaskCalls } from '../../../src/runtime/delays/task-calls.ts';
+import type { Runtime } from '../../../src/runtime/runtime.ts';
 import { createRuntime } from '../../../src/runtime/runtime.ts';
 import { firestoreStore } from '../../../src/shared/backends/firestore/store.ts';
 import { deadLetter } from '../../../src/shared/core/delivery.ts';
@@ -18,6 +21,7 @@ export const currentLibrary = {
   configOfOptions,
   createRuntime,
   toolkitOf,
+  operatorOf,
   firestoreStore,
   dedupService,
   delayService,
@@ -38,3 +42,13 @@ export type Library = typeof currentLibrary;
 /** Version 0.3.0 gives fewer guarantees. Later releases must pass the checks of the current code. */
 export const runsVersion030 = ({ library }: { readonly library: Library }): boolean =>
   library.toolkitVersion === '0.3.0';
+
+/** The commands of the CLI, on a runtime of the machine's version. */
+export const operatorOn = <Transaction>(
+  library: Library,
+  runtime: Runtime<Transaction>,
+): Operator =>
+  library.operatorOf({
+    ...runtime,
+    pubsub: () => Promise.reject(new Error('this account may not list subscriptions')),
+  });

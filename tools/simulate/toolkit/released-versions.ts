@@ -98,6 +98,12 @@ function unpack(version: keyof Libraries): string {
   return folder;
 }
 
+/** Up to 0.5.0, the operator's commands were members of the runtime. Only these run on a release. */
+const operatorOf = (runtime: Record<'streamCommands' | 'redeliver' | 'redrive', unknown>) => ({
+  streams: { commands: runtime.streamCommands, redeliver: runtime.redeliver },
+  deadLetterTopics: { redrive: runtime.redrive },
+});
+
 const loaded: Partial<Libraries> = {};
 
 /** The code of an earlier release. @throws Error if the checkout does not have its commit */
@@ -105,7 +111,7 @@ export function released<Version extends keyof Libraries>(version: Version): Lib
   const load = (file: string) =>
     createRequire(import.meta.url)(join(unpack(version), `${file}.ts`));
   const library: Libraries[Version] =
-    loaded[version] ?? Object.assign({}, ...releases[version].modules.map(load));
+    loaded[version] ?? Object.assign({ operatorOf }, ...releases[version].modules.map(load));
   loaded[version] = library;
   return library;
 }

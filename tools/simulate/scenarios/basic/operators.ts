@@ -1,5 +1,6 @@
 import type { Toolkit } from '../../../../src/connect/api.ts';
 import type { CommandOutcome, FifoCommands } from '../../../../src/operator/streams/commands.ts';
+import { operatorOn } from '../../toolkit/library.ts';
 import type { Host } from '../../toolkit/ports.ts';
 import {
   billingEnvironment,
@@ -63,7 +64,8 @@ function commandsOn({ machine: { library }, ports }: Host): Promise<FifoCommands
     library.configOf('fifoCommand', { ...environment, CONSUMER: consumer }),
     ports,
   );
-  return runtime.streamCommands(consumer, { bring: runtime.redeliver });
+  const { streams } = operatorOn(library, runtime);
+  return streams.commands(consumer, { bring: streams.redeliver });
 }
 
 type Changes = Pick<FifoCommands, 'resume' | 'skip' | 'reset' | 'replay'>;
@@ -171,19 +173,23 @@ async function redriveFrom(world: World, name: string, atMs: number): Promise<ne
   for (await time.pause(atMs); ; await time.pause(minute)) {
     if (letters.waiting() === 0) continue;
     await terminal(({ machine, ports }) =>
-      machine.library
-        .createRuntime(machine.library.configOf('redrive', billingEnvironment(plan.setup)), ports)
-        .redrive({
-          consumer,
-          keyOf: undefined,
-          as: 'accept-new',
-          dryRun: false,
-          messageIds: new Set(),
-          limit: Number.POSITIVE_INFINITY,
-          deadLetters: machine.reach(letters.box, 'SERVICE_UNAVAILABLE'),
-          report: ({ key, reason }, fate) =>
-            tell(() => `${machine.name}: the dead letter of ${key} (${reason}) is ${fate}`),
-        }),
+      operatorOn(
+        machine.library,
+        machine.library.createRuntime(
+          machine.library.configOf('redrive', billingEnvironment(plan.setup)),
+          ports,
+        ),
+      ).deadLetterTopics.redrive({
+        consumer,
+        keyOf: undefined,
+        as: 'accept-new',
+        dryRun: false,
+        messageIds: new Set(),
+        limit: Number.POSITIVE_INFINITY,
+        deadLetters: machine.reach(letters.box, 'SERVICE_UNAVAILABLE'),
+        report: ({ key, reason }, fate) =>
+          tell(() => `${machine.name}: the dead letter of ${key} (${reason}) is ${fate}`),
+      }),
     );
   }
 }

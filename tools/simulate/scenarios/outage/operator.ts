@@ -1,18 +1,18 @@
 import type { Toolkit } from '../../../../src/connect/api.ts';
 import type { EraseTarget } from '../../../../src/operator/erase/decide-selection.ts';
-import { eraseMessages } from '../../../../src/operator/erase/erase.ts';
-import { removalPartsOf } from '../../../../src/operator/erase/run-erase.ts';
+import type { Operator } from '../../../../src/operator/operator.ts';
 import type { DeadLetterRecord } from '../../../../src/shared/failures/dead-letters/store.ts';
 import { type Cursor, cursorKeyOf } from '../../../../src/shared/fifo/cursor.ts';
 import { isCalm } from '../../engine/fault-plan.ts';
 import type { Machine } from '../../engine/machine.ts';
+import { operatorOn } from '../../toolkit/library.ts';
 import { minute, startMs } from '../basic/plan.ts';
 import { subscriptionPath } from '../teams/names.ts';
 import { type Command, idOf } from './outcome.ts';
 import { type Act, subscriptionName as name } from './plan.ts';
 import { performRemoval, type Retired, startConsumer } from './retired-consumer.ts';
 import type { World } from './run.ts';
-import { type Connection, connectTo, type Give, publish } from './workers.ts';
+import { connectTo, type Give, publish } from './workers.ts';
 
 /** About how many calls the longer commands make. */
 const callsOf: Partial<Record<Act['kind'], number>> = {
@@ -48,7 +48,10 @@ async function tryOnce(world: World, command: Command, give: Give): Promise<bool
   tell(() => `${machine.name} begins`);
   const { toolkit, runtime } = connectTo(world, killedAtCall(machine, calls), false);
   const [end] =
-    (await Promise.race([Promise.allSettled([give(toolkit, runtime)]), machine.killed])) ?? [];
+    (await Promise.race([
+      Promise.allSettled([give(toolkit, operatorOn(machine.library, runtime))]),
+      machine.killed,
+    ])) ?? [];
   const failure = end?.status === 'rejected' ? `fails (${end.reason})` : 'is killed';
   tell(() => `${machine.name} ${end?.status === 'fulfilled' ? 'is done' : failure}`);
   if (!end) command.kills += 1;
@@ -75,16 +78,14 @@ async function resumeEach(world: World, { streams }: Toolkit): Promise<void> {
 }
 
 /** `fifo skip --all`. A stream that was changed but not woken counts as a failure too. */
-async function skipAll({ bulkCommands }: Connection['runtime']): Promise<void> {
-  const plan = await bulkCommands.plan('skip', { consumer: name });
-  const { failed, notWoken } = await bulkCommands.run(plan);
+async function skipAll({ streams }: Operator): Promise<void> {
+  const plan = await streams.plan('skip', { consumer: name });
+  const { failed, notWoken } = await streams.run(plan);
   if (failed > 0 || notWoken) throw new Error('not all streams continue');
 }
 
-async function erase(runtime: Connection['runtime'], target: EraseTarget): Promise<void> {
-  const pubsub = () => Promise.reject(new Error('this account may not list subscriptions'));
-  const parts = await removalPartsOf({ ...runtime, pubsub });
-  const { left } = await eraseMessages(parts, target, { isPreview: false });
+async function erase(operator: Operator, target: EraseTarget): Promise<void> {
+  const { left } = await (await operator.removals()).messages(target, { isPreview: false });
   if (left[0]) throw new Error(left[0].why);
 }
 
@@ -126,7 +127,7 @@ async function perform(world: World, act: Act, retired: Retired | undefined): Pr
       );
       break;
     case 'cancelReplay':
-      await repeat((_, { subscriptionCommands }) => subscriptionCommands.cancelReplay(path));
+      await repeat((_, { subscriptions }) => subscriptions.cancelReplay(path));
       break;
     case 'seek':
       broker.seek(path);
@@ -142,11 +143,11 @@ async function perform(world: World, act: Act, retired: Retired | undefined): Pr
       );
       break;
     case 'erase':
-      await repeat((_, runtime) => erase(runtime, act.target));
+      await repeat((_, operator) => erase(operator, act.target));
       break;
     case 'unblock':
-      void whileBlocked(world, command, (toolkit, runtime) => {
-        if (act.by === 'skipAll') return skipAll(runtime);
+      void whileBlocked(world, command, (toolkit, operator) => {
+        if (act.by === 'skipAll') return skipAll(operator);
         return act.by === 'resume' ? resumeEach(world, toolkit) : toolkit.streams.resumeAll(name);
       });
       break;

@@ -1,6 +1,4 @@
 import { totalOf } from '../../../../src/operator/erase/pass.ts';
-import { removeConsumer } from '../../../../src/operator/erase/remove-consumer.ts';
-import { removalPartsOf } from '../../../../src/operator/erase/run-erase.ts';
 import type { Delivered } from '../../../../src/runtime/context/message.ts';
 import { attribute } from '../../../../src/shared/core/message.ts';
 import { pause } from '../../../../src/shared/core/time.ts';
@@ -92,10 +90,11 @@ export async function performRemoval(
   const { removal } = world.seen;
   const remove = async (force: boolean) => {
     const result = { isRefused: false, deleted: 0 };
-    await repeat(async (_, runtime) => {
-      const pubsub = () => Promise.reject(new Error('this account may not list subscriptions'));
-      const parts = await removalPartsOf({ ...runtime, pubsub });
-      const answer = await removeConsumer(parts, consumer, { isPreview: false, force });
+    await repeat(async (_, operator) => {
+      const answer = await (await operator.removals()).consumer(consumer, {
+        isPreview: false,
+        force,
+      });
       result.isRefused = answer.isRefused;
       if (answer.isRefused) return;
       result.deleted += totalOf(answer);

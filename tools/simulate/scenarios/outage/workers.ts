@@ -1,5 +1,6 @@
 import type { Transaction } from '@google-cloud/firestore';
 import type { Toolkit } from '../../../../src/connect/api.ts';
+import type { Operator } from '../../../../src/operator/operator.ts';
 import type { Delivered } from '../../../../src/runtime/context/message.ts';
 import type { SentMessage } from '../../../../src/runtime/publish/send.ts';
 import { attribute } from '../../../../src/shared/core/message.ts';
@@ -57,7 +58,7 @@ export function connectTo(world: World, machine: Machine, relay: boolean) {
 
 export type Connection = ReturnType<typeof connectTo>;
 /** What an operator's process does. */
-export type Give = (toolkit: Toolkit, runtime: Connection['runtime']) => Promise<unknown>;
+export type Give = (toolkit: Toolkit, operator: Operator) => Promise<unknown>;
 
 type Given = {
   readonly signal: AbortSignal;
