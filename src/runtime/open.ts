@@ -30,7 +30,7 @@ import type { PostgresAddress } from './config/decide-database.ts';
 import type { Settings } from './config/settings.ts';
 import type { EmbeddedEmulator, Ports } from './context/ports.ts';
 import { probe } from './context/readiness.ts';
-import { createRuntime } from './runtime.ts';
+import { createRuntime, type Runtime } from './runtime.ts';
 
 export type RuntimeDependencies = Pick<
   Ports<unknown>,
@@ -53,13 +53,18 @@ export type RuntimeDependencies = Pick<
   readonly lookUpRestIn?: Environment | undefined;
 };
 
-export type OpenRuntime = ReturnType<typeof openRuntime>;
+export interface OpenRuntime extends Runtime {
+  /** The Pub/Sub client, which the first call loads. */
+  pubsub(): Promise<PubSub>;
+  /** The store without a check or a migration of its schema. */
+  uncheckedStore(): Promise<Store<unknown>>;
+}
 
 /**
  * A runtime on Google's services, or on their emulators. Each client is loaded and created at its
  * first use.
  */
-export function openRuntime(config: Config, dependencies: RuntimeDependencies) {
+export function openRuntime(config: Config, dependencies: RuntimeDependencies): OpenRuntime {
   const given = withGuardedObservers(dependencies);
   const { projectId, settings, emulators, preset } = config;
   const { log, emulator, restIn } = given;
@@ -189,11 +194,7 @@ export function openRuntime(config: Config, dependencies: RuntimeDependencies) {
     (redis !== undefined && !given.redis?.isOpen);
   const stores = { store, lightStore, readTerraformStore, redis, hasClosedStore };
   const ports = { ...given, ...stores, broker, tasks, system, close };
-  return Object.assign(createRuntime(config, ports), {
-    pubsub,
-    /** The store without a check or a migration of its schema. */
-    uncheckedStore: store,
-  });
+  return Object.assign(createRuntime(config, ports), { pubsub, uncheckedStore: store });
 }
 
 /** @throws INVALID_SETTINGS without the package `pg` */

@@ -1,24 +1,30 @@
 import { pullOptions } from '../shared/backends/transports/pull.ts';
 import { failOwnCall, ToolkitError } from '../shared/core/errors.ts';
 import { shortName } from '../shared/core/names.ts';
+import type { Environment } from '../shared/core/options.ts';
 import { createTimerGroup } from '../shared/core/time.ts';
+import type { DelayRecord } from '../shared/delay/ledger.ts';
+import type { TasksPass } from '../shared/delay/missing-tasks.ts';
 import type { UserHandler } from '../shared/execution/executor.ts';
-import { createBackground } from './background/background.ts';
+import type { RelayPass } from '../shared/outbox/relay.ts';
+import { type BackgroundPass, createBackground } from './background/background.ts';
 import { createGauges, type ReadGauges } from './background/gauges.ts';
-import { tick, workHandlerOf } from './background/tick.ts';
+import { type Tick, tick, workHandlerOf } from './background/tick.ts';
 import type { Config } from './config/config.ts';
-import { healthOf } from './consume/health.ts';
+import type { Controls } from './consume/controls.ts';
+import { type Health, healthOf } from './consume/health.ts';
 import type {
   RunningSubscription,
   SubscriptionConfig,
   SubscriptionConsumerParts,
 } from './consume/subscription.ts';
-import { createRuntimeContext } from './context/context.ts';
+import { createRuntimeContext, type RuntimeContext } from './context/context.ts';
+import type { HttpHandler } from './context/http.ts';
 import { withFields } from './context/log.ts';
-import type { Published } from './context/message.ts';
+import type { Outgoing, Published } from './context/message.ts';
 import type { Ports } from './context/ports.ts';
 import { createReadiness } from './context/readiness.ts';
-import { createRuntimeDelays } from './delays/delays.ts';
+import { createRuntimeDelays, type RuntimeDelays } from './delays/delays.ts';
 import { createSettling } from './local/settled.ts';
 import { createPlatform } from './platform.ts';
 import { createCommitPublisher } from './publish/commit-publisher.ts';
@@ -28,13 +34,100 @@ import { createCallers } from './transports/caller-auth.ts';
 import { type ReceiverConfig, type RunningReceiver, receive } from './transports/receive.ts';
 import { subscribe } from './transports/subscribe.ts';
 
-export type Runtime<Transaction = unknown> = ReturnType<typeof createRuntime<Transaction>>;
+/** The assembled product, for `connect`, the deployables and the operator's tools. */
+export interface Runtime<Transaction = unknown>
+  extends RuntimeContext<Transaction>,
+    Publishing<Transaction>,
+    Consuming,
+    BackgroundWork,
+    Lifecycle {}
+
+interface Publishing<Transaction> {
+  /** Publishes messages, or writes them in a transaction. They are copied before the call returns. */
+  publish(
+    topic: string,
+    messages: readonly Outgoing[] | Promise<readonly Outgoing[]>,
+    transaction: Transaction | undefined,
+  ): Promise<Published[]>;
+  /** Runs a transaction and then finishes what it published. `work` may call `flush`. */
+  transaction<T>(work: (transaction: Transaction) => T | Promise<T>): Promise<T>;
+  /** Schedules, changes and releases delayed messages. */
+  readonly delays: RuntimeDelays<Transaction>;
+  /** Cancels a delayed message in a transaction. `before` is its entry until then. */
+  cancelWithin(
+    transaction: Transaction,
+    id: string,
+  ): Promise<{
+    readonly outcome: 'cancelled' | 'tooLate';
+    readonly before: DelayRecord | undefined;
+  }>;
+  /** Waits for the calls in flight, and finishes what this process wrote. */
+  flush(): Promise<void>;
+}
+
+type Subscribed = Pick<Controls, 'pause' | 'resume'> & { close(): Promise<void> };
+type Receiver = Subscribed &
+  Pick<RunningReceiver, 'listener' | 'event'> &
+  Pick<HttpHandler, 'fetch'>;
+
+interface Consuming {
+  /** Pulls a subscription until it is closed. */
+  subscribe(subscription: SubscriptionConfig, handler: UserHandler): Promise<Subscribed>;
+  /** Handles the pushes of a subscription until it is closed. */
+  receive(subscription: ReceiverConfig, handler: UserHandler): Promise<Receiver>;
+  /** The same for a deployed function, which has its own server and is never closed. */
+  openReceiver(subscription: ReceiverConfig, handler: UserHandler): Promise<RunningReceiver>;
+  /** The subscriptions that this runtime handles now. */
+  readonly subscriptions: ReadonlySet<RunningSubscription>;
+}
+
+interface BackgroundWork {
+  /** Starts the timers of the relay and of other due work, if this process relays. */
+  startBackground(): Promise<void>;
+  /** Runs those timers until `stop`, for `pubsub-toolkit relay`. */
+  runBackground(onPass?: (pass: RelayPass) => void): Promise<{ stop(): Promise<void> }>;
+  /** Opens a relay with its own settings. Each call of the result makes one pass. */
+  relayOnce(
+    tuning?: Environment,
+  ): Promise<(how?: { readonly signal?: AbortSignal }) => Promise<BackgroundPass>>;
+  /** Makes one pass that creates the missing tasks of delayed messages. */
+  createMissingTasks(): Promise<TasksPass>;
+  /** Makes one pass of all background work, for a process without timers. */
+  tick(): Promise<Tick>;
+  /** Answers a schedule's request with a tick. */
+  readonly work: HttpHandler;
+  /** Sets the reader of the gauges. `connect` passes that of the operator, before any other call. */
+  reportGauges(read: ReadGauges): void;
+  /** On the toolkit's emulator, makes this runtime part of every connection's `settled`. */
+  joinSettling(): void;
+  /** On that emulator, waits until no connection has work that is due. */
+  settled(options?: { readonly timeoutMs?: number | undefined }): Promise<void>;
+}
+
+interface Lifecycle {
+  /** The state of the subscriptions, without a request. */
+  health(): Health;
+  /** Whether all stores that this runtime has opened respond. */
+  isReady(): Promise<boolean>;
+  /** Makes a call that `close` waits for. @throws SERVICE_UNAVAILABLE after `close` */
+  whileOpen<T>(call: () => Promise<T>): Promise<T>;
+  /**
+   * Ends the subscriptions, then the calls in flight, then flushes and ends the background work,
+   * then the clients.
+   */
+  close(): Promise<void>;
+  /** Like `close`, but also closes the caller's clients within the same time limit. */
+  closeWith(closeClients?: () => Promise<void>): Promise<void>;
+}
 
 /**
  * Assembles the product from a configuration and its ports. Nothing is opened or sent before the
  * first call.
  */
-export function createRuntime<Transaction>(config: Config, ports: Ports<Transaction>) {
+export function createRuntime<Transaction>(
+  config: Config,
+  ports: Ports<Transaction>,
+): Runtime<Transaction> {
   const context = createRuntimeContext(config, ports);
   const { store, records, registration, system, log } = context;
   const subscriptionTimers = createTimerGroup(system, ports.hasClosedStore);
@@ -75,7 +168,6 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     if (isClosed) throw new ToolkitError('SERVICE_UNAVAILABLE', 'this connection is closed');
   };
 
-  /** Makes a call that `close` waits for. @throws SERVICE_UNAVAILABLE after `close` */
   const whileOpen = async <T>(call: () => Promise<T>): Promise<T> => {
     checkOpen();
     const work = call();
@@ -214,29 +306,25 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
   ];
   return {
     ...context,
-
     delays,
     whileOpen,
-    subscriptions: subscriptions as ReadonlySet<RunningSubscription>,
-
+    subscriptions,
     relayOnce: background.relayOnce,
     createMissingTasks: background.createTasks,
-    /** Waits for the calls in flight, and finishes what this process wrote. */
-    async flush(): Promise<void> {
+    async flush() {
       checkOpen();
       await background.flush(Promise.allSettled([...inFlight]).then(publishing.flush));
     },
     health: () => healthOf(subscriptions, closeCalled.signal.aborted),
-    reportGauges(read: ReadGauges) {
+    reportGauges(read) {
       readGauges = read;
     },
     settled: settling.settled,
     joinSettling: settling.join,
     startBackground: background.start,
     runBackground: background.run,
-    /** Whether all stores opened by this runtime respond. */
     isReady: createReadiness(probes, system.clock, log),
-    publish: (...call: Parameters<typeof publishing.publish>) =>
+    publish: (...call) =>
       whileOpen(() => {
         registration.publishes();
         return call[2] || platform.mayLoseCpu() !== 'certain'
@@ -244,15 +332,14 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
           : publishInRequest(...call);
       }),
     cancelWithin: publishing.cancelWithin,
-    /** Not a call in flight: `work` is the user's, and may call `flush`. */
-    async transaction<T>(work: (transaction: Transaction) => T | Promise<T>): Promise<T> {
+    // Not a call in flight, because `flush` would wait for it.
+    async transaction(work) {
       checkOpen();
       return commits.transaction(work);
     },
     tick: runTick,
     work: workHandlerOf(context, callers.checkWork, runTick),
-    /** Pulls a subscription until it is closed. */
-    subscribe: (subscription: SubscriptionConfig, handler: UserHandler) =>
+    subscribe: (subscription, handler) =>
       whileOpen(async () => {
         await platform.pulls(subscription);
         context.dueWork.isRun = true;
@@ -260,22 +347,15 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
         gauges.startWithoutRelay();
         return added(running, subscription, 'pull');
       }),
-    /** Handles the pushes of a subscription until it is closed. */
-    receive: (subscription: ReceiverConfig, handler: UserHandler) =>
+    receive: (subscription, handler) =>
       whileOpen(async () => {
         const { running, controls } = await startReceiver(subscription, handler);
         const { listener, event } = running;
         return { ...controls, listener, fetch: listener.fetch, event };
       }),
-    /** The same for a deployed function, which has its own server and is never closed. */
-    openReceiver: async (subscription: ReceiverConfig, handler: UserHandler) =>
+    openReceiver: async (subscription, handler) =>
       (await startReceiver(subscription, handler)).running,
-    /**
-     * Ends the subscriptions, then the calls in flight, then flushes and ends the background work,
-     * then the clients.
-     */
     close: () => closeWith(),
-    /** Like `close`, but also closes the caller's clients within the same time limit. */
     closeWith,
   };
 }
