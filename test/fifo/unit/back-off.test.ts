@@ -1,5 +1,4 @@
 import { describe, expect, test, vi } from 'vitest';
-import { retryBackOffMs } from '../../../src/shared/fifo/decide-state.ts';
 import type { GapEntry } from '../../../src/shared/fifo/options.ts';
 import { recordingPublisher } from '../../support/fakes/recording-publisher.ts';
 import {
@@ -16,7 +15,7 @@ describe('the attempts of a message in a stream', () => {
   const setUp = (failing: number) => {
     const world = fifoProcesses('park');
     const handle = recording(...failures(failing));
-    return { ...world, handle, worker: world.process({ backOffMs: retryBackOffMs })(handle) };
+    return { ...world, handle, worker: world.process()(handle) };
   };
 
   test('use exponential back-off, however often the message is redelivered', async () => {
@@ -51,7 +50,7 @@ describe('the attempts of a message in a stream', () => {
   test('continue from a parked copy when the subscription’s retention is about to end', async () => {
     const { system, process, handle, worker, parked } = setUp(1);
     await worker(numbered(1), context());
-    const late = process({ backOffMs: retryBackOffMs, isExpiring: () => true })(handle);
+    const late = process({ isExpiring: () => true })(handle);
     expect(await late(numbered(1), context())).toMatchObject({ kind: 'ack', reason: 'parked' });
     await late(numbered(2), context());
     await system.time.advance(1_000);
@@ -102,7 +101,6 @@ test('a sweep ignores messages parked by another subscription of the same consum
   const [orders, refunds] = [recording(), recording(new Error('down'))];
   const layerOf = (name: string) =>
     process({
-      backOffMs: retryBackOffMs,
       owns: async (_, { subscription }) => subscription === name,
     });
   const [ofOrders, ofRefunds] = [layerOf('orders')(orders), layerOf('refunds')(refunds)];

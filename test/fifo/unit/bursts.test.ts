@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import { createFifo } from '../../../src/low-level/fifo.ts';
 import { pause } from '../../../src/shared/core/time.ts';
 import type { Parked } from '../../../src/shared/fifo/store.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import { memoryFifoStore } from '../../../src/testing/memory.ts';
 import { fakePull } from '../../support/fakes/fake-subscription.ts';
+import { connectFifo } from '../../support/setups/connect-fifo.ts';
 import { numbered } from '../../support/setups/memory-fifo-processes.ts';
 
 const range = (from: number, to: number) =>
@@ -19,7 +19,7 @@ function pulling(flowControl = { maxMessages: 1_000, maxBytes: 1e8 }) {
   );
   const park = new Map<string, Parked>();
   const seen = { runs: [] as string[], running: 0, most: 0, mostParked: 0 };
-  const handle = createFifo({
+  const handle = connectFifo({
     consumer: 'c',
     system,
     log: silentLog,

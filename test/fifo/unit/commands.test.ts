@@ -1,6 +1,5 @@
 import { describe, expect, test } from 'vitest';
 import { createDedup } from '../../../src/low-level/dedup.ts';
-import { createFifo } from '../../../src/low-level/fifo.ts';
 import { ack } from '../../../src/shared/core/delivery.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { freshCursor } from '../../../src/shared/fifo/cursor.ts';
@@ -8,6 +7,7 @@ import type { FifoHandler } from '../../../src/shared/fifo/fifo.ts';
 import { parkedFor } from '../../../src/shared/fifo/store.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
+import { connectFifo } from '../../support/setups/connect-fifo.ts';
 import {
   context,
   fifoProcesses,
@@ -349,7 +349,7 @@ describe('replay', () => {
       await store.unpark(...args);
     };
     const parts = { consumer: 'c', system, log: silentLog, deadLetters: keptDeadLetters() };
-    const late = begins(createFifo({ ...parts, store: { ...store, unpark } })(handle));
+    const late = begins(connectFifo({ ...parts, store: { ...store, unpark } })(handle));
     await system.time.advance(0);
     await commands().replay('s', 2);
     expect(await worker(numbered(3), context())).toEqual(ack('parked'));

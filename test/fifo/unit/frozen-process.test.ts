@@ -1,6 +1,5 @@
 import { expect, test, vi } from 'vitest';
 import { createDedup } from '../../../src/low-level/dedup.ts';
-import { createFifo } from '../../../src/low-level/fifo.ts';
 import { ack, deadLetter, type Handler, nack } from '../../../src/shared/core/delivery.ts';
 import { hash } from '../../../src/shared/core/message.ts';
 import type { RecordStore } from '../../../src/shared/core/ports.ts';
@@ -8,6 +7,7 @@ import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import type { Cursor } from '../../../src/shared/fifo/cursor.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import { memoryFifoStore, memoryRecordStore } from '../../../src/testing/memory.ts';
+import { connectFifo } from '../../support/setups/connect-fifo.ts';
 import { context, leaseMs, numbered } from '../../support/setups/memory-fifo-processes.ts';
 import { freezingClock } from '../../support/time/frozen-clock.ts';
 import { gate, manualSystem } from '../../support/time/manual-system.ts';
@@ -20,7 +20,7 @@ function setUp() {
   const effects: string[] = [];
   const deadLetters = keptDeadLetters();
   const process = (store: RecordStore<Cursor>, handle: Handler) =>
-    createFifo({
+    connectFifo({
       consumer: 'c',
       store: memoryFifoStore(frozen, store),
       system: { ...manual, clock: frozen },
@@ -78,7 +78,7 @@ test('a process frozen in a handler starts no further message after a takeover',
   const store = memoryFifoStore(clock, records);
   const begun: [seq: string | undefined, isAborted: boolean][] = [];
   const options = { leaseMs, holdMs: 5_000, commitEvery: 10 };
-  const fifo = createFifo({
+  const fifo = connectFifo({
     consumer: 'c',
     store,
     system: { ...manual, clock },

@@ -1,6 +1,5 @@
 import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../src/emulator/core/faults.ts';
-import { createFifo } from '../../../src/low-level/fifo.ts';
 import type { Message } from '../../../src/shared/core/message.ts';
 import type { Options } from '../../../src/shared/core/options.ts';
 import type { Cursor } from '../../../src/shared/fifo/cursor.ts';
@@ -9,6 +8,7 @@ import type { FifoStore, Parked } from '../../../src/shared/fifo/store.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import { memoryFifoStore, memoryRecordStore } from '../../../src/testing/memory.ts';
 import { seed as firstSeed, searchSize } from '../../support/runner/seed.ts';
+import { connectFifo } from '../../support/setups/connect-fifo.ts';
 import { context, leaseMs, numbered } from '../../support/setups/memory-fifo-processes.ts';
 import { manualSystem } from '../../support/time/manual-system.ts';
 
@@ -66,7 +66,7 @@ function world(seed: number, options: Partial<Options<typeof fifoOptions>>) {
       if (random() < 0.1) throw new Error('not this time');
     };
     const parts = { consumer: 'c', store, system, log: silentLog, deadLetters: keptDeadLetters() };
-    const deliver = createFifo({ ...parts, options: { leaseMs, maxAttempts: 0, ...options } })(
+    const deliver = connectFifo({ ...parts, options: { leaseMs, maxAttempts: 0, ...options } })(
       handle,
     );
     return { deliver, isDead: () => steps >= diesAtStep };

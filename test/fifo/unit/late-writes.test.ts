@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import { createInboxFifo } from '../../../src/low-level/inbox-fifo.ts';
 import { pause } from '../../../src/shared/core/time.ts';
 import { type Cursor, cursorKeyOf } from '../../../src/shared/fifo/cursor.ts';
 import type { FifoHandler } from '../../../src/shared/fifo/fifo.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import { memoryFifoStore, memoryRecordStore } from '../../../src/testing/memory.ts';
 import { lateStore } from '../../support/fakes/late-store.ts';
+import { connectInboxFifo } from '../../support/setups/connect-fifo.ts';
 import {
   context,
   fifoProcesses,
@@ -121,7 +121,7 @@ describe('fifo with a store that applies writes late', () => {
           nth === late ? pause(system.clock, lateMs) : undefined,
         );
         const { effects, ...transactions } = memoryTransactions(store);
-        const handle = createInboxFifo<Effects>({
+        const handle = connectInboxFifo<Effects>({
           consumer: 'c',
           store: memoryFifoStore(system.clock, store),
           ...transactions,
@@ -156,7 +156,7 @@ describe('fifo with a store that applies writes late', () => {
       },
     };
     const isHeld: boolean[] = [];
-    const handle = createInboxFifo<Effects>({
+    const handle = connectInboxFifo<Effects>({
       consumer: 'c',
       store: memoryFifoStore(clock, records),
       transactions: contended,

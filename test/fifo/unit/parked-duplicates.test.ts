@@ -1,6 +1,5 @@
 import { expect, test, vi } from 'vitest';
 import { createDedup } from '../../../src/low-level/dedup.ts';
-import { createFifo } from '../../../src/low-level/fifo.ts';
 import { nackWithWait } from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { waitFor } from '../../../src/shared/core/wait.ts';
@@ -9,6 +8,7 @@ import { dedupIdOf } from '../../../src/shared/dedup/run.ts';
 import { cursorKeyOf } from '../../../src/shared/fifo/cursor.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import { memoryFifoStore, memoryRecordStore } from '../../../src/testing/memory.ts';
+import { connectFifo } from '../../support/setups/connect-fifo.ts';
 import { context, numbered } from '../../support/setups/memory-fifo-processes.ts';
 import { manualSystem } from '../../support/time/manual-system.ts';
 
@@ -25,7 +25,7 @@ async function waitingStream(first: Record<string, string> = {}, ttlSeconds = 69
   const store = memoryFifoStore(system.clock);
   const runs: number[] = [];
   const newWorker = () =>
-    createFifo({
+    connectFifo({
       ...parts,
       store,
       deadLetters: keptDeadLetters(),

@@ -1,10 +1,10 @@
 import { describe, expect, test, vi } from 'vitest';
-import { createFifo } from '../../../src/low-level/fifo.ts';
 import { ack, type Handler, nack } from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { freshCursor } from '../../../src/shared/fifo/cursor.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { recordingPublisher } from '../../support/fakes/recording-publisher.ts';
+import { connectFifo } from '../../support/setups/connect-fifo.ts';
 import {
   context,
   fifoProcesses,
@@ -364,7 +364,7 @@ describe('a commit', () => {
   test('deletes parked copies only of messages that were parked', async () => {
     const { system, store, deadLetters } = parking();
     const beside = vi.spyOn(store, 'beside');
-    const deliver = createFifo({ consumer: 'c', store, system, log: silentLog, deadLetters })(
+    const deliver = connectFifo({ consumer: 'c', store, system, log: silentLog, deadLetters })(
       recording(),
     );
     for (const seq of [1, 3, 2, 4]) await deliver(numbered(seq), context());

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import { createFifo } from '../../../src/low-level/fifo.ts';
 import { ack, nack } from '../../../src/shared/core/delivery.ts';
 import type { RecordStore } from '../../../src/shared/core/ports.ts';
 import type { Cursor } from '../../../src/shared/fifo/cursor.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { silentStore } from '../../support/fakes/faulty-store.ts';
+import { connectFifo } from '../../support/setups/connect-fifo.ts';
 import {
   context,
   fifoProcesses,
@@ -199,7 +199,7 @@ describe('a run', () => {
       log: silentLog,
       deadLetters,
     };
-    const deliver = createFifo({ ...parts, options: { holdMs: 5_000 } })(handle);
+    const deliver = connectFifo({ ...parts, options: { holdMs: 5_000 } })(handle);
     const early = [2, ...upTo(20).map((index) => index + 5)].map((number) =>
       deliver(numbered(number), context()),
     );

@@ -1,5 +1,4 @@
 import { describe, expect, test } from 'vitest';
-import { createInboxFifo } from '../../../src/low-level/inbox-fifo.ts';
 import { createOutbox } from '../../../src/low-level/outbox.ts';
 import { deadLetter, type Handler, nack } from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
@@ -17,6 +16,7 @@ import {
   sqlFifoTransactions,
   sqlStreams,
 } from '../../support/fakes/sql-like-stores.ts';
+import { connectInboxFifo } from '../../support/setups/connect-fifo.ts';
 import { numbered } from '../../support/setups/memory-fifo-processes.ts';
 import { manualSystem } from '../../support/time/manual-system.ts';
 
@@ -32,7 +32,7 @@ function setUp(
   const store = memoryFifoStore(system.clock);
   const failures: DedupRecord[] = [];
   const step = { isStale: false };
-  const handle = createInboxFifo<SqlTransaction>({
+  const handle = connectInboxFifo<SqlTransaction>({
     consumer: 'c',
     store,
     system,
@@ -82,7 +82,7 @@ const allDone = {
 const firstDone = { last: 1, runs: [1], markers: ['k1 done'], sent: [1] };
 const secondFailed = { ...firstDone, markers: ['k1 done', 'k2 failed'] };
 
-describe('createInboxFifo on savepoints', () => {
+describe('connectInboxFifo on savepoints', () => {
   test('commits the writes, markers and sent messages of every step', async () => {
     expect(await setUp().run()).toEqual(allDone);
   });

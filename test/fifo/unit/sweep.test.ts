@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import { createFifo } from '../../../src/low-level/fifo.ts';
 import { ack, nack } from '../../../src/shared/core/delivery.ts';
 import { freshCursor } from '../../../src/shared/fifo/cursor.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { recordingPublisher } from '../../support/fakes/recording-publisher.ts';
+import { connectFifo } from '../../support/setups/connect-fifo.ts';
 import {
   context,
   fifoProcesses,
@@ -205,7 +205,7 @@ describe('a sweep', () => {
       return store.postpone(place, dueAtMs);
     };
     const parts = { consumer: 'c', system, log: silentLog, early: 'park', options } as const;
-    const worker = createFifo({ ...parts, deadLetters, store: { ...store, postpone } })(handle);
+    const worker = connectFifo({ ...parts, deadLetters, store: { ...store, postpone } })(handle);
     expect(await worker.sweep()).toEqual({ ...nothing, blocked: 1 });
     expect(await worker.sweep()).toEqual({ ...nothing, run: 1 });
   });
@@ -304,7 +304,7 @@ describe('a sweep', () => {
       yield* store.due(consumer, nowMs, after);
       if (begun.length === 1) await new Promise(() => {});
     };
-    const worker = createFifo({
+    const worker = connectFifo({
       consumer: 'c',
       store: { ...store, due },
       system,

@@ -1,10 +1,10 @@
 import { expect, test, vi } from 'vitest';
 import { createDedup } from '../../../src/low-level/dedup.ts';
-import { createFifo } from '../../../src/low-level/fifo.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import type { DedupParts } from '../../../src/shared/dedup/key-layer.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import { memoryFifoStore, memoryRecordStore } from '../../../src/testing/memory.ts';
+import { connectFifo } from '../../support/setups/connect-fifo.ts';
 import { context, numbered, recording } from '../../support/setups/memory-fifo-processes.ts';
 import { manualSystem } from '../../support/time/manual-system.ts';
 
@@ -21,7 +21,7 @@ async function deliverThrough(attributes: Record<string, string>, own: Partial<D
     deadLetters: keptDeadLetters(),
     options: { holdMs: 0 },
   };
-  const deliver = createFifo(fifo)(createDedup({ ...parts, store: records, ...own })(handle));
+  const deliver = connectFifo(fifo)(createDedup({ ...parts, store: records, ...own })(handle));
   const reasons = [];
   for (const seq of [2, 1, 1, 2])
     reasons.push((await deliver(numbered(seq, attributes), context())).reason);

@@ -1,21 +1,21 @@
 /**
- * Real: `createFifo`, one for each process, and the operator's commands. In memory: cursors, parked
+ * Real: `connectFifo`, one for each process, and the operator's commands. In memory: cursors, parked
  * messages and dead letters. A test moves their clock; no process is started.
  */
 
-import { createFifo } from '../../../src/low-level/fifo.ts';
 import { createFifoCommands } from '../../../src/operator/streams/commands.ts';
 import type { FifoCommandParts } from '../../../src/operator/streams/context.ts';
 import type { Handler, Verdict } from '../../../src/shared/core/delivery.ts';
 import type { Message } from '../../../src/shared/core/message.ts';
 import type { RecordStore } from '../../../src/shared/core/ports.ts';
 import type { Cursor } from '../../../src/shared/fifo/cursor.ts';
-import type { FifoParts, RuntimeFifoParts } from '../../../src/shared/fifo/options.ts';
+import type { FifoParts } from '../../../src/shared/fifo/options.ts';
 import type { FifoStore, Parked } from '../../../src/shared/fifo/store.ts';
 import { keptDeadLetters, silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryFifoStore, memoryRecordStore } from '../../../src/testing/memory.ts';
 import { silentStore } from '../fakes/faulty-store.ts';
 import { manualSystem } from '../time/manual-system.ts';
+import { type ConnectFifoParts, connectFifo } from './connect-fifo.ts';
 import { keptMeter } from './memory-dedup-workers.ts';
 
 export const leaseMs = 3_000;
@@ -49,7 +49,7 @@ export function recording(...answers: (Error | Verdict)[]): Handler & { readonly
   return Object.assign(handle, { runs });
 }
 
-type ProcessParts = Partial<Omit<FifoParts & RuntimeFifoParts, 'store'>> & {
+type ProcessParts = Partial<Omit<ConnectFifoParts, 'store'>> & {
   readonly store?: RecordStore<Cursor>;
   /** What happens to what is to be parked, where it is not just parked. */
   readonly park?: FifoStore['park'];
@@ -113,7 +113,7 @@ export function fifoProcesses(early: FifoParts['early'] = 'nack') {
       memoryFifoStore(system.clock, dies ? dying(store) : store, park),
       ownPark,
     );
-    return createFifo({
+    return connectFifo({
       consumer: 'c',
       store: { ...base, look: (...args) => look?.(...args) ?? base.look(...args) },
       system,

@@ -1,0 +1,71 @@
+/**
+ * Real: the stream engine, with the retry plan that `connect` gives it for a subscription that it
+ * has created. A test supplies the stores, as it does to the low-level API.
+ */
+
+import { keyLayers } from '../../../src/low-level/dedup.ts';
+import { createInboxLayer, recordsOf } from '../../../src/low-level/inbox.ts';
+import type { InboxFifoParts } from '../../../src/low-level/inbox-fifo.ts';
+import { asPublicLayer } from '../../../src/low-level/public-layer.ts';
+import { configOf } from '../../../src/runtime/config/config.ts';
+import { decideRetryPlan } from '../../../src/runtime/consume/decide-retry-plan.ts';
+import { safeSubscription } from '../../../src/shared/backends/google/safe-resources.ts';
+import { factsOf } from '../../../src/shared/backends/transports/subscription.ts';
+import type { Handler } from '../../../src/shared/core/delivery.ts';
+import { readOptions } from '../../../src/shared/core/options.ts';
+import type { InboxContext } from '../../../src/shared/dedup/inbox.ts';
+import type { KeyLayer } from '../../../src/shared/dedup/key-layer.ts';
+import { dedupOptions } from '../../../src/shared/dedup/options.ts';
+import { withoutDedup } from '../../../src/shared/dedup/without-dedup.ts';
+import { createExecutor } from '../../../src/shared/execution/executor.ts';
+import { createFifoHandler } from '../../../src/shared/fifo/fifo.ts';
+import type { FifoParts, RuntimeFifoParts } from '../../../src/shared/fifo/options.ts';
+import { runWithoutTransaction } from '../../../src/shared/fifo/run/run.ts';
+import { transactionalFifoWith } from '../../../src/shared/fifo/run/transactional.ts';
+
+/** `retry` is the option of `subscribe`. */
+export type ConnectFifoParts = RuntimeFifoParts & Pick<FifoParts, 'retry'>;
+
+const config = configOf('connect', { GOOGLE_CLOUD_PROJECT: 'shop' });
+const known = {
+  facts: factsOf(safeSubscription(false).fields),
+  topic: 'projects/shop/topics/t',
+  filter: '',
+  absentMs: 0,
+  deadLetterTopic: undefined,
+};
+
+const planOf = ({ consumer, retry, options = {} }: ConnectFifoParts, keys: KeyLayer) =>
+  decideRetryPlan(
+    { config, emulator: undefined },
+    {
+      name: consumer,
+      mode: keys.store ? 'lease' : 'off',
+      dedup: readOptions(dedupOptions, keys.rules.options),
+      fifo: { options },
+      retry,
+    },
+    { known },
+  );
+
+/** Like `createFifo`. */
+export function connectFifo(parts: ConnectFifoParts) {
+  const withRun = createFifoHandler(parts);
+  return (handle: Handler) => {
+    const keys =
+      keyLayers.get(handle) ?? withoutDedup(parts.consumer, createExecutor(parts, handle));
+    return asPublicLayer(withRun(runWithoutTransaction, keys, planOf(parts, keys)));
+  };
+}
+
+/** Like `createInboxFifo`. */
+export function connectInboxFifo<Transaction>(
+  parts: Omit<InboxFifoParts<Transaction>, 'backOffMs'>,
+) {
+  const withKeys = transactionalFifoWith({ ...parts, records: recordsOf(parts.inbox) });
+  return (handle: Handler<InboxContext<Transaction>>) => {
+    const keyParts = { ...parts, store: parts.inbox, options: parts.dedup ?? {} };
+    const keys = createInboxLayer(keyParts, handle);
+    return asPublicLayer(withKeys(keys, planOf(parts, keys)));
+  };
+}
