@@ -1,8 +1,9 @@
 import type { ProbeLock, ProbeRun, ProbeStore } from '../../shared/backends/store/probes.ts';
+import { coordinationIds } from '../../shared/core/coordination.ts';
 import { refuseUnreadable, settledGet, settledPut } from '../../shared/core/records.ts';
 import { system } from '../../shared/core/time.ts';
 
-export const lockKey = 'ptk-doctor';
+const lockKey = coordinationIds.probeLock;
 /** So long a run waits behind one that was killed. */
 const leaseMs = 15_000;
 const renewEveryMs = 3_000;

@@ -1,6 +1,6 @@
+import type { CoordinationStore } from '../../shared/core/coordination.ts';
 import type { Failure } from '../../shared/core/errors.ts';
 import type { Message } from '../../shared/core/message.ts';
-import type { RecordStore } from '../../shared/core/ports.ts';
 import { isLeased } from '../../shared/core/records.ts';
 import { forEachConcurrently } from '../../shared/core/time.ts';
 import type { CauseRange } from '../../shared/failures/dead-letters/causes.ts';
@@ -28,7 +28,6 @@ import type {
 } from '../../shared/failures/dead-letters/store.ts';
 import { type DeadLetterInfo, parseDeadLetter } from '../../shared/failures/redrive/parse.ts';
 import type { Reason } from '../../shared/failures/redrive/reasons.ts';
-import type { RemovalMark } from '../../shared/failures/removed/decide.ts';
 import { alreadyClaimedReason, lockDeadLetter, updateDeadLetter } from './changes.ts';
 import { createDiscardMarks } from './discarded.ts';
 import type { Republish } from './republish.ts';
@@ -84,7 +83,7 @@ type CommandParts = DeadLetterParts & {
   readonly inspect: DeadLetterInspection;
   readonly republish: Republish;
   readonly newRetrier: () => Retrier;
-  readonly marks: RecordStore<RemovalMark>;
+  readonly marks: CoordinationStore;
   /** Called for each retry that was requested. */
   readonly onRequested: (owner: RetryOwner) => unknown;
 };

@@ -1,6 +1,6 @@
+import { type CoordinationStore, coordinationIds } from '../../shared/core/coordination.ts';
 import { tryParseJson } from '../../shared/core/json.ts';
 import { attribute, instantMsOf, type Message } from '../../shared/core/message.ts';
-import type { RecordStore } from '../../shared/core/ports.ts';
 import { asOriginal } from '../../shared/failures/dead-letters/copies.ts';
 import { deadLetterIdOf } from '../../shared/failures/dead-letters/decide.ts';
 import { loadMessage } from '../../shared/failures/dead-letters/messages.ts';
@@ -12,11 +12,7 @@ import type {
   StoredMessage,
 } from '../../shared/failures/dead-letters/store.ts';
 import { deadLetterPolicyAttributes } from '../../shared/failures/redrive/parse.ts';
-import {
-  markIdOf,
-  type RemovalMark,
-  resendMarkIdOf,
-} from '../../shared/failures/removed/decide.ts';
+import { resendMarkIdOf } from '../../shared/failures/removed/decide.ts';
 import { announceMarks, writeMark } from '../../shared/failures/removed/marks.ts';
 import { removedByDiscard } from './decide-discard.ts';
 
@@ -40,7 +36,7 @@ async function loadOriginal(
  */
 export function createDiscardMarks(
   parts: DeadLetterParts,
-  store: RecordStore<RemovalMark>,
+  store: CoordinationStore,
 ): MarkDiscarded {
   const marks = { ...parts, store };
   const announced = new Map<
@@ -66,7 +62,7 @@ export function createDiscardMarks(
     const removed = removedByDiscard(record, original ?? stored, run?.record, nowMs);
     await writeMark(
       marks,
-      markIdOf('letter', original ? deadLetterIdOf(record, original) : id),
+      coordinationIds.removalMark('letter', original ? deadLetterIdOf(record, original) : id),
       removed,
     );
     const attributes: Message['attributes'] = Object(tryParseJson(stored.attributes));

@@ -3,16 +3,10 @@ import { rethrowUnless, textOf } from '../../shared/core/errors.ts';
 import { tombstoneFor } from '../../shared/core/forwarded-messages.ts';
 import { tryParseJson } from '../../shared/core/json.ts';
 import { memoized } from '../../shared/core/lazy.ts';
-import {
-  attribute,
-  encodeName,
-  hash,
-  type Message,
-  type OutgoingMessage,
-} from '../../shared/core/message.ts';
+import { attribute, type Message, type OutgoingMessage } from '../../shared/core/message.ts';
 import { isNotFound } from '../../shared/core/not-found.ts';
 import type { Publisher } from '../../shared/core/ports.ts';
-import { isLeased, settledGet } from '../../shared/core/records.ts';
+import { isLeased } from '../../shared/core/records.ts';
 import { endOfTimeMs, withTimeout } from '../../shared/core/time.ts';
 import { isActive } from '../../shared/delay/decide.ts';
 import { getEntry, putEntry } from '../../shared/delay/entries.ts';
@@ -26,7 +20,7 @@ import type { Listed } from '../../shared/fifo/retention/stream-records.ts';
 import { carriedBy } from '../../shared/outbox/decide.ts';
 import { outboxOptions } from '../../shared/outbox/options.ts';
 import { isPermanentPublishError } from '../../shared/outbox/publishing.ts';
-import { delayedKeepMs } from '../../shared/outbox/store.ts';
+import { delayedKeepMs, relayLeaseOf } from '../../shared/outbox/store.ts';
 import { entryHoldsData, erasedDelay, erasedEntry, routingAttributesOf } from './decide.ts';
 import type { Selection } from './decide-selection.ts';
 import {
@@ -99,8 +93,7 @@ export function createPublisherErasure(parts: PublisherParts, selection: Selecti
   /** A relay would write the attributes again when it marks the entry. */
   const isBeingRelayed = async ({ state, stream }: StoredEntry): Promise<boolean> => {
     if (state !== 'pending' || stream === '') return false;
-    const id = hash(encodeName(stream, 'the stream'));
-    const lease = await settledGet(partsFor(system, store.relayLeases), id);
+    const lease = await relayLeaseOf(stream).settledGet(partsFor(system, store.relayLeases));
     return lease !== undefined && isLeased(lease);
   };
 

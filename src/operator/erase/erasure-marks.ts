@@ -1,9 +1,6 @@
+import { coordinationIds } from '../../shared/core/coordination.ts';
 import type { Stored } from '../../shared/core/ports.ts';
-import {
-  markIdOf,
-  publishClockMarginMs,
-  type Removed,
-} from '../../shared/failures/removed/decide.ts';
+import { publishClockMarginMs, type Removed } from '../../shared/failures/removed/decide.ts';
 import { announceMarks, writeMark } from '../../shared/failures/removed/marks.ts';
 import type { Cursor } from '../../shared/fifo/cursor.ts';
 import { allSubscriptions } from '../../shared/fifo/directives/decide.ts';
@@ -58,8 +55,8 @@ export async function openErasureMarks(
       const names = [...new Set([...streams, ...selection.streams])].filter(selection.isStream);
       const ids =
         'key' in target
-          ? [markIdOf('key', target.key)]
-          : names.map((name) => markIdOf('stream', name));
+          ? [coordinationIds.removalMark('key', target.key)]
+          : names.map((name) => coordinationIds.removalMark('stream', name));
       for (const id of ids)
         await writeMark(marks, id, {
           beforeMs,

@@ -1,14 +1,12 @@
+import { coordinationIds } from '../../shared/core/coordination.ts';
 import { invalid } from '../../shared/core/errors.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { quoted } from '../../shared/core/quoted.ts';
-import { settledGet } from '../../shared/core/records.ts';
 import { consumerScope } from '../../shared/dedup/run.ts';
-import { workersKeyOf } from '../../shared/dedup/worker-lease.ts';
 import type { StoredMessage } from '../../shared/failures/dead-letters/store.ts';
 import { copyIdOf } from '../../shared/failures/retries/decide.ts';
-import { directivesIn, directivesKey, noDirective } from '../../shared/fifo/directives/decide.ts';
-import { changeDirective } from '../../shared/fifo/directives/store.ts';
-import { expiryKeyOf } from '../../shared/fifo/retention/expiry.ts';
+import { directivesIn, noDirective } from '../../shared/fifo/directives/decide.ts';
+import { changeDirective, directivesRecord } from '../../shared/fifo/directives/store.ts';
 import type { Listed, ListedRecords } from '../../shared/fifo/retention/stream-records.ts';
 import { registrationIn } from '../../shared/registry/decide.ts';
 import { isOwnConsumer } from '../diagnosis/read-consumers.ts';
@@ -135,7 +133,7 @@ export async function removeConsumer(
     if (isUsed) return;
     // A pause would otherwise apply to a later subscription of the same name.
     const directives = partsFor(system, store.relayLeases);
-    const directed = directivesIn((await settledGet(directives, directivesKey))?.record);
+    const directed = directivesIn((await directivesRecord.settledGet(directives))?.record);
     // Protection: a removal ends the pause of a deleted subscription.
     await pass.page(
       'registrations',
@@ -146,9 +144,9 @@ export async function removeConsumer(
     await pass.page('registrations', undecided, async (name) => ({ left: unreadReason(name) }));
     if (undecided.length > 0) return;
     // These go last, so that a repeated command can still check the subscriptions.
-    await removeAll('registrations', scans.relays, expiryKeyOf(consumer));
+    await removeAll('registrations', scans.relays, coordinationIds.cursorExpiry(consumer));
     if (store.batchTransactions.rowLocks)
-      await removeAll('registrations', scans.relays, workersKeyOf(consumer));
+      await removeAll('registrations', scans.relays, coordinationIds.workerLeases(consumer));
     await removeAll(
       'registrations',
       scans.services,

@@ -24,6 +24,7 @@ import {
   startRuntimeRelay,
 } from '../../shared/outbox/relay.ts';
 import type { PendingEntry, StreamStore } from '../../shared/outbox/store.ts';
+import { asRelayLeases } from '../../shared/outbox/store.ts';
 import { takesProductionPaths } from '../config/emulation.ts';
 import type { RunningSubscription } from '../consume/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';
@@ -66,7 +67,7 @@ export function createBackground<Transaction>(
     const publisher = withCurrentSources(context.publisher, store, system);
     return {
       streams: store.streams,
-      leases: store.relayLeases,
+      leases: asRelayLeases(store.relayLeases),
       publisher,
       system,
       log,

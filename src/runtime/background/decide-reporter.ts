@@ -1,9 +1,7 @@
+import type { LeaseFields } from '../../shared/core/coordination.ts';
 import type { Stored } from '../../shared/core/ports.ts';
 import { isReadable } from '../../shared/core/records.ts';
-import type { RelayLease } from '../../shared/outbox/decide.ts';
 
-/** The key, among the relay leases, of the lease of the process that reports gauges (**wire**). */
-export const reporterKey = 'ptk-gauges';
 /** A process that stands by reads the lease about this often. */
 export const reporterLeaseMs = 300_000;
 /** A little under a minute, so that each scrape or tick of a one-minute schedule reports. */
@@ -17,7 +15,7 @@ export const gaugesValidMs = 180_000;
  * soon as a report is due
  */
 export function reporterWaitMs(
-  stored: Stored<RelayLease> | undefined,
+  stored: Stored<LeaseFields> | undefined,
   ownId: string,
   isTick: boolean,
 ): number {

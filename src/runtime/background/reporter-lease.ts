@@ -1,17 +1,22 @@
-import type { RecordStore, System, Version } from '../../shared/core/ports.ts';
-import { settledGet, versionOrAbsent } from '../../shared/core/records.ts';
+import {
+  type CoordinationStore,
+  coordinationIds,
+  type LeaseFields,
+  recordAccessor,
+} from '../../shared/core/coordination.ts';
+import type { System, Version } from '../../shared/core/ports.ts';
+import { versionOrAbsent } from '../../shared/core/records.ts';
 import { withTimeout } from '../../shared/core/time.ts';
-import type { RelayLease } from '../../shared/outbox/decide.ts';
-import { reporterKey, reporterLeaseMs, reporterWaitMs } from './decide-reporter.ts';
+import { reporterLeaseMs, reporterWaitMs } from './decide-reporter.ts';
 
 const storeTimeoutMs = 5_000;
-const keepMs = 86_400_000;
+const reporterLease = recordAccessor<LeaseFields>(coordinationIds.reporterLease, 86_400_000);
 
 /**
  * Chooses the one process that reports a database's gauges. A write whose response is lost is
  * recognized by the next read, and two reporters would only cost reads.
  */
-export function createReporterLease(store: RecordStore<RelayLease>, system: System) {
+export function createReporterLease(store: CoordinationStore, system: System) {
   const ownId = system.randomId();
   /** This process's last write, while it holds the lease. Renewing it needs no read. */
   let held: { readonly version: Version; readonly rev: number } | undefined;
@@ -24,7 +29,7 @@ export function createReporterLease(store: RecordStore<RelayLease>, system: Syst
       leaseMs: reporterLeaseMs,
     } as const;
     held = undefined;
-    const put = store.put(reporterKey, record, versionOrAbsent(expected), keepMs);
+    const put = reporterLease.put(store, record, versionOrAbsent(expected));
     const result = await withTimeout(system.clock, storeTimeoutMs, 'put', put);
     if ('version' in result && runId !== '') held = { version: result.version, rev: record.rev };
   };
@@ -39,7 +44,7 @@ export function createReporterLease(store: RecordStore<RelayLease>, system: Syst
     async acquire(isTick: boolean): Promise<number> {
       if (held) await write(ownId, held);
       if (held) return 0;
-      const stored = await settledGet({ store, system, storeTimeoutMs }, reporterKey);
+      const stored = await reporterLease.settledGet({ store, system, storeTimeoutMs });
       const waitMs = reporterWaitMs(stored, ownId, isTick);
       if (waitMs > 0) return isTick ? reporterWaitMs(stored, ownId, false) || waitMs : waitMs;
       await write(ownId, stored && { version: stored.version, rev: stored.record.rev });

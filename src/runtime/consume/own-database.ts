@@ -1,12 +1,9 @@
 import type { Store } from '../../shared/backends/store/store.ts';
 import { decodeName } from '../../shared/core/message.ts';
-import type { RecordStore } from '../../shared/core/ports.ts';
-import { settledGet } from '../../shared/core/records.ts';
 import { withStoreTimeouts } from '../../shared/core/time.ts';
 import { cursorKeyOf } from '../../shared/fifo/cursor.ts';
 import { fifoOptions, type OwnDatabase } from '../../shared/fifo/options.ts';
-import type { ExpiryRecord } from '../../shared/fifo/retention/decide-expiry.ts';
-import { expiryKeyOf } from '../../shared/fifo/retention/expiry.ts';
+import { cursorExpiryOf } from '../../shared/fifo/retention/expiry.ts';
 import { originPrefixOf, publishedNameOf } from '../../shared/fifo/stream-names.ts';
 import { isCounterOf } from '../../shared/outbox/decide.ts';
 import type { RuntimeContext } from '../context/context.ts';
@@ -23,11 +20,7 @@ export function ownDatabaseOf(
   const storeTimeoutMs = fifoOptions.storeTimeoutMs.default;
   const streams = withStoreTimeouts(store.streams, system.clock, storeTimeoutMs);
   const cursors = withStoreTimeouts(store.streamRecords.cursors, system.clock, storeTimeoutMs);
-  const progress = {
-    store: store.relayLeases as RecordStore<ExpiryRecord>,
-    system,
-    storeTimeoutMs,
-  };
+  const coordination = { store: store.relayLeases, system, storeTimeoutMs };
   return {
     async numbers({ stream, epoch }, origin) {
       const { state } = await streams.look(publishedNameOf(stream), []);
@@ -39,6 +32,6 @@ export function ownDatabaseOf(
       return id && decodeName(id.slice(id.indexOf('~') + 1));
     },
     expiredUntilMs: async () =>
-      (await settledGet(progress, expiryKeyOf(consumer)))?.record.untilMs ?? 0,
+      (await cursorExpiryOf(consumer).settledGet(coordination))?.record.untilMs ?? 0,
   };
 }

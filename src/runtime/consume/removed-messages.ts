@@ -1,3 +1,4 @@
+import { coordinationIds } from '../../shared/core/coordination.ts';
 import { ack, type VerdictHandler } from '../../shared/core/delivery.ts';
 import { logFailure } from '../../shared/core/log-failure.ts';
 import {
@@ -15,7 +16,6 @@ import {
   erasureMarkIdsOf,
   isRemovedBy,
   markedTimeOf,
-  markIdOf,
   publishClockMarginMs,
   resendMarkIdOf,
 } from '../../shared/failures/removed/decide.ts';
@@ -43,7 +43,7 @@ export function createRemovalFilter(
 
   /** @throws STORE_UNAVAILABLE, RECORD_UNREADABLE */
   const markOf = async (message: Message) => {
-    const store = mayBeRemoved(message) && !isTombstone(message) && (await directives.records());
+    const store = mayBeRemoved(message) && !isTombstone(message) && (await directives.collection());
     if (!store) return undefined;
     const matching = async (id: string, limitMs?: number) => {
       const mark = (await readMark({ store, system, storeTimeoutMs }, id))?.record;
@@ -57,7 +57,12 @@ export function createRemovalFilter(
     const limitMs = system.clock.nowMs() - publishClockMarginMs;
     const marks = await Promise.all([
       isAnnounced(subscription, message)
-        ? matching(markIdOf('letter', deadLetterIdOf({ consumer, subscription }, message)))
+        ? matching(
+            coordinationIds.removalMark(
+              'letter',
+              deadLetterIdOf({ consumer, subscription }, message),
+            ),
+          )
         : undefined,
       isAnnounced(subscription, message) && attribute.replayed in message.attributes
         ? matching(resendMarkIdOf(subscription, message))

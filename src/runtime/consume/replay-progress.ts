@@ -49,7 +49,7 @@ export function createReplayProgress(
   };
 
   const write = async (report: ReplayReport): Promise<void> => {
-    const store = await directives.records();
+    const store = await directives.collection();
     if (!store) return;
     const changed = await changeDirective(
       { store, system, storeTimeoutMs },

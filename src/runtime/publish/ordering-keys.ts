@@ -9,6 +9,7 @@ import {
 import { createOutboxFlush } from '../../shared/outbox/flush.ts';
 import { outboxOptions } from '../../shared/outbox/options.ts';
 import { isPermanentPublishError } from '../../shared/outbox/publishing.ts';
+import { asRelayLeases } from '../../shared/outbox/store.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { Prepared } from '../context/prepare.ts';
 
@@ -31,7 +32,8 @@ export function createOrderingKeys(context: RuntimeContext) {
   let last = { epoch: 0, seq: 0 };
 
   const streamFlush = lazy(async () => {
-    const { streams, relayLeases: leases } = await context.store();
+    const { streams, relayLeases } = await context.store();
+    const leases = asRelayLeases(relayLeases);
     return createOutboxFlush({ streams, leases, publisher, system, log }, ownWrites.entries).one;
   });
   const flush = async (stream: string): Promise<void> => {

@@ -1,6 +1,11 @@
+import {
+  type CoordinationStore,
+  coordinationIds,
+  type LeaseFields,
+  recordAccessor,
+} from '../core/coordination.ts';
 import type { LayerParts } from '../core/delivery.ts';
 import { hash, type Message } from '../core/message.ts';
-import type { RecordStore, Revised } from '../core/ports.ts';
 import { untilClose } from '../core/time.ts';
 import type { Executor } from '../execution/executor.ts';
 import { sharedRecords } from '../execution/scheduling/shared-records.ts';
@@ -14,18 +19,19 @@ import {
   workerLeaseMs,
 } from './decide-deferral.ts';
 
-/** The busy workers of a consumer (**wire**). It is stored with the relays. */
-type WorkersRecord = Revised & { readonly v?: 1; readonly workers?: readonly WorkerLease[] };
+/** The busy workers of a consumer (**wire**). */
+type WorkersRecord = LeaseFields & { readonly workers?: readonly WorkerLease[] };
 
 export type WorkerLeaseParts = LayerParts & {
-  readonly leases: RecordStore<WorkersRecord>;
+  readonly leases: CoordinationStore;
   readonly executor: Pick<Executor, 'trackWrite' | 'onClose'>;
 };
 
 /** In a deployment, all workers give up their leases at once. */
 const leaveTries = 3;
 
-export const workersKeyOf = (consumer: string): string => `ptk-workers~${hash(consumer)}`;
+const workerLeasesOf = (consumer: string) =>
+  recordAccessor<WorkersRecord>(coordinationIds.workerLeases(consumer), 'forever');
 
 export type OwnLease = ReturnType<typeof createWorkerLease>;
 
@@ -33,9 +39,9 @@ export type OwnLease = ReturnType<typeof createWorkerLease>;
 export function createWorkerLease(parts: WorkerLeaseParts) {
   const { consumer, system, executor } = parts;
   const { clock } = system;
-  const key = workersKeyOf(consumer);
+  const workerLeases = workerLeasesOf(consumer);
   const id = hash(system.randomId()).slice(0, 12);
-  const records = sharedRecords(parts, () => id, 'forever');
+  const records = sharedRecords(parts, () => id);
   /** Set while new runs may rely on the lease. `untilMs` is monotonic. */
   let held: { readonly untilMs: number; readonly crashedAtMs: number } | undefined;
   let commits = { count: 0, sinceMs: clock.monotonicMs() };
@@ -48,7 +54,7 @@ export function createWorkerLease(parts: WorkerLeaseParts) {
   const write = async (leaseMs?: number): Promise<typeof held> => {
     const sentAtMs = clock.monotonicMs();
     let nowMs: number | undefined;
-    const written = await records.update(key, (current) => {
+    const written = await records.update(workerLeases, (current) => {
       nowMs = current?.nowMs;
       // Only the read of a record shows the store's clock.
       if (!current) return { workers: [] };

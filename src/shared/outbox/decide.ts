@@ -1,4 +1,5 @@
 import { exponentialBackOff } from '../core/back-off.ts';
+import type { LeaseFields } from '../core/coordination.ts';
 import { ToolkitError } from '../core/errors.ts';
 import {
   attribute,
@@ -507,12 +508,15 @@ export const standbyRules = {
   alertMs: 10_000,
 } as const;
 
+/** The last reservation of a sweep, which is due `restMs` after its write (**wire**). */
+export type SweepSchedule = LeaseFields & { readonly restMs?: number };
+
 /**
- * Plans a relay's next sweep. The schedule holds only the last reservation, at `restMs` after its
- * write, so a relay that dies costs one missed sweep and needs no clean-up.
+ * Plans a relay's next sweep. The schedule holds only the last reservation, so a relay that dies
+ * costs one missed sweep and needs no clean-up.
  */
 export function planSweep(
-  schedule: Stored<RelayLease> | undefined,
+  schedule: Stored<SweepSchedule> | undefined,
   relayId: string,
 ): { readonly waitMs: number; readonly reserves: boolean } {
   const { sweepEveryMs, longestWaitMs } = standbyRules;

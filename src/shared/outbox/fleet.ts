@@ -1,15 +1,17 @@
+import { coordinationIds, type LeaseFields, recordAccessor } from '../core/coordination.ts';
 import { jittered } from '../core/time.ts';
 import { type SharedRecordParts, sharedRecords } from '../execution/scheduling/shared-records.ts';
-import { planSweep, type RelayAlert, type RelayLease, standbyRules } from './decide.ts';
+import { planSweep, type RelayAlert, type SweepSchedule, standbyRules } from './decide.ts';
 
-/** The keys of two records among the relay leases (**wire**, protocol 3.13). */
-const scheduleKey = 'ptk-sweeps';
-const alertKey = 'ptk-alert';
+/** The last alert of any relay (**wire**, protocol 3.13). */
+type AlertRecord = LeaseFields & { readonly alert?: RelayAlert };
 
-export type FleetParts = SharedRecordParts<RelayLease>;
+const keepMs = 86_400_000;
+const sweepSchedule = recordAccessor<SweepSchedule>(coordinationIds.sweepSchedule, keepMs);
+const relayAlert = recordAccessor<AlertRecord>(coordinationIds.relayAlert, keepMs);
 
 /** What the relays of one database share: a schedule of sweeps, and alerts. No call rejects. */
-export function createFleet(parts: FleetParts) {
+export function createFleet(parts: SharedRecordParts) {
   const { system } = parts;
   let id: string | undefined;
   const ownId = () => (id ??= system.randomId());
@@ -19,7 +21,7 @@ export function createFleet(parts: FleetParts) {
     /** @returns how long this relay waits for its next sweep */
     async reserveSweep(): Promise<number> {
       let waitMs = 0;
-      const isPlanned = await update(scheduleKey, (current) => {
+      const isPlanned = await update(sweepSchedule, (current) => {
         const plan = planSweep(current, ownId());
         waitMs = plan.waitMs;
         return plan.reserves ? { restMs: waitMs } : undefined;
@@ -30,8 +32,8 @@ export function createFleet(parts: FleetParts) {
     /** Makes all other relays listen. A relay that stops also cancels every reservation. */
     async alert(alert: RelayAlert): Promise<void> {
       await Promise.all([
-        alert !== 'failed' && update(scheduleKey, (current) => current && { restMs: 0 }),
-        update(alertKey, () => ({ alert })),
+        alert !== 'failed' && update(sweepSchedule, (current) => current && { restMs: 0 }),
+        update(relayAlert, () => ({ alert })),
       ]);
     },
 
@@ -41,12 +43,12 @@ export function createFleet(parts: FleetParts) {
      */
     watchAlerts(onAlert: (alert: RelayAlert) => void): () => void {
       let seenRev: number | undefined;
-      const onNext = (record: RelayLease | undefined) => {
+      const onNext = (record: AlertRecord | undefined) => {
         const isNew = seenRev !== undefined && seenRev !== record?.rev;
         seenRev = record?.rev ?? 0;
         if (isNew && record?.alert && record.opId !== id) onAlert(record.alert);
       };
-      return watch(alertKey, onNext);
+      return watch(relayAlert, onNext);
     },
   };
 }

@@ -1,9 +1,15 @@
+import {
+  type CoordinationStore,
+  coordinationIds,
+  type LeaseFields,
+  recordAccessor,
+} from '../core/coordination.ts';
 import { logFailure } from '../core/log-failure.ts';
 import { hash } from '../core/message.ts';
-import type { Log, RecordStore, Stored, System } from '../core/ports.ts';
-import { refuseUnreadable, settledGet, settledPut, versionOrAbsent } from '../core/records.ts';
+import type { Log, Revised, Stored, System } from '../core/ports.ts';
+import { refuseUnreadable, versionOrAbsent } from '../core/records.ts';
 import { withStoreClock, withStoreTimeouts } from '../core/time.ts';
-import type { CounterState, RelayLease } from './decide.ts';
+import type { CounterState } from './decide.ts';
 import {
   type LedgerEntry,
   type Origin,
@@ -14,14 +20,15 @@ import {
 import { outboxOptions } from './options.ts';
 import type { CompleteStreamStore } from './store.ts';
 
-/** The record that names a database (**wire**, protocol 3.14). It is stored with the relays. */
-type OriginRecord = RelayLease & {
+/** The record that names a database (**wire**, protocol 3.14). */
+type OriginRecord = LeaseFields & {
   readonly origin?: string;
   readonly sinceMs?: number;
   readonly restoredMs?: number;
 };
 
-const originKey = 'ptk-origin';
+const originRecord = recordAccessor<OriginRecord>(coordinationIds.origin, 'forever');
+
 /**
  * How soon a running publisher notices a confirmed restore, or that its database was wiped. A call
  * that reads nothing else waits longer, so that the cost of a publish does not grow with the fleet.
@@ -30,7 +37,8 @@ const rereadMs = { withCounter: 60_000, alone: 900_000 };
 
 /** These reads take no locks. Given a transaction, they need no second connection. */
 export interface OriginReads<Transaction> {
-  relayRecord(key: string, transaction?: Transaction): Promise<Stored<RelayLease> | undefined>;
+  /** A coordination record. */
+  relayRecord(key: string, transaction?: Transaction): Promise<Stored<Revised> | undefined>;
   /** The ledger entries with these keys, in the given order. */
   delays(
     keys: readonly string[],
@@ -47,7 +55,7 @@ export type SourceStores<Transaction> = {
 };
 
 type OriginParts<Transaction> = {
-  readonly store: SourceStores<Transaction> & { readonly relayLeases: RecordStore<RelayLease> };
+  readonly store: SourceStores<Transaction> & { readonly relayLeases: CoordinationStore };
   readonly system: System;
   readonly log: Log;
   readonly retentionDays: number | undefined;
@@ -81,7 +89,7 @@ export function createOrigin<Transaction>(
   const { store, system, log, retentionDays } = parts;
   const storeTimeoutMs = outboxOptions.storeTimeoutMs.default;
   const { clock } = withStoreClock(store.streams, system);
-  const relays = { store: store.relayLeases, system, storeTimeoutMs };
+  const coordination = { store: store.relayLeases, system, storeTimeoutMs };
   const timed = withStoreTimeouts(store.streamRecords, clock, storeTimeoutMs);
   let known: { readonly origin: Origin; atMs: number } | undefined;
   let reading: Promise<Origin> | undefined;
@@ -101,7 +109,7 @@ export function createOrigin<Transaction>(
   /** Creates the record if it is absent, and applies a change. */
   const save = async (change?: Pick<OriginRecord, 'restoredMs'>): Promise<Origin> => {
     for (;;) {
-      const current = await settledGet(relays, originKey);
+      const current = await originRecord.settledGet(coordination);
       if (current) refuseUnreadable(current.record, 'the origin of the database');
       const before: Partial<OriginRecord> = current?.record ?? {};
       const record: OriginRecord = {
@@ -117,7 +125,7 @@ export function createOrigin<Transaction>(
       const expected = versionOrAbsent(current);
       const isSaved =
         (before.origin !== undefined && !change) ||
-        (await settledPut(relays, originKey, record, expected, 'forever')).kind === 'applied';
+        (await originRecord.settledPut(coordination, record, expected)).kind === 'applied';
       if (!isSaved) continue;
       unsaved = undefined;
       return remember(record);
@@ -136,9 +144,8 @@ export function createOrigin<Transaction>(
    * creates the record first, the counters that were created meanwhile keep this process's id.
    */
   const readWithin = async (transaction: Transaction): Promise<Origin> => {
-    const record: OriginRecord | undefined = (
-      await store.streamRecords.relayRecord(originKey, transaction)
-    )?.record;
+    const get = (id: string) => store.streamRecords.relayRecord(id, transaction);
+    const record = (await originRecord.get({ get }))?.record;
     if (record?.origin !== undefined) return remember(record);
     const origin = remember(newId());
     read().catch(logFailure(log, 'debug', 'origin not stored yet'));

@@ -3,11 +3,10 @@ import { type Denials, HeldError, lacksRole } from '../core/denials.ts';
 import { ToolkitError, textOf } from '../core/errors.ts';
 import { Lease } from '../core/lease.ts';
 import { logFailure } from '../core/log-failure.ts';
-import { encodeName, hash } from '../core/message.ts';
 import { checkedMessage, checkedText } from '../core/message-limits.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type { Log, Publisher, RecordStore, System } from '../core/ports.ts';
-import { settledGet, settledPut, versionOrAbsent } from '../core/records.ts';
+import { versionOrAbsent } from '../core/records.ts';
 import { withStoreClock, withStoreTimeouts } from '../core/time.ts';
 import { decideRelay, planRelay, type RelayLease, relayBackoffMs } from './decide.ts';
 import type { HeadStart } from './head-start.ts';
@@ -22,7 +21,13 @@ import {
   requestsOf,
 } from './publishing.ts';
 import { endRejected, type KeepsRejected } from './rejected.ts';
-import type { PendingEntry, StreamStore, WithCompleteStreams } from './store.ts';
+import {
+  type PendingEntry,
+  relayLeaseKeepMs,
+  relayLeaseOf,
+  type StreamStore,
+  type WithCompleteStreams,
+} from './store.ts';
 
 export type RelayParts = {
   readonly streams: StreamStore;
@@ -83,7 +88,6 @@ const turnMs = 1_000;
 export const entriesAtOnce = 100;
 export const streamsAtOnce = 16;
 /** An expired lease can be deleted, because an idle stream needs none. */
-const leaseKeepMs = 86_400_000;
 /** If another relay claims some of the entries first, the next read returns different entries. */
 const claimTries = 20;
 /** A denied entry that has been due for this long belongs to no running service. */
@@ -109,13 +113,18 @@ export function createStreamRelay(parts: TurnParts, isAsked = false) {
     pending && parts.denials?.has(pending.entry.topic);
 
   const claim = async (stream: string) => {
-    const key = hash(encodeName(stream, 'the stream'));
-    const current = await settledGet(storeParts, key);
+    const accessor = relayLeaseOf(stream);
+    const current = await accessor.settledGet(storeParts);
     const record = decideRelay(current, { runId: system.randomId(), leaseMs }, isAsked);
     if (!record) return undefined;
-    const put = await settledPut(storeParts, key, record, versionOrAbsent(current), leaseKeepMs);
+    const put = await accessor.settledPut(storeParts, record, versionOrAbsent(current));
     if (put.kind === 'outdated') return undefined;
-    const lease = new Lease(storeParts, log, { ...put, key, record, keepMs: leaseKeepMs });
+    const lease = new Lease(storeParts, log, {
+      ...put,
+      key: accessor.id,
+      record,
+      keepMs: relayLeaseKeepMs,
+    });
     // The claim counts as the first renewal, which saves one call per stream.
     let renewedAtMs = put.sentAtMs;
     /**
@@ -224,7 +233,7 @@ export function createStreamRelay(parts: TurnParts, isAsked = false) {
       // `restMs` is written even if it is 0, because a put keeps omitted fields.
       const freed = (record: RelayLease): RelayLease => ({ ...record, runId: '', restMs });
       await held.lease
-        .end(freed, leaseKeepMs)
+        .end(freed, relayLeaseKeepMs)
         .catch(logFailure(log, 'warn', 'stream not freed', { stream }));
     }
   };

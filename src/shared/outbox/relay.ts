@@ -1,3 +1,4 @@
+import type { WatchRecord } from '../core/coordination.ts';
 import { createDenials, deniedMs } from '../core/denials.ts';
 import { textOf } from '../core/errors.ts';
 import { readOptions } from '../core/options.ts';
@@ -24,7 +25,6 @@ import {
   streamsAtOnce,
 } from './relay-turns.ts';
 import { startStandby } from './standby.ts';
-import type { WatchRelayLease } from './store.ts';
 
 /**
  * The counts of one relay pass. `failed`: requests that will be retried. `dead`: permanently
@@ -92,7 +92,7 @@ type RunningRelayOptions = {
  */
 export function startRuntimeRelay(
   parts: RuntimeRelayParts & RunningRelayOptions,
-  fleet?: { readonly alwaysListens: boolean; readonly watchLease: WatchRelayLease },
+  fleet?: { readonly alwaysListens: boolean; readonly watchLease: WatchRecord },
 ): RuntimeRelay {
   const { streams, leases, log, onPass } = parts;
   const { relayPollMs } = readOptions(outboxOptions, parts.options);

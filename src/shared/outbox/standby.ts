@@ -1,4 +1,5 @@
 import { jittered } from '../core/time.ts';
+import type { SharedRecordParts } from '../execution/scheduling/shared-records.ts';
 import type { DueWork } from '../execution/scheduling/timer-driver.ts';
 import {
   isUsefulRound,
@@ -7,7 +8,7 @@ import {
   recentIdleWakeups,
   standbyRules,
 } from './decide.ts';
-import { createFleet, type FleetParts } from './fleet.ts';
+import { createFleet } from './fleet.ts';
 
 const never = Number.NEGATIVE_INFINITY;
 
@@ -19,7 +20,7 @@ const never = Number.NEGATIVE_INFINITY;
  * for other processes has stopped
  */
 export function startStandby(
-  parts: FleetParts & { readonly alwaysListens: boolean; onHandover(): void },
+  parts: SharedRecordParts & { readonly alwaysListens: boolean; onHandover(): void },
 ) {
   const { system, alwaysListens } = parts;
   const { clock } = system;

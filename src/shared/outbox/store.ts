@@ -1,5 +1,6 @@
+import { type CoordinationStore, coordinationIds, recordAccessor } from '../core/coordination.ts';
 import { hash } from '../core/message.ts';
-import type { Version } from '../core/ports.ts';
+import type { RecordStore, Version } from '../core/ports.ts';
 import { isReadable, refuseUnreadable } from '../core/records.ts';
 import {
   type Counter,
@@ -251,15 +252,14 @@ export type WithCompleteStreams<Parts, Transaction = unknown> = Parts & {
   readonly streams: CompleteStreamStore<Transaction>;
 };
 
-/**
- * Reports a record of the relay leases, at once and after each write that has an `alert`.
- * @returns a function that stops watching
- */
-export type WatchRelayLease = (
-  key: string,
-  onNext: (record: RelayLease | undefined) => void,
-  onError: (error: unknown) => void,
-) => () => void;
+export const relayLeaseKeepMs = 86_400_000;
+
+/** The lease of the relay that publishes a stream. */
+export const relayLeaseOf = (stream: string) =>
+  recordAccessor<RelayLease>(coordinationIds.relayLease(stream), relayLeaseKeepMs);
+
+/** The collection as the option `leases` of a relay or sequencer, which names only that kind. */
+export const asRelayLeases = (store: CoordinationStore) => store as RecordStore<RelayLease>;
 
 /**
  * How long the entry of a delayed message is kept: until it is due, and then as long as any other

@@ -1,9 +1,9 @@
 import type { Store } from '../backends/store/store.ts';
+import { coordinationIds, type LeaseFields, recordAccessor } from '../core/coordination.ts';
 import { projectOf } from '../core/names.ts';
 import type { System } from '../core/ports.ts';
-import { refuseUnreadable, settledGet, settledPut, versionOrAbsent } from '../core/records.ts';
+import { refuseUnreadable, versionOrAbsent } from '../core/records.ts';
 import { withStoreTimeouts } from '../core/time.ts';
-import type { RelayLease } from '../outbox/decide.ts';
 import { outboxOptions } from '../outbox/options.ts';
 import { historyIn } from './decide-history.ts';
 import {
@@ -14,10 +14,10 @@ import {
   withSightings,
 } from './decide-sharing.ts';
 
-/** The projects of a database (**wire**). It is stored with the relays, and never expires. */
-type ProjectsRecord = RelayLease & { readonly projects?: readonly ProjectUse[] };
+/** The projects of a database (**wire**). */
+type ProjectsRecord = LeaseFields & { readonly projects?: readonly ProjectUse[] };
 
-const projectsKey = 'ptk-projects';
+const projectsRecord = recordAccessor<ProjectsRecord>(coordinationIds.projects, 'forever');
 const maxRows = 1_000;
 const storeTimeoutMs = outboxOptions.storeTimeoutMs.default;
 
@@ -38,7 +38,7 @@ export async function updateProjects(
   system: System,
   { save, isRelay, ...own }: ProjectUpdate,
 ): Promise<readonly ProjectUse[]> {
-  const relays = { store: store.relayLeases, system, storeTimeoutMs };
+  const coordination = { store: store.relayLeases, system, storeTimeoutMs };
   const timed = <S extends object>(part: S) =>
     withStoreTimeouts(part, system.clock, storeTimeoutMs);
   const queries = timed(store.inspect.begin());
@@ -48,7 +48,7 @@ export async function updateProjects(
     Math.max(0, ...registrations.map((one) => one.nowMs)) || (await queries.fetchNowMs());
   const sightings = [...sightingsIn(registrations), { ...own, firstMs: nowMs }];
   for (;;) {
-    const current = await settledGet(relays, projectsKey);
+    const current = await projectsRecord.settledGet(coordination);
     if (current) refuseUnreadable(current.record, 'the projects of the database');
     const before: Partial<ProjectsRecord> = current?.record ?? {};
     let projects = withSightings(before.projects ?? [], sightings);
@@ -79,13 +79,7 @@ export async function updateProjects(
         leaseMs: 0,
         projects,
       };
-      const put = await settledPut(
-        relays,
-        projectsKey,
-        record,
-        versionOrAbsent(current),
-        'forever',
-      );
+      const put = await projectsRecord.settledPut(coordination, record, versionOrAbsent(current));
       if (put.kind !== 'applied') continue;
     }
     // Up to 0.4.0 a relay left no record, so it may have served these services all along.

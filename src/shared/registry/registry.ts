@@ -6,15 +6,10 @@ import type {
   ServiceStore,
   SubscriptionRegistration,
 } from '../backends/store/services.ts';
+import type { CoordinationStore } from '../core/coordination.ts';
 import { hasSink } from '../core/names.ts';
-import type { RecordStore } from '../core/ports.ts';
-import {
-  type DirectivesRecord,
-  directivesIn,
-  directivesKey,
-  type EndedReplay,
-  type Replay,
-} from '../fifo/directives/decide.ts';
+import { directivesIn, type EndedReplay, type Replay } from '../fifo/directives/decide.ts';
+import { directivesRecord } from '../fifo/directives/store.ts';
 import { registrationIn, registrationRetentionMs, silentAfterMs } from './decide.ts';
 import { activityIn, writerStateIn } from './decide-activity.ts';
 import { historyIn } from './decide-history.ts';
@@ -98,13 +93,13 @@ export async function readRegistry(
     relayLeases,
   }: {
     readonly services: Pick<ServiceStore, 'list'>;
-    readonly relayLeases?: Pick<RecordStore<DirectivesRecord>, 'get'>;
+    readonly relayLeases?: Pick<CoordinationStore, 'get'>;
   },
   limit = 100,
 ): Promise<Registry> {
   const [listed, ordered] = await Promise.all([
     services.list(limit + 1),
-    relayLeases?.get(directivesKey),
+    relayLeases && directivesRecord.get(relayLeases),
   ]);
   const directives = directivesIn(ordered?.record);
   const stored = listed.slice(0, limit);

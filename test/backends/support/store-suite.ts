@@ -178,7 +178,7 @@ export function storeMembersContract<Transaction>(
     const reports = [Promise.withResolvers(), Promise.withResolvers()] as const;
     const stop = store.watchRelayLease(
       'key',
-      (record) => reports[record ? 1 : 0].resolve(record?.alert),
+      (record?: Partial<RelayLease>) => reports[record ? 1 : 0].resolve(record?.alert),
       reports[0].reject,
     );
     await reports[0].promise;

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { createOutbox } from '../../../src/low-level/outbox.ts';
 import { createOwnWrites } from '../../../src/runtime/context/own-writes.ts';
 import { createOutboxFlush } from '../../../src/shared/outbox/flush.ts';
+import { asRelayLeases } from '../../../src/shared/outbox/store.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { consoleWorlds } from '../../support/setups/emulator-console.ts';
 import { draft } from '../../support/setups/emulator-sequencing.ts';
@@ -18,7 +19,7 @@ test.each([-1, 1])(
       system,
       log: silentLog,
       streams: store.streams,
-      leases: store.relayLeases,
+      leases: asRelayLeases(store.relayLeases),
       publisher,
     };
     const commit = (key: string) =>

@@ -1,3 +1,4 @@
+import { asRelayLeases } from '../../../src/shared/outbox/store.ts';
 /**
  * Real: publishers, consumers and what the pages read. The database is Postgres, or an emulated
  * Firestore with Terraform's indexes; a test moves its time.
@@ -99,7 +100,7 @@ export async function consoleWorlds(indexes = shippedIndexes) {
       firestore,
       publisher,
       sequencer: () => createSequencer(parts),
-      relay: () => createRelay({ ...parts, leases: store.relayLeases }),
+      relay: () => createRelay({ ...parts, leases: asRelayLeases(store.relayLeases) }),
       /** Commits a message without a stream. */
       addToOutbox: (topic: string, key: string) =>
         store.transaction((transaction) =>

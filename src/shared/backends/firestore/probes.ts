@@ -1,4 +1,5 @@
 import type { Query } from '@google-cloud/firestore';
+import { coordinationIds } from '../../core/coordination.ts';
 import { encodeName, hash } from '../../core/message.ts';
 import { ledgerKeyOf } from '../../delay/ledger.ts';
 import { cursorKeyOf } from '../../fifo/cursor.ts';
@@ -15,7 +16,7 @@ const hourMs = 3_600_000;
 /** Bounds the two queries that also return documents of other processes. */
 const maxScanned = 2_000;
 
-/** The lock is a document of `ptk-relays`, where every other id is a digest or random. */
+/** The lock is a coordination record. */
 export function firestoreProbeStore({ db, clock, collection }: FirestoreParts): ProbeStore {
   const withId = (name: string, id: string) => collection(name).where('__name__', '==', id);
   const startingWith = (name: string, start: string) =>
@@ -42,7 +43,7 @@ export function firestoreProbeStore({ db, clock, collection }: FirestoreParts): 
       collection('ptk-dead-letters').where('consumer', '==', consumer),
       ...streams.flatMap((stream) => [
         withId('ptk-streams', encodeName(stream, 'the stream')),
-        withId('ptk-relays', hash(encodeName(stream, 'the stream'))),
+        withId('ptk-relays', coordinationIds.relayLease(stream)),
         startingWith('ptk-outbox', `${hash(stream)}~`),
         startingWith('ptk-parked', `${hash(cursorKeyOf(consumer, stream))}~`),
       ]),

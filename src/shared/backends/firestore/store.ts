@@ -1,9 +1,8 @@
 import type { Firestore, Transaction } from '@google-cloud/firestore';
 import { errorCodeOf } from '../../core/errors.ts';
-import type { Clock } from '../../core/ports.ts';
+import type { Clock, Revised } from '../../core/ports.ts';
 import type { DedupRecord } from '../../dedup/decide.ts';
 import { duplicatesKeepMs } from '../../dedup/duplicates.ts';
-import type { RelayLease } from '../../outbox/decide.ts';
 import { codeOf } from '../google/grpc.ts';
 import type { Store } from '../store/store.ts';
 import { firestoreDeadLetterStore } from './dead-letters.ts';
@@ -67,7 +66,7 @@ export function firestoreStore(
       db
         .collection(relays)
         .doc(key)
-        .onSnapshot((snapshot) => onNext(snapshot.data() as RelayLease | undefined), onError),
+        .onSnapshot((snapshot) => onNext(snapshot.data() as Revised | undefined), onError),
     delays: firestoreDelayLedger(db, clock, prefix),
     delayTransactions: firestoreDelayTransactions(db, clock, prefix),
     releases: firestoreRecordStore(db, clock, `${prefix}ptk-releases`),

@@ -1,7 +1,7 @@
 import type { Transaction } from '@google-cloud/firestore';
+import type { Revised } from '../../core/ports.ts';
 import type { DelayRecord } from '../../delay/ledger.ts';
 import type { StreamRecords } from '../../fifo/retention/stream-records.ts';
-import type { RelayLease } from '../../outbox/decide.ts';
 import { withStoreErrors } from './errors.ts';
 import { listedRecords } from './listed-records.ts';
 import type { FirestoreParts } from './parts.ts';
@@ -21,7 +21,7 @@ export function firestoreStreamRecords({
     cursors: listedRecords(collection('ptk-cursors')),
     // The origin may be all that a process reads outside a transaction before its first stamp.
     relayRecord: async (key) =>
-      storedOf<RelayLease>(await asked(() => collection('ptk-relays').doc(key).get())),
+      storedOf<Revised>(await asked(() => collection('ptk-relays').doc(key).get())),
     async delays(keys) {
       const documents = keys.map((key) => collection('ptk-delays').doc(key));
       return (await withStoreErrors(() => db.getAll(...documents))).map(storedOf<DelayRecord>);

@@ -1,3 +1,4 @@
+import { coordinationIds } from '../../core/coordination.ts';
 import { encodeName, hash } from '../../core/message.ts';
 import { ledgerKeyOf } from '../../delay/ledger.ts';
 import { unorderedIdOf } from '../../outbox/store.ts';
@@ -15,7 +16,7 @@ const hourMs = 3_600_000;
 const startingWith = (start: string): Sql => sql`(t.id >= ${start} AND t.id < ${`${start}\x7f`})`;
 const anyOf = (conditions: readonly Sql[]): Sql => joined([raw('false'), ...conditions], ' OR ');
 
-/** The lock is a row of `relays`, where every other id is a digest. */
+/** The lock is a coordination record. */
 export function postgresProbeStore(server: Server, tables: Tables): ProbeStore {
   const locks = createTable<ProbeLock>(server, { name: tables.relays.tableName });
 
@@ -38,7 +39,7 @@ export function postgresProbeStore(server: Server, tables: Tables): ProbeStore {
         sql`t.state IN ('dead', 'retrying', 'closed') AND t.consumer = ${storedName(consumer)}`,
       ],
       [tables.streams, hasId(counters)],
-      [tables.relays, hasId(counters.map((counter) => hash(counter)))],
+      [tables.relays, hasId(streams.map(coordinationIds.relayLease))],
       [tables.outbox, anyOf(outbox.map(startingWith))],
       [tables.delays, hasId(entries)],
       [tables.marks, sql`t.entry = ANY (${list(entries)})`],

@@ -1,6 +1,6 @@
-import type { Stored } from '../../core/ports.ts';
-import { directivesKey, rereadMs } from '../../fifo/directives/decide.ts';
-import type { RelayLease } from '../../outbox/decide.ts';
+import { coordinationIds } from '../../core/coordination.ts';
+import type { Revised, Stored } from '../../core/ports.ts';
+import { rereadMs } from '../../fifo/directives/decide.ts';
 import type { Store } from '../store/store.ts';
 import { notifyingRecordStore } from './records.ts';
 import type { Server } from './server.ts';
@@ -16,19 +16,19 @@ export function postgresRelays(
   const relayLeases = notifyingRecordStore(
     server,
     relays,
-    (record) => record.alert !== undefined || 'subscriptions' in record,
+    (record) => ('alert' in record && record.alert !== undefined) || 'subscriptions' in record,
   );
   return {
     relayLeases,
     watchRelayLease(key, onNext, onError) {
       const version = sql`(SELECT t.version FROM ${relays.name} t WHERE ${hasId([key])})`;
-      let known: Stored<RelayLease> | undefined;
+      let known: Stored<Revised> | undefined;
       const read = async () => {
         const { values } = await server.poll(version);
         if ((values[0] ?? undefined) !== known?.version) known = await relayLeases.get(key);
         return known?.record;
       };
-      const rules = key === directivesKey ? { longestPollMs: rereadMs } : {};
+      const rules = key === coordinationIds.directives ? { longestPollMs: rereadMs } : {};
       return server.changes.watch(relays.tableName, read, onNext, onError, rules);
     },
   };

@@ -1,4 +1,5 @@
 import { keyHashOf } from '../../core/message.ts';
+import type { Revised } from '../../core/ports.ts';
 import type { LongRun } from '../../dedup/long-runs.ts';
 import { isGivenUp, redeliveryMs, retryingShards } from '../../dedup/retrying.ts';
 import type { DelayRecord } from '../../delay/ledger.ts';
@@ -9,7 +10,7 @@ import type { RetryRecord } from '../../failures/retries/store.ts';
 import type { Cursor } from '../../fifo/cursor.ts';
 import type { ConsumerRecord } from '../../fifo/joining/consumers.ts';
 import type { Parked } from '../../fifo/store.ts';
-import type { Counter, RelayLease } from '../../outbox/decide.ts';
+import type { Counter } from '../../outbox/decide.ts';
 import type { StoredEntry } from '../store/rows.ts';
 import type { ServiceRecord } from '../store/services.ts';
 import { jsonOf, restored } from './finished-records.ts';
@@ -103,7 +104,7 @@ export function createTables(server: Server) {
         ({ state, nextAttemptAtMs }) => (state === 'pending' ? (nextAttemptAtMs ?? 0) : null),
       ],
     }),
-    relays: table<RelayLease>('relays'),
+    relays: table<Revised>('relays'),
     delays: table<DelayRecord>(
       'delays',
       {

@@ -1,4 +1,4 @@
-import type { Stored, Version } from '../../core/ports.ts';
+import type { Revised, Stored, Version } from '../../core/ports.ts';
 import type { DedupRecord } from '../../dedup/decide.ts';
 import type { DelayRecord } from '../../delay/ledger.ts';
 import type { DeadLetterRecord } from '../../failures/dead-letters/store.ts';
@@ -6,7 +6,6 @@ import type { RetryRecord } from '../../failures/retries/store.ts';
 import type { ConsumerRecord } from '../../fifo/joining/consumers.ts';
 import type { ListedRecords } from '../../fifo/retention/stream-records.ts';
 import type { Parked } from '../../fifo/store.ts';
-import type { RelayLease } from '../../outbox/decide.ts';
 import type { StoredEntry } from './rows.ts';
 
 /** Records that are listed without `message.data`, which may be a megabyte each. */
@@ -42,6 +41,6 @@ export interface RecordScans {
   readonly dedup: ListedRecords<DedupRecord>;
   readonly consumers: ListedRecords<ConsumerRecord>;
   readonly services: ListedRecords<unknown>;
-  readonly relays: ListedRecords<RelayLease>;
+  readonly relays: ListedRecords<Revised>;
   readonly payloads: PayloadScan;
 }

@@ -1,3 +1,4 @@
+import type { CoordinationStore, WatchRecord } from '../../core/coordination.ts';
 import type { PayloadStore, RecordStore } from '../../core/ports.ts';
 import type { DedupRecord } from '../../dedup/decide.ts';
 import type { KeepDuplicates } from '../../dedup/duplicates.ts';
@@ -13,8 +14,7 @@ import type { BatchTransactions } from '../../fifo/batch/store.ts';
 import type { ConsumerRecord } from '../../fifo/joining/consumers.ts';
 import type { StreamRecords } from '../../fifo/retention/stream-records.ts';
 import type { CompleteFifoStore, FifoTransactions } from '../../fifo/store.ts';
-import type { RelayLease } from '../../outbox/decide.ts';
-import type { CompleteStreamStore, WatchRelayLease } from '../../outbox/store.ts';
+import type { CompleteStreamStore } from '../../outbox/store.ts';
 import type { Inspection } from './inspection.ts';
 import type { ProbeStore } from './probes.ts';
 import type { RecordScans } from './scans.ts';
@@ -35,8 +35,8 @@ export interface KeyStore {
   readonly duplicates: KeepDuplicates;
   /** Absent in Redis, which holds no registry. */
   readonly services?: RecordStore<ServiceRecord>;
-  /** Absent in Redis. The directives of subscriptions are stored here too. */
-  readonly relayLeases?: RecordStore<RelayLease>;
+  /** The coordination records, for the directives of subscriptions. Absent in Redis. */
+  readonly relayLeases?: CoordinationStore;
 }
 
 /**
@@ -80,8 +80,10 @@ export interface Store<Transaction> extends KeyStore {
   ): Pick<Store<Transaction>, 'cursorTransactions' | 'batchTransactions'>;
   readonly streams: CompleteStreamStore<Transaction>;
   readonly streamRecords: StreamRecords<Transaction>;
-  readonly relayLeases: RecordStore<RelayLease>;
-  readonly watchRelayLease: WatchRelayLease;
+  /** The relays' leases, and every other kind of record that `core/coordination.ts` lists. */
+  readonly relayLeases: CoordinationStore;
+  /** Watches one of those records. */
+  readonly watchRelayLease: WatchRecord;
   readonly delays: DelayLedger;
   readonly delayTransactions: DelayTransactions<Transaction>;
   readonly releases: RecordStore<ReleaseRecord>;

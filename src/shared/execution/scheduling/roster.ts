@@ -1,4 +1,5 @@
 import { exponentialBackOff } from '../../core/back-off.ts';
+import { coordinationIds, recordAccessor } from '../../core/coordination.ts';
 import { logFailure } from '../../core/log-failure.ts';
 import { hash } from '../../core/message.ts';
 import type { Log, Revised, System } from '../../core/ports.ts';
@@ -14,16 +15,17 @@ import {
 } from './decide-duty.ts';
 import { type SharedRecordParts, sharedRecords } from './shared-records.ts';
 
-/** The key of the roster among the relay leases (**wire**, protocol 8.10). */
-const rosterKey = 'ptk-roster';
-
-/** A store need report only the writes that have an `alert`. */
+/** A store need report only the writes that have an `alert` (**wire**, protocol 8.10). */
 type RosterRecord = Revised & {
   readonly v?: 1;
   readonly alert?: string;
   readonly duties?: readonly Duty[];
 };
-type RosterStore = Pick<SharedRecordParts<RosterRecord>, 'leases' | 'watchLease'>;
+
+/** A stable fleet does not write the roster, and must not lose it. */
+const rosterRecord = recordAccessor<RosterRecord>(coordinationIds.roster, 400 * 86_400_000);
+
+type RosterStore = Pick<SharedRecordParts, 'leases' | 'watchLease'>;
 
 /**
  * A process's view of the record that lists the members of every duty. All its runners share one
@@ -56,8 +58,6 @@ interface Membership {
 
 /** The subscriptions that a process starts within this time share a write. It doubles with each write. */
 const gatherMs = 200;
-/** A stable fleet does not write the roster, and must not lose it. */
-const keepMs = 400 * 86_400_000;
 
 const dutiesOf = (record: RosterRecord | undefined): readonly Duty[] =>
   record && isReadable(record) && Array.isArray(record.duties)
@@ -76,7 +76,7 @@ export function createRoster(
   const ownId = () => (processId ??= system.randomId());
   let joined = 0;
   let isLongLived = false;
-  let records: ReturnType<typeof sharedRecords<RosterRecord>> | undefined;
+  let records: ReturnType<typeof sharedRecords> | undefined;
   let stopWatch: (() => void) | undefined;
   /** Absent while the record is not watched. */
   let known: { readonly rev: number; readonly duties: readonly Duty[] } | undefined;
@@ -100,8 +100,8 @@ export function createRoster(
   const watch = async () => {
     const store = await open();
     if (!store || observers.size === 0 || stopWatch) return;
-    records = sharedRecords({ ...store, system, log }, ownId, keepMs);
-    stopWatch = records.watch(rosterKey, learn, forget);
+    records = sharedRecords({ ...store, system, log }, ownId);
+    stopWatch = records.watch(rosterRecord, learn, forget);
   };
 
   const write = async () => {
@@ -110,7 +110,7 @@ export function createRoster(
     let isDone = true;
     if (changes.length > 0 && (!known || withChanges(known.duties, changes))) {
       writes += 1;
-      const updated = await records?.update(rosterKey, (current) => {
+      const updated = await records?.update(rosterRecord, (current) => {
         const duties = withChanges(dutiesOf(current?.record), changes);
         return duties && { alert: 'handover', duties };
       });

@@ -1,5 +1,6 @@
+import type { CoordinationStore, RecordAccessor, WatchRecord } from '../../core/coordination.ts';
 import { textOf } from '../../core/errors.ts';
-import type { Log, RecordStore, Revised, Stored, System } from '../../core/ports.ts';
+import type { Log, Revised, Stored, System } from '../../core/ports.ts';
 import { type Formatted, refuseUnreadable, versionOrAbsent } from '../../core/records.ts';
 import { withTimeout } from '../../core/time.ts';
 import { standbyTimes } from './decide-duty.ts';
@@ -8,15 +9,9 @@ const writeTries = 3;
 /** These records only save time or reads, so neither a sweep nor `close` waits long for them. */
 const timeoutMs = 1_000;
 
-type WatchRecord<R> = (
-  key: string,
-  onNext: (record: R | undefined) => void,
-  onError: (error: unknown) => void,
-) => () => void;
-
-export type SharedRecordParts<R extends Revised> = {
-  readonly leases: RecordStore<R>;
-  readonly watchLease?: WatchRecord<R> | undefined;
+export type SharedRecordParts = {
+  readonly leases: CoordinationStore;
+  readonly watchLease?: WatchRecord | undefined;
   readonly system: System;
   readonly log: Log;
 };
@@ -25,22 +20,22 @@ export type SharedRecordParts<R extends Revised> = {
  * Free leases through which processes agree on who stands by (protocol 3.13 and 8.10). No call
  * rejects.
  */
-export function sharedRecords<R extends Revised & Formatted>(
-  { leases, watchLease, system, log }: SharedRecordParts<R>,
+export function sharedRecords(
+  { leases, watchLease, system, log }: SharedRecordParts,
   ownId: () => string,
-  keepMs: number | 'forever' = 86_400_000,
 ) {
   return {
     /**
      * @param change returns the fields to write, if any
      * @returns the record as it is now; `undefined` after a failure
      */
-    update(
-      key: string,
+    update<R extends Revised & Formatted>(
+      accessor: RecordAccessor<R>,
       change: (current: Stored<R> | undefined) => Partial<R> | undefined,
     ): Promise<{ readonly record: R | undefined } | undefined> {
+      const { id: key } = accessor;
       const write = async () => {
-        let current = await leases.get(key);
+        let current = await accessor.get(leases);
         for (let tries = 0; tries < writeTries; tries++) {
           if (current) refuseUnreadable(current.record, `the record ${key}`);
           const fields = change(current);
@@ -48,7 +43,7 @@ export function sharedRecords<R extends Revised & Formatted>(
           const rev = (current?.record.rev ?? 0) + 1;
           const free = { v: 1, rev, runId: '', opId: ownId(), leaseMs: 0 } as Revised;
           const record = { ...free, ...fields } as R;
-          const put = await leases.put(key, record, versionOrAbsent(current), keepMs);
+          const put = await accessor.put(leases, record, versionOrAbsent(current));
           if ('version' in put) return { record };
           current = put.conflict;
         }
@@ -64,16 +59,20 @@ export function sharedRecords<R extends Revised & Formatted>(
      * A watch that has failed is opened again later.
      * @returns a function that stops watching
      */
-    watch(key: string, onNext: (record: R | undefined) => void, onFailure?: () => void) {
+    watch<R extends Revised>(
+      accessor: RecordAccessor<R>,
+      onNext: (record: R | undefined) => void,
+      onFailure?: () => void,
+    ) {
       let stop: (() => void) | undefined;
       const onError = (error: unknown) => {
-        log.debug({ key, reason: textOf(error) }, 'shared record not watched');
+        log.debug({ key: accessor.id, reason: textOf(error) }, 'shared record not watched');
         stop?.();
         stop = system.clock.after(standbyTimes.longestWaitMs, open);
         onFailure?.();
       };
       const open = () => {
-        stop = watchLease?.(key, onNext, onError);
+        stop = watchLease && accessor.watch(watchLease, onNext, onError);
       };
       open();
       return (): void => stop?.();

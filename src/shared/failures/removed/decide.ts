@@ -1,7 +1,7 @@
+import { coordinationIds, type LeaseFields } from '../../core/coordination.ts';
 import {
   attribute,
   filterAttributes,
-  hash,
   keyOrIdOf,
   type Message,
   type OutgoingMessage,
@@ -9,7 +9,6 @@ import {
   streamSourceOf,
 } from '../../core/message.ts';
 import { keyUnderSender } from '../../dedup/senders.ts';
-import type { RelayLease } from '../../outbox/decide.ts';
 
 // Pub/Sub may still have a message that an operator has erased or discarded. A removal mark tells
 // its redelivery from a new message with the same key or stream (protocol 12.6).
@@ -30,20 +29,13 @@ export type Removed = {
   readonly sharesNumber?: boolean;
 };
 
-/** It is stored with the relays. */
-export type RemovalMark = RelayLease & Partial<Removed>;
-
-/** Pub/Sub retains a message for at most 31 days. */
-export const markKeepMs = 32 * 86_400_000;
+export type RemovalMark = LeaseFields & Partial<Removed>;
 
 /** How far a clock may differ from Pub/Sub's, without a new message counting as erased. */
 export const publishClockMarginMs = 1_000;
 
 /** Keeps a mark well below the size limit of a document. */
 const maxListed = 2_000;
-
-export const markIdOf = (kind: 'key' | 'stream' | 'letter' | 'resend', name: string): string =>
-  `ptk-removed~${kind}~${hash(name)}`;
 
 /** An occurrence of a schedule has the schedule's key and its due time. */
 const occurrence = /@\d{4}-\d\d-\d\dT[\d:.]{12}Z$/;
@@ -71,8 +63,8 @@ export function erasureMarkIdsOf(message: Message, ruleKey: string | undefined):
   const streams = [message.attributes[attribute.stream] || [], message.orderingKey || []].flat();
   return [
     ...new Set([
-      ...keys.map((one) => markIdOf('key', one)),
-      ...streams.map((one) => markIdOf('stream', one)),
+      ...keys.map((one) => coordinationIds.removalMark('key', one)),
+      ...streams.map((one) => coordinationIds.removalMark('stream', one)),
     ]),
   ];
 }
@@ -92,7 +84,7 @@ export const resendMarkIdOf = (
   subscription: string,
   { attributes }: Pick<Message, 'attributes'>,
 ): string =>
-  markIdOf(
+  coordinationIds.removalMark(
     'resend',
     JSON.stringify([subscription, attributes[attribute.key], attributes[attribute.sender]]),
   );

@@ -1,4 +1,4 @@
-import type { RelayLease } from '../../outbox/decide.ts';
+import type { LeaseFields } from '../../core/coordination.ts';
 
 /** A replay of a subscription (**wire**, protocol 11.4). Times are by the store's clock. */
 export type Replay = {
@@ -41,12 +41,10 @@ export type Directive = {
   readonly soughtMs?: number;
 };
 
-/** The directives of all subscriptions of a database (**wire**). It is stored with the relays. */
-export type DirectivesRecord = RelayLease & {
+/** The directives of all subscriptions of a database (**wire**). */
+export type DirectivesRecord = LeaseFields & {
   readonly subscriptions?: readonly (Directive & { readonly name: string })[];
 };
-
-export const directivesKey = 'ptk-directives';
 
 /** The name of the directive that `erase` writes, which applies to every subscription. */
 export const allSubscriptions = '*';

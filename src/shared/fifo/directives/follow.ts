@@ -1,19 +1,19 @@
+import type { CoordinationStore, WatchRecord } from '../../core/coordination.ts';
 import { textOf } from '../../core/errors.ts';
-import type { Log, RecordStore, System } from '../../core/ports.ts';
+import type { Log, System } from '../../core/ports.ts';
 import { withTimeout } from '../../core/time.ts';
-import type { WatchRelayLease } from '../../outbox/store.ts';
 import {
   type Directive,
   type DirectivesRecord,
   directivesIn,
-  directivesKey,
   noDirective,
   rereadMs,
 } from './decide.ts';
+import { directivesRecord } from './store.ts';
 
 type DirectiveSource = {
-  readonly relayLeases?: RecordStore<DirectivesRecord> | undefined;
-  readonly watchRelayLease?: WatchRelayLease | undefined;
+  readonly relayLeases?: CoordinationStore | undefined;
+  readonly watchRelayLease?: WatchRecord | undefined;
 };
 
 type FollowParts = {
@@ -35,8 +35,8 @@ const checkListenerMs = 60_000;
 export interface FollowedDirectives {
   /** The directive of a subscription, by its short name. */
   of(name: string): Directive;
-  /** The collection of the record; `undefined` while this process has no database. */
-  records(): Promise<RecordStore<DirectivesRecord> | undefined>;
+  /** The coordination records, which include the directives; `undefined` while this process has no database. */
+  collection(): Promise<CoordinationStore | undefined>;
   /** Reads the record now. It never rejects. */
   read(): Promise<void>;
   /**
@@ -99,7 +99,7 @@ export function followDirectives({
     // An older record is either a late report, or the result of a restore.
     const onNext = (next: DirectivesRecord | undefined) =>
       (next?.rev ?? 0) < (record?.rev ?? 0) ? void read() : adopt(next);
-    stopWatch = watchRelayLease(directivesKey, onNext, () => {
+    stopWatch = directivesRecord.watch(watchRelayLease, onNext, () => {
       unwatch();
       watchSoon();
     });
@@ -121,7 +121,7 @@ export function followDirectives({
   const readNow = async (): Promise<void> => {
     const source = await store();
     const before = changes;
-    const stored = await source?.relayLeases?.get(directivesKey);
+    const stored = await (source?.relayLeases && directivesRecord.get(source.relayLeases));
     // A change that arrived during the read may be the newer one.
     if (changes === before || (stored?.record.rev ?? 0) > (record?.rev ?? 0)) adopt(stored?.record);
     if (source) watchIn(source);
@@ -159,7 +159,7 @@ export function followDirectives({
 
   return {
     of: (name: string): Directive => directives.get(name) ?? noDirective,
-    records: async () => (await store())?.relayLeases,
+    collection: async () => (await store())?.relayLeases,
     read: (): Promise<void> => reading?.then(read) ?? read(),
     check,
     hasFailed: (): boolean => failures > 0,

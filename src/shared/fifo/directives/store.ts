@@ -1,18 +1,21 @@
 import {
-  refuseUnreadable,
-  type StoreParts,
-  settledGet,
-  settledPut,
-  versionOrAbsent,
-} from '../../core/records.ts';
+  type CoordinationParts,
+  coordinationIds,
+  recordAccessor,
+} from '../../core/coordination.ts';
+import { refuseUnreadable, versionOrAbsent } from '../../core/records.ts';
 import {
   type Directive,
   type DirectivesRecord,
   directivesIn,
-  directivesKey,
   isSameDirective,
   noDirective,
 } from './decide.ts';
+
+export const directivesRecord = recordAccessor<DirectivesRecord>(
+  coordinationIds.directives,
+  'forever',
+);
 
 /**
  * Changes the directive of one subscription, and leaves the others as they are. An empty directive
@@ -22,12 +25,12 @@ import {
  * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE
  */
 export async function changeDirective(
-  parts: StoreParts<DirectivesRecord>,
+  parts: CoordinationParts,
   name: string,
   change: (directive: Directive, nowMs: number) => Directive,
 ): Promise<Directive | undefined> {
   for (;;) {
-    const current = await settledGet(parts, directivesKey);
+    const current = await directivesRecord.settledGet(parts);
     if (current) refuseUnreadable(current.record, 'the record of paused subscriptions');
     const all = new Map(directivesIn(current?.record));
     const before = all.get(name) ?? noDirective;
@@ -44,7 +47,7 @@ export async function changeDirective(
       subscriptions: [...all].map(([one, directive]) => ({ ...directive, name: one })),
     };
     const expected = versionOrAbsent(current);
-    const put = await settledPut(parts, directivesKey, record, expected, 'forever');
+    const put = await directivesRecord.settledPut(parts, record, expected);
     if (put.kind === 'applied') return after;
   }
 }

@@ -1,6 +1,7 @@
+import type { LeaseFields } from '../../core/coordination.ts';
 import type { Stored } from '../../core/ports.ts';
 import { isReadable } from '../../core/records.ts';
-import type { Counter, RelayLease } from '../../outbox/decide.ts';
+import type { Counter } from '../../outbox/decide.ts';
 import { type CounterSource, lateOf, originOfEpoch } from '../../outbox/decide-source.ts';
 import type { DatedEntry } from '../../outbox/store.ts';
 import { type Cursor, hasHeadArrived, sourceOf } from '../cursor.ts';
@@ -9,7 +10,7 @@ const hourMs = 3_600_000;
 const dayMs = 24 * hourMs;
 
 /** The progress of the search for idle counters, or for a consumer's idle cursors (**wire**). */
-export type ExpiryRecord = RelayLease & {
+export type ExpiryRecord = LeaseFields & {
   /** The id at which the current round continues; empty between rounds. */
   readonly after?: string;
   /** How many records the current or last round has read. */

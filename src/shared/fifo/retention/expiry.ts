@@ -1,8 +1,14 @@
-import { decodeName, encodeName, hash } from '../../core/message.ts';
-import type { RecordStore, System } from '../../core/ports.ts';
-import { refuseUnreadable, settledGet, settledPut, versionOrAbsent } from '../../core/records.ts';
+import {
+  type CoordinationStore,
+  coordinationIds,
+  type RecordAccessor,
+  recordAccessor,
+} from '../../core/coordination.ts';
+import { decodeName, encodeName } from '../../core/message.ts';
+import type { System } from '../../core/ports.ts';
+import { refuseUnreadable, versionOrAbsent } from '../../core/records.ts';
 import { endOfTimeMs, forEachConcurrently, withStoreTimeouts } from '../../core/time.ts';
-import { type Counter, isCounterOf, type RelayLease } from '../../outbox/decide.ts';
+import { type Counter, isCounterOf } from '../../outbox/decide.ts';
 import { withLedger } from '../../outbox/decide-source.ts';
 import type { CompleteStreamStore } from '../../outbox/store.ts';
 import { type Cursor, cursorKeyOf, originOf } from '../cursor.ts';
@@ -25,20 +31,20 @@ const recordsAtOnce = 16;
 const entriesRead = 100;
 const storeTimeoutMs = fifoOptions.storeTimeoutMs.default;
 
-/** The id of an `ExpiryRecord` among the relay leases (**wire**). */
-export const expiryKeyOf = (consumer?: string): string =>
-  consumer === undefined ? 'ptk-expiry' : `ptk-expiry~${hash(consumer)}`;
+const counterExpiry = recordAccessor<ExpiryRecord>(coordinationIds.counterExpiry, 'forever');
+export const cursorExpiryOf = (consumer: string) =>
+  recordAccessor<ExpiryRecord>(coordinationIds.cursorExpiry(consumer), 'forever');
 
 type ExpiryStore<Transaction> = {
   readonly streamRecords: StreamRecords<Transaction>;
   readonly streams: CompleteStreamStore<Transaction>;
   readonly cursors: FifoStore;
-  readonly relayLeases: RecordStore<RelayLease>;
+  readonly relayLeases: CoordinationStore;
 };
 
 /** The counters, or one consumer's cursors. */
 type Collection<R> = {
-  readonly key: string;
+  readonly progress: RecordAccessor<ExpiryRecord>;
   readonly keepMs: number;
   readonly prefix: string;
   readonly records: ListedRecords<R>;
@@ -63,20 +69,16 @@ export function createStreamExpiry<Transaction>(store: ExpiryStore<Transaction>,
     timed(store.streams),
     timed(store.cursors),
   ];
-  const progress = {
-    store: store.relayLeases as RecordStore<ExpiryRecord>,
-    system,
-    storeTimeoutMs,
-  };
+  const coordination = { store: store.relayLeases, system, storeTimeoutMs };
   const restsUntilMs = new Map<string, number>();
 
   async function expirePage<R>(collection: Collection<R>): Promise<boolean> {
-    const { key, keepMs, prefix } = collection;
-    if (clock.nowMs() < (restsUntilMs.get(key) ?? 0)) return false;
-    const current = await settledGet(progress, key);
+    const { progress, keepMs, prefix } = collection;
+    if (clock.nowMs() < (restsUntilMs.get(progress.id) ?? 0)) return false;
+    const current = await progress.settledGet(coordination);
     if (current) refuseUnreadable(current.record, 'the progress of the stream expiry');
     const inMs = nextRoundInMs(current, keepMs);
-    restsUntilMs.set(key, clock.nowMs() + inMs);
+    restsUntilMs.set(progress.id, clock.nowMs() + inMs);
     if (inMs > 0) return false;
     const { rev = 0, after = '', count = 0, untilMs: beforeMs = 0 } = current?.record ?? {};
     const page = await collection.records.list(prefix, pageSize, after);
@@ -93,7 +95,7 @@ export function createStreamExpiry<Transaction>(store: ExpiryStore<Transaction>,
     };
     // The progress is written first, which assigns the page to this process and lets deleted
     // streams continue. After a crash, the page waits for the next round.
-    const put = await settledPut(progress, key, record, versionOrAbsent(current), 'forever');
+    const put = await progress.settledPut(coordination, record, versionOrAbsent(current));
     if (put.kind === 'outdated') return false;
     const expire = async (listed: Listed<R>) => {
       const stream = decodeName(listed.id.slice(prefix.length));
@@ -161,7 +163,7 @@ export function createStreamExpiry<Transaction>(store: ExpiryStore<Transaction>,
   return {
     counters: (keepMs: number) =>
       expirePage({
-        key: expiryKeyOf(),
+        progress: counterExpiry,
         keepMs,
         prefix: '',
         records: counters,
@@ -169,7 +171,7 @@ export function createStreamExpiry<Transaction>(store: ExpiryStore<Transaction>,
       }),
     cursors: (consumer: string, keepMs: number) =>
       expirePage({
-        key: expiryKeyOf(consumer),
+        progress: cursorExpiryOf(consumer),
         keepMs,
         prefix: `${encodeName(consumer, 'the consumer')}~`,
         records: cursors,

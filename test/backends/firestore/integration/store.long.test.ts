@@ -60,7 +60,7 @@ const broken: Broken<UnderTest>[] = [
       watchRelayLease: (key, onNext, onError) =>
         store.watchRelayLease(
           key,
-          (record) => onNext(record && { rev: record.rev, runId: '', leaseMs: 0 }),
+          (record) => onNext(record && { rev: record.rev, runId: '' }),
           onError,
         ) ?? (() => {}),
     })),

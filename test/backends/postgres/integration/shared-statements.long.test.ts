@@ -2,6 +2,7 @@ import pg from 'pg';
 import { afterAll, expect, test } from 'vitest';
 import { freshCursor } from '../../../../src/shared/fifo/cursor.ts';
 import { planNumbers } from '../../../../src/shared/outbox/decide.ts';
+import { asRelayLeases } from '../../../../src/shared/outbox/store.ts';
 import { statementIn } from '../../../support/databases/pg-calls.ts';
 import { begun } from '../../../support/databases/postgres-connections.ts';
 import { dropSchemas, newPool, testPool } from '../../../support/databases/postgres-schemas.ts';
@@ -33,7 +34,14 @@ async function opened() {
   /** The number of statements since the last call. */
   const statements = () => sent.splice(0).length;
   statements();
-  return { store, schema, leases: store.relayLeases, append, pendingKeys, statements };
+  return {
+    store,
+    schema,
+    leases: asRelayLeases(store.relayLeases),
+    append,
+    pendingKeys,
+    statements,
+  };
 }
 
 const lease = (runId: string, rev = 1) => ({ rev, runId, leaseMs: 1 });

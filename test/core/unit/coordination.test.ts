@@ -1,0 +1,23 @@
+import { readFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { coordinationIds } from '../../../src/shared/core/coordination.ts';
+import { hash } from '../../../src/shared/core/message.ts';
+
+/** One id of each kind. The name also fits as the kind of a removal mark. */
+const ids = Object.values(coordinationIds).map((id) =>
+  typeof id === 'string' ? id : id('key', 'key'),
+);
+/** The part of each id before its first variable. A relay lease has none. */
+const prefixes = ids.filter((id) => id !== hash('key')).map((id) => id.replace(/~.*/, '~'));
+
+test('every kind of coordination record but the relay lease has its own prefix', () => {
+  expect(prefixes).toHaveLength(ids.length - 1);
+  expect(prefixes.filter((prefix) => !/^ptk-[a-z]+~?$/.test(prefix))).toEqual([]);
+  expect([...new Set(prefixes)]).toEqual(prefixes);
+});
+
+test('the reference lists exactly the ids of the coordination records', () => {
+  const page = readFileSync(new URL('../../../docs/reference/formats.md', import.meta.url), 'utf8');
+  const listed = [...page.matchAll(/`ptk-relays\/(ptk-[^`]+)`/g)].map(([, prefix]) => prefix);
+  expect(new Set(listed)).toEqual(new Set(prefixes));
+});
