@@ -17,7 +17,7 @@ import { longestWaitMs } from '../core/wait.ts';
 import { type Admission, createAdmission, type RunningCall, type Slot } from './admission.ts';
 import { matchVerdicts } from './batch-results.ts';
 import { forwardAborts } from './call-signal.ts';
-import type { TicketRequest } from './claim-tickets.ts';
+import type { Ticket, TicketRequest } from './claim-tickets.ts';
 import { createConflictRetries } from './conflicts.ts';
 import {
   type AbortCause,
@@ -31,7 +31,7 @@ import {
 import type { Next } from './decide-retry.ts';
 import { createFenceWatch } from './fence-watch.ts';
 import { callThrough, type FailedCall, type HandlerCall, type Middleware } from './hooks.ts';
-import type { Hold, Job, Outcome } from './job.ts';
+import type { Hold, Job, Outcome, Phase } from './job.ts';
 import type { Semaphore } from './semaphore.ts';
 import { createSends, type Sender } from './sends.ts';
 
@@ -75,7 +75,68 @@ export type ExecutorOptions = Partial<ResultRules> & {
   readonly onError?: (error: unknown, jobs: Jobs, next: FailedCall['next']) => void;
 };
 
-export type Executor = ReturnType<typeof createExecutor>;
+/**
+ * The only code that calls a user's handler. A commit strategy claims a message, and then calls
+ * `acquire`, `run` and `report`. The last two are separate, because a transaction may rerun its handler.
+ */
+export interface Executor {
+  /** Whether the handler takes several messages at once. */
+  readonly isBatched: boolean;
+  /** The time limit of a call. */
+  readonly limit: Limit | undefined;
+
+  // Before a claim
+
+  /** Waits until a claim can get a connection soon. Absent without a pool, and for batches. */
+  readonly takeTicket: ((request: TicketRequest) => Promise<Ticket | undefined>) | undefined;
+  /** The phase for a claim that is about to be written; `undefined` if its handler can start at once. */
+  phaseOfClaim(runsOnce: boolean): Phase | undefined;
+  /** Whether a handler that runs on a pool has used its `fence`, so that no claim may be deferred. */
+  readsFence(): boolean;
+
+  // Before a message joins a batch
+
+  /** Validates the message, and sets `job.input`. @returns the outcome of a message that must not run */
+  prepare(job: Job): Outcome | undefined | Promise<Outcome | undefined>;
+  /** @returns a function that ends the turn, or the outcome of a crash suspect that must come back later */
+  takeSuspectTurn(holds: readonly Hold[]): (() => void) | Outcome;
+  /** Waits until a batch's retry may use a connection. Absent without a pool. @returns its release */
+  readonly takeRetryShare: (() => Promise<(() => void) | undefined>) | undefined;
+
+  // A call
+
+  /** Waits for permission to call the handler. @returns that, or the outcome of jobs that get none */
+  acquire(holds: readonly Hold[], isSingle?: boolean): Slot | Outcome | Promise<Slot | Outcome>;
+  /**
+   * Calls the handler, inside the strategy's transaction if it has one, and classifies the result.
+   * @returns one outcome for each job. It rejects only if the store fails while it writes the
+   * messages that the handler sent
+   */
+  run(jobs: Jobs, slot: Slot, transaction?: unknown): Promise<Outcome[]>;
+  /** `acquire` and `run` for jobs without a transaction. */
+  execute(jobs: Jobs): Promise<Outcome[]>;
+  /** Repeats a transaction that has conflicted, with a back-off. */
+  readonly repeatOnConflict: ReturnType<typeof createConflictRetries>;
+  /**
+   * The outcomes of handlers whose transaction failed.
+   * @throws the error if the store is at fault, which uses no attempt
+   */
+  commitFailed(jobs: Jobs, error: unknown): Outcome[];
+  /**
+   * Logs and counts the end of an attempt, and calls `onError`.
+   * @param batch the jobs of a batch that is split, which uses no attempt
+   */
+  report(outcome: Outcome, next: Next['kind'], batch?: Jobs): void;
+
+  // Pause and close
+
+  /** Whether the consumer is paused or closed, and so starts no handler. */
+  isStopped(): boolean;
+  /** Calls the listener when the consumer closes. */
+  onClose(listener: () => void): void;
+  /** Makes `close` wait for a write that is retried in the background. It must not reject. */
+  trackWrite(write: Promise<unknown>): void;
+}
 
 type Result = PromiseSettledResult<unknown>;
 
@@ -87,21 +148,11 @@ type CallEnd = {
   abortCause(): AbortCause | undefined;
 };
 
-/**
- * The only code that calls a user's handler. A commit strategy claims a message, and then takes
- * these steps:
- *
- * 1. `acquire` waits for a slot.
- * 2. `run` calls the handler, inside the strategy's transaction if it has one, and classifies the
- *    result.
- * 3. `decideNext` applies the retry policy, and `report` logs and counts the attempt. They are
- *    separate, because a transaction may rerun its handler.
- */
 export function createExecutor(
   parts: LayerParts,
   handler: UserHandler,
   options: ExecutorOptions = {},
-) {
+): Executor {
   const { consumer, log, meter } = parts;
   const { clock } = parts.system;
   const {
@@ -126,10 +177,6 @@ export function createExecutor(
   const acquire = (holds: readonly Hold[], isSingle = true) =>
     admission.acquire(holds, isSingle, pool, senderOf !== undefined);
 
-  /**
-   * @returns one outcome for each job. It rejects only if the store fails while it writes the
-   * messages that the handler sent
-   */
   function run(jobs: Jobs, slot: Slot, transaction?: unknown): Promise<Outcome[]> {
     warnOfSuspect(jobs[0]);
     const steps = async (): Promise<Outcome[]> => {
@@ -328,10 +375,6 @@ export function createExecutor(
     return cause ? decideAfterAbort(unsuccessful, job, cause) : unsuccessful;
   }
 
-  /**
-   * Logs and counts the end of an attempt, and calls `onError`.
-   * @param batch the jobs of a batch that is split, which uses no attempt
-   */
   function report(outcome: Outcome, next: Next['kind'], batch?: Jobs): void {
     const { kind, job, thrown } = outcome;
     if (job?.key !== undefined && !batch && (kind === 'done' || thrown))
@@ -369,12 +412,10 @@ export function createExecutor(
 
   return {
     acquire,
-    /** Absent if a claim does not wait for a connection of its own. */
     takeTicket:
       pool && !isBatched
         ? (request: TicketRequest) => admission.takeTicket(pool, request)
         : undefined,
-    /** For the retry of a batch handler, which has no ticket. Absent without a pool. */
     takeRetryShare: pool && (() => admission.takeRetryShare(pool)),
     takeSuspectTurn: admission.takeSuspectTurn,
     run,
@@ -384,26 +425,18 @@ export function createExecutor(
     limit,
     isStopped: admission.isStopped,
     onClose: admission.onClose,
-    /** Whether a handler that runs on a pool has used its `fence`. */
     readsFence: fences.wasRead,
-    /** Makes `close` wait for a write that is retried in the background. It must not reject. */
     trackWrite(write: Promise<unknown>): void {
       admission.lateWrites.add(write);
       void write.then(() => admission.lateWrites.delete(write));
     },
     phaseOfClaim: (runsOnce: boolean) => admission.phaseOfClaim(runsOnce, isBatched, pool),
-    /** Validates a message before it joins a batch. */
     prepare: (job: Job) => inScope(job, () => prepare(job)),
-    /** `acquire` and `run` for jobs without a transaction. */
     async execute(jobs: Jobs): Promise<Outcome[]> {
       const acquiring = acquire(holdsOf(jobs), jobs.length === 1);
       const slot = acquiring instanceof Promise ? await acquiring : acquiring;
       return 'kind' in slot ? jobs.map(() => slot) : run(jobs, slot).finally(slot.release);
     },
-    /**
-     * The outcomes of handlers whose transaction failed.
-     * @throws the error if the store is at fault, which uses no attempt
-     */
     commitFailed(jobs: Jobs, error: unknown): Outcome[] {
       if (isStoreFault(error)) throw error;
       const end = { isAbandoned: false, abortCause: () => abortCauseOf(abortedSignalOf(jobs)) };
