@@ -114,7 +114,7 @@ export {
   type IdempotentParts,
 } from '../shared/dedup/idempotent.ts';
 export type { InboxContext, InboxStore } from '../shared/dedup/inbox.ts';
-export type { DedupParts } from '../shared/dedup/key-layer.ts';
+export type { DedupParts } from '../shared/dedup/key-layer-parts.ts';
 export {
   /** @deprecated The low-level reference lists the defaults and ranges. */ dedupOptions,
   /** @deprecated The low-level reference lists the defaults and ranges. */ versionedOptions,

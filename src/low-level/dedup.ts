@@ -1,6 +1,7 @@
 import type { Handler, VerdictHandler } from '../shared/core/delivery.ts';
 import { checkedParts, checkHandler } from '../shared/core/guards.ts';
-import { createKeyLayer, type DedupParts, type KeyLayer } from '../shared/dedup/key-layer.ts';
+import { createKeyLayer, type KeyLayer } from '../shared/dedup/key-layer.ts';
+import type { DedupParts } from '../shared/dedup/key-layer-parts.ts';
 import { runLimitOf } from '../shared/dedup/run-limit.ts';
 import { createExecutor } from '../shared/execution/executor.ts';
 import { asPublicLayer } from './public-layer.ts';

@@ -1,5 +1,6 @@
 import { readOptions } from '../shared/core/options.ts';
-import type { DedupParts, KeyLayer } from '../shared/dedup/key-layer.ts';
+import type { KeyLayer } from '../shared/dedup/key-layer.ts';
+import type { DedupParts } from '../shared/dedup/key-layer-parts.ts';
 import { dedupOptions } from '../shared/dedup/options.ts';
 import { basicRetryPlan, type RetryPlan } from '../shared/execution/retry-plan.ts';
 import { type FifoParts, fifoOptions } from '../shared/fifo/options.ts';

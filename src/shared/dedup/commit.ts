@@ -7,7 +7,7 @@ import { notStarted, outcomeOf } from '../execution/decide.ts';
 import { type Executor, holdsOf, type Jobs } from '../execution/executor.ts';
 import type { Job, Outcome } from '../execution/job.ts';
 import type { DedupRecord } from './decide.ts';
-import type { DedupParts } from './key-layer.ts';
+import type { DedupParts } from './key-layer-parts.ts';
 import { dedupOptions } from './options.ts';
 import type { KeyJob, Strategy } from './strategy.ts';
 import { driveTransaction, type Transact } from './transaction-driver.ts';

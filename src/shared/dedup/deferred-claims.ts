@@ -1,14 +1,11 @@
-import type { Stored } from '../core/ports.ts';
 import { getWithRetries, type ReadingParts } from '../core/records.ts';
 import type { Executor } from '../execution/executor.ts';
 import type { Outcome } from '../execution/job.ts';
 import type { DedupRecord } from './decide.ts';
 import { isDeferrable } from './decide-deferral.ts';
-import type { KeyDelivery } from './key-delivery.ts';
+import type { RunKey } from './key-delivery.ts';
 import type { KeyRunEnd } from './run.ts';
 import type { OwnLease } from './worker-lease.ts';
-
-type RunKey = (delivery: KeyDelivery, seen?: Stored<DedupRecord>) => Promise<KeyRunEnd<Outcome>>;
 
 /** A duplicate costs a transaction, so keys are read first for this long after each duplicate. */
 const readFirstMs = 10_000;

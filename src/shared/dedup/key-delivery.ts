@@ -1,14 +1,16 @@
+import type { Stored } from '../core/ports.ts';
 import type { Outcome } from '../execution/job.ts';
+import type { DedupRecord } from './decide.ts';
 import type { DedupDelivery } from './outcomes.ts';
-import type { RecordCompletionInCursor, WorkEnd } from './run.ts';
+import type { KeyRunEnd, RecordCompletionInCursor, WorkEnd } from './run.ts';
 import type { KeyJob, StreamTurn } from './strategy.ts';
 
 /** A delivery on its way through the key layer. */
 export type KeyDelivery = DedupDelivery & {
   readonly turn: StreamTurn | undefined;
   readonly recordInCursor?: RecordCompletionInCursor;
-  /** The transaction reads the record, so no claim is needed, even to wait. For the low-level inbox. */
-  isOptimistic: boolean;
+  /** No claim is written, even to wait; see `optimistic.ts`. */
+  isOptimistic?: boolean;
   /** The claim is written only if the message waits or fails; see `decide-deferral.ts`. */
   isDeferred?: boolean;
   /** The end of the handler's run, once it has begun. */
@@ -16,3 +18,43 @@ export type KeyDelivery = DedupDelivery & {
   job?: KeyJob | undefined;
   onClaimed?: (() => void) | undefined;
 };
+
+/** A run of a key in this process. */
+export interface LocalRun {
+  readonly delivery: KeyDelivery;
+  readonly outcome: Promise<Outcome>;
+}
+
+/**
+ * Claims a delivery's key, runs its handler, and records the end.
+ * @param seen the key's record, if the caller has read it
+ */
+export type RunKey = (
+  delivery: KeyDelivery,
+  seen?: Stored<DedupRecord>,
+) => Promise<KeyRunEnd<Outcome>>;
+
+/** Runs a delivery's handler without a claim. */
+export type RunUnclaimed = (
+  delivery: KeyDelivery,
+  idempotencyKey?: string,
+) => Promise<WorkEnd<Outcome>>;
+
+/** What happens to a delivery that does not simply get its key. */
+export interface KeyMode {
+  /** Its key is running in this process. */
+  onLocalDuplicate(
+    delivery: KeyDelivery,
+    first: LocalRun,
+    next: { claim(): Promise<Outcome>; startOver(): Promise<Outcome> },
+  ): Promise<Outcome>;
+  /** The store has refused its claim, for example because the key is done or busy. */
+  onRefusal(
+    delivery: KeyDelivery,
+    refusal: Exclude<KeyRunEnd<Outcome>, { readonly kind: 'ended' | 'threw' }>,
+  ): Promise<Outcome>;
+  /** Its run was unsuccessful, and another run has taken the key meanwhile. */
+  onTakenOver(outcome: Outcome): Outcome;
+  /** @throws the error, unless the handler may run anyway */
+  onStoreError(delivery: KeyDelivery, error: unknown): Promise<Outcome>;
+}

@@ -1,6 +1,6 @@
 import type { LayerParts } from '../core/delivery.ts';
 import { readOptions } from '../core/options.ts';
-import type { DedupParts } from './key-layer.ts';
+import type { DedupParts } from './key-layer-parts.ts';
 import { dedupOptions } from './options.ts';
 import { consumerScope } from './run.ts';
 

@@ -1,6 +1,11 @@
 import type { Telemetry } from '../core/delivery.ts';
+import { nackRunningDuplicate } from '../core/delivery.ts';
 import { fittingKey, hash, logIdsOf } from '../core/message.ts';
-import type { Claim } from './decide.ts';
+import { outcomeOf } from '../execution/decide.ts';
+import { type Claim, isDuplicateOrConflict } from './decide.ts';
+import { waitForRun } from './join.ts';
+import type { KeyMode, RunUnclaimed } from './key-delivery.ts';
+import type { KeySteps } from './key-layer-parts.ts';
 import type { DedupDelivery } from './outcomes.ts';
 
 /**
@@ -17,4 +22,33 @@ export function reportShadowed(
 ): void {
   count('ptk.dedup.shadowed', { reason });
   log.info({ key, ...logIdsOf(message), reason }, 'would not have run');
+}
+
+/**
+ * Runs the messages that deduplication would have stopped, and counts them.
+ * @param compares see `KeyLayerOptions.comparesInShadow`
+ */
+export function shadowMode(
+  enforcing: KeyMode,
+  { strategy: { commitsRecord }, telemetry, parts }: KeySteps,
+  run: RunUnclaimed,
+  compares: boolean,
+): KeyMode {
+  return {
+    ...enforcing,
+    onLocalDuplicate({ turn, context }, first, { claim, startOver }) {
+      if (turn || !compares) return claim();
+      return waitForRun(parts.system.clock, context, first.outcome).then((ended) =>
+        ended ? startOver() : outcomeOf(nackRunningDuplicate()),
+      );
+    },
+    async onRefusal(delivery, refusal) {
+      const mayRun = commitsRecord ? isDuplicateOrConflict(refusal) : refusal.kind !== 'waiting';
+      if (!mayRun) return enforcing.onRefusal(delivery, refusal);
+      reportShadowed(telemetry, refusal.kind, delivery);
+      const { claim } = delivery;
+      return (await run(delivery, commitsRecord ? shadowKeyOf(claim) : claim.key)).value;
+    },
+    onTakenOver: (outcome) => outcome,
+  };
 }

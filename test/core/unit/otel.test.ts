@@ -6,7 +6,7 @@ import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { metrics } from '../../../src/shared/core/metrics.ts';
 import type { RecordStore } from '../../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import type { DedupParts } from '../../../src/shared/dedup/key-layer.ts';
+import type { DedupParts } from '../../../src/shared/dedup/key-layer-parts.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { sdk } from '../../support/clients/otel-sdk.ts';

@@ -6,7 +6,7 @@ import { redisRecordStore } from '../../../src/shared/backends/redis/records.ts'
 import { ack } from '../../../src/shared/core/delivery.ts';
 import type { RecordStore } from '../../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import type { DedupParts } from '../../../src/shared/dedup/key-layer.ts';
+import type { DedupParts } from '../../../src/shared/dedup/key-layer-parts.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { newKeyPrefix } from '../../support/data/unique-names.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { ack, nack } from '../../../src/shared/core/delivery.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import type { DedupParts } from '../../../src/shared/dedup/key-layer.ts';
+import type { DedupParts } from '../../../src/shared/dedup/key-layer-parts.ts';
 import type { Reconcile } from '../../../src/shared/dedup/run.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { silentStore } from '../../support/fakes/faulty-store.ts';

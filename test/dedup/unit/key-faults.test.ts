@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { ack, deadLetter, type Handler, nack } from '../../../src/shared/core/delivery.ts';
 import { hash, type KeyOf } from '../../../src/shared/core/message.ts';
-import type { DedupParts } from '../../../src/shared/dedup/key-layer.ts';
+import type { DedupParts } from '../../../src/shared/dedup/key-layer-parts.ts';
 import { attributeKey, payloadKey } from '../../../src/shared/dedup/keys/keys.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { context, counting, dedupWorkers } from '../../support/setups/memory-dedup-workers.ts';

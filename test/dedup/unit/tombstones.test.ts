@@ -4,7 +4,7 @@ import { createInbox } from '../../../src/low-level/inbox.ts';
 import { ack, deadLetter, nack, type VerdictHandler } from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import type { DedupParts } from '../../../src/shared/dedup/key-layer.ts';
+import type { DedupParts } from '../../../src/shared/dedup/key-layer-parts.ts';
 import { attributeKey } from '../../../src/shared/dedup/keys/keys.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryVersionedDocuments } from '../../../src/testing/memory-documents.ts';

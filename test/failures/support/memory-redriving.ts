@@ -14,7 +14,7 @@ import {
 } from '../../../src/shared/core/message.ts';
 import type { RecordStore } from '../../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import type { DedupParts } from '../../../src/shared/dedup/key-layer.ts';
+import type { DedupParts } from '../../../src/shared/dedup/key-layer-parts.ts';
 import type { Redrive } from '../../../src/shared/dedup/redrive.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';

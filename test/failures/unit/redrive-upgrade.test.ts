@@ -4,7 +4,7 @@ import {
   fingerprintOf,
   type Message,
 } from '../../../src/shared/core/message.ts';
-import type { DedupParts } from '../../../src/shared/dedup/key-layer.ts';
+import type { DedupParts } from '../../../src/shared/dedup/key-layer-parts.ts';
 import { keyed, type RedrivingOptions, redriving } from '../support/memory-redriving.ts';
 
 /** A consumer that tells contents apart as 0.1.0 did, until it is upgraded. */

@@ -6,7 +6,7 @@ import { forwarded } from '../../../src/shared/core/forwarded-messages.ts';
 import { hash } from '../../../src/shared/core/message.ts';
 import { stamped } from '../../../src/shared/core/publishing.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import type { DedupParts } from '../../../src/shared/dedup/key-layer.ts';
+import type { DedupParts } from '../../../src/shared/dedup/key-layer-parts.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { silentStore } from '../../support/fakes/faulty-store.ts';

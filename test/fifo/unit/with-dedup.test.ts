@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest';
 import { createDedup } from '../../../src/low-level/dedup.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import type { DedupParts } from '../../../src/shared/dedup/key-layer.ts';
+import type { DedupParts } from '../../../src/shared/dedup/key-layer-parts.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import { memoryFifoStore, memoryRecordStore } from '../../../src/testing/memory.ts';
 import { connectFifo } from '../../support/setups/connect-fifo.ts';

@@ -27,7 +27,7 @@ import { redisRecordStore } from '../../../src/shared/backends/redis/records.ts'
 import type { Handler } from '../../../src/shared/core/delivery.ts';
 import type { Message, OutgoingMessage } from '../../../src/shared/core/message.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import type { DedupParts } from '../../../src/shared/dedup/key-layer.ts';
+import type { DedupParts } from '../../../src/shared/dedup/key-layer-parts.ts';
 import { createDelays, type Delays } from '../../../src/shared/delay/client.ts';
 import type { FifoParts } from '../../../src/shared/fifo/options.ts';
 import { keptDeadLetters, silentLog, testMessage } from '../../../src/testing/doubles.ts';

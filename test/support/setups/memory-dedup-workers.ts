@@ -8,7 +8,7 @@ import type { Handler } from '../../../src/shared/core/delivery.ts';
 import { hash } from '../../../src/shared/core/message.ts';
 import type { Log, Meter } from '../../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import type { DedupParts } from '../../../src/shared/dedup/key-layer.ts';
+import type { DedupParts } from '../../../src/shared/dedup/key-layer-parts.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { manualSystem } from '../time/manual-system.ts';

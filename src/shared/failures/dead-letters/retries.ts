@@ -45,7 +45,7 @@ import { readRun, runsOf } from './record.ts';
 import { createRetryOrder } from './retry-order.ts';
 import type { DeadLetterRecord, RetryOwner } from './store.ts';
 
-type RetryParts = DeadLetterParts & {
+export type DeadLetterRetryParts = DeadLetterParts & {
   readonly owner: RetryOwner;
   /** The consumer's layers. */
   readonly handle: VerdictHandler;
@@ -57,7 +57,8 @@ type RetryParts = DeadLetterParts & {
     | undefined;
 };
 
-type RunParts = RetryParts & Run & { readonly order: ReturnType<typeof createRetryOrder> };
+type RunParts = DeadLetterRetryParts &
+  Run & { readonly order: ReturnType<typeof createRetryOrder> };
 
 /** Longer than any wait. */
 const horizonMs = 400 * 86_400_000;
@@ -65,7 +66,7 @@ const horizonMs = 400 * 86_400_000;
 const bodyBytesOf = ({ message }: DeadLetterRecord): number => message?.payload?.bytes ?? 0;
 
 /** The requested dead-letter retries of one consumer and subscription. */
-export function deadLetterRetries(parts: RetryParts): LeasedRecords {
+export function deadLetterRetries(parts: DeadLetterRetryParts): LeasedRecords {
   const { store, owner, system } = parts;
   const order = createRetryOrder(parts, owner);
   return {
@@ -116,7 +117,10 @@ async function claim(parts: RunParts, id: string): Promise<Claimed> {
 }
 
 /** Keeps the body for as long as its record. @returns how long that is */
-async function keep({ payloads, system }: RetryParts, record: DeadLetterRecord): Promise<number> {
+async function keep(
+  { payloads, system }: DeadLetterRetryParts,
+  record: DeadLetterRecord,
+): Promise<number> {
   const waitMs = record.state === 'retrying' ? record.dueAtMs - system.clock.nowMs() : 0;
   const keepMs = record.keepMs + Math.ceil(Math.max(waitMs, 0));
   await extendBody(payloads, { ...record, keepMs });
@@ -124,7 +128,7 @@ async function keep({ payloads, system }: RetryParts, record: DeadLetterRecord):
 }
 
 async function setDue(
-  parts: RetryParts,
+  parts: DeadLetterRetryParts,
   id: string,
   { record, version }: Stored<DeadLetterRecord>,
   dueAtMs: number,
@@ -232,7 +236,10 @@ const isPostponedSuspect = (record: DedupRecord): boolean =>
  * Resets the attempts of the message's key; after a conflict, lets it run in place of what is done.
  * @returns why it cannot run now, if so
  */
-async function freeKey(parts: RetryParts, record: DeadLetterRecord): Promise<Verdict | undefined> {
+async function freeKey(
+  parts: DeadLetterRetryParts,
+  record: DeadLetterRecord,
+): Promise<Verdict | undefined> {
   const keyParts = { ...parts, store: parts.records };
   const id = dedupIdOf(record);
   const { fingerprint } = evidenceOf(record.reason, record.detail) ?? {};

@@ -46,7 +46,7 @@ import { bodyKeepMs, type WaitParts } from './parts.ts';
 import { updateRetry } from './record.ts';
 import type { ListedRetry, RetryRecord } from './store.ts';
 
-type RetryHandlers = {
+export type RetryHandlers = {
   /** The consumer's layers. */
   readonly handle: (message: Message, context: DeliveryContext) => Promise<Verdict>;
   /** Runs the parked messages of a stream. */

@@ -20,7 +20,7 @@ import {
   releasedRecord,
 } from '../../dedup/decide.ts';
 import { claimedBy, isNumberedOnce, type KeyRules, validWorkOf } from '../../dedup/identity.ts';
-import { type KeyLayer, nextAttemptOf } from '../../dedup/key-layer.ts';
+import type { KeyLayer } from '../../dedup/key-layer.ts';
 import { dedupOptions } from '../../dedup/options.ts';
 import { type Refusal, verdictOfRefusal } from '../../dedup/outcomes.ts';
 import { createClaims, dedupIdOf, type RetryFacts, unreadableRecord } from '../../dedup/run.ts';
@@ -28,6 +28,7 @@ import { createSenderKeys } from '../../dedup/senders.ts';
 import { reportShadowed, shadowKeyOf } from '../../dedup/shadow.ts';
 import { driveTransaction, rollback, type Transact } from '../../dedup/transaction-driver.ts';
 import type { LockRecords, PendingWrite } from '../../dedup/transactions.ts';
+import { nextAttemptOf } from '../../dedup/unsuccessful-runs.ts';
 import type { Slot } from '../../execution/admission.ts';
 import { notStarted, outcomeOf } from '../../execution/decide.ts';
 import type { Job, Outcome } from '../../execution/job.ts';

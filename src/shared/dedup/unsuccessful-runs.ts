@@ -1,0 +1,97 @@
+import { deadLetterWith, type LayerParts, nackWithWait, waitOf } from '../core/delivery.ts';
+import type { Message } from '../core/message.ts';
+import { waitFor } from '../core/wait.ts';
+import { inPhase } from '../execution/decide.ts';
+import { decideNext, policyOf, recordsDelay } from '../execution/decide-retry.ts';
+import type { Outcome } from '../execution/job.ts';
+import type { Retrying } from './decide.ts';
+import type { KeyDelivery } from './key-delivery.ts';
+import type { KeySteps } from './key-layer-parts.ts';
+import type { DedupDelivery } from './outcomes.ts';
+import { type DedupRunEnd, retryingAfter } from './retrying.ts';
+import type { HeldKey, RetryFacts, WorkEnd } from './run.ts';
+import type { KeyJob } from './strategy.ts';
+
+/** Applies the retry plan unless the message's stream does, and says what the key's record keeps. */
+export async function endUnsuccessful(
+  steps: KeySteps,
+  delivery: KeyDelivery,
+  { lease, context: { attempt = 1 } }: KeyJob,
+  outcome: Outcome,
+): Promise<WorkEnd<Outcome>> {
+  const { parts, plan, executor } = steps;
+  const { message, context, claim, turn } = delivery;
+  // The key stays claimed, so that the next claim decides, as after a crash.
+  const isUnknown = outcome.hasUnknownEffects;
+  if (isUnknown && lease)
+    outcome = {
+      ...(await leaveToReconcile(outcome, lease, message)),
+      isGivenUp: !parts.reconcile,
+    };
+  const isExpiring = steps.isExpiring?.(message, context);
+  const policy = {
+    ...policyOf(plan, { outcome, message, context, isExpiring }),
+    ...(isUnknown && { attempts: 0 }),
+  };
+  const next = turn
+    ? undefined
+    : decideNext(outcome, attempt, policy, policy.backOff ? parts.system.random() : 0);
+  if (next) executor.report(outcome, next.kind);
+  const { verdict } = next ?? outcome;
+  const value = {
+    ...outcome,
+    verdict:
+      verdict.kind === 'deadLetter' && lease
+        ? deadLetterWith(verdict, { key: claim.key })
+        : verdict,
+  };
+  const { failure } = outcome.thrown ?? {};
+  const wait = recordsDelay(plan, { outcome, message, context }) ? waitOf(verdict) : undefined;
+  if (!lease || isUnknown || (delivery.isOptimistic && !failure && !wait))
+    return { value, state: 'dropped' };
+  const givenUp = next?.kind === 'deadLetter' && policy.onExhausted === 'leaveToBroker' && !wait;
+  const retrying = await nextAttemptOf(parts, delivery, {
+    verdict,
+    attempt,
+    hasFailed: failure !== undefined,
+  });
+  return {
+    value,
+    state: 'released',
+    failure,
+    wait,
+    retrying,
+    givenUp,
+    orderingKey: message.orderingKey,
+  };
+}
+
+/**
+ * After a shutdown, keeps the expiry of the lease from counting as a crash. Under a dead-letter
+ * policy, the message also waits for that expiry, which could outlast its delivery attempts.
+ */
+async function leaveToReconcile(outcome: Outcome, lease: HeldKey, { deliveryAttempt }: Message) {
+  if (!outcome.isInterrupted) return outcome;
+  await lease.amend((record) => inPhase(record, 'interrupted'));
+  const { verdict, thrown } = outcome;
+  if (deliveryAttempt === undefined || verdict.kind !== 'nack' || verdict.wait) return outcome;
+  const wait = waitFor(lease.record().leaseMs);
+  return { ...outcome, verdict: nackWithWait(wait, verdict.reason, thrown?.failure) };
+}
+
+/**
+ * The next-attempt information to record after an unsuccessful run. A message that is nacked to
+ * Pub/Sub is copied first.
+ * @returns `undefined` for a nack that is neither a failure nor a retry delay
+ */
+export async function nextAttemptOf(
+  { retryFacts, system }: RetryFacts & Pick<LayerParts, 'system'>,
+  { claim, message, context }: Pick<DedupDelivery, 'claim' | 'message' | 'context'>,
+  end: Pick<DedupRunEnd, 'verdict' | 'attempt' | 'hasFailed'>,
+): Promise<Retrying | null | undefined> {
+  const isNacked = end.verdict.kind === 'nack' && !waitOf(end.verdict);
+  if (isNacked && !end.hasFailed) return undefined;
+  const isInStream = context.deliveryOrdering === 'stream';
+  const copy = isNacked && !isInStream ? await retryFacts?.keepCopy?.(message) : undefined;
+  return retryingAfter(claim, { ...end, isInStream, copy }, system.clock.nowMs());
+}
