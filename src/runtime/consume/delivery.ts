@@ -7,8 +7,8 @@ import {
   type VerdictHandler,
   verdictOfError,
 } from '../../shared/core/delivery.ts';
-import { ToolkitError, textOf } from '../../shared/core/errors.ts';
-import { hasDueTime, logIdsOf, type Message } from '../../shared/core/message.ts';
+import { textOf } from '../../shared/core/errors.ts';
+import { logIdsOf, type Message } from '../../shared/core/message.ts';
 import { isFailure } from '../../shared/core/retry-policy.ts';
 import { decideAction } from '../../shared/execution/decide-action.ts';
 import { finish } from '../../shared/execution/finish.ts';
@@ -18,14 +18,13 @@ import type { QueuePosition } from '../../shared/failures/retries/record.ts';
 import { type Directive, type Replay, wasPaused } from '../../shared/fifo/directives/decide.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { type DeadLetterRoute, noTopic } from '../context/dead-letters.ts';
-import { waitUntilDue } from './early-messages.ts';
 import type { createRemovalFilter } from './removed-messages.ts';
 import type { Expiry } from './retention.ts';
 import type { createRetries } from './retries.ts';
+import type { Wrapper } from './wrappers.ts';
 
 type DeliveryParts = Pick<Expiry, 'isExpiring' | 'mayExpire'> & {
   readonly plan: RetryPlan;
-  readonly layers: VerdictHandler;
   readonly removals: ReturnType<typeof createRemovalFilter>;
   readonly retries: Pick<ReturnType<typeof createRetries>, 'queueOf' | 'store'>;
   /** Lets a replayed message without a stream run again. Absent without deduplication. */
@@ -40,8 +39,6 @@ type DeliveryParts = Pick<Expiry, 'isExpiring' | 'mayExpire'> & {
   readonly isInStream: (message: Message) => boolean;
   /** Whether streams park their early messages, and so nack only those that are too large. */
   readonly parksEarly: boolean;
-  /** Whether a message that is not due is rejected, unless a short wait is enough. */
-  readonly rejectsEarly: boolean;
 };
 
 /**
@@ -50,12 +47,9 @@ type DeliveryParts = Pick<Expiry, 'isExpiring' | 'mayExpire'> & {
  */
 const keptMs = 60_000;
 
-/** Messages wait only for so many failed reads, because a worker may be unable to read directives. */
-const isBrief = (failedReads: number): boolean => failedReads > 0 && failedReads <= 2;
-
-/** Takes a subscription's messages to its layers, and finishes the deliveries that are not done. */
-export function createDelivery(
-  { system, log, directives }: Pick<RuntimeContext, 'system' | 'log' | 'directives'>,
+/** The wrappers that decide what becomes of a message which the layers have not completed. */
+export function createFinishers(
+  { log, directives }: Pick<RuntimeContext, 'log' | 'directives'>,
   parts: DeliveryParts,
 ) {
   const { plan, removals, retries, directive, deadLetters } = parts;
@@ -70,40 +64,6 @@ export function createDelivery(
     return nack('failed', keptMs);
   };
 
-  /** Whether a message may belong to a replay that was unknown when it arrived. */
-  const mayMissReplay = async ({ reason }: Verdict, { replay }: Directive): Promise<boolean> => {
-    const failures = await directives.confirm();
-    if ((directive().replay ?? replay)?.atMs !== replay?.atMs) return true;
-    return reason === 'old' ? failures > 0 : isBrief(failures);
-  };
-
-  /** @throws STORE_UNAVAILABLE, RECORD_UNREADABLE */
-  const layers = removals.before((message, context) => {
-    const { replay } = directive();
-    // A stream applies a replay itself, when the message asks for its turn.
-    const reopening =
-      replay && !parts.isInStream(message) ? parts.reopenKey?.(message, replay) : undefined;
-    return reopening?.then(() => parts.layers(message, context)) ?? parts.layers(message, context);
-  });
-
-  /** @throws STORE_UNAVAILABLE */
-  const runLayers: VerdictHandler = async (message, context) => {
-    // A worker that may have missed a replay does not move a stream.
-    if (directives.hasFailed() && parts.isInStream(message) && isBrief(await directives.confirm()))
-      throw new ToolkitError('STORE_UNAVAILABLE', 'could not check for a replay');
-    const known = directive();
-    const refusal =
-      parts.rejectsEarly && hasDueTime(message)
-        ? await waitUntilDue(system.clock, message, context)
-        : undefined;
-    const verdict = refusal ?? (await layers(message, context));
-    const hasNotRun =
-      verdict.kind === 'ack' && ['old', 'duplicate', 'parked'].includes(verdict.reason);
-    // Protection: a worker that may have missed a replay does not ack a finished message.
-    if (hasNotRun && (await mayMissReplay(verdict, known))) return nack('storeUnavailable', 1_000);
-    return verdict;
-  };
-
   /** In a replay, a message that runs again goes before the stored messages of its ordering key. */
   const placeIn = async (queue: QueuePosition, message: Message): Promise<QueuePosition> => {
     const { replay } = directive();
@@ -114,7 +74,7 @@ export function createDelivery(
     return { ...queue, inReplay: { replayMs: replay.atMs, ...front } };
   };
 
-  const fromBroker: VerdictHandler = async (message, context: DeliveryContext) => {
+  const deliver = async (runLayers: VerdictHandler, message: Message, context: DeliveryContext) => {
     void directives.check();
     const isInStream = parts.isInStream(message);
     const isKeyOrdered = message.orderingKey !== '' && parts.isOrdered();
@@ -178,7 +138,8 @@ export function createDelivery(
     return unlessUndeliverable(message, verdict);
   };
 
-  const fromStore: VerdictHandler = async (message, context) =>
-    unlessUndeliverable(message, await layers(message, context).catch(verdictOfError));
-  return { fromBroker, fromStore };
+  const finishDelivery: Wrapper = (next) => (message, context) => deliver(next, message, context);
+  const finishStored: Wrapper = (next) => async (message, context) =>
+    unlessUndeliverable(message, await next(message, context).catch(verdictOfError));
+  return { finishDelivery, finishStored };
 }

@@ -7,11 +7,12 @@ import {
   verdictOfError,
 } from '../../shared/core/delivery.ts';
 import { dueOf } from '../../shared/core/due.ts';
-import { attribute, type Message } from '../../shared/core/message.ts';
+import { attribute, hasDueTime, type Message } from '../../shared/core/message.ts';
 import type { Clock, Log } from '../../shared/core/ports.ts';
 import { longestWaitMs } from '../../shared/core/wait.ts';
 import { warnOnce } from '../../shared/core/warn-once.ts';
 import { isDeadLetter } from '../../shared/failures/redrive/restore.ts';
+import type { Wrapper } from './wrappers.ts';
 
 // A publisher in another language may set `ptk-deliver-at` or `ptk-delay-ms` on a topic that no
 // delay function reads. Released messages have neither. A function stores such a message like a
@@ -70,6 +71,15 @@ export async function waitUntilDue(
   signal.removeEventListener('abort', wake);
   return decideEarly(message, clock.nowMs(), 0) === 0 ? undefined : nack('early');
 }
+
+/** Applies `waitUntilDue` to the messages that have a due time. */
+export const waitingUntilDue =
+  (clock: Clock): Wrapper =>
+  (next) =>
+  (message, context) =>
+    hasDueTime(message)
+      ? waitUntilDue(clock, message, context).then((refusal) => refusal ?? next(message, context))
+      : next(message, context);
 
 /** The check directly before the handler, which parked messages reach too. */
 export function refusalIfEarly(clock: Clock, message: Message): Verdict | undefined {

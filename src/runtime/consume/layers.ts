@@ -6,11 +6,8 @@ import type { RetryPolicy } from '../../shared/core/retry-policy.ts';
 import { withStoreClock } from '../../shared/core/time.ts';
 import { createTransactionalRun, strategyOf } from '../../shared/dedup/commit.ts';
 import type { KeyRules } from '../../shared/dedup/identity.ts';
-import {
-  createKeyLayer,
-  type DedupParts,
-  type KeyLayerOptions,
-} from '../../shared/dedup/key-layer.ts';
+import { createKeyLayer } from '../../shared/dedup/key-layer.ts';
+import type { DedupParts, KeyLayerOptions } from '../../shared/dedup/key-layer-parts.ts';
 import { notingLongRuns } from '../../shared/dedup/long-runs.ts';
 import { notingOpenRuns } from '../../shared/dedup/open-runs.ts';
 import type { dedupOptions } from '../../shared/dedup/options.ts';

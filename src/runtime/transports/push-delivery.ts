@@ -6,7 +6,6 @@ import {
   lazyContext,
   nack,
   orderingOf,
-  type VerdictHandler,
   waitOf,
 } from '../../shared/core/delivery.ts';
 import { isPermissionDenied } from '../../shared/core/denials.ts';
@@ -18,11 +17,9 @@ import { needsCheck } from '../../shared/delay/decide-wake-ups.ts';
 import { captureScope } from '../../shared/execution/executor.ts';
 import { createRequestPasses, type PassParts } from '../background/request-passes.ts';
 import type { createControls } from '../consume/controls.ts';
-import {
-  openSubscriptionConsumer,
-  type SubscriptionConfig,
-  type SubscriptionConsumerParts,
-} from '../consume/subscription.ts';
+import { openSubscriptionConsumer } from '../consume/open-consumer.ts';
+import type { SubscriptionConfig, SubscriptionConsumerParts } from '../consume/subscription.ts';
+import type { Wrapper } from '../consume/wrappers.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { deniedTopicOf } from '../context/dead-letters.ts';
 import type { KnownSubscription } from '../context/resources.ts';
@@ -78,23 +75,6 @@ export async function openPushDelivery<Transaction>(
   const fix =
     missingForStoredRetries(facts) ??
     missingForStoredRetries({ ...facts, deniedTopic: await deniedTopicOf(context, policyTopic) });
-  const consuming = await openSubscriptionConsumer(
-    context,
-    { ...config, consumer: { ...consumer, fifo } },
-    parts,
-    {
-      known,
-      controls,
-      isPushed: true,
-      // Pushes continue during a pause, and only a task can call another instance.
-      isHandingOver: () => controls.isClosing() && hasQueue,
-      wakeOthers: wakes.anyInstance,
-      // Pub/Sub pushes one message of an ordering key at a time.
-      isOrdered: () => known?.facts.ordering ?? true,
-      runsStoredRetries: fix === undefined,
-    },
-  );
-  const { deliver, deadLetters } = consuming;
   const ordering = { hasOrdering: known?.facts.ordering, ordersStreams: fifo !== undefined };
   const inStream = new BoundedCache<string, boolean>(rememberedOrderingKeys);
   const checkOrderingKey = (message: Message) => {
@@ -105,7 +85,7 @@ export async function openPushDelivery<Transaction>(
   };
 
   /** A delivery is acked only after a wake-up is scheduled for the work that it leaves. */
-  const handle: VerdictHandler = async (message, given) => {
+  const schedulingWakeUps: Wrapper = (deliver) => async (message, given) => {
     if (isFunction) checkOrderingKey(message);
     const verdict = await deliver(message, given);
     const isAvoidable =
@@ -133,6 +113,25 @@ export async function openPushDelivery<Transaction>(
       return mayPass ? nack('storeUnavailable') : verdict;
     }
   };
+
+  const consuming = await openSubscriptionConsumer(
+    context,
+    { ...config, consumer: { ...consumer, fifo } },
+    parts,
+    {
+      known,
+      controls,
+      isPushed: true,
+      // Pushes continue during a pause, and only a task can call another instance.
+      isHandingOver: () => controls.isClosing() && hasQueue,
+      wakeOthers: wakes.anyInstance,
+      // Pub/Sub pushes one message of an ordering key at a time.
+      isOrdered: () => known?.facts.ordering ?? true,
+      runsStoredRetries: fix === undefined,
+      wrapper: schedulingWakeUps,
+    },
+  );
+  const { deliver: handle, deadLetters } = consuming;
 
   return {
     ...consuming,

@@ -8,13 +8,13 @@ import type { DueSource } from '../../shared/execution/scheduling/due-source.ts'
 import { settleSources } from '../../shared/execution/scheduling/request-driver.ts';
 import { startSubscriptionSources } from '../background/subscription-sources.ts';
 import { createControls, noControls } from '../consume/controls.ts';
+import { openSubscriptionConsumer } from '../consume/open-consumer.ts';
 import { alarmOf } from '../consume/retries.ts';
-import {
-  openSubscriptionConsumer,
-  type RunningSubscription,
-  type SubscriptionConfig,
-  type SubscriptionConsumer,
-  type SubscriptionConsumerParts,
+import type {
+  RunningSubscription,
+  SubscriptionConfig,
+  SubscriptionConsumer,
+  SubscriptionConsumerParts,
 } from '../consume/subscription.ts';
 import { storeTimeOf } from '../consume/subscription-streams.ts';
 import { sweepingInPull } from '../consume/sweeps.ts';

@@ -1,8 +1,6 @@
 import { expect, test } from 'vitest';
-import { createDelivery } from '../../../../src/runtime/consume/delivery.ts';
-import { createRemovalFilter } from '../../../../src/runtime/consume/removed-messages.ts';
-import { ack, nack } from '../../../../src/shared/core/delivery.ts';
-import { basicRetryPlan } from '../../../../src/shared/execution/retry-plan.ts';
+import { checkingForMissedReplay } from '../../../../src/runtime/consume/replays.ts';
+import { ack } from '../../../../src/shared/core/delivery.ts';
 import { noDirective } from '../../../../src/shared/fifo/directives/decide.ts';
 import { followDirectives } from '../../../../src/shared/fifo/directives/follow.ts';
 import { withReplay } from '../../../../src/shared/fifo/replay/decide-progress.ts';
@@ -17,35 +15,21 @@ test('a worker that has failed to check for a replay moves no stream until a che
   const store = async () => ({ relayLeases: { get } }) as never;
   const directives = followDirectives({ store, system, log });
   let runs = 0;
-  const { fromBroker } = createDelivery(
-    { system, log, directives },
-    {
-      async layers() {
-        runs += 1;
-        return ack('processed');
-      },
-      plan: basicRetryPlan,
-      parksEarly: true,
-      isOrdered: () => false,
-      mayExpire: () => false,
-      retries: {} as never,
-      removals: createRemovalFilter({ system, log, directives }, { dedup: {} } as never),
-      deadLetters: {} as never,
-      directive: () => noDirective,
-      mustAvoidNack: () => false,
-      mustStore: () => false,
-      isExpiring: () => false,
-      isInStream: () => true,
-      rejectsEarly: true,
-    },
-  );
+  const rules = { directive: () => noDirective, isInStream: () => true };
+  const deliver = checkingForMissedReplay(
+    directives,
+    rules,
+  )(async () => {
+    runs += 1;
+    return ack('processed');
+  });
   await directives.read();
-  expect([await fromBroker(numbered(1), context()), runs]).toEqual([
-    nack('storeUnavailable', 1_000),
-    0,
-  ]);
+  await expect(deliver(numbered(1), context())).rejects.toMatchObject({
+    code: 'STORE_UNAVAILABLE',
+  });
+  expect(runs).toBe(0);
   isDown = false;
-  expect([await fromBroker(numbered(1), context()), runs]).toEqual([ack('processed'), 1]);
+  expect([await deliver(numbered(1), context()), runs]).toEqual([ack('processed'), 1]);
 });
 
 const replayAt = (atMs: number) => ({ fromMs: 0, atMs, untilMs: atMs + 10_000 });

@@ -1,9 +1,15 @@
-import type { Context, VerdictHandler } from '../../shared/core/delivery.ts';
+import {
+  type Context,
+  nack,
+  type Verdict,
+  type VerdictHandler,
+} from '../../shared/core/delivery.ts';
+import { ToolkitError } from '../../shared/core/errors.ts';
 import { logFailure } from '../../shared/core/log-failure.ts';
 import type { Message } from '../../shared/core/message.ts';
 import type { Job } from '../../shared/execution/job.ts';
 import type { DueSource } from '../../shared/execution/scheduling/due-source.ts';
-import type { EndedReplay, Replay } from '../../shared/fifo/directives/decide.ts';
+import type { Directive, EndedReplay, Replay } from '../../shared/fifo/directives/decide.ts';
 import { changeDirective } from '../../shared/fifo/directives/store.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import {
@@ -15,6 +21,9 @@ import {
 } from '../../shared/fifo/replay/decide-progress.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { createControls } from './controls.ts';
+import type { Wrapper } from './wrappers.ts';
+
+// What the replay of a subscription adds to its deliveries.
 
 const storeTimeoutMs = fifoOptions.storeTimeoutMs.default;
 
@@ -143,3 +152,49 @@ export function createReplayProgress(
     },
   };
 }
+
+interface ReplayRules {
+  directive(): Directive;
+  isInStream(message: Message): boolean;
+  /** Lets a replayed message without a stream run again. Absent without deduplication. */
+  readonly reopenKey?: ((message: Message, replay: Replay) => Promise<boolean>) | undefined;
+}
+
+/** Messages wait only for so many failed reads, because a worker may be unable to read directives. */
+const isBrief = (failedReads: number): boolean => failedReads > 0 && failedReads <= 2;
+
+/** @returns a wrapper whose handler throws STORE_UNAVAILABLE */
+export function checkingForMissedReplay(
+  directives: RuntimeContext['directives'],
+  { directive, isInStream }: ReplayRules,
+): Wrapper {
+  /** Whether a message may belong to a replay that was unknown when it arrived. */
+  const mayMissReplay = async ({ reason }: Verdict, { replay }: Directive): Promise<boolean> => {
+    const failures = await directives.confirm();
+    if ((directive().replay ?? replay)?.atMs !== replay?.atMs) return true;
+    return reason === 'old' ? failures > 0 : isBrief(failures);
+  };
+  return (next) => async (message, context) => {
+    // A worker that may have missed a replay does not move a stream.
+    if (directives.hasFailed() && isInStream(message) && isBrief(await directives.confirm()))
+      throw new ToolkitError('STORE_UNAVAILABLE', 'could not check for a replay');
+    const known = directive();
+    const verdict = await next(message, context);
+    const hasNotRun =
+      verdict.kind === 'ack' && ['old', 'duplicate', 'parked'].includes(verdict.reason);
+    // Protection: a worker that may have missed a replay does not ack a finished message.
+    if (hasNotRun && (await mayMissReplay(verdict, known))) return nack('storeUnavailable', 1_000);
+    return verdict;
+  };
+}
+
+/** @returns a wrapper whose handler throws STORE_UNAVAILABLE and RECORD_UNREADABLE */
+export const reopeningKeys =
+  ({ directive, isInStream, reopenKey }: ReplayRules): Wrapper =>
+  (next) =>
+  (message, context) => {
+    const { replay } = directive();
+    // A stream applies a replay itself, when the message asks for its turn.
+    const reopening = replay && !isInStream(message) ? reopenKey?.(message, replay) : undefined;
+    return reopening?.then(() => next(message, context)) ?? next(message, context);
+  };
