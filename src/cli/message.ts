@@ -112,8 +112,12 @@ function explained(
   };
   const ordered = { ...subject, ...(orderedAs && { stream: orderedAs }) };
   const own: Problem = { ...ordered, diagnosis };
-  // A parked message moves only once the head of its stream does.
-  const head = diagnosis.behind && { ...ordered, diagnosis: diagnosis.behind };
+  // A parked or queued message moves only once the first one of its stream or queue does.
+  const head = diagnosis.behind && {
+    ...ordered,
+    key: diagnosis.queuedBehind?.key ?? key,
+    diagnosis: diagnosis.behind,
+  };
   const commands = commandsOf(head ?? own, shell);
   const where = place
     ? ` in stream ${quoted(orderedAs ?? place.stream)}, sequence number ${place.sequence}`

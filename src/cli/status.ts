@@ -1,4 +1,5 @@
 import { operatorOf } from '../operator/operator.ts';
+import { isAny } from '../operator/overview/decide.ts';
 import { oldestWithBlocked } from '../operator/overview/decide-wait.ts';
 import type { Counts, Overview, OverviewRow } from '../operator/overview/overview.ts';
 import type { Attention } from '../operator/reports/attention.ts';
@@ -81,32 +82,30 @@ function withBlocked(row: OverviewRow, { blocked }: Attention): StatusRow {
   return { ...row, blocked: lengthOf(own), oldestAtMs: oldestWithBlocked(row, own ?? []) };
 }
 
-const header = [
-  'subscription',
-  'topic',
-  'running',
-  'retrying',
-  'parked',
-  'delayed',
-  'dead letters',
-  'blocked',
-  'oldest',
-  'last handled',
-  'service last seen',
+/** The columns of counts, by their fields. */
+const countTitles = {
+  running: 'running',
+  retrying: 'retrying',
+  queued: 'of which queued',
+  parked: 'parked',
+  delayed: 'delayed',
+  deadLetters: 'dead letters',
+  blocked: 'blocked',
+} as const;
+
+/** Explains the counts that overlap, if a row has any. */
+const overlapLines = (rows: readonly StatusRow[]): string[] => [
+  ...(rows.some(({ queued }) => isAny(queued))
+    ? ['A queued message waits behind an earlier message of its ordering key.']
+    : []),
+  ...(rows.some(({ retrying, parked }) => isAny(retrying) && isAny(parked))
+    ? ['A retrying message of a stream is also counted as parked, so do not add the two.']
+    : []),
 ];
 
 /** `?` is a count that cannot be read, and `+` a lower bound. */
 const countText = (counted: Count | undefined): string =>
   counted ? `${counted.count}${counted.isMore ? '+' : ''}` : '?';
-const countCells = ({
-  running,
-  retrying,
-  parked,
-  delayed,
-  deadLetters,
-  blocked,
-}: Counts & BlockedCount) =>
-  [running, retrying, parked, delayed, deadLetters, blocked].map(countText);
 
 function tableLines(
   rows: readonly StatusRow[],
@@ -115,6 +114,19 @@ function tableLines(
   nowMs: number,
 ): string[] {
   const { retired, pauses } = standing;
+  const fields = (Object.keys(countTitles) as (keyof typeof countTitles)[]).filter(
+    (field) => field !== 'queued' || rows.some(({ queued }) => isAny(queued)),
+  );
+  const countCells = (counts: Counts & BlockedCount) =>
+    fields.map((field) => countText(counts[field]));
+  const header = [
+    'subscription',
+    'topic',
+    ...fields.map((field) => countTitles[field]),
+    'oldest',
+    'last handled',
+    'service last seen',
+  ];
   const cellsOf = (row: StatusRow) => {
     const { name, registered, oldestAtMs } = row;
     const handledAtMs = registered?.activity?.lastHandledAtMs;
@@ -158,5 +170,5 @@ function tableLines(
     column < 2 || column === header.length - 1
       ? cell.padEnd(widths[column] ?? 0)
       : cell.padStart(widths[column] ?? 0);
-  return table.map((cells) => cells.map(padded).join('  ').trimEnd());
+  return [...table.map((cells) => cells.map(padded).join('  ').trimEnd()), ...overlapLines(rows)];
 }

@@ -31,7 +31,7 @@ const onlyNote = (consumer: string | undefined, list?: string) =>
 
 const retrying: Page = async (view, query) => {
   const consumer = query.get('consumer') || undefined;
-  const [answer, { hung, retrying: total }] = await Promise.all([
+  const [answer, { hung, retrying: total, queued }] = await Promise.all([
     view.read('retrying', consumer),
     view.read('badges'),
   ]);
@@ -48,6 +48,7 @@ const retrying: Page = async (view, query) => {
 ${onlyNote(consumer)}
 ${hung.count > 0 && html`<section class="why bad" id="hung"><p>${hung.isExact ? 'Hung' : 'Long-running or hung'} handlers: ${linkTo('once', { list: 'running' }, shortCount(hung))}</p></section>`}
 ${answer.letters.count > 0 && html`<section class="why wait" id="retried-letters"><p>A retry was requested for ${linkTo('dead-letters', { state: 'retrying', consumer }, letters(answer.letters))} and has not finished.</p><span class="hint">If this count does not fall, check that the service is running.</span></section>`}
+${queued && queued.count > 0 && html`<section class="why wait" id="queued"><p>Queued behind an earlier message of their ordering key${consumer !== undefined && ', at all consumers'}: ${shortCount(queued)}</p><span class="hint">They count as retrying, and are not listed. ${linkTo('message', {}, 'Find one by its key')} to see which message it waits for.</span></section>`}
 ${panels.length > 0 ? panels : answer.letters.count === 0 && empty('No message is being retried.')}
 ${cutNote(answer, inAll)}
 <p class="hint">Messages that are no longer retried are among the ${linkTo('dead-letters', {}, 'dead letters')}, or ${linkTo('streams', { list: 'blocked' }, 'block their stream')}.</p>`;

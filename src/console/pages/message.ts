@@ -5,6 +5,7 @@ import { diagnosisOf, toneOf } from '../view/diagnosis.ts';
 import { type Html, html } from '../view/html.ts';
 import {
   instant,
+  keyLink,
   lengthOf,
   linkTo,
   lookButton,
@@ -95,6 +96,7 @@ function panelOf(
       place &&
         html`${streamLink(life.orderedAs ?? place.stream, consumer)}, sequence number ${place.sequence}`,
     ],
+    ['Waits for', diagnosis.queuedBehind && keyLink(diagnosis.queuedBehind.key)],
     ['Topic', topic && topicName(topic)],
     ['Message id', messageId && named(messageId)],
   ] as const;

@@ -1,3 +1,4 @@
+import { isAny } from '../../operator/overview/decide.ts';
 import { oldestWithBlocked } from '../../operator/overview/decide-wait.ts';
 import type { Overview, OverviewRow } from '../../operator/overview/overview.ts';
 import type { BlockedStream } from '../../operator/streams/decide-bulk.ts';
@@ -15,6 +16,7 @@ import {
   numberColumn,
   pager,
   type Row,
+  shortCount,
   table,
   topicName,
 } from '../view/parts.ts';
@@ -32,7 +34,7 @@ const columns = [
   numberColumn('Running', 'Handlers that have run for 20 s or longer, and retries under way'),
   numberColumn(
     'Retrying',
-    'Failed messages that will be retried, and dead letters whose retry was requested',
+    'Messages that wait for another attempt, those queued behind them, and dead letters whose retry was requested',
   ),
   numberColumn('Parked', meanings.parked),
   numberColumn('Delayed', 'Delayed messages for its topic'),
@@ -69,7 +71,7 @@ export function subscriptionTable(
     rows.map((row) => rowOf(view, row, found, standing, nowMs)),
     'subscriptions',
   )}${pager('', query, next)}
-<p class="legend"><span><b>Running</b>: for 20 s or longer, or as a retry</span><span><b>Parked</b>: ${meanings.parked}</span><span><b>?</b>: could not be counted</span></p>`;
+<p class="legend"><span><b>Running</b>: for 20 s or longer, or as a retry</span>${rows.some(({ queued }) => isAny(queued)) && html`<span><b>Queued</b>: stored behind an earlier message of its ordering key</span>`}<span><b>Parked</b>: ${meanings.parked}; a stream’s retrying message is also counted here</span><span><b>?</b>: could not be counted</span></p>`;
 }
 
 function rowOf(
@@ -125,7 +127,7 @@ function rowOf(
     states.filter(Boolean).map((state, index) => html`${index > 0 && html`<br>`}${state}`),
     activity ? activityChart(activity, nowMs) : notReported,
     countCell(row.running, { href: link('once', { list: 'running', consumer }) }),
-    countCell(row.retrying, { href: link('once', { consumer }), tone: 'wait' }),
+    html`${countCell(row.retrying, { href: link('once', { consumer }), tone: 'wait' })}${isAny(row.queued) && html`<br><small>of which ${shortCount(row.queued)} queued</small>`}`,
     countCell(row.parked, { href: link('streams', { waiting: consumer }) }),
     countCell(row.delayed, { href: link('delayed', { topic: registered?.topic }) }),
     countCell(row.deadLetters, { href: link('dead-letters', { consumer }), tone: 'bad' }),

@@ -19,9 +19,13 @@ const scanReads = 40;
 /** What counting adds to a scan: of a short list, and of a list that takes several reads to count. */
 const countReads = { short: 5, blocked: 15, letters: 50 };
 
+/** A message that is queued behind its ordering key is in no list of retries. */
+const listableRetries = ({ retrying, queued }: Badges): number =>
+  (retrying?.count ?? 0) - (queued?.count ?? 0);
+
 /** With many retries, a few diagnoses give way to the list, which covers more messages for its reads. */
-export const depthFor = ({ retrying }: Badges): typeof quick =>
-  (retrying?.count ?? 0) > scanReads ? { ...quick, reads: 100 } : quick;
+export const depthFor = (badges: Badges): typeof quick =>
+  listableRetries(badges) > scanReads ? { ...quick, reads: 100 } : quick;
 
 /** Round limits let the viewers of a page share their cached reads. */
 const rounded = (reads: number): number => reads - (reads % 5);
@@ -54,7 +58,7 @@ export async function readCauseLists(
   left -= letters?.reads ?? 0;
   const rows = rounded(left - retryListOverhead);
   const retrying =
-    Math.min(badges.retrying?.count ?? 0, rows) > quick.rows
+    Math.min(listableRetries(badges), rows) > quick.rows
       ? await view.read('retryingRows', rows)
       : undefined;
   return { blocked, letters, retrying };

@@ -35,7 +35,10 @@ export function diagnosisOf(
   const { summary, advice, cause, failure, behind, sinceMs, dueAtMs, notChecked } = diagnosis;
   const rows = [
     ['Last error', failure && failureLine(failure)],
-    [`Error at ${behind?.sequence}`, behind?.failure && failureLine(behind.failure)],
+    [
+      `Error at ${diagnosis.queuedBehind?.key ?? behind?.sequence}`,
+      behind?.failure && failureLine(behind.failure),
+    ],
     ['Since', sinceMs === undefined || sinceMs === dueAtMs ? undefined : distance(sinceMs, nowMs)],
     [dueLabels[cause] ?? 'Due', dueAtMs === undefined ? undefined : distance(dueAtMs, nowMs)],
     ...more,

@@ -52,8 +52,9 @@ export function diagnosisBadge({
   state,
   cause,
   level,
-}: Pick<Diagnosis, 'state' | 'cause' | 'level'>): Html {
-  const label = causeLabels[cause];
+  queuedBehind,
+}: Pick<Diagnosis, 'state' | 'cause' | 'level' | 'queuedBehind'>): Html {
+  const label = queuedBehind ? 'queued' : causeLabels[cause];
   const shown =
     cause === 'skipped' || cause === 'cancelled' ? 'skipped' : cause === 'paused' ? cause : state;
   return stateBadge(shown, { ...(label && { label }), isProblem: level === 'problem' });

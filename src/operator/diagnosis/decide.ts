@@ -25,6 +25,7 @@ import type {
   Facts,
   LetterFacts,
   MessageFacts,
+  OrderingQueueFacts,
   ParkedFacts,
   StreamFacts,
 } from './facts.ts';
@@ -440,6 +441,7 @@ function ofMessage(facts: MessageFacts): Finding {
       sinceMs: parked.parkedAtMs,
       behind,
     };
+  if (facts.orderingQueue) return ofOrderingQueue(facts, facts.orderingQueue);
   if (run) return ofRun(run);
   if (facts.overdue) {
     const { failures: attempts, dueAtMs } = facts.overdue;
@@ -451,6 +453,39 @@ function ofMessage(facts: MessageFacts): Finding {
       level: 'waiting',
       sinceMs: (facts.delay ?? facts.entry)?.writtenAtMs ?? nowMs,
     }
+  );
+}
+
+/** A queued message has no attempt of its own that could be late, so the first message decides. */
+function ofOrderingQueue(
+  { run, pause, resumedAtMs, nowMs }: MessageFacts,
+  { retry, first }: OrderingQueueFacts,
+): Finding {
+  const sinceMs = run?.record.firstSeenAtMs;
+  if (first) {
+    const behind = diagnose({
+      of: 'message',
+      run: first.run,
+      orderingQueue: { retry: first.retry },
+      pause,
+      resumedAtMs,
+      nowMs,
+    });
+    return {
+      cause: 'retry-requested',
+      level: levelIf(behind.level === 'problem'),
+      sinceMs,
+      attempts: run?.record.attempts,
+      behind,
+      queuedBehind: { key: first.key, messageId: first.messageId },
+    };
+  }
+  if (run && (lastFailureOf(run.record) || retryAtOf(run) !== undefined)) return ofRun(run);
+  const { failures: attempts, waitsUntilMs, dueAtMs } = retry;
+  const isStalled = nowMs - Math.max(dueAtMs, waitsUntilMs) >= redeliveryMs;
+  return ofRetry(
+    { attempts, sinceMs, dueAtMs: waitsUntilMs || undefined, isStalled },
+    attempts > 0,
   );
 }
 

@@ -132,10 +132,16 @@ const texts: Readonly<
       ? stalled
       : `Fix the cause; it is retried automatically${action === 'retry' ? ', or you can retry it now' : ''}.`,
   ],
-  'retry-requested': ({ deadLetter, dueAtMs, isStalled }, subject) => {
+  'retry-requested': ({ deadLetter, dueAtMs, isStalled, queuedBehind, behind }, subject) => {
+    if (queuedBehind)
+      return [
+        `${subject} is queued behind message ${queuedBehind.key}, the first of its ordering key.`,
+        behind?.summary.replace(/^The message/, 'That message'),
+        'The queued messages run in order once it is done or has become a dead letter.',
+      ];
     if (!deadLetter)
       return [
-        `${subject} waits${dueAtMs ? ` until ${formatInstant(dueAtMs)}` : ''}, because it is delayed, it is behind another message of its ordering key, or its handler asked for a retry.`,
+        `${subject} waits${dueAtMs ? ` until ${formatInstant(dueAtMs)}` : ''}, because it is delayed${dueAtMs && !isStalled ? '' : ', it is behind another message of its ordering key'}, or its handler asked for a retry.`,
         isStalled
           ? stalled
           : 'A retry or resume command does not shorten the delay in a message’s attributes.',

@@ -10,6 +10,7 @@ import type { SequenceRef } from '../../shared/core/message.ts';
 import type { QueueState, Stored } from '../../shared/core/ports.ts';
 import type { DedupRecord } from '../../shared/dedup/decide.ts';
 import type { DeadLetterRecord } from '../../shared/failures/dead-letters/store.ts';
+import type { RetryRecord } from '../../shared/failures/retries/store.ts';
 import type { Cursor } from '../../shared/fifo/cursor.ts';
 import type { Parked } from '../../shared/fifo/store.ts';
 import type { Pause } from '../subscriptions/decide-pause.ts';
@@ -98,6 +99,19 @@ export type StreamFacts = MessageRecords & {
   readonly consumerTopics?: readonly string[] | undefined;
 };
 
+type RetryFacts = Pick<RetryRecord, 'dueAtMs' | 'waitsUntilMs' | 'failures'>;
+
+/** About a message that is stored in the queue of its ordering key. */
+export type OrderingQueueFacts = {
+  readonly retry: RetryFacts;
+  /** The first message of the queue, if that is another one. */
+  readonly first?: NonNullable<Diagnosis['queuedBehind']> & {
+    readonly retry: RetryFacts;
+    /** Not found if a key rule gives the message another key. */
+    readonly run: Stored<DedupRecord> | undefined;
+  };
+};
+
 /** One message, as far as it concerns one consumer. */
 export type MessageFacts = MessageRecords & {
   readonly of: 'message';
@@ -105,6 +119,7 @@ export type MessageFacts = MessageRecords & {
   readonly parked?: Pick<Parked, 'parkedAtMs'> | undefined;
   /** Its stored retry, if that is long past its due time. */
   readonly overdue?: { readonly dueAtMs: number; readonly failures: number };
+  readonly orderingQueue?: OrderingQueueFacts | undefined;
   /** Its stream, unless the consumer has passed the message. */
   readonly stream?: StreamFacts | undefined;
 };

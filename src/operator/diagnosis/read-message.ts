@@ -19,6 +19,7 @@ import { searchDeadLetter } from './read-dead-letter.ts';
 import { checkedCursor, readHead, unlessUnreadable } from './read-head.ts';
 import { readFurtherOrigins } from './read-origins.ts';
 import { parkedOfKeys } from './read-parked.ts';
+import { readOrderingQueue } from './read-queue.ts';
 import { beginReading, maxRowsPerKey, type Reading } from './reading.ts';
 import type { ReadResult, Sources } from './sources.ts';
 
@@ -201,6 +202,7 @@ export async function readMessage(
       const { letter = byKey, notChecked } = mayHaveOtherKey
         ? await searchDeadLetter(reading, consumer, place, affordable(2))
         : {};
+      const orderingQueue = record && (await readOrderingQueue(reading, record.consumer, record));
       const found = { place, entry, delay: queued, cursor, parked };
       const facts = {
         ...found,
@@ -208,6 +210,7 @@ export async function readMessage(
         cursor: head?.cursor ?? cursor,
         letter,
         stream: head,
+        orderingQueue,
         ...pausesOf(consumer),
         nowMs,
       };

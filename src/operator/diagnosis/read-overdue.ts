@@ -9,13 +9,13 @@ import { dedupIdOf } from '../../shared/dedup/run.ts';
 import { diagnose } from './decide.ts';
 import type { Reading } from './reading.ts';
 
-export type OverdueRetry = StoredRetryRow & { readonly key: string };
+type OverdueRetry = StoredRetryRow & { readonly key: string };
 
 /**
  * The stored retries that are so late that their dedup records no longer count as retrying. Costs
  * one read for each subscription that has stored retries, and about twice `limit` at most.
  */
-export async function findOverdueRetries(
+async function findOverdueRetries(
   queries: Queries,
   limit: number,
   consumer?: string,

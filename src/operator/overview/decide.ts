@@ -57,8 +57,12 @@ export function limitWithin(reads: number, counts: readonly Count[], most: numbe
     : Math.min(Math.max(Math.floor(reads / counts.length), 1) * countedPerRead - 1, most);
 }
 
-export const isAny = (total: Count | undefined): total is Count =>
+export const isAny = <Total extends Count>(total: Total | undefined): total is Total =>
   total !== undefined && total.count > 0;
+
+/** Whether a subscription keeps its dedup records in the database. */
+export const hasCountableRecords = (registered: RegisteredSubscription | undefined): boolean =>
+  !registered || registered.keys === 'database' || registered.keys === 'two-tier';
 
 /** The rows of a list that belong to a consumer. */
 export const shareOf = <Row extends { readonly consumer: string }>(
@@ -74,6 +78,17 @@ export const countOf = ({ rows, isMore }: LimitedRows<unknown>): Count => ({
 /** A list also has the records of version 0.2.0, which no count finds. */
 export const largerOf = (counted: Count | undefined, listed: Count): Count | undefined =>
   counted && (listed.count > counted.count ? listed : counted);
+
+/** The length of a list: counted if the list is cut, and a lower bound only without an index. */
+export const lengthOf = async (
+  list: LimitedRows<unknown>,
+  count: () => Promise<Count | undefined>,
+): Promise<Count> => (list.isMore && largerOf(await count(), countOf(list))) || countOf(list);
+
+export const sumOf = (counts: readonly Count[]): Count => ({
+  count: counts.reduce((sum, { count }) => sum + count, 0),
+  isMore: counts.some(({ isMore }) => isMore),
+});
 
 /**
  * Adds retries that no dedup record shows. Where the other retrying messages cannot be counted,

@@ -8,11 +8,17 @@ import type { ReadResult } from '../diagnosis/sources.ts';
  */
 export type Totals = {
   /**
-   * Messages that failed, or requested a retry delay, and are expected to run again, and dead
-   * letters whose retry was requested. The heads of blocked streams are not among them.
+   * Messages that wait for another attempt: those that failed or requested a retry delay, all other
+   * stored retries, and dead letters whose retry was requested. The heads of blocked streams are not
+   * among them.
    */
   readonly retrying: Count | undefined;
-  /** Messages of streams that wait in the database for their turn. */
+  /** The share of `retrying` that is stored behind an earlier message of its ordering key. */
+  readonly queued: Count | undefined;
+  /**
+   * Messages of streams that wait in the database for their turn. A stream's next message is among
+   * them while it is retrying or blocks the stream.
+   */
   readonly parked: Count | undefined;
   /**
    * Delayed messages that are not published yet. The deployed delay function counts only for those
@@ -36,8 +42,8 @@ export type Counts = Totals & {
 };
 
 /**
- * `running`, `retrying` and `parked` are per consumer, so subscriptions that share a consumer show
- * the same counts. `delayed` is per topic.
+ * `running`, `retrying`, `queued` and `parked` are per consumer, so subscriptions that share a
+ * consumer show the same counts. `delayed` is per topic.
  */
 export type OverviewRow = Counts & {
   readonly consumer: string;

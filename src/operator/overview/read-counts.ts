@@ -2,81 +2,156 @@ import type {
   Count,
   LimitedRows,
   Queries,
-  StoredRetryRow,
+  RetryingRow,
 } from '../../shared/backends/store/inspection.ts';
-import { dedupOptions } from '../../shared/dedup/options.ts';
-import { redeliveryMs } from '../../shared/dedup/retrying.ts';
-import { findOverdueRetries } from '../diagnosis/read-overdue.ts';
-import { countOf, largerOf } from './decide.ts';
+import { shortName } from '../../shared/core/names.ts';
+import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
+import type { ReadResult, Sources } from '../diagnosis/sources.ts';
+import {
+  countOf,
+  hasCountableRecords,
+  isAny,
+  largerOf,
+  type OverviewSubject,
+  shareOf,
+  sumOf,
+  withUncounted,
+} from './decide.ts';
+import { badgeReads, budgetOf } from './decide-budget.ts';
+import { type StoredRetries, withStored } from './decide-stored.ts';
+import type { Totals } from './overview.ts';
+import { readStoredRetries } from './read-stored.ts';
 
-// A short list gives its own length, and a long one is counted.
+/** The counts of messages, for `status`, the console, `stats()` and the gauges alike. */
+export interface CountReader {
+  /** The counts of the whole database. */
+  readonly totals: Totals;
+  /** The first retrying messages of all consumers, by their dedup records. */
+  readonly retrying: LimitedRows<RetryingRow>;
+  /** The stored retries of each subscription that has any. */
+  readonly stored: LimitedRows<StoredRetries>;
+  /** The totals for which `countsOf` takes a query. A total of zero costs nothing. */
+  readonly countedPerSubscription: readonly Count[];
+  /** The counts of one subscription, each up to `limit`. @throws STORE_UNAVAILABLE */
+  countsOf(subject: OverviewSubject, limit: number): Promise<Totals>;
+}
 
-/** The length of a list: counted if the list is cut, and a lower bound only without an index. */
-export const lengthOf = async (
-  list: LimitedRows<unknown>,
-  count: () => Promise<Count | undefined>,
-): Promise<Count> => (list.isMore && largerOf(await count(), countOf(list))) || countOf(list);
+/**
+ * Reads the totals.
+ * @param queries must not have been used, because their summary shows which index is missing
+ * @param reads the caller's budget; see `budgetOf`
+ * @throws STORE_UNAVAILABLE
+ */
+export async function readCounts(
+  { redis }: Sources,
+  queries: Queries,
+  subscriptions: readonly RegisteredSubscription[],
+  reads: number,
+): Promise<CountReader> {
+  const budget = budgetOf(reads);
+  // This count comes first, because only the summary shows whether its index is missing.
+  const dead = await queries.countDeadLetters({ state: 'dead' }, budget.limit);
+  const deadLetters = queries.summary().lacksIndex ? undefined : dead;
+  const [recorded, requested, parked, delayed, stored] = await Promise.all([
+    redis ? undefined : queries.countRetrying(budget.limit),
+    queries.countDeadLetters({ state: 'retrying' }, budget.limit),
+    queries.countAllParked(budget.limit),
+    queries.countDelayed(budget.limit),
+    readStoredRetries(queries, budget),
+  ]);
+  const list =
+    recorded && budget.listed > 0 ? await queries.retryingRuns(budget.listed) : undefined;
+  const retrying = list ?? { rows: [], isMore: isAny(recorded) };
 
-type Run = {
-  readonly consumer: string;
-  readonly firstSeenAtMs: number;
-};
+  const partOf = async (total: Count | undefined, count: () => Promise<Count | undefined>) =>
+    isAny(total) ? count() : total;
 
-/** The first of the handlers that are running, and how to count them all. */
-export type Running = LimitedRows<Run> & {
-  count(limit: number, consumer?: string): Promise<Count>;
-};
+  /** A consumer's retrying dedup records, and with them its stored retries. */
+  async function retriesOf(consumer: string, hasRecords: boolean, limit: number) {
+    const listed = countOf(shareOf(retrying, consumer));
+    const count = () => partOf(recorded, () => queries.countRetrying(limit, { consumer }));
+    const own =
+      hasRecords && recorded
+        ? listed.isMore
+          ? largerOf(await count(), listed)
+          : listed
+        : undefined;
+    return { recorded: own, ...withStored(own, shareOf(stored, consumer).rows) };
+  }
 
-/** `undefined` without its index. */
-export async function readRunning(queries: Queries, listed: number): Promise<Running | undefined> {
-  const { rows, isMore } = await queries.longRuns(listed);
-  if (queries.summary().lacksIndex) return undefined;
-  const live = rows
-    .filter(({ record, writtenAtMs, nowMs }) => nowMs < writtenAtMs + record.leaseMs)
-    .map(({ record }) => record);
-  // No index has a run's lease, so the listed ones stand for all.
-  const afterMs =
-    queries.nowMs() -
-    Math.max(dedupOptions.leaseMs.default, ...rows.map(({ record }) => record.leaseMs));
-  return {
-    rows: live,
-    isMore,
-    count: (limit, consumer) =>
-      lengthOf(
-        { rows: live.filter((run) => run.consumer === (consumer ?? run.consumer)), isMore },
-        () =>
-          queries.countLongRuns(afterMs, limit, consumer === undefined ? undefined : { consumer }),
+  const withStoredRetries = await Promise.all(
+    [...new Set(stored.rows.filter(isAny).map(({ consumer }) => consumer))].map((consumer) => {
+      const registered = subscriptions.find((one) => one.consumer === consumer);
+      return retriesOf(consumer, hasCountableRecords(registered), budget.limit);
+    }),
+  );
+  const withoutRecord = withStoredRetries.map((one) => ({
+    count: (one.retrying?.count ?? 0) - (one.recorded?.count ?? 0),
+    isMore: one.retrying?.isMore === true,
+  }));
+  /** The budget did not reach the stored retries of every subscription. */
+  const asFarAsRead = (counted: Count | undefined) =>
+    counted && { ...counted, isMore: counted.isMore || stored.isMore };
+
+  async function countDeadLetters({ consumer, name, registered }: OverviewSubject, limit: number) {
+    const isShared = subscriptions.filter((other) => other.consumer === consumer).length > 1;
+    const query = { state: 'dead', consumer, ...(isShared && { subscription: name }) } as const;
+    const count = await partOf(deadLetters, () => queries.countDeadLetters(query, limit));
+    // Other services keep their dead letters on a topic.
+    return registered?.storesDeadLetters || isAny(count) ? count : undefined;
+  }
+
+  async function countsOf(subject: OverviewSubject, limit: number): Promise<Totals> {
+    const { consumer, registered } = subject;
+    const topic = registered?.topic ?? '';
+    const topics = [topic, shortName(topic)];
+    const [retries, ownRequested, ownParked, ownDelayed, ownDeadLetters] = await Promise.all([
+      retriesOf(consumer, hasCountableRecords(registered), limit),
+      partOf(requested, () => queries.countDeadLetters({ state: 'retrying', consumer }, limit)),
+      partOf(parked, () => queries.countAllParked(limit, { consumer })),
+      partOf(delayed, async () =>
+        topic === '' ? undefined : queries.countDelayed(limit, { topics }),
       ),
+      countDeadLetters(subject, limit),
+    ]);
+    return {
+      retrying: asFarAsRead(withUncounted(retries.retrying, ownRequested)),
+      queued: asFarAsRead(retries.queued),
+      parked: ownParked,
+      delayed: ownDelayed,
+      deadLetters: ownDeadLetters,
+    };
+  }
+
+  const allRecorded = list ? largerOf(recorded, countOf(list)) : recorded;
+  return {
+    totals: {
+      retrying: asFarAsRead(withUncounted(allRecorded, requested, sumOf(withoutRecord))),
+      queued: asFarAsRead(sumOf(withStoredRetries.map(({ queued }) => queued))),
+      parked,
+      delayed,
+      deadLetters,
+    },
+    retrying,
+    stored,
+    countedPerSubscription: [
+      retrying.isMore ? recorded : undefined,
+      requested,
+      parked,
+      delayed,
+      deadLetters,
+    ].filter(isAny),
+    countsOf,
   };
 }
 
-/** The stored retries that are too late to count as retrying, by consumer. */
-export type OverdueCounts = LimitedRows<Count & { readonly consumer: string }>;
-
-/** If there are more than `listed`, it costs two reads for each of `mostOwners` subscriptions. */
-export async function countOverdueRetries(
-  queries: Queries,
-  listed: number,
-  limit: number,
-  mostOwners: number,
-): Promise<OverdueCounts> {
-  const found = await findOverdueRetries(queries, listed);
-  const one = { count: 1, isMore: false };
-  if (!found.isMore || found.rows.length === 0)
-    return { ...found, rows: found.rows.map(({ consumer }) => ({ consumer, ...one })) };
-  const rows: OverdueCounts['rows'][number][] = [];
-  const lateByMs = queries.nowMs() - redeliveryMs;
-  let after: StoredRetryRow | undefined;
-  for (let left = mostOwners; ; left--) {
-    [after] = await queries.storedRetries(1, after);
-    if (!after || left === 0) return { rows, isMore: after !== undefined };
-    if (after.subscription === '' || after.dueAtMs > lateByMs) continue;
-    const counted = await queries.countStoredRetries(after, limit, lateByMs);
-    rows.push({ consumer: after.consumer, ...(counted ?? { count: 1, isMore: true }) });
-  }
+/**
+ * The totals alone, for badges: 7 reads while no retry is stored.
+ * @throws STORE_UNAVAILABLE
+ */
+export async function readTotals(sources: Sources): Promise<Totals & ReadResult> {
+  const queries = sources.store.inspect.begin();
+  const subscriptions = (await sources.registered?.()) ?? [];
+  const { totals } = await readCounts(sources, queries, subscriptions, badgeReads);
+  return { ...totals, ...queries.summary() };
 }
-
-export const sumOf = ({ rows, isMore }: LimitedRows<Count>): Count => ({
-  count: rows.reduce((sum, { count }) => sum + count, 0),
-  isMore: isMore || rows.some((row) => row.isMore),
-});

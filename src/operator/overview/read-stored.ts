@@ -1,35 +1,56 @@
-import type { Queries, StoredRetryRow } from '../../shared/backends/store/inspection.ts';
+import type {
+  LimitedRows,
+  Queries,
+  StoredRetryRow,
+} from '../../shared/backends/store/inspection.ts';
 import { redeliveryMs } from '../../shared/dedup/retrying.ts';
+import { firstOfEach } from '../diagnosis/reading.ts';
+import { limitWithin } from './decide.ts';
+import type { CountBudget } from './decide-budget.ts';
 import { type StoredRetries, storedRetriesOf } from './decide-stored.ts';
 
-const sampled = 25;
+const mostSampled = 25;
+/** Finding a subscription, and counting its stored retries and its dedup records. */
+const readsOfSubscription = 3;
 
 /**
- * Counts the stored retries of each subscription that has any, with a sample and two counts each.
+ * Counts the stored retries of each subscription that has any. The reads that the counts leave go
+ * to a sample of each. It costs one read if there are none.
  * @throws STORE_UNAVAILABLE
  */
-export async function readStoredRetries(queries: Queries, limit: number): Promise<StoredRetries[]> {
-  const found: StoredRetries[] = [];
-  let after: StoredRetryRow | undefined;
-  for (;;) {
-    const page = await queries.storedRetries(sampled, after);
-    const [first] = page;
-    if (!first) return found;
+export async function readStoredRetries(
+  queries: Queries,
+  { storedReads, limit: most }: CountBudget,
+): Promise<LimitedRows<StoredRetries>> {
+  const mostOwners = Math.floor(storedReads / readsOfSubscription);
+  const firsts = await firstOfEach<StoredRetryRow>(mostOwners + 1, (after) =>
+    queries.storedRetries(1, after),
+  );
+  const owners = firsts
+    .slice(0, mostOwners)
+    .map((first, index) => ({ first, previous: firsts[index - 1] }))
+    // Records without a subscription are the tasks of delayed messages.
+    .filter(({ first }) => first.subscription !== '');
+  const largest = owners.map(() => ({ count: most, isMore: false }));
+  const limit = limitWithin(storedReads / readsOfSubscription, largest, most);
+  const spare = storedReads - readsOfSubscription * owners.length;
+  const sampled = Math.min(Math.floor(spare / owners.length), mostSampled);
+  const lateByMs = queries.nowMs() - redeliveryMs;
+
+  const rows = owners.map(async ({ first, previous }) => {
     const { consumer, subscription } = first;
-    const sample = page.filter(
+    // The first record came from the same index.
+    const all = (await queries.countStoredRetries(first, limit)) ?? { count: 1, isMore: true };
+    const size = Math.min(all.count, sampled);
+    const sample = (size > 1 ? await queries.storedRetries(size, previous) : [first]).filter(
       (row) => row.consumer === consumer && row.subscription === subscription,
     );
-    const lateByMs = queries.nowMs() - redeliveryMs;
-    const count = async (dueByMs?: number) =>
-      sample.length < sampled
-        ? sample.filter(({ dueAtMs }) => dueAtMs <= (dueByMs ?? dueAtMs)).length
-        : // The sample came from the same index.
-          ((await queries.countStoredRetries(first, limit, dueByMs))?.count ?? sample.length);
-    // Records without a subscription are the tasks of delayed messages.
-    if (subscription !== '') {
-      const [all, late] = await Promise.all([count(), count(lateByMs)]);
-      found.push(storedRetriesOf({ consumer, all, late, lateByMs, sample }));
-    }
-    after = first;
-  }
+    const lateInSample = sample.filter(({ dueAtMs }) => dueAtMs <= lateByMs).length;
+    const mayHaveMoreLate = lateInSample === sample.length && all.count > sample.length;
+    const late = mayHaveMoreLate
+      ? await queries.countStoredRetries(first, limit, lateByMs)
+      : undefined;
+    return storedRetriesOf({ consumer, all, late: late?.count ?? lateInSample, lateByMs, sample });
+  });
+  return { rows: await Promise.all(rows), isMore: firsts.length > mostOwners };
 }

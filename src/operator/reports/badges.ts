@@ -1,9 +1,10 @@
 import { graceMs, isHungRun } from '../../operator/diagnosis/decide.ts';
 import type { ReadResult, Sources } from '../../operator/diagnosis/sources.ts';
-import { countedInOneRead } from '../../operator/overview/decide.ts';
+import { countedInOneRead, lengthOf } from '../../operator/overview/decide.ts';
+import { badgeReads } from '../../operator/overview/decide-budget.ts';
 import type { Totals } from '../../operator/overview/overview.ts';
-import { readTotals } from '../../operator/overview/read.ts';
-import { lengthOf } from '../../operator/overview/read-counts.ts';
+import { readBlockedCount } from '../../operator/overview/read-blocked-count.ts';
+import { readTotals } from '../../operator/overview/read-counts.ts';
 import type { Count, Queries } from '../../shared/backends/store/inspection.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 
@@ -20,15 +21,18 @@ export type Badges = ReadResult &
 /** Longer lists are counted. */
 const mostListed = 5;
 
-/** About 15 reads, and 35 during an incident. @throws STORE_UNAVAILABLE */
+/**
+ * About 15 reads, and 35 during an incident. Stored retries add about `badgeReads`.
+ * @throws STORE_UNAVAILABLE
+ */
 export async function readBadges(sources: Sources): Promise<Badges> {
   const queries = sources.store.inspect.begin();
-  const [totals, listed] = await Promise.all([readTotals(sources), queries.blocked(mostListed)]);
-  const lateMs = queries.nowMs() - graceMs;
-  // A stream that follows a newer epoch by itself needs no operator.
-  const rows = listed.rows.filter(({ untilMs }) => listed.isMore || untilMs === undefined);
-  const [blocked, overdue, unpublished, hung] = await Promise.all([
-    lengthOf({ ...listed, rows }, () => queries.countBlocked(countedInOneRead)),
+  const [totals, blocked] = await Promise.all([
+    readTotals(sources),
+    readBlockedCount(queries, badgeReads),
+  ]);
+  const lateMs = totals.nowMs - graceMs;
+  const [overdue, unpublished, hung] = await Promise.all([
     queries.countDelays(0, lateMs, countedInOneRead),
     queries
       .dueEntries(lateMs, mostListed)
@@ -38,7 +42,7 @@ export async function readBadges(sources: Sources): Promise<Badges> {
   const { reads, nowMs, lacksIndex } = queries.summary();
   return {
     ...totals,
-    blocked,
+    blocked: { count: blocked?.count ?? 0, isMore: blocked?.isMore ?? false },
     overdue,
     unpublished,
     hung,

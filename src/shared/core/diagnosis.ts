@@ -140,8 +140,13 @@ export type Diagnosis = {
   readonly deadLetter?: { readonly id: string; readonly reason: string };
   /** For `restart`: the process that runs the handler, if it is known. */
   readonly process?: string;
-  /** For a message that is not the next one of its stream: the diagnosis of the stream. */
+  /**
+   * For a message that is not the next one of its stream: the diagnosis of the stream. For a queued
+   * message: that of `queuedBehind`.
+   */
   readonly behind?: Diagnosis;
+  /** For a message that is queued behind its ordering key: the first message of that queue. */
+  readonly queuedBehind?: { readonly key: string; readonly messageId: string };
   /** For `resume-queue` and `repair`: the full name of the queue. */
   readonly queue?: string;
   /** For `resume-queue`: a missing queue must be created. */

@@ -157,7 +157,7 @@ export const metrics = {
   // Exporters differ in whether they append a unit, unless the name already ends with it.
   'ptk.subscription.blocked': {
     kind: 'gauge',
-    about: 'Blocked streams',
+    about: 'Blocked streams, without those that continue in a new epoch by themselves',
   },
   'ptk.subscription.parked': {
     kind: 'gauge',
@@ -165,7 +165,8 @@ export const metrics = {
   },
   'ptk.subscription.retrying': {
     kind: 'gauge',
-    about: 'Messages that wait for another attempt, stored retries included',
+    about:
+      'Messages that wait for another attempt, including stored retries and those queued behind an ordering key',
   },
   'ptk.subscription.dead_letters': {
     kind: 'gauge',

@@ -4,7 +4,7 @@ import type { Toolkit } from '../../../src/connect/api.ts';
 import { manualTime } from '../../../src/emulator/core/time.ts';
 import { deadLetter } from '../../../src/entry/index.ts';
 import { readProblems } from '../../../src/operator/diagnosis/read-problems.ts';
-import { readTotals } from '../../../src/operator/overview/read.ts';
+import { readTotals } from '../../../src/operator/overview/read-counts.ts';
 import { readRetrying } from '../../../src/operator/reports/runs.ts';
 import { dedupIdOf } from '../../../src/shared/dedup/run.ts';
 import { numberings } from '../../support/databases/database-under-test.ts';

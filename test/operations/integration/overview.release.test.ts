@@ -1,10 +1,15 @@
 import { expect, test } from 'vitest';
 import { readProblems } from '../../../src/operator/diagnosis/read-problems.ts';
+import { badgeReads } from '../../../src/operator/overview/decide-budget.ts';
 import type { OverviewRow } from '../../../src/operator/overview/overview.ts';
-import { readOverview, readTotals } from '../../../src/operator/overview/read.ts';
+import { readOverview } from '../../../src/operator/overview/read.ts';
+import { readBlockedCount } from '../../../src/operator/overview/read-blocked-count.ts';
+import { readTotals } from '../../../src/operator/overview/read-counts.ts';
+import { readBadges } from '../../../src/operator/reports/badges.ts';
 import { readRunning } from '../../../src/operator/reports/runs.ts';
 import type { SubscriptionRegistration } from '../../../src/shared/backends/store/services.ts';
 import { hash, shardOf } from '../../../src/shared/core/message.ts';
+import type { RetryRecord } from '../../../src/shared/failures/retries/store.ts';
 import { parkedId } from '../../../src/shared/fifo/store.ts';
 import { documentsOf, type Planted } from '../../support/data/full-console.ts';
 import { onFirestore } from '../../support/databases/database-under-test.ts';
@@ -104,6 +109,36 @@ const letter = (consumer: string, id: string, more: object = {}): Planted => [
     ...more,
   },
 ];
+
+/** The first message of its queue has failed, and the others wait for it. */
+const storedRetry = (consumer: string, position: number): RetryRecord => ({
+  v: 1,
+  rev: 1,
+  runId: '',
+  opId: '',
+  leaseMs: 0,
+  consumer,
+  subscription: consumer,
+  dueAtMs: at(5 + position).getTime(),
+  waitsUntilMs: position === 0 ? at(5).getTime() : 0,
+  checkFromMs: at(600).getTime(),
+  stream: '',
+  message: {
+    messageId: String(position),
+    source: consumer,
+    publishTimeMs: 0,
+    orderingKey: 'customer',
+    attributes: JSON.stringify({ 'ptk-key': `k${position}` }),
+    data: Buffer.from(''),
+    payload: null,
+  },
+  failures: position === 0 ? 1 : 0,
+  deferrals: 0,
+  agedFromMs: 0,
+  queue: consumer,
+  position,
+  isQueued: position > 0,
+});
 
 test('retrying messages are found behind any number of dead letters, old failures and requested waits', async () => {
   const { plant, store } = open();
@@ -220,6 +255,7 @@ test('each subscription has its counts, and what cannot be counted is not 0', as
   expect([rows[3]?.oldestAtMs, rows[4]?.registered, isMore]).toEqual([undefined, undefined, false]);
   const badges = {
     retrying: exactly(31),
+    queued: exactly(0),
     parked: exactly(3),
     delayed: exactly(2),
     deadLetters: exactly(3),
@@ -268,6 +304,39 @@ test('dead letters whose retry was requested count as retrying, and are a proble
       diagnosis: { summary: expect.stringContaining('overdue') },
     },
   ]);
+});
+
+test('streams that continue by themselves are subtracted beyond one page, for each consumer', async () => {
+  const { plant, read, store } = open();
+  const stopped = (consumer: string, stream: string, more: object): Planted => [
+    `ptk-cursors/${consumer}~${stream}`,
+    { v: 1, rev: 1, runId: '', blocked: { seq: 1, ...more } },
+  ];
+  const continuing = { reason: 'epoch', since: at(-2), untilMs: at(3).getTime() };
+  await plant([
+    ...times(105, (n) => stopped('billing', `s${n}`, continuing)),
+    stopped('billing', 'poisoned', { reason: 'attempts', since: at(-1) }),
+    stopped('mail', 's', continuing),
+  ]);
+  const countOf = (consumer: string) =>
+    readBlockedCount(store.inspect.begin(), Number.POSITIVE_INFINITY, { consumer });
+  expect([await countOf('billing'), await countOf('mail')]).toMatchObject([exactly(1), exactly(0)]);
+  expect((await read(readBadges)).blocked).toEqual({ count: 0, isMore: true });
+});
+
+test('the stored retries of many subscriptions are counted within the budget, as a lower bound beyond it', async () => {
+  const { plant, read, store } = open();
+  const names = Array.from({ length: 8 }, (_, n) => `service-${n}`);
+  await plant(names.flatMap((name) => [service(name), retrying(name, 'k0')]));
+  for (const name of names)
+    for (let n = 0; n < 30; n++)
+      await store.retries.put(`${name}-${n}`, storedRetry(name, n), 'absent', 'forever');
+  const badges = await read(readTotals);
+  expect(badges).toMatchObject({ retrying: { count: 8 + 6 * 29, isMore: true } });
+  expect(badges.reads).toBeLessThanOrEqual(7 + badgeReads);
+  const page = await read(readOverview);
+  expect(page.totals).toMatchObject({ retrying: exactly(240), queued: exactly(232) });
+  expect(page.reads).toBeLessThanOrEqual(140);
 });
 
 test('the list of running handlers is filtered by consumer before it is cut', async () => {

@@ -41,6 +41,7 @@ export const storeDependent: readonly string[] = [
   'test/operations/integration/overview.release.test.ts',
   'test/operations/integration/registry.release.test.ts',
   'test/operations/integration/stats-size.release.test.ts',
+  'test/operations/integration/waiting-states.long.test.ts',
   'test/emulator/integration/console-delayed.release.test.ts',
   // Retries, release targets, forwarded streams, replays, retention and erasure.
   'test/failures/integration/retries.release.test.ts',

@@ -130,6 +130,8 @@ export function recordQueries(reader: Reader): RecordQueries {
           'dueAt',
           'waitsUntilMs',
           'failures',
+          'queue',
+          'isQueued',
           'isCopy',
           'message.messageId',
           'message.source',

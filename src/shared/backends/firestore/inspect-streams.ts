@@ -74,6 +74,7 @@ export function streamQueries(reader: Reader): StreamQueries {
     reader;
   const counters = collection('ptk-streams');
   const cursors = collection('ptk-cursors');
+  const stopped = cursors.where('blocked.since', '>=', new Date(0));
   const parked = collection('ptk-parked');
   const { ofStream, byStream, byDueTime } = parkedQueries(parked);
   const cursorRef = ({ consumer, stream }: ConsumerStream) =>
@@ -126,8 +127,10 @@ export function streamQueries(reader: Reader): StreamQueries {
         };
       });
     },
-    blocked(limit, after) {
-      const oldestFirst = cursors.orderBy('blocked.since').select('v', 'blocked');
+    blocked(limit, after, of) {
+      const oldestFirst = (of ? ownedBy(stopped, of) : cursors)
+        .orderBy('blocked.since')
+        .select('v', 'blocked');
       return page([oldestFirst], ['blocked.since'], limit, after, blockedRowOf);
     },
     parkedFrom: ({ consumer, stream, epoch, seq }, limit) =>
@@ -149,8 +152,7 @@ export function streamQueries(reader: Reader): StreamQueries {
     countAllParked: (limit, of) => countIfIndexed(of ? byDueTime(of.consumer) : parked, limit),
     firstParkedAtMs: async (consumer) => (await parkedRows(byDueTime(consumer), 1))[0]?.parkedAtMs,
     async countBlocked(limit, of) {
-      const all = cursors.where('blocked.since', '>=', new Date(0));
-      const ordered = ownedBy(all, of).orderBy('blocked.since').orderBy(idField);
+      const ordered = ownedBy(stopped, of).orderBy('blocked.since').orderBy(idField);
       const counted = await countIfIndexed(ordered, limit);
       const [oldest] = counted?.count
         ? await first(ordered.select('v', 'blocked'), 1, blockedRowOf)

@@ -171,8 +171,11 @@ export interface StreamQueries {
   ): Promise<
     readonly { readonly cursor: CursorRow | undefined; readonly parked: ParkedRow | undefined }[]
   >;
-  /** The blocked streams of all consumers, the longest blocked first. */
-  blocked(limit: number, after?: string): Promise<RowPage<BlockedRow>>;
+  /**
+   * The cursors with a `blocked` field, the longest blocked first. Without `of`, those of all
+   * consumers.
+   */
+  blocked(limit: number, after?: string, of?: OfConsumer): Promise<RowPage<BlockedRow>>;
   /** The parked messages of one stream from `place` on, by epoch and sequence number. */
   parkedFrom(place: StreamPosition, limit: number): Promise<readonly ParkedRow[]>;
   /**
@@ -189,7 +192,7 @@ export interface StreamQueries {
    * oldest. Costs one read.
    */
   firstParkedAtMs(consumer: string): Promise<number | undefined>;
-  /** A consumer's count costs as much as that of the whole store. */
+  /** The rows of `blocked`. A consumer's count costs as much as that of the whole store. */
   countBlocked(limit: number, of?: OfConsumer): Promise<Waiting | undefined>;
 }
 
@@ -310,7 +313,7 @@ export type DuplicatesRow = {
 
 /** `key`: its key without a key rule; `undefined` for a timer, a task or a copy. */
 export type StoredRetryRow = RetryOwner &
-  Pick<RetryRecord, 'dueAtMs' | 'waitsUntilMs' | 'failures'> &
+  Pick<RetryRecord, 'dueAtMs' | 'waitsUntilMs' | 'failures' | 'queue' | 'isQueued'> &
   Pick<Written, 'createdAtMs'> & { readonly key: string | undefined };
 
 export interface RecordQueries {

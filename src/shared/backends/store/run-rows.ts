@@ -43,17 +43,31 @@ export function retryingRowOf(stored: Listed<DedupRecord>): RetryingRow | undefi
   };
 }
 
+/** Its key without a key rule; `undefined` for a timer, a task or a copy. */
+export function keyOfStoredRetry(record: RetryRecord): string | undefined {
+  const { subscription, message, isCopy } = record;
+  if (!isReadable(record) || !message || subscription === '' || isCopy) return undefined;
+  return keyOrIdOf({
+    messageId: message.messageId,
+    subscription: message.source,
+    attributes: JSON.parse(message.attributes),
+  } as Message);
+}
+
 export function storedRetryRowOf({ record, createdAtMs }: Listed<RetryRecord>): StoredRetryRow {
-  const { consumer, subscription, dueAtMs, waitsUntilMs, failures, message, isCopy } = record;
-  const isMessage = isReadable(record) && message && subscription !== '' && !isCopy;
-  const key = isMessage
-    ? keyOrIdOf({
-        messageId: message.messageId,
-        subscription: message.source,
-        attributes: JSON.parse(message.attributes),
-      } as Message)
-    : undefined;
-  return { consumer, subscription, dueAtMs, waitsUntilMs, failures, createdAtMs, key };
+  const { consumer, subscription, dueAtMs, waitsUntilMs, failures, queue, isQueued } = record;
+  const key = keyOfStoredRetry(record);
+  return {
+    consumer,
+    subscription,
+    dueAtMs,
+    waitsUntilMs,
+    failures,
+    queue,
+    isQueued,
+    createdAtMs,
+    key,
+  };
 }
 
 export function runningRowOf(stored: Listed<DedupRecord>): RunningRow | undefined {

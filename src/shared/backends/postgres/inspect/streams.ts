@@ -86,10 +86,10 @@ export function streamQueries(
         };
       });
     },
-    blocked: (limit, after) =>
+    blocked: (limit, after, of) =>
       page(
         cursors,
-        raw('t.blocked_at IS NOT NULL'),
+        sql`t.blocked_at IS NOT NULL AND ${ownedBy(of)}`,
         { blocked_at: 'time' },
         limit,
         after,

@@ -1,0 +1,36 @@
+import type { Count, LimitedRows, Queries } from '../../shared/backends/store/inspection.ts';
+import { dedupOptions } from '../../shared/dedup/options.ts';
+import { lengthOf } from './decide.ts';
+
+type Run = {
+  readonly consumer: string;
+  readonly firstSeenAtMs: number;
+};
+
+/** The first of the handlers that are running, and how to count them all. */
+export type Running = LimitedRows<Run> & {
+  count(limit: number, consumer?: string): Promise<Count>;
+};
+
+/** `undefined` without its index. */
+export async function readRunning(queries: Queries, listed: number): Promise<Running | undefined> {
+  const { rows, isMore } = await queries.longRuns(listed);
+  if (queries.summary().lacksIndex) return undefined;
+  const live = rows
+    .filter(({ record, writtenAtMs, nowMs }) => nowMs < writtenAtMs + record.leaseMs)
+    .map(({ record }) => record);
+  // Lease lengths are not indexed, so assume the longest lease among the listed runs.
+  const afterMs =
+    queries.nowMs() -
+    Math.max(dedupOptions.leaseMs.default, ...rows.map(({ record }) => record.leaseMs));
+  return {
+    rows: live,
+    isMore,
+    count: (limit, consumer) =>
+      lengthOf(
+        { rows: live.filter((run) => run.consumer === (consumer ?? run.consumer)), isMore },
+        () =>
+          queries.countLongRuns(afterMs, limit, consumer === undefined ? undefined : { consumer }),
+      ),
+  };
+}
