@@ -1,6 +1,9 @@
 import type { Message } from '../../shared/core/message.ts';
+import type { Stored } from '../../shared/core/ports.ts';
 import type { DedupRecord } from '../../shared/dedup/decide.ts';
 import { isSameNumber } from '../../shared/dedup/outcomes.ts';
+import { decideResend } from '../../shared/dedup/redrive.ts';
+import { isGivenUp } from '../../shared/dedup/retrying.ts';
 import type { DeadLetterRecord } from '../../shared/failures/dead-letters/store.ts';
 import type { Removed } from '../../shared/failures/removed/decide.ts';
 
@@ -28,4 +31,19 @@ export function removedByDiscard(
     messageIds: [messageId],
     sharesNumber: stream !== '' && !hasOwnNumber,
   };
+}
+
+/**
+ * The dedup record of a discarded message, with which a new publish under its key gets all attempts.
+ * It stays given up, so the next claim first checks whether it is for the discarded message.
+ * @returns `undefined` if the record stays as it is
+ */
+export function withAttemptsReset(
+  current: Stored<DedupRecord> | undefined,
+  runId: string,
+): DedupRecord | undefined {
+  const decision = decideResend(current, runId);
+  return decision.kind === 'write' && current && isGivenUp(current.record)
+    ? { ...decision.write, givenUp: true }
+    : undefined;
 }

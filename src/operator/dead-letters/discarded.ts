@@ -1,8 +1,10 @@
 import { type CoordinationStore, coordinationIds } from '../../shared/core/coordination.ts';
 import { tryParseJson } from '../../shared/core/json.ts';
 import { attribute, instantMsOf, type Message } from '../../shared/core/message.ts';
+import { settledPut } from '../../shared/core/records.ts';
+import { dedupIdOf } from '../../shared/dedup/run.ts';
 import { asOriginal } from '../../shared/failures/dead-letters/copies.ts';
-import { deadLetterIdOf } from '../../shared/failures/dead-letters/decide.ts';
+import { deadLetterIdOf, reasonsOfHandlers } from '../../shared/failures/dead-letters/decide.ts';
 import { loadMessage } from '../../shared/failures/dead-letters/messages.ts';
 import type { DeadLetterParts } from '../../shared/failures/dead-letters/parts.ts';
 import { readRun } from '../../shared/failures/dead-letters/record.ts';
@@ -14,7 +16,7 @@ import type {
 import { deadLetterPolicyAttributes } from '../../shared/failures/redrive/parse.ts';
 import { resendMarkIdOf } from '../../shared/failures/removed/decide.ts';
 import { announceMarks, writeMark } from '../../shared/failures/removed/marks.ts';
-import { removedByDiscard } from './decide-discard.ts';
+import { removedByDiscard, withAttemptsReset } from './decide-discard.ts';
 
 export type MarkDiscarded = (letter: ListedDeadLetter) => Promise<void>;
 
@@ -29,9 +31,20 @@ async function loadOriginal(
   return { ...asOriginal(record, message), ...(publishTimeMs && { publishTimeMs }) };
 }
 
+/** A concurrent write belongs to a later run, whose attempts still count. */
+async function resetAttempts(parts: DeadLetterParts, letter: DeadLetterRecord): Promise<void> {
+  if (!reasonsOfHandlers.includes(letter.reason)) return;
+  const current = await readRun(parts, letter);
+  const write = withAttemptsReset(current, parts.system.randomId());
+  const records = { ...parts, store: parts.records };
+  if (current && write)
+    await settledPut(records, dedupIdOf(letter), write, current.version, write.ttlMs);
+}
+
 /**
- * Keeps the messages of one command's dead letters from running again after a seek. Call the result
- * before closing a dead letter, because a repeated command finds no closed dead letter.
+ * Keeps the messages of one command's dead letters from running again after a seek, and lets a new
+ * publish under their keys run. Call the result before closing a dead letter, because a repeated
+ * command finds no closed dead letter.
  * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE
  */
 export function createDiscardMarks(
@@ -72,5 +85,6 @@ export function createDiscardMarks(
         sharesNumber: false,
       });
     await announce(subscription, Math.max(removed.beforeMs, stored.publishTimeMs));
+    await resetAttempts(parts, record);
   };
 }

@@ -97,3 +97,15 @@ test('resuming a blocked stream does not restart the delay of its message', asyn
   expect(again?.message.attributes).not.toHaveProperty('ptk-delay-ms');
   expect(again?.message.attributes).toHaveProperty('ptk-deliver-at');
 });
+
+test('after a discard, a new publish with an ordering key reaches the sink', async () => {
+  const { ptk, publish, keys } = await route((_, earlier) => (earlier === 0 ? 422 : 204));
+  await publish('a', {}, 'order');
+  await expect.poll(() => ptk.deadLetters.count()).toBe(1);
+  await untilStored();
+  await time.advance(wakeUpMs);
+  await ptk.deadLetters.discard({ key: 'a' });
+  await publish('a', {}, 'order');
+  await untilStored();
+  expect([keys(), await ptk.deadLetters.count()]).toEqual([['a', 'a'], 0]);
+});

@@ -201,3 +201,33 @@ test('erasing an ordering key removes the error details of its discarded message
   await erase('--stream', 'c7', '--yes');
   expect(await placesWith(ptk, secret)).toEqual([]);
 });
+
+test('after a discard, a new publish runs although its key has used all attempts, and a seek runs nothing', async () => {
+  const stage = await openErasing(10 * minute);
+  const ptk = await stage.start();
+  await ptk.pubsub.createTopic('orders');
+  await ptk.pubsub.createSubscription('orders', 'crm', { retainAckedMessages: true });
+  const from = new Date(stage.time.nowMs());
+  const ran: string[] = [];
+  let hasBug = true;
+  await ptk.subscribe(
+    'crm',
+    ({ key }) => {
+      if (hasBug) throw new Error('down');
+      ran.push(key);
+    },
+    { retry: { attempts: 1 } },
+  );
+  await stage.advance(minute);
+  await ptk.publish('orders', { key: 'invoice', text: 'a' });
+  await ptk.settled();
+  await stage.advance(minute);
+  expect(await ptk.deadLetters.discard({ key: 'invoice' })).toBe(1);
+  hasBug = false;
+  await ptk.pubsub.subscription('crm').seek(from);
+  await ptk.settled();
+  expect(ran).toEqual([]);
+  await ptk.publish('orders', { key: 'invoice', text: 'a' });
+  await ptk.settled();
+  expect([ran, await ptk.deadLetters.count()]).toEqual([['invoice'], 0]);
+});

@@ -83,7 +83,7 @@ export function decideRecord(
 }
 
 /** The known reasons that a handler can cause. The others can also apply to a handled message. */
-const reasonsOfHandlers: readonly Reason[] = ['attempts', 'refused', 'malformed'];
+export const reasonsOfHandlers: readonly Reason[] = ['attempts', 'refused', 'malformed'];
 
 /**
  * Whether a handler's failure may be older than the retry that closed its dead letter, for example
