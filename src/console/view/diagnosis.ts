@@ -17,6 +17,7 @@ export const toneOf = ({ level, state, cause }: Diagnosis): 'bad' | 'wait' | 'go
 const dueLabels: Partial<Record<Cause, string>> = {
   'handler-failed': 'Next attempt',
   'retry-requested': 'Next attempt',
+  'publish-failed': 'Next attempt',
   unpublished: 'Next attempt',
   parked: 'Next sweep',
   'not-swept': 'Sweep was due',

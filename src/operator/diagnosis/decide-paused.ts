@@ -57,7 +57,7 @@ export function withPauses(
   const { subscription, sinceMs } = paused;
   const pause = { subscription, ...(sinceMs !== undefined && { sinceMs }) };
   const action = sinceMs === undefined ? undefined : 'resume-subscription';
-  if (cause === 'handler-failed')
+  if (cause === 'handler-failed' || cause === 'publish-failed')
     return { ...finding, pause, action, isStalled: false, dueAtMs: undefined };
   // A message behind the head of its stream shows what holds up that head.
   if (!explainedByPause.has(cause) || finding.behind?.level === 'problem')

@@ -1,5 +1,5 @@
 import type { CounterRow, RunningRow } from '../../shared/backends/store/inspection.ts';
-import type { Diagnosis } from '../../shared/core/diagnosis.ts';
+import { type Diagnosis, stateOfCause } from '../../shared/core/diagnosis.ts';
 import { dueOf } from '../../shared/core/due.ts';
 import type { SequenceRef } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
@@ -9,7 +9,7 @@ import { isGivenUp, lastFailureOf, redeliveryMs, retryAtOf } from '../../shared/
 import { becameDeadLetter, isActive } from '../../shared/delay/decide.ts';
 import { retryNowRefusalOf } from '../../shared/failures/retries/decide-now.ts';
 import { isStoredQueue } from '../../shared/failures/retries/stored-tasks.ts';
-import { type Blocked, type Cursor, originOf } from '../../shared/fifo/cursor.ts';
+import { type Blocked, type Cursor, failedPublishOf, originOf } from '../../shared/fifo/cursor.ts';
 import { restOfWaitMs, streamLeaseRemainingMs } from '../../shared/fifo/decide.ts';
 import { isAwaitingRedelivery, streamRetryAtMs, triedMs } from '../../shared/fifo/decide-state.ts';
 import { lateUntilMs } from '../../shared/fifo/gaps/decide-missing.ts';
@@ -131,7 +131,7 @@ function ofStream(facts: StreamFacts): Finding {
   if (aside) return ofAside(facts, aside);
   const { epoch, seq } = nextOf(facts);
   const head = lowest?.epoch === epoch && lowest.seq === seq ? lowest : undefined;
-  const begun = cursor && ofCursor(facts, cursor, head);
+  const begun = cursor && withPublishFailure(ofCursor(facts, cursor, head), cursor);
   if (begun && isCrashLoop(facts, begun))
     return { sequence: seq, epoch, ...begun, level: 'problem' };
   if (begun) return { sequence: seq, epoch, ...begun };
@@ -243,6 +243,27 @@ function ofCursor(
     { attempts: failures, failure, dueAtMs, isStalled, action, sinceMs },
     failures > 0,
   );
+}
+
+/** Names the toolkit's own failed publish, where the cursor alone would point to the handler. */
+function withPublishFailure(
+  finding: Finding | undefined,
+  cursor: Stored<Cursor>,
+): Finding | undefined {
+  const failed = failedPublishOf(cursor.record);
+  if (!failed) return finding;
+  const unpublished = { ...failed, seq: cursor.record.last + 1 };
+  if (finding?.cause === 'diverted') return { ...finding, unpublished };
+  const explains = !finding || ['running', 'retrying'].includes(stateOfCause[finding.cause]);
+  if (!explains) return finding;
+  return {
+    cause: 'publish-failed',
+    level: 'problem',
+    sinceMs: cursor.record.tried?.sinceMs,
+    dueAtMs: finding?.dueAtMs,
+    failure: failed.failure,
+    unpublished,
+  };
 }
 
 /** @returns `undefined` if the stream will follow by itself, and its old epoch holds it up */

@@ -5,6 +5,7 @@ import {
   stateOfCause,
 } from '../../shared/core/diagnosis.ts';
 import { shortName } from '../../shared/core/names.ts';
+import type { FailedPublish } from '../../shared/fifo/cursor.ts';
 import { cancelReplayWords } from '../subscriptions/decide-replay.ts';
 import { sinkAdviceOf } from './sink-advice.ts';
 
@@ -25,6 +26,8 @@ export type Finding = Pick<Diagnosis, 'cause' | 'level'> & {
   /** Messages of a newer epoch of the same origin wait behind the missing message. */
   readonly hasNewerEpoch?: boolean;
   readonly lane?: string;
+  /** The next message, if the toolkit could not publish it. */
+  readonly unpublished?: (FailedPublish & { readonly seq: number }) | undefined;
   /** The lowest message that is set aside. */
   readonly aside?: { readonly stream?: string; readonly seq: number };
 };
@@ -42,6 +45,7 @@ export function described(finding: Finding): Diagnosis {
     mayBeOtherOrigin,
     hasNewerEpoch,
     lane,
+    unpublished,
     aside,
     ...decided
   } = finding;
@@ -83,6 +87,15 @@ const untilResumed = ({ pause }: Finding): string =>
   pause?.sinceMs === undefined
     ? 'A worker has called subscription.pause(), and runs nothing until it calls resume() or is restarted.'
     : 'Nothing runs until it is resumed.';
+
+function publishTexts({ unpublished }: Finding): readonly string[] {
+  if (!unpublished) return [];
+  const { seq, lane } = unpublished;
+  return [
+    `Sequence number ${seq} holds up the stream, because publishing it ${lane === undefined ? 'as a dead letter' : `to diversion topic ${shortName(lane)}`} failed.`,
+    `Check that the ${lane === undefined ? 'dead-letter ' : ''}topic exists and that the service may publish to it; the service’s log has the error. Publishing is retried automatically.`,
+  ];
+}
 
 const outOfSight = 'The publisher’s outbox cannot be seen from this database';
 const seeking =
@@ -160,8 +173,10 @@ const texts: Readonly<
     `${subject} failed ${times(attempts)} and blocks the stream.`,
     'Fix the cause, then retry it. Skipping it makes it a dead letter.',
   ],
-  diverted: ({ lane, sequence }) => [
-    `The stream is diverted to topic ${shortName(lane)} from sequence number ${sequence} on.`,
+  'publish-failed': publishTexts,
+  diverted: (finding) => [
+    `The stream is diverted to topic ${shortName(finding.lane)} from sequence number ${finding.sequence} on.`,
+    ...publishTexts(finding),
     'Fix the cause, then resume the stream. The diverted messages stay on that topic.',
   ],
   'new-epoch': ({ mayBeOtherOrigin }) => [

@@ -6,6 +6,7 @@ export const titles: Readonly<Record<Cause, string>> = {
   'new-epoch': 'Streams with a new counter',
   'publisher-restored': 'Streams blocked after a restore of their publisher',
   diverted: 'Diverted streams',
+  'publish-failed': 'Streams that cannot publish a failed message',
   'queue-stopped': 'Stopped queues',
   'not-swept': 'Streams that no sweep checks',
   'handler-hung': 'Hung handlers',

@@ -2,7 +2,13 @@ import type { Diagnosis } from '../../shared/core/diagnosis.ts';
 import type { Stored } from '../../shared/core/ports.ts';
 import { isReadable } from '../../shared/core/records.ts';
 import { forEachConcurrently } from '../../shared/core/time.ts';
-import { type Blocked, type Cursor, cursorIn, freshCursor } from '../../shared/fifo/cursor.ts';
+import {
+  type Blocked,
+  type Cursor,
+  cursorIn,
+  failedPublishOf,
+  freshCursor,
+} from '../../shared/fifo/cursor.ts';
 import { readCursor } from '../../shared/fifo/cursor-access.ts';
 import { streamLeaseRemainingMs } from '../../shared/fifo/decide.ts';
 import { streamRetryAtMs, streamState, triedMs } from '../../shared/fifo/decide-state.ts';
@@ -112,12 +118,13 @@ export function createStatusReader(context: CommandContext) {
 
   /**
    * Unblocked streams that have parked messages, and whose next message has been missing or
-   * unfinished for too long.
+   * unfinished for too long, or cannot be published to its dead-letter or diversion topic.
    */
   const stuck = async (): Promise<StreamStatus[]> => {
     const found: StreamStatus[] = [];
     const addIfStuck = async ({ stream }: Pick<StreamPosition, 'stream'>): Promise<void> => {
-      const status = await statusOf(stream, await readCursor(context, stream));
+      const current = await readCursor(context, stream);
+      const status = await statusOf(stream, current);
       const waitsMs = status.lowestParked ? clock.nowMs() - status.lowestParked.parkedAtMs : 0;
       // A stream whose first message is missing has no cursor yet.
       // Protection: a stream whose first message is missing is listed.
@@ -126,7 +133,8 @@ export function createStatusReader(context: CommandContext) {
         (status.state === 'waiting' || status.state === 'unknown') &&
         waitsMs >= gapTimeoutMs;
       const isFailing = waitsMs > 0 && status.triedMs >= gapTimeoutMs;
-      if (status.blocked || !(isFailing || isMissing)) return;
+      const cannotPublish = current && failedPublishOf(current.record);
+      if (status.blocked || !(isFailing || isMissing || cannotPublish)) return;
       const checked = await diagnosed(status);
       if ((checked.diagnosis?.level ?? 'problem') === 'problem') found.push(checked);
     };

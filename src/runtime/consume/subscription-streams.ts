@@ -31,6 +31,20 @@ export async function storeTimeOf({ config, store, system }: RuntimeContext): Pr
   return read().catch(() => 0);
 }
 
+/** Only a warning, because the topic's publisher may use another project, or no Pub/Sub at all. */
+async function warnOfMissingDiversionTopic(
+  { config, resources, log }: RuntimeContext,
+  subscription: string,
+  { onPoison }: FifoConfig,
+): Promise<void> {
+  if (typeof onPoison !== 'object' || config.preset.opensOnDemand) return;
+  if (await resources.isTopicMissing(onPoison.divert.topic))
+    log.warn(
+      { subscription, topic: fullTopicName(onPoison.divert.topic, config.projectId) },
+      'the diversion topic does not exist, so a stream would stop at a message that has used its attempts; create the topic and a subscription to it, or give the full name of a topic in another project',
+    );
+}
+
 /**
  * A consumer's rules for streams, with those that depend on the subscription that is pulled.
  * @throws INVALID_SETTINGS
@@ -45,6 +59,7 @@ export async function streamRulesOf(
   const { fifo } = consumer;
   if (!fifo || name === '') return fifo;
   const { config, resources } = context;
+  await warnOfMissingDiversionTopic(context, name, fifo);
   const receives = await subscriptionPartsOf(context, name, known, consumer, fifo, reception);
   const { membership } = receives;
   const rules = { ...fifo, receives };

@@ -87,6 +87,8 @@ export interface Resources {
    * @throws NOT_FOUND, SERVICE_UNAVAILABLE
    */
   topic(name: string): Promise<void>;
+  /** Whether a topic is known not to exist. It creates nothing, and never rejects. */
+  isTopicMissing(name: string): Promise<boolean>;
   /** Whether a topic had a schema when it was looked up. */
   hasSchema(fullName: string): boolean;
   /** Whether this account is known to lack the permission to publish. It never rejects. */
@@ -263,6 +265,11 @@ export function createResources(
         : invalid(
             `this account may not read subscription ${name}; \`${gcloud.grant('pubsub.viewer')}\` grants the permission`,
           );
+    },
+
+    async isTopicMissing(given: string): Promise<boolean> {
+      const ask = () => broker.getTopic(fullTopicName(given, projectId));
+      return (await lookUps.required(`topic ${given}`, ask).catch(() => undefined)) === 'missing';
     },
 
     async isPublishDenied(fullName: string): Promise<boolean> {

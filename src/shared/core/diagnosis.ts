@@ -36,6 +36,7 @@ export const stateOfCause = {
   'process-died': 'hung',
   'handler-failed': 'retrying',
   'retry-requested': 'retrying',
+  'publish-failed': 'retrying',
   'attempts-exhausted': 'blocked',
   diverted: 'blocked',
   'new-epoch': 'blocked',

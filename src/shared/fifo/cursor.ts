@@ -41,6 +41,14 @@ export type Blocked = {
   readonly isRestore?: true;
 };
 
+/** Why the toolkit could not publish the next message, which is not to be handled (**wire**). */
+export type FailedPublish = {
+  /** The diversion topic; absent for a dead letter. */
+  readonly lane?: string;
+  /** It never has a message or a stack. */
+  readonly failure: Failure;
+};
+
 /** What a cursor knows about the publisher of its epoch (**wire**, protocol 4.14 and 4.15). */
 export type CursorSource = {
   readonly origin: string;
@@ -136,6 +144,8 @@ export type Cursor = Phased & {
     readonly attemptAtMs?: number;
     /** The error of the latest attempt that failed. */
     readonly failure?: Failure;
+    /** Set if the latest turn ended that way. Only tools read it. */
+    readonly failedPublish?: FailedPublish;
   };
   /**
    * Runs without a dedup record that an operator took over, with their lease expiry by the store's
@@ -423,6 +433,18 @@ export const failed = (cursor: Cursor, failure?: Failure): Cursor => ({
   attempts: cursor.attempts + 1,
   ...(failure && cursor.tried?.seq === cursor.last + 1 && { tried: { ...cursor.tried, failure } }),
 });
+
+/** Records that the head message could not be published, or without `why`, removes that record. */
+export function withFailedPublish(cursor: Cursor, why?: FailedPublish): Cursor {
+  if (cursor.tried?.seq !== cursor.last + 1) return cursor;
+  const { failedPublish, ...tried } = cursor.tried;
+  if (why) return { ...cursor, tried: { ...tried, failedPublish: why } };
+  return failedPublish ? { ...cursor, tried } : cursor;
+}
+
+/** Why the toolkit could not publish the next message, if that is what holds up the stream. */
+export const failedPublishOf = ({ tried, last }: Cursor): FailedPublish | undefined =>
+  tried?.seq === last + 1 ? tried.failedPublish : undefined;
 
 /** Schedules a retry of the head message after a wait. */
 export const waitingFor = (cursor: Cursor, wait: Wait | undefined): Cursor =>

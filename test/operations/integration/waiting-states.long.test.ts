@@ -68,6 +68,7 @@ const numbered = (count: number) => Array.from({ length: count }, (_, n) => `nex
 const inKey = { orderingKey: 'customer-7' };
 const inStream = { stream: 'order-17' };
 const once = { retry: { attempts: 1 } };
+const refusing = { publish: () => Promise.reject(new Error('down')) };
 
 type WaitingState = {
   readonly name: string;
@@ -135,6 +136,13 @@ const states: WaitingState[] = [
     enter: ({ publish }) => publish(['fails', 'next'], inStream),
     counts: { blocked: 1, parked: 2 },
     findings: ['attempts-exhausted'],
+  },
+  {
+    name: 'a stream cannot divert its failed message',
+    options: { ...once, fifo: { onPoison: { divert: { publisher: refusing, topic: 'lane' } } } },
+    enter: ({ publish }) => publish(['fails', 'next'], inStream),
+    counts: { parked: 2 },
+    findings: ['publish-failed'],
   },
   {
     name: 'a stream will continue in a new epoch by itself',

@@ -7,7 +7,13 @@ import {
   type Verdict,
   verdictOfFailure,
 } from '../../core/delivery.ts';
-import { type Failure, rethrowUnless, ToolkitError, textOf } from '../../core/errors.ts';
+import {
+  type Failure,
+  keptFailureOf,
+  rethrowUnless,
+  ToolkitError,
+  textOf,
+} from '../../core/errors.ts';
 import { diverted } from '../../core/forwarded-messages.ts';
 import type { Lease } from '../../core/lease.ts';
 import { logIdsOf } from '../../core/message.ts';
@@ -21,7 +27,9 @@ import {
   type Blocked,
   type Cursor,
   type CursorSource,
+  type FailedPublish,
   failed,
+  withFailedPublish,
   withStreamBlocked,
 } from '../cursor.ts';
 import type { FifoLayer, Lane } from '../options.ts';
@@ -49,6 +57,9 @@ export type SequenceStopped = {
 
 export type SequenceEnd = SequenceDone | SequenceStopped;
 
+/** A sequence number whose message could not be published to a dead-letter or diversion topic. */
+type Unpublished = { readonly kind: 'unpublished'; readonly why: FailedPublish };
+
 /** The next message of a stream that this process holds. */
 export type Head = StreamItem & HeadState & { readonly lease: Lease<Cursor> };
 
@@ -70,6 +81,12 @@ export async function checkLease(lease: Lease<Cursor>): Promise<void> {
 const stopWithNack = (verdict: Verdict): SequenceStopped => ({
   kind: 'stops',
   action: { kind: 'nack', verdict },
+});
+
+/** Leaves the next attempt at the publish to a redelivery. */
+const stopUnpublished = ({ why }: Unpublished): SequenceStopped => ({
+  ...stopWithNack(nack('failed')),
+  change: (cursor) => withFailedPublish(cursor, why),
 });
 
 /** Applies the retry plan to a stream's message that is not done. */
@@ -101,7 +118,7 @@ export async function endUnsuccessful(
 
   const failure = failureOfVerdict(verdict);
   // Protection: a requested wait is not an attempt in a stream.
-  const change = (cursor: Cursor) => (hasFailed ? failed(cursor, failure) : cursor);
+  const counted = (cursor: Cursor) => (hasFailed ? failed(cursor, failure) : cursor);
   const action = decideAction(plan, verdict, {
     heldBy: 'run',
     hasFailed,
@@ -110,22 +127,27 @@ export async function endUnsuccessful(
   });
   if (action.kind === 'nack' || action.kind === 'park')
     // Protection: a stream stops at a message that waits.
-    return { kind: 'stops', action, change };
+    return { kind: 'stops', action, change: (cursor) => withFailedPublish(counted(cursor)) };
 
   // A run that has taken over decides the outcome, because this run may have been interrupted.
   await checkLease(head.lease);
   if (restore) return { kind: 'stops', action, change: blockForRestore(layer, head, restore) };
   const end = await (action.kind === 'block'
     ? blockOrDivert(layer, head, action, failure)
-    : passAfterPublishing(layer, head, 'dead letter', () =>
+    : passAfterPublishing(layer, head, undefined, () =>
         layer.deadLetters.publish(message, verdict as DeadLetter),
       ));
-  if (end || outcome.kind === 'rejected') return end ?? stopWithNack(nack('failed'));
+  if (end.kind !== 'unpublished') return end;
+  if (outcome.kind === 'rejected') return stopUnpublished(end);
   // The last attempt counts, so the next turn only repeats the publish.
   const retry = policy.backOff
     ? nackWithWait(waitFor(Math.max(backOffAfter(policy.backOff, attempt, random), 1_000)))
     : nack('failed');
-  return { kind: 'stops', action: decideAction(plan, retry, { heldBy: 'run', hasFailed }), change };
+  return {
+    kind: 'stops',
+    action: decideAction(plan, retry, { heldBy: 'run', hasFailed }),
+    change: (cursor) => withFailedPublish(counted(cursor), end.why),
+  };
 }
 
 /** Replaces the handler if the stream is diverted, or if the message has no attempt left. */
@@ -140,8 +162,10 @@ export async function endWithoutHandler(layer: FifoLayer, head: Head): Promise<S
     const verdict = verdictOfFailure(cursor.tried?.failure);
     return endUnsuccessful(layer, head, { kind: 'exhausted', verdict });
   }
-  if (typeof layer.onPoison === 'object')
-    return (await divert(layer, head, layer.onPoison.divert)) ?? stopWithNack(nack('failed'));
+  if (typeof layer.onPoison === 'object') {
+    const end = await divert(layer, head, layer.onPoison.divert);
+    return end.kind === 'unpublished' ? stopUnpublished(end) : end;
+  }
   layer.log.error(
     { stream: position.stream, lane: blocked.lane },
     'stream goes to a lane that this process does not have',
@@ -151,14 +175,14 @@ export async function endWithoutHandler(layer: FifoLayer, head: Head): Promise<S
 
 /**
  * A sequence number is done once its message is published to a dead-letter or diversion topic.
- * @returns `undefined` if the publish failed
+ * @param lane the diversion topic; `undefined` for a dead letter
  */
 async function passAfterPublishing(
   { log }: FifoLayer,
   { message, position, blocked }: Head,
-  what: string,
+  lane: string | undefined,
   publish: () => Promise<unknown>,
-): Promise<SequenceDone | undefined> {
+): Promise<SequenceDone | Unpublished> {
   const deadLetter = async () => {
     // Protection: a dead letter is saved before the cursor passes it.
     await publish();
@@ -170,14 +194,15 @@ async function passAfterPublishing(
   } catch (error) {
     log.error(
       { ...logIdsOf(message), stream: position.stream, reason: textOf(error) },
-      `${what} not published`,
+      lane === undefined ? 'dead letter not published' : 'lane not published',
     );
-    return undefined;
+    const failure = { ...keptFailureOf(error), place: '' };
+    return { kind: 'unpublished', why: { failure, ...(lane !== undefined && { lane }) } };
   }
 }
 
 const divert = (layer: FifoLayer, head: Head, { publisher, topic }: Lane) =>
-  passAfterPublishing(layer, head, 'lane', () =>
+  passAfterPublishing(layer, head, topic, () =>
     publisher.publish(topic, [diverted(head.message, layer.consumer)]).catch((error: unknown) => {
       rethrowUnless(error, 'REFUSED');
       const detail = `${topic}: ${textOf(error)}`;
@@ -210,22 +235,23 @@ function blockOrDivert(layer: FifoLayer, head: Head, action: Action, failure: Fa
   const stop: SequenceStopped = {
     kind: 'stops',
     action,
-    change: (cursor) => withStreamBlocked(cursor, why),
+    change: (cursor) => withFailedPublish(withStreamBlocked(cursor, why)),
   };
   if (wasBlocked) return stop;
-  layer.telemetry.count('ptk.fifo.blocked', { reason: 'attempts' });
-  const fields = { ...logFieldsOf(head), attempts: layer.plan.streamAttempts };
+  const report = (what: string, more?: object) => {
+    layer.telemetry.count('ptk.fifo.blocked', { reason: 'attempts' });
+    log.error({ ...logFieldsOf(head), attempts: layer.plan.streamAttempts, ...more }, what);
+  };
   if (typeof onPoison !== 'object') {
-    log.error(fields, 'stream blocked');
+    report('stream blocked');
     return stop;
   }
   const lane = onPoison.divert.topic;
-  log.error({ ...fields, lane }, 'stream diverted');
-  return divert(
-    layer,
-    { ...head, blocked: { seq, reason: 'attempts', ...why, lane } },
-    onPoison.divert,
-  );
+  const diversion: Blocked = { seq, reason: 'attempts', ...why, lane };
+  return divert(layer, { ...head, blocked: diversion }, onPoison.divert).then((end) => {
+    if (end.kind === 'passes') report('stream diverted', { lane });
+    return end;
+  });
 }
 
 /** The restore that explains why a key recurs with other data, if that blocks the stream. */
