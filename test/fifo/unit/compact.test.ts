@@ -11,6 +11,7 @@ import { silentLog } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { silentStore } from '../../support/fakes/faulty-store.ts';
 import {
+  backOffMs,
   context,
   fifoProcesses,
   leaseMs,
@@ -51,7 +52,7 @@ describe('a message of a compact stream', () => {
   });
 
   test('gets a dedup record on its first failure', async () => {
-    const { process, dedup, recordOf, cursor } = consumers();
+    const { system, process, dedup, recordOf, cursor } = consumers();
     const deliver = process()(dedup(recording(new RangeError('no'))));
     await deliver(once(1), context());
     expect(await recordOf('k1')).toMatchObject({
@@ -59,6 +60,7 @@ describe('a message of a compact stream', () => {
       attempts: 1,
       failure: { name: 'RangeError' },
     });
+    await system.time.advance(backOffMs(1));
     await deliver(once(1), context());
     expect(await recordOf('k1')).toMatchObject({ state: 'done', attempts: 2 });
     expect(await cursor()).not.toHaveProperty('unrecorded');

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { parkedFor } from '../../../src/shared/fifo/store.ts';
 import {
+  backOffMs,
   context,
   fifoProcesses,
   numbered,
@@ -21,12 +22,14 @@ test('a handler that changes its message does not turn a duplicate into a confli
 });
 
 test('a parked message is dead-lettered if different data takes its sequence number', async () => {
-  const { process, store, deadLetters, parked } = fifoProcesses('park');
+  const { system, process, store, deadLetters, parked } = fifoProcesses('park');
   const handle = process()(recording(new Error('failed')));
   await handle(first('20'), context());
-  await store.park(
-    parkedFor({ consumer: 'c', stream: 's', epoch: 100, seq: 1 }, first('50'), 'busy', 0, 0),
-  );
+  const position = { consumer: 'c', stream: 's', epoch: 100, seq: 1 };
+  // The failure has parked a copy, which `park` would keep.
+  await store.unpark(position);
+  await store.park(parkedFor(position, first('50'), 'busy', 0, 0));
+  await system.time.advance(backOffMs(1));
   await handle(first('20'), context());
   await handle.sweep('s');
   expect(deadLetters.kept).toMatchObject([{ reason: 'conflict' }]);

@@ -6,6 +6,7 @@ import type { RecordStore } from '../../../src/shared/core/ports.ts';
 import type { Cursor } from '../../../src/shared/fifo/cursor.ts';
 import { faultyStore, type StoreFault, silentStore } from '../../support/fakes/faulty-store.ts';
 import {
+  backOffMs,
   context,
   dying,
   fifoProcesses,
@@ -56,6 +57,7 @@ describe('fifo', () => {
           return verdict?.kind === 'ack' ? [] : [sequence];
         });
         waiting = shuffled((await settled(system, Promise.all(deliveries))).flat(), random);
+        await system.time.advance(backOffMs(1));
       }
       expect(handled).toEqual(numbers);
       expect(failures).toBeGreaterThan(0);
@@ -76,10 +78,11 @@ describe('fifo', () => {
   });
 
   test('keeps the cursor when the handler throws, and frees the stream for the next delivery', async () => {
-    const { process, cursor } = fifoProcesses();
+    const { system, process, cursor } = fifoProcesses();
     const handle = recording(new Error('boom'));
     expect(await process()(handle)(numbered(1), context())).toEqual(nack('failed'));
     expect(await cursor()).toMatchObject({ last: 0, runId: '', attempts: 1 });
+    await system.time.advance(backOffMs(1));
     expect(await process()(handle)(numbered(1), context())).toEqual(ack('processed'));
     expect(await cursor()).toMatchObject({ last: 1, attempts: 0 });
     expect(handle.runs).toEqual([1, 1]);

@@ -6,6 +6,7 @@ import { silentLog } from '../../../src/testing/doubles.ts';
 import { recordingPublisher } from '../../support/fakes/recording-publisher.ts';
 import { connectFifo } from '../../support/setups/connect-fifo.ts';
 import {
+  backOffMs,
   context,
   fifoProcesses,
   leaseMs,
@@ -87,13 +88,14 @@ describe('an early message', () => {
 
 describe('the delivery that triggers a parked message', () => {
   test('is nacked if the parked message fails, and retries it when redelivered', async () => {
-    const { process, cursor, parked } = parking();
+    const { system, process, cursor, parked } = parking();
     const failing = recording(undefined as never, new Error('down'));
     const deliver = process()(failing);
     await deliver(numbered(2), context());
     expect(await deliver(numbered(1), context())).toEqual(nack('failed'));
     expect([failing.runs, parked()]).toEqual([[1, 2], [2]]);
     expect(await cursor()).toMatchObject({ last: 1, runId: '', attempts: 1 });
+    await system.time.advance(backOffMs(1));
     expect(await deliver(numbered(1), context())).toEqual(ack('old'));
     expect([failing.runs, parked()]).toEqual([[1, 2, 2], []]);
     expect(await cursor()).toMatchObject({ last: 2, attempts: 0 });
@@ -231,11 +233,13 @@ describe('a stream message that has used all its attempts', () => {
     recording(...Array.from({ length: times }, () => new Error('poison')));
 
   test('blocks only its own stream, and is parked with all later messages', async () => {
-    const { process, cursor, parked, meter } = parking();
+    const { system, process, cursor, parked, meter } = parking();
     const handle = failing(3);
     const deliver = process({ options: { maxAttempts: 3 } })(handle);
     expect(await deliver(numbered(1), context())).toEqual(nack('failed'));
+    await system.time.advance(backOffMs(1));
     expect(await deliver(numbered(1), context())).toEqual(nack('failed'));
+    await system.time.advance(backOffMs(2));
     expect(await deliver(numbered(1), context())).toEqual(ack('parked'));
     expect(await cursor()).toMatchObject({
       last: 0,
@@ -265,10 +269,11 @@ describe('a stream message that has used all its attempts', () => {
   });
 
   test('is dead-lettered with onPoison: deadLetter, and the stream continues', async () => {
-    const { process, cursor, deadLetters } = parking();
+    const { system, process, cursor, deadLetters } = parking();
     const deliver = process({ onPoison: 'deadLetter', options: { maxAttempts: 2 } })(failing(2));
     await deliver(numbered(2), context());
     expect(await deliver(numbered(1), context())).toEqual(nack('failed'));
+    await system.time.advance(backOffMs(1));
     expect(await deliver(numbered(1), context())).toEqual(ack('skipped'));
     expect(deadLetters.kept).toMatchObject([
       { reason: 'attempts', detail: '2 runs of number 1 failed' },

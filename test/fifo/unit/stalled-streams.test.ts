@@ -6,8 +6,10 @@ import { type Cursor, freshCursor, skippedNext } from '../../../src/shared/fifo/
 import { isAwaitingRedelivery, triedMs } from '../../../src/shared/fifo/decide-state.ts';
 import { recordingPublisher } from '../../support/fakes/recording-publisher.ts';
 import {
+  backOffMs,
   context,
   fifoProcesses,
+  leaseMs,
   numbered,
   recording,
 } from '../../support/setups/memory-fifo-processes.ts';
@@ -80,37 +82,55 @@ describe('a failing stream message', () => {
     expect(isAwaitingRedelivery({ ...failing, started: 1, attempts: 0 }, 0)).toBe(false);
   });
 
-  test('is not skipped by a sweep, even after the gap timeout', async () => {
+  /** Number 2 has failed once and will fail again, and 3 is parked. Sweeps may skip a gap. */
+  async function failingOnce() {
     const gaps = {
       ledger: { find: async () => undefined },
       publisher: recordingPublisher(),
       onMissing: 'skip',
     } as const;
-    const { system, process, cursor } = fifoProcesses('park');
+    const world = fifoProcesses('park');
     const handle = recording(ack('processed'), new Error('sink down'), new Error('sink down'));
-    const worker = process({ gaps })(handle);
-    await worker(numbered(1), context());
-    await worker(numbered(2), context());
-    await worker(numbered(3), context());
-    for (let minute = 0; minute < 9; minute++) {
-      await system.time.advance(60_000);
-      await worker.sweep();
-    }
+    const worker = world.process({ gaps })(handle);
+    for (const number of [1, 2, 3]) await worker(numbered(number), context());
+    const sweepPastGapTimeout = async () => {
+      for (let minute = 0; minute < 9; minute++) {
+        await world.system.time.advance(60_000);
+        await worker.sweep();
+      }
+    };
+    return { ...world, handle, worker, sweepPastGapTimeout };
+  }
+
+  test('is retried by sweeps from its parked copy', async () => {
+    const { handle, parked, sweepPastGapTimeout } = await failingOnce();
+    await sweepPastGapTimeout();
+    expect([handle.runs, parked()]).toEqual([[1, 2, 2, 2, 3], []]);
+  });
+
+  test('is not skipped by a sweep if only Pub/Sub has it, even after the gap timeout', async () => {
+    const { system, store, worker, cursor, sweepPastGapTimeout } = await failingOnce();
+    await store.unpark({ consumer: 'c', stream: 's', epoch: 100, seq: 2 });
+    await sweepPastGapTimeout();
     expect(await cursor()).toMatchObject({ last: 1, attempts: 1 });
     await worker(numbered(2), context());
+    await system.time.advance(backOffMs(2));
     expect(await worker(numbered(2), context())).toEqual(ack('processed'));
     expect(await cursor()).toMatchObject({ last: 3 });
   });
 
-  test('reports the time since its first attempt', async () => {
+  test.each([
+    ['the time since its first attempt', backOffMs(1), backOffMs(1) + 30_000],
+    ['no more than a lease of the time in which no worker tried it', 70_000, leaseMs + 30_000],
+  ])('reports %s', async (_, retriedAfterMs, expectedMs) => {
     const { system, process, records } = fifoProcesses('park');
     const worker = process()(recording(new Error('no'), new Error('no')));
     await worker(numbered(1), context());
-    await system.time.advance(70_000);
+    await system.time.advance(retriedAfterMs);
     await worker(numbered(1), context());
     await system.time.advance(30_000);
     const found = await records.get('c~s');
-    expect(found && triedMs(found)).toBe(100_000);
+    expect(found && triedMs(found)).toBe(expectedMs);
     await worker(numbered(1), context());
     const done = await records.get('c~s');
     expect(done && triedMs(done)).toBe(0);

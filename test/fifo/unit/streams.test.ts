@@ -6,6 +6,7 @@ import { parkedFor } from '../../../src/shared/fifo/store.ts';
 import type { Entry } from '../../../src/shared/outbox/decide.ts';
 import { recordingPublisher } from '../../support/fakes/recording-publisher.ts';
 import {
+  backOffMs,
   context,
   fifoProcesses,
   leaseMs,
@@ -211,7 +212,7 @@ describe('a consumer that joins mid-stream', () => {
 
 describe('a diverted stream', () => {
   test('forwards the failed and later messages in order, without affecting other streams', async () => {
-    const { process, cursor } = parking();
+    const { system, process, cursor } = parking();
     const handle = recording(new Error('poison'), new Error('poison'));
     const publisher = recordingPublisher();
     const deliver = process({
@@ -220,6 +221,7 @@ describe('a diverted stream', () => {
     })(handle);
     expect(await deliver(numbered(2), context())).toEqual(ack('parked'));
     expect(await deliver(numbered(1), context())).toEqual(nack('failed'));
+    await system.time.advance(backOffMs(1));
     expect(await deliver(numbered(1), context())).toEqual(ack('skipped'));
     expect(await deliver(numbered(3), context())).toEqual(ack('skipped'));
     expect(await deliver(numbered(1, { 'ptk-stream': 't' }), context())).toEqual(ack('processed'));
@@ -234,7 +236,7 @@ describe('a diverted stream', () => {
   });
 
   test('nacks if the divert topic is unavailable or not configured', async () => {
-    const { process, cursor } = parking();
+    const { system, process, cursor } = parking();
     const publisher = { publish: () => Promise.reject(new Error('down')) };
     const options = { maxAttempts: 1 };
     const deliver = process({ onPoison: { divert: { publisher, topic: 'lane' } }, options })(
@@ -246,6 +248,7 @@ describe('a diverted stream', () => {
       onPoison: { divert: { publisher: recordingPublisher(), topic: 'lane' } },
       options,
     })(recording(new Error('p')));
+    await system.time.advance(backOffMs(1));
     expect(await working(numbered(1), context())).toEqual(ack('skipped'));
     expect(await process()(recording())(numbered(2), context())).toEqual(nack('blocked'));
     expect(await cursor()).toMatchObject({ last: 1, runId: '' });

@@ -5,6 +5,7 @@ import { silentLog } from '../../../src/testing/doubles.ts';
 import { recordingPublisher } from '../../support/fakes/recording-publisher.ts';
 import { connectFifo } from '../../support/setups/connect-fifo.ts';
 import {
+  backOffMs,
   context,
   fifoProcesses,
   leaseMs,
@@ -219,6 +220,7 @@ describe('a sweep', () => {
     expect(await worker.sweep()).toEqual({ ...nothing, gaps: 1 });
     expect([handle.runs, parked()]).toEqual([[2], [2, 2]]);
     expect(await cursor()).toMatchObject({ last: 1, runId: '', attempts: 1 });
+    await system.time.advance(backOffMs(1));
     expect(await worker(numbered(1), context())).toEqual(ack('old'));
     expect(handle.runs).toEqual([2, 2]);
   });

@@ -6,6 +6,7 @@ import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import {
+  backOffMs,
   context,
   fifoProcesses,
   numbered,
@@ -165,6 +166,7 @@ describe('fifo(dedup(handle))', () => {
       createDedup({ consumer: 'c', store, system, log: silentLog })(handle),
     );
     expect(await deliver(numbered(1), context())).toEqual(nack('failed'));
+    await system.time.advance(backOffMs(1));
     expect(await deliver(numbered(1), context())).toEqual(ack('processed'));
   });
 

@@ -20,6 +20,9 @@ import { keptMeter } from './memory-dedup-workers.ts';
 
 export const leaseMs = 3_000;
 
+/** How long `connect` lets a stream wait after this many failed attempts. */
+export const backOffMs = (attempts: number) => 1_000 * 2 ** (attempts - 1);
+
 /** Number n of stream `s`, epoch 100, under key `k<n>`. */
 export const numbered = (sequence: number, attributes: Record<string, string> = {}): Message =>
   testMessage({
