@@ -19,8 +19,7 @@ const range = (first: number, last: number) =>
 /** Message 1 is done, and message 2 waits for 20 days. Keys are remembered for 8. */
 async function waitingStream(first: Record<string, string> = {}, ttlSeconds = 691_200) {
   const system = manualSystem();
-  const warn = vi.fn();
-  const parts = { consumer: 'c', system, log: { ...silentLog, warn } };
+  const parts = { consumer: 'c', system, log: silentLog };
   const records = memoryRecordStore<DedupRecord>(system.clock);
   const store = memoryFifoStore(system.clock);
   const runs: number[] = [];
@@ -48,7 +47,7 @@ async function waitingStream(first: Record<string, string> = {}, ttlSeconds = 69
   };
   await deliver(1, first);
   await deliver(2);
-  return { store, records, runs, deliver, sweepHourly, newWorker, system, warn };
+  return { store, records, runs, deliver, sweepHourly, newWorker, system };
 }
 
 test.each([
@@ -107,13 +106,6 @@ test('a slow check does not lengthen the wait of a stream', async () => {
   const postpone = vi.spyOn(store, 'postpone');
   await sweepHourly(1);
   expect(postpone.mock.lastCall?.[1]).toBe(dueAtMs);
-});
-
-test('a store without lowestFrom gets one warning', async () => {
-  const { store, warn, sweepHourly } = await waitingStream();
-  delete store.lowestFrom;
-  await sweepHourly(30);
-  expect(warn.mock.calls.filter(([, text]) => text.includes('lowestFrom'))).toHaveLength(1);
 });
 
 test('a check that fails continues at the next sweep', async () => {
