@@ -7,6 +7,7 @@ import type { FifoParts } from '../../../src/shared/fifo/options.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { listenTo } from '../../support/clients/received.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
+import { backOffMs } from '../../support/setups/memory-fifo-processes.ts';
 import { fifoTopics } from '../support/emulator-fifo-topics.ts';
 
 const time = manualTime();
@@ -116,6 +117,13 @@ describe('when the first message of a stream reaches maxAttempts', () => {
     for (const key of ['poison', 'k2']) await publish(draft(key));
     for (const key of ['t1', 't2']) await publish(draft(key, { stream: 't' }));
     await world.until(() => expect(world.seqs('t')).toEqual([1, 2]));
+    // The first redelivery is parked for its back-off, so sweeps make the other attempts.
+    await world.until(async () => expect((await world.parked()).toSorted()).toEqual([1, 2]));
+    for (const attempts of [1, 2]) {
+      await world.untilAcked();
+      await time.advance(backOffMs(attempts));
+      await sweep('s');
+    }
     return { ...world, sweep };
   }
 

@@ -1,6 +1,5 @@
 import type { Transaction } from '@google-cloud/firestore';
 import { expect, onTestFinished, test } from 'vitest';
-import { createInboxFifo } from '../../../src/low-level/inbox-fifo.ts';
 import { ack, deadLetter, nack } from '../../../src/shared/core/delivery.ts';
 import { retry } from '../../../src/shared/failures/retries/verdict.ts';
 import type { FifoStore } from '../../../src/shared/fifo/store.ts';
@@ -9,6 +8,7 @@ import { onFirestore } from '../../support/databases/database-under-test.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
 import { storeUnderTest } from '../../support/databases/store-under-test.ts';
 import { userData } from '../../support/databases/user-data.ts';
+import { connectInboxFifo } from '../../support/setups/connect-fifo.ts';
 import { context, numbered } from '../../support/setups/memory-fifo-processes.ts';
 import { withoutPauses } from '../../support/time/clocks.ts';
 import { gate, manualSystem } from '../../support/time/manual-system.ts';
@@ -39,7 +39,7 @@ async function consumer(
   await ready();
   const data = userData({ projectId, firestore });
   const runs: number[] = [];
-  const handle = createInboxFifo({
+  const handle = connectInboxFifo({
     consumer: 'c',
     store: intercept(store.cursors),
     transactions: store.cursorTransactions,

@@ -165,7 +165,8 @@ describe('inboxFifo', () => {
     expect(failed.docs.map((document) => document.data())).toMatchObject([
       { attempts: 1, seqRef: { sequence: 3 }, failure },
     ]);
-    expect(await deliverAll(handle, [3])).toEqual(processed(1));
+    // Redeliveries are nacked until the back-off ends.
+    await expect.poll(() => deliverAll(handle, [3])).toEqual(processed(1));
     expect([await cursor(), (await effects()).length]).toMatchObject([{ last: 3, attempts: 0 }, 3]);
   });
 

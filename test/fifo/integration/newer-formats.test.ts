@@ -1,5 +1,4 @@
 import { describe, expect, test } from 'vitest';
-import { createFifo } from '../../../src/low-level/fifo.ts';
 import { createFifoCommands } from '../../../src/operator/streams/commands.ts';
 import { firestoreFifoStore } from '../../../src/shared/backends/firestore/fifo.ts';
 import type { Handler } from '../../../src/shared/core/delivery.ts';
@@ -7,6 +6,7 @@ import { cursorKeyOf } from '../../../src/shared/fifo/cursor.ts';
 import type { FifoParts } from '../../../src/shared/fifo/options.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
+import { connectFifo } from '../../support/setups/connect-fifo.ts';
 import { context, numbered } from '../../support/setups/memory-fifo-processes.ts';
 import { patientSystem as system } from '../../support/time/patient-system.ts';
 
@@ -30,7 +30,7 @@ function setUp(parts: Partial<FifoParts> = {}) {
   };
   const runs: string[] = [];
   const handler: Handler = async ({ attributes }) => void runs.push(`${attributes['ptk-seq']}`);
-  const fifo = createFifo({ ...shared, options: { holdMs: 0, sweepAfterMs: 1_000 }, ...parts })(
+  const fifo = connectFifo({ ...shared, options: { holdMs: 0, sweepAfterMs: 1_000 }, ...parts })(
     handler,
   );
   const documents = async (collection: string) =>

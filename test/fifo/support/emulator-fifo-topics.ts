@@ -6,7 +6,6 @@
 import { Duration, PubSub } from '@google-cloud/pubsub';
 import { afterAll, expect, onTestFinished, vi } from 'vitest';
 import type { ManualTime, Time } from '../../../src/emulator/core/time.ts';
-import { createFifo } from '../../../src/low-level/fifo.ts';
 import { startPull } from '../../../src/low-level/pull.ts';
 import { createFifoCommands } from '../../../src/operator/streams/commands.ts';
 import { firestoreFifoStore } from '../../../src/shared/backends/firestore/fifo.ts';
@@ -17,6 +16,7 @@ import type { FifoHandler } from '../../../src/shared/fifo/fifo.ts';
 import type { FifoParts } from '../../../src/shared/fifo/options.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import type { Databases } from '../../support/databases/firestore-databases.ts';
+import { connectFifo } from '../../support/setups/connect-fifo.ts';
 import { draft, sequencing } from '../../support/setups/emulator-sequencing.ts';
 import { keptMeter } from '../../support/setups/memory-dedup-workers.ts';
 import { countingTimers } from '../../support/time/clocks.ts';
@@ -118,7 +118,7 @@ export function fifoTopics(databases: Databases<Time>, time?: ManualTime) {
         options,
         ...more
       }: ConsumerParts): FifoHandler {
-        const fifo = createFifo({
+        const fifo = connectFifo({
           ...shared,
           system: { ...system, clock: consumerClock },
           store: firestoreFifoStore(client(), system.clock),

@@ -7,7 +7,6 @@ import type { Firestore, Transaction } from '@google-cloud/firestore';
 import type { FaultKind } from '../../../src/emulator/core/faults.ts';
 import type { Time } from '../../../src/emulator/core/time.ts';
 import type { InboxFifoParts } from '../../../src/low-level/inbox-fifo.ts';
-import { createInboxFifo } from '../../../src/low-level/inbox-fifo.ts';
 import { firestoreFifoStore } from '../../../src/shared/backends/firestore/fifo.ts';
 import {
   firestoreFifoTransactions,
@@ -18,6 +17,7 @@ import type { System } from '../../../src/shared/core/ports.ts';
 import type { InboxContext } from '../../../src/shared/dedup/inbox.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import type { Databases } from '../../support/databases/firestore-databases.ts';
+import { connectInboxFifo } from '../../support/setups/connect-fifo.ts';
 import { sequencing } from '../../support/setups/emulator-sequencing.ts';
 import { numbered } from '../../support/setups/memory-fifo-processes.ts';
 import { patientSystem } from '../../support/time/patient-system.ts';
@@ -34,7 +34,7 @@ export function inboxFifo(databases: Databases<Time>, system: System = patientSy
     { options, ...more }: Partial<InboxFifoParts<Transaction>> = {},
     over: Firestore = client(),
   ) =>
-    createInboxFifo<Transaction>({
+    connectInboxFifo<Transaction>({
       consumer: 'c',
       store: firestoreFifoStore(over, system.clock),
       transactions: firestoreFifoTransactions(over, system.clock),
