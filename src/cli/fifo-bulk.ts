@@ -1,14 +1,8 @@
 import { operatorOf } from '../operator/operator.ts';
 import { type BulkOutcome, notWokenText } from '../operator/streams/blocked-streams.ts';
 import { type BulkResult, isIncomplete } from '../operator/streams/bulk.ts';
-import {
-  type BlockedStream,
-  type BulkPlan,
-  type BulkVerb,
-  causeRule,
-  groupBlocked,
-  isCauseName,
-} from '../operator/streams/decide-bulk.ts';
+import { type BlockedStream, causeRule, groupBlocked, isCauseName } from '../operator/diagnosis/decide-blocked.ts';
+import { type BulkPlan, type BulkVerb } from '../operator/streams/decide-bulk.ts';
 import type { OpenRuntime } from '../runtime/open.ts';
 import { quoted } from '../shared/core/quoted.ts';
 import { UsageError } from './command-line/failure.ts';

@@ -1,12 +1,7 @@
 import { sinkAdviceOf } from '../operator/diagnosis/sink-advice.ts';
 import { operatorOf } from '../operator/operator.ts';
 import type { CommandOutcome, FifoCommands } from '../operator/streams/commands.ts';
-import {
-  type BlockedGroup,
-  blockedStreamOf,
-  groupBlocked,
-  isSelected,
-} from '../operator/streams/decide-bulk.ts';
+import { type BlockedGroup, blockedStreamOf, groupBlocked, isSelected } from '../operator/diagnosis/decide-blocked.ts';
 import type { StreamStatus } from '../operator/streams/status.ts';
 import type { Diagnosis } from '../shared/core/diagnosis.ts';
 import { failureLine } from '../shared/core/errors.ts';

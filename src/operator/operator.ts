@@ -81,7 +81,8 @@ import { createRetryNow } from './retries/retry-now.ts';
 import type { BulkOutcome, RunOptions } from './streams/blocked-streams.ts';
 import type { FifoCommands } from './streams/commands.ts';
 import type { FifoCommandParts } from './streams/context.ts';
-import type { BlockedSelection, BlockedStream, BulkPlan, BulkVerb } from './streams/decide-bulk.ts';
+import type { BlockedSelection, BlockedStream } from './diagnosis/decide-blocked.ts';
+import type { BulkPlan, BulkVerb } from './streams/decide-bulk.ts';
 import { streamCommandsOf } from './streams/runtime-commands.ts';
 import {
   createSubscriptionCommands,

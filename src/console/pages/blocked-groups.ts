@@ -1,11 +1,7 @@
 import type { BlockedGroups } from '../../operator/reports/streams.ts';
-import { blockExplanations } from '../../operator/streams/block-explanations.ts';
-import {
-  type BlockedGroup,
-  type BulkVerb,
-  exclusionOf,
-  groupBlocked,
-} from '../../operator/streams/decide-bulk.ts';
+import { blockExplanations } from '../../operator/diagnosis/block-explanations.ts';
+import { type BlockedGroup, groupBlocked } from '../../operator/diagnosis/decide-blocked.ts';
+import { type BulkVerb, exclusionOf } from '../../operator/streams/decide-bulk.ts';
 import { confirmButton } from '../view/confirm.ts';
 import { sinkAdvice } from '../view/failure.ts';
 import { groupCard } from '../view/group-card.ts';

@@ -1,7 +1,7 @@
 import { isAny } from '../../operator/overview/decide.ts';
 import { oldestWithBlocked } from '../../operator/overview/decide-wait.ts';
 import type { Overview, OverviewRow } from '../../operator/overview/overview.ts';
-import type { BlockedStream } from '../../operator/streams/decide-bulk.ts';
+import type { BlockedStream } from '../../operator/diagnosis/decide-blocked.ts';
 import { replayLabels } from '../../operator/subscriptions/decide-replay.ts';
 import { replayOf, retiredAs, type Standing } from '../../operator/subscriptions/standing.ts';
 import type { ProblemGroup } from '../../shared/core/diagnosis.ts';

@@ -9,7 +9,7 @@ import {
 } from '../../shared/core/diagnosis.ts';
 import { type Failure, withoutDetails } from '../../shared/core/errors.ts';
 import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
-import type { BlockCause, BlockedStream } from '../streams/decide-bulk.ts';
+import type { BlockCause, BlockedStream } from './decide-blocked.ts';
 import { causeIdOf, type Grouped, groupByCause } from './cause-groups.ts';
 
 // The grouping of `status`, `doctor` and the console's overview. Dead letters need no step here,

@@ -1,4 +1,4 @@
-import { blockExplanations } from '../streams/block-explanations.ts';
+import { blockExplanations } from './block-explanations.ts';
 import type { CauseGroup } from './decide-groups.ts';
 import { sinkAdviceOf } from './sink-advice.ts';
 

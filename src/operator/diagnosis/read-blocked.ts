@@ -1,6 +1,6 @@
 import type { BlockedRow, Queries } from '../../shared/backends/store/inspection.ts';
 import { invalid } from '../../shared/core/errors.ts';
-import { type BlockCause, type BlockedStream, blockedStreamOf } from '../streams/decide-bulk.ts';
+import { type BlockCause, type BlockedStream, blockedStreamOf } from './decide-blocked.ts';
 
 /**
  * Pages grow with the list. For each page, Postgres sorts all streams that were blocked in the same

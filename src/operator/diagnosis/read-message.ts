@@ -14,7 +14,7 @@ import { publishedNameOf } from '../../shared/fifo/stream-names.ts';
 import { pauseOf } from '../subscriptions/decide-pause.ts';
 import { diagnose, passedBy } from './decide.ts';
 import { type HistoryEvent, historyEventsOf, type MessageRecords } from './history.ts';
-import { searchConsumers } from './read-consumers.ts';
+import { searchConsumers } from '../names/read-consumers.ts';
 import { searchDeadLetter } from './read-dead-letter.ts';
 import { checkedCursor, readHead, unlessUnreadable } from './read-head.ts';
 import { readFurtherOrigins } from './read-origins.ts';

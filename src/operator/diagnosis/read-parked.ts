@@ -6,7 +6,6 @@ import type {
 } from '../../shared/backends/store/inspection.ts';
 import type { Cursor } from '../../shared/fifo/cursor.ts';
 import { relationToRestore } from '../../shared/fifo/restore/decide-restore.ts';
-import { firstOfEach } from './reading.ts';
 
 /** The further reads if all of the first messages were rolled back. A page diagnoses many streams. */
 const readsBehindRolledBack = 4;
@@ -78,10 +77,6 @@ export async function parkedOfKeys(
   );
   return found.flat().filter(({ key }) => key !== undefined && keys.includes(key));
 }
-
-/** For each consumer, the stream that has waited longest for a sweep. */
-export const longestUnswept = (queries: Queries, most: number) =>
-  firstOfEach<ConsumerStream>(most, (after) => queries.parkedByDueTime(after?.consumer ?? '', 1));
 
 const dueFirst = 5;
 

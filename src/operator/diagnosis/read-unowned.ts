@@ -13,10 +13,11 @@ import {
   type UnownedWork,
   type WorkKind,
 } from './decide-unowned.ts';
-import { isOwnConsumer } from './read-consumers.ts';
+import { isOwnConsumer } from '../names/read-consumers.ts';
 import { unlessUnreadable } from './read-head.ts';
-import { longestUnswept } from './read-parked.ts';
-import { beginReading, firstOfEach } from './reading.ts';
+import { longestUnswept } from '../names/read-consumers.ts';
+import { firstOfEach } from '../names/read-consumers.ts';
+import { beginReading } from './reading.ts';
 import type { ReadResult, Sources } from './sources.ts';
 
 export type UnownedReport = ReadResult & {

@@ -140,17 +140,3 @@ export function beginReading(sources: Sources) {
     },
   };
 }
-
-/** The first row of up to `most` groups. `next` skips the rest of the group of `after`. */
-export async function firstOfEach<Row>(
-  most: number,
-  next: (after: Row | undefined) => Promise<readonly Row[]>,
-): Promise<readonly Row[]> {
-  const rows: Row[] = [];
-  while (rows.length < most) {
-    const [row] = await next(rows.at(-1));
-    if (!row) break;
-    rows.push(row);
-  }
-  return rows;
-}

@@ -6,7 +6,7 @@ import type { System } from '../../shared/core/ports.ts';
 import { refuseUnreadable, settledGet } from '../../shared/core/records.ts';
 import { consumerScope } from '../../shared/dedup/run.ts';
 import type { OwnerFacts } from '../diagnosis/decide-unowned.ts';
-import { isOwnConsumer } from '../diagnosis/read-consumers.ts';
+import { isOwnConsumer } from '../names/read-consumers.ts';
 import { obstaclesOf, subscriptionsOfConsumer } from './decide-retired.ts';
 import { partsFor } from './pass.ts';
 

@@ -9,7 +9,7 @@ import { directivesIn, noDirective } from '../../shared/fifo/directives/decide.t
 import { changeDirective, directivesRecord } from '../../shared/fifo/directives/store.ts';
 import type { Listed, ListedRecords } from '../../shared/fifo/retention/stream-records.ts';
 import { registrationIn } from '../../shared/registry/decide.ts';
-import { isOwnConsumer } from '../diagnosis/read-consumers.ts';
+import { isOwnConsumer } from '../names/read-consumers.ts';
 import { type ConsumerParts, readConsumerUse } from './consumer-use.ts';
 import {
   isWrittenWithin,

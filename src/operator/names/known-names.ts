@@ -3,7 +3,7 @@ import type { ConsumerStream } from '../../shared/backends/store/inspection.ts';
 import { invalid } from '../../shared/core/errors.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { quoted } from '../../shared/core/quoted.ts';
-import { searchConsumers } from '../diagnosis/read-consumers.ts';
+import { searchConsumers } from './read-consumers.ts';
 
 type Parts = Pick<RuntimeContext, 'store' | 'registry'>;
 

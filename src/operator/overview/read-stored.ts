@@ -4,7 +4,7 @@ import type {
   StoredRetryRow,
 } from '../../shared/backends/store/inspection.ts';
 import { redeliveryMs } from '../../shared/dedup/retrying.ts';
-import { firstOfEach } from '../diagnosis/reading.ts';
+import { firstOfEach } from '../names/read-consumers.ts';
 import { limitWithin } from './decide.ts';
 import type { CountBudget } from './decide-budget.ts';
 import { type StoredRetries, storedRetriesOf } from './decide-stored.ts';

@@ -1,6 +1,6 @@
 import type { Queries } from '../../shared/backends/store/inspection.ts';
 import type { Registry } from '../../shared/registry/registry.ts';
-import { isOwnConsumer } from '../diagnosis/read-consumers.ts';
+import { isOwnConsumer } from '../names/read-consumers.ts';
 import type { Sources } from '../diagnosis/sources.ts';
 import { consumerOfPage, type OverviewSubject, subjectsOf } from './decide.ts';
 

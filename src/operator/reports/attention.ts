@@ -6,7 +6,7 @@ import {
 } from '../../operator/dead-letters/groups.ts';
 import { checkDeadLetterTopics, type TopicCheck } from '../../operator/dead-letters/topics.ts';
 import { listBlocked } from '../../operator/diagnosis/read-blocked.ts';
-import { consumersIn } from '../../operator/diagnosis/read-consumers.ts';
+import { consumersIn } from '../names/read-consumers.ts';
 import {
   exhaustive,
   type ProblemsReport,
@@ -20,7 +20,7 @@ import { type SourceParts, sourcesOf } from '../../operator/diagnosis/runtime-so
 import type { Sources } from '../../operator/diagnosis/sources.ts';
 import { retiredAmong } from '../../operator/erase/consumer-use.ts';
 import { consumersNamed, decideConsumers } from '../../operator/names/decide-consumers.ts';
-import { type BlockedStream, groupBlocked } from '../../operator/streams/decide-bulk.ts';
+import { type BlockedStream, groupBlocked } from '../diagnosis/decide-blocked.ts';
 import { retentionReaderOf } from '../../operator/subscriptions/projects.ts';
 import { readStanding, type Standing } from '../../operator/subscriptions/standing.ts';
 import type { RuntimeContext } from '../../runtime/context/context.ts';

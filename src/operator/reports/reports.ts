@@ -27,7 +27,7 @@ import { type SourceParts, sourcesOf } from '../diagnosis/runtime-sources.ts';
 import type { Page, ReadResult } from '../diagnosis/sources.ts';
 import type { Overview } from '../overview/overview.ts';
 import { type OverviewOptions, readOverview } from '../overview/read.ts';
-import type { BlockedStream } from '../streams/decide-bulk.ts';
+import type { BlockedStream } from '../diagnosis/decide-blocked.ts';
 import { retentionReaderOf } from '../subscriptions/projects.ts';
 import { readStanding, type Standing } from '../subscriptions/standing.ts';
 import { type Badges, readBadges } from './badges.ts';

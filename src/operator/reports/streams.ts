@@ -1,6 +1,6 @@
 import { diagnose } from '../../operator/diagnosis/decide.ts';
 import { blockedStreamsIn } from '../../operator/diagnosis/read-blocked.ts';
-import { consumersIn } from '../../operator/diagnosis/read-consumers.ts';
+import { consumersIn } from '../names/read-consumers.ts';
 import { readHead, unlessUnreadable } from '../../operator/diagnosis/read-head.ts';
 import { lowestParked } from '../../operator/diagnosis/read-parked.ts';
 import { beginReading, type Reading } from '../../operator/diagnosis/reading.ts';
@@ -11,11 +11,7 @@ import {
   type Sources,
 } from '../../operator/diagnosis/sources.ts';
 import { countedInOneRead } from '../../operator/overview/decide.ts';
-import {
-  type BlockedGroup,
-  type BlockedStream,
-  groupBlocked,
-} from '../../operator/streams/decide-bulk.ts';
+import { type BlockedGroup, type BlockedStream, groupBlocked } from '../diagnosis/decide-blocked.ts';
 import type {
   BlockedRow,
   ConsumerStream,

@@ -9,7 +9,8 @@ import type { DeadLetters, Log } from '../../shared/core/ports.ts';
 import { listBlocked } from '../diagnosis/read-blocked.ts';
 import { type BulkCounts, type BulkOptions, createStreamChanges, runBulk } from './bulk.ts';
 import type { FifoCommandParts } from './context.ts';
-import { type BlockedSelection, type BulkPlan, type BulkVerb, planBulk } from './decide-bulk.ts';
+import { type BlockedSelection } from '../diagnosis/decide-blocked.ts';
+import { type BulkPlan, type BulkVerb, planBulk } from './decide-bulk.ts';
 
 type Parts = Pick<RuntimeContext, 'store' | 'system' | 'log'> & {
   /** Wakes the push services of a consumer, or of all consumers. It never rejects. */

@@ -66,7 +66,7 @@ export async function openSubscriptionConsumer<Transaction>(
   transport: TransportRules,
 ): Promise<SubscriptionConsumer> {
   const assembly = await checkAndPrepare(context, config, parts, transport);
-  const { consumer, owner, hooks, replay, shadow, deadLetters, waits, streamRules } = assembly;
+  const { consumer, owner, hooks, replayProgress, shadow, deadLetters, waits, streamRules } = assembly;
   const { controls, known } = transport;
 
   // From the inside out: the executor, the key layer, the stream engine and the wrappers.
@@ -120,7 +120,7 @@ export async function openSubscriptionConsumer<Transaction>(
       return opened && { ...opened, owner, handle: layers, leaseMs, memory, onDeadLetter };
     },
     membership: streamRules?.receives?.membership,
-    replayReports: replay.source,
+    replayReports: replayProgress.source,
     slotLimits: {
       slots: config.batch?.concurrency ?? concurrency,
       slowMs: leaseMs,
@@ -147,7 +147,7 @@ interface Assembly<Transaction> {
   readonly waits: SubscriptionConsumer['waits'];
   readonly removals: ReturnType<typeof createRemovalFilter>;
   readonly hooks: ReturnType<typeof hooksOf>;
-  readonly replay: ReturnType<typeof createReplayProgress>;
+  readonly replayProgress: ReturnType<typeof createReplayProgress>;
   readonly shadow: ReturnType<typeof createShadow> | undefined;
 }
 
@@ -215,7 +215,7 @@ async function checkAndPrepare<Transaction>(
     removals,
     hooks,
     shadow: consumer.lease?.shadow ? createShadow(context, consumer) : undefined,
-    replay: createReplayProgress(context, controls, isPushed),
+    replayProgress: createReplayProgress(context, controls, isPushed),
   };
 }
 
@@ -266,7 +266,7 @@ function openExecutor<Transaction>(
   assembly: Assembly<Transaction>,
   resolved: ResolvedConsumer,
 ): Promise<Executor> {
-  const { context, config, parts, plan, hooks, shadow, replay, isInStream } = assembly;
+  const { context, config, parts, plan, hooks, shadow, replayProgress, isInStream } = assembly;
   const { name, batch, timeoutMs } = config;
   const { known, controls } = assembly.transport;
   return executorOf(context, resolved, parts, {
@@ -294,7 +294,7 @@ function openExecutor<Transaction>(
     ...(timeoutMs !== undefined && { limit: { ms: timeoutMs, graceMs: 0, option: 'timeoutMs' } }),
     prepare: inputBy(context, config, plan.deliveryAttempts !== undefined, (job) => {
       shadow?.checkKeys(job.message);
-      replay.onRun(job);
+      replayProgress.onRun(job);
     }),
     trace: context.tracing.processing(name, batch !== undefined),
     track: context.forwarding.handling,
@@ -411,7 +411,7 @@ function wrap<Transaction>(
   return wrapLayers(layers, {
     ...finishers,
     transport: transport.wrapper,
-    replayProgress: assembly.replay.watching,
+    replayProgress: assembly.replayProgress.watching,
     missedReplay: checkingForMissedReplay(directives, replayRules),
     dueTime: config.deliverEarly || config.holdUntil ? undefined : waitingUntilDue(system.clock),
     erasure: removals.before,

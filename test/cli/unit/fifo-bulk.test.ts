@@ -4,7 +4,7 @@ import { findingOfGroup } from '../../../src/cli/doctor/group-findings.ts';
 import { bulkVerbOf } from '../../../src/cli/fifo-bulk.ts';
 import { parseCommandLine } from '../../../src/cli/parser.ts';
 import { groupProblems } from '../../../src/operator/diagnosis/decide-groups.ts';
-import { blockedStreamOf } from '../../../src/operator/streams/decide-bulk.ts';
+import { blockedStreamOf } from '../../../src/operator/diagnosis/decide-blocked.ts';
 import type { Problem } from '../../../src/shared/core/diagnosis.ts';
 
 test.each([

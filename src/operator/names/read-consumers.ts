@@ -1,5 +1,4 @@
-import type { LimitedRows, Queries } from '../../shared/backends/store/inspection.ts';
-import { longestUnswept } from './read-parked.ts';
+import type { ConsumerStream, LimitedRows, Queries } from '../../shared/backends/store/inspection.ts';
 
 export const maxConsumers = 40;
 
@@ -35,4 +34,22 @@ export async function searchConsumers(
     rows: [...new Set([...known, ...others.sort()])],
     isMore: found.some(({ length }) => length >= most),
   };
+}
+
+/** For each consumer, the stream that has waited longest for a sweep. */
+export const longestUnswept = (queries: Queries, most: number) =>
+  firstOfEach<ConsumerStream>(most, (after) => queries.parkedByDueTime(after?.consumer ?? '', 1));
+
+/** The first row of up to `most` groups. `next` skips the rest of the group of `after`. */
+export async function firstOfEach<Row>(
+  most: number,
+  next: (after: Row | undefined) => Promise<readonly Row[]>,
+): Promise<readonly Row[]> {
+  const rows: Row[] = [];
+  while (rows.length < most) {
+    const [row] = await next(rows.at(-1));
+    if (!row) break;
+    rows.push(row);
+  }
+  return rows;
 }

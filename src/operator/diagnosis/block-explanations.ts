@@ -1,4 +1,4 @@
-import type { BlockReason } from './decide-bulk.ts';
+import type { BlockReason } from './decide-blocked.ts';
 
 /** What the tools say about a group of blocked streams. */
 export const blockExplanations: Readonly<
