@@ -1,13 +1,15 @@
 import { createInterface } from 'node:readline';
+import { printable } from '../shared/core/printable.ts';
 import { commandKeyOf } from './command-line/definitions.ts';
 import type { Operator } from './command-line/operator.ts';
 import { placeLine } from './command-line/place.ts';
-import { printable } from './command-line/printable.ts';
 import type { Progress } from './progress.ts';
 
 export type DialogPorts = {
   /** Writes a line to standard error. */
   readonly note?: ((line: string) => void) | undefined;
+  /** `note` and the command's output go to the same file, pipe or terminal. */
+  readonly isOutputShared?: boolean | undefined;
   /** Resolves to the user's answer. Absent without a terminal. */
   readonly prompt?: ((question: string) => Promise<string>) | undefined;
   /** Receives the members that the JSON of a failure must have too. */
@@ -22,7 +24,7 @@ type Options = Readonly<Record<'isJson' | 'mayAsk' | 'showsPlace', boolean>>;
  */
 export function createDialog(
   progress: Progress,
-  { note, prompt, onMembers }: DialogPorts,
+  { note, isOutputShared, prompt, onMembers }: DialogPorts,
   { isJson, mayAsk, showsPlace }: Options,
 ) {
   let added: object | undefined;
@@ -49,7 +51,12 @@ export function createDialog(
   const printDelayed = () => {
     for (const line of delayed.splice(0)) printNow(line);
   };
+  /** The place, if the command's output would repeat it. */
+  let announced: string | undefined;
   const print = (line: string) => {
+    const isRepeated = line === announced;
+    announced = undefined;
+    if (isRepeated) return;
     printDelayed();
     if (delaysLastLine) delayed.push(line);
     else printNow(line);
@@ -67,7 +74,9 @@ export function createDialog(
   const operator: Operator = {
     announce(place) {
       add({ place });
-      if (!showsPlace) tell(placeLine(place));
+      if (showsPlace) return;
+      tell(placeLine(place));
+      if (isOutputShared) announced = placeLine(place);
     },
     tell,
     warnOfUnknown(unknown, text) {

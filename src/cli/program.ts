@@ -1,4 +1,5 @@
 import type { Environment } from '../shared/core/options.ts';
+import { printable } from '../shared/core/printable.ts';
 import { system } from '../shared/core/time.ts';
 import { withProjectFlag } from './command-line/database-flags.ts';
 import {
@@ -10,7 +11,7 @@ import {
 import { failureOf } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { Declined } from './command-line/operator.ts';
-import { printable } from './command-line/printable.ts';
+import { isOutputShared } from './command-line/shared-output.ts';
 import { createDialog, type DialogPorts, promptOnTerminal } from './dialog.ts';
 import { parseCommandLine, verbFirst } from './parser.ts';
 import { createProgress, type Progress } from './progress.ts';
@@ -173,7 +174,14 @@ export async function main(
   const note = (line: string) => void process.stderr.write(`${line}\n`);
   const members = {};
   const onMembers = (added: object) => void Object.assign(members, added);
-  const options = { terminal, overrides, note, prompt, onMembers };
+  const options = {
+    terminal,
+    overrides,
+    note,
+    isOutputShared: isOutputShared(),
+    prompt,
+    onMembers,
+  };
   const code = await runCli(args, process.env, console.log, options).catch((error: unknown) => {
     const [name = ''] = verbFirst(args);
     const failure = failureOf(error);

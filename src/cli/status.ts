@@ -7,9 +7,9 @@ import { replayLabels } from '../operator/subscriptions/decide-replay.ts';
 import { replayOf, retiredAs } from '../operator/subscriptions/standing.ts';
 import type { Count } from '../shared/backends/store/inspection.ts';
 import type { Environment } from '../shared/core/options.ts';
+import { printable } from '../shared/core/printable.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { placeLine, whereOf } from './command-line/place.ts';
-import { printable } from './command-line/printable.ts';
 import { decideAttention } from './doctor/decide-attention.ts';
 import { exitCodeOf, locatedResult, problemLines, summaryLines } from './doctor/lines.ts';
 import { withShell } from './doctor/session.ts';
@@ -49,6 +49,7 @@ export function runStatus(
     const { nowMs } = first;
     const totals = { ...first.totals, blocked: lengthOf(attention.blocked) };
     const place = whereOf(config);
+    await shell.warnIfUnused();
     if (flags.json)
       print(
         printable(

@@ -98,7 +98,7 @@ function delaysOf<Transaction>(runtime: Runtime<Transaction>, warn: Warn): Delay
       const recurrence = { ...schedule, ...(id !== undefined && { id }) };
       return on(async (delays) => {
         await parts.checkRelease();
-        await resources.topic(topic);
+        await resources.topic(topic, 'publish');
         const targeted = { ...draft, target: fullTopicName(topic, config.projectId) };
         if (recurrence.id !== undefined || key === undefined)
           return dated(await delays.schedule(targeted, recurrence));

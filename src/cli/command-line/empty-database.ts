@@ -2,6 +2,7 @@ import { unknownNameText } from '../../operator/names/known-names.ts';
 import type { Config } from '../../runtime/config/config.ts';
 import { isFirestoreByDefault } from '../../runtime/config/decide-database.ts';
 import { isDataInFirestore, type OpenRuntime } from '../../runtime/open.ts';
+import { lazy } from '../../shared/core/lazy.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import type { DatabaseCall } from './decide-fallback.ts';
 import { warn } from './operator.ts';
@@ -21,26 +22,30 @@ export async function warnIfEmpty(
     warn(
       call,
       commandLog(),
-      'this command has read Firestore, which holds no toolkit data. If your service uses Postgres, set DATABASE_URL',
+      'this command has read Firestore, which holds no toolkit data. If your service uses Postgres, set DATABASE_URL before you import or change anything',
     );
 }
 
-/** `withRuntime` for a command that shows or changes the stored data of services. */
+/**
+ * `withRuntime` for a command that shows or changes the stored data of services.
+ * @param run calls `warnIfUnused` before it prints advice; otherwise that warning comes last
+ */
 export function withStoredData<T>(
   call: DatabaseCall,
   config: Config,
   environment: Environment,
-  run: (runtime: OpenRuntime) => Promise<T>,
+  run: (runtime: OpenRuntime, warnIfUnused: () => Promise<void>) => Promise<T>,
 ): Promise<T> {
   const runAndWarn = async (runtime: OpenRuntime) => {
     // The check is only advice, so a missing index must not stop the command.
     const unknown = await unknownNameOf(runtime, call).catch(() => undefined);
     if (unknown) call.operator?.warnOfUnknown(unknown, unknownNameText(unknown));
-    const result = await run(runtime);
     const isEmpty = async () =>
       (await runtime.registry(1)).services.length === 0 &&
       !(await isDataInFirestore(config, config.settings));
-    await warnIfEmpty(call, config, environment, isEmpty);
+    const warnIfUnused = lazy(() => warnIfEmpty(call, config, environment, isEmpty));
+    const result = await run(runtime, warnIfUnused);
+    await warnIfUnused();
     return result;
   };
   return withRuntime(

@@ -1,6 +1,7 @@
-import { type LogLevel, lineLog } from '../../runtime/context/log.ts';
-import { printable } from './printable.ts';
+import { type LogLevel, lineLog, terminalLog } from '../../runtime/context/log.ts';
 
-/** A command logs to standard error, beside its own output. */
+const write = (text: string) => void process.stderr.write(text);
+
+/** A command logs to standard error, beside its own output: text on a terminal, otherwise JSON. */
 export const stderrLog = (least: LogLevel, projectId?: string) =>
-  lineLog((line) => process.stderr.write(`${printable(line.trimEnd())}\n`), least, projectId);
+  process.stderr.isTTY ? terminalLog(write, least) : lineLog(write, least, projectId);

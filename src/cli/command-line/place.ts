@@ -1,7 +1,7 @@
 import type { Config } from '../../runtime/config/config.ts';
 import { type PostgresAddress, publicUrlOf } from '../../runtime/config/decide-database.ts';
 import { type Environment, trimAndUnquote } from '../../shared/core/options.ts';
-import { printable } from './printable.ts';
+import { printable } from '../../shared/core/printable.ts';
 
 type Located = Pick<Config, 'projectId' | 'postgres'> & {
   readonly settings: Pick<Config['settings'], 'FIRESTORE_DATABASE' | 'COLLECTION_PREFIX'>;

@@ -42,7 +42,11 @@ type Output = Readonly<Record<'print' | 'say', (text: string) => void>>;
 type Runner = (
   call: Call,
   output: Output,
-) => (operator: Operator, runtime: Pick<OpenRuntime, 'system' | 'log'>) => Promise<number>;
+) => (
+  operator: Operator,
+  runtime: Pick<OpenRuntime, 'system' | 'log'>,
+  warnIfUnused: () => Promise<void>,
+) => Promise<number>;
 
 export async function runDeadLetters(
   call: Call,
@@ -50,14 +54,14 @@ export async function runDeadLetters(
 ): Promise<number> {
   const run = runners[call.verb](call, context);
   const config = await commandConfig('redrive', call, context.environment);
-  return withStoredData(call, config, context.environment, async (runtime) => {
+  return withStoredData(call, config, context.environment, async (runtime, warnIfUnused) => {
     const { consumer: given, subscription } = call.flags;
     const consumer = given && (await resolveConsumer(runtime, given));
     const operator = operatorOf(runtime);
-    if (!given || consumer === given) return run(operator, runtime);
+    if (!given || consumer === given) return run(operator, runtime, warnIfUnused);
     // A subscription's name must not select the dead letters of its consumer's other subscriptions.
     const flags = { ...call.flags, consumer, subscription: subscription ?? given };
-    return runners[call.verb]({ ...call, flags }, context)(operator, runtime);
+    return runners[call.verb]({ ...call, flags }, context)(operator, runtime, warnIfUnused);
   });
 }
 
@@ -65,11 +69,12 @@ const grouping = { mostGroups: 500, reads: commandReads, mostCauses: Number.POSI
 
 const groups: Runner =
   ({ flags }, { print }) =>
-  async ({ deadLetters, deadLetterTopics }) => {
+  async ({ deadLetters, deadLetterTopics }, _, warnIfUnused) => {
     const [found, topics] = await Promise.all([
       deadLetters.groups(grouping),
       deadLetterTopics.check(),
     ]);
+    await warnIfUnused();
     const { total, retrying, isMore, lacksIndex } = found;
     if (flags.json)
       print(

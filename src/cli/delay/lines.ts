@@ -1,6 +1,7 @@
 import type { Failure } from '../../shared/core/errors.ts';
 import { gcloudIn } from '../../shared/core/gcloud.ts';
 import type { QueueState, Recurrence } from '../../shared/core/ports.ts';
+import { printable } from '../../shared/core/printable.ts';
 import type { Delayed } from '../../shared/delay/client.ts';
 import type { Repaired } from '../../shared/delay/repair.ts';
 import type { DelayStatus } from '../../shared/delay/status.ts';
@@ -8,12 +9,6 @@ import { hopMs } from '../../shared/delay/tasks.ts';
 import type { QueuePlan } from './plan.ts';
 
 const instant = (atMs: number): string => new Date(atMs).toISOString();
-/** Stored text may hold the control characters of a terminal. */
-const printable = (text: string): string =>
-  text.replace(
-    /[\p{C}\p{Zl}\p{Zp}]/gu,
-    (char) => `\\u${(char.codePointAt(0) ?? 0).toString(16).padStart(4, '0')}`,
-  );
 const quoted = (text: string): string => printable(JSON.stringify(text));
 
 const queueLines = (queues: DelayStatus['queues']): string[] =>

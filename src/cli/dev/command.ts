@@ -1,12 +1,11 @@
 import { consoleRoutes } from '../../console/emulator.ts';
 import { createPushLimits } from '../../emulator/pubsub/push-limits.ts';
 import { startEmulator } from '../../emulator/server.ts';
-import { terminalLog } from '../../runtime/context/log.ts';
+import { lineLog, terminalLog } from '../../runtime/context/log.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import type { Log } from '../../shared/core/ports.ts';
 import { portsOf, saveVariables } from '../command-line/emulator-flags.ts';
 import type { Invocation } from '../command-line/invocation.ts';
-import { stderrLog } from '../command-line/log.ts';
 import { project } from './decide-deployment.ts';
 import { clientVariables, isKept } from './decide-environment.ts';
 import { parseRoutes, shownUrl } from './decide-routes.ts';
@@ -69,9 +68,7 @@ function replaceEnvironment(env: Environment): void {
  * interrupts is expected: the next run repeats it.
  */
 function warningLog(isJson: boolean, stopping: Promise<unknown>): Log {
-  const log = isJson
-    ? stderrLog('warn')
-    : terminalLog((text) => process.stderr.write(text), 'warn');
+  const log = (isJson ? lineLog : terminalLog)((text) => process.stderr.write(text), 'warn');
   let isStopping = false;
   void stopping.then(() => (isStopping = true));
   return {

@@ -1,6 +1,6 @@
 import { styleText } from 'node:util';
+import { printable } from '../../shared/core/printable.ts';
 import { type Location, located } from '../command-line/location.ts';
-import { printable } from '../command-line/printable.ts';
 import { fixLines } from './diagnosis-lines.ts';
 import type { CheckResult, Finding, Unchecked } from './facts.ts';
 

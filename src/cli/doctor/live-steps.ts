@@ -1,6 +1,6 @@
 import { textOf } from '../../shared/core/errors.ts';
+import { printable } from '../../shared/core/printable.ts';
 import { pause, system } from '../../shared/core/time.ts';
-import { printable } from '../command-line/printable.ts';
 import type { CheckResult, Finding } from './facts.ts';
 import { coloured, problemLines } from './lines.ts';
 

@@ -9,12 +9,14 @@ import { withNamedConsumer } from '../command-line/named-consumer.ts';
 import { commandConfig } from '../command-line/with-runtime.ts';
 import type { Shell } from './action-commands.ts';
 
+type Session = Shell & { readonly location: Location; warnIfUnused(): Promise<void> };
+
 /** Runs a command that prints diagnoses. `--consumer` or `--subscription` replaces CONSUMER. */
 export async function withShell<T>(
   program: Program,
   call: DatabaseCall,
   environment: Environment,
-  run: (runtime: OpenRuntime, shell: Shell & { readonly location: Location }) => Promise<T>,
+  run: (runtime: OpenRuntime, shell: Session) => Promise<T>,
 ): Promise<T> {
   const { flags } = call;
   const given = await commandConfig(program, call, {
@@ -23,7 +25,12 @@ export async function withShell<T>(
   });
   const config = 'consumer' in flags ? await withNamedConsumer(given, flags) : given;
   const location = { flags: databaseWordsOf(config.postgres, databaseFlagsOf(flags)) };
-  return withStoredData(call, config, environment, (runtime) =>
-    run(runtime, { projectId: config.projectId, tasksEmulator: config.emulators.tasks, location }),
+  return withStoredData(call, config, environment, (runtime, warnIfUnused) =>
+    run(runtime, {
+      projectId: config.projectId,
+      tasksEmulator: config.emulators.tasks,
+      location,
+      warnIfUnused,
+    }),
   );
 }

@@ -11,13 +11,13 @@ import { errorCodeOf, invalid, ToolkitError, textOf } from '../../shared/core/er
 import { loginCommand } from '../../shared/core/gcloud.ts';
 import { textWithGrant } from '../../shared/core/grants.ts';
 import type { Environment } from '../../shared/core/options.ts';
+import { printable } from '../../shared/core/printable.ts';
 import { system } from '../../shared/core/time.ts';
 import { UsageError } from '../command-line/failure.ts';
 import { readIndexFile } from '../command-line/index-file.ts';
 import type { Invocation } from '../command-line/invocation.ts';
 import { ownPackage } from '../command-line/package-folder.ts';
 import { whereIn } from '../command-line/place.ts';
-import { printable } from '../command-line/printable.ts';
 import { applyIndexFile } from './apply.ts';
 import { isTransient } from './decide.ts';
 

@@ -1,4 +1,5 @@
 import { shortName } from '../../shared/core/names.ts';
+import { printable } from '../../shared/core/printable.ts';
 import type { DeadLetterInfo } from '../../shared/failures/redrive/parse.ts';
 
 const unprintable = /[\p{C}\p{Z}]/gu;
@@ -29,7 +30,7 @@ export function rowOf(
   return row(
     decidedWidths,
     [deadLetter.messageId, consumer, key, fingerprint, stored, firstSeenAt],
-    printable(fate),
+    masked(fate),
   );
 }
 
@@ -48,7 +49,7 @@ export function listRowOf(info: DeadLetterInfo, nowMs: number): string {
   return row(
     listedWidths,
     [deadLetter.messageId, reason, shortName(source), age, String(attempts ?? ''), key],
-    printable(about),
+    masked(about),
   );
 }
 
@@ -83,18 +84,11 @@ export function jsonOf(info: DeadLetterInfo, nowMs: number, outcome?: string): s
     ...(known ?? { detail }),
     outcome,
   };
-  // What JSON leaves as it is may drive a terminal all the same.
-  return JSON.stringify({ letter: fields }).replace(unprintable, (text) =>
-    text === ' ' ? text : units(text).map(escaped).join(''),
-  );
+  return printable(JSON.stringify({ letter: fields }));
 }
 
 const instant = (atMs: number | undefined): string | undefined =>
   atMs === undefined ? undefined : new Date(atMs).toISOString();
-
-const units = (text: string): number[] =>
-  Array.from({ length: text.length }, (_, index) => text.charCodeAt(index));
-const escaped = (unit: number): string => `\\u${unit.toString(16).padStart(4, '0')}`;
 
 const ageUnits = [
   [86_400_000, 'd'],
@@ -107,12 +101,12 @@ export function ageText(ms: number): string {
   return `${Math.max(Math.floor(ms / unitMs), 0)}${unit}`;
 }
 
-/** What was published could drive the terminal. */
-function printable(text: string): string {
+/** One character for one, so that a cell keeps its width. */
+function masked(text: string): string {
   return text.replace(unprintable, (char) => (char === ' ' ? char : '\uFFFD'));
 }
 
 function shown(text: string, width: number): string {
-  const chars = [...printable(text)];
+  const chars = [...masked(text)];
   return chars.length <= width ? chars.join('') : `${chars.slice(0, width - 1).join('')}…`;
 }

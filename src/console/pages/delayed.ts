@@ -54,8 +54,7 @@ ${filter || (rows.length > 0 && (await dueTimes(view)))}
 ${rows.length > 0 ? list : empty('No delayed messages.')}
 ${filter && isMore ? cut : pager('delayed', query, next)}
 <div class="hint" id="time">${await timeOf(view)}${await lateness(view)}</div>
-</div>
-<p class="hint">With <code>DELAY_LEDGER=ids</code>, messages without an id of their own are not listed.</p>`;
+</div>`;
 };
 
 /** The first message of each cause explains the others. */

@@ -81,9 +81,10 @@ ${table(
 
 function rowOf(
   view: View,
-  { consumer, key, stream, attempts, failure, diagnosis }: Retrying,
+  { consumer, key, stream, attempts, failure, diagnosis, position }: Retrying,
   nowMs: number,
 ): Row {
+  const cursor = position && stream !== undefined ? { consumer, stream, position } : undefined;
   const cells = [
     diagnosisBadge(diagnosis),
     keyLink(key),
@@ -94,7 +95,7 @@ function rowOf(
     diagnosis.dueAtMs === undefined
       ? diagnosis.state === 'retrying' && 'when redelivered'
       : distance(diagnosis.dueAtMs, nowMs),
-    html`<div class="buttons">${errorButton(view, diagnosis.failure, { consumer, key })}${remedies(view, diagnosis, { consumer, key }, 'quiet')}</div>`,
+    html`<div class="buttons">${errorButton(view, diagnosis.failure, { consumer, key })}${remedies(view, diagnosis, { consumer, key, cursor }, 'quiet')}</div>`,
   ];
   return { id: JSON.stringify([consumer, key]), cells };
 }

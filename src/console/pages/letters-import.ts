@@ -41,7 +41,7 @@ export function topicSection(
   const chosen = given ?? known[0] ?? '';
   return html`
 <h2>On a topic</h2>
-<p class="hint">Pub/Sub's own dead-letter policy, functions without a database and earlier versions put dead letters only on a topic. An import moves them into the database. Fetching shows some, and returns them at once.</p>
+<p class="hint">Pub/Sub's own dead-letter policy and functions without a database put dead letters only on a topic. An import moves them into the database. Fetching shows some, and returns them at once.</p>
 <form method="post" class="line">${hiddenFields({ ask: 'first' })}
 <label>Subscription <input name="subscription" value="${chosen}" list="subscriptions" required></label>
 <datalist id="subscriptions">${known.map((name) => html`<option value="${name}"></option>`)}</datalist>

@@ -13,7 +13,11 @@ export type Target = {
   readonly consumer?: string | undefined;
   readonly key?: string | undefined;
   readonly stream?: StreamReport | undefined;
+  /** In place of `stream`, where only its cursor was read. That is enough for a retry. */
+  readonly cursor?: ShownCursor | undefined;
 };
+
+type ShownCursor = Pick<StreamReport, 'consumer' | 'stream' | 'position'>;
 
 /**
  * A button for each action of a diagnosis, the recommended one first. An action that the console
@@ -34,8 +38,10 @@ export const remedies = (
 type Offer = (view: View, diagnosis: Diagnosis, target: Target, kind: string) => Html | undefined;
 
 const offers: Readonly<Record<SafeAction, Offer>> = {
-  retry(view, { deadLetter, cause, sequence, attempts }, { consumer, key, stream }, kind) {
+  retry(view, { deadLetter, cause, sequence, attempts }, target, kind) {
     if (deadLetter) return deadLetterLink(deadLetter.id);
+    const { consumer, key } = target;
+    const stream = target.stream ?? target.cursor;
     if (stream) {
       const label =
         cause === 'attempts-exhausted'
@@ -126,7 +132,7 @@ function skip(view: View, stream: StreamReport, sequence: number, kind: string):
 
 /** What `stream-actions.ts` compares with the stored cursor when a button is pressed. */
 export const shownFields = (
-  { consumer, stream, position }: StreamReport,
+  { consumer, stream, position }: ShownCursor,
   number?: number,
 ): Deed['fields'] => ({
   consumer,

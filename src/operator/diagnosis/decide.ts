@@ -17,6 +17,7 @@ import { missingMs } from '../../shared/fifo/gaps/gaps.ts';
 import type { Parked } from '../../shared/fifo/store.ts';
 import { isCounterOf } from '../../shared/outbox/decide.ts';
 import { withPauses } from './decide-paused.ts';
+import { predatedOf } from './decide-predated.ts';
 import { withReplay } from './decide-replaying.ts';
 import { described, type Finding, parkedUnread } from './describe.ts';
 import type {
@@ -473,6 +474,7 @@ function ofMessage(facts: MessageFacts): Finding {
       cause: 'undelivered',
       level: 'waiting',
       sinceMs: (facts.delay ?? facts.entry)?.writtenAtMs ?? nowMs,
+      predates: predatedOf(facts),
     }
   );
 }

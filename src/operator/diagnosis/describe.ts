@@ -7,6 +7,7 @@ import {
 import { shortName } from '../../shared/core/names.ts';
 import type { FailedPublish } from '../../shared/fifo/cursor.ts';
 import { cancelReplayWords } from '../subscriptions/decide-replay.ts';
+import { predatedTexts } from './describe-predated.ts';
 import { sinkAdviceOf } from './sink-advice.ts';
 
 type Decided = Omit<Diagnosis, 'state' | 'cause' | 'level' | 'summary' | 'advice'>;
@@ -248,11 +249,14 @@ const texts: Readonly<
         ? 'No relay has published it. One pass of the relay does.'
         : 'A relay publishes it shortly.'),
   ],
-  undelivered: ({ isPublisherUnseen }, subject) => [
-    `${subject} has not been delivered yet.`,
-    'It may be in the backlog of the subscription.',
-    isPublisherUnseen && `${outOfSight}.`,
-  ],
+  undelivered: ({ isPublisherUnseen, predates }, subject) =>
+    predates
+      ? predatedTexts(predates)
+      : [
+          `${subject} has not been delivered yet.`,
+          'It may be in the backlog of the subscription.',
+          isPublisherUnseen && `${outOfSight}.`,
+        ],
   parked: ({ sequence, behind }, subject) =>
     sequence === undefined
       ? [

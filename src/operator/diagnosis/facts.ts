@@ -112,6 +112,15 @@ export type OrderingQueueFacts = {
   };
 };
 
+/** What is recorded about the beginning of a subscription. An unknown time is 0. */
+export type SubscriptionAge = {
+  readonly name: string;
+  /** A time at which it did not exist yet. It is known only if a worker created it. */
+  readonly absentMs: number;
+  /** The earliest time at which it is known to have existed. */
+  readonly existedMs: number;
+};
+
 /** One message, as far as it concerns one consumer. */
 export type MessageFacts = MessageRecords & {
   readonly of: 'message';
@@ -120,6 +129,8 @@ export type MessageFacts = MessageRecords & {
   /** Its stored retry, if that is long past its due time. */
   readonly overdue?: { readonly dueAtMs: number; readonly failures: number };
   readonly orderingQueue?: OrderingQueueFacts | undefined;
+  /** The registered subscriptions of its topic, if no consumer knows the message. */
+  readonly topicSubscriptions?: readonly SubscriptionAge[] | undefined;
   /** Its stream, unless the consumer has passed the message. */
   readonly stream?: StreamFacts | undefined;
 };

@@ -39,6 +39,23 @@ export function unlessUnreadable(error: unknown): undefined {
   rethrowUnless(error, 'RECORD_UNREADABLE');
 }
 
+export function readableCursor(
+  row: CursorRow | undefined,
+  owner: ConsumerStream,
+): Stored<Cursor> | undefined {
+  try {
+    return checkedCursor(row, owner);
+  } catch (error) {
+    return unlessUnreadable(error);
+  }
+}
+
+export const limitsOf = (sources: Reading['sources'], consumer: string): StreamFacts['limits'] => ({
+  gapTimeoutMs: fifoOptions.gapTimeoutMs.default,
+  startAt: 1,
+  ...sources.limitsOf?.(consumer),
+});
+
 /**
  * Reads why a stream does not advance: 3 or 4 reads for a blocked or idle stream, and usually up to 6
  * more for the others.
@@ -67,11 +84,7 @@ async function readRecords(
   const stored = await queries.stream({ consumer, stream }, publishedNameOf(stream));
   const cursor = checkedCursor(stored.cursor, { consumer, stream });
   const ahead = await parkedAhead(queries, { consumer, stream }, cursor?.record, parkedLimit);
-  const limits = {
-    gapTimeoutMs: fifoOptions.gapTimeoutMs.default,
-    startAt: 1,
-    ...sources.limitsOf?.(consumer),
-  };
+  const limits = limitsOf(sources, consumer);
   const [lowest] = ahead.waiting;
   // A very long name is hashed in a derived name, and a user's own name may look like a derived one.
   const publishedAs = lowest?.publishedAs ?? publishedNameOf(stream);

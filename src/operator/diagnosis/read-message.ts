@@ -1,10 +1,4 @@
-import type {
-  ConsumerStream,
-  CursorRow,
-  EntryRow,
-  ParkedRow,
-  Queries,
-} from '../../shared/backends/store/inspection.ts';
+import type { EntryRow, ParkedRow, Queries } from '../../shared/backends/store/inspection.ts';
 import type { Diagnosis } from '../../shared/core/diagnosis.ts';
 import { checkedKey, type SequenceRef } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
@@ -16,10 +10,11 @@ import { diagnose, passedBy } from './decide.ts';
 import { type HistoryEvent, historyEventsOf, type MessageRecords } from './history.ts';
 import { searchConsumers } from '../names/read-consumers.ts';
 import { searchDeadLetter } from './read-dead-letter.ts';
-import { checkedCursor, readHead, unlessUnreadable } from './read-head.ts';
+import { readableCursor, readHead, unlessUnreadable } from './read-head.ts';
 import { readFurtherOrigins } from './read-origins.ts';
 import { parkedOfKeys } from './read-parked.ts';
 import { readOrderingQueue } from './read-queue.ts';
+import { readSubscriptionAges } from './read-subscription-ages.ts';
 import { beginReading, maxRowsPerKey, type Reading } from './reading.ts';
 import type { ReadResult, Sources } from './sources.ts';
 
@@ -214,8 +209,15 @@ export async function readMessage(
         ...pausesOf(consumer),
         nowMs,
       };
+      const topic = entry?.topic ?? delay?.target;
+      const isUndelivered =
+        consumer === undefined && diagnose({ of: 'message', ...facts }).cause === 'undelivered';
+      const topicSubscriptions =
+        isUndelivered && topic
+          ? await readSubscriptionAges(reading, topic, affordable(1))
+          : undefined;
       const diagnosis = {
-        ...diagnose({ of: 'message', ...facts }),
+        ...diagnose({ of: 'message', ...facts, topicSubscriptions }),
         ...(notChecked && { notChecked }),
       };
       const dependsOnTask = [delay, head?.delay].some(isActive);
@@ -224,7 +226,7 @@ export async function readMessage(
         consumer,
         place,
         ...(orderedAs && { orderedAs }),
-        topic: entry?.topic ?? delay?.target,
+        topic,
         messageId:
           record?.record.messageId ||
           parked?.messageId ||
@@ -308,17 +310,6 @@ async function recordsOf(
   );
   const found = await reading.records(asked.map(({ recordKey }) => recordKey));
   return asked.flatMap((one, index) => (found[index] ? [{ ...found[index], ...one }] : []));
-}
-
-function readableCursor(
-  row: CursorRow | undefined,
-  owner: ConsumerStream,
-): MessageRecords['cursor'] {
-  try {
-    return checkedCursor(row, owner);
-  } catch (error) {
-    return unlessUnreadable(error);
-  }
 }
 
 /**

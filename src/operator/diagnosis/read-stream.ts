@@ -113,7 +113,7 @@ const numberingOf = (head: Head): CounterRow | undefined =>
     ? head.counter
     : undefined;
 
-const positionOf = ({ record, writtenAtMs, version }: Stored<Cursor>): ConsumerPosition => {
+export const positionOf = ({ record, writtenAtMs, version }: Stored<Cursor>): ConsumerPosition => {
   const { last, start, epoch, round, attempts, prevEpoch, prevLast } = record;
   return { last, start, epoch, round, attempts, prevEpoch, prevLast, writtenAtMs, version };
 };

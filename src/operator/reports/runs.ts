@@ -1,6 +1,8 @@
 import { diagnose } from '../../operator/diagnosis/decide.ts';
 import { originsWithCursor } from '../../operator/diagnosis/read-origins.ts';
 import { readOverdueRetries } from '../../operator/diagnosis/read-overdue.ts';
+import type { ConsumerPosition } from '../../operator/diagnosis/read-stream.ts';
+import { readStreamRetries } from '../../operator/diagnosis/read-stream-retries.ts';
 import { beginReading, type Reading } from '../../operator/diagnosis/reading.ts';
 import { maxCounted, type ReadResult, type Sources } from '../../operator/diagnosis/sources.ts';
 import type {
@@ -14,7 +16,9 @@ import { dedupIdOf } from '../../shared/dedup/run.ts';
 import { streamProblemOf } from './streams.ts';
 
 type Run = Pick<RetryingRow, 'consumer' | 'key' | 'stream'>;
-export type Retrying = Problem & Pick<RetryingRow, 'consumer' | 'key' | 'attempts' | 'failure'>;
+/** `position` is set if the diagnosis is that of the message's stream. */
+type RunProblem = Problem & { readonly position?: ConsumerPosition };
+export type Retrying = RunProblem & Pick<RetryingRow, 'consumer' | 'key' | 'attempts' | 'failure'>;
 
 const [mostRetrying, mostRunning] = [40, 20];
 /**
@@ -112,9 +116,13 @@ async function runningIn(reading: Reading, owner: ConsumerStream): Promise<Probl
 async function diagnosed(
   reading: Reading,
   runs: readonly Run[],
-): Promise<readonly (Problem | undefined)[]> {
+): Promise<readonly (RunProblem | undefined)[]> {
   const records = await reading.records(runs.map(idOf));
   const pausesOf = await reading.pauses();
+  const inStreams = await readStreamRetries(
+    reading,
+    records.filter((run) => run !== undefined),
+  );
   return runs.map(({ consumer, key, stream }, index) => {
     const run = records[index];
     return (
@@ -123,6 +131,7 @@ async function diagnosed(
         key,
         ...(stream !== undefined && { stream }),
         diagnosis: diagnose({ of: 'message', run, ...pausesOf(consumer), nowMs: run.nowMs }),
+        ...inStreams.get(run),
       }
     );
   });

@@ -254,9 +254,9 @@ export function createRuntimeContext<Transaction>(
     resources: {
       ...cloud.resources,
       /** Every publish of this program's own code checks its topic here first. */
-      topic(name: string) {
+      topic(name: string, purpose?: 'publish') {
         projectGuard.usesTopic(name);
-        return cloud.resources.topic(name);
+        return cloud.resources.topic(name, purpose);
       },
     },
     system,

@@ -1,5 +1,6 @@
 import { styleText } from 'node:util';
 import type { Log } from '../../shared/core/ports.ts';
+import { printable } from '../../shared/core/printable.ts';
 
 const levels = ['debug', 'info', 'warn', 'error'] as const;
 export type LogLevel = (typeof levels)[number];
@@ -30,7 +31,7 @@ export function lineLog(
       projectId && typeof traceId === 'string'
         ? { ...rest, 'logging.googleapis.com/trace': `projects/${projectId}/traces/${traceId}` }
         : fields;
-    write(`${JSON.stringify({ severity, message: text, ...linked })}\n`);
+    write(`${printable(JSON.stringify({ severity, message: text, ...linked }))}\n`);
   });
 }
 
@@ -55,17 +56,16 @@ export function terminalLog(write: (text: string) => void, least: LogLevel = 'in
     const line = [
       styleText('dim', time),
       styleText(colours[level], level.padEnd(5)),
-      text,
-      styleText('dim', pairs.join(' ')),
+      printable(text),
+      styleText('dim', printable(pairs.join(' '))),
     ].join(' ');
     write(
-      `${line.trimEnd()}\n${trace === undefined ? '' : `${styleText('dim', printable(trace))}\n`}`,
+      `${line.trimEnd()}\n${trace === undefined ? '' : `${styleText('dim', printableLines(trace))}\n`}`,
     );
   });
 }
 
-/** Replaces control characters: input quoted in an error could otherwise clear the screen. */
-const printable = (text: string): string => text.replace(/[^\P{Cc}\n]/gu, '·');
+const printableLines = (text: string): string => text.split('\n').map(printable).join('\n');
 
 /** Simple strings without white space need no quotes. */
 const formatValue = (value: unknown): string =>

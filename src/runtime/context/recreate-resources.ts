@@ -93,7 +93,9 @@ export function restoringResources(config: Config, ports: Omit<Ports<unknown>, '
   };
   const remembering: Resources = {
     ...resources,
-    topic: (...call) => remember(topicOf(call[0]), (by) => by.topic(...call)),
+    // A lost topic has its own warning, and is created again together with its subscriptions.
+    topic: (name, purpose) =>
+      remember(topicOf(name), (by) => by.topic(name, by === resources ? purpose : undefined)),
     subscription: (...call) =>
       remember(`subscription ${call[0]}`, (by) => by.subscription(...call)),
     queue: (...call) => remember(call[0], (by) => by.queue(...call)),

@@ -84,9 +84,10 @@ export const defaultDeadLetterTopic = 'dead-letters';
 export interface Resources {
   /**
    * Resolves once the topic is known to exist, or cannot be checked.
+   * @param purpose `publish` warns if the call creates the topic, which then has no subscription
    * @throws NOT_FOUND, SERVICE_UNAVAILABLE
    */
-  topic(name: string): Promise<void>;
+  topic(name: string, purpose?: 'publish'): Promise<void>;
   /** Whether a topic is known not to exist. It creates nothing, and never rejects. */
   isTopicMissing(name: string): Promise<boolean>;
   /** Whether a topic had a schema when it was looked up. */
@@ -203,8 +204,9 @@ export function createResources(
       if (schemaSettingsOf(found)) topicsWithSchema.add(name);
       if (found !== 'missing') return;
       if (!mayCreate) throw missing(label, gcloud.createTopic(name));
-      await created(label, broker.createTopic(name));
-      onCreated?.();
+      const creating = broker.createTopic(name).then(() => true);
+      // Another process may have been first, with a subscription.
+      if (await created(label, creating)) onCreated?.();
     } catch (error) {
       topics.delete(name);
       throw error;
@@ -218,6 +220,14 @@ export function createResources(
     const checking = topics.get(name) ?? checkTopic(given, name, onCreated);
     topics.set(name, checking);
     return checking;
+  };
+
+  const warnOfNoSubscription = (given: string): void => {
+    if (fullTopicName(given, projectId) === deadLetters) return;
+    log.warn(
+      { topic: given },
+      'created the topic to publish to it; it has no subscription, so nothing will receive the messages that reach it before one exists. Start the subscriber first, or check the name of the topic',
+    );
   };
 
   const dispatchLimits = new Map<string, number | undefined>();
@@ -242,7 +252,8 @@ export function createResources(
   };
 
   return {
-    topic: (given: string) => topic(given),
+    topic: (given: string, purpose?: 'publish') =>
+      topic(given, purpose && (() => warnOfNoSubscription(given))),
 
     dispatchLimit: (queue: string): number | undefined => dispatchLimits.get(queue),
 

@@ -174,7 +174,7 @@ export function createPublishing<Transaction>(
     refuseSameId(messages.flatMap(({ delay }) => delay ?? []));
     for (const one of messages) orderingKeys.check(one, false);
     const calledAtMs = clock.monotonicMs();
-    const checked = resources.topic(topic);
+    const checked = resources.topic(topic, 'publish');
     const outcomes = new Map<Prepared, PublishOutcome | undefined>();
     // Before the first await: each step is queued behind the steps of earlier calls.
     const steps = publishStepsOf(messages).map(async ({ route, group, ...place }) => {

@@ -167,7 +167,7 @@ export function createTransactionWriter<Transaction>(
     sender?: string,
   ): Promise<Published[]> => {
     for (const one of group) orderingKeys.check(one, true);
-    await resources.topic(topic);
+    await resources.topic(topic, 'publish');
     const [refusal] = (await checkSchema(group.map(({ unnumbered }) => unnumbered))).values();
     if (refusal) throw refusal;
     await startRelay();

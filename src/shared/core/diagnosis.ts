@@ -128,6 +128,17 @@ export type Diagnosis = {
   readonly pause?: { readonly subscription: string; readonly sinceMs?: number };
   /** For `replaying`: the subscription whose replay has rewound the stream. */
   readonly replay?: { readonly subscription: string; readonly isRunning: boolean };
+  /**
+   * For `undelivered`: no subscription of the topic is known to be as old as the message, so
+   * nothing may receive it. Only the subscriptions that are registered in this database are known.
+   * - `created-later`: each was created after the message was published.
+   * - `used-later`: each was first used after that, but may have existed before.
+   * - `none-known`: none is registered.
+   */
+  readonly predates?: {
+    readonly evidence: 'created-later' | 'used-later' | 'none-known';
+    readonly subscriptions: readonly string[];
+  };
   /** For `filtered`: the filter of the subscription. */
   readonly filter?: string;
   /**
