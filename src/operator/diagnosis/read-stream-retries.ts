@@ -16,11 +16,11 @@ export type StreamRetry = { readonly diagnosis: Diagnosis; readonly position: Co
  */
 export async function readStreamRetries(
   reading: Reading,
-  runs: readonly Stored<DedupRecord>[],
+  runs: readonly { readonly consumer: string; readonly run: Stored<DedupRecord> | undefined }[],
 ): Promise<ReadonlyMap<Stored<DedupRecord>, StreamRetry>> {
-  const asked = runs.flatMap((run) => {
-    const { consumer, seqRef } = run.record;
-    return seqRef ? [{ ...seqRef, seq: seqRef.sequence, consumer, run }] : [];
+  const asked = runs.flatMap(({ consumer, run }) => {
+    const seqRef = run?.record.seqRef;
+    return run && seqRef ? [{ ...seqRef, seq: seqRef.sequence, consumer, run }] : [];
   });
   const found = asked.length > 0 ? await reading.queries.places(asked) : [];
   const pausesOf = await reading.pauses();

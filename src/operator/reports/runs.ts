@@ -121,7 +121,7 @@ async function diagnosed(
   const pausesOf = await reading.pauses();
   const inStreams = await readStreamRetries(
     reading,
-    records.filter((run) => run !== undefined),
+    runs.map(({ consumer }, index) => ({ consumer, run: records[index] })),
   );
   return runs.map(({ consumer, key, stream }, index) => {
     const run = records[index];

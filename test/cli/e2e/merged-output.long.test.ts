@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { afterAll, expect, test } from 'vitest';
-import { startEmulator } from '../../../src/emulator/index.ts';
+import { startEmulator } from '../../../src/entry/emulator.ts';
 
 const main = fileURLToPath(new URL('../../../dist/src/cli/main.js', import.meta.url));
 const emulator = await startEmulator();
@@ -9,7 +9,12 @@ afterAll(() => emulator.close());
 
 /** Runs a command in a shell, on an unused Firestore. */
 function run(line: string): Promise<{ stdout: string; stderr: string }> {
-  const env = { ...emulator.env, GOOGLE_CLOUD_PROJECT: 'unused', PATH: process.env.PATH, METADATA_SERVER_DETECTION: 'none' };
+  const env = {
+    ...emulator.env,
+    GOOGLE_CLOUD_PROJECT: 'unused',
+    PATH: process.env.PATH,
+    METADATA_SERVER_DETECTION: 'none',
+  };
   const args = ['-c', `"$0" "$1" ${line}`, process.execPath, main];
   return new Promise((resolve) => {
     execFile('sh', args, { env }, (_, stdout, stderr) => resolve({ stdout, stderr }));
