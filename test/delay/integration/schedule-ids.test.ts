@@ -148,6 +148,7 @@ test.each(Object.entries(ways))(
   async (_, delay) => {
     const warn = vi.fn();
     const ptk = await connectedAnew({ log: { ...silentLog, warn } });
+    for (const topic of ['reports', 'mails']) await ptk.pubsub.createTopic(topic);
     await delay(ptk, 'reports');
     await delay(ptk, `projects/${ptk.pubsub.projectId}/topics/reports`);
     expect(warn).not.toHaveBeenCalled();
