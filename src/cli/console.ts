@@ -3,8 +3,11 @@ import { listenerOf } from '../console/console.ts';
 import type { Access } from '../console/guard.ts';
 import { identityProxy } from '../console/identity-proxy.ts';
 import { type DatabaseFlags, decideDatabase } from '../runtime/config/decide-database.ts';
+import { emulatorsIn } from '../runtime/config/emulation.ts';
+import { servicesWith, warnOfStoppedEmulator } from '../runtime/local/listening.ts';
 import { textOf } from '../shared/core/errors.ts';
 import type { Environment } from '../shared/core/options.ts';
+import { system } from '../shared/core/time.ts';
 import { databaseFlagsOf } from './command-line/database-flags.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
@@ -26,7 +29,8 @@ export async function runConsole(
     throw new UsageError(`--port is "${flags.port}"; it must be a number from 0 to 65535`);
   checkReach(flags);
   const databaseFlags = databaseFlagsOf(flags);
-  const access = accessOf(flags, environment, decideDatabase(environment, databaseFlags).database);
+  const { database } = decideDatabase(environment, databaseFlags);
+  const access = accessOf(flags, environment, database);
   const log = stderrLog('info');
   // Google's clients can reject outside any caller. The page reports its own failure, and the next
   // request may succeed.
@@ -54,6 +58,8 @@ export async function runConsole(
     );
     server.listen(port, flags.host, resolve);
   });
+  const { clock } = system;
+  void warnOfStoppedEmulator(emulatorsIn(environment), servicesWith(database), { clock, log });
   operator?.announce(await placeOf(environment, databaseFlags));
   const address = server.address();
   const host = flags.host.includes(':') ? `[${flags.host}]` : flags.host;

@@ -1,4 +1,5 @@
 import type { BackgroundPass } from '../runtime/background/background.ts';
+import type { OpenRuntime } from '../runtime/open.ts';
 import { logFailure } from '../shared/core/log-failure.ts';
 import type { Environment } from '../shared/core/options.ts';
 import type { Invocation } from './command-line/invocation.ts';
@@ -21,7 +22,7 @@ export async function runRelay(
   const config = await commandConfig('relay', call, environment);
   const report = (pass: BackgroundPass) =>
     print(json ? JSON.stringify({ relay: pass }) : lineOf(pass));
-  return withRuntime(config, async (runtime) => {
+  const relay = async (runtime: OpenRuntime) => {
     const { pubsub, relayOnce, runBackground, delays, projectGuard, log } = runtime;
     // Loading the client blocks the process, so with little CPU it would make the database calls of
     // a pass time out.
@@ -44,7 +45,8 @@ export async function runRelay(
     });
     await background.stop();
     return 0;
-  });
+  };
+  return withRuntime(config, relay, 'wait');
 }
 
 const lineOf = ({ published, failed, dead, streams, tasks }: BackgroundPass): string =>

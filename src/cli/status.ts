@@ -3,14 +3,17 @@ import { isAny } from '../operator/overview/decide.ts';
 import { oldestWithBlocked } from '../operator/overview/decide-wait.ts';
 import type { Counts, Overview, OverviewRow } from '../operator/overview/overview.ts';
 import type { Attention } from '../operator/reports/attention.ts';
+import type { Pulls } from '../operator/subscriptions/decide-pulls.ts';
 import { replayLabels } from '../operator/subscriptions/decide-replay.ts';
-import { replayOf, retiredAs } from '../operator/subscriptions/standing.ts';
+import { pullsOf, replayOf, retiredAs } from '../operator/subscriptions/standing.ts';
 import type { Count } from '../shared/backends/store/inspection.ts';
+import { textOf } from '../shared/core/errors.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { printable } from '../shared/core/printable.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { placeLine, whereOf } from './command-line/place.ts';
 import { decideAttention } from './doctor/decide-attention.ts';
+import { merged } from './doctor/facts.ts';
 import { exitCodeOf, locatedResult, problemLines, summaryLines } from './doctor/lines.ts';
 import { withShell } from './doctor/session.ts';
 import { ageText } from './redrive/table.ts';
@@ -32,8 +35,14 @@ export function runStatus(
     const { config } = runtime;
     const operator = operatorOf(runtime);
     const reports = await operator.reports();
+    const pubsubGaps = config.emulators.pubsub
+      ? await runtime.pubsub().then(
+          () => [],
+          (error: unknown) => [{ what: 'Pub/Sub', why: textOf(error) }],
+        )
+      : [];
     const [attention, first] = await Promise.all([
-      operator.attention(),
+      operator.attention({ hasPubsub: pubsubGaps.length === 0 }),
       reports.overview({ reads }),
     ]);
     const all = [...first.rows];
@@ -44,8 +53,11 @@ export function runStatus(
         ({ consumer }) =>
           (attention.only?.includes(consumer) ?? true) && !attention.unknown.includes(consumer),
       )
-      .map((row) => withBlocked(row, attention));
-    const outcome = locatedResult(decideAttention(attention, shell), location);
+      .map((row) => ({ ...withBlocked(row, attention), ...onEmulator(row, attention) }));
+    const outcome = locatedResult(
+      merged([{ notChecked: pubsubGaps }, decideAttention(attention, shell)]),
+      location,
+    );
     const { nowMs } = first;
     const totals = { ...first.totals, blocked: lengthOf(attention.blocked) };
     const place = whereOf(config);
@@ -73,7 +85,15 @@ export function runStatus(
 }
 
 type BlockedCount = { readonly blocked: Count | undefined };
-type StatusRow = OverviewRow & BlockedCount;
+type OnEmulator = { readonly emulator?: Omit<Pulls, 'consumer' | 'name'> };
+type StatusRow = OverviewRow & BlockedCount & OnEmulator;
+
+function onEmulator(row: OverviewRow, { standing }: Attention): OnEmulator {
+  const pulls = pullsOf(standing, row);
+  if (!pulls) return {};
+  const { backlog, openPulls, isStopped } = pulls;
+  return { emulator: { backlog, openPulls, isStopped } };
+}
 
 const lengthOf = (streams: Attention['blocked']): Count | undefined =>
   streams && { count: streams.length, isMore: false };
@@ -120,21 +140,25 @@ function tableLines(
   );
   const countCells = (counts: Counts & BlockedCount) =>
     fields.map((field) => countText(counts[field]));
+  const backlogCells = (cell: string) => (standing.pulls ? [cell] : []);
   const header = [
     'subscription',
     'topic',
     ...fields.map((field) => countTitles[field]),
+    ...backlogCells('backlog'),
     'oldest',
     'last handled',
     'service last seen',
   ];
   const cellsOf = (row: StatusRow) => {
-    const { name, registered, oldestAtMs } = row;
+    const { name, registered, oldestAtMs, emulator } = row;
     const handledAtMs = registered?.activity?.lastHandledAtMs;
     const pause = pauses.find((one) => one.consumer === row.consumer && one.subscription === name);
     const replay = replayOf(standing, row);
+    const status =
+      emulator?.isStopped && registered?.status === 'up' ? 'stopped' : registered?.status;
     const state = [
-      registered && retiredAs(retired, registered) ? 'retired' : registered?.status,
+      registered && retiredAs(retired, registered) ? 'retired' : status,
       pause &&
         (pause.sinceMs === undefined
           ? 'a worker is paused'
@@ -148,6 +172,7 @@ function tableLines(
       printable(name),
       registered?.topic.split('/').at(-1) || '?',
       ...countCells(row),
+      ...backlogCells(String(emulator?.backlog ?? '?')),
       oldestAtMs === undefined ? '-' : ageText(nowMs - oldestAtMs),
       handledAtMs === undefined
         ? registered?.activity

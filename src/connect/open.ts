@@ -4,6 +4,7 @@ import type { Config } from '../runtime/config/config.ts';
 import { lineLog, terminalLog } from '../runtime/context/log.ts';
 import { otelTracing } from '../runtime/context/otel-tracing.ts';
 import { databasesOf } from '../runtime/local/emulator-databases.ts';
+import { servicesWith, warnOfStoppedEmulator } from '../runtime/local/listening.ts';
 import { databaseOf, findProject, openRuntime } from '../runtime/open.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import {
@@ -161,6 +162,13 @@ export async function loadConnect(replace?: OpenParts['replace'], needsFirestore
         await afterClose?.();
       },
     });
+    if (!emulator)
+      void warnOfStoppedEmulator(
+        config.emulators,
+        servicesWith(config.database),
+        { clock: runtime.system.clock, log: runtime.log },
+        closing.signal,
+      );
     // A transaction cannot wait for this write, which needs another connection. If it fails here,
     // the first publish to a stream repeats it.
     const storeOrigin = async () => Promise.allSettled([(await runtime.origin()).get('alone')]);

@@ -38,6 +38,7 @@ const routes: Record<string, (asked: Asked) => Answer | Promise<Answer>> = {
   'GET /permissions': ({ emulator }) =>
     ok({ used: emulator.permissionsUsed(), denied: emulator.permissionsDenied() }),
   'GET /backlog': ({ emulator: { pubsub } }) => ok({ messages: pubsub.backlog() }),
+  'GET /subscriptions': ({ emulator: { pubsub } }) => ok({ subscriptions: pubsub.pulls() }),
   'POST /unfinished': async ({ emulator, body }) => {
     const { project, subscriptions } = ((await body()) ?? {}) as Readonly<Record<string, unknown>>;
     if (typeof project !== 'string') return refused('project must be a project id');

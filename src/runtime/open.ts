@@ -20,7 +20,7 @@ import { checkRedis } from '../shared/backends/redis/records.ts';
 import { redisStore } from '../shared/backends/redis/store.ts';
 import type { Database, DatabaseParts } from '../shared/backends/store/database.ts';
 import type { Store } from '../shared/backends/store/store.ts';
-import { invalid, textOf } from '../shared/core/errors.ts';
+import { invalid, ToolkitError, textOf } from '../shared/core/errors.ts';
 import { lazy } from '../shared/core/lazy.ts';
 import { withGuardedObservers } from '../shared/core/observers.ts';
 import type { Environment } from '../shared/core/options.ts';
@@ -30,6 +30,7 @@ import type { PostgresAddress } from './config/decide-database.ts';
 import type { Settings } from './config/settings.ts';
 import type { EmbeddedEmulator, Ports } from './context/ports.ts';
 import { probe } from './context/readiness.ts';
+import type { EmulatorCheck } from './local/listening.ts';
 import { createRuntime, type Runtime } from './runtime.ts';
 
 export type RuntimeDependencies = Pick<
@@ -51,6 +52,8 @@ export type RuntimeDependencies = Pick<
   readonly restIn?: Environment | undefined;
   /** The same for the look-up of a subscription alone. */
   readonly lookUpRestIn?: Environment | undefined;
+  /** Without it, a client waits for an emulator that is not running. */
+  readonly checkEmulator?: EmulatorCheck | undefined;
 };
 
 export interface OpenRuntime extends Runtime {
@@ -67,7 +70,7 @@ export interface OpenRuntime extends Runtime {
 export function openRuntime(config: Config, dependencies: RuntimeDependencies): OpenRuntime {
   const given = withGuardedObservers(dependencies);
   const { projectId, settings, emulators, preset } = config;
-  const { log, emulator, restIn } = given;
+  const { log, emulator, restIn, checkEmulator } = given;
   const { COLLECTION_PREFIX: prefix, RELEASE_ACCOUNT: account } = settings;
   // Timestamps are the emulator's; timeouts run in real time.
   const system = emulator
@@ -84,6 +87,7 @@ export function openRuntime(config: Config, dependencies: RuntimeDependencies): 
 
   const pubsub = lazy(async () => {
     if (given.pubsub) return given.pubsub;
+    await checkEmulator?.('pubsub');
     const { PubSub } = await loadClient('pubsub', () => import('@google-cloud/pubsub'));
     const client = new PubSub({ ...pubsubSettings(projectId, emulators.pubsub), ...auth });
     closers.push(() => client.close());
@@ -115,6 +119,10 @@ export function openRuntime(config: Config, dependencies: RuntimeDependencies): 
     if (other) return other;
     callersFirestore = given.firestore?.();
     if (callersFirestore) return firestoreStore(callersFirestore, system.clock, prefix);
+    await checkEmulator?.('firestore').catch((error: unknown) => {
+      const code = preset.checksStores ? 'INVALID_SETTINGS' : 'STORE_UNAVAILABLE';
+      throw new ToolkitError(code, `Firestore cannot be reached: ${textOf(error)}`);
+    });
     const db = (await loadFirestore(settings.DEDUP_MODE === 'inbox'))({
       ...databaseOf(config),
       ...auth,
@@ -176,6 +184,7 @@ export function openRuntime(config: Config, dependencies: RuntimeDependencies): 
     emulatorHost: emulators.tasks,
     system,
     auth,
+    beforeCall: checkEmulator && (() => checkEmulator('tasks')),
     ...(account && { publishing: { url, account } }),
   });
   const broker = pubsubBroker({

@@ -707,7 +707,7 @@ Exit code 0: no problem in what was checked; 1: a problem was found; 2: it could
       ...databaseFlags,
       json,
     },
-    notes: `A count with + is a lower bound, and ? means that the count could not be read. Running counts only retries and handlers that have run for about 20 s. Pub/Sub's own backlog is not shown. ${reached(...database)}
+    notes: `A count with + is a lower bound, and ? means that the count could not be read. Running counts only retries and handlers that have run for about 20 s. Pub/Sub's own backlog is shown only on the toolkit's emulator. ${reached(...database)}
 Exit code 0: no problem in what was checked; 1: a problem was found; 2: it could not run, or found no toolkit data.`,
     examples: [
       ['pubsub-toolkit status', 'running, retrying, parked and delayed messages, and dead letters'],
@@ -841,7 +841,7 @@ Exit code 0: done, or a preview; 1: it refused, or records were left; 2: it coul
   emulator: {
     about: 'runs Pub/Sub, Firestore and Cloud Tasks on loopback until SIGTERM',
     flags: emulatorFlags,
-    notes: `Each port serves the web console at /console/, and these HTTP endpoints: GET / · POST /shutdown · POST /reset · GET and PUT /faults · GET and PUT /accounts · GET /permissions · GET /backlog · GET and POST /time · GET /oauth2/v3/certs. The Pub/Sub port also serves POST /v1/projects/P/topics/T:publish`,
+    notes: `Each port serves the web console at /console/, and these HTTP endpoints: GET / · POST /shutdown · POST /reset · GET and PUT /faults · GET and PUT /accounts · GET /permissions · GET /backlog · GET /subscriptions · GET and POST /time · GET /oauth2/v3/certs. The Pub/Sub port also serves POST /v1/projects/P/topics/T:publish`,
     examples: [
       ['pubsub-toolkit emulator', 'prints the variables that clients need, and runs'],
       ['pubsub-toolkit emulator --data-dir .emulator', 'keeps its data across restarts'],

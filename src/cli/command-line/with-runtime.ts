@@ -2,8 +2,14 @@ import { choosePostgres, withRegisteredProject } from '../../runtime/choose-data
 import { type Config, configOf } from '../../runtime/config/config.ts';
 import { decideDatabase } from '../../runtime/config/decide-database.ts';
 import type { Program } from '../../runtime/config/settings.ts';
+import {
+  requireEmulators,
+  servicesWith,
+  warnOfStoppedEmulator,
+} from '../../runtime/local/listening.ts';
 import { type OpenRuntime, openRuntime } from '../../runtime/open.ts';
 import type { Environment } from '../../shared/core/options.ts';
+import { system } from '../../shared/core/time.ts';
 import { databaseFlagsOf } from './database-flags.ts';
 import { type DatabaseCall, needsSubject } from './decide-fallback.ts';
 import { stderrLog } from './log.ts';
@@ -68,12 +74,21 @@ export async function commandConfig(
   return 'dry-run' in flags && flags['dry-run'] ? withoutProbes(config) : config;
 }
 
-/** Runs a command on a runtime, and closes the runtime. */
+/**
+ * Runs a command on a runtime, and closes the runtime.
+ * @param withoutEmulator whether a call to an emulator that is not running fails, or waits after a
+ * warning
+ */
 export async function withRuntime<T>(
   config: Config,
   run: (runtime: OpenRuntime) => Promise<T>,
+  withoutEmulator: 'fail' | 'wait' = 'fail',
 ): Promise<T> {
-  const runtime = openRuntime(config, { log: commandLog(config.projectId) });
+  const { emulators, database, projectId } = config;
+  const [{ clock }, log] = [system, commandLog(projectId)];
+  const checkEmulator = withoutEmulator === 'fail' ? requireEmulators(emulators, clock) : undefined;
+  if (!checkEmulator) void warnOfStoppedEmulator(emulators, servicesWith(database), { clock, log });
+  const runtime = openRuntime(config, { log, checkEmulator });
   try {
     return await run(runtime);
   } finally {

@@ -1,5 +1,5 @@
-import { connect } from 'node:net';
 import type { Settings } from '../../runtime/config/settings.ts';
+import { probePort } from '../../runtime/local/listening.ts';
 import { codeOf, grpcCode } from '../../shared/backends/google/grpc.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { isDisabledApi, textWithGrant } from '../../shared/core/grants.ts';
@@ -90,31 +90,8 @@ export async function reachOf(
     const address = emulators[name];
     return address === undefined
       ? { unchecked: text }
-      : { value: (await isListening(address, place)) ? 'slow' : 'silent' };
+      : { value: (await probePort(address, place.timeoutMs)) === 'open' ? 'slow' : 'silent' };
   }
-}
-
-/**
- * Google's clients retry a refused connection, so they time out whether an emulator is down or only
- * busy.
- */
-function isListening(address: string, { timeoutMs }: Asking): Promise<boolean> {
-  const url = URL.parse(address.includes('://') ? address : `http://${address}`);
-  if (!url) return Promise.resolve(false);
-  return new Promise((resolve) => {
-    const socket = connect({
-      host: url.hostname.replace(/^\[|\]$/g, ''),
-      port: Number(url.port || 80),
-      timeout: timeoutMs,
-    });
-    const end = (isOpen: boolean) => () => {
-      socket.destroy();
-      resolve(isOpen);
-    };
-    // A process that is busy itself runs its timers before it looks at its sockets.
-    socket.on('timeout', () => setImmediate(end(false)));
-    socket.on('connect', end(true)).on('error', end(false));
-  });
 }
 
 export const answers = (reach: Told<Reach>): boolean =>

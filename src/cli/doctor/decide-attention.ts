@@ -5,12 +5,13 @@ import { describeUnowned } from '../../operator/diagnosis/describe-unowned.ts';
 import { titles } from '../../operator/diagnosis/titles.ts';
 import type { Attention } from '../../operator/reports/attention.ts';
 import type { PauseVerdict } from '../../operator/subscriptions/decide-pause.ts';
+import { stoppedText } from '../../operator/subscriptions/decide-pulls.ts';
 import {
   cancelReplayWords,
   deservesWarning,
   type ReplayVerdict,
 } from '../../operator/subscriptions/decide-replay.ts';
-import { retiredAs, retiredText } from '../../operator/subscriptions/standing.ts';
+import { pullsOf, retiredAs, retiredText } from '../../operator/subscriptions/standing.ts';
 import { type Problem, stateOfCause } from '../../shared/core/diagnosis.ts';
 import { quoted } from '../../shared/core/quoted.ts';
 import type { DeadLetterGroup } from '../../shared/failures/dead-letters/causes.ts';
@@ -78,21 +79,29 @@ function servicesOf({ registry, standing, isEmpty }: Attention, isAsked: IsAsked
         why: 'its dedup records are not in the database',
       };
       const notChecked = keys === 'redis' || keys === 'custom' ? [hidden] : [];
+      const pulls = pullsOf(standing, { consumer, name });
+      const details = ['Start the service. If it is retired, delete its subscription.'];
+      const stopped = { what, consumer, details, command: toolkitCommand('status') };
+      // Stopping a worker is routine in development, so it is an error only if messages wait.
+      if (status !== 'down' && pulls?.isStopped)
+        return pulls.backlog > 0
+          ? { notChecked, findings: [{ level: 'error', ...stopped, why: stoppedText(pulls) }] }
+          : { notChecked, notes: [{ level: 'warning', ...stopped, why: stoppedText(pulls) }] };
+      const backlog = pulls?.backlog ? `, backlog ${pulls.backlog}` : '';
       if (status !== 'down')
         return {
           notChecked,
           checked: [
-            { what, found: `${status === 'idle' ? 'idle, ' : ''}${seen}, version ${version}` },
+            {
+              what,
+              found: `${status === 'idle' ? 'idle, ' : ''}${seen}, version ${version}${backlog}`,
+            },
           ],
         };
-      const why = `it was ${seen}, so nothing pulls this subscription, or the service cannot reach the database`;
-      const details = ['Start the service. If it is retired, delete its subscription.'];
-      return {
-        notChecked,
-        findings: [
-          { level: 'error', what, why, consumer, details, command: toolkitCommand('status') },
-        ],
-      };
+      const why = pulls?.isStopped
+        ? `it was ${seen}, and ${stoppedText(pulls)}`
+        : `it was ${seen}, so nothing pulls this subscription, or the service cannot reach the database`;
+      return { notChecked, findings: [{ level: 'error', ...stopped, why }] };
     });
   const gaps = [
     registry.subscriptions.length === 0 &&
@@ -292,15 +301,14 @@ function lettersOf({ letters, topics, problems }: Attention, isAsked: IsAsked): 
     const { subscription } = check;
     const what = `dead letters in ${subscription || 'topics'}`;
     if (check.kind === 'none') return { checked: [{ what, found: 'none waits to be imported' }] };
-    const fix = importOf(subscription);
-    if (check.kind === 'not-checked') return { notChecked: [{ what, why: check.why, ...fix }] };
+    if (check.kind === 'not-checked') return { notChecked: [{ what, why: check.why }] };
     return {
       findings: [
         {
           level: 'error',
           what,
           why: `at least ${lettersText(check.atLeast)} on the topic`,
-          ...fix,
+          ...importOf(subscription),
         },
       ],
     };

@@ -1,3 +1,4 @@
+import { nothingListensAt } from '../../runtime/local/listening.ts';
 import type { SubscriptionFix } from '../../shared/backends/transports/subscription.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { quoted } from '../../shared/core/quoted.ts';
@@ -119,7 +120,7 @@ export function servicesOf({ services, place }: Pick<Facts, 'services' | 'place'
         return undefined;
       case 'silent':
         return {
-          why: `nothing listens at ${place.emulators[name]}`,
+          why: nothingListensAt(place.emulators[name]),
           command: fixes.startEmulator(),
         };
       case 'slow':

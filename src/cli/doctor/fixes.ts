@@ -1,4 +1,5 @@
 import { createRequire } from 'node:module';
+import { startEmulatorCommand } from '../../runtime/local/listening.ts';
 import {
   noExpiry,
   safeQueue,
@@ -112,7 +113,7 @@ export function fixesFor(place: Place) {
 
     createDatabase: () => gcloud.createDatabase(database),
 
-    startEmulator: () => startEmulator(place),
+    startEmulator: () => startEmulatorCommand(place.emulators),
 
     enable: (service: ServiceName) => gcloud.enableService(names[service].api),
 
@@ -144,13 +145,4 @@ export function queueFixesFor(projectId: string, emulator: string | undefined) {
     resumeQueue: (name: string) =>
       tasks(`resumeQueue({ name: ${js(name)} })`, gcloud.resumeQueue(name)),
   };
-}
-
-/** Uses the ports that the environment variables name. */
-function startEmulator({ emulators }: Place): string {
-  const flags = Object.entries(emulators).map(
-    ([service, address]) =>
-      `--${names[service as ServiceName].flag} ${address.slice(address.lastIndexOf(':') + 1)}`,
-  );
-  return ['npx pubsub-toolkit emulator', ...flags].join(' ');
 }

@@ -1,4 +1,5 @@
 import { configOf } from '../../runtime/config/config.ts';
+import { servicesWith, warnOfStoppedEmulator } from '../../runtime/local/listening.ts';
 import { findProject, openRuntime } from '../../runtime/open.ts';
 import { cloudAdmin } from '../../shared/backends/google/admin.ts';
 import { findIdentity } from '../../shared/backends/google/identity.ts';
@@ -14,6 +15,7 @@ import type { Location } from '../command-line/location.ts';
 import type { Operator } from '../command-line/operator.ts';
 import { ownPackage } from '../command-line/package-folder.ts';
 import { whereOf } from '../command-line/place.ts';
+import { commandLog } from '../command-line/with-runtime.ts';
 import { nameIn, placeOf, reachOf } from './ask.ts';
 import { redisOf, servicesOf, settingsOf } from './decide.ts';
 import { decideFields, unenforced } from './decide-indexes.ts';
@@ -102,6 +104,10 @@ export async function runLive({
     log: silent,
   });
   operator?.announce(whereOf(runtime.config));
+  void warnOfStoppedEmulator(runtime.config.emulators, servicesWith(runtime.config.database), {
+    clock: runtime.system.clock,
+    log: commandLog(),
+  });
   const admin = cloudAdmin({ ...place, credentials: identity?.headers });
   const live: Live = {
     place,

@@ -20,6 +20,7 @@ const page: Page = async (view, query) => {
     after: query.get('after') ?? undefined,
     limit: perPage,
   });
+  const pulls = emulator.pubsub.pulls().find(({ name }) => name === subscription);
   const rows = found.map(
     ({ message: { messageId, publishTime, orderingKey, data }, deliveryAttempts, lease }) => [
       linkTo('emulator-messages', { message: messageId }, messageId),
@@ -33,7 +34,7 @@ const page: Page = async (view, query) => {
   return html`
 <h1>${named(shortName(subscription, view))}</h1>
 <div id="messages" data-live>
-<p class="hint">Backlog: ${plural(emulator.pubsub.backlog(subscription), 'unacknowledged message')}</p>
+<p class="hint">Backlog: ${plural(emulator.pubsub.backlog(subscription), 'unacknowledged message')}${pulls && !pulls.isPush && ` · ${plural(pulls.openPulls, 'open pull')}`}</p>
 ${rows.length > 0 && table(['Message', 'Published', 'Ordering key', 'Size', 'Deliveries', 'Leased until'], rows)}
 ${pager('emulator-messages', query, found.length < perPage ? undefined : found.at(-1)?.message.messageId)}
 </div>`;

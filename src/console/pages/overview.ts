@@ -9,8 +9,15 @@ import { describeUnowned } from '../../operator/diagnosis/describe-unowned.ts';
 import type { ProblemsReport } from '../../operator/diagnosis/read-problems.ts';
 import { titles } from '../../operator/diagnosis/titles.ts';
 import type { Overview } from '../../operator/overview/overview.ts';
+import { stoppedText } from '../../operator/subscriptions/decide-pulls.ts';
 import { cancelReplayWords, deservesWarning } from '../../operator/subscriptions/decide-replay.ts';
-import { retiredAs, retiredText, type Standing } from '../../operator/subscriptions/standing.ts';
+import {
+  lacksWorker,
+  needsWorker,
+  pullsOf,
+  retiredText,
+  type Standing,
+} from '../../operator/subscriptions/standing.ts';
 import type { Cause } from '../../shared/core/diagnosis.ts';
 import type { Registry } from '../../shared/registry/registry.ts';
 import { depthFor, readCauseLists } from '../reads/cause-lists.ts';
@@ -83,6 +90,12 @@ const page: Page = async (view, query) => {
     ...unowned.notChecked,
     ...gapsOf(registry, whyUnread, overview, topics),
   ];
+  const { database, emulators } = view.runtime.config;
+  const gaps = [
+    ...notChecked.map(({ what, why }) => html`<li><b>${what}</b>: ${why}</li>`),
+    view.emulator && database === 'firestore' && servicesOnPostgres,
+    !standing.pulls && backlogGap(emulators.pubsub !== undefined),
+  ].filter(Boolean);
   const panels = findings.map(
     ({ id, title, amount, tone = 'bad', panel }) =>
       html`<section class="why ${tone}" id="${id}"><p><b>${title}</b> <span class="badge ${tone}">${amount}</span></p>${panel}</section>`,
@@ -94,12 +107,12 @@ ${summary(findings, notChecked)}
 ${subscriptionTable(view, overview, { groups: problems.groups, blocked: listed.blocked?.streams ?? [] }, standing, query)}
 ${findings.length > 0 && html`<h2>Needs attention</h2>${panels}`}
 ${retiredServices(standing, overview.nowMs)}
-<section id="not-checked"><h2>Not checked</h2>
-<ul class="hint">${notChecked.map(({ what, why }) => html`<li><b>${what}</b>: ${why}</li>`)}
-${view.emulator && view.runtime.config.database === 'firestore' && servicesOnPostgres}
-<li><b>the backlog in Pub/Sub</b>: a message appears here only once it is stored or delivered; see Cloud Monitoring for undelivered messages</li></ul></section>
+<section id="not-checked">${gaps.length > 0 && html`<h2>Not checked</h2><ul class="hint">${gaps}</ul>`}</section>
 </div>`;
 };
+
+const backlogGap = (isEmulator: boolean): Html =>
+  html`<li><b>the backlog in Pub/Sub</b>: a message appears here only once it is stored or delivered; ${isEmulator ? 'only the toolkit’s emulator reports undelivered messages, and not in production mode' : 'see Cloud Monitoring for undelivered messages'}</li>`;
 
 const servicesOnPostgres = html`<li><b>services on Postgres</b>: this console reads Firestore; to see them, run <code>npx pubsub-toolkit console</code> with <code>STORE=postgres</code> and <code>DATABASE_URL</code></li>`;
 
@@ -156,17 +169,22 @@ ${cards}${others.length > 0 && problemTable(others, nowMs)}${isCut && html`<p cl
 
 function stoppedServices(
   { subscriptions }: Registry,
-  { retired }: Standing,
+  standing: Standing,
   nowMs: number,
 ): Finding | undefined {
-  const down = subscriptions.filter((one) => one.status === 'down' && !retiredAs(retired, one));
+  const down = subscriptions.filter((one) => lacksWorker(standing, one));
   if (down.length === 0) return undefined;
+  const items = down.map((one) => {
+    const pulls = pullsOf(standing, one);
+    return html`<li>${named(one.name || one.consumer)}, last seen ${distance(one.lastSeenAtMs, nowMs)}${pulls?.isStopped && `: ${stoppedText(pulls)}`}</li>`;
+  });
   const panel = html`<span class="hint">Their services have stopped or cannot reach the database, so their messages wait in Pub/Sub.</span>
-<ul>${down.map(({ name, consumer, lastSeenAtMs }) => html`<li>${named(name || consumer)}, last seen ${distance(lastSeenAtMs, nowMs)}</li>`)}</ul>`;
+<ul>${items}</ul>`;
   return {
     id: 'services',
     title: 'Subscriptions without a service',
     amount: String(down.length),
+    tone: down.some((one) => needsWorker(standing, one)) ? 'bad' : 'wait',
     panel,
   };
 }

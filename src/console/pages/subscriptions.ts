@@ -3,7 +3,14 @@ import { oldestWithBlocked } from '../../operator/overview/decide-wait.ts';
 import type { Overview, OverviewRow } from '../../operator/overview/overview.ts';
 import type { BlockedStream } from '../../operator/diagnosis/decide-blocked.ts';
 import { replayLabels } from '../../operator/subscriptions/decide-replay.ts';
-import { replayOf, retiredAs, type Standing } from '../../operator/subscriptions/standing.ts';
+import {
+  lacksWorker,
+  needsWorker,
+  pullsOf,
+  replayOf,
+  retiredAs,
+  type Standing,
+} from '../../operator/subscriptions/standing.ts';
 import type { ProblemGroup } from '../../shared/core/diagnosis.ts';
 import { activityChart } from '../view/activity.ts';
 import { type Html, html, link } from '../view/html.ts';
@@ -24,13 +31,14 @@ import { diagnosisBadge, meanings, stateBadge } from '../view/states.ts';
 import type { View } from '../view/view.ts';
 import { pauseButton, resumeButton } from './pause-actions.ts';
 
-const columns = [
+const columnsOf = ({ pulls }: Standing) => [
   'Subscription',
   'State',
   {
     title: 'Last hour',
     hint: 'Handled messages and failed attempts of all workers, up to five minutes late',
   },
+  ...(pulls ? [numberColumn('Backlog', 'Unacknowledged messages in the emulator')] : []),
   numberColumn('Running', 'Handlers that have run for 20 s or longer, and retries under way'),
   numberColumn(
     'Retrying',
@@ -67,11 +75,11 @@ export function subscriptionTable(
   if (rows.length === 0)
     return empty('No subscriptions yet. Check the project and the database in the bar above.');
   return html`${table(
-    columns,
+    columnsOf(standing),
     rows.map((row) => rowOf(view, row, found, standing, nowMs)),
     'subscriptions',
   )}${pager('', query, next)}
-<p class="legend"><span><b>Running</b>: for 20 s or longer, or as a retry</span>${rows.some(({ queued }) => isAny(queued)) && html`<span><b>Queued</b>: stored behind an earlier message of its ordering key</span>`}<span><b>Parked</b>: ${meanings.parked}; a stream’s retrying message is also counted here</span><span><b>?</b>: could not be counted</span></p>`;
+<p class="legend"><span><b>Last hour</b> and <b>Last handled</b>: up to five minutes late</span><span><b>Running</b>: for 20 s or longer, or as a retry</span>${rows.some(({ queued }) => isAny(queued)) && html`<span><b>Queued</b>: stored behind an earlier message of its ordering key</span>`}<span><b>Parked</b>: ${meanings.parked}; a stream’s retrying message is also counted here</span><span><b>?</b>: could not be counted</span></p>`;
 }
 
 function rowOf(
@@ -98,9 +106,10 @@ function rowOf(
   );
   const replay = replayOf(standing, row);
   const activity = registered?.activity;
+  const pulls = pullsOf(standing, row);
   const problem =
-    (registered?.status === 'down' &&
-      !isRetired &&
+    (registered &&
+      needsWorker(standing, registered) &&
       stateBadge('blocked', { label: 'no service' })) ||
     (worst && diagnosisBadge(worst)) ||
     (listed.length > 0 && stateBadge('blocked', { isProblem: true })) ||
@@ -113,6 +122,10 @@ function rowOf(
   ];
   const states = [
     isRetired && stateBadge('skipped', { label: 'retired' }),
+    registered &&
+      lacksWorker(standing, registered) &&
+      !needsWorker(standing, registered) &&
+      stateBadge('retrying', { label: 'no service' }),
     pause && stateBadge('paused', pause.sinceMs === undefined ? { label: 'worker paused' } : {}),
     replay &&
       stateBadge(replay.state === 'running' ? 'pending' : 'skipped', {
@@ -126,6 +139,7 @@ function rowOf(
     html`<b>${named(name)}</b><br><small>${details.filter(Boolean).map((detail, index) => html`${index > 0 && ' · '}${detail}`)}</small>`,
     states.filter(Boolean).map((state, index) => html`${index > 0 && html`<br>`}${state}`),
     activity ? activityChart(activity, nowMs) : notReported,
+    ...(standing.pulls ? [countCell(pulls && { count: pulls.backlog, isMore: false })] : []),
     countCell(row.running, { href: link('once', { list: 'running', consumer }) }),
     html`${countCell(row.retrying, { href: link('once', { consumer }), tone: 'wait' })}${isAny(row.queued) && html`<br><small>of which ${shortCount(row.queued)} queued</small>`}`,
     countCell(row.parked, { href: link('streams', { waiting: consumer }) }),

@@ -76,6 +76,9 @@ export function afterTurns(count: number, run: () => void): void {
  * The system clock. All timers share one Node timer, because thousands of leases start and end each
  * second and few expire.
  */
+/** For what concerns real processes, whichever time the emulator has. */
+export const realMonotonicMs = (): number => performance.now();
+
 export function realTime(): Time {
   const timers = timerHeap<() => void>();
   const { inFlight, track } = trackedWork();
@@ -111,7 +114,7 @@ export function realTime(): Time {
   };
   return {
     nowMs,
-    monotonicMs: () => performance.now(),
+    monotonicMs: realMonotonicMs,
     at,
     after: (delayMs, run) => at(nowMs() + delayMs, run),
     track,

@@ -26,6 +26,19 @@ import { openStream, type PullStream, streamsEnded } from './streaming.ts';
 import { subscriberMethods } from './subscriber-methods.ts';
 import type { TopicSettings } from './topic-settings.ts';
 
+/** A subscription's backlog, and whether anything pulls it. */
+export type SubscriptionPulls = {
+  readonly name: string;
+  readonly topic: string;
+  readonly isPush: boolean;
+  /** Unacked messages. */
+  readonly backlog: number;
+  /** Streams, and pulls that wait for messages. */
+  readonly openPulls: number;
+  /** Real time since a pull was open, also under manual time; 0 while one is. */
+  readonly unpulledMs: number;
+};
+
 export type PubsubEmulator = {
   register(server: Registry): void;
   /** Handles REST requests under /v1. */
@@ -55,6 +68,8 @@ export type PubsubEmulator = {
   history(messageId?: string): readonly HistoryEvent[];
   /** How many messages were published and delivered since the start. */
   usage(): MessageUsage;
+  /** The backlog and the pulls of each subscription. */
+  pulls(): readonly SubscriptionPulls[];
   /** The subscription of each open StreamingPull. */
   openStreams(): readonly string[];
   /**
@@ -160,6 +175,15 @@ export function createPubsubEmulator(
     expedite: (name) => inspected(state, name).backlog.expedite(),
     history: state.history.events,
     usage: state.history.usage,
+    pulls: () =>
+      [...subscriptions].map(([name, { settings, backlog, calls }]) => ({
+        name,
+        topic: settings().topic,
+        isPush: Boolean(settings().pushConfig?.pushEndpoint),
+        backlog: backlog.size(),
+        openPulls: calls.size,
+        unpulledMs: calls.emptyMs(),
+      })),
     openStreams: () =>
       [...subscriptions].flatMap(([name, { calls }]) =>
         [...calls].filter(({ kind }) => kind === 'stream').map(() => name),

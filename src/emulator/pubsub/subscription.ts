@@ -12,13 +12,11 @@ import { idleTimer } from './idle.ts';
 import type { Item } from './items.ts';
 import type { PubsubMessage } from './messages.ts';
 import { missing } from './names.ts';
+import { OpenCalls } from './open-calls.ts';
 import { startPush } from './push.ts';
 import type { PushLimits } from './push-limits.ts';
 import type { Serials } from './serials.ts';
 import { type Duration, msOfDuration, type SubscriptionSettings } from './settings.ts';
-
-/** A call that waits for messages. */
-export type OpenCall = { readonly kind: 'stream' | 'pull'; end(error: RpcError): void };
 
 /** Where a stream or a pull takes its messages. */
 export type Source = {
@@ -27,7 +25,7 @@ export type Source = {
   /** How many messages of one ordering key a stream or a pull may have at once. */
   readonly keyBatch: number;
   readonly headStart: HeadStart;
-  readonly calls: Set<OpenCall>;
+  readonly calls: OpenCalls;
   /** Somebody uses it, so that it does not expire. */
   touch(): void;
 };
@@ -86,7 +84,7 @@ export function createSubscription(
   let current = initial;
   const matches = parseFilter(initial.filter);
   const settings = () => current;
-  const calls = new Set<OpenCall>();
+  const calls = new OpenCalls();
   const backlog = createBacklog({
     time,
     faults,

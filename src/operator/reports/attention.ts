@@ -22,6 +22,7 @@ import { retiredAmong } from '../../operator/erase/consumer-use.ts';
 import { consumersNamed, decideConsumers } from '../../operator/names/decide-consumers.ts';
 import { type BlockedStream, groupBlocked } from '../diagnosis/decide-blocked.ts';
 import { retentionReaderOf } from '../../operator/subscriptions/projects.ts';
+import { readEmulatorSubscriptions } from '../../operator/subscriptions/read-emulator.ts';
 import { readStanding, type Standing } from '../../operator/subscriptions/standing.ts';
 import type { RuntimeContext } from '../../runtime/context/context.ts';
 import type { LimitedRows, RetryingRow } from '../../shared/backends/store/inspection.ts';
@@ -133,9 +134,12 @@ export async function readAttention(
       queries.counters('', 1),
       queries.pendingDelays(1),
       queries.dueEntries(queries.nowMs() + 3_600_000, 1),
-      queries
-        .fetchNowMs()
-        .then((nowMs) => readStanding(registry.subscriptions, retentionMsOf, nowMs)),
+      Promise.all([
+        queries.fetchNowMs(),
+        hasPubsub ? readEmulatorSubscriptions(runtime.config) : undefined,
+      ]).then(([nowMs, onEmulator]) =>
+        readStanding(registry.subscriptions, retentionMsOf, nowMs, onEmulator),
+      ),
       hasPubsub ? readUnowned(sources, { ...consumerParts, most: thorough.rows }) : undefined,
     ]);
   const withMessages = [

@@ -29,6 +29,7 @@ import type { Overview } from '../overview/overview.ts';
 import { type OverviewOptions, readOverview } from '../overview/read.ts';
 import type { BlockedStream } from '../diagnosis/decide-blocked.ts';
 import { retentionReaderOf } from '../subscriptions/projects.ts';
+import { readEmulatorSubscriptions } from '../subscriptions/read-emulator.ts';
 import { readStanding, type Standing } from '../subscriptions/standing.ts';
 import { type Badges, readBadges } from './badges.ts';
 import {
@@ -75,7 +76,7 @@ export interface Reports {
   badges(): Promise<Badges>;
   /** What needs an operator, each with its diagnosis. */
   problems(depth?: Depth): Promise<ProblemsReport>;
-  /** The subscriptions that are retired, paused or replaying. */
+  /** The subscriptions that are retired, paused or replaying, and on the emulator their pulls. */
   standing(): Read<Standing>;
   /** A sample of the stored work that no subscription will run. */
   unowned(): Promise<UnownedReport>;
@@ -162,9 +163,12 @@ export async function openReports(
     problems: (depth) => readProblems(sources, depth),
     async standing() {
       const queries = sources.store.inspect.begin();
-      const nowMs = await queries.fetchNowMs();
+      const [nowMs, onEmulator] = await Promise.all([
+        queries.fetchNowMs(),
+        readEmulatorSubscriptions(runtime.config),
+      ]);
       return {
-        ...(await readStanding(registered, retentionReaderOf(runtime), nowMs)),
+        ...(await readStanding(registered, retentionReaderOf(runtime), nowMs, onEmulator)),
         ...queries.summary(),
       };
     },

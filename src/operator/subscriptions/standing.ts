@@ -1,5 +1,6 @@
 import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
 import { decidePause, type PauseVerdict, pauseOf } from './decide-pause.ts';
+import { decidePulls, type EmulatorSubscription, type Pulls } from './decide-pulls.ts';
 import { decideReplay, type ReplayVerdict } from './decide-replay.ts';
 
 /** A registration that no service will renew. */
@@ -15,6 +16,8 @@ export type Standing = {
   readonly retired: readonly Retired[];
   readonly pauses: readonly PauseVerdict[];
   readonly replays: readonly ReplayVerdict[];
+  /** Only the toolkit's emulator reports these. */
+  readonly pulls?: readonly Pulls[];
 };
 
 /** `undefined` if the subscription may not be read. */
@@ -33,6 +36,21 @@ export const replayOf = (
 ): ReplayVerdict | undefined =>
   replays.find((one) => one.consumer === consumer && one.subscription === name);
 
+export const pullsOf = (
+  { pulls }: Standing,
+  { consumer, name }: Pick<RegisteredSubscription, 'consumer' | 'name'>,
+): Pulls | undefined => pulls?.find((one) => one.consumer === consumer && one.name === name);
+
+/** Whether a subscription lacks its worker, by the heartbeat or else by the emulator's open pulls. */
+export const lacksWorker = (standing: Standing, registered: RegisteredSubscription): boolean =>
+  !retiredAs(standing.retired, registered) &&
+  (registered.status === 'down' || pullsOf(standing, registered)?.isStopped === true);
+
+/** Whether that is an error. On the emulator, a recent stop is one only if messages wait. */
+export const needsWorker = (standing: Standing, registered: RegisteredSubscription): boolean =>
+  lacksWorker(standing, registered) &&
+  (registered.status === 'down' || pullsOf(standing, registered)?.backlog !== 0);
+
 /**
  * Asks Pub/Sub only about the subscriptions that are paused or whose service is silent. One that
  * cannot be read counts as existing.
@@ -41,6 +59,7 @@ export async function readStanding(
   subscriptions: readonly RegisteredSubscription[],
   retentionMsOf: ReadRetention,
   nowMs: number,
+  onEmulator?: readonly EmulatorSubscription[],
 ): Promise<Standing> {
   const read = await Promise.all(
     subscriptions.map(async (one) => {
@@ -61,6 +80,9 @@ export async function readStanding(
       ({ one, found }) => decidePause(one, found === 'missing' ? undefined : found, nowMs) ?? [],
     ),
     replays: current.flatMap(({ one }) => decideReplay(one, nowMs) ?? []),
+    ...(onEmulator && {
+      pulls: current.flatMap(({ one }) => decidePulls(one, onEmulator, nowMs) ?? []),
+    }),
   };
 }
 

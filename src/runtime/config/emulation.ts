@@ -1,6 +1,13 @@
 import { invalid } from '../../shared/core/errors.ts';
 import type { Environment } from '../../shared/core/options.ts';
 
+/** The `host:port` of each emulator; a service without one is Google Cloud's. */
+export const emulatorsIn = (environment: Environment) => ({
+  pubsub: environment.PUBSUB_EMULATOR_HOST || undefined,
+  firestore: environment.FIRESTORE_EMULATOR_HOST || undefined,
+  tasks: environment.CLOUD_TASKS_EMULATOR_HOST || undefined,
+});
+
 /**
  * Decides how the toolkit differs on an emulator. Other code asks for one of these facts, and does
  * not test an emulator's address to choose a behaviour.
@@ -8,12 +15,7 @@ import type { Environment } from '../../shared/core/options.ts';
  * @throws INVALID_SETTINGS
  */
 export function emulationOf(environment: Environment, setsUpEmulator: boolean) {
-  /** The `host:port` of each emulator; a service without one is Google Cloud's. */
-  const emulators = {
-    pubsub: environment.PUBSUB_EMULATOR_HOST || undefined,
-    firestore: environment.FIRESTORE_EMULATOR_HOST || undefined,
-    tasks: environment.CLOUD_TASKS_EMULATOR_HOST || undefined,
-  };
+  const emulators = emulatorsIn(environment);
   const mode = environment.PTK_EMULATOR_MODE || undefined;
   if (mode !== undefined && mode !== 'production')
     throw invalid(

@@ -79,6 +79,8 @@ export class ToolkitError extends Error {
   constructor(code: ErrorCode, message: string, cause?: unknown, retryAfterMs?: number) {
     super(message, cause === undefined ? undefined : { cause });
     this.name = 'ToolkitError';
+    // Node prints the cause of an uncaught error.
+    dropRetryHistory(cause);
     this.code = code;
     if (retryAfterMs !== undefined) this.retryAfterMs = retryAfterMs;
   }
@@ -167,13 +169,31 @@ export const malformed = (message: string): ToolkitError =>
 /** The input that a `JSON.parse` error quotes. If a handler made the call, that is payload data. */
 const quotedJson = /(?:\.{3})?".*(?= is not valid JSON$)/s;
 
+/** Google's clients append the error of every attempt, which can be thousands of characters. */
+const withoutRetryHistory = (text: string): string =>
+  text.replace(/ : Previous errors : \[.*\]/s, '');
+
+function dropRetryHistory(error: unknown): void {
+  if (!(error instanceof Error) || typeof error.message !== 'string') return;
+  const { message, stack } = error;
+  const short = withoutRetryHistory(message);
+  if (short === message) return;
+  Reflect.set(
+    error,
+    'stack',
+    stack?.replace(message, () => short),
+  );
+  Reflect.set(error, 'message', short);
+}
+
 /** An error's message for logs. The toolkit's own messages contain no payload data. */
 export const textOf = (error: unknown): string =>
-  (error instanceof Error
-    ? String(error.message)
-    : typeof error === 'object' && error !== null
-      ? describe(error)
-      : String(error)
+  withoutRetryHistory(
+    error instanceof Error
+      ? String(error.message)
+      : typeof error === 'object' && error !== null
+        ? describe(error)
+        : String(error),
   ).replace(quotedJson, '…');
 
 /**
@@ -263,10 +283,10 @@ function detailsOf(error: unknown): Pick<Failure, 'message' | 'stack'> {
   const followed = (head: string, length: number) =>
     storable(cut(head, length - causes.length) + causes, length);
   return {
-    message: followed(text, longest.message),
+    message: followed(withoutRetryHistory(text), longest.message),
     ...(typeof stack === 'string' && {
       stack: followed(
-        stack.replace(text, () => cut(text, longest.inLine)),
+        stack.replace(text, () => cut(withoutRetryHistory(text), longest.inLine)),
         longest.stack,
       ),
     }),

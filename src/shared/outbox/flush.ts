@@ -1,5 +1,5 @@
 import { exponentialBackOff } from '../core/back-off.ts';
-import { ToolkitError } from '../core/errors.ts';
+import { ToolkitError, textOf } from '../core/errors.ts';
 import { forEachConcurrently, pause } from '../core/time.ts';
 import { counterOf, type Entry, isAfter, type Position } from './decide.ts';
 import {
@@ -179,7 +179,7 @@ function throwFirstFailure(turns: readonly RelayTurn[]): void {
   const turn = turns.find(({ failed }) => failed > 0) ?? turns.find(({ dead }) => dead > 0);
   if (!turn) return;
   const { failed, error } = turn;
-  const reason = error instanceof Error ? error.message : 'see the log';
+  const reason = error instanceof Error ? textOf(error) : 'see the log';
   throw failed > 0
     ? new ToolkitError(
         'SERVICE_UNAVAILABLE',

@@ -194,15 +194,12 @@ describe('doctor', () => {
     ]);
     expect(
       seen(attending({ topics: [{ kind: 'not-checked', subscription: 'box', why: '' }] })),
-    ).toMatchObject({
-      findings: [],
-      notChecked: [
-        {
-          what: 'dead letters in box',
-          command: 'npx pubsub-toolkit dead-letters import --subscription box',
-        },
-      ],
-    });
+    ).toEqual(
+      expect.objectContaining({
+        findings: [],
+        notChecked: [{ what: 'dead letters in box', why: '' }],
+      }),
+    );
   });
 
   test('the advice to import dead letters warns that the subscription may be another program’s', () => {

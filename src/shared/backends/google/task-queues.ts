@@ -33,6 +33,8 @@ type CloudTaskQueuesParts = Pick<CloudTasksParts, 'publishing'> & {
   readonly system: System;
   /** Options of the client that choose its credentials. */
   readonly auth?: object;
+  /** Precedes each call, and fails it by rejecting. */
+  readonly beforeCall?: (() => Promise<void>) | undefined;
 };
 
 /** Cloud Tasks, whose client is loaded at the first call. */
@@ -40,6 +42,7 @@ export function cloudTaskQueues({
   projectId,
   emulatorHost,
   auth,
+  beforeCall,
   ...parts
 }: CloudTaskQueuesParts): TaskQueues & { close(): Promise<void> } {
   const loaded = lazy<QueuesClient & { initialize?(): Promise<unknown> }>(async () => {
@@ -56,17 +59,18 @@ export function cloudTaskQueues({
       ...tasksSettings(projectId, emulatorHost, google.grpc),
     });
   });
+  const checked = beforeCall ? () => beforeCall().then(loaded) : loaded;
   const client: TasksClient = {
-    createTask: async (request, options) => (await loaded()).createTask(request, options),
-    getTask: async (request, options) => (await loaded()).getTask(request, options),
-    deleteTask: async (request, options) => (await loaded()).deleteTask(request, options),
-    getQueue: async (request, options) => (await loaded()).getQueue(request, options),
+    createTask: async (request, options) => (await checked()).createTask(request, options),
+    getTask: async (request, options) => (await checked()).getTask(request, options),
+    deleteTask: async (request, options) => (await checked()).deleteTask(request, options),
+    getQueue: async (request, options) => (await checked()).getQueue(request, options),
   };
   return {
     schedulerFor: (release) => cloudTasksScheduler({ ...parts, client, release }),
     getQueue: (name) => client.getQueue({ name }, {}),
     createQueue: async (parent, name) =>
-      (await loaded()).createQueue({ parent, queue: { name, ...safeQueue.fields } }),
+      (await checked()).createQueue({ parent, queue: { name, ...safeQueue.fields } }),
     load: loaded,
     async warmUp() {
       const opened = await loaded();
