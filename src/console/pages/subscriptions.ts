@@ -38,7 +38,6 @@ const columnsOf = ({ pulls }: Standing) => [
     title: 'Last hour',
     hint: 'Handled messages and failed attempts of all workers, up to five minutes late',
   },
-  ...(pulls ? [numberColumn('Backlog', 'Unacknowledged messages in the emulator')] : []),
   numberColumn('Running', 'Handlers that have run for 20 s or longer, and retries under way'),
   numberColumn(
     'Retrying',
@@ -47,6 +46,7 @@ const columnsOf = ({ pulls }: Standing) => [
   numberColumn('Parked', meanings.parked),
   numberColumn('Delayed', 'Delayed messages for its topic'),
   numberColumn('Dead letters'),
+  ...(pulls ? [numberColumn('Backlog', 'Unacknowledged messages in the emulator')] : []),
   numberColumn(
     'Oldest',
     'Age of the oldest running, retrying or parked message, or blocked stream',
@@ -139,12 +139,12 @@ function rowOf(
     html`<b>${named(name)}</b><br><small>${details.filter(Boolean).map((detail, index) => html`${index > 0 && ' · '}${detail}`)}</small>`,
     states.filter(Boolean).map((state, index) => html`${index > 0 && html`<br>`}${state}`),
     activity ? activityChart(activity, nowMs) : notReported,
-    ...(standing.pulls ? [countCell(pulls && { count: pulls.backlog, isMore: false })] : []),
     countCell(row.running, { href: link('once', { list: 'running', consumer }) }),
     html`${countCell(row.retrying, { href: link('once', { consumer }), tone: 'wait' })}${isAny(row.queued) && html`<br><small>of which ${shortCount(row.queued)} queued</small>`}`,
     countCell(row.parked, { href: link('streams', { waiting: consumer }) }),
     countCell(row.delayed, { href: link('delayed', { topic: registered?.topic }) }),
     countCell(row.deadLetters, { href: link('dead-letters', { consumer }), tone: 'bad' }),
+    ...(standing.pulls ? [countCell(pulls && { count: pulls.backlog, isMore: false })] : []),
     oldestAtMs !== undefined && lengthOf(Math.max(nowMs - oldestAtMs, 1_000)),
     activity
       ? activity.lastHandledAtMs !== undefined && distance(activity.lastHandledAtMs, nowMs)

@@ -389,7 +389,7 @@ test('a service that has stopped is a finding until its subscription is deleted,
   await expect.poll(() => findingsOf(stage)).toMatchObject([{ what: 'service of billing' }]);
   expect((await stage.cli('status')).text.split('\n').slice(2, 5)).toEqual([
     'subscription  topic   running  retrying  parked  delayed  dead letters  blocked  backlog  oldest  last handled  service last seen',
-    expect.stringMatching(/^billing {7}orders( +0){6} +- +- {2}\d+m ago \(down\)$/),
+    expect.stringMatching(/^billing {7}orders( +0){7} +- +- {2}\d+m ago \(down\)$/),
     expect.stringMatching(/^shipping .*\(up\)$/),
   ]);
   expect((await stage.json('doctor', '--consumer', 'shipping')).doctor.findings).toEqual([]);
