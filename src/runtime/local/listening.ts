@@ -15,6 +15,8 @@ type PortState = 'open' | 'refused' | 'unreachable';
 
 /** How long an emulator that is just starting has before it is reported. */
 const startingMs = 3_000;
+/** A script may start a command right after the emulator, which can be slow to listen. */
+const givingUpMs = 8_000;
 const againMs = 250;
 
 export const nothingListensAt = (address: string | undefined): string =>
@@ -61,15 +63,15 @@ export function probePort(
 }
 
 /**
- * Probes until the port is open, or an emulator would have started.
+ * Probes until the port is open, or until `untilMs` on the monotonic clock.
  * @param background ends the probes, which then do not keep the process alive either
  */
 async function probeStarting(
   address: string,
   clock: Clock,
+  untilMs: number,
   background?: AbortSignal,
 ): Promise<PortState> {
-  const untilMs = clock.monotonicMs() + startingMs;
   for (;;) {
     const state = await probePort(address, startingMs, !background);
     if (state === 'open' || clock.monotonicMs() >= untilMs) return state;
@@ -84,12 +86,14 @@ async function probeStarting(
 export type EmulatorCheck = (service: EmulatedService) => Promise<void>;
 
 /** For a program that gives up: fails if a service's emulator refuses connections. Asks once. */
-export const requireEmulators = (emulators: EmulatorAddresses, clock: Clock): EmulatorCheck =>
-  memoized(async (service: EmulatedService) => {
+export function requireEmulators(emulators: EmulatorAddresses, clock: Clock): EmulatorCheck {
+  const untilMs = clock.monotonicMs() + givingUpMs;
+  return memoized(async (service: EmulatedService) => {
     const address = emulators[service];
-    if (address && (await probeStarting(address, clock)) === 'refused')
+    if (address && (await probeStarting(address, clock, untilMs)) === 'refused')
       throw new ToolkitError('SERVICE_UNAVAILABLE', notRunning([address], emulators));
   });
+}
 
 /**
  * For a program that keeps waiting: warns once if the emulator of a service is not running. It
@@ -102,7 +106,8 @@ export async function warnOfStoppedEmulator(
   signal: AbortSignal = new AbortController().signal,
 ): Promise<void> {
   const addresses = [...new Set(services.flatMap((service) => emulators[service] ?? []))];
-  const states = await Promise.all(addresses.map((one) => probeStarting(one, clock, signal)));
+  const untilMs = clock.monotonicMs() + startingMs;
+  const states = await Promise.all(addresses.map((one) => probeStarting(one, clock, untilMs, signal)));
   const silent = addresses.filter((_, index) => states[index] !== 'open');
   if (silent.length > 0 && !signal.aborted)
     log.warn({}, `${notRunning(silent, emulators)}. Calls wait for it until they time out`);
