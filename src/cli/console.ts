@@ -20,7 +20,7 @@ type Values = Invocation<'console'>['flags'];
  * Serves the console until SIGTERM or SIGINT. Google's clients are loaded with the first page.
  */
 export async function runConsole(
-  { flags, operator }: Invocation<'console'>,
+  { flags, dialog }: Invocation<'console'>,
   environment: Environment,
   print: (line: string) => void,
 ): Promise<void> {
@@ -60,7 +60,7 @@ export async function runConsole(
   });
   const { clock } = system;
   void warnOfStoppedEmulator(emulatorsIn(environment), servicesWith(database), { clock, log });
-  operator?.announce(await placeOf(environment, databaseFlags));
+  dialog?.announce(await placeOf(environment, databaseFlags));
   const address = server.address();
   const host = flags.host.includes(':') ? `[${flags.host}]` : flags.host;
   const url = `http://${host}:${typeof address === 'object' && address ? address.port : port}/`;

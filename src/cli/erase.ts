@@ -8,11 +8,11 @@ import { lazy } from '../shared/core/lazy.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { quoted } from '../shared/core/quoted.ts';
 import type { DatabaseCall } from './command-line/decide-fallback.ts';
+import { confirm } from './command-line/dialog.ts';
 import { withStoredData } from './command-line/empty-database.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { resolveConsumer } from './command-line/named-consumer.ts';
-import { confirm } from './command-line/operator.ts';
 import { commandConfig } from './command-line/with-runtime.ts';
 
 type Context = Readonly<Record<'print' | 'say', (text: string) => void>> & {

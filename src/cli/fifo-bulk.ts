@@ -1,14 +1,19 @@
+import {
+  type BlockedStream,
+  causeRule,
+  groupBlocked,
+  isCauseName,
+} from '../operator/diagnosis/decide-blocked.ts';
 import { operatorOf } from '../operator/operator.ts';
 import { type BulkOutcome, notWokenText } from '../operator/streams/blocked-streams.ts';
 import { type BulkResult, isIncomplete } from '../operator/streams/bulk.ts';
-import { type BlockedStream, causeRule, groupBlocked, isCauseName } from '../operator/diagnosis/decide-blocked.ts';
-import { type BulkPlan, type BulkVerb } from '../operator/streams/decide-bulk.ts';
+import type { BulkPlan, BulkVerb } from '../operator/streams/decide-bulk.ts';
 import type { OpenRuntime } from '../runtime/open.ts';
 import { quoted } from '../shared/core/quoted.ts';
+import { confirm } from './command-line/dialog.ts';
 import { UsageError } from './command-line/failure.ts';
 import { untilInterrupted } from './command-line/interruption.ts';
 import type { Invocation } from './command-line/invocation.ts';
-import { confirm } from './command-line/operator.ts';
 import { groupLine, streamsText } from './doctor/blocked-groups.ts';
 import type { Progress } from './progress.ts';
 

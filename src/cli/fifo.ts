@@ -1,17 +1,22 @@
+import {
+  type BlockedGroup,
+  blockedStreamOf,
+  groupBlocked,
+  isSelected,
+} from '../operator/diagnosis/decide-blocked.ts';
 import { sinkAdviceOf } from '../operator/diagnosis/sink-advice.ts';
 import { operatorOf } from '../operator/operator.ts';
 import type { CommandOutcome, FifoCommands } from '../operator/streams/commands.ts';
-import { type BlockedGroup, blockedStreamOf, groupBlocked, isSelected } from '../operator/diagnosis/decide-blocked.ts';
 import type { StreamStatus } from '../operator/streams/status.ts';
 import type { Diagnosis } from '../shared/core/diagnosis.ts';
 import { failureLine } from '../shared/core/errors.ts';
 import { topicName } from '../shared/core/names.ts';
 import { type Environment, trimAndUnquote } from '../shared/core/options.ts';
 import { quoted } from '../shared/core/quoted.ts';
+import { confirm } from './command-line/dialog.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { type Location, located } from './command-line/location.ts';
-import { confirm } from './command-line/operator.ts';
 import { commandsOf, type Shell } from './doctor/action-commands.ts';
 import { commandsOfGroup, groupLine } from './doctor/blocked-groups.ts';
 import { detailsOf, fixLines, stateText, withoutErrorDetails } from './doctor/diagnosis-lines.ts';

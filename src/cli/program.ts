@@ -8,11 +8,11 @@ import {
   definitionOf,
   shownNameOf,
 } from './command-line/definitions.ts';
+import { Declined } from './command-line/dialog.ts';
 import { failureOf } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
-import { Declined } from './command-line/operator.ts';
 import { isOutputShared } from './command-line/shared-output.ts';
-import { createDialog, type DialogPorts, promptOnTerminal } from './dialog.ts';
+import { createDialog, type DialogPorts, promptOnTerminal } from './create-dialog.ts';
 import { parseCommandLine, verbFirst } from './parser.ts';
 import { createProgress, type Progress } from './progress.ts';
 
@@ -119,7 +119,7 @@ export async function runCli(
   if (activity !== undefined) progress.begin(`${shownNameOf(invocation.name)}: ${activity}`);
   const all: Runners = { ...runners, ...overrides };
   const flags: Readonly<Record<string, unknown>> = invocation.flags;
-  const dialog = createDialog(progress, ports, {
+  const { dialog, print: printResult } = createDialog(progress, ports, {
     isJson: flags.json === true,
     mayAsk: !flags.yes && !flags['dry-run'],
     showsPlace: Boolean(
@@ -131,10 +131,10 @@ export async function runCli(
   });
   const run = async <Name extends CommandName>(call: Invocation<Name>) =>
     all[call.name](
-      { ...call, operator: dialog.operator },
+      { ...call, dialog },
       {
         ...progress,
-        print: dialog.print,
+        print: printResult,
         printExactly: progress.print,
         args,
         environment: withProjectFlag(environment, flags.project),

@@ -11,11 +11,11 @@ import { quoted } from '../shared/core/quoted.ts';
 import { system } from '../shared/core/time.ts';
 import type { Repaired } from '../shared/delay/repair.ts';
 import type { RegisteredSubscription } from '../shared/registry/registry.ts';
+import { confirm, Declined, warn } from './command-line/dialog.ts';
 import { UsageError } from './command-line/failure.ts';
 import { untilInterrupted } from './command-line/interruption.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { located } from './command-line/location.ts';
-import { confirm, Declined, warn } from './command-line/operator.ts';
 import { checkSettings } from './delay/command.ts';
 import { linesOfRepair } from './delay/lines.ts';
 import { toolkitCommand } from './doctor/action-commands.ts';
@@ -53,7 +53,7 @@ export async function runRestored(
         checkInferredProject(
           call,
           runtime,
-          seekMs !== undefined || flags.yes || Boolean(call.operator?.ask),
+          seekMs !== undefined || flags.yes || Boolean(call.dialog?.ask),
         );
       await confirm(call, async () => [
         `This would record a restore. Subscriptions that would deliver again from ${seekMs === undefined ? 'the earliest safe time' : instant(seekMs)}: ${subscriptions.length}`,

@@ -4,10 +4,10 @@ import { pastTimestampOf } from '../shared/core/due.ts';
 import { textOf } from '../shared/core/errors.ts';
 import { idRule, subscriptionName } from '../shared/core/names.ts';
 import type { Environment } from '../shared/core/options.ts';
+import { confirm } from './command-line/dialog.ts';
 import { UsageError } from './command-line/failure.ts';
 import { untilInterrupted } from './command-line/interruption.ts';
 import type { Invocation } from './command-line/invocation.ts';
-import { confirm } from './command-line/operator.ts';
 import { instant } from './doctor/diagnosis-lines.ts';
 import { withShell } from './doctor/session.ts';
 
@@ -133,7 +133,7 @@ const replay =
     if (call.flags['dry-run']) return preview();
     await confirm(call, () => preview().then(([change, text]) => [...warningLines(change), text]));
     const onStored = (waitMs: number) =>
-      call.operator?.tell(
+      call.dialog?.tell(
         `Waiting ${Math.round(waitMs / 1_000)} seconds until every worker knows of the replay. Ctrl-C cancels it.`,
       );
     const change = await untilInterrupted((signal) =>

@@ -1,5 +1,5 @@
-import type { Forced } from '../operator/streams/commands.ts';
 import { causeRule, isCauseName } from '../operator/diagnosis/decide-blocked.ts';
+import type { Forced } from '../operator/streams/commands.ts';
 import { schemaRule } from '../runtime/consume/validation.ts';
 import { messageFields } from '../runtime/context/message.ts';
 import { adapterAdviceFor } from '../shared/backends/postgres/orms/adapter-names.ts';

@@ -45,6 +45,7 @@ import {
   type TopicCheck,
   withStoredIfAny,
 } from './dead-letters/topics.ts';
+import type { BlockedSelection, BlockedStream } from './diagnosis/decide-blocked.ts';
 import { listBlocked } from './diagnosis/read-blocked.ts';
 import { sourcesOf } from './diagnosis/runtime-sources.ts';
 import { queueMismatch } from './diagnosis/stored-delays.ts';
@@ -81,7 +82,6 @@ import { createRetryNow } from './retries/retry-now.ts';
 import type { BulkOutcome, RunOptions } from './streams/blocked-streams.ts';
 import type { FifoCommands } from './streams/commands.ts';
 import type { FifoCommandParts } from './streams/context.ts';
-import type { BlockedSelection, BlockedStream } from './diagnosis/decide-blocked.ts';
 import type { BulkPlan, BulkVerb } from './streams/decide-bulk.ts';
 import { streamCommandsOf } from './streams/runtime-commands.ts';
 import {

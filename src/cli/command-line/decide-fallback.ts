@@ -21,7 +21,7 @@ export type DatabaseCall = { [One in Name]: Invocation<One> }[Name];
  * database at DATABASE_URL is down or full. That Firestore may belong to another service, so a call
  * that writes needs a subject, and a call that only reads does not.
  */
-export function needsSubject({ name, verb, flags, operator }: DatabaseCall): boolean {
+export function needsSubject({ name, verb, flags, dialog }: DatabaseCall): boolean {
   if ('dry-run' in flags && flags['dry-run']) return false;
   switch (name) {
     case 'subscriptions':
@@ -29,7 +29,7 @@ export function needsSubject({ name, verb, flags, operator }: DatabaseCall): boo
       return true;
     case 'erase':
     case 'consumer':
-      return flags.yes || operator?.ask !== undefined;
+      return flags.yes || dialog?.ask !== undefined;
     case 'dead-letters':
       return verb !== 'groups' && verb !== 'list' && verb !== 'show';
     // `message --retry` writes, but fails by itself if it finds no message.

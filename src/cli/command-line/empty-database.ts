@@ -5,13 +5,13 @@ import { isDataInFirestore, type OpenRuntime } from '../../runtime/open.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import type { DatabaseCall } from './decide-fallback.ts';
-import { warn } from './operator.ts';
+import { warn } from './dialog.ts';
 import { unknownNameOf } from './unknown-name.ts';
 import { commandLog, withRuntime } from './with-runtime.ts';
 
 /** Explains an empty result to a user who may have forgotten DATABASE_URL. It never rejects. */
 export async function warnIfEmpty(
-  call: Pick<DatabaseCall, 'operator'>,
+  call: Pick<DatabaseCall, 'dialog'>,
   config: Config,
   environment: Environment,
   isEmpty: () => Promise<boolean>,
@@ -39,7 +39,7 @@ export function withStoredData<T>(
   const runAndWarn = async (runtime: OpenRuntime) => {
     // The check is only advice, so a missing index must not stop the command.
     const unknown = await unknownNameOf(runtime, call).catch(() => undefined);
-    if (unknown) call.operator?.warnOfUnknown(unknown, unknownNameText(unknown));
+    if (unknown) call.dialog?.warnOfUnknown(unknown, unknownNameText(unknown));
     const isEmpty = async () =>
       (await runtime.registry(1)).services.length === 0 &&
       !(await isDataInFirestore(config, config.settings));
@@ -50,6 +50,6 @@ export function withStoredData<T>(
   };
   return withRuntime(
     config,
-    (runtime) => call.operator?.withLateWarnings(() => runAndWarn(runtime)) ?? runAndWarn(runtime),
+    (runtime) => call.dialog?.withLateWarnings(() => runAndWarn(runtime)) ?? runAndWarn(runtime),
   );
 }

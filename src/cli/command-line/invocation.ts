@@ -1,5 +1,5 @@
 import type { CommandName, commands, Flag, Flags } from './definitions.ts';
-import type { Operator } from './operator.ts';
+import type { Dialog } from './dialog.ts';
 
 type FlagValue<F extends Flag> = F extends { type: 'boolean' }
   ? boolean
@@ -17,5 +17,5 @@ export type Invocation<Name extends CommandName> = {
   readonly operands: readonly string[];
   readonly flags: FlagValues<(typeof commands)[Name]['flags']>;
   /** Added by `runCli`. */
-  readonly operator?: Operator;
+  readonly dialog?: Dialog;
 };

@@ -12,8 +12,8 @@ import type { Environment } from '../../shared/core/options.ts';
 import { system } from '../../shared/core/time.ts';
 import { databaseFlagsOf } from './database-flags.ts';
 import { type DatabaseCall, needsSubject } from './decide-fallback.ts';
+import { warn } from './dialog.ts';
 import { stderrLog } from './log.ts';
-import { warn } from './operator.ts';
 import { whereIn, whereOf } from './place.ts';
 
 /** Warnings go to standard error, beside the command's own output. */
@@ -56,7 +56,7 @@ export async function commandConfig(
     mayFallBack,
   ).catch((error: unknown) => {
     const tried = decideDatabase(environment, databaseFlagsOf(flags));
-    if (tried.database === 'postgres') call.operator?.announce(whereIn(environment, tried.address));
+    if (tried.database === 'postgres') call.dialog?.announce(whereIn(environment, tried.address));
     throw error;
   });
   const config = configOf(
@@ -64,7 +64,7 @@ export async function commandConfig(
     await withRegisteredProject(environment, postgres, commandLog()),
     { postgres },
   );
-  call.operator?.announce(whereOf(config));
+  call.dialog?.announce(whereOf(config));
   if (!environment.GOOGLE_CLOUD_PROJECT?.trim() && config.projectId && mayReachProject(call))
     warn(
       call,

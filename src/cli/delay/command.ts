@@ -4,9 +4,9 @@ import type { OpenRuntime } from '../../runtime/open.ts';
 import { invalid } from '../../shared/core/errors.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import { isOnTime } from '../../shared/delay/status.ts';
+import { confirm, warn } from '../command-line/dialog.ts';
 import { withStoredData } from '../command-line/empty-database.ts';
 import type { Invocation } from '../command-line/invocation.ts';
-import { confirm, warn } from '../command-line/operator.ts';
 import { commandConfig } from '../command-line/with-runtime.ts';
 import { type ConnectedCommand, delayCommandOf } from './input.ts';
 import {

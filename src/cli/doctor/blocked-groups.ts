@@ -1,4 +1,4 @@
-import { type BlockedGroup } from '../../operator/diagnosis/decide-blocked.ts';
+import type { BlockedGroup } from '../../operator/diagnosis/decide-blocked.ts';
 import { exclusionOf } from '../../operator/streams/decide-bulk.ts';
 import { failureLine } from '../../shared/core/errors.ts';
 import { quoted } from '../../shared/core/quoted.ts';

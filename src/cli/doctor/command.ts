@@ -42,7 +42,7 @@ export async function runDoctor(
   print: (line: string) => void,
   say: (step: string) => void,
 ): Promise<number> {
-  const { flags, operator } = call;
+  const { flags, dialog } = call;
   const { subscription, terraform, live, json } = flags;
   const stray = live ? undefined : liveFlags.find((name) => [flags[name] ?? []].flat().length > 0);
   if (stray) throw new UsageError(`--${stray} needs --live`);
@@ -61,7 +61,7 @@ export async function runDoctor(
   };
   if (live)
     return (await import('./live.ts')).runLive({
-      operator,
+      dialog,
       flags,
       environment,
       scope,
@@ -79,7 +79,7 @@ export async function runDoctor(
   );
   const config = configOf('doctor', sound.environment, { postgres: postgres?.address });
   const place = whereOf(config);
-  operator?.announce(place);
+  dialog?.announce(place);
   const facts = await gatherFacts({
     sound,
     scope,

@@ -1,9 +1,9 @@
 import { reasonSentence } from '../../operator/dead-letters/explanations.ts';
+import { blockExplanations } from '../../operator/diagnosis/block-explanations.ts';
 import { mostExamples } from '../../operator/diagnosis/cause-groups.ts';
 import { type CauseGroup, canRetryGroup } from '../../operator/diagnosis/decide-groups.ts';
 import { adviceOfGroup } from '../../operator/diagnosis/describe-groups.ts';
 import { sinkAdviceOf } from '../../operator/diagnosis/sink-advice.ts';
-import { blockExplanations } from '../../operator/diagnosis/block-explanations.ts';
 import { failureLine } from '../../shared/core/errors.ts';
 import { quoted } from '../../shared/core/quoted.ts';
 import type { DeadLetterGroup } from '../../shared/failures/dead-letters/causes.ts';

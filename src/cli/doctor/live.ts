@@ -9,10 +9,10 @@ import { shortName } from '../../shared/core/names.ts';
 import { type Environment, trimAndUnquote } from '../../shared/core/options.ts';
 import { printable } from '../../shared/core/printable.ts';
 import { system, waitAtMost } from '../../shared/core/time.ts';
+import type { Dialog } from '../command-line/dialog.ts';
 import { UsageError } from '../command-line/failure.ts';
 import type { Invocation } from '../command-line/invocation.ts';
 import type { Location } from '../command-line/location.ts';
-import type { Operator } from '../command-line/operator.ts';
 import { ownPackage } from '../command-line/package-folder.ts';
 import { whereOf } from '../command-line/place.ts';
 import { commandLog } from '../command-line/with-runtime.ts';
@@ -36,7 +36,7 @@ import type { DeployedFunction } from './terraform-output.ts';
 
 export type LiveCall = {
   readonly flags: Invocation<'doctor'>['flags'];
-  readonly operator?: Operator | undefined;
+  readonly dialog?: Dialog | undefined;
   readonly environment: Environment;
   readonly scope: Scope;
   readonly functions: readonly DeployedFunction[];
@@ -61,7 +61,7 @@ const silent = { debug() {}, info() {}, warn() {}, error() {} };
  * @returns the exit code: 1 if a step failed, 2 if it was interrupted
  */
 export async function runLive({
-  operator,
+  dialog,
   flags,
   environment: given,
   scope,
@@ -103,7 +103,7 @@ export async function runLive({
     ...clients,
     log: silent,
   });
-  operator?.announce(whereOf(runtime.config));
+  dialog?.announce(whereOf(runtime.config));
   void warnOfStoppedEmulator(runtime.config.emulators, servicesWith(runtime.config.database), {
     clock: runtime.system.clock,
     log: commandLog(),

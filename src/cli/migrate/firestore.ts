@@ -26,7 +26,7 @@ const [unimplemented, unavailable, unauthenticated] = [12, 14, 16];
 
 /** Applies the toolkit's indexes, index exemptions and TTL policies, or prints them. */
 export async function migrateFirestore(
-  { flags, operator }: Invocation<'migrate'>,
+  { flags, dialog }: Invocation<'migrate'>,
   environment: Environment,
   print: (line: string) => void,
 ): Promise<void> {
@@ -46,7 +46,7 @@ export async function migrateFirestore(
     );
 
   checkTarget(target);
-  operator?.announce(whereIn(environment, undefined));
+  dialog?.announce(whereIn(environment, undefined));
   const report = (line: string) => (flags.json ? undefined : print(printable(line)));
   report(
     `project ${projectId}${emulator ? ' (emulator)' : ''}, Firestore database ${database}${prefix && `, collection prefix ${prefix}`}`,

@@ -11,7 +11,7 @@ import { commandLog } from '../command-line/with-runtime.ts';
 
 /** Brings the toolkit's schema to the version of this package, or prints the SQL that does. */
 export async function migratePostgres(
-  { flags, operator }: Invocation<'migrate'>,
+  { flags, dialog }: Invocation<'migrate'>,
   environment: Environment,
   print: (line: string) => void,
 ): Promise<void> {
@@ -33,7 +33,7 @@ export async function migratePostgres(
     databaseFlags,
     'migrate without --firestore, --database-url or --print',
   );
-  operator?.announce(whereIn(environment, address));
+  dialog?.announce(whereIn(environment, address));
   const store = (await postgresOf(address)).openStore({ system, log: commandLog() });
   try {
     const before = (await store.inspect.health?.())?.version;

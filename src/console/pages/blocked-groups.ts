@@ -1,6 +1,6 @@
-import type { BlockedGroups } from '../../operator/reports/streams.ts';
 import { blockExplanations } from '../../operator/diagnosis/block-explanations.ts';
 import { type BlockedGroup, groupBlocked } from '../../operator/diagnosis/decide-blocked.ts';
+import type { BlockedGroups } from '../../operator/reports/streams.ts';
 import { type BulkVerb, exclusionOf } from '../../operator/streams/decide-bulk.ts';
 import { confirmButton } from '../view/confirm.ts';
 import { sinkAdvice } from '../view/failure.ts';

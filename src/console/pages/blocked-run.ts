@@ -1,8 +1,13 @@
 import { blockExplanations } from '../../operator/diagnosis/block-explanations.ts';
+import {
+  type BlockedSelection,
+  causeRule,
+  groupBlocked,
+  isCauseName,
+} from '../../operator/diagnosis/decide-blocked.ts';
 import { type BulkOutcome, notWokenText } from '../../operator/streams/blocked-streams.ts';
 import { countsBefore, isIncomplete } from '../../operator/streams/bulk.ts';
-import { type BlockedSelection, causeRule, groupBlocked, isCauseName } from '../../operator/diagnosis/decide-blocked.ts';
-import { type BulkPlan, type BulkVerb } from '../../operator/streams/decide-bulk.ts';
+import type { BulkPlan, BulkVerb } from '../../operator/streams/decide-bulk.ts';
 import { failureLine, malformed } from '../../shared/core/errors.ts';
 import { isAsking, question } from '../view/confirm.ts';
 import { type Html, html, link } from '../view/html.ts';

@@ -1,7 +1,7 @@
+import type { BlockedStream } from '../../operator/diagnosis/decide-blocked.ts';
 import { isAny } from '../../operator/overview/decide.ts';
 import { oldestWithBlocked } from '../../operator/overview/decide-wait.ts';
 import type { Overview, OverviewRow } from '../../operator/overview/overview.ts';
-import type { BlockedStream } from '../../operator/diagnosis/decide-blocked.ts';
 import { replayLabels } from '../../operator/subscriptions/decide-replay.ts';
 import {
   lacksWorker,

@@ -93,4 +93,3 @@ export const groupBlocked = (streams: readonly BlockedStream[]): BlockedGroup[] 
     ...group,
     examples: members.slice(0, mostExamples).map(({ stream }) => stream),
   }));
-

@@ -9,8 +9,8 @@ import {
 } from '../../shared/core/diagnosis.ts';
 import { type Failure, withoutDetails } from '../../shared/core/errors.ts';
 import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
-import type { BlockCause, BlockedStream } from './decide-blocked.ts';
 import { causeIdOf, type Grouped, groupByCause } from './cause-groups.ts';
+import type { BlockCause, BlockedStream } from './decide-blocked.ts';
 
 // The grouping of `status`, `doctor` and the console's overview. Dead letters need no step here,
 // because `readDeadLetterGroups` reads them already grouped by subscription and cause.

@@ -4,6 +4,7 @@ import { memoized } from '../../shared/core/lazy.ts';
 import { shortName } from '../../shared/core/names.ts';
 import type { RetryOwner } from '../../shared/failures/dead-letters/store.ts';
 import { cursorKeyOf } from '../../shared/fifo/cursor.ts';
+import { firstOfEach, isOwnConsumer, longestUnswept } from '../names/read-consumers.ts';
 import { pauseOf } from '../subscriptions/decide-pause.ts';
 import {
   candidateOf,
@@ -13,10 +14,7 @@ import {
   type UnownedWork,
   type WorkKind,
 } from './decide-unowned.ts';
-import { isOwnConsumer } from '../names/read-consumers.ts';
 import { unlessUnreadable } from './read-head.ts';
-import { longestUnswept } from '../names/read-consumers.ts';
-import { firstOfEach } from '../names/read-consumers.ts';
 import { beginReading } from './reading.ts';
 import type { ReadResult, Sources } from './sources.ts';
 

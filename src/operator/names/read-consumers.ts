@@ -1,4 +1,8 @@
-import type { ConsumerStream, LimitedRows, Queries } from '../../shared/backends/store/inspection.ts';
+import type {
+  ConsumerStream,
+  LimitedRows,
+  Queries,
+} from '../../shared/backends/store/inspection.ts';
 
 export const maxConsumers = 40;
 

@@ -1,7 +1,7 @@
 import type { Queries } from '../../shared/backends/store/inspection.ts';
 import type { Registry } from '../../shared/registry/registry.ts';
-import { isOwnConsumer } from '../names/read-consumers.ts';
 import type { Sources } from '../diagnosis/sources.ts';
+import { isOwnConsumer } from '../names/read-consumers.ts';
 import { consumerOfPage, type OverviewSubject, subjectsOf } from './decide.ts';
 
 export const mostSubjectsInPage = 50;

@@ -6,7 +6,6 @@ import {
 } from '../../operator/dead-letters/groups.ts';
 import { checkDeadLetterTopics, type TopicCheck } from '../../operator/dead-letters/topics.ts';
 import { listBlocked } from '../../operator/diagnosis/read-blocked.ts';
-import { consumersIn } from '../names/read-consumers.ts';
 import {
   exhaustive,
   type ProblemsReport,
@@ -20,7 +19,6 @@ import { type SourceParts, sourcesOf } from '../../operator/diagnosis/runtime-so
 import type { Sources } from '../../operator/diagnosis/sources.ts';
 import { retiredAmong } from '../../operator/erase/consumer-use.ts';
 import { consumersNamed, decideConsumers } from '../../operator/names/decide-consumers.ts';
-import { type BlockedStream, groupBlocked } from '../diagnosis/decide-blocked.ts';
 import { retentionReaderOf } from '../../operator/subscriptions/projects.ts';
 import { readEmulatorSubscriptions } from '../../operator/subscriptions/read-emulator.ts';
 import { readStanding, type Standing } from '../../operator/subscriptions/standing.ts';
@@ -30,6 +28,8 @@ import { missingCauses, type Problem, type ProblemGroup } from '../../shared/cor
 import { memoized } from '../../shared/core/lazy.ts';
 import { shortName } from '../../shared/core/names.ts';
 import type { Registry } from '../../shared/registry/registry.ts';
+import { type BlockedStream, groupBlocked } from '../diagnosis/decide-blocked.ts';
+import { consumersIn } from '../names/read-consumers.ts';
 
 /** What the database says about messages and services, for `doctor` and `status`. */
 export type Attention = {

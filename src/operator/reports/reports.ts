@@ -13,6 +13,7 @@ import type { GroupKey, GroupRange } from '../../shared/failures/dead-letters/in
 import type { DeadLetterQuery } from '../../shared/failures/dead-letters/store.ts';
 import type { Registry } from '../../shared/registry/registry.ts';
 import type { DeadLetterGroups } from '../dead-letters/groups.ts';
+import type { BlockedStream } from '../diagnosis/decide-blocked.ts';
 import { type MessageOptions, type MessageReport, readMessage } from '../diagnosis/read-message.ts';
 import {
   type Depth,
@@ -27,7 +28,6 @@ import { type SourceParts, sourcesOf } from '../diagnosis/runtime-sources.ts';
 import type { Page, ReadResult } from '../diagnosis/sources.ts';
 import type { Overview } from '../overview/overview.ts';
 import { type OverviewOptions, readOverview } from '../overview/read.ts';
-import type { BlockedStream } from '../diagnosis/decide-blocked.ts';
 import { retentionReaderOf } from '../subscriptions/projects.ts';
 import { readEmulatorSubscriptions } from '../subscriptions/read-emulator.ts';
 import { readStanding, type Standing } from '../subscriptions/standing.ts';

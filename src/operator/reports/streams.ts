@@ -1,6 +1,5 @@
 import { diagnose } from '../../operator/diagnosis/decide.ts';
 import { blockedStreamsIn } from '../../operator/diagnosis/read-blocked.ts';
-import { consumersIn } from '../names/read-consumers.ts';
 import { readHead, unlessUnreadable } from '../../operator/diagnosis/read-head.ts';
 import { lowestParked } from '../../operator/diagnosis/read-parked.ts';
 import { beginReading, type Reading } from '../../operator/diagnosis/reading.ts';
@@ -11,7 +10,6 @@ import {
   type Sources,
 } from '../../operator/diagnosis/sources.ts';
 import { countedInOneRead } from '../../operator/overview/decide.ts';
-import { type BlockedGroup, type BlockedStream, groupBlocked } from '../diagnosis/decide-blocked.ts';
 import type {
   BlockedRow,
   ConsumerStream,
@@ -21,6 +19,12 @@ import type {
 } from '../../shared/backends/store/inspection.ts';
 import { continueScan } from '../../shared/core/continued-scan.ts';
 import type { Problem } from '../../shared/core/diagnosis.ts';
+import {
+  type BlockedGroup,
+  type BlockedStream,
+  groupBlocked,
+} from '../diagnosis/decide-blocked.ts';
+import { consumersIn } from '../names/read-consumers.ts';
 import { mergedStreams, type StreamRow } from './decide-streams.ts';
 import { scansByStore } from './scans.ts';
 

@@ -6,10 +6,10 @@ import { memoized } from '../../shared/core/lazy.ts';
 import { logFailure } from '../../shared/core/log-failure.ts';
 import type { Message } from '../../shared/core/message.ts';
 import type { DeadLetters, Log } from '../../shared/core/ports.ts';
+import type { BlockedSelection } from '../diagnosis/decide-blocked.ts';
 import { listBlocked } from '../diagnosis/read-blocked.ts';
 import { type BulkCounts, type BulkOptions, createStreamChanges, runBulk } from './bulk.ts';
 import type { FifoCommandParts } from './context.ts';
-import { type BlockedSelection } from '../diagnosis/decide-blocked.ts';
 import { type BulkPlan, type BulkVerb, planBulk } from './decide-bulk.ts';
 
 type Parts = Pick<RuntimeContext, 'store' | 'system' | 'log'> & {

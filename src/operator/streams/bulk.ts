@@ -4,9 +4,9 @@ import { forEachConcurrently, pause } from '../../shared/core/time.ts';
 import { type Cursor, cursorIn, resumed } from '../../shared/fifo/cursor.ts';
 import { readCursor } from '../../shared/fifo/cursor-access.ts';
 import { streamLeaseRemainingMs } from '../../shared/fifo/decide.ts';
+import type { BlockedStream } from '../diagnosis/decide-blocked.ts';
 import { changeCursor, commandLeaseMs, skippingNext } from './change-cursor.ts';
 import { commandContextOf, type FifoCommandParts } from './context.ts';
-import { type BlockedStream } from '../diagnosis/decide-blocked.ts';
 import { type BulkPlan, type BulkVerb, type Obstacle, obstacleOf } from './decide-bulk.ts';
 import { type DivertedSequences, divertedOf } from './decide-diversion.ts';
 

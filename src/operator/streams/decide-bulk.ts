@@ -1,5 +1,14 @@
 import type { Cursor } from '../../shared/fifo/cursor.ts';
-import { type BlockCause, type BlockReason, type BlockedGroup, type BlockedSelection, type BlockedStream, blockedStreamOf, groupBlocked, isSelected } from '../diagnosis/decide-blocked.ts';
+import {
+  type BlockCause,
+  type BlockedGroup,
+  type BlockedSelection,
+  type BlockedStream,
+  type BlockReason,
+  blockedStreamOf,
+  groupBlocked,
+  isSelected,
+} from '../diagnosis/decide-blocked.ts';
 
 // Which blocked streams a command for many streams may change.
 

@@ -66,7 +66,8 @@ export async function openSubscriptionConsumer<Transaction>(
   transport: TransportRules,
 ): Promise<SubscriptionConsumer> {
   const assembly = await checkAndPrepare(context, config, parts, transport);
-  const { consumer, owner, hooks, replayProgress, shadow, deadLetters, waits, streamRules } = assembly;
+  const { consumer, owner, hooks, replayProgress, shadow, deadLetters, waits, streamRules } =
+    assembly;
   const { controls, known } = transport;
 
   // From the inside out: the executor, the key layer, the stream engine and the wrappers.

@@ -107,7 +107,9 @@ export async function warnOfStoppedEmulator(
 ): Promise<void> {
   const addresses = [...new Set(services.flatMap((service) => emulators[service] ?? []))];
   const untilMs = clock.monotonicMs() + startingMs;
-  const states = await Promise.all(addresses.map((one) => probeStarting(one, clock, untilMs, signal)));
+  const states = await Promise.all(
+    addresses.map((one) => probeStarting(one, clock, untilMs, signal)),
+  );
   const silent = addresses.filter((_, index) => states[index] !== 'open');
   if (silent.length > 0 && !signal.aborted)
     log.warn({}, `${notRunning(silent, emulators)}. Calls wait for it until they time out`);

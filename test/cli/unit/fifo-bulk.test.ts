@@ -3,8 +3,8 @@ import type { Invocation } from '../../../src/cli/command-line/invocation.ts';
 import { findingOfGroup } from '../../../src/cli/doctor/group-findings.ts';
 import { bulkVerbOf } from '../../../src/cli/fifo-bulk.ts';
 import { parseCommandLine } from '../../../src/cli/parser.ts';
-import { groupProblems } from '../../../src/operator/diagnosis/decide-groups.ts';
 import { blockedStreamOf } from '../../../src/operator/diagnosis/decide-blocked.ts';
+import { groupProblems } from '../../../src/operator/diagnosis/decide-groups.ts';
 import type { Problem } from '../../../src/shared/core/diagnosis.ts';
 
 test.each([

@@ -1,4 +1,10 @@
 import { describe, expect, test } from 'vitest';
+import {
+  type BlockedSelection,
+  blockCauseOf,
+  blockedStreamOf,
+  groupBlocked,
+} from '../../../src/operator/diagnosis/decide-blocked.ts';
 import { listBlocked } from '../../../src/operator/diagnosis/read-blocked.ts';
 import {
   type BulkOptions,
@@ -7,8 +13,11 @@ import {
   runBulk,
 } from '../../../src/operator/streams/bulk.ts';
 import type { FifoCommandParts } from '../../../src/operator/streams/context.ts';
-import { type BlockedSelection, blockCauseOf, blockedStreamOf, groupBlocked } from '../../../src/operator/diagnosis/decide-blocked.ts';
-import { type BulkPlan, type BulkVerb, planBulk } from '../../../src/operator/streams/decide-bulk.ts';
+import {
+  type BulkPlan,
+  type BulkVerb,
+  planBulk,
+} from '../../../src/operator/streams/decide-bulk.ts';
 import { type Failure, ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { Blocked } from '../../../src/shared/fifo/cursor.ts';
 import type { FifoStore } from '../../../src/shared/fifo/store.ts';

@@ -1,7 +1,7 @@
 import { createInterface } from 'node:readline';
 import { printable } from '../shared/core/printable.ts';
 import { commandKeyOf } from './command-line/definitions.ts';
-import type { Operator } from './command-line/operator.ts';
+import type { Dialog } from './command-line/dialog.ts';
 import { placeLine } from './command-line/place.ts';
 import type { Progress } from './progress.ts';
 
@@ -19,7 +19,7 @@ export type DialogPorts = {
 type Options = Readonly<Record<'isJson' | 'mayAsk' | 'showsPlace', boolean>>;
 
 /**
- * The `Operator` of one command, and a `print` that adds the place and warnings to each line of JSON.
+ * The `Dialog` of one command, and a `print` that adds the place and warnings to each line of JSON.
  * @param options `showsPlace`: the command's own output names the place on the same screen
  */
 export function createDialog(
@@ -71,7 +71,7 @@ export function createDialog(
     );
     return /^y(es)?$/i.test(answer?.trim() ?? '');
   };
-  const operator: Operator = {
+  const dialog: Dialog = {
     announce(place) {
       add({ place });
       if (showsPlace) return;
@@ -98,7 +98,7 @@ export function createDialog(
     },
     ask: prompt && mayAsk ? ask : undefined,
   };
-  return { operator, print, tell };
+  return { dialog, print };
 }
 
 /** Scripts look for `fifo` in the suggested commands, so JSON keeps that name of `streams`. */

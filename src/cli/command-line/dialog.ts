@@ -6,7 +6,7 @@ import type { Where } from './place.ts';
  * What a command tells and asks its user, apart from its result. With `--json`, standard error gets
  * these lines only if the user is asked, because a script may read both outputs as one.
  */
-export type Operator = {
+export type Dialog = {
   /** Names the project and database on standard error, and in each later line of JSON. */
   announce(place: Where): void;
   /** Writes a line to standard error. */
@@ -20,12 +20,12 @@ export type Operator = {
   readonly ask: ((effects: readonly string[]) => Promise<boolean>) | undefined;
 };
 
-/** `Operator.warn` for a call that may have no operator. */
+/** `Dialog.warn` for a call that may have no dialog. */
 export const warn = (
-  { operator }: { readonly operator?: Operator | undefined },
+  { dialog }: { readonly dialog?: Dialog | undefined },
   log: Log,
   text: string,
-): void => (operator ? operator.warn(text, log) : log.warn({}, text));
+): void => (dialog ? dialog.warn(text, log) : log.warn({}, text));
 
 /** The user did not answer yes. */
 export class Declined extends Error {}
@@ -37,12 +37,12 @@ export class Declined extends Error {}
  * @throws Declined
  */
 export async function confirm(
-  { operator }: { readonly operator?: Operator },
+  { dialog }: { readonly dialog?: Dialog },
   preview: () => readonly string[] | Promise<readonly string[]>,
 ): Promise<boolean> {
-  if (!operator?.ask) return false;
+  if (!dialog?.ask) return false;
   const effects = await preview();
   if (effects.length === 0) return false;
-  if (await operator.ask(effects)) return true;
+  if (await dialog.ask(effects)) return true;
   throw new Declined('Nothing was changed.');
 }
