@@ -361,8 +361,8 @@ async function stoppedService({ readsCopies, needsReplay, lacksTask }: Partial<R
     () => publisher.close(),
   );
   const letters = publisher.subscription('letters');
-  // The copy stays hidden until `addLetter`.
-  if (readsCopies) await letters.seek(new Date());
+  // The copy stays hidden until `addLetter`. Google's client rounds the time down to the second.
+  if (readsCopies) await letters.seek(new Date(Date.now() + 1_000));
   return {
     projectId,
     /** The variables of a database that no service has used. */
