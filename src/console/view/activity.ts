@@ -30,7 +30,7 @@ export function activityChart({ buckets }: Activity, nowMs: number): Html {
     return html`<g><title>From ${minutesAgo} min ago: ${textOf(count)}</title>${part('handled', handled, handled)}${part('failed', handled + failed, failed)}${part('base', -1, 1)}</g>`;
   });
   const total = textOf(sumOf(counts));
-  return html`<svg class="activity" viewBox="0 0 ${bars * barWidth} ${tallest + 2}" role="img" aria-label="Last hour: ${total}">${drawn}</svg><small aria-hidden="true">${total}<br>up to 5 min late</small>`;
+  return html`<svg class="activity" viewBox="0 0 ${bars * barWidth} ${tallest + 2}" role="img" aria-label="Last hour: ${total}">${drawn}</svg><small aria-hidden="true">${total}</small>`;
 }
 
 type Counts = { readonly handled: number; readonly failed: number };

@@ -1,35 +1,35 @@
 import type { PubSub } from '@google-cloud/pubsub';
-import {
-  commandReads,
-  type DeadLetterGroups,
-  readDeadLetterGroups,
-} from '../../operator/dead-letters/groups.ts';
-import { checkDeadLetterTopics, type TopicCheck } from '../../operator/dead-letters/topics.ts';
-import { listBlocked } from '../../operator/diagnosis/read-blocked.ts';
-import {
-  exhaustive,
-  type ProblemsReport,
-  readProblems,
-  thorough,
-} from '../../operator/diagnosis/read-problems.ts';
-import { listRetrying, mostGroupedRetries } from '../../operator/diagnosis/read-retrying.ts';
-import { diagnoseStream } from '../../operator/diagnosis/read-stream.ts';
-import { readUnowned, type UnownedReport } from '../../operator/diagnosis/read-unowned.ts';
-import { type SourceParts, sourcesOf } from '../../operator/diagnosis/runtime-sources.ts';
-import type { Sources } from '../../operator/diagnosis/sources.ts';
-import { retiredAmong } from '../../operator/erase/consumer-use.ts';
-import { consumersNamed, decideConsumers } from '../../operator/names/decide-consumers.ts';
-import { retentionReaderOf } from '../../operator/subscriptions/projects.ts';
-import { readEmulatorSubscriptions } from '../../operator/subscriptions/read-emulator.ts';
-import { readStanding, type Standing } from '../../operator/subscriptions/standing.ts';
 import type { RuntimeContext } from '../../runtime/context/context.ts';
 import type { LimitedRows, RetryingRow } from '../../shared/backends/store/inspection.ts';
 import { missingCauses, type Problem, type ProblemGroup } from '../../shared/core/diagnosis.ts';
 import { memoized } from '../../shared/core/lazy.ts';
 import { shortName } from '../../shared/core/names.ts';
 import type { Registry } from '../../shared/registry/registry.ts';
+import {
+  commandReads,
+  type DeadLetterGroups,
+  readDeadLetterGroups,
+} from '../dead-letters/groups.ts';
+import { checkDeadLetterTopics, type TopicCheck } from '../dead-letters/topics.ts';
 import { type BlockedStream, groupBlocked } from '../diagnosis/decide-blocked.ts';
+import { listBlocked } from '../diagnosis/read-blocked.ts';
+import {
+  exhaustive,
+  type ProblemsReport,
+  readProblems,
+  thorough,
+} from '../diagnosis/read-problems.ts';
+import { listRetrying, mostGroupedRetries } from '../diagnosis/read-retrying.ts';
+import { diagnoseStream } from '../diagnosis/read-stream.ts';
+import { readUnowned, type UnownedReport } from '../diagnosis/read-unowned.ts';
+import { type SourceParts, sourcesOf } from '../diagnosis/runtime-sources.ts';
+import type { Sources } from '../diagnosis/sources.ts';
+import { retiredAmong } from '../erase/consumer-use.ts';
+import { consumersNamed, decideConsumers } from '../names/decide-consumers.ts';
 import { consumersIn } from '../names/read-consumers.ts';
+import { retentionReaderOf } from '../subscriptions/projects.ts';
+import { readEmulatorSubscriptions } from '../subscriptions/read-emulator.ts';
+import { readStanding, type Standing } from '../subscriptions/standing.ts';
 
 /** What the database says about messages and services, for `doctor` and `status`. */
 export type Attention = {

@@ -1,12 +1,12 @@
-import { graceMs, isHungRun } from '../../operator/diagnosis/decide.ts';
-import type { ReadResult, Sources } from '../../operator/diagnosis/sources.ts';
-import { countedInOneRead, lengthOf } from '../../operator/overview/decide.ts';
-import { badgeReads } from '../../operator/overview/decide-budget.ts';
-import type { Totals } from '../../operator/overview/overview.ts';
-import { readBlockedCount } from '../../operator/overview/read-blocked-count.ts';
-import { readTotals } from '../../operator/overview/read-counts.ts';
 import type { Count, Queries } from '../../shared/backends/store/inspection.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
+import { graceMs, isHungRun } from '../diagnosis/decide.ts';
+import type { ReadResult, Sources } from '../diagnosis/sources.ts';
+import { countedInOneRead, lengthOf } from '../overview/decide.ts';
+import { badgeReads } from '../overview/decide-budget.ts';
+import type { Totals } from '../overview/overview.ts';
+import { readBlockedCount } from '../overview/read-blocked-count.ts';
+import { readTotals } from '../overview/read-counts.ts';
 
 /** The counts in the menu. */
 export type Badges = ReadResult &

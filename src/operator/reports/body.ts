@@ -1,8 +1,8 @@
-import { readDeadLetterBody } from '../../operator/dead-letters/body.ts';
-import type { Sources } from '../../operator/diagnosis/sources.ts';
 import type { OutgoingMessage } from '../../shared/core/message.ts';
 import { decodeResult } from '../../shared/dedup/outcomes.ts';
 import { unpack } from '../../shared/delay/payloads.ts';
+import { readDeadLetterBody } from '../dead-letters/body.ts';
+import type { Sources } from '../diagnosis/sources.ts';
 
 /** A stored message, or what its handler returned. */
 export type Body =

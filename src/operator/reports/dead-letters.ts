@@ -1,10 +1,3 @@
-import {
-  type DeadLetterGroups,
-  maxCountedLetters,
-  readDeadLetterGroups,
-} from '../../operator/dead-letters/groups.ts';
-import { resultName } from '../../operator/diagnosis/read-message.ts';
-import type { Sources } from '../../operator/diagnosis/sources.ts';
 import type { Count, ReadSummary, RowPage } from '../../shared/backends/store/inspection.ts';
 import { dedupIdOf } from '../../shared/dedup/run.ts';
 import {
@@ -19,6 +12,13 @@ import type {
   GroupRange,
 } from '../../shared/failures/dead-letters/inspection.ts';
 import type { DeadLetterQuery } from '../../shared/failures/dead-letters/store.ts';
+import {
+  type DeadLetterGroups,
+  maxCountedLetters,
+  readDeadLetterGroups,
+} from '../dead-letters/groups.ts';
+import { resultName } from '../diagnosis/read-message.ts';
+import type { Sources } from '../diagnosis/sources.ts';
 import { scansByStore } from './scans.ts';
 
 const pageSize = 50;

@@ -1,9 +1,9 @@
-import { isCounterRowOf } from '../../operator/diagnosis/decide.ts';
 import type { CounterRow, ProgressRow, RowPage } from '../../shared/backends/store/inspection.ts';
 import { encodeName } from '../../shared/core/message.ts';
 import { originOf } from '../../shared/fifo/cursor.ts';
 import { type StreamState, streamState } from '../../shared/fifo/decide-state.ts';
 import { publishedNameOf } from '../../shared/fifo/stream-names.ts';
+import { isCounterRowOf } from '../diagnosis/decide.ts';
 
 /** Where a consumer stands in a stream of a list. */
 export type Progress = {

@@ -1,15 +1,10 @@
-import { diagnose } from '../../operator/diagnosis/decide.ts';
-import { beginReading } from '../../operator/diagnosis/reading.ts';
-import {
-  maxCounted,
-  type Page,
-  type ReadResult,
-  type Sources,
-} from '../../operator/diagnosis/sources.ts';
 import type { Count, DelayRow } from '../../shared/backends/store/inspection.ts';
 import type { Diagnosis } from '../../shared/core/diagnosis.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { histogramTotal, hourOf, mergeHistograms, quantileMs } from '../../shared/delay/status.ts';
+import { diagnose } from '../diagnosis/decide.ts';
+import { beginReading } from '../diagnosis/reading.ts';
+import { maxCounted, type Page, type ReadResult, type Sources } from '../diagnosis/sources.ts';
 
 export type DiagnosedDelay = DelayRow & { readonly diagnosis: Diagnosis };
 

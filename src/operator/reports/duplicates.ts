@@ -1,8 +1,8 @@
-import type { ReadResult, Sources } from '../../operator/diagnosis/sources.ts';
 import type { DuplicatesRow, LimitedRows } from '../../shared/backends/store/inspection.ts';
 import { consumerIn } from '../../shared/core/message.ts';
 import { isReadable } from '../../shared/core/records.ts';
 import { hourMs, hourOf } from '../../shared/delay/status.ts';
+import type { ReadResult, Sources } from '../diagnosis/sources.ts';
 
 /**
  * The duplicates of the hour that begins at `hourAtMs`, by the kinds of the metric

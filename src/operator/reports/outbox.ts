@@ -1,5 +1,5 @@
-import type { Page, Sources } from '../../operator/diagnosis/sources.ts';
 import type { EntryRow } from '../../shared/backends/store/inspection.ts';
+import type { Page, Sources } from '../diagnosis/sources.ts';
 
 /** `pending`: not published yet. `dead`: its topic refused it. */
 export type OutboxList = 'pending' | 'dead';

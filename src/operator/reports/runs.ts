@@ -1,10 +1,3 @@
-import { diagnose } from '../../operator/diagnosis/decide.ts';
-import { originsWithCursor } from '../../operator/diagnosis/read-origins.ts';
-import { readOverdueRetries } from '../../operator/diagnosis/read-overdue.ts';
-import type { ConsumerPosition } from '../../operator/diagnosis/read-stream.ts';
-import { readStreamRetries } from '../../operator/diagnosis/read-stream-retries.ts';
-import { beginReading, type Reading } from '../../operator/diagnosis/reading.ts';
-import { maxCounted, type ReadResult, type Sources } from '../../operator/diagnosis/sources.ts';
 import type {
   ConsumerStream,
   Count,
@@ -13,6 +6,13 @@ import type {
 } from '../../shared/backends/store/inspection.ts';
 import type { Problem } from '../../shared/core/diagnosis.ts';
 import { dedupIdOf } from '../../shared/dedup/run.ts';
+import { diagnose } from '../diagnosis/decide.ts';
+import { originsWithCursor } from '../diagnosis/read-origins.ts';
+import { readOverdueRetries } from '../diagnosis/read-overdue.ts';
+import type { ConsumerPosition } from '../diagnosis/read-stream.ts';
+import { readStreamRetries } from '../diagnosis/read-stream-retries.ts';
+import { beginReading, type Reading } from '../diagnosis/reading.ts';
+import { maxCounted, type ReadResult, type Sources } from '../diagnosis/sources.ts';
 import { streamProblemOf } from './streams.ts';
 
 type Run = Pick<RetryingRow, 'consumer' | 'key' | 'stream'>;

@@ -1,15 +1,3 @@
-import { diagnose } from '../../operator/diagnosis/decide.ts';
-import { blockedStreamsIn } from '../../operator/diagnosis/read-blocked.ts';
-import { readHead, unlessUnreadable } from '../../operator/diagnosis/read-head.ts';
-import { lowestParked } from '../../operator/diagnosis/read-parked.ts';
-import { beginReading, type Reading } from '../../operator/diagnosis/reading.ts';
-import {
-  maxCounted,
-  type Page,
-  type ReadResult,
-  type Sources,
-} from '../../operator/diagnosis/sources.ts';
-import { countedInOneRead } from '../../operator/overview/decide.ts';
 import type {
   BlockedRow,
   ConsumerStream,
@@ -19,12 +7,19 @@ import type {
 } from '../../shared/backends/store/inspection.ts';
 import { continueScan } from '../../shared/core/continued-scan.ts';
 import type { Problem } from '../../shared/core/diagnosis.ts';
+import { diagnose } from '../diagnosis/decide.ts';
 import {
   type BlockedGroup,
   type BlockedStream,
   groupBlocked,
 } from '../diagnosis/decide-blocked.ts';
+import { blockedStreamsIn } from '../diagnosis/read-blocked.ts';
+import { readHead, unlessUnreadable } from '../diagnosis/read-head.ts';
+import { lowestParked } from '../diagnosis/read-parked.ts';
+import { beginReading, type Reading } from '../diagnosis/reading.ts';
+import { maxCounted, type Page, type ReadResult, type Sources } from '../diagnosis/sources.ts';
 import { consumersIn } from '../names/read-consumers.ts';
+import { countedInOneRead } from '../overview/decide.ts';
 import { mergedStreams, type StreamRow } from './decide-streams.ts';
 import { scansByStore } from './scans.ts';
 

@@ -62,7 +62,7 @@ test('a stopped worker is a warning, and an error in every tool once a message w
     emulator: { backlog: 1, openPulls: 0, isStopped: true },
   });
   const page = await overview();
-  for (const text of [why, 'no service', 'Backlog', 'up to 5 min late'])
+  for (const text of [why, 'no service', 'Backlog', 'up to five minutes late'])
     expect(page).toContain(text);
   expect(page).not.toContain('Cloud Monitoring');
 
