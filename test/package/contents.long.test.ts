@@ -76,5 +76,5 @@ test('with source maps a stack names the file and line of the source', () => {
     `import { createDedup } from 'pubsub-toolkit'; createDedup({});`,
     '--enable-source-maps',
   );
-  expect(stderr).toMatch(/at createDedup \(.*\/src\/shared\/dedup\/dedup\.ts:\d+:\d+\)/);
+  expect(stderr).toMatch(/at createDedup \(.*\/src\/low-level\/dedup\.ts:\d+:\d+\)/);
 });
