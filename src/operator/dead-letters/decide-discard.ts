@@ -39,11 +39,24 @@ export function removedByDiscard(
  * @returns `undefined` if the record stays as it is
  */
 export function withAttemptsReset(
-  current: Stored<DedupRecord> | undefined,
+  current: Stored<DedupRecord>,
   runId: string,
 ): DedupRecord | undefined {
   const decision = decideResend(current, runId);
-  return decision.kind === 'write' && current && isGivenUp(current.record)
+  return decision.kind === 'write' && isGivenUp(current.record)
     ? { ...decision.write, givenUp: true }
     : undefined;
 }
+
+/**
+ * Whether the attempts in a dedup record may be those of another dead letter of its key, which a
+ * seek would then run.
+ */
+export const mayCountForOthers = (
+  { messageId }: DedupRecord,
+  discarded: DeadLetterRecord,
+  others: readonly DeadLetterRecord[],
+): boolean =>
+  others.some(
+    (other) => discarded.message?.messageId !== messageId || other.message?.messageId === messageId,
+  );

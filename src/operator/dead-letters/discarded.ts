@@ -16,7 +16,7 @@ import type {
 import { deadLetterPolicyAttributes } from '../../shared/failures/redrive/parse.ts';
 import { resendMarkIdOf } from '../../shared/failures/removed/decide.ts';
 import { announceMarks, writeMark } from '../../shared/failures/removed/marks.ts';
-import { removedByDiscard, withAttemptsReset } from './decide-discard.ts';
+import { mayCountForOthers, removedByDiscard, withAttemptsReset } from './decide-discard.ts';
 
 export type MarkDiscarded = (letter: ListedDeadLetter) => Promise<void>;
 
@@ -31,14 +31,21 @@ async function loadOriginal(
   return { ...asOriginal(record, message), ...(publishTimeMs && { publishTimeMs }) };
 }
 
+/** The dead letters of one key differ in their content or subscription, so there are few. */
+const maxOfKey = 20;
+
 /** A concurrent write belongs to a later run, whose attempts still count. */
-async function resetAttempts(parts: DeadLetterParts, letter: DeadLetterRecord): Promise<void> {
+async function resetAttempts(parts: DeadLetterParts, id: string, letter: DeadLetterRecord) {
   if (!reasonsOfHandlers.includes(letter.reason)) return;
   const current = await readRun(parts, letter);
-  const write = withAttemptsReset(current, parts.system.randomId());
+  const write = current && withAttemptsReset(current, parts.system.randomId());
+  if (!current || !write) return;
+  const { consumer, key } = letter;
+  const open = await parts.store.page({ state: 'dead', consumer, key }, maxOfKey);
+  const others = open.flatMap((one) => (one.id === id ? [] : one.record));
+  if (mayCountForOthers(current.record, letter, others)) return;
   const records = { ...parts, store: parts.records };
-  if (current && write)
-    await settledPut(records, dedupIdOf(letter), write, current.version, write.ttlMs);
+  await settledPut(records, dedupIdOf(letter), write, current.version, write.ttlMs);
 }
 
 /**
@@ -85,6 +92,6 @@ export function createDiscardMarks(
         sharesNumber: false,
       });
     await announce(subscription, Math.max(removed.beforeMs, stored.publishTimeMs));
-    await resetAttempts(parts, record);
+    await resetAttempts(parts, id, record);
   };
 }

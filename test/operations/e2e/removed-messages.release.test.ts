@@ -202,7 +202,8 @@ test('erasing an ordering key removes the error details of its discarded message
   expect(await placesWith(ptk, secret)).toEqual([]);
 });
 
-test('after a discard, a new publish runs although its key has used all attempts, and a seek runs nothing', async () => {
+/** The key `invoice` has used its only attempt on each of `texts`, and the handler has recovered. */
+async function openExhausted(...texts: string[]) {
   const stage = await openErasing(10 * minute);
   const ptk = await stage.start();
   await ptk.pubsub.createTopic('orders');
@@ -212,22 +213,51 @@ test('after a discard, a new publish runs although its key has used all attempts
   let hasBug = true;
   await ptk.subscribe(
     'crm',
-    ({ key }) => {
+    (message) => {
       if (hasBug) throw new Error('down');
-      ran.push(key);
+      ran.push(message.text());
     },
     { retry: { attempts: 1 } },
   );
+  const publish = async (text: string) => {
+    await stage.advance(minute);
+    await ptk.publish('orders', { key: 'invoice', text });
+    await ptk.settled();
+  };
+  for (const text of texts) await publish(text);
   await stage.advance(minute);
-  await ptk.publish('orders', { key: 'invoice', text: 'a' });
-  await ptk.settled();
-  await stage.advance(minute);
-  expect(await ptk.deadLetters.discard({ key: 'invoice' })).toBe(1);
   hasBug = false;
-  await ptk.pubsub.subscription('crm').seek(from);
-  await ptk.settled();
+  return {
+    ptk,
+    ran,
+    publish,
+    async discard(text: string) {
+      const letters = await Array.fromAsync(ptk.deadLetters.list());
+      const id = letters.find(({ message }) => message.text() === text)?.id;
+      expect(await ptk.deadLetters.discard({ id })).toBe(1);
+    },
+    async seek() {
+      await ptk.pubsub.subscription('crm').seek(from);
+      await ptk.settled();
+    },
+  };
+}
+
+test('after a discard, a new publish runs although its key has used all attempts, and a seek runs nothing', async () => {
+  const { ptk, ran, publish, discard, seek } = await openExhausted('a');
+  await discard('a');
+  await seek();
   expect(ran).toEqual([]);
-  await ptk.publish('orders', { key: 'invoice', text: 'a' });
-  await ptk.settled();
-  expect([ran, await ptk.deadLetters.count()]).toEqual([['invoice'], 0]);
+  await publish('a');
+  expect([ran, await ptk.deadLetters.count()]).toEqual([['a'], 0]);
+});
+
+test('a discard gives no attempt to another dead letter of its key', async () => {
+  const { ptk, ran, publish, discard, seek } = await openExhausted('a', 'corrected');
+  await discard('a');
+  await seek();
+  expect([ran, await ptk.deadLetters.count()]).toEqual([[], 1]);
+  await discard('corrected');
+  await publish('corrected');
+  expect(ran).toEqual(['corrected']);
 });
