@@ -260,7 +260,7 @@ function withPublishFailure(
   return {
     cause: 'publish-failed',
     level: 'problem',
-    sinceMs: cursor.record.tried?.sinceMs,
+    sinceMs: failed.sinceMs,
     dueAtMs: finding?.dueAtMs,
     failure: failed.failure,
     unpublished,

@@ -94,7 +94,8 @@ function publishTexts({ unpublished }: Finding): readonly string[] {
   const { seq, lane } = unpublished;
   return [
     `Sequence number ${seq} holds up the stream, because publishing it ${lane === undefined ? 'as a dead letter' : `to diversion topic ${shortName(lane)}`} failed.`,
-    `Check that the ${lane === undefined ? 'dead-letter ' : ''}topic exists and that the service may publish to it; the service’s log has the error. Publishing is retried automatically.`,
+    'Publishing is retried automatically, and the service’s log has the error. Check that the service may publish to that topic.',
+    'If the topic is missing, pause the service’s subscription, create the topic and a subscription to it, and then resume: a topic without a subscription drops messages.',
   ];
 }
 

@@ -19,9 +19,13 @@ export async function readParkedSinceMs(
   const reading = beginReading(sources);
   const sample = await lowestParked(reading.queries, { consumer, stream: '' }, sampledStreams);
   const planned: number[] = [];
-  for (const { stream, parkedAtMs } of sample.toSorted((a, b) => a.parkedAtMs - b.parkedAtMs)) {
+  for (const { stream, parkedAtMs: lastParkedAtMs } of sample.toSorted((a, b) => a.parkedAtMs - b.parkedAtMs)) {
     const head = await readHead(reading, { consumer, stream }).catch(unlessUnreadable);
-    const untilMs = head && plannedUntilMs(diagnose(head));
+    const diagnosis = head && diagnose(head);
+    const untilMs = diagnosis && plannedUntilMs(diagnosis);
+    // Each failed publish parks the message again.
+    const stalledAtMs = diagnosis?.cause === 'publish-failed' ? diagnosis.sinceMs : undefined;
+    const parkedAtMs = Math.min(lastParkedAtMs, stalledAtMs ?? lastParkedAtMs);
     if (untilMs !== undefined) planned.push(Math.max(untilMs, parkedAtMs));
     else if (planned.length > 0) return Math.min(parkedAtMs, ...planned);
     // Without planned waits, a message outside the sample counts too.

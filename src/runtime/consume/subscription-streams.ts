@@ -41,7 +41,7 @@ async function warnOfMissingDiversionTopic(
   if (await resources.isTopicMissing(onPoison.divert.topic))
     log.warn(
       { subscription, topic: fullTopicName(onPoison.divert.topic, config.projectId) },
-      'the diversion topic does not exist, so a stream would stop at a message that has used its attempts; create the topic and a subscription to it, or give the full name of a topic in another project',
+      'the diversion topic does not exist, so a stream would stop at a message that has used its attempts; create the topic and a subscription to it while this subscription is stopped or paused, or give the full name of a topic in another project',
     );
 }
 

@@ -45,6 +45,8 @@ export type Blocked = {
 export type FailedPublish = {
   /** The diversion topic; absent for a dead letter. */
   readonly lane?: string;
+  /** When the first of these publishes failed. */
+  readonly sinceMs: number;
   /** It never has a message or a stack. */
   readonly failure: Failure;
 };
@@ -438,7 +440,10 @@ export const failed = (cursor: Cursor, failure?: Failure): Cursor => ({
 export function withFailedPublish(cursor: Cursor, why?: FailedPublish): Cursor {
   if (cursor.tried?.seq !== cursor.last + 1) return cursor;
   const { failedPublish, ...tried } = cursor.tried;
-  if (why) return { ...cursor, tried: { ...tried, failedPublish: why } };
+  if (why) {
+    const { sinceMs } = failedPublish ?? why;
+    return { ...cursor, tried: { ...tried, failedPublish: { ...why, sinceMs } } };
+  }
   return failedPublish ? { ...cursor, tried } : cursor;
 }
 

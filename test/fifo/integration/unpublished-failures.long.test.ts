@@ -53,8 +53,10 @@ test('a missing diversion topic is reported at startup, and its stream is listed
     level: 'problem',
     summary:
       'Sequence number 1 holds up the stream, because publishing it to diversion topic lane failed.',
-    failure: { causes: ['5'] },
+    failure: { code: 'NOT_FOUND' },
   });
+  await expect.poll(() => logged('lane not published').length).toBeGreaterThan(2);
+  expect((await ptk.streams.blocked())[0]?.diagnosis?.sinceMs).toBe(listed?.diagnosis?.sinceMs);
   expect(logged('stream diverted')).toEqual([]);
 
   await ptk.pubsub.createTopic('lane');

@@ -17,6 +17,7 @@ import {
 import { diverted } from '../../core/forwarded-messages.ts';
 import type { Lease } from '../../core/lease.ts';
 import { logIdsOf } from '../../core/message.ts';
+import { isNotFound } from '../../core/not-found.ts';
 import { backOffAfter } from '../../core/retry-policy.ts';
 import { waitFor } from '../../core/wait.ts';
 import { type Action, decideAction } from '../../execution/decide-action.ts';
@@ -82,6 +83,8 @@ const stopWithNack = (verdict: Verdict): SequenceStopped => ({
   kind: 'stops',
   action: { kind: 'nack', verdict },
 });
+
+const missingTopic: Failure = { name: 'ToolkitError', code: 'NOT_FOUND', place: '' };
 
 /** Leaves the next attempt at the publish to a redelivery. */
 const stopUnpublished = ({ why }: Unpublished): SequenceStopped => ({
@@ -178,7 +181,7 @@ export async function endWithoutHandler(layer: FifoLayer, head: Head): Promise<S
  * @param lane the diversion topic; `undefined` for a dead letter
  */
 async function passAfterPublishing(
-  { log }: FifoLayer,
+  { log, clock }: FifoLayer,
   { message, position, blocked }: Head,
   lane: string | undefined,
   publish: () => Promise<unknown>,
@@ -196,8 +199,9 @@ async function passAfterPublishing(
       { ...logIdsOf(message), stream: position.stream, reason: textOf(error) },
       lane === undefined ? 'dead letter not published' : 'lane not published',
     );
-    const failure = { ...keptFailureOf(error), place: '' };
-    return { kind: 'unpublished', why: { failure, ...(lane !== undefined && { lane }) } };
+    const failure = isNotFound(error) ? missingTopic : { ...keptFailureOf(error), place: '' };
+    const why = { failure, sinceMs: clock.nowMs(), ...(lane !== undefined && { lane }) };
+    return { kind: 'unpublished', why };
   }
 }
 
