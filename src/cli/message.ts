@@ -46,15 +46,16 @@ export async function runMessage(
     const missing = found.lacksIndex
       ? ['An index is missing, so this may be incomplete; doctor names it.']
       : [];
-    const nothing = `Nothing is stored under ${quoted(key)} in project ${shell.projectId}. It may be in Pub/Sub's backlog, or was never published. Among many parked messages of another service, it is found only with --stream.`;
-    const { lacksIndex, paused } = found;
+    const nothing = `Nothing is stored under ${quoted(key)} in project ${shell.projectId}. It may be in Pub/Sub's backlog, may have been published before its topic had a subscription, or was never published. Among many parked messages of another service, it is found only with --stream.`;
+    const { lacksIndex, paused, stopped } = found;
     report(
-      { lives: told.map(({ json }) => json), lacksIndex, ...(paused.length > 0 && { paused }) },
+      { lives: told.map(({ json }) => json), lacksIndex, ...(paused.length > 0 && { paused }), ...(stopped.length > 0 && { stopped }) },
       [
         ...(told.length === 0 ? [nothing] : told.flatMap(({ lines }) => lines)),
         ...paused.map(
           (name) => `Subscription ${quoted(name)} is paused, so the message may be in its backlog.`,
         ),
+        ...stopped.map((name) => `No worker pulls subscription ${quoted(name)} from the emulator. Start its service.`),
         ...missing,
       ],
     );

@@ -51,7 +51,7 @@ const page: Page = async (view, query) => {
   return html`
 <h1>${named(key)}</h1>
 ${consumer !== undefined && html`<p class="cut">Only consumer ${named(consumer)}. ${linkTo('message', { key, stream: stream || undefined }, 'Show all')}</p>`}
-<div id="lives" data-live>${lives.length > 0 ? panels : answer.unchecked.length === 0 && notFound}${answer.paused.map(pausedNote)}${notChecked(answer, stream || undefined)}</div>
+<div id="lives" data-live>${lives.length > 0 ? panels : answer.unchecked.length === 0 && notFound}${answer.paused.map(pausedNote)}${answer.stopped.map(stoppedNote)}${notChecked(answer, stream || undefined)}</div>
 <details id="another"><summary>Find another message</summary>${form}</details>`;
 };
 
@@ -69,9 +69,12 @@ function notChecked(
 const pausedNote = (subscription: string): Html =>
   html`<p class="notice">Subscription ${named(subscription)} is ${linkTo('', {}, 'paused')}, so the message may be in its backlog.</p>`;
 
+const stoppedNote = (subscription: string): Html =>
+  html`<p class="notice">No worker pulls subscription ${named(subscription)} from the emulator. Start its service.</p>`;
+
 const notFound = html`
 <section class="why plain"><p>Nothing is stored under this key.</p>
-<span class="hint">Check the spelling. A message that waits in Pub/Sub may have no record yet, and the record of a handled message expires after 8 days (DEDUP_TTL_SECONDS).</span></section>`;
+<span class="hint">Check the spelling. A message that waits in Pub/Sub may have no record yet, a message that was published before its topic had a subscription is never delivered, and the record of a handled message expires after 8 days (DEDUP_TTL_SECONDS).</span></section>`;
 
 const orderedStreamOf = ({ orderedAs, place }: MessageHistory) => orderedAs ?? place?.stream;
 

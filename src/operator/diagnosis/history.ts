@@ -47,7 +47,9 @@ export function historyEventsOf({
   if (delay?.state === 'fired') add('released', delay.writtenAtMs);
   if (parked) add('parked', parked.createdAtMs);
   if (record) {
-    add('running', begunAtMs(record));
+    // A message that is only queued or delayed has a record too.
+    const { state, attempts, failure: stored, wait } = record.record;
+    if (state !== 'failed' || attempts > 0 || stored || wait) add('running', begunAtMs(record));
     const failure = lastFailureOf(record.record);
     if (failure) add('failed', failure.failedAtMs);
   }

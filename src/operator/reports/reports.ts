@@ -62,6 +62,7 @@ import {
   readWaiting,
   type StreamsPage,
 } from './streams.ts';
+import { type StoppedWorkers, withStoppedWorkers } from './stopped-workers.ts';
 
 type Read<Result> = Promise<ReadResult & Result>;
 
@@ -84,7 +85,7 @@ export interface Reports {
   consumers(): Read<{ readonly consumers: readonly string[] }>;
 
   /** The history and diagnosis of a key, for each consumer. */
-  message(key: string, stream?: string, options?: MessageOptions): Promise<MessageReport>;
+  message(key: string, stream?: string, options?: MessageOptions): Promise<MessageReport & StoppedWorkers>;
   /** The first messages that wait for another attempt, each with its diagnosis. */
   retrying(consumer?: string): Read<LimitedRows<Retrying> & { readonly letters: Count }>;
   /** More of those messages, without diagnoses. */
@@ -181,7 +182,8 @@ export async function openReports(
         trustsRegistry: true,
       }),
     consumers: () => readConsumers(sources),
-    message: (...call) => readMessage(sources, ...call),
+    message: async (...call) =>
+      withStoppedWorkers(runtime.config, registered, await readMessage(sources, ...call)),
     retrying: (consumer) => readRetrying(sources, consumer),
     retryingRows: (limit) => listRetrying(sources, limit),
     running: (consumer) => readRunning(sources, consumer),

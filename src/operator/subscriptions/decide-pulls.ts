@@ -56,4 +56,4 @@ export function decidePulls(
 
 /** What is wrong with a stopped worker's subscription, as a clause. */
 export const stoppedText = ({ backlog }: Pulls): string =>
-  `no worker pulls it from the emulator, where ${backlog === 0 ? 'no message waits' : backlog === 1 ? '1 message waits' : `${backlog} messages wait`}`;
+  `no worker pulls it from the emulator, where ${backlog === 0 ? 'its backlog is empty' : backlog === 1 ? '1 message waits' : `${backlog} messages wait`}`;

@@ -50,7 +50,7 @@ test('a stopped worker is a warning, and an error in every tool once a message w
   isLater = true;
   expect(await run('status')).toEqual({
     code: 0,
-    text: expect.stringMatching(/\(stopped\).*warning .*no message waits/s),
+    text: expect.stringMatching(/\(stopped\).*warning .*its backlog is empty/s),
   });
 
   await publisher.publish('signups', { key: 'user-1', json: {} });
