@@ -59,7 +59,7 @@ export async function runFifo(
       const commandsFor = (consumer: string) =>
         operator.streams.commands(consumer, { bring: operator.streams.redeliver });
       if (!act) {
-        const consumers = await operator.names.consumers();
+        const consumers = await operator.names.selectedConsumers();
         const lists: (readonly StreamStatus[])[] = [];
         for (const consumer of consumers) lists.push(await (await commandsFor(consumer)).blocked());
         const streams = lists.flat().filter(hasCause(flags.cause)).map(shown);

@@ -5,7 +5,7 @@ import type { RuntimeContext } from '../runtime/context/context.ts';
 import type { DelayCommands, RuntimeDelays } from '../runtime/delays/delays.ts';
 import type { ConsumerStream } from '../shared/backends/store/inspection.ts';
 import type { Message } from '../shared/core/message.ts';
-import type { GaugeValue } from '../shared/core/ports.ts';
+import type { GaugeValue, Stored } from '../shared/core/ports.ts';
 import type { CheckedDelays } from '../shared/delay/client.ts';
 import type { DeadLetterSelection } from '../shared/failures/dead-letters/filter.ts';
 import type { DeadLetterRow } from '../shared/failures/dead-letters/inspection.ts';
@@ -15,7 +15,7 @@ import type {
   SubscriptionSetup,
 } from '../shared/failures/redrive/subscription.ts';
 import type { RetryNowRequest, RetryNowResult } from '../shared/failures/retries/decide-now.ts';
-import type { StartAt } from '../shared/fifo/cursor.ts';
+import { type Cursor, cursorKeyOf, type StartAt } from '../shared/fifo/cursor.ts';
 import type { RegisteredSubscription, Registry } from '../shared/registry/registry.ts';
 import { readDeadLetterBody } from './dead-letters/body.ts';
 import { checkDeadLetterProject } from './dead-letters/check-project.ts';
@@ -83,6 +83,7 @@ import type { BulkOutcome, RunOptions } from './streams/blocked-streams.ts';
 import type { FifoCommands } from './streams/commands.ts';
 import type { FifoCommandParts } from './streams/context.ts';
 import type { BulkPlan, BulkVerb } from './streams/decide-bulk.ts';
+import { startingFrom } from './streams/seen-cursor.ts';
 import { streamCommandsOf } from './streams/runtime-commands.ts';
 import {
   createSubscriptionCommands,
@@ -121,7 +122,7 @@ export interface Operator {
     /** The one consumer on which a call of the API acts: that of this process, or else the latest. */
     target(name: string, kind: NameKind): Promise<Target>;
     /** The consumer in `CONSUMER`, or else all that are registered or have streams. */
-    consumers(): Promise<readonly string[]>;
+    selectedConsumers(): Promise<readonly string[]>;
     /** The only one of those consumers that has a stream. @throws INVALID_SETTINGS */
     consumerOfStream(stream: string): Promise<string>;
     /** Whether a consumer has a position or a parked message in a stream. */
@@ -168,6 +169,14 @@ export interface Operator {
       parts?: Partial<FifoCommandParts>,
       subscription?: string,
       startAt?: StartAt,
+    ): Promise<FifoCommands>;
+    /** A consumer's stored cursor in a stream. */
+    cursor(place: ConsumerStream): Promise<Stored<Cursor> | undefined>;
+    /** Like `commands`, for one command that decides on the cursor as its caller has seen it. */
+    commandsAt(
+      consumer: string,
+      seen: Stored<Cursor> | undefined,
+      parts?: Partial<FifoCommandParts>,
     ): Promise<FifoCommands>;
     /** Publishes a parked message again: its consumer runs it at once, and others see a duplicate. */
     redeliver(message: Message): Promise<void>;
@@ -296,7 +305,7 @@ export function operatorOf(runtime: OperatorParts): Operator {
     names: {
       resolve: (name, kind) => resolveName(runtime, name, kind),
       target: (name, kind) => findTarget(runtime, running, name, kind),
-      consumers: () => findConsumers(runtime),
+      selectedConsumers: () => findConsumers(runtime),
       consumerOfStream: (stream) => findConsumer(runtime, stream),
       knowsStream: (place) => knowsStream(runtime, place),
       unknown: (names) => unknownInFilter(runtime, names),
@@ -312,6 +321,9 @@ export function operatorOf(runtime: OperatorParts): Operator {
     },
     streams: {
       ...streams,
+      cursor: async ({ consumer, stream }) => (await store()).cursors.get(cursorKeyOf(consumer, stream)),
+      commandsAt: async (consumer, seen, parts) =>
+        streams.commands(consumer, { ...parts, store: startingFrom((await store()).cursors, seen) }),
       async blocked() {
         const queries = await beginQueries();
         return { streams: await listBlocked(queries), nowMs: queries.nowMs() };

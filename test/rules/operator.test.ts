@@ -77,3 +77,11 @@ test('only the checks of the setup in doctor query the database themselves', () 
     'src/cli/doctor/held-work.ts',
   ]);
 });
+
+test('apart from doctor and the setup of a connection, no client opens the store', () => {
+  const openers = clients.filter((path) => /\bruntime\.store\(/.test(textOf(path)));
+  expect(openers.filter((path) => !path.startsWith('src/cli/doctor/')).sort()).toEqual([
+    'src/connect/open.ts',
+    'src/console/connection.ts',
+  ]);
+});

@@ -3,9 +3,8 @@ import { NoDeadLetterTopic } from '../../runtime/context/dead-letters.ts';
 import { invalid, malformed } from '../../shared/core/errors.ts';
 import type { Log, Stored } from '../../shared/core/ports.ts';
 import { pause } from '../../shared/core/time.ts';
-import { type Cursor, cursorKeyOf, cursorOf, freshCursor } from '../../shared/fifo/cursor.ts';
+import { type Cursor, cursorOf, freshCursor } from '../../shared/fifo/cursor.ts';
 import { streamLeaseRemainingMs } from '../../shared/fifo/decide.ts';
-import type { FifoStore } from '../../shared/fifo/store.ts';
 import type { Action, ActionResult, View } from '../view/view.ts';
 
 /** What the page of a stream showed; each form sends it back. */
@@ -119,10 +118,9 @@ const mostTries = 30;
 
 async function change(view: View, shown: Shown, plan: Plan): Promise<ActionResult> {
   const { consumer, stream, number } = shown;
-  const store = (await view.runtime.store()).cursors;
-  const key = cursorKeyOf(consumer, stream);
+  const readCursor = () => view.operator.streams.cursor({ consumer, stream });
   for (let tries = 1; ; tries++) {
-    const current = await store.get(key);
+    const current = await readCursor();
     const now = nowOf(current, shown);
     const about = { consumer, stream, number, before: placeOf(now.cursor) };
     const standing = plan.standing(now, shown);
@@ -135,7 +133,7 @@ async function change(view: View, shown: Shown, plan: Plan): Promise<ActionResul
       const moved = 'the stream has changed since the page was loaded';
       if (standing === 'moved')
         return { kind: 'refused', text: `Nothing was changed: ${moved}. ${placeText(now)}`, about };
-      const { outcome, isSent } = await run(view, shown, plan, asLookedAt(store, current));
+      const { outcome, isSent } = await run(view, shown, plan, current);
       if (outcome.kind === 'done') {
         const { status } = outcome;
         const waiting =
@@ -149,7 +147,7 @@ async function change(view: View, shown: Shown, plan: Plan): Promise<ActionResul
           about: { ...about, after: placeOf(status) },
         };
       }
-      const isUnchanged = (await store.get(key))?.version === current?.version;
+      const isUnchanged = (await readCursor())?.version === current?.version;
       if (isUnchanged || isLastTry)
         return { kind: 'refused', text: `Nothing was changed: ${outcome.reason}.`, about };
     }
@@ -170,11 +168,10 @@ async function run(
   { operator: { streams }, log }: View,
   shown: Shown,
   plan: Plan,
-  store: FifoStore,
+  current: Stored<Cursor> | undefined,
 ) {
   let isSent = false;
-  const commands = await streams.commands(shown.consumer, {
-    store,
+  const commands = await streams.commandsAt(shown.consumer, current, {
     log: withoutInfo(log),
     async bring(message) {
       await streams.redeliver(message);
@@ -216,19 +213,3 @@ function placeText({ cursor: { last, blocked }, isRunning }: Now): string {
     : `The stream is done up to sequence number ${last}.`;
 }
 
-/**
- * A command starts from the cursor that was checked, so its first write fails if anyone has written
- * since. It counts no parked messages: there may be a million.
- */
-function asLookedAt(store: FifoStore, current: Stored<Cursor> | undefined): FifoStore {
-  let isFirst = true;
-  return {
-    ...store,
-    async get(key) {
-      if (!isFirst) return store.get(key);
-      isFirst = false;
-      return current;
-    },
-    waiting: async () => 0,
-  };
-}
