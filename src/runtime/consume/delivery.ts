@@ -20,13 +20,13 @@ import type { RuntimeContext } from '../context/context.ts';
 import { type DeadLetterRoute, noTopic } from '../context/dead-letters.ts';
 import type { createRemovalFilter } from './removed-messages.ts';
 import type { Expiry } from './retention.ts';
-import type { createRetries } from './retries.ts';
+import type { SubscriptionRetries } from './retries.ts';
 import type { Wrapper } from './wrappers.ts';
 
 type DeliveryParts = Pick<Expiry, 'isExpiring' | 'mayExpire'> & {
   readonly plan: RetryPlan;
   readonly removals: ReturnType<typeof createRemovalFilter>;
-  readonly retries: Pick<ReturnType<typeof createRetries>, 'queueOf' | 'store'>;
+  readonly retries: Pick<SubscriptionRetries, 'queueOf' | 'store'>;
   /** Lets a replayed message without a stream run again. Absent without deduplication. */
   readonly reopenKey?: ((message: Message, replay: Replay) => Promise<boolean>) | undefined;
   readonly directive: () => Directive;

@@ -68,7 +68,44 @@ export async function waitPartsOf(
 }
 
 /** Stores the messages of a subscription that must wait, and runs them when they are due. */
-export function createRetries(context: RuntimeContext, rules: RetryRules) {
+export interface SubscriptionRetries {
+  /** Keeps a copy of a nacked message, so that an operator can run it before its redelivery. */
+  readonly keepCopy: ReturnType<typeof createCopies>;
+  /**
+   * Wraps the dead-letter route, so that a message which was both stored and nacked does not run
+   * again after it is given up.
+   */
+  endingWith<Route extends DeadLetters>(route: Route): Route;
+  /**
+   * The end of an ordering key's stored queue; `undefined` if this consumer stores no queues.
+   * @param wasPaused a pause for all workers may have stored messages, whatever the plan says
+   * @throws STORE_UNAVAILABLE
+   */
+  queueOf(message: Message, wasPaused: boolean): Promise<QueuePosition | undefined>;
+  /**
+   * Stores a message until its retry is due.
+   * @param heldMs the age of the delivery, which limits the stored work that its request starts
+   * @returns false if there is no database
+   * @throws STORE_UNAVAILABLE
+   */
+  store(message: Message, action: Action, queue?: QueuePosition, heldMs?: number): Promise<boolean>;
+  /**
+   * Sets the timer of a stream, also during a pause or close.
+   * @returns whether the timer is stored
+   */
+  wake(stream: string, wait: Wait): Promise<boolean>;
+  /** Sets what runs the stored messages, which is called once the database is open. */
+  start(onOpen: Start): void;
+  /**
+   * Like `open`, for a program with Redis that has found its database. A second check could fail,
+   * and nothing would repeat it.
+   */
+  useDatabase(): Promise<unknown>;
+  /** Starts to run what is stored, if there is a database. */
+  open(): Promise<unknown>;
+}
+
+export function createRetries(context: RuntimeContext, rules: RetryRules): SubscriptionRetries {
   const { owner, plan, mayExpire, dedup } = rules;
   const { config, system, log, meter, storeSetup } = context;
   let { hasDatabase } = rules;
@@ -108,10 +145,6 @@ export function createRetries(context: RuntimeContext, rules: RetryRules) {
       clock: system.clock,
       log,
     }),
-    /**
-     * Wraps the dead-letter route, so that a message which was both stored and nacked does not run
-     * again after it is given up.
-     */
     endingWith: <Route extends DeadLetters>(route: Route): Route => ({
       ...route,
       async publish(message, verdict) {
@@ -120,11 +153,6 @@ export function createRetries(context: RuntimeContext, rules: RetryRules) {
         if (parts) await removeWait(parts, message);
       },
     }),
-    /**
-     * The end of an ordering key's stored queue; `undefined` if this consumer stores no queues.
-     * @param wasPaused a pause for all workers may have stored messages, whatever the plan says
-     * @throws STORE_UNAVAILABLE
-     */
     async queueOf(
       { orderingKey }: Message,
       wasPaused: boolean,
@@ -134,12 +162,6 @@ export function createRetries(context: RuntimeContext, rules: RetryRules) {
       const parts = await open();
       return parts && { queue, last: (await parts.store.endOf(queue, 'last'))?.record };
     },
-    /**
-     * Stores a message until its retry is due.
-     * @param heldMs the age of the delivery, which limits the stored work that its request starts
-     * @returns false if there is no database
-     * @throws STORE_UNAVAILABLE
-     */
     async store(
       message: Message,
       { retry, isCopy }: Action,
@@ -156,10 +178,6 @@ export function createRetries(context: RuntimeContext, rules: RetryRules) {
       await (queue?.last ? listener?.offer(id, heldMs) : listener?.expect(dueAtMs));
       return true;
     },
-    /**
-     * Sets the timer of a stream, also during a pause or close.
-     * @returns whether the timer is stored
-     */
     async wake(stream: string, wait: Wait): Promise<boolean> {
       let timer: Recorded | undefined;
       try {
@@ -178,15 +196,10 @@ export function createRetries(context: RuntimeContext, rules: RetryRules) {
       start = onOpen;
       if (hasDatabase && !config.preset.opensOnDemand) void this.open();
     },
-    /**
-     * Like `open`, for a program with Redis that has found its database. A second check could fail,
-     * and nothing would repeat it.
-     */
     useDatabase(): Promise<unknown> {
       hasDatabase = true;
       return this.open();
     },
-    /** Starts to run what is stored, if there is a database. */
     open: (): Promise<unknown> =>
       open().catch(logFailure(log, 'warn', 'stored retries not started', owner)),
   };

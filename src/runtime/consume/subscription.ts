@@ -20,7 +20,7 @@ import type { InputRules, Send } from './handler.ts';
 import type { ShadowCounts, SlotLimits } from './health.ts';
 import type { Hooks } from './hooks.ts';
 import type { Consumer, ConsumerConfig, FifoConfig } from './layers.ts';
-import type { createRetries } from './retries.ts';
+import type { SubscriptionRetries } from './retries.ts';
 import type { Wrapper } from './wrappers.ts';
 
 /** The interface that `settled` needs from a running subscription. */
@@ -165,7 +165,7 @@ export interface SubscriptionConsumer {
   /** Runs parked messages that were left behind. Absent if the consumer keeps no streams in order. */
   readonly sweep: Consumer['sweep'];
   /** Stores messages that must wait, and the timers of streams. */
-  readonly waits: ReturnType<typeof createRetries>;
+  readonly waits: SubscriptionRetries;
   /** How a stored message runs when it is due. */
   readonly storedRetries: RetryHandlers;
   /** How a retried dead letter runs; `undefined` if dead letters are not stored. */
