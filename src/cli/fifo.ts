@@ -20,7 +20,7 @@ import { type Location, located } from './command-line/location.ts';
 import { commandsOf, type Shell } from './doctor/action-commands.ts';
 import { commandsOfGroup, groupLine } from './doctor/blocked-groups.ts';
 import { detailsOf, fixLines, stateText, withoutErrorDetails } from './doctor/diagnosis-lines.ts';
-import { withShell } from './doctor/session.ts';
+import { withShell } from './doctor/with-shell.ts';
 import { bulkVerbOf, runFifoBulk } from './fifo-bulk.ts';
 
 const seekAdvice =

@@ -8,7 +8,7 @@ import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { commandsOf, type Shell } from './doctor/action-commands.ts';
 import { detailsOf, fixLines, instant, stateText } from './doctor/diagnosis-lines.ts';
-import { withShell } from './doctor/session.ts';
+import { withShell } from './doctor/with-shell.ts';
 
 /**
  * Says why the message with a key is waiting, or runs its next attempt now.
@@ -49,13 +49,21 @@ export async function runMessage(
     const nothing = `Nothing is stored under ${quoted(key)} in project ${shell.projectId}. It may be in Pub/Sub's backlog, may have been published before its topic had a subscription, or was never published. Among many parked messages of another service, it is found only with --stream.`;
     const { lacksIndex, paused, stopped } = found;
     report(
-      { lives: told.map(({ json }) => json), lacksIndex, ...(paused.length > 0 && { paused }), ...(stopped.length > 0 && { stopped }) },
+      {
+        lives: told.map(({ json }) => json),
+        lacksIndex,
+        ...(paused.length > 0 && { paused }),
+        ...(stopped.length > 0 && { stopped }),
+      },
       [
         ...(told.length === 0 ? [nothing] : told.flatMap(({ lines }) => lines)),
         ...paused.map(
           (name) => `Subscription ${quoted(name)} is paused, so the message may be in its backlog.`,
         ),
-        ...stopped.map((name) => `No worker pulls subscription ${quoted(name)} from the emulator. Start its service.`),
+        ...stopped.map(
+          (name) =>
+            `No worker pulls subscription ${quoted(name)} from the emulator. Start its service.`,
+        ),
         ...missing,
       ],
     );

@@ -21,7 +21,7 @@ import { linesOfRepair } from './delay/lines.ts';
 import { toolkitCommand } from './doctor/action-commands.ts';
 import { fixLines, instant } from './doctor/diagnosis-lines.ts';
 import { seekCommandFor } from './doctor/fixes.ts';
-import { withShell } from './doctor/session.ts';
+import { withShell } from './doctor/with-shell.ts';
 
 /** A step that is left to the operator. */
 type Remaining = { readonly what: string; readonly commands: readonly string[] };

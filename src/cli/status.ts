@@ -15,7 +15,7 @@ import { placeLine, whereOf } from './command-line/place.ts';
 import { decideAttention } from './doctor/decide-attention.ts';
 import { merged } from './doctor/facts.ts';
 import { exitCodeOf, locatedResult, problemLines, summaryLines } from './doctor/lines.ts';
-import { withShell } from './doctor/session.ts';
+import { withShell } from './doctor/with-shell.ts';
 import { ageText } from './redrive/table.ts';
 
 /** The reads of one page of the overview. */

@@ -9,7 +9,7 @@ import { UsageError } from './command-line/failure.ts';
 import { untilInterrupted } from './command-line/interruption.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { instant } from './doctor/diagnosis-lines.ts';
-import { withShell } from './doctor/session.ts';
+import { withShell } from './doctor/with-shell.ts';
 
 type Act = (
   commands: Operator['subscriptions'],

@@ -119,12 +119,12 @@ export {
   /** @deprecated The low-level reference lists the defaults and ranges. */ dedupOptions,
   /** @deprecated The low-level reference lists the defaults and ranges. */ versionedOptions,
 } from '../shared/dedup/options.ts';
-export type { Evidence, FirstResult, Replay } from '../shared/dedup/outcomes.ts';
 export {
   /** @deprecated Internal; exported only for backward compatibility. */ decideRedrive,
 } from '../shared/dedup/redrive.ts';
 export type { Reconcile } from '../shared/dedup/run.ts';
 export { checkStore } from '../shared/dedup/store-check.ts';
+export type { Evidence, FirstResult, Replay } from '../shared/dedup/verdicts.ts';
 export type { DispatchedTask, Released, ReleaseParts } from '../shared/delay/dispatch.ts';
 export type { DelayLedger, DelayRecord, DelayState } from '../shared/delay/ledger.ts';
 export { createDelay, type DelayParts } from '../shared/delay/on-message.ts';

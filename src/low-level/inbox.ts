@@ -15,10 +15,10 @@ import {
 } from '../shared/dedup/inbox.ts';
 import { createKeyLayer, type KeyLayer } from '../shared/dedup/key-layer.ts';
 import type { dedupOptions } from '../shared/dedup/options.ts';
-import type { Replay } from '../shared/dedup/outcomes.ts';
 import type { RetryFacts } from '../shared/dedup/run.ts';
 import { runLimitOf } from '../shared/dedup/run-limit.ts';
 import type { HandlerTransactions } from '../shared/dedup/transactions.ts';
+import type { Replay } from '../shared/dedup/verdicts.ts';
 import { createExecutor, type UserHandler } from '../shared/execution/executor.ts';
 import type { Outbox } from '../shared/outbox/outbox.ts';
 import { asPublicLayer } from './public-layer.ts';

@@ -83,8 +83,8 @@ import type { BulkOutcome, RunOptions } from './streams/blocked-streams.ts';
 import type { FifoCommands } from './streams/commands.ts';
 import type { FifoCommandParts } from './streams/context.ts';
 import type { BulkPlan, BulkVerb } from './streams/decide-bulk.ts';
-import { startingFrom } from './streams/seen-cursor.ts';
 import { streamCommandsOf } from './streams/runtime-commands.ts';
+import { startingFrom } from './streams/seen-cursor.ts';
 import {
   createSubscriptionCommands,
   type PauseChange,
@@ -321,9 +321,13 @@ export function operatorOf(runtime: OperatorParts): Operator {
     },
     streams: {
       ...streams,
-      cursor: async ({ consumer, stream }) => (await store()).cursors.get(cursorKeyOf(consumer, stream)),
+      cursor: async ({ consumer, stream }) =>
+        (await store()).cursors.get(cursorKeyOf(consumer, stream)),
       commandsAt: async (consumer, seen, parts) =>
-        streams.commands(consumer, { ...parts, store: startingFrom((await store()).cursors, seen) }),
+        streams.commands(consumer, {
+          ...parts,
+          store: startingFrom((await store()).cursors, seen),
+        }),
       async blocked() {
         const queries = await beginQueries();
         return { streams: await listBlocked(queries), nowMs: queries.nowMs() };

@@ -1,6 +1,6 @@
 import type { Invocation } from './invocation.ts';
 
-type Name =
+type DatabaseCommandName =
   | 'status'
   | 'message'
   | 'restored'
@@ -14,14 +14,13 @@ type Name =
   | 'relay';
 
 /** A call of a command that works on the toolkit's data. */
-export type DatabaseCall = { [One in Name]: Invocation<One> }[Name];
+export type DatabaseCall = { [One in DatabaseCommandName]: Invocation<One> }[DatabaseCommandName];
 
 /**
- * Whether a call must find its subject in Firestore before it falls back to Firestore, while the
- * database at DATABASE_URL is down or full. That Firestore may belong to another service, so a call
- * that writes needs a subject, and a call that only reads does not.
+ * Whether a call writes. While the database at DATABASE_URL is down or full, such a call falls back
+ * to Firestore only if it finds its subject there, because that Firestore may be another service's.
  */
-export function needsSubject({ name, verb, flags, dialog }: DatabaseCall): boolean {
+export function changesData({ name, verb, flags, dialog }: DatabaseCall): boolean {
   if ('dry-run' in flags && flags['dry-run']) return false;
   switch (name) {
     case 'subscriptions':

@@ -11,7 +11,7 @@ import { type OpenRuntime, openRuntime } from '../../runtime/open.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import { system } from '../../shared/core/time.ts';
 import { databaseFlagsOf } from './database-flags.ts';
-import { type DatabaseCall, needsSubject } from './decide-fallback.ts';
+import { changesData, type DatabaseCall } from './decide-fallback.ts';
 import { warn } from './dialog.ts';
 import { stderrLog } from './log.ts';
 import { whereIn, whereOf } from './place.ts';
@@ -26,7 +26,7 @@ const withoutProbes = (config: Config): Config => ({
 
 /** Whether a call may publish, seek or change a task. `restored` has a stricter check of its own. */
 const mayReachProject = (call: DatabaseCall): boolean =>
-  needsSubject(call) &&
+  changesData(call) &&
   call.name !== 'restored' &&
   call.name !== 'consumer' &&
   call.verb !== 'pause';
@@ -44,7 +44,7 @@ export async function commandConfig(
 ): Promise<Config> {
   const { flags } = call;
   const mayFallBack = async () => {
-    if (!needsSubject(call)) return true;
+    if (!changesData(call)) return true;
     const { hasSubject } = await import('./subject.ts');
     const onFirestore = withoutProbes(configOf(program, environment, { postgres: undefined }));
     return withRuntime(onFirestore, (runtime) => hasSubject(runtime, call));

@@ -212,4 +212,3 @@ function placeText({ cursor: { last, blocked }, isRunning }: Now): string {
     ? `The stream is blocked at sequence number ${blocked.seq}.`
     : `The stream is done up to sequence number ${last}.`;
 }
-

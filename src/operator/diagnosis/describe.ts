@@ -123,7 +123,10 @@ const texts: Readonly<
         ]
       : [`Every message ${ofOrigin ?? 'of the stream'} is done.`];
   },
-  skipped: () => ['The message was skipped, or is older than this consumer’s start in the stream.', 'A subscription does not receive the messages that were published before it existed.'],
+  skipped: () => [
+    'The message was skipped, or is older than this consumer’s start in the stream.',
+    'A subscription does not receive the messages that were published before it existed.',
+  ],
   cancelled: (finding, subject) => [
     `${subject} was delayed and then cancelled.`,
     skipping(finding),

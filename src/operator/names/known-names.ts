@@ -26,7 +26,7 @@ export function unknownNameText({ kind, name, known }: UnknownName): string {
   return `this database does not know the ${kind} ${quoted(name)}; known ${kind}s: ${listed}${known.length > maxListed ? ', …' : ''}`;
 }
 
-/** The consumers that are registered or have stored records, sorted. */
+/** The consumers that are registered or have stored records, sorted. It reads 200 of each kind. */
 export async function knownConsumers({ store, registry }: Parts): Promise<string[]> {
   const queries = (await store()).inspect.begin();
   const [{ subscriptions }, stored, retries, letters] = await Promise.all([

@@ -19,7 +19,9 @@ export async function readParkedSinceMs(
   const reading = beginReading(sources);
   const sample = await lowestParked(reading.queries, { consumer, stream: '' }, sampledStreams);
   const planned: number[] = [];
-  for (const { stream, parkedAtMs: lastParkedAtMs } of sample.toSorted((a, b) => a.parkedAtMs - b.parkedAtMs)) {
+  for (const { stream, parkedAtMs: lastParkedAtMs } of sample.toSorted(
+    (a, b) => a.parkedAtMs - b.parkedAtMs,
+  )) {
     const head = await readHead(reading, { consumer, stream }).catch(unlessUnreadable);
     const diagnosis = head && diagnose(head);
     const untilMs = diagnosis && plannedUntilMs(diagnosis);

@@ -1,5 +1,5 @@
 import type { OutgoingMessage } from '../../shared/core/message.ts';
-import { decodeResult } from '../../shared/dedup/outcomes.ts';
+import { decodeResult } from '../../shared/dedup/verdicts.ts';
 import { unpack } from '../../shared/delay/payloads.ts';
 import { readDeadLetterBody } from '../dead-letters/body.ts';
 import type { Sources } from '../diagnosis/sources.ts';

@@ -53,6 +53,7 @@ import {
 import { type DuplicatesHour, readDuplicates } from './duplicates.ts';
 import { type OutboxList, readOutbox } from './outbox.ts';
 import { type Retrying, readRetrying, readRunning } from './runs.ts';
+import { type StoppedWorkers, withStoppedWorkers } from './stopped-workers.ts';
 import {
   type BlockedGroups,
   readBlocked,
@@ -62,7 +63,6 @@ import {
   readWaiting,
   type StreamsPage,
 } from './streams.ts';
-import { type StoppedWorkers, withStoppedWorkers } from './stopped-workers.ts';
 
 type Read<Result> = Promise<ReadResult & Result>;
 
@@ -85,7 +85,11 @@ export interface Reports {
   consumers(): Read<{ readonly consumers: readonly string[] }>;
 
   /** The history and diagnosis of a key, for each consumer. */
-  message(key: string, stream?: string, options?: MessageOptions): Promise<MessageReport & StoppedWorkers>;
+  message(
+    key: string,
+    stream?: string,
+    options?: MessageOptions,
+  ): Promise<MessageReport & StoppedWorkers>;
   /** The first messages that wait for another attempt, each with its diagnosis. */
   retrying(consumer?: string): Read<LimitedRows<Retrying> & { readonly letters: Count }>;
   /** More of those messages, without diagnoses. */

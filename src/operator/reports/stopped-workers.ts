@@ -10,9 +10,13 @@ export type StoppedWorkers = {
   readonly stopped: readonly string[];
 };
 
-function mayWaitFor({ lives }: MessageReport, { consumer, topic }: RegisteredSubscription): boolean {
+function mayWaitFor(
+  { lives }: MessageReport,
+  { consumer, topic }: RegisteredSubscription,
+): boolean {
   const own = lives.filter((life) => life.consumer === consumer);
-  if (own.length > 0) return own.some(({ diagnosis }) => !['done', 'dead'].includes(diagnosis.state));
+  if (own.length > 0)
+    return own.some(({ diagnosis }) => !['done', 'dead'].includes(diagnosis.state));
   const topics = lives.flatMap((life) => (life.topic ? shortName(life.topic) : []));
   return topic === '' || topics.length === 0 || topics.includes(shortName(topic));
 }

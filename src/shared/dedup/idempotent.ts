@@ -7,8 +7,14 @@ import type { RecordStore } from '../core/ports.ts';
 import { meteredStore } from '../core/records.ts';
 import type { DedupRecord } from './decide.ts';
 import { dedupOptions } from './options.ts';
-import { decodeResult, encodeResult } from './outcomes.ts';
-import { createClaims, createRunner, type DedupClaim, type Effects, type WorkEnd } from './run.ts';
+import {
+  createClaimRequests,
+  createRunner,
+  type DedupClaim,
+  type Effects,
+  type WorkEnd,
+} from './run.ts';
+import { decodeResult, encodeResult } from './verdicts.ts';
 
 export type IdempotentParts = LayerParts &
   Effects & {
@@ -53,7 +59,7 @@ export function createIdempotent(parts: IdempotentParts): Idempotent {
   );
   const watched = telemetry(parts);
   const store = meteredStore(parts.store, meter, system);
-  const claimOf = createClaims(parts, options);
+  const claimOf = createClaimRequests(parts, options);
   type Asked = DedupClaim & { readonly work: (context: Context) => Promise<unknown> };
   const runOnce = createRunner(
     { ...parts, store, telemetry: watched, storeTimeoutMs },

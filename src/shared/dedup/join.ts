@@ -2,7 +2,7 @@ import { type DeliveryContext, nackRunningDuplicate } from '../core/delivery.ts'
 import type { Clock } from '../core/ports.ts';
 import { notStarted, outcomeOf } from '../execution/decide.ts';
 import type { Outcome } from '../execution/job.ts';
-import { type DedupDelivery, type DuplicateParts, duplicateOf, isSameNumber } from './outcomes.ts';
+import { type DedupDelivery, type DuplicateParts, duplicateOf, isSameNumber } from './verdicts.ts';
 
 /**
  * Half of the shortest ack deadline. Pub/Sub pushes a hung message again after each deadline, and

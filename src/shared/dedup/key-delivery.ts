@@ -1,9 +1,9 @@
 import type { Stored } from '../core/ports.ts';
 import type { Outcome } from '../execution/job.ts';
 import type { DedupRecord } from './decide.ts';
-import type { DedupDelivery } from './outcomes.ts';
 import type { KeyRunEnd, RecordCompletionInCursor, WorkEnd } from './run.ts';
 import type { KeyJob, StreamTurn } from './strategy.ts';
+import type { DedupDelivery } from './verdicts.ts';
 
 /** A delivery on its way through the key layer. */
 export type KeyDelivery = DedupDelivery & {

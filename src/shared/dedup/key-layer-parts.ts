@@ -9,9 +9,9 @@ import type { RetryPlan } from '../execution/retry-plan.ts';
 import type { DedupRecord } from './decide.ts';
 import type { KeyRules } from './identity.ts';
 import type { dedupOptions } from './options.ts';
-import type { DuplicateParts, Replay } from './outcomes.ts';
 import type { DedupClaim, Effects, KeyedWork, RetryFacts } from './run.ts';
 import type { Strategy } from './strategy.ts';
+import type { DuplicateParts, Replay } from './verdicts.ts';
 import type { Withdrawals } from './withdrawals.ts';
 import type { OwnLease } from './worker-lease.ts';
 

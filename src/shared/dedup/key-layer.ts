@@ -31,9 +31,8 @@ import type { DedupParts, KeyLayerOptions, KeySteps } from './key-layer-parts.ts
 import { withoutClaims } from './optimistic.ts';
 import { dedupOptions } from './options.ts';
 import { outageTimeoutMs, runningInOutage, runWithoutKey, survivesOutage } from './outage.ts';
-import { encodeResult, tombstoneIfNotForwarded, verdictOfRefusal } from './outcomes.ts';
 import {
-  createClaims,
+  createClaimRequests,
   createRunner,
   type HeldKey,
   type KeyedWork,
@@ -45,6 +44,7 @@ import { createSenderKeys } from './senders.ts';
 import { shadowMode } from './shadow.ts';
 import type { KeyJob, Strategy, StreamTurn } from './strategy.ts';
 import { endUnsuccessful } from './unsuccessful-runs.ts';
+import { encodeResult, tombstoneIfNotForwarded, verdictOfRefusal } from './verdicts.ts';
 import { endIfWithdrawn } from './withdrawals.ts';
 
 // The functions of this file are in the order in which a first attempt passes them:
@@ -324,7 +324,7 @@ export function createKeyLayer(
     telemetry: watched,
     duplicateParts: { consumer, telemetry: watched, maxResultBytes, replay, tombstones },
     // Shadow mode stops no messages, so `reconcile` is not called either.
-    claimOf: createClaims({ ...parts, ...(shadow && { effects: 'internal' }) }, options),
+    claimOf: createClaimRequests({ ...parts, ...(shadow && { effects: 'internal' }) }, options),
     needsRecords: Boolean(
       shadow || replay || tombstones || parts.effects === 'external' || options.maxAttempts > 0,
     ),

@@ -70,7 +70,7 @@ const shortIdOf = (id: string): string => digest('sha256', id, 'base64url').slic
  * Creates a consumer's claims, each with a unique run id. A key counts as new in each replay round.
  * @throws INVALID_SETTINGS if the consumer name is empty or too long
  */
-export function createClaims(
+export function createClaimRequests(
   {
     consumer,
     system,

@@ -6,7 +6,7 @@ import { type Claim, isDuplicateOrConflict } from './decide.ts';
 import { waitForRun } from './join.ts';
 import type { KeyMode, RunUnclaimed } from './key-delivery.ts';
 import type { KeySteps } from './key-layer-parts.ts';
-import type { DedupDelivery } from './outcomes.ts';
+import type { DedupDelivery } from './verdicts.ts';
 
 /**
  * The idempotency key of a duplicate or conflict that shadow mode runs. Under the first run's key,

@@ -7,10 +7,10 @@ import type { Outcome } from '../execution/job.ts';
 import type { Retrying } from './decide.ts';
 import type { KeyDelivery } from './key-delivery.ts';
 import type { KeySteps } from './key-layer-parts.ts';
-import type { DedupDelivery } from './outcomes.ts';
 import { type DedupRunEnd, retryingAfter } from './retrying.ts';
 import type { HeldKey, RetryFacts, WorkEnd } from './run.ts';
 import type { KeyJob } from './strategy.ts';
+import type { DedupDelivery } from './verdicts.ts';
 
 /** Applies the retry plan unless the message's stream does, and says what the key's record keeps. */
 export async function endUnsuccessful(

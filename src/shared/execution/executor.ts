@@ -116,7 +116,10 @@ export interface Executor {
   /** `acquire` and `run` for jobs without a transaction. */
   execute(jobs: Jobs): Promise<Outcome[]>;
   /** Repeats a transaction that has conflicted, with a back-off. */
-  repeatOnConflict<T>(slot: Slot, transact: () => Promise<T | 'contended'>): Promise<T | 'contended'>;
+  repeatOnConflict<T>(
+    slot: Slot,
+    transact: () => Promise<T | 'contended'>,
+  ): Promise<T | 'contended'>;
   /**
    * The outcomes of handlers whose transaction failed.
    * @throws the error if the store is at fault, which uses no attempt

@@ -8,7 +8,7 @@ import {
   keptFingerprint,
 } from '../../../src/shared/dedup/decide.ts';
 import { claimedBy, type KeyRules } from '../../../src/shared/dedup/identity.ts';
-import { createClaims } from '../../../src/shared/dedup/run.ts';
+import { createClaimRequests } from '../../../src/shared/dedup/run.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { storedRecord } from '../../support/data/dedup-records.ts';
 import { manualSystem } from '../../support/time/manual-system.ts';
@@ -49,7 +49,7 @@ test('a replacement is not mistaken for the replaced message if content is not c
 describe('a claim', () => {
   const message = testMessage({ data: 'x', attributes: { 'ptk-key': 'k', colour: 'red' } });
   const claimOf = (reading: KeyRules = {}) => {
-    const claims = createClaims(
+    const claims = createClaimRequests(
       { consumer: 'c', system: manualSystem() },
       { leaseMs: 500, ttlSeconds: 60, maxAttempts: 0 },
     );

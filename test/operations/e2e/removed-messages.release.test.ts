@@ -232,9 +232,9 @@ async function openExhausted(...texts: string[]) {
     ran,
     publish,
     async discard(text: string) {
-      const letters = await Array.fromAsync(ptk.deadLetters.list());
-      const id = letters.find(({ message }) => message.text() === text)?.id;
-      expect(await ptk.deadLetters.discard({ id })).toBe(1);
+      for await (const { id, message } of ptk.deadLetters.list())
+        if (message.text() === text) return expect(await ptk.deadLetters.discard({ id })).toBe(1);
+      throw new Error(`no dead letter has the text ${text}`);
     },
     async seek() {
       await ptk.pubsub.subscription('crm').seek(from);

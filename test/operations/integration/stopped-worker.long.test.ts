@@ -61,6 +61,7 @@ test('a stopped worker is a warning, and an error in every tool once a message w
     registered: { status: 'up' },
     emulator: { backlog: 1, openPulls: 0, isStopped: true },
   });
+  expect((await run('message user-1')).text).toContain('No worker pulls subscription');
   const page = await overview();
   for (const text of [why, 'no service', 'Backlog', 'up to five minutes late'])
     expect(page).toContain(text);

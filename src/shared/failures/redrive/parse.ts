@@ -12,8 +12,8 @@ import {
   type SequenceRef,
   validSequenceRefOf,
 } from '../../core/message.ts';
-import type { Evidence } from '../../dedup/outcomes.ts';
 import { consumerScope, recordIdOf } from '../../dedup/run.ts';
+import type { Evidence } from '../../dedup/verdicts.ts';
 import { consumesSequence, type Reason } from './reasons.ts';
 import type { DeadLetterMessage } from './subscription.ts';
 

@@ -5,7 +5,7 @@ import {
   isReplaced,
   isSameContent,
 } from '../../dedup/decide.ts';
-import { isSameNumber } from '../../dedup/outcomes.ts';
+import { isSameNumber } from '../../dedup/verdicts.ts';
 import type { Cursor } from '../cursor.ts';
 import type { StreamPosition } from '../store.ts';
 

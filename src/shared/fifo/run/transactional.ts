@@ -22,13 +22,18 @@ import {
 import { claimedBy, isNumberedOnce, type KeyRules, validWorkOf } from '../../dedup/identity.ts';
 import type { KeyLayer } from '../../dedup/key-layer.ts';
 import { dedupOptions } from '../../dedup/options.ts';
-import { type Refusal, verdictOfRefusal } from '../../dedup/outcomes.ts';
-import { createClaims, dedupIdOf, type RetryFacts, unreadableRecord } from '../../dedup/run.ts';
+import {
+  createClaimRequests,
+  dedupIdOf,
+  type RetryFacts,
+  unreadableRecord,
+} from '../../dedup/run.ts';
 import { createSenderKeys } from '../../dedup/senders.ts';
 import { reportShadowed, shadowKeyOf } from '../../dedup/shadow.ts';
 import { driveTransaction, rollback, type Transact } from '../../dedup/transaction-driver.ts';
 import type { LockRecords, PendingWrite } from '../../dedup/transactions.ts';
 import { nextAttemptOf } from '../../dedup/unsuccessful-runs.ts';
+import { type Refusal, verdictOfRefusal } from '../../dedup/verdicts.ts';
 import type { Slot } from '../../execution/admission.ts';
 import { notStarted, outcomeOf } from '../../execution/decide.ts';
 import type { Job, Outcome } from '../../execution/job.ts';
@@ -78,7 +83,7 @@ export function transactionalFifoWith<Transaction>(
 ): (keys: KeyLayer, plan: RetryPlan) => FifoHandler {
   const { consumer, system, log, transactions } = parts;
   const { maxResultBytes, storeTimeoutMs, ...options } = readOptions(dedupOptions, parts.dedup);
-  const claimOf = createClaims(parts, options);
+  const claimOf = createClaimRequests(parts, options);
   const records = { store: parts.records, system, storeTimeoutMs };
   const senders = createSenderKeys(records, claimOf);
   const withRun = createFifoHandler({ ...parts, fencesByCursor: true });

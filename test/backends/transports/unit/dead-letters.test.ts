@@ -11,7 +11,7 @@ import {
   type OutgoingMessage,
 } from '../../../../src/shared/core/message.ts';
 import type { DedupRecord } from '../../../../src/shared/dedup/decide.ts';
-import type { Evidence } from '../../../../src/shared/dedup/outcomes.ts';
+import type { Evidence } from '../../../../src/shared/dedup/verdicts.ts';
 import { silentLog, testMessage } from '../../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../../src/testing/memory.ts';
 import { manualSystem } from '../../../support/time/manual-system.ts';

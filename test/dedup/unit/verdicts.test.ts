@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { ack, nack } from '../../../src/shared/core/delivery.ts';
 import { fingerprintOf, hash, type OutgoingMessage } from '../../../src/shared/core/message.ts';
-import type { FirstResult } from '../../../src/shared/dedup/outcomes.ts';
+import type { FirstResult } from '../../../src/shared/dedup/verdicts.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { context, counting, dedupWorkers } from '../../support/setups/memory-dedup-workers.ts';
 import { gate } from '../../support/time/manual-system.ts';
