@@ -1,5 +1,6 @@
 import {
   type Context,
+  choosingBy,
   deadLetter,
   nack,
   nackWithWait,
@@ -76,10 +77,12 @@ export async function waitUntilDue(
 export const waitingUntilDue =
   (clock: Clock): Wrapper =>
   (next) =>
-  (message, context) =>
-    hasDueTime(message)
-      ? waitUntilDue(clock, message, context).then((refusal) => refusal ?? next(message, context))
-      : next(message, context);
+    choosingBy(
+      hasDueTime,
+      (message, context) =>
+        waitUntilDue(clock, message, context).then((refusal) => refusal ?? next(message, context)),
+      next,
+    );
 
 /** The check directly before the handler, which parked messages reach too. */
 export function refusalIfEarly(clock: Clock, message: Message): Verdict | undefined {

@@ -1,5 +1,5 @@
 import { coordinationIds } from '../../shared/core/coordination.ts';
-import { ack, type VerdictHandler } from '../../shared/core/delivery.ts';
+import { ack, choosingBy, type VerdictHandler } from '../../shared/core/delivery.ts';
 import { logFailure } from '../../shared/core/log-failure.ts';
 import {
   attribute,
@@ -117,7 +117,7 @@ export function createRemovalFilter(
           ? layers(asTombstone(message), context)
           : ack('superseded');
       };
-      return (message, context) => (mayBeRemoved(message) ? checked : layers)(message, context);
+      return choosingBy(mayBeRemoved, checked, layers);
     },
   };
 }

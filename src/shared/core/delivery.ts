@@ -461,3 +461,13 @@ export const telemetry = ({
   log,
   count: meter ? (name, attributes) => meter.record(name, { consumer, ...attributes }) : () => {},
 });
+
+/** Passes the messages that match a test to one handler, and all others to another. */
+export const choosingBy =
+  (
+    matches: (message: Message) => boolean,
+    ifSo: VerdictHandler,
+    otherwise: VerdictHandler,
+  ): VerdictHandler =>
+  (message, context) =>
+    (matches(message) ? ifSo : otherwise)(message, context);
