@@ -82,11 +82,11 @@ function servicesOf({ registry, standing, isEmpty }: Attention, isAsked: IsAsked
       const pulls = pullsOf(standing, { consumer, name });
       const details = ['Start the service. If it is retired, delete its subscription.'];
       const stopped = { what, consumer, details, command: toolkitCommand('status') };
-      // Stopping a worker is routine in development, so it is an error only if messages wait.
+      // Stopping a worker is routine in development, so it is a finding only if messages wait.
       if (status !== 'down' && pulls?.isStopped)
         return pulls.backlog > 0
           ? { notChecked, findings: [{ level: 'error', ...stopped, why: stoppedText(pulls) }] }
-          : { notChecked, notes: [{ level: 'warning', ...stopped, why: stoppedText(pulls) }] };
+          : { notChecked, checked: [{ what, found: `stopped: ${stoppedText(pulls)}` }] };
       const backlog = pulls?.backlog ? `, backlog ${pulls.backlog}` : '';
       if (status !== 'down')
         return {

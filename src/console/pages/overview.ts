@@ -12,7 +12,6 @@ import type { Overview } from '../../operator/overview/overview.ts';
 import { stoppedText } from '../../operator/subscriptions/decide-pulls.ts';
 import { cancelReplayWords, deservesWarning } from '../../operator/subscriptions/decide-replay.ts';
 import {
-  lacksWorker,
   needsWorker,
   pullsOf,
   retiredText,
@@ -172,7 +171,7 @@ function stoppedServices(
   standing: Standing,
   nowMs: number,
 ): Finding | undefined {
-  const down = subscriptions.filter((one) => lacksWorker(standing, one));
+  const down = subscriptions.filter((one) => needsWorker(standing, one));
   if (down.length === 0) return undefined;
   const items = down.map((one) => {
     const pulls = pullsOf(standing, one);
@@ -184,7 +183,7 @@ function stoppedServices(
     id: 'services',
     title: 'Subscriptions without a service',
     amount: String(down.length),
-    tone: down.some((one) => needsWorker(standing, one)) ? 'bad' : 'wait',
+    tone: 'bad',
     panel,
   };
 }

@@ -133,7 +133,7 @@ describe('during an outage', () => {
     const overview = await fetchPage(url);
     const cells = overview.texts('td');
     // Problem, running, retrying, parked, delayed and dead letters.
-    expect([0, 12].map((row) => [cells[row + 1], ...cells.slice(row + 3, row + 8)])).toEqual([
+    expect([0, 13].map((row) => [cells[row + 1], ...cells.slice(row + 3, row + 8)])).toEqual([
       ['retrying', '0', '1', '0', '0', '12'],
       ['', '0', '0', '0', '1', '0'],
     ]);

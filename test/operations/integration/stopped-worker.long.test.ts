@@ -43,14 +43,15 @@ async function startWorker() {
 
 const untilUnpulled = () => expect.poll(row).toMatchObject({ emulator: { openPulls: 0 } });
 
-test('a stopped worker is a warning, and an error in every tool once a message waits', async () => {
+test('a stopped worker is shown, and is an error in every tool once a message waits', async () => {
   await (await startWorker()).worker.close();
   await untilUnpulled();
   expect(await run('status')).toEqual({ code: 0, text: expect.stringContaining('(up)') });
   isLater = true;
-  expect(await run('status')).toEqual({
+  expect(await run('status')).toEqual({ code: 0, text: expect.stringContaining('(stopped)') });
+  expect(await run('doctor')).toEqual({
     code: 0,
-    text: expect.stringMatching(/\(stopped\).*warning .*its backlog is empty/s),
+    text: expect.stringMatching(/^ok .*: stopped: .*its backlog is empty.*nothing (is )?wrong/ms),
   });
 
   await publisher.publish('signups', { key: 'user-1', json: {} });
