@@ -241,7 +241,10 @@ export interface Operator {
       subscription: DeadLetterSubscription,
       topic?: string,
     ): Promise<DeadLetterSubscription>;
-    /** Visits the selected dead letters, leaves them in place, and returns their number. */
+    /**
+     * Visits the selected dead letters, and leaves them in place.
+     * @returns how many it has pulled, whether selected or not
+     */
     scan(selection: RedriveSelection, visit: (info: DeadLetterInfo) => void): Promise<number>;
     /** Publishes the selected dead letters again, or drops them. */
     redrive(request: RedriveRequest): Promise<RedriveCounts>;

@@ -69,7 +69,10 @@ export async function runRedrive(
           deadLetterSubscription(await runtime.pubsub(), name),
           deadLetterTopic,
         );
-        const count = await topics.scan({ ...selection, deadLetters }, () => {});
+        let count = 0;
+        await topics.scan({ ...selection, deadLetters }, () => {
+          count += 1;
+        });
         found = 0;
         return [`${effect} the selected dead letters of ${name}. Selected now: ${count}.`];
       });
