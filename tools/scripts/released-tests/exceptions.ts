@@ -72,10 +72,18 @@ export const exceptions: readonly Exception[] = [
   {
     file: 'test/runtime/unit/gauges.test.ts',
     text: 'return stats;',
-    replacement:
-      "return (await import('../../../src/operator/overview/stats.ts')).gaugesOf(stats);",
+    replacement: "return [{ name: 'ptk.outbox.pending', attributes: {}, value: stats.outbox }];",
     kind: 'internals',
     reason: 'The internal reader of the gauges returns their values instead of the stats.',
     test: { title: 'a worker that cannot read keeps its values' },
+  },
+  {
+    file: 'test/delay/integration/schedule-ids.test.ts',
+    text: "await delay(ptk, 'reports');\n    await delay(ptk, `projects",
+    replacement:
+      "for (const topic of ['reports', 'mails']) await ptk.pubsub.createTopic(topic); await delay(ptk, 'reports');\n    await delay(ptk, `projects",
+    kind: 'wording',
+    reason: 'A publish that creates its topic logs a new warning.',
+    test: { title: 'a schedule warns only if its id is pending for another topic' },
   },
 ];
