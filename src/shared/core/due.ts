@@ -26,8 +26,8 @@ const fewestMs = 100_000_000_000;
 /**
  * Returns a message's due time from its attributes, falling back to a delay of `defaultMs`. Returns
  * `undefined` if it has no delay.
- * @throws MALFORMED_MESSAGE if the timestamp is invalid, if the delay is neither a non-negative
- * integer in ms nor an ISO 8601 duration, or if both are set
+ * @throws MALFORMED_MESSAGE if the timestamp is invalid, if the delay is neither a number of ms
+ * nor an ISO 8601 duration, or if both are set
  * @example
  * const due = dueOf(message);
  * if (due && due.dueAtMs > system.clock.nowMs()) return nack('early');
@@ -50,9 +50,9 @@ export function dueOf(
   };
   if (deliverAt !== undefined) {
     const instruction = `at ${deliverAt}`;
-    const waitMs = durationMs(deliverAt);
+    const waitMs = signedDurationMs(deliverAt);
     if (waitMs !== undefined) return { dueAtMs: after(waitMs), instruction };
-    const dueAtMs = instantMs(attribute.deliverAt, deliverAt);
+    const dueAtMs = unixTimeMs(deliverAt) ?? instantMs(attribute.deliverAt, deliverAt);
     // The publisher computed the due time with its own clock, which may be wrong.
     if (countedFrom === undefined || publishTimeMs === undefined) return { dueAtMs, instruction };
     return {
@@ -64,10 +64,10 @@ export function dueOf(
     return defaultMs === 0
       ? undefined
       : { dueAtMs: after(defaultMs), instruction: `after ${defaultMs}` };
-  const waitMs = /^\d{1,15}$/.test(delay) ? Number(delay) : durationMs(delay);
+  const waitMs = decimalMs(delay) ?? signedDurationMs(delay);
   if (waitMs === undefined)
     throw malformed(
-      `${attribute.delayMs} is ${shown(delay)}; it must be a whole number of ms from 0, or a duration such as PT15M`,
+      `${attribute.delayMs} is ${shown(delay)}; it must be a number of ms, or a duration such as PT15M`,
     );
   return { dueAtMs: after(waitMs), instruction: `after ${delay}` };
 }
@@ -82,7 +82,7 @@ export function withAbsoluteDueTime(
   const { attributes } = message;
   const { [attribute.delayMs]: delay, [attribute.delayFrom]: countedFrom, ...others } = attributes;
   const isRelative =
-    (delay ?? countedFrom ?? durationMs(attributes[attribute.deliverAt] ?? '')) !== undefined;
+    (delay ?? countedFrom ?? signedDurationMs(attributes[attribute.deliverAt] ?? '')) !== undefined;
   try {
     const due = isRelative && dueOf(message);
     return due
@@ -128,13 +128,43 @@ export function dueTimestampOf(when: When, nowMs: number, name = 'at'): number {
 export const pastTimestampOf = (at: Date | string | number, name: string): number =>
   typeof at === 'string' ? instantMs(name, at.trim()) : dueTimestampOf({ at }, 0, name);
 
+/** Java prints a `double` from ten million on with an exponent. */
+const decimal = /^-?(?:\d{1,15}(?:\.\d{1,20})?|\d\.\d{1,20}E\d{1,2})$/;
+
+/** Rounds up. A negative delay is overdue, and so due at once. */
+const decimalMs = (text: string): number | undefined =>
+  decimal.test(text) ? Math.max(Math.ceil(Number(text)), 0) : undefined;
+
+/**
+ * Reads a number as ms since 1970, from 2001 to 2286. A number outside that range could also be in
+ * seconds or microseconds, or be a date without separators.
+ * @returns `undefined` if the text is not a number
+ */
+function unixTimeMs(text: string): number | undefined {
+  if (!/^\d+(?:\.\d+)?(?:E\d+)?$/.test(text)) return undefined;
+  const atMs = Math.ceil(Number(text));
+  if (atMs >= 1e12 && atMs < 1e13) return atMs;
+  throw malformed(
+    `${attribute.deliverAt} is ${shown(text)}; it must be an RFC 3339 instant such as 2026-01-31T09:30:00Z, or ms since 1970, which have 13 digits; seconds have 10`,
+  );
+}
+
+/**
+ * Removes what Java, Ruby and Go print beside an offset: a space before it, and the zone's name after
+ * it. A name alone is ambiguous, unless it is UTC.
+ */
+const withPlainOffset = (text: string): string =>
+  text
+    .replace(/(?<=\d) (?:UTC|GMT)$/, 'Z')
+    .replace(/(?<=\d) ?(Z|[+-]\d\d(?::?\d\d)?)(?:\[[\w/+:-]{1,40}\]| [A-Z]{2,5})?$/, '$1');
+
 /** RFC 3339, plus unambiguous ISO 8601 variants: no seconds, a decimal comma or a short offset. */
 const instant =
   /^(\d{4}-\d{2}-\d{2})[T ]((?:[01]\d|2[0-3]):[0-5]\d)(?::([0-5]\d|60)(?:[.,](\d{1,9}))?)?(Z|[+-](?:[01]\d|2[0-3])(?::?[0-5]\d)?)?$/i;
 
 /** Rounds up to whole ms. Times before 1970 become 0. */
 function instantMs(what: string, text: string): number {
-  const [, day = '', time = '', seconds = '0', fraction = '', zone] = instant.exec(text) ?? [];
+  const [, day = '', time = '', seconds = '0', fraction = '', zone] = instant.exec(withPlainOffset(text)) ?? [];
   const minuteMs = Date.parse(`${day}T${time}Z`);
   // V8 reads 30 February as 2 March.
   if (Number.isNaN(minuteMs) || !new Date(minuteMs).toISOString().startsWith(day))
@@ -169,6 +199,13 @@ function durationMs(text: string): number | undefined {
     (((Number(weeks) * 7 + Number(days)) * 24 + Number(hours)) * 60 + Number(minutes)) * 60_000 +
     millisecondsOf(seconds, fraction)
   );
+}
+
+/** Also reads a negative duration, such as Java's `PT-1M-3S`, which is due at once. */
+function signedDurationMs(text: string): number | undefined {
+  const isNegative = /^(?:-P[^-]*|P(?:T?-[\d.,]+[A-Z])+)$/i.test(text);
+  if (!isNegative) return durationMs(text);
+  return durationMs(text.replaceAll('-', '')) === undefined ? undefined : 0;
 }
 
 /** Rounded up, so that nothing is early. */

@@ -337,15 +337,17 @@ export const isTombstone = (message: Pick<Message, 'attributes'>): boolean =>
 
 /**
  * Decimal, without sign or leading zero, at most 2^53-1: `"1e3"`, `"+1"` and `"01"` are refused.
+ * An epoch is often a time, which Python prints as `"1896080400000.0"`.
  */
 function wholeNumber(attributes: Message['attributes'], name: string): number {
   const text = attributes[name];
   if (text === undefined)
     throw malformed(`${name} is missing; it is required with ${attribute.stream}`);
-  const value = /^(0|[1-9]\d{0,15})$/.test(text) ? Number(text) : Number.NaN;
+  const digits = name === attribute.epoch ? text.replace(/\.0+$/, '') : text;
+  const value = /^(0|[1-9]\d{0,15})$/.test(digits) ? Number(digits) : Number.NaN;
   if (!Number.isSafeInteger(value))
     throw malformed(
-      `${name} is ${JSON.stringify(text.slice(0, 40))}; it must be a decimal number up to 2^53-1`,
+      `${name} is ${JSON.stringify(text.slice(0, 40))}; it must be a decimal number up to 2^53-1, without a sign, fraction or leading zero`,
     );
   return value;
 }

@@ -59,7 +59,7 @@ export function stamped(draft: WithBody<Draft>, system: System): OutgoingMessage
   const nowMs = system.clock.nowMs();
   const message = drafted(draft, system, nowMs);
   const { [attribute.delayMs]: delay, [attribute.deliverAt]: deliverAt } = draft.attributes ?? {};
-  if (draft.delayMs === undefined && delay === undefined && !/^p/i.test(deliverAt ?? ''))
+  if (draft.delayMs === undefined && delay === undefined && !/^-?p/i.test(deliverAt ?? ''))
     return message;
   return {
     ...message,
@@ -124,7 +124,10 @@ function dueAttributes(
       typeof delayMs === 'number' || (typeof delayMs === 'string' && /^\d/.test(delayMs));
     if (!isNumber)
       throw malformed(`delayMs is of type ${typeNameOf(delayMs)}; it must be a number`);
-    return { [attribute.delayMs]: String(Math.ceil(delayMs)) };
+    const waitMs = Math.ceil(delayMs);
+    if (waitMs < 0)
+      throw malformed(`delayMs is ${delayMs}; it must be a whole number of ms from 0`);
+    return { [attribute.delayMs]: String(waitMs) };
   }
   if (deliverAtMs === undefined) return {};
   return {

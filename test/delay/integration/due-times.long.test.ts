@@ -10,7 +10,7 @@ const lettersOf = async ({ letters }: DelayStack) =>
     attributes['ptk-dead-detail'],
   ]);
 const badDelay = (text: string) =>
-  `ptk-delay-ms is "${text}"; it must be a whole number of ms from 0, or a duration such as PT15M`;
+  `ptk-delay-ms is "${text}"; it must be a number of ms, or a duration such as PT15M`;
 const badInstant = (text: string) =>
   `ptk-deliver-at is "${text}"; it must be an RFC 3339 instant such as 2026-01-31T09:30:00Z`;
 const draft = { data: Buffer.from('x'), key: 'k' };

@@ -31,6 +31,11 @@ const instants: [text: string, atMs: number][] = [
   ['2026-01-01T02:00+02:00', 1_767_225_600_000],
   ['2026-01-01T02:00:00+02', 1_767_225_600_000],
   ['2025-12-31T18:30:00-0530', 1_767_225_600_000],
+  ['2026-01-01T00:00:00Z[Etc/UTC]', 1_767_225_600_000],
+  ['2026-01-01T01:00+01:00[Europe/Berlin]', 1_767_225_600_000],
+  ['2026-01-01 00:00:00 +0000', 1_767_225_600_000],
+  ['2026-01-01 00:00:00 UTC', 1_767_225_600_000],
+  ['2025-12-31 19:00:00.5 -0500 EST', 1_767_225_600_500],
   ['2016-12-31T23:59:60Z', 1_483_228_800_000],
   ['2017-01-01T00:59:60.25+01:00', 1_483_228_800_250],
 ];
@@ -85,7 +90,12 @@ const noInstants: string[] = [
   'PT',
   'P1Y',
   'P1M',
-  '-PT1H',
+  'PT1H-30M',
+  '2026-01-01 00:00:00 CST',
+  '2026-01-01T00:00:00[Europe/Berlin]',
+  '202601010000',
+  '20260101000000',
+  '1767225600000000',
   'PT1.5H',
   'P1DT',
 ];
@@ -130,6 +140,20 @@ describe('dueOf', () => {
     });
   });
 
+  test.each([
+    ['1767225600000', 1_767_225_600_000],
+    ['1767225600000.25', 1_767_225_600_001],
+    ['1.7672256E12', 1_767_225_600_000],
+  ])('ptk-deliver-at %s is in ms since 1970', (text, dueAtMs) => {
+    expect(dueOf(message({ 'ptk-deliver-at': text }))?.dueAtMs).toBe(dueAtMs);
+  });
+
+  test('a time in seconds is rejected, and the error names the unit', () => {
+    expect(() => dueOf(message({ 'ptk-deliver-at': '1767225600' }))).toThrow(
+      malformed(/ms since 1970, which have 13 digits; seconds have 10/),
+    );
+  });
+
   test.each(noInstants)('ptk-deliver-at %j is rejected', (text) => {
     expect(() => dueOf(message({ 'ptk-deliver-at': text }))).toThrow(malformed());
   });
@@ -139,6 +163,14 @@ describe('dueOf', () => {
     ['1', 1],
     ['60500', 60_500],
     ['007', 7],
+    ['2000.0', 2_000],
+    ['1999.874', 2_000],
+    ['1.2E7', 12_000_000],
+    ['-12', 0],
+    ['-0.5', 0],
+    ['PT-0.012S', 0],
+    ['PT-1M-3S', 0],
+    ['-PT1H', 0],
     ['251635075199999', 251_635_075_199_999],
   ])('ptk-delay-ms %s counts from the publish time', (text, delayMs) => {
     expect(dueOf(message({ 'ptk-delay-ms': text }))).toEqual({
@@ -148,9 +180,9 @@ describe('dueOf', () => {
   });
 
   test.each([
-    '-5',
     '',
-    '60.5',
+    '2,000',
+    '-',
     '1h',
     'NaN',
     '1e3',
@@ -219,7 +251,7 @@ describe('a default delay', () => {
   test('does not replace an invalid ptk-delay-ms', () => {
     expect(() => dueOf(message({ 'ptk-delay-ms': '1h' }), 5)).toThrow(
       malformed(
-        'ptk-delay-ms is "1h"; it must be a whole number of ms from 0, or a duration such as PT15M',
+        'ptk-delay-ms is "1h"; it must be a number of ms, or a duration such as PT15M',
       ),
     );
   });

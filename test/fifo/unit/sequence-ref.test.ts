@@ -46,7 +46,12 @@ describe('sequenceRefOf', () => {
     expect(sequenceRefOf(place('1', text))?.epoch).toBe(epoch);
   });
 
-  test.each(['-1', '1e3', '00', '9007199254740992'])('refuses the epoch %s', (text) => {
+  test('reads an epoch that was printed as a float', () => {
+    const attributes = { 'ptk-stream': 's', 'ptk-seq': '1', 'ptk-epoch': '1896080400000.0' };
+    expect(sequenceRefOf({ attributes })?.epoch).toBe(1_896_080_400_000);
+  });
+
+  test.each(['-1', '1e3', '1.5', '00', '9007199254740992'])('refuses the epoch %s', (text) => {
     expect(() => sequenceRefOf(place('1', text))).toThrow(malformed(/^ptk-epoch is/));
   });
 
