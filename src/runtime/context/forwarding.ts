@@ -36,6 +36,7 @@ const settable: readonly string[] = [
   attribute.deliverAt,
   attribute.delayMs,
   attribute.delayId,
+  attribute.cancel,
   attribute.target,
 ];
 const isOurs = (name: string): boolean => name.startsWith('ptk-');

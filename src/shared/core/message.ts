@@ -48,6 +48,7 @@ export const attribute = {
   delayMs: 'ptk-delay-ms',
   delayFrom: 'ptk-delay-from',
   delayId: 'ptk-delay-id',
+  cancel: 'ptk-cancel',
   delayCount: 'ptk-delay-count',
   delayPasses: 'ptk-delay-passes',
   target: 'ptk-target',

@@ -55,6 +55,7 @@ const instructions: readonly string[] = [
   attribute.delayMs,
   attribute.delayFrom,
   attribute.delayId,
+  attribute.cancel,
   attribute.target,
 ];
 

@@ -89,7 +89,7 @@ export type ScheduleDecision = {
 };
 
 /** Earlier instructions that an entry remembers. */
-const maxSeen = 16;
+export const maxSeen = 16;
 
 /**
  * Applies an instruction to the entry with its id. The later instruction wins, regardless of
@@ -289,7 +289,7 @@ export function keptSequenceOf(
  * Compares by server time, then by message id, which is a decimal number. A message published after
  * a call always has a later time.
  */
-function isLater(a: Instruction, b: Instruction): boolean {
+export function isLater(a: Instruction, b: Instruction): boolean {
   if (a.publishTimeMs !== b.publishTimeMs || b.messageId === '')
     return a.publishTimeMs > b.publishTimeMs;
   return a.messageId.length === b.messageId.length

@@ -33,6 +33,8 @@ import {
   targetOf,
   withoutInstructions,
 } from './attributes.ts';
+import { cancelByMessage } from './cancel-message.ts';
+import { checkCancellation } from './decide-cancel-message.ts';
 import { finalVerdictOf, publishDelayTombstone } from './dead-letters.ts';
 import { hasSeen, instructionKey, numberOf, planDelay } from './decide.ts';
 import {
@@ -93,7 +95,8 @@ const furthestTaskMs = 720 * 3_600_000;
 
 /**
  * Creates the delay handler. A message with a due time becomes one task, however often it is
- * delivered. A message without a due time is forwarded immediately, unless `defaultMs` is set.
+ * delivered. A message without a due time is forwarded immediately, unless `defaultMs` is set. A
+ * message with `ptk-cancel` cancels the delayed message of that id, and is not forwarded.
  * @example
  * const handle = createDelay({ publisher, finalTopic: 'reminders', scheduler, queues: [queue], system, log });
  * const pull = startPull({ subscription, handle, deadLetters, system, log });
@@ -118,6 +121,8 @@ export function createDelay(parts: DelayParts): VerdictHandler {
 
   const deliver = async (message: Message): Promise<Verdict> => {
     const key = dedupKeyOf(message);
+    const cancelledId = message.attributes[attribute.cancel];
+    if (cancelledId !== undefined) return cancel(message, key, cancelledId);
     const target = targetOf(message, parts);
     const delayId = message.attributes[attribute.delayId];
     if (delayId !== undefined && !entryParts)
@@ -185,6 +190,17 @@ export function createDelay(parts: DelayParts): VerdictHandler {
     } as const;
     await createDelayTask(scheduler, queues, body);
     return ack('scheduled');
+  };
+
+  const cancel = (message: Message, key: string, id: string): Promise<Verdict> => {
+    checkCancellation(message);
+    if (!entryParts) throw malformed(`${attribute.cancel} is set, but no ledger is configured`);
+    const instr = {
+      publishTimeMs: firstPublishedMs(message) ?? clock.nowMs(),
+      messageId: message.messageId,
+      key: instructionKey(key, 'cancel', '0'),
+    };
+    return cancelByMessage(entryParts, { id, instr, opId: system.randomId() });
   };
 
   // The topic is looked up instead of configured, because a manually maintained list would go

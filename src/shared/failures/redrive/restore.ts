@@ -55,7 +55,7 @@ function withOriginalSchedule(
   const { deadLetter, source, firstPublishedMs } = info;
   if (firstPublishedMs === undefined) return attributes;
   const due = withAbsoluteDueTime({ attributes, publishTimeMs: firstPublishedMs });
-  if (attributes[attribute.delayId] === undefined) return due;
+  if (!(attribute.delayId in attributes || attribute.cancel in attributes)) return due;
   const [recordedTime = '', recordedSource] = attributes[redrivenAttribute]?.split(' ') ?? [];
   const currentTime =
     deadLetter.message.attributes[deadLetterPolicyAttributes.publishTime] ??
