@@ -1,4 +1,6 @@
-import { hasDueTime } from '../../shared/core/message.ts';
+import { attribute, hasDueTime, isUnknownAttribute } from '../../shared/core/message.ts';
+import { warnOfMisspelledAttributes } from '../../shared/core/misspelled-attributes.ts';
+import { warnOnce } from '../../shared/core/warn-once.ts';
 import { outboxSender } from '../../shared/dedup/inbox.ts';
 import { runLimitOf } from '../../shared/dedup/run-limit.ts';
 import {
@@ -81,6 +83,10 @@ export function inputBy(
   const inputOf = (job: Job) => {
     onRun(job);
     const { message, key, context } = job;
+    if (Object.keys(message.attributes).some(isUnknownAttribute))
+      warnOfMisspelledAttributes(log, message);
+    if (attribute.cancel in message.attributes && !deliverEarly)
+      warnOnce(log, `${attribute.cancel} has no effect here; publish it to the delay function's topic`);
     const isDeadLetter = context.deliverySource === 'deadLetter';
     // A sink may forward a retried dead letter, and the next consumer has passed its sequence number.
     const isUnnumbered = config.preset.isFunction && isDeadLetter;

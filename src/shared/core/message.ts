@@ -62,6 +62,12 @@ export const attribute = {
   acceptedAt: 'ptk-accepted-at',
 } as const;
 
+const knownAttributes: ReadonlySet<string> = new Set(Object.values(attribute));
+
+/** Whether a name looks like one of the toolkit's attributes, and is none of the above. */
+export const isUnknownAttribute = (name: string): boolean =>
+  /^ptk/i.test(name) && !knownAttributes.has(name);
+
 /**
  * Returns a message's dedup key, or `undefined` to use the default key.
  * @throws KEY_MISSING if a required key is absent

@@ -17,6 +17,7 @@ import {
   senderOf,
 } from '../core/message.ts';
 import { refuseUnpublishable } from '../core/message-limits.ts';
+import { warnOfMisspelledAttributes } from '../core/misspelled-attributes.ts';
 import { delayConsumer } from '../core/names.ts';
 import type { PayloadStore, RecordStore, Scheduler } from '../core/ports.ts';
 import { pause } from '../core/time.ts';
@@ -120,6 +121,7 @@ export function createDelay(parts: DelayParts): VerdictHandler {
   const ledgerAll = entryParts !== undefined && parts.ledgerAll !== false;
 
   const deliver = async (message: Message): Promise<Verdict> => {
+    warnOfMisspelledAttributes(log, message);
     const key = dedupKeyOf(message);
     const cancelledId = message.attributes[attribute.cancel];
     if (cancelledId !== undefined) return cancel(message, key, cancelledId);
