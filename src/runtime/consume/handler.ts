@@ -86,7 +86,10 @@ export function inputBy(
     if (Object.keys(message.attributes).some(isUnknownAttribute))
       warnOfMisspelledAttributes(log, message);
     if (attribute.cancel in message.attributes && !deliverEarly)
-      warnOnce(log, `${attribute.cancel} has no effect here; publish it to the delay function's topic`);
+      warnOnce(
+        log,
+        `${attribute.cancel} has no effect here; publish it to the delay function's topic`,
+      );
     const isDeadLetter = context.deliverySource === 'deadLetter';
     // A sink may forward a retried dead letter, and the next consumer has passed its sequence number.
     const isUnnumbered = config.preset.isFunction && isDeadLetter;

@@ -164,7 +164,8 @@ const instant =
 
 /** Rounds up to whole ms. Times before 1970 become 0. */
 function instantMs(what: string, text: string): number {
-  const [, day = '', time = '', seconds = '0', fraction = '', zone] = instant.exec(withPlainOffset(text)) ?? [];
+  const [, day = '', time = '', seconds = '0', fraction = '', zone] =
+    instant.exec(withPlainOffset(text)) ?? [];
   const minuteMs = Date.parse(`${day}T${time}Z`);
   // V8 reads 30 February as 2 March.
   if (Number.isNaN(minuteMs) || !new Date(minuteMs).toISOString().startsWith(day))

@@ -126,7 +126,7 @@ function dueAttributes(
       throw malformed(`delayMs is of type ${typeNameOf(delayMs)}; it must be a number`);
     const waitMs = Math.ceil(delayMs);
     if (waitMs < 0)
-      throw malformed(`delayMs is ${delayMs}; it must be a whole number of ms from 0`);
+      throw malformed(`${attribute.delayMs} is "${waitMs}"; delayMs must be a number of ms from 0`);
     return { [attribute.delayMs]: String(waitMs) };
   }
   if (deliverAtMs === undefined) return {};

@@ -13,7 +13,10 @@ import {
  * Cancels the delayed message that `ptk-cancel` names. A redelivery repeats the steps after the write.
  * @throws MALFORMED_MESSAGE, RECORD_UNREADABLE, STORE_UNAVAILABLE, SERVICE_UNAVAILABLE
  */
-export async function cancelByMessage(parts: EntryParts, cancellation: Cancellation): Promise<Verdict> {
+export async function cancelByMessage(
+  parts: EntryParts,
+  cancellation: Cancellation,
+): Promise<Verdict> {
   const { id, instr } = cancellation;
   const incarnation = parts.system.randomId();
   for (let current = await getEntry(parts, id); ; ) {

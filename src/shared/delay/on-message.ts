@@ -35,9 +35,9 @@ import {
   withoutInstructions,
 } from './attributes.ts';
 import { cancelByMessage } from './cancel-message.ts';
-import { checkCancellation } from './decide-cancel-message.ts';
 import { finalVerdictOf, publishDelayTombstone } from './dead-letters.ts';
 import { hasSeen, instructionKey, numberOf, planDelay } from './decide.ts';
+import { checkCancellation } from './decide-cancel-message.ts';
 import {
   createScheduledTask,
   createUnnamedTask,

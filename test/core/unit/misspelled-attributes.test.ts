@@ -25,6 +25,9 @@ test.each([
 test('a misspelled name gets one warning, and none beside the right name', () => {
   const log = { ...silentLog, warn: vi.fn() };
   for (const attributes of [{ ptk_key: 'a' }, { ptk_key: 'b' }, { ptk_seq: '1', 'ptk-seq': '1' }])
-    warnOfMisspelledAttributes(log, testMessage({ attributes: attributes as Record<string, string> }));
+    warnOfMisspelledAttributes(
+      log,
+      testMessage({ attributes: attributes as Record<string, string> }),
+    );
   expect(log.warn.mock.calls).toEqual([[{}, expect.stringMatching(/ptk_key .* ptk-key/)]]);
 });

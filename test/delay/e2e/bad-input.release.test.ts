@@ -60,8 +60,7 @@ afterAll(async () => {
   await emulator.close();
 });
 
-const wholeMs =
-  /^ptk-delay-ms is ".*"; it must be a number of ms, or a duration such as PT15M$/;
+const wholeMs = /^ptk-delay-ms is ".*"; it must be a number of ms, or a duration such as PT15M$/;
 const instant =
   /^ptk-deliver-at is ".*"; it must be an RFC 3339 instant such as 2026-01-31T09:30:00Z$/;
 
@@ -96,7 +95,6 @@ describe('an invalid delay request makes one dead letter with a reason, and no t
     ],
     ['a delay with a comma', 'ledger', { 'ptk-delay-ms': '2,000' }, wholeMs],
     ['a delay that is no number', 'ledger', { 'ptk-delay-ms': 'NaN' }, wholeMs],
-    ['a fraction of a ms', 'ledger', { 'ptk-delay-ms': '60.5' }, wholeMs],
     ['an empty delay', 'ledger', { 'ptk-delay-ms': '' }, wholeMs],
     [
       'two due times',

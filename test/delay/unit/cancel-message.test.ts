@@ -35,7 +35,9 @@ async function setUp(published: readonly Attributes[], gapMs = 1_000, parts = {}
       await time.advance(2 * hour);
       for (const task of [...world.tasks.values()]) await world.release(task);
       return world.topics.map(([, { attributes }]) =>
-        'ptk-tombstone' in attributes ? `tombstone ${attributes['ptk-seq']}` : attributes['ptk-key'],
+        'ptk-tombstone' in attributes
+          ? `tombstone ${attributes['ptk-seq']}`
+          : attributes['ptk-key'],
       );
     },
   };
@@ -82,12 +84,15 @@ test('a cancellation that is too late for one message still ends an earlier repl
 test.each([
   [0, 1],
   [1, 0],
-])('a cancelled message leaves a tombstone in its stream, in the order %i, %i', async (...order) => {
-  const numbered = { 'ptk-stream': 's', 'ptk-seq': '4', 'ptk-epoch': '1' };
-  const { deliver, releaseAll } = await setUp([delayed('first', numbered), cancellation]);
-  for (const index of order) await deliver(index);
-  expect(await releaseAll()).toEqual(['tombstone 4']);
-});
+])(
+  'a cancelled message leaves a tombstone in its stream, in the order %i, %i',
+  async (...order) => {
+    const numbered = { 'ptk-stream': 's', 'ptk-seq': '4', 'ptk-epoch': '1' };
+    const { deliver, releaseAll } = await setUp([delayed('first', numbered), cancellation]);
+    for (const index of order) await deliver(index);
+    expect(await releaseAll()).toEqual(['tombstone 4']);
+  },
+);
 
 test('a redelivery publishes the tombstone that its first delivery could not', async () => {
   const numbered = { 'ptk-stream': 's', 'ptk-seq': '4', 'ptk-epoch': '1' };
@@ -103,7 +108,13 @@ test.each([
   [{ 'ptk-cancel': ' ' }, {}, /delay id must be a non-empty/],
   [{ ...cancellation, 'ptk-delay-ms': '5' }, {}, /ptk-cancel and ptk-delay-ms are both set/],
   [cancellation, { handlerless: true }, /no ledger is configured/],
-])('the cancellation %j with the parts %j becomes a dead letter', async (attributes, parts, detail) => {
-  const { deliver } = await setUp([attributes], 0, parts);
-  expect(await deliver(0)).toMatchObject({ kind: 'deadLetter', detail: expect.stringMatching(detail) });
-});
+])(
+  'the cancellation %j with the parts %j becomes a dead letter',
+  async (attributes, parts, detail) => {
+    const { deliver } = await setUp([attributes], 0, parts);
+    expect(await deliver(0)).toMatchObject({
+      kind: 'deadLetter',
+      detail: expect.stringMatching(detail),
+    });
+  },
+);

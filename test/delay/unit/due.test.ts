@@ -250,9 +250,7 @@ describe('a default delay', () => {
 
   test('does not replace an invalid ptk-delay-ms', () => {
     expect(() => dueOf(message({ 'ptk-delay-ms': '1h' }), 5)).toThrow(
-      malformed(
-        'ptk-delay-ms is "1h"; it must be a number of ms, or a duration such as PT15M',
-      ),
+      malformed('ptk-delay-ms is "1h"; it must be a number of ms, or a duration such as PT15M'),
     );
   });
 });

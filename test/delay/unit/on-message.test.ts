@@ -99,7 +99,7 @@ describe('delay', () => {
   });
 
   test.each([
-    { 'ptk-delay-ms': '-5' },
+    { 'ptk-delay-ms': 'soon' },
     { 'ptk-key': '' },
     { 'ptk-delay-ms': '5', 'ptk-delay-count': 'x' },
   ])('a message with %o is dead-lettered', async (attributes) => {

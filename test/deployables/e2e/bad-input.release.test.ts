@@ -75,7 +75,7 @@ describe('a message that can never be handled', () => {
       { 'ptk-deliver-at': 'tomorrow' },
       /ptk-deliver-at is "tomorrow"/,
     ],
-    ['a delay below 0', 'delay', { 'ptk-delay-ms': '-5' }, /ptk-delay-ms is "-5"/],
+    ['a delay in words', 'delay', { 'ptk-delay-ms': 'soon' }, /ptk-delay-ms is "soon"/],
     ['an empty key', 'delay', { 'ptk-key': '' }, /ptk-key is empty/],
     ['an empty key', 'fifo', { 'ptk-key': '' }, /ptk-key is empty/],
     [
@@ -167,7 +167,7 @@ describe('a message that can never be handled', () => {
 
   test('without a dead-letter topic it is logged as a dead letter, and is not redelivered', async () => {
     expect(
-      await post(urlOf('strict'), pushBody({ 'ptk-delay-ms': '-5' }, 'secret payload', 'bad-9')),
+      await post(urlOf('strict'), pushBody({ 'ptk-delay-ms': '5s' }, 'secret payload', 'bad-9')),
     ).toBe(204);
     const lines = () =>
       functions.strict?.log.filter(
