@@ -1,3 +1,4 @@
+import { causeCodesOf, causesOf, textOf } from '../src/shared/core/errors.ts';
 import { backOffAfter, defaultBackOff } from '../src/shared/core/retry-policy.ts';
 import { isRefusingStatus } from '../src/shared/core/sink-failure.ts';
 
@@ -9,6 +10,26 @@ export function isRefusal(status: number, headers: Headers, isRoute: boolean): b
   if (headers.has('retry-after')) return false;
   if (isRoute) return status === 422;
   return isRefusingStatus(status);
+}
+
+/**
+ * Why `fetch` returned no response. Its own message is always "fetch failed", so a cause without a
+ * code is named by its message.
+ */
+export function requestFailureOf(url: URL, error: unknown): { code: string; reason: string } {
+  const [code] = causeCodesOf(error);
+  if (code !== undefined) return { code, reason: textOf(error) };
+  const texts = [error, ...causesOf(error)].map(textOf);
+  if (texts.includes('bad port'))
+    return {
+      code: 'BAD_PORT',
+      reason: `fetch blocks port ${url.port}, so no request was sent; move the sink to another port`,
+    };
+  if (texts.join() === 'fetch failed,')
+    return { code: 'NO_ANSWER', reason: 'fetch gave no reason, as it does for the status 407' };
+  // The path and the query may hold a secret.
+  const reason = texts.filter(Boolean).join(': ').replaceAll(url.href, url.origin);
+  return { code: 'NO_ANSWER', reason };
 }
 
 /** A whole stream waits behind its message, so one response must not stop it for days. */

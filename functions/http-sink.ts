@@ -1,17 +1,11 @@
 import { withoutSecret } from '../src/runtime/config/settings.ts';
 import { accountOfToken, idTokens } from '../src/shared/backends/google/id-tokens.ts';
 import type { Handler } from '../src/shared/core/delivery.ts';
-import {
-  causeCodesOf,
-  invalid,
-  ToolkitError,
-  textOf,
-  withExternalCause,
-} from '../src/shared/core/errors.ts';
+import { invalid, ToolkitError, withExternalCause } from '../src/shared/core/errors.ts';
 import { gcloudIn } from '../src/shared/core/gcloud.ts';
 import { dedupKeyOf, hash } from '../src/shared/core/message.ts';
 import { system, waitAtMost } from '../src/shared/core/time.ts';
-import { isRefusal, retryDelayOf } from './decide-sink.ts';
+import { isRefusal, requestFailureOf, retryDelayOf } from './decide-sink.ts';
 import { envelopeBodyOf } from './envelope-body.ts';
 
 export type HttpSinkSettings = {
@@ -20,6 +14,8 @@ export type HttpSinkSettings = {
   /** Whether the start of an error response is stored with the failure. */
   readonly errorDetails?: boolean;
   readonly isRoute?: boolean;
+  /** Allows `http://` beyond loopback, for `dev`. No variable of a deployed function sets it. */
+  readonly allowsPlainHttp?: boolean;
 };
 
 const loopback = new Set(['localhost', '127.0.0.1', '[::1]']);
@@ -57,14 +53,19 @@ function accessAdvice(audience: string, authorization: string | undefined): stri
 export function httpSink(
   sink: string,
   isQuoted: boolean,
-  { audience = '', errorDetails = false, isRoute = false }: HttpSinkSettings,
+  {
+    audience = '',
+    errorDetails = false,
+    isRoute = false,
+    allowsPlainHttp = false,
+  }: HttpSinkSettings,
 ): Handler {
   const url = URL.canParse(sink) ? new URL(sink) : undefined;
   if (!url || url.username || url.password)
     throw invalid(
       `SINK is "${withoutSecret(sink)}"; it must be a valid URL without user name and password`,
     );
-  if (url.protocol === 'http:' && !loopback.has(url.hostname))
+  if (url.protocol === 'http:' && !allowsPlainHttp && !loopback.has(url.hostname))
     throw invalid(`SINK is "${withoutSecret(sink)}"; http:// is allowed for loopback only`);
   const authorize = audience === '' ? undefined : idTokens(audience, system.clock);
   return async (message, context) => {
@@ -111,8 +112,8 @@ export function httpSink(
 
 /** The error for a failed request, with a code such as `ECONNREFUSED`. */
 function unanswered(url: URL, cause: unknown): ToolkitError {
-  const [code = 'NO_ANSWER'] = causeCodesOf(cause);
-  const message = `the sink ${url.origin} gave no answer: ${textOf(cause)} (${code})`;
+  const { code, reason } = requestFailureOf(url, cause);
+  const message = `the sink ${url.origin} gave no answer: ${reason} (${code})`;
   const error = new ToolkitError('SERVICE_UNAVAILABLE', message, cause);
   return withExternalCause(error, { name: 'SinkError', code, message });
 }

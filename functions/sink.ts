@@ -22,6 +22,7 @@ type SinkSettings = HttpSinkSettings & {
 export async function loadSink(
   { config, publisher }: Pick<Runtime, 'config' | 'publisher'>,
   folder: string,
+  { allowsPlainHttp = false }: Pick<SinkSettings, 'allowsPlainHttp'> = {},
 ): Promise<LoadedSink> {
   const { SINK, SINK_AUDIENCE, SINK_IDEMPOTENCY_KEY, DEDUP_MODE } = config.settings;
   if (DEDUP_MODE === 'inbox' && !SINK.startsWith('module:'))
@@ -30,6 +31,7 @@ export async function loadSink(
     );
   const handle = await createSink(SINK, publisher, folder, SINK_IDEMPOTENCY_KEY, {
     audience: SINK_AUDIENCE,
+    allowsPlainHttp,
     isRoute: config.preset.isRoute,
     errorDetails: config.errorDetails,
     isOrdered: config.service.program !== 'dedup',

@@ -20,6 +20,7 @@ const exempt: Readonly<Record<string, string>> = {
   'postgres.test.mjs': ownEmulator,
   'python/publish.py': routeJourneys,
   'python/service.py': routeJourneys,
+  'python/verify.py': noMessages,
   'reminder.test.mjs': ownEmulator,
   'setting.ts': imported,
   'settled.test.mjs': ownEmulator,

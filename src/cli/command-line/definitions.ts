@@ -137,6 +137,12 @@ const devFlags = {
     value: 'TOPIC=URL',
     about: 'create this topic, and post its messages to this URL; required, and may be repeated',
   },
+  host: {
+    type: 'string',
+    value: 'ADDRESS',
+    about:
+      'listen here instead of on 127.0.0.1, and allow http:// URLs with any host; 0.0.0.0 for other containers. There is no authentication',
+  },
   ...portFlags,
   'pubsub-port': emulatorFlags['pubsub-port'],
   'data-dir': emulatorFlags['data-dir'],
@@ -823,7 +829,7 @@ Exit code 0: done, or a preview; 1: it refused, or records were left; 2: it coul
     about: 'delivers topics to your local services once, later and in order, until Ctrl-C',
     flags: devFlags,
     notes: [
-      "Runs the emulator, a function for each route, the delay function, its App Engine handler and the web console on loopback. The project is `local`, and the shell's credentials and settings are ignored. The printed variables connect Google's clients, `connect` and the other commands.",
+      "Runs the emulator, a function for each route, the delay function, its App Engine handler and the web console, on loopback unless --host is given. The console answers only loopback clients. The project is `local`, and the shell's credentials and settings are ignored. The printed variables connect Google's clients, `connect` and the other commands.",
       'A route is named `ptk-route-TOPIC`, and a second route of that topic `ptk-route-TOPIC-2`. With --data-dir, a route keeps its name, keys and messages when its URL changes. The delay function reads `ptk-delayed`, and publishes to the topic in `ptk-target`. The default target is `ptk-final` if it has a route, or else the topic of the first route.',
       "Unlike on Google Cloud, a failed call is retried after 1 to 10 seconds, a stream is blocked only after 100 attempts, and the start of the response is stored. While nothing listens at a route's URL, or a stored route is not given, its messages use no attempts and wait for up to 7 days.",
     ].join('\n'),
@@ -835,6 +841,10 @@ Exit code 0: done, or a preview; 1: it refused, or records were left; 2: it coul
       [
         'pubsub-toolkit dev --route orders=http://127.0.0.1:8000 --route orders=http://127.0.0.1:8001 --data-dir .dev',
         'two services get every order, and messages survive a restart',
+      ],
+      [
+        'pubsub-toolkit dev --host 0.0.0.0 --route orders=http://billing:8000/events',
+        'in a container, beside the container `billing`',
       ],
     ],
   },

@@ -1,4 +1,3 @@
-import { consoleRoutes } from '../../console/emulator.ts';
 import { createPushLimits } from '../../emulator/pubsub/push-limits.ts';
 import { startEmulator } from '../../emulator/server.ts';
 import { lineLog, terminalLog } from '../../runtime/context/log.ts';
@@ -7,9 +6,11 @@ import type { Log } from '../../shared/core/ports.ts';
 import { portsOf, saveVariables } from '../command-line/emulator-flags.ts';
 import type { Invocation } from '../command-line/invocation.ts';
 import { project } from './decide-deployment.ts';
-import { clientVariables, isKept } from './decide-environment.ts';
-import { parseRoutes, shownUrl } from './decide-routes.ts';
+import { clientVariables, directHosts, isKept } from './decide-environment.ts';
+import { parseHost } from './decide-host.ts';
+import { mayHideList, parseRoutes, type Route, shownUrl } from './decide-routes.ts';
 import { consoleUrlOf, type DevEvent, eventLine, readyLines } from './lines.ts';
+import { localConsoleRoutes } from './local-console.ts';
 import { continueRoutes } from './saved-routes.ts';
 import { deployStack } from './stack.ts';
 
@@ -21,12 +22,17 @@ export async function runDev(
 ): Promise<void> {
   const { json, 'data-dir': dataDir } = flags;
   const ports = portsOf(flags);
-  const given = parseRoutes(flags.route, ports);
+  const host = parseHost(flags.host);
+  const given = parseRoutes(flags.route, ports, host);
   // The listeners stay, because npx forwards a Ctrl-C that this process has received already.
   const signalled = new Promise((resolve) => process.on('SIGINT', resolve).on('SIGTERM', resolve));
   const pushLimits = createPushLimits();
-  const options = { ports, ...(dataDir !== undefined && { dataDir }) };
-  const emulator = await startEmulator(options, consoleRoutes(), pushLimits).catch(
+  const options = {
+    ports,
+    ...(host !== undefined && { host }),
+    ...(dataDir !== undefined && { dataDir }),
+  };
+  const emulator = await startEmulator(options, localConsoleRoutes(), pushLimits).catch(
     (error: Error) => {
       const [service] =
         Object.entries(ports).find(([, port]) => error.message === `port ${port} is in use`) ?? [];
@@ -35,21 +41,22 @@ export async function runDev(
   );
   try {
     const env = clientVariables(emulator.env, environment);
-    replaceEnvironment(env);
+    replaceEnvironment(env, directHosts(env, given));
     const routes = continueRoutes(given, dataDir);
     if (dataDir !== undefined) saveVariables(dataDir, env);
     const log = warningLog(json, signalled);
+    if (host !== undefined)
+      log.warn(
+        { host },
+        'dev has no authentication; anyone who can reach this address can read and change all data, and make dev send requests',
+      );
     const report = (event: DevEvent) =>
       print(json ? JSON.stringify(event) : eventLine(event, new Date()));
     const stack = await deployStack({ emulator, pushLimits, env, routes, log, report });
     const active = routes.filter(({ isActive }) => isActive);
     if (json) print(JSON.stringify({ dev: { project, env, console: consoleUrlOf(env) } }));
-    else for (const line of readyLines(env, active)) print(line);
-    for (const { name, topic, url } of routes.filter(({ isActive }) => !isActive))
-      log.warn(
-        { route: name, topic, url: shownUrl(url) },
-        'the data folder has a route that was not given; its messages wait until you pass its --route again',
-      );
+    else for (const line of readyLines(env, active, host)) print(line);
+    warnOfRoutes(routes, log);
     stack.run();
     await Promise.race([signalled.then(stack.stop), emulator.closed]);
   } finally {
@@ -57,10 +64,26 @@ export async function runDev(
   }
 }
 
-function replaceEnvironment(env: Environment): void {
+function warnOfRoutes(routes: readonly Route[], log: Log): void {
+  for (const { name, topic, url, isActive } of routes) {
+    const fields = { route: name, topic, url: shownUrl(url) };
+    if (!isActive)
+      log.warn(
+        fields,
+        'the data folder has a route that was not given; its messages wait until you pass its --route again',
+      );
+    else if (mayHideList(url))
+      log.warn(
+        fields,
+        'another URL follows a separator in the query, and is sent as part of it; if you meant two routes, repeat --route',
+      );
+  }
+}
+
+function replaceEnvironment(env: Environment, noProxy: string): void {
   for (const name of Object.keys(process.env)) if (!isKept(name)) delete process.env[name];
   // With NODE_USE_ENV_PROXY, `fetch` has read its proxy already.
-  Object.assign(process.env, env, { no_proxy: 'localhost,127.0.0.1,[::1]' });
+  Object.assign(process.env, env, { no_proxy: noProxy });
 }
 
 /**

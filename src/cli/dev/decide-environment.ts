@@ -1,5 +1,7 @@
 import type { Environment } from '../../shared/core/options.ts';
 import { project } from './decide-deployment.ts';
+import { localNames } from './decide-host.ts';
+import type { RouteFlag } from './decide-routes.ts';
 
 /** Values that undo what a shell has set for another deployment. */
 const neutral = {
@@ -25,6 +27,13 @@ export const clientVariables = (
   STORE: 'firestore',
   ...Object.fromEntries(Object.entries(neutral).filter(([name]) => shell[name])),
 });
+
+/** The value of `no_proxy`: a proxy reaches neither the emulator nor a plain HTTP sink. */
+export function directHosts(env: Environment, routes: readonly RouteFlag[]): string {
+  const urls = [`http://${env.PUBSUB_EMULATOR_HOST}`, ...routes.map(({ url }) => url)];
+  const names = urls.flatMap((url) => (url.startsWith('http:') ? new URL(url).hostname : []));
+  return [...new Set([...localNames, ...names])].join();
+}
 
 /**
  * Whether the `dev` process keeps a variable of its shell. Google's clients and the console read

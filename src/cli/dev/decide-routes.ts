@@ -1,6 +1,7 @@
 import { withoutSecret } from '../../runtime/config/settings.ts';
 import { idRule, topicName } from '../../shared/core/names.ts';
 import { UsageError } from '../command-line/failure.ts';
+import { leadsTo, localNames } from './decide-host.ts';
 
 export type RouteFlag = { readonly topic: string; readonly url: string };
 
@@ -11,7 +12,6 @@ export type Route = RouteFlag & {
   readonly isActive: boolean;
 };
 
-const loopback = ['localhost', '127.0.0.1', '[::1]'];
 const example = 'orders=http://127.0.0.1:8000/events';
 
 export const portOf = ({ port, protocol }: URL): number =>
@@ -20,14 +20,33 @@ export const portOf = ({ port, protocol }: URL): number =>
 /** A URL without its query, which may hold a secret. */
 export const shownUrl = (url: string): string => url.replace(/\?.*/s, '?…');
 
+const topicPrefix = String.raw`(?:projects/[^/]+/topics/)?[\w.~+%-]+ *= *`;
+/** A separator, followed by `URL` or `TOPIC=URL`. */
+const nextItem = new RegExp(String.raw`[\s,;|]["']?(?:${topicPrefix})?["']?https?://`, 'i');
+/** A query may hold a list of URLs, but neither a new line with a URL nor a space and a route. */
+const nextItemAfterQuery = new RegExp(String.raw`(?:[\r\n] *|\s${topicPrefix})https?://`, 'i');
+
+const isList = (topic: string, address: string): boolean =>
+  /[,;|]/.test(topic) ||
+  nextItem.test(address.replace(/[?#].*/s, '')) ||
+  nextItemAfterQuery.test(address);
+
+/** Whether the query of an accepted URL looks as if another route follows it. */
+export function mayHideList(url: string): boolean {
+  const { search, hash } = new URL(url);
+  return nextItem.test(`${search}${hash}`.replaceAll('%20', ' '));
+}
+
 /**
  * Parses the values of `--route`.
  * @param ports the emulator's port for each service
+ * @param host the value of `--host`, which allows `http://` for every host
  * @throws UsageError
  */
 export function parseRoutes(
   values: readonly string[],
   ports: Readonly<Record<string, number>>,
+  host?: string,
 ): RouteFlag[] {
   if (values.length === 0) throw new UsageError(`--route is required, such as --route ${example}`);
   const routes: RouteFlag[] = [];
@@ -36,18 +55,20 @@ export function parseRoutes(
       new UsageError(`--route is "${withoutSecret(value)}"; ${rule}`);
     const [, topic, address = ''] = /^([^=:]*)=(.*)$/s.exec(value.trim()) ?? [];
     if (topic === undefined) throw invalid(`it must be TOPIC=URL, such as ${example}`);
+    if (isList(topic, address)) throw invalid('it is a list, so repeat --route for each route');
     if (!topicName.test(topic) || /^goog|\//.test(topic))
       throw invalid(`the topic must have ${idRule}, and must not start with goog`);
-    if (/^[^?]*,[^=]+=https?:/.test(address)) throw invalid('repeat --route for each route');
     const url = URL.parse(address);
     if (!url || !/^https?:$/.test(url.protocol))
       throw invalid('the URL must be valid, and start with http:// or https://');
     if (url.username || url.password) throw invalid('the URL must have no user name or password');
-    const isLocal = loopback.includes(url.hostname);
-    if (url.protocol === 'http:' && !isLocal)
-      throw invalid(`http:// is allowed only for ${loopback.join(', ')}`);
+    if (url.protocol === 'http:' && host === undefined && !localNames.includes(url.hostname))
+      throw invalid(
+        `http:// is allowed only for ${localNames.join(', ')}; to reach other hosts, such as containers, pass --host`,
+      );
     if (portOf(url) === 0) throw invalid('the port must be from 1 to 65535');
-    const service = isLocal && Object.keys(ports).find((name) => ports[name] === portOf(url));
+    const service =
+      leadsTo(url.hostname, host) && Object.keys(ports).find((name) => ports[name] === portOf(url));
     if (service)
       throw invalid(
         `the emulator uses port ${portOf(url)} too, so pass another --${service}-port (0 picks a free port)`,

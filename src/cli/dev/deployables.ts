@@ -59,7 +59,9 @@ export async function hostDeployables({ env, log, isOpen, report }: HostParts) {
   const startRoute = async (route: Route) => {
     const runtime = open('route', routeSettings(route));
     closers.push(runtime.close);
-    const sink = watchedSink(route, await loadSink(runtime, ''), report);
+    // `parseRoutes` has decided which hosts may be called over plain HTTP.
+    const loaded = await loadSink(runtime, '', { allowsPlainHttp: true });
+    const sink = watchedSink(route, loaded, report);
     const service = await assembleRoute(runtime, sink);
     // The other commands find a route in the registry.
     await runtime.registration.renewed();

@@ -1,5 +1,6 @@
 import { quoted } from '../../shared/core/quoted.ts';
 import { delay, finalTopicOf, project } from './decide-deployment.ts';
+import { isEveryNetwork, isLoopbackName } from './decide-host.ts';
 import { type Route, shownUrl } from './decide-routes.ts';
 
 export type SinkResult = 'delivered' | 'failed' | 'refused';
@@ -19,6 +20,8 @@ export type DevEvent =
         readonly sequence: number | undefined;
         readonly attempt: number;
         readonly ms: number;
+        /** Why a call got no response. */
+        readonly reason: string | undefined;
       };
     }
   | {
@@ -35,8 +38,12 @@ type Variables = Readonly<Record<string, string>>;
 export const consoleUrlOf = (env: Variables): string =>
   `http://${env.PUBSUB_EMULATOR_HOST}/console/`;
 
-/** The lines can be pasted into a shell. */
-export function readyLines(env: Variables, routes: readonly Route[]): string[] {
+/**
+ * The lines can be pasted into a shell.
+ * @param host the value of `--host`
+ */
+export function readyLines(env: Variables, routes: readonly Route[], host?: string): string[] {
+  const consoleUrl = consoleUrlOf(env);
   const topic = encodeURIComponent(routes[0]?.topic ?? '');
   const publishUrl = `http://${env.PUBSUB_EMULATOR_HOST}/v1/projects/${project}/topics/${topic}:publish`;
   const message = {
@@ -46,9 +53,14 @@ export function readyLines(env: Variables, routes: readonly Route[]): string[] {
   };
   return [
     ...Object.entries(env).map(([name, value]) => `export ${name}=${quoted(value)}`),
+    ...(isEveryNetwork(host)
+      ? ["# in other containers, replace 127.0.0.1 with this container's or machine's name"]
+      : []),
     ...routes.map(({ name, topic, url }) => `# ${name}: from ${topic} to ${shownUrl(url)}`),
     `# delay function: from ${delay.topic} to ${finalTopicOf(routes)}, or to the topic in ptk-target`,
-    `# web console: ${consoleUrlOf(env)}`,
+    isLoopbackName(new URL(consoleUrl).hostname)
+      ? `# web console: ${consoleUrl}`
+      : '# web console: run pubsub-toolkit console with these variables',
     '# this console reads Firestore; for a Node.js service on Postgres, run console and other commands with STORE=postgres and DATABASE_URL',
     '# publish a message (a repeat with the same ptk-key is not delivered again):',
     `curl ${publishUrl} -H 'content-type: application/json' -d '${JSON.stringify({ messages: [message] })}'`,

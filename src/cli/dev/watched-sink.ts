@@ -1,7 +1,7 @@
 import { connect } from 'node:net';
 import type { LoadedSink } from '../../../functions/sink-service.ts';
 import type { Handler } from '../../shared/core/delivery.ts';
-import { errorCodeOf, keptFailureOf } from '../../shared/core/errors.ts';
+import { errorCodeOf, keptFailureOf, textOf } from '../../shared/core/errors.ts';
 import { dedupKeyOf, positionOf } from '../../shared/core/message.ts';
 import { pause, system } from '../../shared/core/time.ts';
 import { portOf, type Route, shownUrl } from './decide-routes.ts';
@@ -40,7 +40,7 @@ export function watchedSink(
   };
   const handle: Handler = async (message, context) => {
     const startedAtMs = clock.monotonicMs();
-    const end = (outcome: SinkResult, code?: string) =>
+    const end = (outcome: SinkResult, code?: string, reason?: string) =>
       report({
         delivery: {
           route,
@@ -53,14 +53,16 @@ export function watchedSink(
           ...positionOf(message),
           attempt: context.attempt ?? 1,
           ms: Math.round(clock.monotonicMs() - startedAtMs),
+          reason,
         },
       });
     try {
       await (call as Handler)(message, context);
     } catch (error) {
       const { code } = keptFailureOf(error);
+      const reason = code.startsWith('HTTP_') ? undefined : textOf(error);
       if (!unreachable.includes(code))
-        end(errorCodeOf(error) === 'REFUSED' ? 'refused' : 'failed', code);
+        end(errorCodeOf(error) === 'REFUSED' ? 'refused' : 'failed', code, reason);
       else if (!isDown) void watch(code);
       throw error;
     }

@@ -293,7 +293,8 @@ function detailsOf(error: unknown): Pick<Failure, 'message' | 'stack'> {
   };
 }
 
-function causesOf(error: unknown): Error[] {
+/** The first few causes of an error, outermost first. */
+export function causesOf(error: unknown): Error[] {
   const causes: Error[] = [];
   for (
     let { cause } = Object(error);

@@ -1,6 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import { finalTopicOf } from '../../../src/cli/dev/decide-deployment.ts';
-import { nameRoutes, parseRoutes, type Route } from '../../../src/cli/dev/decide-routes.ts';
+import {
+  mayHideList,
+  nameRoutes,
+  parseRoutes,
+  type Route,
+} from '../../../src/cli/dev/decide-routes.ts';
 
 const parsed = (...values: string[]) => parseRoutes(values, { firestore: 8080 });
 
@@ -24,6 +29,35 @@ describe('--route', () => {
     [['orders=http://localhost', 'orders=http://localhost/'], 'it is given twice'],
   ])('%j is rejected with "%s"', (values, message) => {
     expect(() => parsed(...values)).toThrow(message);
+  });
+
+  test.each([
+    ...[',', ', ', ';', '|', ' ', '\t', '\n', '\r\n'].flatMap((separator) => [
+      `orders=http://localhost/a${separator}http://localhost/b`,
+      `orders=http://localhost:1${separator}refunds=HTTPS://localhost/b?c=d`,
+    ]),
+    'orders=http://localhost/a,projects/p/topics/refunds=http://localhost/b',
+    'orders=["http://localhost/a","http://localhost/b"]',
+    'orders=http://localhost/a --route refunds=http://localhost/b',
+    'orders=http://localhost/a?token=x refunds=http://localhost/b',
+    'orders=http://localhost/a?token=x\nhttp://localhost/b',
+    'orders,refunds=http://localhost/a',
+  ])('%j is rejected as a list', (value) => {
+    expect(() => parsed(value)).toThrow('it is a list, so repeat --route');
+  });
+
+  test.each([
+    ['/a,b;c=d e', false],
+    ['/proxy/w_1,h_2/http://localhost/b', false],
+    ['/a?next=http://localhost/b&last=https://localhost/c', false],
+    ['/a,b?next=http://localhost/b', false],
+    ['/a?urls=http://localhost/b,http://localhost/c', true],
+    ['/a?token=x;refunds=http://localhost/b', true],
+    ['/a?text=see http://localhost/b', true],
+  ])('with the path %j is one URL, and whether it gets a warning is %s', (path, isDoubtful) => {
+    const url = new URL(`http://localhost${path}`).href;
+    expect(parsed(`orders=http://localhost${path}`)).toEqual([{ topic: 'orders', url }]);
+    expect(mayHideList(url)).toBe(isDoubtful);
   });
 });
 
