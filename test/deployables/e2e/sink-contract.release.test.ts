@@ -37,13 +37,14 @@ test('if two routes send the same key, and every call repeats, service.py stores
   onTestFinished(service.kill);
 
   // The first response for each message is lost, after the service has committed.
-  const keys: string[] = [];
+  const pairs = new Set<string>();
   const lossy = createServer(async (request, response) => {
     const [body, key] = [await text(request), String(request.headers['idempotency-key'])];
-    keys.push(key);
+    const { subscription, deliveryAttempt } = JSON.parse(body);
+    pairs.add(`${subscription} ${key}`);
     const headers = { 'idempotency-key': key };
     const { status } = await fetch(url, { method: 'POST', headers, body });
-    response.writeHead(JSON.parse(body).deliveryAttempt === 1 ? 504 : status).end();
+    response.writeHead(deliveryAttempt === 1 ? 504 : status).end();
   });
   await once(lossy.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => void lossy.close().closeAllConnections());
@@ -51,16 +52,26 @@ test('if two routes send the same key, and every call repeats, service.py stores
   const topics = ['orders', 'refunds'];
   const sink = `http://127.0.0.1:${(lossy.address() as AddressInfo).port}`;
   const dev = await startDev(topics.map((topic) => `--route=${topic}=${sink}/${topic}`));
-  await dev.publish('orders', 'orders', { 'ptk-key': '17/paid' });
-  const position = { 'ptk-stream': '17', 'ptk-seq': '1' };
-  await dev.publish('refunds', 'refunds', { 'ptk-key': '17/paid', ...position });
-  for (const topic of topics) await expect.poll(dev.output).toContain(`-${topic} delivered`);
+  await dev.publish('orders', 'order', { 'ptk-key': '17/paid' });
+  // The second message of the stream is parked, and so reaches the service from the database.
+  const stream = { 'ptk-stream': '17', 'ptk-epoch': String(Date.now()) };
+  await dev.publish('refunds', 'receipt', { 'ptk-key': '17/sent', 'ptk-seq': '2', ...stream });
+  await dev.publish('refunds', 'refund', { 'ptk-key': '17/paid', 'ptk-seq': '1', ...stream });
+  for (const line of ['orders delivered key=17/paid', 'refunds delivered key=17/sent'])
+    await expect.poll(dev.output).toContain(line);
 
-  expect(keys.length).toBeGreaterThanOrEqual(4);
-  expect(new Set(keys)).toEqual(new Set(['17%2Fpaid']));
+  expect([...pairs].sort()).toEqual(
+    ['orders 17%2Fpaid', 'refunds 17%2Fpaid', 'refunds 17%2Fsent'].map(
+      (end) => `projects/local/subscriptions/ptk-route-${end}`,
+    ),
+  );
   const read = `import sqlite3
 for (data,) in sqlite3.connect("service.db").execute("SELECT data FROM events ORDER BY data"): print(data.decode())`;
-  expect(await runPython(pathToFileURL(cwd), {}, '-c', read)).toEqual(topics);
+  expect(await runPython(pathToFileURL(cwd), {}, '-c', read)).toEqual([
+    'order',
+    'receipt',
+    'refund',
+  ]);
 });
 
 test("verify.py accepts only a current token of the route's account for its audience", async () => {
