@@ -53,7 +53,12 @@ locals {
 
 # `/relay` of the delay function creates the tasks that dead publishers left: only its account may add tasks to the queues.
 locals {
-  scheduled = { dedup = contains(local.retrying, "dedup") ? ["sweep"] : [], fifo = ["sweep", "relay"], route = ["sweep", "relay"], delay = local.uses_handler ? ["relay"] : [] }
+  scheduled = {
+    dedup = contains(local.retrying, "dedup") ? ["sweep"] : []
+    fifo  = ["sweep", "relay"]
+    route = var.features.route_relay ? ["sweep", "relay"] : ["sweep"]
+    delay = local.uses_handler ? ["relay"] : []
+  }
 }
 
 module "subscription" {
@@ -111,6 +116,9 @@ module "function" {
   source_code     = local.function_code
   labels          = var.labels
 
+  # `doctor --live` reads this note, and then expects no job for `/relay`.
+  schedule_note = contains(keys(local.routes), each.key) && !var.features.route_relay ? " (no relay)" : ""
+
   secret_environment = { for name, secret in local.secrets[each.key] : "REDIS_URL" => secret if name == "url" }
   secret_files       = { for name, secret in local.secrets[each.key] : local.ca_file => secret if name == "ca" }
   vpc_connector      = length(local.secrets[each.key]) > 0 ? module.cache[0].vpc_connector : local.postgres_connector
@@ -124,6 +132,10 @@ module "function" {
     google_pubsub_topic_iam_member.publisher,
     google_secret_manager_secret_iam_member.reader,
     google_cloud_run_v2_service_iam_member.sink,
+
+    # Google creates the bucket gcf-v2-sources-… with a region's first function, and functions that race for it can fail with 409.
+    # Terraform cannot order the instances of one module, so only the release function can go first.
+    module.release_function,
   ]
 }
 

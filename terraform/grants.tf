@@ -13,8 +13,10 @@ locals {
   }
 
   # Their relays share one outbox, so each relay may publish to the source of any of them, or to the delayed topic if the message is due later.
-  relayed = concat([local.topics.fifo, local.topics.delayed], values(local.route_topics), local.relay_topics)
-  publishes = merge({ for name in keys(local.routes) : name => concat(local.relayed, local.lanes[name]) }, {
+  relayed           = concat([local.topics.fifo, local.topics.delayed], values(local.route_topics), local.relay_topics)
+  relayed_by_routes = var.features.route_relay ? local.relayed : []
+
+  publishes = merge({ for name in keys(local.routes) : name => concat(local.relayed_by_routes, local.lanes[name]) }, {
     dedup   = [local.topics.dedup_out]
     fifo    = concat([local.topics.fifo_out], local.relayed, local.lanes.fifo)
     delay   = local.delay_topics

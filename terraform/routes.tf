@@ -62,3 +62,10 @@ check "untargeted_delays" {
     error_message = "The delay function publishes a message without ptk-target to ${var.name_prefix}-final, which no function reads, so the message would be lost. Set topics.final to the topic of a route. If you subscribe to ${var.name_prefix}-final yourself, set features.dedup = false to confirm that."
   }
 }
+
+check "relay_topics_unused" {
+  assert {
+    condition     = var.features.route_relay || var.features.fifo || length(var.fifo.relay_topics) == 0
+    error_message = "fifo.relay_topics is set, but features.route_relay is false, so no function publishes the outbox. Remove one of the two."
+  }
+}

@@ -119,7 +119,7 @@ variable "routes" {
 }
 
 variable "features" {
-  description = "Features to deploy. The default is deduplication on Firestore, with alerts. Beside `routes`, `dedup` also needs `keep_dedup`, unless [another input configures the function](#add-a-route-to-a-deployment). `stored_retries` gives dedup and fifo a queue, so that they store failed messages instead of nacking them. It is on by default, except with enable_apis = false and no release service. A route always has a queue."
+  description = "Features to deploy. The default is deduplication on Firestore, with alerts. Beside `routes`, `dedup` also needs `keep_dedup`, unless [another input configures the function](#add-a-route-to-a-deployment). `stored_retries` gives dedup and fifo a queue, so that they store failed messages instead of nacking them. It is on by default, except with enable_apis = false and no release service. A route always has a queue. `route_relay = false` deploys [routes without the relay](#routes-without-the-relay) and its publisher grants."
   type = object({
     dedup          = optional(bool, true)
     delay          = optional(bool, false)
@@ -127,6 +127,7 @@ variable "features" {
     observability  = optional(bool, true)
     stored_retries = optional(bool)
     keep_dedup     = optional(bool, false)
+    route_relay    = optional(bool, true)
   })
   default = {}
 }

@@ -21,7 +21,7 @@ run "no_alerts_by_default" {
   }
 
   assert {
-    condition     = length(google_monitoring_alert_policy.gauge) == 0 && length(google_project_iam_member.metric_writer) == 0
+    condition     = length(google_monitoring_alert_policy.gauge) == 0 && length(google_project_iam_member.metric_writer) == 0 && length(google_project_iam_member.metric_quota) == 0
     error_message = "Without alerts, the module must create no policy and no grant."
   }
 }

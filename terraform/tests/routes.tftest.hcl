@@ -34,6 +34,40 @@ run "routes_with_different_filters_share_a_topic_and_a_sink" {
   }
 }
 
+run "without_the_relay_a_route_publishes_only_to_its_diversion_topic" {
+  command = plan
+
+  variables {
+    features = { route_relay = false, fifo = true }
+    routes = {
+      billing = { topic = "orders", url = "https://billing.example.com" }
+      mail    = { topic = "projects/other/topics/customers", url = "https://mail.example.com", settings = { FIFO_ON_POISON = "divert", FIFO_LANE_TOPIC = "lane" } }
+    }
+  }
+
+  assert {
+    condition     = [for grant in keys(local.publishers) : grant if startswith(grant, "route-")] == ["route-mail projects/my-project-1/topics/lane"]
+    error_message = jsonencode(keys(local.publishers))
+  }
+
+  assert {
+    condition     = contains(local.scheduled.fifo, "relay") && contains(keys(local.publishers), "fifo projects/other/topics/customers")
+    error_message = "The fifo function must keep its relay, also for the topics of routes."
+  }
+}
+
+run "relay_topics_without_a_relay" {
+  command = plan
+
+  variables {
+    features = { route_relay = false }
+    fifo     = { relay_topics = ["audit"] }
+    routes   = { billing = { topic = "orders", url = "https://billing.example.com" } }
+  }
+
+  expect_failures = [check.relay_topics_unused]
+}
+
 run "a_low_rate_limits_the_instances" {
   command = plan
 

@@ -38,12 +38,21 @@ test.each(searchSize({ usual: ['Firestore'], search: ['Firestore', 'Postgres'] }
 
     const deploy = guide('Deploy with Terraform');
     expect(deploy.block('hcl')).toContain(readme.block('hcl').replace(/^routes = { (.*) }$/, '$1'));
-    const inputs = [delayFunction.block('hcl'), postgres ? guide('Use Postgres').block('hcl') : ''];
+    const withoutRelay = guide('Leave out the relay').block('hcl').replace(/ }$/, ',');
+    const inputs = [
+      delayFunction.block('hcl').replace('features = {', withoutRelay),
+      postgres ? guide('Use Postgres').block('hcl') : '',
+    ];
     await terminal.save(
       'main.tf',
       deploy.block('hcl').replace('  routes =', `${inputs.join('\n')}\n$&`),
     );
     expect(await terminal.run(deploy.block('sh'))).not.toContain('Warning');
+    const [channel] = stage.cloud.all('google_monitoring_notification_channel');
+    const notified = stage.cloud
+      .all('google_monitoring_alert_policy')
+      .map(({ values }) => String(values.notification_channels));
+    expect(new Set(notified)).toEqual(new Set([channel?.values.id]));
     await serveAgentGrants(stage);
     startScheduler(stage);
     stage.serve('billing', sinkPort);

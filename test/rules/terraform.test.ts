@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { grants } from '../../tools/scripts/terraform-grants.ts';
 import {
@@ -94,6 +94,16 @@ describe('terraform/README.md', () => {
     ).toThrow('there is no grant modules/topic google_pubsub_topic_iam_member.all');
   });
 });
+
+test.each(readdirSync(`${terraformFolder}examples`))(
+  'terraform/examples/%s links the preparation of the project, and has the output for doctor',
+  (name) => {
+    const read = (file: string) =>
+      readFileSync(`${terraformFolder}examples/${name}/${file}`, 'utf8');
+    expect(read('README.md')).toContain('[Prepare the project](../../../docs/deploy.md)');
+    expect(read('outputs.tf')).toContain('output "environment" {');
+  },
+);
 
 describe('terraform/settings.json', () => {
   test('is up to date (`npm run readme` updates it)', () => {

@@ -174,6 +174,19 @@ export const routesCase: Case = {
   existing: [existingSecret, existing('google_pubsub_topic', { name: 'customers' })],
 };
 
+/** Two routes beside the delay function, without App Engine. */
+export const routesAndReleaseFunctionCase: Case = {
+  name: 'routes and the release function',
+  folder: '.',
+  variables: {
+    project_id: projectId,
+    features: { delay: true, observability: false },
+    delay: { release: 'function' },
+    topics: { final: 'orders' },
+    routes: { billing: billingRoute, refunds: { ...billingRoute, topic: 'refunds' } },
+  },
+};
+
 /** `examples/shop/terraform`, with alerts. */
 export const shopCase: Case = {
   name: 'shop',

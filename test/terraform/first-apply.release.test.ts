@@ -1,11 +1,13 @@
 import { expect, onTestFinished, test } from 'vitest';
-import type { Case } from './cases.ts';
+import { section } from '../journeys/support/page.ts';
+import { type Case, routesAndReleaseFunctionCase } from './cases.ts';
 import { deploymentOf } from './deployment.ts';
 import { held, openProjectWith, writeImports } from './existing-resources.ts';
-import { guideCase, writeGuide } from './guide.ts';
+import { guideCase, writeGuides } from './guide.ts';
 import { startProvider } from './provider/server.ts';
 import { firstApplyRules } from './rules/first-apply.ts';
 import { worldOf } from './rules/world.ts';
+import { openSimulated } from './simulated.ts';
 import { needTerraform } from './terraform-needed.ts';
 import { copyOf, type Edit, treeOfRepository } from './workspace.ts';
 
@@ -16,7 +18,7 @@ async function firstApply(one: Case, edits: readonly Edit[] = []) {
   const { root, remove } = copyOf(treeOfRepository, edits);
   const provider = await startProvider();
   onTestFinished(() => provider.close().finally(remove));
-  writeGuide(root);
+  writeGuides(root);
   const deployment = deploymentOf(needTerraform(), root, one, provider);
   const refused = [...(await deployment.init()), ...(await deployment.apply())];
   const world = worldOf(await deployment.state());
@@ -47,6 +49,27 @@ test('a service that starts before the field settings, and a late grant, are fou
     expect.stringContaining('granted only after the indexes'),
     expect.stringMatching(/does not wait for \S+google_firestore_field/),
   ]);
+});
+
+test("routes without the relay follow every rule, and the README's command keeps the database's settings in a destroy", {
+  timeout,
+}, async () => {
+  const { variables } = routesAndReleaseFunctionCase;
+  const features = { ...Object(variables.features), route_relay: false };
+  const { cloud, deployment, checks, close } = await openSimulated({
+    ...routesAndReleaseFunctionCase,
+    variables: { ...variables, features },
+  });
+  onTestFinished(close);
+  expect(await checks.apply()).toEqual([]);
+
+  const settings = cloud.all().filter(({ type }) => /^google_firestore_(field|index)$/.test(type));
+  const command = section('terraform/README.md', "Keep the database's settings").block('sh');
+  const addresses = [...command.matchAll(/'module\.toolkit\.(\S+)'/g)].map(([, one = '']) => one);
+  expect(await deployment.terraform.run('state', 'rm', ...addresses)).toMatchObject({ code: 0 });
+  expect(await deployment.destroy()).toEqual([]);
+  expect(settings).not.toEqual([]);
+  expect(cloud.all()).toEqual(settings);
 });
 
 test("the README's import blocks adopt existing resources without replacing them", async () => {

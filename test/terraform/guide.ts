@@ -3,15 +3,24 @@ import { join } from 'node:path';
 import type { Case } from './cases.ts';
 
 export const guideCase: Case = { name: 'guide', folder: 'guide', variables: { image: 'shop' } };
+export const routesGuideCase: Case = {
+  name: 'routes-guide',
+  folder: 'routes-guide',
+  variables: { image: 'billing' },
+};
 
-/** Writes the service of `docs/deploy.md` into a copy of the modules. */
-export function writeGuide(root: string): void {
-  const guide = readFileSync(new URL('../../docs/deploy.md', import.meta.url), 'utf8');
-  const [, service] = /```hcl\n(variable "image".*?)```/s.exec(guide) ?? [];
-  if (!service) throw new Error('docs/deploy.md has no block that starts with variable "image"');
-  mkdirSync(join(root, guideCase.folder));
-  writeFileSync(
-    join(root, guideCase.folder, 'main.tf'),
-    service.replace('./node_modules/pubsub-toolkit/terraform', '..'),
-  );
+const pages = { 'docs/deploy.md': guideCase, 'docs/routes.md': routesGuideCase };
+
+/** Writes the `main.tf` of each guide into a copy of the modules. */
+export function writeGuides(root: string): void {
+  for (const [page, { folder }] of Object.entries(pages)) {
+    const guide = readFileSync(new URL(`../../${page}`, import.meta.url), 'utf8');
+    const [, main] = /```hcl\n(variable "image".*?)```/s.exec(guide) ?? [];
+    if (!main) throw new Error(`${page} has no block that starts with variable "image"`);
+    mkdirSync(join(root, folder));
+    writeFileSync(
+      join(root, folder, 'main.tf'),
+      main.replace('./node_modules/pubsub-toolkit/terraform', '..'),
+    );
+  }
 }

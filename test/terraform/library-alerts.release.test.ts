@@ -38,6 +38,12 @@ test('the alert policies apply, and their queries find only the service’s own 
   expect(world.all('google_project_service').map(({ values }) => values.service)).toContain(
     'telemetry.googleapis.com',
   );
+  expect(world.all('google_project_iam_member').map(({ values }) => values.role)).toEqual(
+    expect.arrayContaining([
+      'roles/monitoring.metricWriter',
+      'roles/serviceusage.serviceUsageConsumer',
+    ]),
+  );
   const rules = rulesFileOf(world.all('google_monitoring_alert_policy'));
   const series = [
     'ptk_outbox_pending{database="other"}',

@@ -13,6 +13,7 @@ import {
   existingSecret,
   handlerLessCase,
   projectId,
+  routesAndReleaseFunctionCase,
   usedProjectCase,
 } from './cases.ts';
 import { deploymentOf, sentence } from './deployment.ts';
@@ -31,7 +32,7 @@ const example = (name: string): Case => ({
  * Applies a case with the modules of a release, and then installs today's. The examples stay those
  * of that release, as a user's configuration would.
  */
-async function upgraded(one: Case, version: '0.3.0' | '0.4.0' = '0.3.0') {
+async function upgraded(one: Case, version: '0.3.0' | '0.4.0' | '0.5.0' = '0.3.0') {
   const today = copyOf(treeOfRepository);
   const { root, remove } = copyOf(treeOfRepository);
   const provider = await startProvider({
@@ -102,6 +103,33 @@ test('a deployment of 0.4.0 keeps its default dedup function when it gets a rout
     'module.subscription["route-billing"].google_pubsub_subscription.this: create',
   );
   expect(changes.filter(isDestructive)).toEqual([]);
+});
+
+test('routes of 0.5.0 lose nothing in an upgrade, and only their relay with route_relay = false', {
+  timeout,
+}, async () => {
+  const { variables } = routesAndReleaseFunctionCase;
+  // Postgres has no indexes to plan.
+  const onPostgres = { ...variables, postgres: existingPostgres };
+  const { deployment, withInputs } = await upgraded(
+    { ...routesAndReleaseFunctionCase, variables: onPostgres },
+    '0.5.0',
+  );
+  const changes = await deployment.changes();
+  expect(changes).not.toEqual([]);
+  expect(changes.filter(isDestructive)).toEqual([]);
+  expect(await deployment.applyChanges()).toEqual([]);
+
+  const features = { ...Object(variables.features), route_relay: false };
+  const relay = ['route-billing', 'route-refunds'].flatMap((route) => [
+    `module.function["${route}"].google_cloud_scheduler_job.this["relay"]: delete`,
+    ...['orders', 'refunds', 'ptk-delayed'].map(
+      (topic) =>
+        `google_pubsub_topic_iam_member.publisher["${route} projects/${projectId}/topics/${topic}"]: delete`,
+    ),
+  ]);
+  const withoutRelay = await withInputs({ features }).changes();
+  expect(withoutRelay.filter(isDestructive).sort()).toEqual(relay.sort());
 });
 
 const moves = searchSize<readonly Case[]>({

@@ -47,7 +47,7 @@ export const renderMetrics = (): string =>
         ],
       ],
     ),
-    "Both routes need `roles/monitoring.metricWriter`. The OTLP endpoint needs no collector: copy `metrics.mjs` from [the shop](../../examples/shop/README.md#metrics). Google's deprecated Cloud Monitoring exporter writes to `workload.googleapis.com`, which the alerts do not query.",
+    "Both routes need `roles/monitoring.metricWriter`. The OTLP endpoint also needs `roles/serviceusage.serviceUsageConsumer` on the project, but no collector: copy `metrics.mjs` from [the shop](../../examples/shop/README.md#metrics). Google's deprecated Cloud Monitoring exporter writes to `workload.googleapis.com`, which the alerts do not query.",
     '## Alerts',
     "The package contains Prometheus rules in `terraform/prometheus-rules.yml`; add the file to `rule_files`. Terraform's library module creates the same [alerts in Cloud Monitoring](../../terraform/modules/library/README.md#alerts).",
     table(

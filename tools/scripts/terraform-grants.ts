@@ -38,7 +38,7 @@ export const grants: readonly Grant[] = [
     member: `\${each.value.member}`,
     who: 'each deployable',
     which:
-      'that it publishes to: sink, final, targets, diversion, probe, and for the relays of fifo and routes all their sources and the delayed topic',
+      'that it publishes to: sink, final, targets, diversion, probe, and for the relays of fifo and routes all their sources and the delayed topic (for routes, only with `features.route_relay`)',
     why: 'to pass messages on',
   },
   {
@@ -242,6 +242,13 @@ export const libraryGrants: readonly Grant[] = [
     who: 'NAME-service, with `alerts`',
     which: '',
     why: 'to export the metrics that the alerts query',
+  },
+  {
+    at: 'modules/library google_project_iam_member.metric_quota',
+    ...service,
+    who: 'NAME-service, with `alerts`',
+    which: '',
+    why: "to use the project's quota at Google's OTLP endpoint",
   },
   {
     at: 'modules/postgres google_project_iam_member.client',

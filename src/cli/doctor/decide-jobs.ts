@@ -64,6 +64,13 @@ function jobsFor({ url, command, accounts }: WantedJob, jobs: readonly Job[]): J
   );
 }
 
+/** Terraform's `features.route_relay = false` leaves this note on the job of a route's `/sweep`. */
+export const declaresNoRelay = (description = ''): boolean => description.endsWith('(no relay)');
+
+const isLeftOut = (wanted: WantedJob, jobs: readonly Job[]): boolean =>
+  wanted.command === 'relay' &&
+  jobsFor({ ...wanted, command: 'sweep' }, jobs).some((job) => declaresNoRelay(job.description));
+
 function decideJob(place: Place, wanted: WantedJob, job: Job): CheckResult {
   const gcloud = gcloudIn(place.projectId);
   const {
@@ -129,11 +136,13 @@ export function decideJobs(
     const command = gcloud.grant('cloudscheduler.viewer', 'user:EMAIL');
     return { notChecked: [{ what: 'schedules', why, command }] };
   }
+  const existing = 'value' in found ? found.value : [];
   const outcomes = wanted.map((one): CheckResult => {
-    const jobs = jobsFor(one, 'value' in found ? found.value : []);
+    const jobs = jobsFor(one, existing);
     const outcomes = jobs.map((job) => decideJob(place, one, job));
     // One working job is enough.
     if (jobs.length > 0) return outcomes.find(({ checked }) => checked) ?? merged(outcomes);
+    if (isLeftOut(one, existing)) return {};
     const [service = 'SERVICE', region = 'LOCATION'] = cloudRunOf(one.url);
     const name = `projects/${place.projectId}/locations/${region}/jobs/${service}-${one.command}`;
     const enable = isDisabled ? `${gcloud.enableService('cloudscheduler.googleapis.com')} && ` : '';

@@ -17,3 +17,8 @@ output "dashboard" {
   description = "Id of the dashboard."
   value       = module.toolkit.dashboard
 }
+
+output "environment" {
+  description = "Environment variables of each function, for `doctor --terraform`."
+  value       = module.toolkit.environment
+}

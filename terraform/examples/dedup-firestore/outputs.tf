@@ -12,3 +12,8 @@ output "dead_letters" {
   description = "Dead-letter subscription."
   value       = module.toolkit.dead_letter_subscriptions.dedup
 }
+
+output "environment" {
+  description = "Environment variables of each function, for `doctor --terraform`."
+  value       = module.toolkit.environment
+}

@@ -12,3 +12,8 @@ output "cache_address" {
   description = "Host and port of the cache."
   value       = module.toolkit.cache_address
 }
+
+output "environment" {
+  description = "Environment variables of each function, for `doctor --terraform`."
+  value       = module.toolkit.environment
+}

@@ -12,3 +12,8 @@ output "task_queues" {
   description = "Queues that hold delayed messages."
   value       = module.toolkit.task_queues
 }
+
+output "environment" {
+  description = "Environment variables of each function, for `doctor --terraform`."
+  value       = module.toolkit.environment
+}

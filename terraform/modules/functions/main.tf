@@ -71,21 +71,18 @@ resource "google_cloud_run_v2_service_iam_member" "invoker" {
   member   = google_service_account.invoker.member
 }
 
+# A job is not retried, because the next minute comes anyway. That is the default: the provider does not send
+# `retry_count = 0`, so every plan would add it again.
 resource "google_cloud_scheduler_job" "this" {
   for_each = var.schedules
 
   project          = var.project_id
   region           = var.region
   name             = "${coalesce(var.long_name, var.name)}-${each.key}"
-  description      = "Pub/Sub toolkit: posts to ${each.value} of the ${var.entry_point} function"
+  description      = "Pub/Sub toolkit: posts to ${each.value} of the ${var.entry_point} function${var.schedule_note}"
   schedule         = "* * * * *"
   time_zone        = "Etc/UTC"
   attempt_deadline = "${max(15, var.timeout_seconds)}s"
-
-  # The next minute comes anyway.
-  retry_config {
-    retry_count = 0
-  }
 
   http_target {
     http_method = "POST"

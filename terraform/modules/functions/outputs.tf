@@ -20,6 +20,6 @@ output "push" {
 }
 
 output "invoker" {
-  description = "Email of the account that may call the function. It does not wait for the function, whose own environment may name it."
+  description = "Email of the account that may call the function. With a literal module key, a reference does not wait for the function, whose own environment may name the account. With a computed key, it waits for the whole module."
   value       = google_service_account.invoker.email
 }

@@ -108,6 +108,12 @@ variable "schedules" {
   default     = {}
 }
 
+variable "schedule_note" {
+  description = "Text to append to the description of each schedule."
+  type        = string
+  default     = ""
+}
+
 variable "labels" {
   description = "Labels."
   type        = map(string)

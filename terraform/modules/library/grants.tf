@@ -66,6 +66,15 @@ resource "google_project_iam_member" "metric_writer" {
   member  = local.member
 }
 
+# Google's OTLP endpoint also requires `serviceusage.services.use` on the quota project.
+resource "google_project_iam_member" "metric_quota" {
+  count = local.has_alerts ? 1 : 0
+
+  project = var.project_id
+  role    = "roles/serviceusage.serviceUsageConsumer"
+  member  = local.member
+}
+
 # --- Pub/Sub, and calls of the service --------------------------------------
 
 resource "google_pubsub_topic_iam_member" "dead_letter_agent" {

@@ -136,6 +136,15 @@ describe('the schedule', () => {
     );
   });
 
+  test("of a route needs no relay if the route's own sweep says so", () => {
+    const routes: PushRoute[] = [{ ...route, kind: 'route' }];
+    const sweep = { ...job, name: 'sweep', ...calling({ uri: `${origin}/sweep` }) };
+    const noted = { ...sweep, description: 'posts to /sweep of the route function (no relay)' };
+    const ofOther = { ...noted, ...calling({ uri: 'https://other.example.com/sweep' }) };
+    expect(check([noted], routes)).toMatch(/^ok: [^\n]*sweep[^\n]*$/);
+    expect(check([sweep, ofOther], routes)).toMatch(/^failed: .*create http shop-relay/);
+  });
+
   test('is missing if the API is disabled', () => {
     const found = { unchecked: 'Cloud Scheduler API has not been used in project 1' };
     expect(linesOf(decideJobs(place, wantedJobsOf([{ ...route, kind: 'delay' }]), found))).toMatch(

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { type Case, exampleCases, projectId } from '../cases.ts';
 import { errorsOf } from '../deployment.ts';
-import { guideCase, writeGuide } from '../guide.ts';
+import { guideCase, routesGuideCase, writeGuides } from '../guide.ts';
 import { faultsFoundBy } from '../planted/all.ts';
 import { missedFaults } from '../planted/detect.ts';
 import { terraformIn } from '../terraform.ts';
@@ -32,10 +32,10 @@ run "${name.replace('examples/', '')}" {
 `;
 
 test(`every example is valid and can be planned with ${providerName}`, { timeout }, async () => {
-  const cases = [...exampleCases, guideCase, valkeyCase];
+  const cases = [...exampleCases, guideCase, routesGuideCase, valkeyCase];
   expect(cases.map(({ name }) => name)).toContain('examples/complete');
   const { root, terraform } = await openWorkspace();
-  writeGuide(root);
+  writeGuides(root);
   writeFileSync(
     join(root, 'tests/examples.tftest.hcl'),
     `mock_provider "google" { source = "./tests/mocks" }\n${cases.map(runBlockOf).join('')}`,

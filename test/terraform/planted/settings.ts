@@ -109,7 +109,9 @@ export const settingFaults: readonly Planted[] = [
   },
   {
     kind: 'a missing sweep job',
-    edits: [{ file: 'deployables.tf', from: 'fifo = ["sweep", "relay"]', to: 'fifo = ["relay"]' }],
+    edits: [
+      { file: 'deployables.tf', from: 'fifo  = ["sweep", "relay"]', to: 'fifo  = ["relay"]' },
+    ],
     foundBy: 'rules',
     says: /no Cloud Scheduler job posts to \/sweep/,
   },

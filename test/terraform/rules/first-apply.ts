@@ -29,6 +29,24 @@ export const firstApplyRules: readonly Rule[] = [
       }),
   },
   {
+    name: "a release function is created first, so that no functions race for Google's source bucket",
+    findings(world) {
+      const functions = deployedIn(world).filter(({ kind }) => kind !== 'appengine');
+      const release = functions.find(({ kind }) => kind === 'release');
+      return functions
+        .filter((one) => release && one !== release && !hasWaitedFor(one, release))
+        .map(({ address }) => `${address}: it does not wait for the release function`);
+    },
+  },
+  {
+    name: "no job has a retry count of 0, which Google's provider plans again after every apply",
+    findings: (world) =>
+      world
+        .all('google_cloud_scheduler_job')
+        .filter(({ values }) => blockOf(values, 'retry_config')?.retry_count === 0)
+        .map(({ address }) => `${address}: omit retry_config`),
+  },
+  {
     name: 'database access propagates while the indexes are built',
     findings: (world) =>
       world

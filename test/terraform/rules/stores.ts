@@ -1,3 +1,4 @@
+import { declaresNoRelay } from '../../../src/cli/doctor/decide-jobs.ts';
 import { type Deployed, deployedIn, ordersStreams } from './deployables.ts';
 import { type Applied, blockOf, type Rule, secondsOf, textOf } from './world.ts';
 
@@ -83,17 +84,21 @@ export const storeRules: readonly Rule[] = [
     findings: (world) =>
       deployedIn(world)
         .filter(ordersStreams)
-        .flatMap(({ address, uri }) =>
-          ['/sweep', '/relay'].flatMap((path) => {
-            const job = world
+        .flatMap(({ address, kind, uri }) => {
+          const jobOf = (path: string) =>
+            world
               .all('google_cloud_scheduler_job')
               .find(({ values }) => blockOf(values, 'http_target')?.uri === uri + path);
+          const hasNoRelay =
+            kind === 'route' && declaresNoRelay(textOf(jobOf('/sweep')?.values.description));
+          return (hasNoRelay ? ['/sweep'] : ['/sweep', '/relay']).flatMap((path) => {
+            const job = jobOf(path);
             if (!job) return [`${address}: no Cloud Scheduler job posts to ${path}`];
             const { schedule } = job.values;
             return schedule === '* * * * *'
               ? []
               : [`${job.address}: schedule is ${textOf(schedule)}; it must be * * * * *`];
-          }),
-        ),
+          });
+        }),
   },
 ];

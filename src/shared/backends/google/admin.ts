@@ -30,6 +30,7 @@ export type TaskState = {
 /** A Cloud Scheduler job. */
 export type Job = {
   readonly name: string;
+  readonly description?: string;
   readonly state?: string;
   readonly httpTarget?: {
     readonly uri?: string;
