@@ -20,7 +20,7 @@ export function writeGuides(root: string): void {
     mkdirSync(join(root, folder));
     writeFileSync(
       join(root, folder, 'main.tf'),
-      main.replace('./node_modules/pubsub-toolkit/terraform', '..'),
+      main.replace(/\.\/node_modules\/pubsub-toolkit\/terraform\/?/, '../'),
     );
   }
 }
