@@ -8,7 +8,13 @@ import {
   type VerdictHandler,
 } from '../core/delivery.ts';
 import { memoized } from '../core/lazy.ts';
-import { attribute, type Message, sequenceRefOf, streamSourceOf } from '../core/message.ts';
+import {
+  attribute,
+  logIdsOf,
+  type Message,
+  sequenceRefOf,
+  streamSourceOf,
+} from '../core/message.ts';
 import { shareCalls } from '../core/shared-calls.ts';
 import { decideAction } from '../execution/decide-action.ts';
 import { finish } from '../execution/finish.ts';
@@ -31,6 +37,16 @@ const otherNameMs = 60_000;
 const otherNameKeyOf = (message: Message): string =>
   `${streamSourceOf(message)?.origin} ${message.attributes[attribute.epoch]} ${message.attributes[attribute.stream]}`;
 
+/** @param delta the message's sequence number minus the stream's last completed number, if known */
+function logNotRun(
+  { log }: StreamEngine,
+  { message, position: { stream, seq } }: LocalDelivery,
+  text: string,
+  decision: { readonly cause?: string; readonly delta: number | undefined },
+): void {
+  log.debug({ ...logIdsOf(message), stream, seq, ...decision }, text);
+}
+
 /** Takes a delivery through the four stages; see `turn.ts`. */
 async function passStages(engine: StreamEngine, delivery: LocalDelivery): Promise<Verdict | Move> {
   const { position, context } = delivery;
@@ -40,6 +56,11 @@ async function passStages(engine: StreamEngine, delivery: LocalDelivery): Promis
   };
   const first = await waitUnacked(engine, delivery);
   if (!first) return delivery.answer;
+  if (first.kind === 'wait') {
+    // For the other causes, `delta` is a placeholder.
+    const delta = first.reason === 'early' || first.reason === 'busy' ? first.delta : undefined;
+    logNotRun(engine, delivery, 'waits for its turn', { cause: first.reason, delta });
+  }
   const result = first.kind === 'wait' ? await parkWaiting(engine, delivery, first) : first;
   switch (result.kind) {
     case 'process':
@@ -56,6 +77,8 @@ async function passStages(engine: StreamEngine, delivery: LocalDelivery): Promis
       const { cursor } = result;
       if (result.letter && isLateMessage(engine, cursor, position))
         return guardDrain(await runLateMessage(engine, delivery, context, cursor?.round));
+      const delta = cursor?.epoch === position.epoch ? position.seq - cursor.last : undefined;
+      logNotRun(engine, delivery, 'behind its cursor', { delta });
       const letter = await deadLetterOfPassed(engine, delivery, result, cursor);
       // A process may have parked a duplicate and then crashed. If this cleanup fails, the sweep
       // removes the duplicate.

@@ -389,3 +389,13 @@ describe('a commit', () => {
     expect(parked()).toEqual([]);
   });
 });
+
+test('the debug log has the delta of a message that waits, and of one behind the cursor', async () => {
+  const debug = vi.fn();
+  const worker = parking().process({ log: { ...silentLog, debug } })(recording());
+  for (const number of [3, 1, 2, 1]) await worker(numbered(number), context());
+  expect(debug.mock.calls).toEqual([
+    [{ messageId: 'm3', stream: 's', seq: 3, cause: 'early', delta: 3 }, 'waits for its turn'],
+    [{ messageId: 'm1', stream: 's', seq: 1, delta: -2 }, 'behind its cursor'],
+  ]);
+});
