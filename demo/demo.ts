@@ -1,9 +1,9 @@
 import { PubSub } from '@google-cloud/pubsub';
 import type { Invocation } from '../src/cli/command-line/invocation.ts';
-import { startSchedule } from '../src/cli/dev/schedule.ts';
 import { type FaultRule, seededRandom } from '../src/emulator/core/faults.ts';
 import { pubsubPublisher } from '../src/shared/backends/google/pubsub.ts';
 import { checkEffects } from './check.ts';
+import { scheduleFifo } from './deployables.ts';
 import { readDeliveries } from './input.ts';
 import { demoDatabase } from './open-database.ts';
 import { trackProgress } from './progress.ts';
@@ -16,7 +16,6 @@ import { unrulyPublisher } from './unruly-publisher.ts';
 /** The demo gives up after this long without progress; Google's emulators are slow. */
 const giveUpAfterMs = { embedded: 90_000, official: 300_000 };
 const pollMs = 200;
-const scheduleEveryMs = 2_000;
 
 /** Resolves to the exit code: 0 when nothing was lost, doubled, out of order or early. */
 export async function runDemo({ flags }: Invocation<'demo'>): Promise<number> {
@@ -58,16 +57,9 @@ async function keepRunning(stack: Stack, official: boolean): Promise<never> {
       `What became of each webhook: http://${stack.env.PUBSUB_EMULATOR_HOST}/console/ until Ctrl-C`,
     );
   }
-  runSchedule(stack);
+  scheduleFifo(stack.urls);
   return new Promise<never>(() => {});
 }
-
-/** What a scheduler calls in production. */
-const runSchedule = ({ urls }: Stack) =>
-  startSchedule(
-    scheduleEveryMs,
-    ['relay', 'sweep'].map((command) => () => fetch(`${urls.fifo}${command}`, { method: 'POST' })),
-  );
 
 type DemoOptions = Pick<StackOptions, 'seed' | 'without' | 'official'> & {
   readonly chaos: number;
@@ -100,7 +92,7 @@ async function pushThrough(
     topics,
   );
   publishing.catch(() => {});
-  const schedule = runSchedule(stack);
+  const schedule = scheduleFifo(stack.urls);
   const killAt = options.chaos > 0 ? Math.floor(deliveries.length * 0.3) : Number.POSITIVE_INFINITY;
   const cutAt = options.chaos > 0 ? Math.floor(deliveries.length * 0.6) : Number.POSITIVE_INFINITY;
   let killed = 0;

@@ -1,10 +1,10 @@
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 import type { FaultRule } from '../src/emulator/core/faults.ts';
 import { modeVariables } from '../src/emulator/mode.ts';
 import { startGoogleEmulator } from '../tools/scripts/servers/google-emulators.ts';
 import { type Running, run } from '../tools/scripts/servers/processes.ts';
 
-/** Pub/Sub, Firestore and Cloud Tasks for the demo's processes. */
+/** Pub/Sub, Firestore and Cloud Tasks for the processes of the demo and of `examples/pipeline/`. */
 export type Emulators = {
   readonly env: Readonly<
     Record<'PUBSUB_EMULATOR_HOST' | 'FIRESTORE_EMULATOR_HOST' | 'CLOUD_TASKS_EMULATOR_HOST', string>
@@ -17,6 +17,8 @@ export type Emulators = {
 };
 
 export type EmulatorsOptions = {
+  /** The folder that `npm run build` has filled. */
+  readonly dist: string;
   readonly seed: number;
   readonly appEngineUrl: string;
   /** Variables by which the console finds what the deployables keep. */
@@ -26,8 +28,6 @@ export type EmulatorsOptions = {
   /** The emulator's production mode, in which the deployables take their production paths. */
   readonly production: boolean;
 };
-
-const command = fileURLToPath(new URL('../src/cli/main.js', import.meta.url));
 
 /** Each a process of its own. */
 export async function startEmulators({
@@ -64,6 +64,7 @@ export async function startEmulators({
 }
 
 async function startEmbedded({
+  dist,
   seed,
   appEngineUrl,
   settings,
@@ -72,7 +73,7 @@ async function startEmbedded({
   let addresses: Readonly<Record<string, string>> = {};
   const running = await run({
     name: 'emulator',
-    script: command,
+    script: join(dist, 'src/cli/main.js'),
     args: [
       'emulator',
       '--json',

@@ -1,9 +1,8 @@
 import type { PubSub, Subscription } from '@google-cloud/pubsub';
 import { createResources } from '../src/cli/dev/resources.ts';
 import { forward } from '../tools/scripts/servers/push-forwarder.ts';
+import { pushingTo } from './push-subscription.ts';
 import { queue, type Stack, type StackOptions, topics } from './stack.ts';
-
-const retryPolicy = { minimumBackoff: '0.1s', maximumBackoff: '1s' };
 
 type ResourcesOptions = Pick<StackOptions, 'without' | 'official'>;
 
@@ -25,7 +24,7 @@ export async function prepare(
     name: topic,
     topic,
     ackDeadlineSeconds: 10,
-    ...(!official && { pushConfig: { pushEndpoint }, retryPolicy }),
+    ...(!official && pushingTo(pushEndpoint)),
   }));
   await createResources(stack.env, { subscriptions, queues: [{ name: queue }] });
   return official ? endpoints.map(([topic, url]) => forward(pubsub, topic, url)) : [];

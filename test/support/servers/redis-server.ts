@@ -1,10 +1,11 @@
-import { readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import type { TestProject } from 'vitest/node';
-import { findProgram } from '../../../tools/scripts/servers/find-program.ts';
-import { freePort, runProgram } from '../../../tools/scripts/servers/processes.ts';
+import { freePort } from '../../../tools/scripts/servers/processes.ts';
+import {
+  type RedisServer,
+  startRedisProcess,
+} from '../../../tools/scripts/servers/redis-process.ts';
 import { urlIfMissing } from '../runner/requirements.ts';
 
 declare module 'vitest' {
@@ -25,19 +26,13 @@ export default async function setup(project: TestProject): Promise<() => Promise
   return server.kill;
 }
 
-export type RedisServer = {
-  readonly port: number;
-  readonly url: string;
-  kill(): Promise<void>;
-  /** Begins again on the same port, with nothing stored. */
-  restart(): Promise<void>;
-};
+export type { RedisServer };
 
 /** A `redis-server` on a free port that keeps nothing on disk. */
 export const startRedisServer = (...args: string[]): Promise<RedisServer> =>
-  start('redis-server', args);
+  startRedisProcess('redis-server', args);
 
-export const startValkeyServer = (): Promise<RedisServer> => start('valkey-server', []);
+export const startValkeyServer = (): Promise<RedisServer> => startRedisProcess('valkey-server');
 
 /**
  * What a client must trust of a server with TLS: made once, valid until 2124, for `localhost` and
@@ -95,47 +90,4 @@ export async function startSecureRedisServer(
 
 function pemOf(name: 'ca' | Certificate | `${Certificate}-key`): string {
   return fileURLToPath(new URL(`redis-tls/${name}.pem`, import.meta.url));
-}
-
-async function start(command: string, args: readonly string[]): Promise<RedisServer> {
-  if (!findProgram(command)) throw new Error(`${command} is not on PATH: install that package.`);
-  const port = await freePort();
-  let begun = Promise.withResolvers<void>();
-  // A server that has had a replica leaves its data where it ran, and the next one there would
-  // begin with it.
-  const file = `ptk-redis-${process.pid}-${port}.rdb`;
-  const { kill, restart } = await runProgram({
-    name: command,
-    command,
-    args: [
-      '--port',
-      String(port),
-      '--bind',
-      '127.0.0.1',
-      '--dir',
-      tmpdir(),
-      '--dbfilename',
-      file,
-      '--save',
-      '',
-      '--appendonly',
-      'no',
-      ...args,
-    ],
-    env: {},
-    untilReady: () => begun.promise,
-    onLine: (line) => line.includes('Ready to accept connections') && begun.resolve(),
-  });
-  return {
-    port,
-    url: `redis://127.0.0.1:${port}`,
-    async kill() {
-      await kill();
-      rmSync(join(tmpdir(), file), { force: true });
-    },
-    restart() {
-      begun = Promise.withResolvers<void>();
-      return restart();
-    },
-  };
 }
