@@ -28,12 +28,13 @@ const exempt: Readonly<Record<string, string>> = {
   'under-faults.test.mjs': ownEmulator,
 };
 
+// test/pipeline/e2e/example.release.test.ts runs the pipeline as a whole.
 // test/shop/e2e/shop.release.test.ts runs the shop as a whole.
 // test/package/nestjs.release.test.ts installs NestJS and runs its recipe.
 // test/journeys/tutorial.release.test.ts runs the tutorial.
 const examples = ourFiles('examples')
   .map((path) => path.slice('examples/'.length))
-  .filter((path) => !/^(nestjs|shop|tutorial)\//.test(path));
+  .filter((path) => !/^(nestjs|pipeline|shop|tutorial)\//.test(path));
 const tested = nonEmpty(
   ourFiles('test/examples')
     .filter((path) => path.endsWith('.test.ts'))

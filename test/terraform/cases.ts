@@ -212,6 +212,13 @@ export const shopCase: Case = {
   cloudSql: 'PRIMARY',
 };
 
+/** `examples/pipeline/terraform`, with this store for the keys of the dedup function. */
+export const pipelineCase = (dedup: 'firestore' | 'redis'): Case => ({
+  name: `pipeline-${dedup}`,
+  folder: 'examples/pipeline',
+  variables: { project_id: projectId, dedup },
+});
+
 /** The root module, with the variables that change the most resources. */
 export const rootCases: readonly Case[] = [
   { name: 'defaults', folder: '.', variables: { project_id: projectId } },
@@ -228,9 +235,11 @@ export const rootCases: readonly Case[] = [
   { name: 'valkey', folder: '.', variables: { project_id: projectId, dedup_backend: 'valkey' } },
 ];
 
-/** The shop and every folder of `terraform/examples`. */
+/** The shop, the pipeline and every folder of `terraform/examples`. */
 export const exampleCases: readonly Case[] = [
   shopCase,
+  pipelineCase('firestore'),
+  pipelineCase('redis'),
   ...readdirSync(join(treeOfRepository, 'examples'), { withFileTypes: true })
     .filter((entry) => entry.isDirectory())
     .map(({ name }) => ({

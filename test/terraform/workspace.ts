@@ -26,10 +26,16 @@ const shopSources = ['orders', 'billing', 'shipping'].map((name) => ({
   from: '"../../../terraform/modules/library"',
   to: '"../../modules/library"',
 }));
+const pipelineSource = {
+  file: 'examples/pipeline/main.tf',
+  from: '"../../../terraform"',
+  to: '"../.."',
+};
 
 /**
  * A copy of a tree of HCL beside a `dist/deploy` as `npm run build` makes it; Terraform writes into
- * the folders that it works in. The shop's configuration is among its examples, as `examples/shop`.
+ * the folders that it works in. The configurations of the shop and the pipeline are among its
+ * examples, as `examples/shop` and `examples/pipeline`.
  *
  * @throws Error where a text that is to be replaced is not there
  */
@@ -42,12 +48,13 @@ export function copyOf(tree: string, edits: readonly Edit[] = []): Workspace {
       filter: (path) => !ofSomebody.test(path.slice(from.length)),
     });
   copy(tree, root);
-  copy(join(repository, 'examples/shop/terraform'), join(root, 'examples/shop'));
+  for (const example of ['examples/shop', 'examples/pipeline'])
+    copy(join(repository, example, 'terraform'), join(root, example));
   mkdirSync(join(folder, 'dist'));
   symlinkSync(join(repository, 'dist', 'deploy'), join(folder, 'dist', 'deploy'));
   const remove = () => rmSync(folder, { recursive: true, force: true });
   try {
-    plant(root, [...shopSources, ...edits]);
+    plant(root, [...shopSources, pipelineSource, ...edits]);
   } catch (error) {
     remove();
     throw error;

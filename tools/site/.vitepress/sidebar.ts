@@ -13,6 +13,7 @@ export const sections: Readonly<Record<string, readonly string[]>> = {
     'docs/concepts',
     'docs/guarantees',
     'examples/shop/README',
+    'examples/pipeline/README',
   ],
   Messaging: [
     'docs/publishing',
