@@ -17,8 +17,10 @@ export function startRedis(): Promise<RedisServer> {
   return startRedisProcess(program);
 }
 
+/** The number of message keys, without the function's counters. */
 export async function countKeys({ url }: RedisServer): Promise<number> {
   const { createClient } = await import('redis');
   const client = await createClient({ url }).connect();
-  return client.dbSize().finally(() => client.destroy());
+  const keys = await client.keys('ptk:dedup:*').finally(() => client.destroy());
+  return keys.length;
 }
