@@ -17,10 +17,10 @@ export function startRedis(): Promise<RedisServer> {
   return startRedisProcess(program);
 }
 
-/** The number of message keys, without the function's counters. */
+/** The number of message keys that the consumer `ptk-dedup` has stored. */
 export async function countKeys({ url }: RedisServer): Promise<number> {
   const { createClient } = await import('redis');
   const client = await createClient({ url }).connect();
-  const keys = await client.keys('ptk:dedup:*').finally(() => client.destroy());
+  const keys = await client.keys('ptk:dedup:ptk-dedup:*').finally(() => client.destroy());
   return keys.length;
 }
