@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { section } from '../journeys/support/page.ts';
+import { textOf } from '../rules/source.ts';
 import { type Case, routesAndReleaseFunctionCase } from './cases.ts';
 import { deploymentOf } from './deployment.ts';
 import { held, openProjectWith, writeImports } from './existing-resources.ts';
@@ -64,7 +64,8 @@ test("routes without the relay follow every rule, and the README's command keeps
   expect(await checks.apply()).toEqual([]);
 
   const settings = cloud.all().filter(({ type }) => /^google_firestore_(field|index)$/.test(type));
-  const command = section('terraform/README.md', "Keep the database's settings").block('sh');
+  const printed = /# Keep the database's settings\n.*?```sh\n(.*?)```/s;
+  const [, command = ''] = printed.exec(textOf('terraform/README.md')) ?? [];
   const addresses = [...command.matchAll(/'module\.toolkit\.(\S+)'/g)].map(([, one = '']) => one);
   expect(await deployment.terraform.run('state', 'rm', ...addresses)).toMatchObject({ code: 0 });
   expect(await deployment.destroy()).toEqual([]);

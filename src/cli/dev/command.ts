@@ -1,4 +1,3 @@
-import http from 'node:http';
 import { createPushLimits } from '../../emulator/pubsub/push-limits.ts';
 import { startEmulator } from '../../emulator/server.ts';
 import { lineLog, terminalLog } from '../../runtime/context/log.ts';
@@ -85,8 +84,6 @@ function replaceEnvironment(env: Environment, noProxy: string): void {
   for (const name of Object.keys(process.env)) if (!isKept(name)) delete process.env[name];
   // With NODE_USE_ENV_PROXY, `fetch` has read its proxy already.
   Object.assign(process.env, env, { no_proxy: noProxy });
-  // The default agent, which sends the emulator's pushes, has also read `no_proxy` already.
-  http.globalAgent = new http.Agent({ keepAlive: true, timeout: 5_000 });
 }
 
 /**

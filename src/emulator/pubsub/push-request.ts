@@ -6,6 +6,9 @@ import type { Delivery } from './delivery.ts';
 import { msOf } from './messages.ts';
 import type { PushConfig, SubscriptionSettings } from './settings.ts';
 
+/** Node's default agent may use a proxy, which cannot reach this machine's loopback address. */
+const loopbackAgent = new http.Agent({ keepAlive: true, timeout: 5_000 });
+
 export type PushRequests = {
   /**
    * The status of the answer; 0 where there was none before the ack deadline. A 102 counts by
@@ -29,6 +32,7 @@ export function createPushRequests(time: Time, identity: Identity): PushRequests
   const send = (endpoint: string, { headers, body }: Content) => {
     const request = (endpoint.startsWith('https:') ? https : http).request(endpoint, {
       method: 'POST',
+      ...(endpoint.startsWith('http://127.0.0.1:') && { agent: loopbackAgent }),
       headers,
     });
     open.push(request);
