@@ -86,4 +86,20 @@ export const exceptions: readonly Exception[] = [
     reason: 'A publish that creates its topic logs a new warning.',
     test: { title: 'a schedule warns only if its id is pending for another topic' },
   },
+  {
+    file: 'test/delay/integration/due-times.long.test.ts',
+    text: 'a whole number of ms from 0, or',
+    replacement: 'a number of ms, or',
+    kind: 'wording',
+    reason: 'A delay may be fractional or negative, so the error no longer rules those out.',
+    test: { title: 'becomes a dead letter with a reason' },
+  },
+  {
+    file: 'test/delay/unit/on-message.test.ts',
+    text: "{ 'ptk-delay-ms': '-5' }",
+    replacement: "{ 'ptk-delay-ms': 'soon' }",
+    kind: 'corrected result',
+    reason: 'A negative delay is overdue, so its message is delivered instead of dead-lettered.',
+    test: { title: 'is dead-lettered' },
+  },
 ];
