@@ -12,7 +12,7 @@ export const isPackage = (id: string): boolean => !id.startsWith('.') && !id.sta
 const libraryGroup = {
   name: 'library',
   test: (path: string) =>
-    /\/src\/(shared\/(core|dedup|delay|fifo|outbox|backends\/transports)\/|runtime\/local\/across-copies|low-level\/sequencer|operator\/streams\/commands)/.test(
+    /\/src\/(shared\/(core|dedup|delay|fifo|outbox|backends\/transports)\/|runtime\/local\/across-copies|low-level\/(sequencer|publisher)|operator\/streams\/commands)/.test(
       path,
     ) &&
     // These load other packages, or only `connect` needs them.
