@@ -17,60 +17,84 @@ export type BodyMemory = {
   briefly<T>(bytes: number, calls: () => Promise<T>): Promise<T>;
 };
 
+/** What a stored message needs before it is claimed. */
+export interface MessageNeeds {
+  readonly bodyBytes: number;
+  /** The message has failed before, and so gets only the retries' share of memory and slots. */
+  readonly isRetry: boolean;
+}
+
 /** The room for one body at a time. A small body needs none, and a single body always fits. */
 export type BodyHold = {
   /** The size of the largest body that may be loaded now. */
   allowedBytes(): number;
   /** Takes the room if it is free, and no other work waits for it. */
-  tryTake(bytes: number): boolean;
+  tryTake(needs: MessageNeeds): boolean;
   /**
    * Waits for the room, and leaves the caller's slot to other work meanwhile, or if that waits.
    * @returns false if the caller must end without starting a handler
    */
-  take(bytes: number, slot: SlotSharing | undefined): Promise<boolean>;
+  take(needs: MessageNeeds, slot: SlotSharing | undefined): Promise<boolean>;
   release(): void;
 };
 
-/** Loading a body and sending it to a sink takes about ten times its size. */
-const heldBytes = maxMessageBytes;
-/** Further room for bodies up to `mediumBytes`, so that they do not wait behind the largest ones. */
-const reserveBytes = 3_000_000;
 const mediumBytes = 1_000_000;
 
+/** Loading a body and sending it to a sink takes about ten times its size. */
+const poolBytes = {
+  /** The reserve that failing messages cannot fill. */
+  firstAttempts: maxMessageBytes,
+  largeRetries: maxMessageBytes,
+  /** Bodies up to `mediumBytes` have this room, so that they do not wait behind the largest bodies. */
+  medium: 3_000_000,
+};
+
+/** A message takes its room from the first of these pools that has enough. */
+function poolsFor({ bodyBytes, isRetry }: MessageNeeds): readonly (keyof typeof poolBytes)[] {
+  if (bodyBytes > mediumBytes) return [isRetry ? 'largeRetries' : 'firstAttempts'];
+  return isRetry ? ['medium'] : ['medium', 'firstAttempts'];
+}
+
 export function createBodyMemory(): BodyMemory {
-  const held = createByteLimiter(heldBytes);
-  const reserve = createByteLimiter(reserveBytes);
+  const pools = {
+    firstAttempts: createByteLimiter(poolBytes.firstAttempts),
+    largeRetries: createByteLimiter(poolBytes.largeRetries),
+    medium: createByteLimiter(poolBytes.medium),
+  };
   const passing = createByteLimiter(maxMessageBytes);
 
   const hold = (): BodyHold => {
-    let ticket: ByteTicket | undefined;
+    const tickets: ByteTicket[] = [];
     let allowedBytes = smallBytes;
     const release = () => {
       allowedBytes = smallBytes;
-      ticket?.leave();
+      for (const ticket of tickets.splice(0)) ticket.leave();
     };
-    const enter = (bytes: number): Promise<void> =>
+    const enter = (needs: MessageNeeds): Promise<void> =>
       new Promise((resolve) => {
         release();
-        const begin = () => {
-          allowedBytes = Math.max(bytes, smallBytes);
-          resolve();
-        };
-        ticket = held.enter(bytes, begin);
-        if (bytes <= allowedBytes || bytes > mediumBytes) return;
-        ticket.leave();
-        ticket = reserve.enter(bytes, begin);
+        for (const name of poolsFor(needs)) {
+          const own = tickets.length;
+          const ticket = pools[name].enter(needs.bodyBytes, () => {
+            allowedBytes = Math.max(needs.bodyBytes, smallBytes);
+            for (const other of tickets.filter((_, index) => index !== own)) other.leave();
+            resolve();
+          });
+          tickets.push(ticket);
+          if (needs.bodyBytes <= allowedBytes) return;
+        }
       });
     return {
       allowedBytes: () => allowedBytes,
-      tryTake(bytes) {
-        if (bytes > allowedBytes) void enter(bytes);
-        if (bytes > allowedBytes) release();
-        return bytes <= allowedBytes;
+      tryTake(needs) {
+        const { bodyBytes } = needs;
+        if (bodyBytes > allowedBytes) void enter(needs);
+        if (bodyBytes > allowedBytes) release();
+        return bodyBytes <= allowedBytes;
       },
-      async take(bytes, slot) {
-        const entered = enter(bytes);
-        const mayGoOn = bytes <= allowedBytes && !slot?.isWanted();
+      async take(needs, slot) {
+        const entered = enter(needs);
+        const mayGoOn = needs.bodyBytes <= allowedBytes && !slot?.isWanted();
         const isTaken = mayGoOn || (await slot?.leaveUntil?.(entered)) === true;
         if (!isTaken) release();
         return isTaken;

@@ -17,6 +17,7 @@ import {
 
 const at = (seq: number): StreamPosition => ({ consumer: 'c', stream: 's', epoch: 1, seq });
 const large = 6_000_000;
+const healthy = (bodyBytes: number) => ({ bodyBytes, isRetry: false });
 
 /** A store like Postgres, with a small message at 1 and large ones after it. */
 function parked() {
@@ -49,17 +50,17 @@ function parked() {
 test('neither prefetching nor a read of the head loads a large message without a hold', async () => {
   const { port, layer } = parked();
   expect(await readSmallAhead(layer, at(1), 3)).toHaveLength(1);
-  expect(await readHead(layer, at(2))).toMatchObject({ parked: undefined, neededBytes: large });
+  expect(await readHead(layer, at(2))).toMatchObject({ parked: undefined, needs: healthy(large) });
   expect(port.mostBytes).toBe(1);
   const hold = layer.memory.hold();
-  hold.tryTake(large);
-  const { parked: head, neededBytes } = await readHead(layer, at(2), hold);
-  expect([head?.data.length, neededBytes]).toEqual([large, undefined]);
+  hold.tryTake(healthy(large));
+  const { parked: head, needs } = await readHead(layer, at(2), hold);
+  expect([head?.data.length, needs]).toEqual([large, undefined]);
 });
 
 test('other reads of large messages take turns, and wait for no hold', async () => {
   const { port, layer } = parked();
-  layer.memory.hold().tryTake(10_000_000);
+  layer.memory.hold().tryTake(healthy(10_000_000));
   const found = await Promise.all([
     layer.store.look('', at(2)).then((head) => [head.parked]),
     layer.store.ahead(at(3), 1),
@@ -69,16 +70,11 @@ test('other reads of large messages take turns, and wait for no hold', async () 
   expect(port.mostBytes).toBe(large);
 });
 
-test('a body of medium size does not wait behind large ones, and takes no room from them', async () => {
-  const memory = createBodyMemory();
-  const [running, waiting] = [memory.hold(), memory.hold()];
-  running.tryTake(large);
-  const leaveUntil = (ready: Promise<unknown>) => ready.then(() => true);
-  const taken = waiting.take(10_000_000, { isWanted: () => false, leaveUntil } as never);
-  const medium = Array.from({ length: 4 }, () => memory.hold().tryTake(1_000_000));
-  expect(medium).toEqual([true, true, true, false]);
-  running.release();
-  expect(await taken).toBe(true);
+test('the head of a stream that has failed needs the memory of retries', async () => {
+  const cursor = { record: { attempts: 1 } };
+  const store = { lookUpTo: async () => ({ cursor, unreadBytes: large }) } as unknown as FifoStore;
+  const { needs } = await readHead({ memory: createBodyMemory(), store }, at(2));
+  expect(needs).toEqual({ bodyBytes: large, isRetry: true });
 });
 
 test('without a timer, a stream yields its slot before a large message, and then runs it', async () => {

@@ -5,7 +5,7 @@ import { logFailure } from '../../core/log-failure.ts';
 import type { Log, PayloadStore, RecordStore } from '../../core/ports.ts';
 import type { StoreParts } from '../../core/records.ts';
 import { requestTimeLimit, turnMs } from '../../core/time.ts';
-import type { BodyMemory } from '../body-memory.ts';
+import type { BodyMemory, MessageNeeds } from '../body-memory.ts';
 import { createBodyLimit } from './body-limit.ts';
 import { lostReportMs, standbyTimes } from './decide-duty.ts';
 import type { DueSource, Scope } from './due-source.ts';
@@ -13,7 +13,7 @@ import { createDuty, type Sharing } from './duty.ts';
 import { createHelpingPass } from './helping-pass.ts';
 import { type LimitDelay, limitImmediateRetries } from './immediate-retries.ts';
 import { createRequestPass } from './request-pass.ts';
-import { createRoomWaits, type RecordNeeds } from './room-waits.ts';
+import { createRoomWaits } from './room-waits.ts';
 import type { DueTimes } from './standby-checks.ts';
 import { type DueWork, startDueWork } from './timer-driver.ts';
 
@@ -24,7 +24,7 @@ export type Run = {
   readonly limitDelay: LimitDelay;
   readonly isNext: boolean;
   /** If this is false, `claim` must return false. It is called again once there is room. */
-  hasRoomFor(needs: RecordNeeds): boolean;
+  hasRoomFor(needs: MessageNeeds): boolean;
 };
 
 /** What follows a run: the record's next due time, or the next record of its queue. */

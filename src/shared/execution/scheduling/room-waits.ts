@@ -1,19 +1,12 @@
 import type { SlotSharing } from '../../core/slot-sharing.ts';
-import type { BodyHold } from '../body-memory.ts';
+import type { BodyHold, MessageNeeds } from '../body-memory.ts';
 import { pageSize } from './decide-page.ts';
 import type { DueRecords } from './due-page.ts';
 
 type WithSlot = { readonly scope: { readonly slotSharing?: SlotSharing | undefined } };
 
-/** What a record needs before it is claimed. */
-export interface RecordNeeds {
-  readonly bodyBytes: number;
-  /** Its message has failed before, and so runs within the retries' share of the slots. */
-  readonly isRetry: boolean;
-}
-
 type Records<Run, Claimed> = Pick<DueRecords, 'due'> & {
-  claim(id: string, run: Run & { hasRoomFor(needs: RecordNeeds): boolean }): Promise<Claimed>;
+  claim(id: string, run: Run & { hasRoomFor(needs: MessageNeeds): boolean }): Promise<Claimed>;
 };
 
 /**
@@ -26,15 +19,15 @@ export function createRoomWaits<Run extends WithSlot, Claimed>(records: Records<
 
   /** @returns the wait for what is missing, which resolves to false if the caller must end */
   const waitFor = (
-    { bodyBytes, isRetry }: RecordNeeds,
+    needs: MessageNeeds,
     slot: SlotSharing | undefined,
     hold: BodyHold | undefined,
   ): (() => Promise<boolean>) | undefined => {
-    if (isRetry && slot?.tryRetry() === false) {
+    if (needs.isRetry && slot?.tryRetry() === false) {
       hold?.release();
       return slot.waitToRetry;
     }
-    return hold?.tryTake(bodyBytes) === false ? () => hold.take(bodyBytes, slot) : undefined;
+    return hold?.tryTake(needs) === false ? () => hold.take(needs, slot) : undefined;
   };
 
   return {
@@ -51,7 +44,7 @@ export function createRoomWaits<Run extends WithSlot, Claimed>(records: Records<
       try {
         for (;;) {
           let wait: ReturnType<typeof waitFor>;
-          const hasRoomFor = (needs: RecordNeeds) => {
+          const hasRoomFor = (needs: MessageNeeds) => {
             wait = waitFor(needs, run.scope.slotSharing, hold);
             return wait === undefined;
           };

@@ -1,6 +1,6 @@
 import { smallBytes } from '../../core/byte-limiter.ts';
 import type { Message } from '../../core/message.ts';
-import type { BodyHold, BodyMemory } from '../../execution/body-memory.ts';
+import type { BodyHold, BodyMemory, MessageNeeds } from '../../execution/body-memory.ts';
 import { cursorKeyOf } from '../cursor.ts';
 import { readParked } from '../cursor-access.ts';
 import type { FifoLayer } from '../options.ts';
@@ -13,8 +13,8 @@ import type { AheadLimit } from './local-deliveries.ts';
 
 type Reader = Pick<FifoLayer, 'store' | 'memory'>;
 
-/** With `neededBytes`, the message must not be kept without that room, and may be left out. */
-export type Head = Awaited<ReturnType<FifoStore['look']>> & { readonly neededBytes?: number };
+/** With `needs`, the message must not be kept without that room, and may be left out. */
+export type Head = Awaited<ReturnType<FifoStore['look']>> & { readonly needs?: MessageNeeds };
 
 export const isLarge = ({ memory }: Pick<Reader, 'memory'>, { data }: Message): boolean =>
   memory !== undefined && data.length > smallBytes;
@@ -31,8 +31,9 @@ export function readHead(layer: Reader, position: StreamPosition, hold?: BodyHol
   const reading: ReturnType<NonNullable<FifoStore['lookUpTo']>> =
     layer.store.lookUpTo?.(key, position, roundedUp(allowedBytes)) ?? readParked(layer, position);
   return reading.then(({ unreadBytes, ...found }) => {
-    const neededBytes = unreadBytes ?? found.parked?.data.length ?? 0;
-    return neededBytes > allowedBytes ? { ...found, neededBytes } : found;
+    const bodyBytes = unreadBytes ?? found.parked?.data.length ?? 0;
+    const isRetry = (found.cursor?.record.attempts ?? 0) > 0;
+    return bodyBytes > allowedBytes ? { ...found, needs: { bodyBytes, isRetry } } : found;
   });
 }
 

@@ -3,7 +3,7 @@ import { ToolkitError } from '../../core/errors.ts';
 import { attribute, streamSourceOf } from '../../core/message.ts';
 import type { Stored } from '../../core/ports.ts';
 import { waitFor } from '../../core/wait.ts';
-import type { BodyHold } from '../../execution/body-memory.ts';
+import type { BodyHold, MessageNeeds } from '../../execution/body-memory.ts';
 import { limitImmediateRetries } from '../../execution/scheduling/immediate-retries.ts';
 import { type Cursor, cursorKeyOf } from '../cursor.ts';
 import { restOfWaitMs } from '../decide.ts';
@@ -74,19 +74,18 @@ export function createStreamSweep(engine: StreamEngine, redeliver: Redeliver) {
       throw new ToolkitError('STORE_UNAVAILABLE', 'stream timer not stored');
   };
 
-  /** @returns a number if the message needs that many bytes, and the hold does not have them */
+  /** @returns what the message needs, if the hold does not have that room */
   const readLowest = async (
     { stream, context }: StreamSweep,
     hold: BodyHold | undefined,
-  ): Promise<Lowest | number | undefined> => {
+  ): Promise<Lowest | MessageNeeds | undefined> => {
     const found = await store.lowest(consumer, stream);
     // Protection: a sweep runs parked messages that were left behind.
     if (!found) return;
     const { parkedAtMs, ...position } = found;
-    const { cursor, parked: message, neededBytes } = await readHead(engine, position, hold);
-    const mayKeep = (bytes: number) =>
-      message && !context.slotSharing?.isWanted() && hold?.tryTake(bytes);
-    if (neededBytes && !mayKeep(neededBytes)) return neededBytes;
+    const { cursor, parked: message, needs } = await readHead(engine, position, hold);
+    if (needs && !(message && !context.slotSharing?.isWanted() && hold?.tryTake(needs)))
+      return needs;
     // A run may have taken the message since the first read.
     if (!message || (owns && !(await owns(position, message)))) return;
     return { position, message, cursor, parkedAtMs };
@@ -288,7 +287,7 @@ export function createStreamSweep(engine: StreamEngine, redeliver: Redeliver) {
     const hold = engine.memory?.hold();
     try {
       let lowest = await readLowest(sweep, hold);
-      while (typeof lowest === 'number') {
+      while (lowest && 'bodyBytes' in lowest) {
         const hasRoom = await hold?.take(lowest, sweep.context.slotSharing);
         if (!hasRoom || !sweep.mayContinue()) return await wakeIn(sweep, 0);
         lowest = await readLowest(sweep, hold);

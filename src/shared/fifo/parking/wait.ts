@@ -221,7 +221,7 @@ async function recheckAfterParking(
   const {
     cursor,
     parked: message,
-    neededBytes,
+    needs,
   }: Partial<Head> = isHeadTaken ? { cursor: held } : await readHead(layer, head);
 
   const result = await takeTurn(layer, delivery, position.seq, { cursor });
@@ -230,7 +230,7 @@ async function recheckAfterParking(
   if (result.kind !== 'wait' || !parkReasonOf(result, delivery.message)) return result;
   if (result.hasMovedCursor) return { ...parked, drains: true };
   if (
-    !(message || neededBytes) ||
+    !(message || needs) ||
     result.reason !== 'early' ||
     result.delta !== delta ||
     streamLeaseRemainingMs(cursor) > 0
@@ -239,7 +239,7 @@ async function recheckAfterParking(
   // A second drain would give the stream a second place in the queue for slots.
   if (layer.deliveries.hasYielded(position)) return parked;
   // The drain finds the room for a large message.
-  if (!message || neededBytes) return { ...parked, drains: true };
+  if (!message || needs) return { ...parked, drains: true };
   const parkedHead = { position: head, message, context: delivery.context };
   const turn = await takeTurn(layer, parkedHead, position.seq, { cursor });
   if (turn.reason === 'noConnection') return turn;

@@ -131,7 +131,7 @@ async function takeHead(
   layer: FifoLayer,
   guard: Guard,
   position: StreamPosition,
-  { cursor, parked: message, neededBytes }: Head & { readonly cursor: Stored<Cursor> },
+  { cursor, parked: message, needs }: Head & { readonly cursor: Stored<Cursor> },
   hold: BodyHold | undefined,
 ): Promise<Turn | Verdict | undefined> {
   const guardSeq = guard.delivery.position.seq;
@@ -141,7 +141,7 @@ async function takeHead(
     backOffMs: layer.plan.streamBackOffMs,
   });
   if (decision.reason === 'copyOfGuard') return nackOf(decision);
-  if (neededBytes) {
+  if (needs) {
     // A run of one message is too short to yield its slot, so it yields here.
     const { slotSharing } = guard.delivery.context;
     const mustYield = slotSharing?.isWanted() === true;
@@ -149,7 +149,7 @@ async function takeHead(
     const hasSlot =
       !mustYield ||
       (guardSeq !== 0 && !layer.wake && (await yieldSlot(layer, slotSharing, position.stream)));
-    if (!hasSlot || !hold?.tryTake(neededBytes)) return leaveToSweep(layer, guard, position);
+    if (!hasSlot || !hold?.tryTake(needs)) return leaveToSweep(layer, guard, position);
     if (!message || mustYield) return undefined;
   }
   if (!message) {
