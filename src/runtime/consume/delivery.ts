@@ -74,11 +74,19 @@ export function createFinishers(
     return { ...queue, inReplay: { replayMs: replay.atMs, ...front } };
   };
 
-  const deliver = async (runLayers: VerdictHandler, message: Message, context: DeliveryContext) => {
+  /** @param mustRun the message could not be stored, so it waits as long as it takes to start */
+  const deliver = async (
+    runLayers: VerdictHandler,
+    message: Message,
+    context: DeliveryContext,
+    mustRun = false,
+  ): Promise<Verdict> => {
     void directives.check();
     const isInStream = parts.isInStream(message);
     const isKeyOrdered = message.orderingKey !== '' && parts.isOrdered();
     let verdict: Verdict;
+    /** Whether the message has not started only so that it can be stored. */
+    let isWithdrawn = false;
     try {
       const queue =
         isKeyOrdered && !isInStream
@@ -89,13 +97,14 @@ export function createFinishers(
       // The messages behind this delivery can be stored only after it.
       const follower = queue && context.follower?.();
       // Protection: a redelivery does not keep waiting behind its ordering key.
-      const freesFollower = follower !== undefined && parts.mustStore(follower);
+      const freesFollower = !mustRun && follower !== undefined && parts.mustStore(follower);
       // A stream parks a message that has no slot.
       verdict =
         freesFollower || (context.hasNoSlot && !isInStream)
           ? nack('inProgress')
           : await runLayers(message, checkOnly ? extendContext(context, { checkOnly }) : context);
       if (verdict.kind === 'ack') return verdict;
+      isWithdrawn = freesFollower || isOutOfTime(context, verdict);
       const action = decideAction(plan, verdict, {
         heldBy: 'subscription',
         isInStream,
@@ -106,11 +115,7 @@ export function createFinishers(
         // another message.
         isExpiring: parts.isExpiring(message, isFailure(verdict) && !isInStream),
         mayExpire: parts.mayExpire(message),
-        mustAvoidNack:
-          freesFollower ||
-          context.hasNoSlot ||
-          isOutOfTime(context, verdict) ||
-          parts.mustAvoidNack(message),
+        mustAvoidNack: isWithdrawn || context.hasNoSlot || parts.mustAvoidNack(message),
         isChargedForWaiting: parts.parksEarly && message.deliveryAttempt !== undefined,
         wasPaused: wasPaused(directive()),
       });
@@ -124,10 +129,15 @@ export function createFinishers(
           ),
       });
     } catch (error) {
-      log.warn(
-        { ...logIdsOf(message), reason: textOf(error) },
-        'retry not stored, or its wake-up not created; the message is nacked',
-      );
+      const about = { ...logIdsOf(message), reason: textOf(error) };
+      if (isWithdrawn || context.hasNoSlot) {
+        log.warn(about, 'redelivery not stored; it waits in memory');
+        // The transport lets a delivery without a slot wait again.
+        if (context.hasNoSlot) return nack('storeUnavailable');
+        // Protection: a delivery that could not be stored runs.
+        return deliver(runLayers, message, extendContext(context, { maxWaitMs: undefined }), true);
+      }
+      log.warn(about, 'retry not stored, or its wake-up not created; the message is nacked');
       const isExpiring = parts.isExpiring(message, false);
       // Protection: a message is acked only if its wait is stored.
       ({ verdict } = decideAction(plan, nack('storeUnavailable', 1_000), {

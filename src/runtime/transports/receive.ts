@@ -66,7 +66,18 @@ export type RunningReceiver = RunningSubscription & {
   check(): Promise<void>;
 };
 
+interface Push {
+  readonly pushed: Message;
+  readonly share: BodyShare | undefined;
+  /** The age of its request. */
+  heldMs(): number;
+}
+
 const notNow: HttpReply = { status: 429, text: 'the receiver is busy, paused or closing' };
+const notStored: HttpReply = {
+  status: 503,
+  text: 'the receiver is busy, and cannot store the message',
+};
 /** Cloud Tasks answers 429 and 503 by slowing the whole queue, which delayed messages share. */
 const wakeLater: HttpReply = { status: 409, text: 'the receiver is paused or closing' };
 
@@ -206,12 +217,16 @@ export async function receive<Transaction>(
     if (current.mustAvoidNack(message)) return current.answer(message, signal);
     if (!mustStore(message)) return notNow;
     // As a request without time left, it starts no queued message of its ordering key either.
-    return current.answer(message, signal, { hasNoSlot: true, heldMs: () => requestRunMs });
+    const slot = { hasNoSlot: true, heldMs: () => requestRunMs };
+    const reply = await current.answer(message, signal, slot);
+    return reply.status < 300 ? reply : notStored;
   };
 
-  const answerIn = async ({ inPlace, signal }: Scope, pushed: Message, share?: BodyShare) => {
-    const receivedAtMs = system.clock.monotonicMs() - (share?.waitedMs() ?? 0);
-    const heldMs = () => system.clock.monotonicMs() - receivedAtMs;
+  const answerIn = async (
+    { inPlace, signal }: Scope,
+    { pushed, share, heldMs }: Push,
+    hasWaitLimit: boolean,
+  ) => {
     context.registration.touch();
     const checking = directives.check();
     // Protection: a receiver reads the stored pause before it handles a push.
@@ -227,7 +242,7 @@ export async function receive<Transaction>(
       // From here on, `concurrency` limits the memory.
       share?.release();
       const delivery = isOfOther(message) ? await ofOthers() : current;
-      const limit = mustStore(message) && { maxWaitMs: chargedWaitLeftMs(heldMs()) };
+      const limit = hasWaitLimit && { maxWaitMs: chargedWaitLeftMs(heldMs()) };
       result = await delivery.answer(message, signal, { heldMs, slotSharing, ...limit });
     });
     if (result === notNow) result = await answerWithoutSlot(message, signal);
@@ -239,12 +254,18 @@ export async function receive<Transaction>(
     return result;
   };
 
-  const take = (pushed: Message, share?: BodyShare): Promise<HttpReply> =>
-    slots.inRequest(
-      (scope) => answerIn(scope, pushed, share),
-      share?.waitedMs(),
-      mustStore(pushed) ? chargedWaitMs : undefined,
-    );
+  const take = (pushed: Message, share?: BodyShare): Promise<HttpReply> => {
+    const receivedAtMs = system.clock.monotonicMs() - (share?.waitedMs() ?? 0);
+    const heldMs = () => system.clock.monotonicMs() - receivedAtMs;
+    const answer = (hasWaitLimit: boolean) =>
+      slots.inRequest(
+        (scope) => answerIn(scope, { pushed, share, heldMs }, hasWaitLimit),
+        heldMs(),
+        hasWaitLimit ? chargedWaitMs : undefined,
+      );
+    if (!mustStore(pushed)) return answer(false);
+    return answer(true).then((reply) => (reply === notStored ? answer(false) : reply));
+  };
 
   /** A receiver has no listener, so each request that runs stored work checks the pause first. */
   const checkPause = () => (controls.isPausedForAll() ? directives.read() : directives.check());

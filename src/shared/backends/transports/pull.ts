@@ -30,7 +30,7 @@ import {
 import { createIntake, type Intake, type IntakeParts } from './pull-intake.ts';
 import { createKeyQueues } from './pull-ordering.ts';
 import { createPullGate, type Pace } from './pull-pace.ts';
-import { createPullQueue } from './pull-queue.ts';
+import { createPullQueue, noLimit } from './pull-queue.ts';
 import { createReleasedSlots } from './pull-released-slots.ts';
 import { createSlots, type Slot } from './slots.ts';
 
@@ -193,9 +193,9 @@ export function startSharedPull(parts: PullParts, rules: PullRules = {}) {
       else decline(delivery);
     },
   });
-  const admit = (delivery: PulledDelivery) => {
+  const admit = (delivery: PulledDelivery, limitMs?: number) => {
     if (isClosing || !intake) decline(delivery);
-    else queue.add(delivery);
+    else queue.add(delivery, limitMs);
   };
   const keyQueues = createKeyQueues(clock, admit);
   const receive = (received: PubsubMessage) => {
@@ -280,7 +280,9 @@ export function startSharedPull(parts: PullParts, rules: PullRules = {}) {
     running.get(delivery)?.();
     running.delete(delivery);
     delivery.slot.leave();
-    settle(delivery, verdict);
+    // Protection: a delivery that could not be stored waits for a slot again.
+    if (context.hasNoSlot && verdict.kind === 'nack') admit(delivery, noLimit);
+    else settle(delivery, verdict);
     fillSlots();
   };
   const settle = (delivery: PulledDelivery, verdict: Verdict) => {
