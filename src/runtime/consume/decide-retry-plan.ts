@@ -48,7 +48,9 @@ export function decideRetryPlan(
     deliveryAttempts,
     storedBackOff: deliveryAttempts
       ? { ...backOff, attempts: Math.min(deliveryAttempts, keyAttempts || deliveryAttempts) }
-      : undefined,
+      : retry
+        ? undefined
+        : ofSubscription,
     keyAttempts,
     streamAttempts: fifo ? readOptions(fifoOptions, fifo.options, config.tuning).maxAttempts : 0,
     streamBackOffMs:

@@ -3,6 +3,7 @@ import {
   extendContext,
   isOutOfTime,
   nack,
+  otherLeaseOf,
   type Verdict,
   type VerdictHandler,
   verdictOfError,
@@ -11,6 +12,7 @@ import { textOf } from '../../shared/core/errors.ts';
 import { logIdsOf, type Message } from '../../shared/core/message.ts';
 import { isFailure } from '../../shared/core/retry-policy.ts';
 import { decideAction } from '../../shared/execution/decide-action.ts';
+import { isStoredDuring } from '../../shared/execution/decide-lease-wait.ts';
 import { finish } from '../../shared/execution/finish.ts';
 import type { RetryPlan } from '../../shared/execution/retry-plan.ts';
 import { replayedPositionOf } from '../../shared/failures/retries/decide.ts';
@@ -31,6 +33,9 @@ type DeliveryParts = Pick<Expiry, 'isExpiring' | 'mayExpire'> & {
   readonly reopenKey?: ((message: Message, replay: Replay) => Promise<boolean>) | undefined;
   readonly directive: () => Directive;
   readonly mustAvoidNack: (message: Message) => boolean;
+  readonly mayStore: (message: Message) => boolean;
+  /** Whether the account may publish the dead letter that a stored message can become. */
+  readonly mayApplyPolicy: () => Promise<boolean>;
   /** Whether a message can be stored, and has used half of its delivery attempts. */
   readonly mustStore: (message: Message) => boolean;
   readonly deadLetters: DeadLetterRoute;
@@ -46,6 +51,13 @@ type DeliveryParts = Pick<Expiry, 'isExpiring' | 'mayExpire'> & {
  * once.
  */
 const keptMs = 60_000;
+
+const pulledLeaseOf = ({ deliverySource }: DeliveryContext, verdict: Verdict | undefined) =>
+  verdict && deliverySource === 'pull' ? otherLeaseOf(verdict) : undefined;
+
+/** Whether the transport keeps a delivery that was not stored, to wait for a slot or a lease. */
+const waitsInTransport = (context: DeliveryContext, verdict: Verdict | undefined): boolean =>
+  context.hasNoSlot === true || pulledLeaseOf(context, verdict) !== undefined;
 
 /** The wrappers that decide what becomes of a message which the layers have not completed. */
 export function createFinishers(
@@ -74,6 +86,23 @@ export function createFinishers(
     return { ...queue, inReplay: { replayMs: replay.atMs, ...front } };
   };
 
+  const waitsForLease = async (message: Message, context: DeliveryContext, verdict: Verdict) => {
+    const lease = pulledLeaseOf(context, verdict);
+    if (!lease) return false;
+    // Protection: a message that waits for the lease of a dead worker is stored.
+    return isStoredDuring(lease) && parts.mayStore(message) && parts.mayApplyPolicy();
+  };
+
+  const verdictIfUnsaved = (message: Message, about: object): Verdict => {
+    log.warn(about, 'retry not stored, or its wake-up not created; the message is nacked');
+    const isExpiring = parts.isExpiring(message, false);
+    // Protection: a message is acked only if its wait is stored.
+    return decideAction(plan, nack('storeUnavailable', 1_000), {
+      heldBy: 'subscription',
+      isExpiring,
+    }).verdict;
+  };
+
   /** @param mustRun the message could not be stored, so it waits as long as it takes to start */
   const deliver = async (
     runLayers: VerdictHandler,
@@ -84,7 +113,7 @@ export function createFinishers(
     void directives.check();
     const isInStream = parts.isInStream(message);
     const isKeyOrdered = message.orderingKey !== '' && parts.isOrdered();
-    let verdict: Verdict;
+    let verdict: Verdict | undefined;
     /** Whether the message has not started only so that it can be stored. */
     let isWithdrawn = false;
     try {
@@ -116,6 +145,7 @@ export function createFinishers(
         isExpiring: parts.isExpiring(message, isFailure(verdict) && !isInStream),
         mayExpire: parts.mayExpire(message),
         mustAvoidNack: isWithdrawn || context.hasNoSlot || parts.mustAvoidNack(message),
+        waitsForLease: await waitsForLease(message, context, verdict),
         isChargedForWaiting: parts.parksEarly && message.deliveryAttempt !== undefined,
         wasPaused: wasPaused(directive()),
       });
@@ -130,20 +160,12 @@ export function createFinishers(
       });
     } catch (error) {
       const about = { ...logIdsOf(message), reason: textOf(error) };
-      if (isWithdrawn || context.hasNoSlot) {
-        log.warn(about, 'redelivery not stored; it waits in memory');
-        // The transport lets a delivery without a slot wait again.
-        if (context.hasNoSlot) return nack('storeUnavailable');
-        // Protection: a delivery that could not be stored runs.
-        return deliver(runLayers, message, extendContext(context, { maxWaitMs: undefined }), true);
-      }
-      log.warn(about, 'retry not stored, or its wake-up not created; the message is nacked');
-      const isExpiring = parts.isExpiring(message, false);
-      // Protection: a message is acked only if its wait is stored.
-      ({ verdict } = decideAction(plan, nack('storeUnavailable', 1_000), {
-        heldBy: 'subscription',
-        isExpiring,
-      }));
+      if (!isWithdrawn && !waitsInTransport(context, verdict))
+        return unlessUndeliverable(message, verdictIfUnsaved(message, about));
+      log.warn(about, 'message not stored; it waits in memory');
+      if (waitsInTransport(context, verdict)) return verdict ?? nack('storeUnavailable');
+      // Protection: a delivery that could not be stored runs.
+      return deliver(runLayers, message, extendContext(context, { maxWaitMs: undefined }), true);
     }
     return unlessUndeliverable(message, verdict);
   };

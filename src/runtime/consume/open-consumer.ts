@@ -21,7 +21,12 @@ import type { Handover } from '../../shared/fifo/options.ts';
 import { isReplayCancelled } from '../../shared/fifo/replay/decide-progress.ts';
 import { reopenKey } from '../../shared/fifo/replay/reopen.ts';
 import type { RuntimeContext } from '../context/context.ts';
-import { type DeadLetterRoute, deadLettersOf, retryPartsOf } from '../context/dead-letters.ts';
+import {
+  type DeadLetterRoute,
+  deadLettersOf,
+  deniedTopicOf,
+  retryPartsOf,
+} from '../context/dead-letters.ts';
 import { mayBeOfTrigger } from '../context/decide-look-ups.ts';
 import { decideRetryPlan } from './decide-retry-plan.ts';
 import { mayStore, mustAvoidNack, mustStore, type StoringFacts } from './decide-storing.ts';
@@ -71,12 +76,12 @@ export async function openSubscriptionConsumer<Transaction>(
   const { controls, known } = transport;
 
   // From the inside out: the executor, the key layer, the stream engine and the wrappers.
-  const streams = streamSettingsOf(assembly);
+  const storing = storingOf(assembly);
+  const streams = streamSettingsOf(assembly, storing);
   const resolved = { ...consumer, fifo: streams.fifo, ...(shadow && { keys: shadow.keys }) };
   const executor = await openExecutor(assembly, resolved);
   const keyed = await openKeyLayer(assembly, resolved, executor);
   const layers = await openLayers(assembly, resolved, keyed);
-  const storing = storingOf(assembly, streams.handover);
   const { fromBroker, fromStore } = wrap(assembly, layers, keyed.keys, storing);
 
   await warnIfKeyStoreChanged(context, consumer, context.resources.hasCreated(config.name));
@@ -231,13 +236,17 @@ const expiryOf = (
       : likelyRetention(ageMs, isPushed),
   );
 
+const isInKeyOrder = ({ isOrdered }: TransportRules, message: Message): boolean =>
+  queueKeyOf(message) !== '' && isOrdered();
+
 /** Connects the stream engine to the transport, the timers and the operator's directives. */
-function streamSettingsOf<Transaction>(assembly: Assembly<Transaction>) {
+function streamSettingsOf<Transaction>(assembly: Assembly<Transaction>, { mayStore }: Storing) {
   const { config, transport, plan, streamRules, waits, removals, expiry, isInStream } = assembly;
   const { controls } = transport;
   const holdEnds: (() => void)[] = [];
   const handover: Handover = {
-    isInKeyOrder: (message) => queueKeyOf(message) !== '' && transport.isOrdered(),
+    isInKeyOrder: (message) => isInKeyOrder(transport, message),
+    mayStore,
     applies: (message) =>
       transport.isHandingOver() &&
       plan.redelivery !== 'immediate' &&
@@ -361,10 +370,14 @@ async function openLayers<Transaction>(
 
 type Storing = Pick<SubscriptionConsumer, 'mayStore' | 'mustStore' | 'mustAvoidNack'>;
 
-function storingOf<Transaction>(
-  { config, transport, consumer, plan, hasDatabase, streamRules }: Assembly<Transaction>,
-  handover: Handover,
-): Storing {
+function storingOf<Transaction>({
+  config,
+  transport,
+  consumer,
+  plan,
+  hasDatabase,
+  streamRules,
+}: Assembly<Transaction>): Storing {
   const facts: StoringFacts = {
     plan,
     hasDatabase,
@@ -373,7 +386,7 @@ function storingOf<Transaction>(
     isPushed: transport.isPushed ?? false,
     mayPark:
       consumer.fifo &&
-      ((message) => streamRules?.early !== 'nack' && !handover.isInKeyOrder(message)),
+      ((message) => streamRules?.early !== 'nack' && !isInKeyOrder(transport, message)),
   };
   return {
     mayStore: (message) => mayStore(facts, message),
@@ -398,11 +411,14 @@ function wrap<Transaction>(
       ((message: Message, replay: Replay) =>
         reopenKey({ ...consumer.dedup, store, system }, rules, message, replay)),
   };
+  // With the option `retry`, the toolkit publishes the dead letters anyway.
+  const policyTopic = consumer.retry ? undefined : transport.known?.deadLetterTopic;
   const finishers = createFinishers(context, {
     ...replayRules,
     ...storing,
     ...assembly.expiry,
     plan: assembly.plan,
+    mayApplyPolicy: lazy(async () => (await deniedTopicOf(context, policyTopic)) === undefined),
     removals,
     retries: assembly.waits,
     deadLetters: assembly.deadLetters,

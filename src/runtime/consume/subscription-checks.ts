@@ -1,8 +1,9 @@
 import { longestRetentionSeconds } from '../../shared/backends/google/safe-resources.ts';
 import {
+  checkBackOff,
   checkFifoSubscription,
+  checkKeys,
   checkStreamAttempts,
-  checkSubscription,
   type SubscriptionFacts,
 } from '../../shared/backends/transports/subscription.ts';
 import { invalid } from '../../shared/core/errors.ts';
@@ -46,8 +47,13 @@ export function checkFits(
   const ofStreams = fifo?.early
     ? checkFifoSubscription(facts, { early: fifo.early, leaseMs: fifo.options?.leaseMs ?? 0 })
     : checkStreamAttempts(facts, { early: 'park', leaseMs: dedup.leaseMs });
+  const forKeys = factsForKeys(facts, config);
+  // A pulled message uses no delivery attempts while it waits for a lease.
+  const ofKeys = checkKeys(forKeys, dedup).filter(
+    ({ fix }) => facts.isPush || fix.change !== 'addAttempts',
+  );
   const findings = [
-    ...(mode === 'off' ? [] : checkSubscription(factsForKeys(facts, config), dedup)),
+    ...(mode === 'off' ? [] : [...ofKeys, ...checkBackOff(forKeys)]),
     ...(fifo ? ofStreams : []),
   ];
   const refused = findings.flatMap(({ level, text }) => (level === 'refuse' ? [text] : []));

@@ -67,8 +67,9 @@ export async function subscribe<Transaction>(
     controls.close(0);
     return { ...described, controls: noControls, tick: async () => [], async close() {} };
   }
+  const isManualTime = context.emulator?.time.waitFor !== undefined;
   // An advance of manual time waits for each ack, a thousand times in a week of redeliveries.
-  const ackDelayMs = context.emulator?.time.waitFor ? 1 : undefined;
+  const ackDelayMs = isManualTime ? 1 : undefined;
   // The rate of a batch handler counts calls, so it must not limit the deliveries that fill them.
   const pullRules: PullRules = {
     ordering: described.known?.facts.ordering ?? 'unknown',
@@ -76,6 +77,8 @@ export async function subscribe<Transaction>(
     ackDelayMs,
     handsOver: (message) => consuming.handsOver(message) || consuming.mustAvoidNack(message),
     mayStore: (message) => consuming.mayStore(message),
+    // In manual time a lease does not end while a delivery waits.
+    awaitsLeases: !isManualTime,
     retrySlots: batch?.retryDeliveries,
     startsPaused: controls.isPaused(),
   };

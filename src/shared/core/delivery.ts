@@ -153,12 +153,33 @@ const nackAtOnce = each<NackReason>((reason) => branded({ kind: 'nack', reason }
  */
 export const nack = (reason: NackReason, retryAfterMs?: number): Verdict =>
   retryAfterMs === undefined ? nackAtOnce(reason) : branded({ kind: 'nack', reason, retryAfterMs });
-/** The nack of a delivery whose key, or position in its stream, another run holds. */
-export const nackRunningDuplicate = (retryAfterMs?: number): Verdict =>
+
+/** The lease of another run, as the database has shown it. */
+export interface OtherLease {
+  /** Its full length. */
+  readonly leaseMs: number;
+  readonly leftMs: number;
+}
+
+/**
+ * The nack of a delivery whose key, or position in its stream, another run holds.
+ * @param retryAfterMs the rest of that run's lease, whose length is `leaseMs`
+ */
+export const nackRunningDuplicate = (retryAfterMs?: number, leaseMs?: number): Verdict =>
   branded(
-    Object.defineProperty({ ...nack('inProgress', retryAfterMs) }, 'isDuplicate', { value: true }),
+    Object.defineProperties(
+      { ...nack('inProgress', retryAfterMs) },
+      {
+        isDuplicate: { value: true },
+        otherLease: {
+          value: retryAfterMs && leaseMs ? { leaseMs, leftMs: retryAfterMs } : undefined,
+        },
+      },
+    ),
   );
 export const isRunningDuplicate = (verdict: Verdict): boolean => 'isDuplicate' in verdict;
+export const otherLeaseOf = (verdict: Verdict): OtherLease | undefined =>
+  Reflect.get(verdict, 'otherLease');
 /**
  * A nack that prevents every delivery of the message from running until the wait ends. A transport
  * that cannot store the message holds it for as long as possible.

@@ -159,14 +159,22 @@ export type KeyRunEnd<T> =
   | { readonly kind: 'ended'; readonly ended: WorkEnd<T>; readonly wasTakenOver?: boolean }
   | { readonly kind: 'threw'; readonly error: unknown }
   | { readonly kind: 'leaseLost' }
+  /** Another run holds the key with a lease of `leaseMs`, of which `retryAfterMs` are left. */
+  | { readonly kind: 'busy'; readonly retryAfterMs: number; readonly leaseMs?: number | undefined }
   /** With `abandoned`, it is unknown whether the previous run's side effects happened. */
-  | Exclude<ClaimDecision, { kind: 'run' | 'claimed' | 'unreadable' }>;
+  | Exclude<ClaimDecision, { kind: 'run' | 'claimed' | 'unreadable' | 'busy' }>;
 
 /**
  * Checks a crashed run's external side effects. Return `done` if they happened, `runAgain` if they
  * did not, or `escalate` if unsure.
  */
 export type Reconcile = (record: DedupRecord) => Promise<'done' | 'runAgain' | 'escalate'>;
+
+const refusalOf = (
+  decision: Exclude<ClaimDecision, { kind: 'run' | 'claimed' | 'unreadable' }>,
+  current: Stored<DedupRecord> | undefined,
+): KeyRunEnd<never> =>
+  decision.kind === 'busy' ? { ...decision, leaseMs: current?.record.leaseMs } : decision;
 
 const freedClaim: FreeClaim<DedupRecord> = (record, runId) =>
   record.state === 'running'
@@ -345,7 +353,7 @@ export function createRunner<
       if (decision.kind === 'claimed')
         return await held(asked, { ...decision, key, sentAtMs, keepMs });
       if (decision.kind === 'unreadable') throw unreadableRecord(key, decision.found);
-      if (decision.kind !== 'run') return decision;
+      if (decision.kind !== 'run') return refusalOf(decision, current);
       const record = decision.write;
       const expected = versionOrAbsent(current);
       // The first renewal, or a failure, creates the record.

@@ -131,7 +131,7 @@ export function verdictOfRefusal(
       return nack('leaseLost');
     case 'busy':
       parts.telemetry.count('ptk.dedup.in_progress');
-      return nackRunningDuplicate(outcome.retryAfterMs);
+      return nackRunningDuplicate(outcome.retryAfterMs, outcome.leaseMs);
     case 'waiting':
       return nackWithWait(outcome.wait);
     case 'duplicate':

@@ -65,6 +65,8 @@ type BrokerDelivery = {
   readonly queue?: { readonly last?: unknown } | undefined;
   /** Whether a nack could let the dead-letter policy take a message that got no slot. */
   readonly mustAvoidNack?: boolean;
+  /** Whether a pulled message must wait so long for the lease of another run that it is stored. */
+  readonly waitsForLease?: boolean;
   /** Whether the dead-letter policy counts each nack of a message that its stream cannot park. */
   readonly isChargedForWaiting?: boolean;
   /** Whether a pause for all workers may have left stored messages, whatever the plan says. */
@@ -129,7 +131,8 @@ function decideStorage(
 
   const lacksQueue = needsQueue && !queue;
   if (waitOf(retry) || queue?.last) return lacksQueue ? {} : { retry };
-  if (plan.stores === 'all' && isRunningDuplicate(retry) && !lacksQueue) return { retry };
+  const storesDuplicates = plan.stores === 'all' || delivery.waitsForLease;
+  if (storesDuplicates && isRunningDuplicate(retry) && !lacksQueue) return { retry };
   // A message that is too large to park would use up its delivery attempts, or block a predecessor
   // behind it in its ordering key.
   const mustNotWait = delivery.isChargedForWaiting || (isPushed && isKeyOrdered);

@@ -82,6 +82,8 @@ export type StreamWait = {
     | 'renamed';
   /** 0 if time alone does not end the wait. */
   readonly retryAfterMs: number;
+  /** With `copyOfGuard`, the full length of the lease of which `retryAfterMs` are left. */
+  readonly leaseMs?: number | undefined;
   /** 1 unless the message is early. */
   readonly delta: number;
 };

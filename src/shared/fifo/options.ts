@@ -208,6 +208,8 @@ export type Handover = {
   applies(message: Message): boolean;
   /** Whether an early ack would let messages of other streams overtake it in its ordering key. */
   isInKeyOrder(message: Message): boolean;
+  /** Whether the subscription can store the message as a retry, and keep its order. */
+  mayStore(message: Message): boolean;
   /** @returns whether another worker will sweep the stream now */
   wakeOthers(stream: string): Promise<boolean>;
 };

@@ -99,11 +99,12 @@ export async function takeTurn(
       // A finished message may still guard a run, and acking its duplicate would ack the guard.
       const runMs = guardSeq === position.seq ? guardedMs(current, position) : 0;
       return runMs > 0
-        ? waitBecause('copyOfGuard', runMs)
+        ? { ...waitBecause('copyOfGuard', runMs), leaseMs: current?.record.leaseMs }
         : { ...decision, cursor: current?.record };
     }
     if (decision.reason === 'early')
       return { hasMovedCursor, isHeld: streamLeaseRemainingMs(current) > 0, ...decision };
+    if (decision.reason === 'copyOfGuard') return { ...decision, leaseMs: current?.record.leaseMs };
     if (decision.kind !== 'process') return decision;
 
     // If the cursor changes during this wait, the conditional write fails.

@@ -26,6 +26,20 @@ test.each([
   },
 );
 
+test.each([
+  { deferrals: 0, leaseMs: 60_000, leftMs: 50_000, waitMs: 1_000 },
+  { deferrals: 9, leaseMs: 60_000, leftMs: 100, waitMs: 100 },
+  { deferrals: 9, leaseMs: 10_000, leftMs: 2_000, waitMs: 2_000 },
+  { deferrals: 9, leaseMs: 9_999, leftMs: 2_000, waitMs: 60_000 },
+])(
+  'a duplicate runs when a lease ends, unless the lease is short: %o',
+  ({ deferrals, leaseMs, leftMs, waitMs }) => {
+    const before = { failures: 0, deferrals, agedFromMs: 0 };
+    const verdict = nackRunningDuplicate(leftMs, leaseMs);
+    expect(rescheduledRetry(before, verdict, 0, 0).dueAtMs).toBe(waitMs);
+  },
+);
+
 test('the lease of a busy stream also limits the back-off, but an outage does not', () => {
   const before = { failures: 0, deferrals: 9, agedFromMs: 0 };
   const waitMs = (verdict: Verdict) => rescheduledRetry(before, verdict, 0, 0).dueAtMs;

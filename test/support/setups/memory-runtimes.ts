@@ -216,6 +216,7 @@ export function virtualService({
       broker: {
         publisher: { publish },
         getTopic: (name: string) => lookUp(name, () => ({})),
+        mayPublish: async () => !state.isDenied,
         createSubscription,
         subscription,
         pull,

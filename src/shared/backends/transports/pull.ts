@@ -17,7 +17,12 @@ import type { PulledSubscription } from '../../core/pubsub-client.ts';
 import { isFailure } from '../../core/retry-policy.ts';
 import type { SlotSharing } from '../../core/slot-sharing.ts';
 import { jittered, waitAtMost } from '../../core/time.ts';
-import { retrySlotsOf, type SlotQueue, slotQueues } from '../../execution/decide-slots.ts';
+import {
+  chargedWaitMs,
+  retrySlotsOf,
+  type SlotQueue,
+  slotQueues,
+} from '../../execution/decide-slots.ts';
 import type { Scope } from '../../execution/scheduling/due-source.ts';
 import { type RunningWork, startDueWork } from '../../execution/scheduling/timer-driver.ts';
 import {
@@ -27,6 +32,7 @@ import {
   type PulledDelivery,
   pulledDelivery,
 } from './pull-client.ts';
+import { createPullHolds } from './pull-holds.ts';
 import { createIntake, type Intake, type IntakeParts } from './pull-intake.ts';
 import { createKeyQueues } from './pull-ordering.ts';
 import { createPullGate, type Pace } from './pull-pace.ts';
@@ -119,6 +125,8 @@ export type PullRules = {
   readonly handsOver?: (message: Message) => boolean;
   /** Whether `handle` stores a message that it gets with `hasNoSlot`. */
   readonly mayStore?: (message: Message) => boolean;
+  /** Whether a delivery that meets the lease of another run waits in memory, instead of being nacked. */
+  readonly awaitsLeases?: boolean;
   /** How many of the slots retries may use; by default nine tenths. */
   readonly retrySlots?: number | undefined;
   /** It then opens no stream until `resume`, so that no delivery attempt is used. */
@@ -129,11 +137,6 @@ type Sweeper = NonNullable<PullParts['handle']['sweep']>;
 
 export type SharedPull = ReturnType<typeof startSharedPull>;
 
-/**
- * A nacked message is redelivered immediately, so a message in progress elsewhere is held briefly
- * before the nack.
- */
-const longestHoldMs = 1_000;
 /** How long a handler has to stop once its signal has aborted, when the pull is closing. */
 const stopMs = 1_000;
 /**
@@ -226,8 +229,14 @@ export function startSharedPull(parts: PullParts, rules: PullRules = {}) {
   const draining = new Set<ClosingClient>();
   const releasedSlots = createReleasedSlots(outstanding, () => fillSlots());
   const admission = pace && createPullGate(pace, clock, () => fillSlots());
-  /** Delayed nacks. They use no concurrency slot. */
-  const held = new Set<() => void>();
+  const holds = createPullHolds({
+    system,
+    outstanding,
+    awaitsLeases: rules.awaitsLeases ?? false,
+    nack: nackForOthers,
+    runAgain: (delivery) => admit(delivery, chargedWaitMs),
+    onEnd: () => fillSlots(),
+  });
   /** The slots of sweeps and other stored work that has begun. */
   const storedWork = new Set<Slot>();
   let isSweeping = false;
@@ -245,7 +254,7 @@ export function startSharedPull(parts: PullParts, rules: PullRules = {}) {
     slots.fill();
     const withoutSlot =
       releasedSlots.waiting.size +
-      held.size +
+      holds.size() +
       keyQueues.waiting.size +
       yielded.size +
       slots.waiting('redelivery');
@@ -291,7 +300,7 @@ export function startSharedPull(parts: PullParts, rules: PullRules = {}) {
     if (verdict.kind === 'nack') {
       log.debug(fields, 'not acked');
       if (isFailure(verdict)) queue.noteFailure(delivery.message);
-      return giveBack(delivery, verdict.retryAfterMs ?? 0);
+      return isClosing || !intake ? nackForOthers(delivery) : holds.add(delivery, verdict);
     }
     if (!delivery.isExtended) {
       log.warn(fields, 'not acked: ended after its delivery was lost');
@@ -299,17 +308,6 @@ export function startSharedPull(parts: PullParts, rules: PullRules = {}) {
     }
     log.debug(fields, 'acked');
     delivery.ack();
-  };
-  const giveBack = (delivery: PulledDelivery, retryAfterMs: number) => {
-    if (retryAfterMs <= 0 || isClosing || !intake) return nackForOthers(delivery);
-    const release = () => {
-      held.delete(release);
-      cancel();
-      nackForOthers(delivery);
-      fillSlots();
-    };
-    const cancel = clock.after(jittered(system, Math.min(retryAfterMs, longestHoldMs)), release);
-    held.add(release);
   };
 
   const waitAgain = (slot: Slot, waitsIn: SlotQueue): Promise<boolean> =>
@@ -428,7 +426,7 @@ export function startSharedPull(parts: PullParts, rules: PullRules = {}) {
     ending = ended ?? ending;
     void closing?.closed.then(() => draining.delete(closing));
     slots.refuse(['delivery', 'redelivery', 'storedRetry']);
-    for (const release of held) release();
+    holds.release();
     releasedSlots.close(new ShutdownError(why));
     fillSlots();
   };

@@ -1,9 +1,10 @@
-import { isRunningDuplicate, type Verdict, waitOf } from '../../core/delivery.ts';
+import { isRunningDuplicate, otherLeaseOf, type Verdict, waitOf } from '../../core/delivery.ts';
 import { hash, type Message } from '../../core/message.ts';
 import { backOffAfter, defaultBackOff, isFailure } from '../../core/retry-policy.ts';
 import { endOfWait } from '../../core/wait.ts';
 import { dedupOptions } from '../../dedup/options.ts';
 import { redeliveryMs } from '../../dedup/retrying.ts';
+import { leaseBackOffLimitMs } from '../../execution/decide-lease-wait.ts';
 import type { Replay } from '../../fifo/directives/decide.ts';
 import type { RetryOwner } from '../dead-letters/store.ts';
 import type { RetryRecord } from './store.ts';
@@ -57,13 +58,14 @@ export function queuedDueAtMs(first: Queued, own: Queued, isLast: boolean, nowMs
 
 type Schedule = Pick<RetryRecord, 'dueAtMs' | 'failures' | 'deferrals' | 'agedFromMs'>;
 
-/**
- * A duplicate may be the only copy that survives a crash of the running handler, so its back-off
- * ends with that handler's lease. The minimum limits the cost of a short lease that is renewed.
- */
+/** A message that waits for another run backs off for at most that run's lease, or else a minute. */
 function backOffLimitMs(verdict: Verdict): number {
   // Nothing tells an early message that is too large to park when its turn has come.
   if (verdict.reason === 'early') return 60_000;
+  const lease = otherLeaseOf(verdict);
+  // Protection: a stored message runs when the lease of a dead worker ends.
+  const leaseLimitMs = lease && leaseBackOffLimitMs(lease);
+  if (leaseLimitMs !== undefined) return leaseLimitMs;
   const waitsForOtherRun =
     verdict.kind === 'nack' &&
     verdict.reason === 'inProgress' &&

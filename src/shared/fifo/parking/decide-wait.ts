@@ -1,6 +1,7 @@
 import { nack, nackRunningDuplicate, nackWithWait, type Verdict } from '../../core/delivery.ts';
 import type { Message } from '../../core/message.ts';
 import { waitFor } from '../../core/wait.ts';
+import { isStoredDuring } from '../../execution/decide-lease-wait.ts';
 import type { StreamWait } from '../decide.ts';
 import type { ParkReason } from '../store.ts';
 
@@ -10,7 +11,7 @@ import type { ParkReason } from '../store.ts';
 // | Reason                           | Waits in memory first     | Is then parked and acked   |
 // |----------------------------------|---------------------------|----------------------------|
 // | `early`, `busy`                  | for `holdMs`              | yes                        |
-// | `copyOfGuard`                    | while its original runs   | no                         |
+// | `copyOfGuard`                    | while its original runs   | no, but it may be stored   |
 // | `backOff`                        | no                        | unless the wait is short   |
 // | `noConnection`                   | no                        | with its stream's timer    |
 // | `retry`, `blocked`, rare cases   | no                        | yes                        |
@@ -42,6 +43,10 @@ export function memoryWaitMs(
   return reason === 'early' || reason === 'busy' ? holdMs : 0;
 }
 
+/** Whether a duplicate of a run's guard leaves memory, so that its subscription stores it as a retry. */
+export const isStoredAsRetry = ({ reason, retryAfterMs, leaseMs = 0 }: StreamWait): boolean =>
+  reason === 'copyOfGuard' && isStoredDuring({ leaseMs, leftMs: retryAfterMs });
+
 /** @returns `undefined` if the message is not parked */
 export function parkReasonOf(
   { reason, retryAfterMs }: StreamWait,
@@ -65,12 +70,12 @@ export function parkReasonOf(
 }
 
 /** The verdict on a message that must wait and is not parked. */
-export function nackOf({ reason, retryAfterMs, delta }: StreamWait): Verdict {
+export function nackOf({ reason, retryAfterMs, delta, leaseMs }: StreamWait): Verdict {
   switch (reason) {
     case 'early':
       return nack(reason, earlyRetryMs(delta));
     case 'copyOfGuard':
-      return nackRunningDuplicate(retryAfterMs);
+      return nackRunningDuplicate(retryAfterMs, leaseMs);
     case 'busy':
     case 'backOff':
       return nack('inProgress', retryAfterMs);

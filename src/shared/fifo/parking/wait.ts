@@ -15,7 +15,7 @@ import type { Positioned } from '../stream-item.ts';
 import { type TurnResult, takeTurn } from '../turn.ts';
 import { conflictWithParked } from './conflicts.ts';
 import { deltaBehindRun } from './decide-peers.ts';
-import { memoryWaitMs, parkReasonOf } from './decide-wait.ts';
+import { isStoredAsRetry, memoryWaitMs, parkReasonOf } from './decide-wait.ts';
 import { type Head, readHead } from './large-messages.ts';
 import type { LocalDelivery } from './local-deliveries.ts';
 import { park } from './park.ts';
@@ -122,6 +122,9 @@ async function waitInMemory(
     context.deliverySource === 'pull' &&
     !layer.dedup.executor.isStopped() &&
     (releasableSlot(true) !== undefined || mayKeepSlot());
+  /** A run of this process is alive, and wakes the delivery when it ends. */
+  const mayBeStored = () =>
+    !deliveries.isRunning(position) && layer.handover?.mayStore(delivery.message) === true;
 
   for (let mustRead = false; ; ) {
     // A local run is likely to take this delivery, which saves the read of the cursor.
@@ -131,6 +134,7 @@ async function waitInMemory(
     const reads = mustRead || !isBehindLocalRun || leftMs() <= 0;
     const result = reads ? await takeTurn(layer, delivery, position.seq) : undefined;
     if (result && result.kind !== 'wait') return result;
+    if (result && isStoredAsRetry(result) && mayBeStored()) return result;
     const waitMs = result ? memoryWaitMs(result, leftMs(), mayOutlastHold()) : leftMs();
     if (result && waitMs <= 0) return result;
     const released = releasableSlot(result?.reason === 'copyOfGuard');

@@ -140,7 +140,8 @@ async function takeHead(
     by: guardSeq,
     backOffMs: layer.plan.streamBackOffMs,
   });
-  if (decision.reason === 'copyOfGuard') return nackOf(decision);
+  if (decision.reason === 'copyOfGuard')
+    return nackOf({ ...decision, leaseMs: cursor.record.leaseMs });
   if (needs) {
     // A run of one message is too short to yield its slot, so it yields here.
     const { slotSharing } = guard.delivery.context;
