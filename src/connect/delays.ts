@@ -3,7 +3,7 @@ import { defaultDelayId } from '../runtime/context/prepare.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import { failOwnCall, malformed } from '../shared/core/errors.ts';
 import { attribute, fullTopicName } from '../shared/core/message.ts';
-import { toleratingRollback } from '../shared/core/rolled-back.ts';
+import { resolvingRollback, toleratingRollback } from '../shared/core/rolled-back.ts';
 import type { Warn } from '../shared/core/warn-once.ts';
 import type { CheckedDelays, Delayed } from '../shared/delay/client.ts';
 import { wasScheduled } from '../shared/delay/decide-id-warnings.ts';
@@ -54,7 +54,8 @@ function delaysOf<Transaction>(runtime: Runtime<Transaction>, warn: Warn): Delay
     cancel: (id: string, how?: unknown) =>
       whileOpen(() => {
         const transaction = cancelTransactionIn<Transaction>(how, warn);
-        return transaction ? cancelWithin(transaction, id) : cancelNow(id);
+        if (!transaction) return cancelNow(id);
+        return resolvingRollback(cancelWithin(transaction, id), () => 'cancelled' as const);
       }),
     async reschedule(id, when) {
       const instant = dueTimeIn(when, system.clock.nowMs(), warn);

@@ -1,6 +1,7 @@
 import { dueTimestampOf } from '../../shared/core/due.ts';
 import { errorCodeOf, failOwnCall, rethrowUnless } from '../../shared/core/errors.ts';
 import { attribute, type SequenceRef } from '../../shared/core/message.ts';
+import { resolvingRollback } from '../../shared/core/rolled-back.ts';
 import { keptSequenceOf } from '../../shared/delay/decide.ts';
 import { ledgerKeyOf } from '../../shared/delay/ledger.ts';
 import {
@@ -47,6 +48,12 @@ const keptEntryOf = (
   message: null,
   attributes: keptAttributesOf(unnumbered) ?? {},
 });
+
+/** The result for a message whose transaction was rolled back before it got a sequence number. */
+const rolledBackResultOf = ({ unnumbered: { key }, delay }: Prepared, nowMs: number): Published =>
+  delay
+    ? { key, id: delay.id, dueAt: new Date(dueTimestampOf(delay.when, nowMs, delay.name)) }
+    : { key };
 
 type WriterParts<Transaction> = {
   /** Starts the relay, which publishes the outbox entries after the commit. */
@@ -245,8 +252,11 @@ export function createTransactionWriter<Transaction>(
     ): Promise<Published[]> {
       const preparing = Promise.resolve(group);
       preparing.catch(() => undefined);
-      return inTurn(transaction, async () =>
+      const writing = inTurn(transaction, async () =>
         tracing.sending(await preparing, (traced) => writeForwarding(transaction, topic, traced)),
+      );
+      return resolvingRollback(writing, async () =>
+        (await preparing).map((one) => rolledBackResultOf(one, system.clock.nowMs())),
       );
     },
     cancel: (transaction: Transaction, id: string) =>
@@ -266,7 +276,10 @@ export function createTransactionWriter<Transaction>(
         Promise.all(group.map((one) => writeSent(transaction, sender, one)));
       const traced = async (one: Prepared) =>
         (await tracing.sending([one], writeAll))[0] as Published;
-      return inTurn(transaction, () => preparing.then(traced).catch(failOwnCall));
+      return resolvingRollback(
+        inTurn(transaction, () => preparing.then(traced).catch(failOwnCall)),
+        async () => rolledBackResultOf(await preparing, system.clock.nowMs()),
+      );
     },
   };
 }

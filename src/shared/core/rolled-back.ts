@@ -16,18 +16,34 @@ export class RolledBackError extends Error {
 }
 
 /**
- * Wraps a public function that writes into a transaction. A handler that is still running gets the
- * `RolledBackError`, so that it can end. Otherwise nobody is left to handle that error, so the
- * promise stays pending.
+ * Settles a call that the rollback of its attempt may cancel. A handler that is still running gets
+ * the `RolledBackError`, so that it can end. Otherwise nobody is left to handle that error, so the
+ * call resolves, like one that has finished just before the rollback.
+ * @param resultOf the result of such a call; if it throws, the call was invalid and still rejects
+ */
+export const resolvingRollback = <Result>(
+  call: Promise<Result>,
+  resultOf: () => Result | Promise<Result>,
+): Promise<Result> =>
+  call.catch(async (error: unknown) => {
+    if (!(error instanceof RolledBackError) || error.isHandlerRunning) throw error;
+    try {
+      return await resultOf();
+    } catch {
+      throw error;
+    }
+  });
+
+/**
+ * Wraps a public function that writes into a transaction, so that its `RolledBackError` is never an
+ * unhandled rejection.
  */
 export function toleratingRollback<Call extends (...given: never[]) => Promise<unknown>>(
   call: Call,
 ): Call {
   const wrapped = (...given: never[]) => {
     const result: Promise<unknown> = call(...given).catch((error: unknown) => {
-      if (!(error instanceof RolledBackError)) throw error;
-      if (!error.isHandlerRunning) return new Promise<never>(() => {});
-      result.catch(() => {});
+      if (error instanceof RolledBackError) result.catch(() => {});
       throw error;
     });
     return result;

@@ -1,6 +1,5 @@
 import { failOwnWrite } from '../core/errors.ts';
 import type { Message } from '../core/message.ts';
-import { toleratingRollback } from '../core/rolled-back.ts';
 import type { Job } from './job.ts';
 
 /** The message that a handler is answering, and how many messages it has sent for it before. */
@@ -36,7 +35,7 @@ export function createSends(sender: Sender, jobOf: (source?: Message) => Job) {
   };
   return {
     send(draft: never, source?: Message): Promise<unknown> {
-      const result = new SendResult((resolve) => resolve(toleratingRollback(write)(draft, source)));
+      const result = new SendResult((resolve) => resolve(write(draft, source)));
       Promise.prototype.then.call(result, undefined, () => {});
       results.push(result);
       return result;

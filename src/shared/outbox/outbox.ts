@@ -5,7 +5,7 @@ import { attribute, dataFingerprintOf, documentId, encodeName } from '../core/me
 import { checkedText, refuseUnpublishable, sizeOf } from '../core/message-limits.ts';
 import type { Log, System } from '../core/ports.ts';
 import { type Draft, drafted, type WithBody } from '../core/publishing.ts';
-import { toleratingRollback } from '../core/rolled-back.ts';
+import { resolvingRollback, toleratingRollback } from '../core/rolled-back.ts';
 import { withStoreClock } from '../core/time.ts';
 import {
   asReplayed,
@@ -115,7 +115,7 @@ export function createRuntimeOutbox<Transaction>(
       const group = toDraftList(drafts).map((draft) =>
         prepareUnsequenced(requireKey(draft), parts),
       );
-      await writeWithin(transaction, parts, group);
+      await resolvingRollback<unknown>(writeWithin(transaction, parts, group), () => undefined);
     }),
     within(transaction, sender) {
       const calls = () => callsIn(parts.streams, transaction);
@@ -136,7 +136,7 @@ export function createRuntimeOutbox<Transaction>(
           const named = name === undefined ? prepared : withSender(prepared, name);
           const unnumbered = asReplayed(named, Reflect.get(draft, sentInReplay));
           const isRolledBack = calls().watchRollback?.();
-          await calls().run(
+          const adding = calls().run(
             isRolledBack
               ? async () => {
                   await dropRolledBack();
@@ -145,6 +145,7 @@ export function createRuntimeOutbox<Transaction>(
                 }
               : () => collection.add([unnumbered]),
           );
+          await resolvingRollback(adding, () => undefined);
           return { key: collection.stored(unnumbered).key };
         },
         async write() {

@@ -56,6 +56,7 @@ export const storeDependent: readonly string[] = [
   // Transactions and their commits.
   'test/connect/integration/lost-commits.test.ts',
   'test/connect/integration/receive.release.test.ts',
+  'test/connect/integration/rolled-back-calls.long.test.ts',
   'test/connect/integration/transactions.long.test.ts',
   'test/connect/integration/wrapped-transactions.test.ts',
   'test/delay/integration/cancel-in-transaction.long.test.ts',

@@ -44,11 +44,11 @@ describe.each([
   }
 
   test.each([
-    ['times out', { timeoutMs: 2_000 }, (publishing: unknown) => publishing, 'TimeoutError'],
-    ['throws', {}, () => Promise.reject(new RangeError('planned')), 'RangeError'],
+    ['times out', { timeoutMs: 2_000 }, (publishing: unknown) => publishing, 'TimeoutError', []],
+    ['throws', {}, () => Promise.reject(new RangeError('planned')), 'RangeError', ['blocked']],
   ])(
     'a handler that %s while its publish waits for a lock is rolled back',
-    async (_, options, end, error) => {
+    async (_, options, end, error, resolvedKeys) => {
       const world = await begin();
       const { ptk, effects, rows, schema } = world;
       // Its promise is not that of `publish`, so a rejection would be unhandled.
@@ -59,15 +59,17 @@ describe.each([
       onTestFinished(async () => void (await other.rollback()));
       await publish(other.client, 'holder');
 
+      const keys: string[] = [];
       const result = await attempt(
         world,
         async ({ transaction }) => {
           await transaction.query(`insert into ${effects} values ('a')`);
-          await end(publish(transaction, 'blocked'));
+          await end(publish(transaction, 'blocked').then(({ key }) => keys.push(key)));
         },
         options,
       );
       expect(result).toEqual({ calls: 1, reason: 'attempts', error });
+      await expect.poll(() => keys).toEqual(resolvedKeys);
       await rows(`set local lock_timeout = '30s'; insert into ${effects} values ('a')`);
       expect(await rows(`select from ${schema}.outbox where record like '%blocked%'`)).toEqual([]);
     },
