@@ -7,6 +7,7 @@ import { usesTls } from '../shared/backends/firestore/internals.ts';
 import { invalid, textOf } from '../shared/core/errors.ts';
 import { system } from '../shared/core/time.ts';
 import { type Warn, warnOnce } from '../shared/core/warn-once.ts';
+import { allEnded } from '../shared/outbox/transaction-calls.ts';
 import { decideJoining, lostStateWarning } from './decide.ts';
 import { openReopenable, type Reopenable } from './reopenable.ts';
 import { testDatabaseOf } from './test-database.ts';
@@ -134,12 +135,20 @@ export function createApplications(emulator: Emulator, resetTime?: () => void) {
       onUse();
       const all = [...applications];
       for (const { warn, lost } of all) if (lost.length > 0) warn(lostStateWarning(lost));
-      await Promise.all(all.map(({ connection }) => connection.stop()));
-      const leftovers = await findLeftovers();
-      const before = subscriptionSettingsOf(emulator);
-      resetTime?.();
-      await emulator.reset();
-      await dropDatabases();
+      const empty = async () => {
+        await allEnded(all.map(({ connection }) => connection.stop()));
+        const leftovers = await findLeftovers();
+        const before = subscriptionSettingsOf(emulator);
+        resetTime?.();
+        await emulator.reset();
+        await dropDatabases();
+        return { leftovers, before };
+      };
+      const { leftovers, before } = await empty().catch(async (error: unknown) => {
+        // The calls of a stopped connection, including `close`, wait until it is reopened.
+        for (const { connection } of all) await connection.reopen();
+        throw error;
+      });
       for (const application of all) {
         const { connection } = application;
         const schedules = connection.hasScheduled() ? ['its recurring messages'] : [];

@@ -205,6 +205,18 @@ describe('what useEmulator cannot do is reported:', () => {
     await expect(ptk.settled()).rejects.toThrow(/could not reopen.*beforeEach.*does not exist/);
   });
 
+  test('a reset that fails, after which a connection still answers', async () => {
+    const { emulator, hook, startApp } = await startedSuite();
+    const { ptk } = await startApp();
+    vi.spyOn(emulator().faults, 'reset').mockImplementationOnce(() => {
+      throw new Error('planned');
+    });
+    await expect(hook('afterEach')).rejects.toThrow('planned');
+    const onPublished = vi.fn();
+    void ptk.publish('orders', { key: 'a', json: '' }).then(onPublished);
+    await expect.poll(() => onPublished).toHaveBeenCalled();
+  });
+
   test('managing a connection that was opened while its suite waited', async () => {
     const { hook, log, warnings } = suite();
     await new Promise(setImmediate);
