@@ -11,9 +11,13 @@ const shortRunMs = 5_000;
  */
 const shortLeaseMs = 10_000;
 const firstCheckMs = 1_000;
+/** A stream's run claims its key just after its stream, so the key's lease ends a little later. */
+const afterLeaseMs = 500;
 
 /** The time since the last write of the lease, by the database's clock. */
 const silentMs = ({ leaseMs, leftMs }: OtherLease): number => leaseMs - leftMs;
+
+const untilEndMs = ({ leftMs }: OtherLease): number => leftMs + afterLeaseMs;
 
 /** Whether the message is stored as a retry, if its consumer can store it. */
 export const isStoredDuring = (lease: OtherLease): boolean =>
@@ -29,7 +33,7 @@ export function leaseCheckInMs(lease: OtherLease, waitedMs: number): number | un
   const backOffMs = Math.min(Math.max(waitedMs, firstCheckMs), shortRunMs);
   const untilStoredMs = shortRunMs - silentMs(lease);
   return Math.ceil(
-    Math.min(backOffMs, lease.leftMs, untilStoredMs > 0 ? untilStoredMs : backOffMs),
+    Math.min(backOffMs, untilEndMs(lease), untilStoredMs > 0 ? untilStoredMs : backOffMs),
   );
 }
 
@@ -38,5 +42,12 @@ export function leaseCheckInMs(lease: OtherLease, waitedMs: number): number | un
  * that survives a crash, so it runs when the lease ends.
  * @returns `undefined` for a short lease, which a long Postgres transaction seems to renew constantly
  */
-export const leaseBackOffLimitMs = ({ leaseMs, leftMs }: OtherLease): number | undefined =>
-  leaseMs < shortLeaseMs ? undefined : leftMs;
+export const leaseBackOffLimitMs = (lease: OtherLease): number | undefined =>
+  lease.leaseMs < shortLeaseMs ? undefined : untilEndMs(lease);
+
+/**
+ * A run renews its lease after each third, so a run that has been silent for half of it is dead.
+ * @returns the wait of a stored message for the end of such a lease; `undefined` if its run may be alive
+ */
+export const deadLeaseWaitMs = (lease: OtherLease): number | undefined =>
+  silentMs(lease) > lease.leaseMs / 2 ? untilEndMs(lease) : undefined;

@@ -17,7 +17,7 @@ test.each([
   { leaseMs: 60_000, leftMs: 58_000, waitedMs: 2_000, inMs: 2_000 },
   { leaseMs: 60_000, leftMs: 56_000, waitedMs: 4_000, inMs: 1_000 },
   { leaseMs: 60_000, leftMs: 20_000, waitedMs: 30_000, inMs: 5_000 },
-  { leaseMs: 60_000, leftMs: 300, waitedMs: 30_000, inMs: 300 },
+  { leaseMs: 60_000, leftMs: 300, waitedMs: 30_000, inMs: 800 },
   { leaseMs: 3_000, leftMs: 3_000, waitedMs: 2_999, inMs: 2_999 },
   { leaseMs: 3_000, leftMs: 3_000, waitedMs: 3_000, inMs: undefined },
 ])('a delivery in memory checks a lease again: %o', ({ waitedMs, inMs, ...lease }) => {

@@ -28,17 +28,25 @@ test.each([
 
 test.each([
   { deferrals: 0, leaseMs: 60_000, leftMs: 50_000, waitMs: 1_000 },
-  { deferrals: 9, leaseMs: 60_000, leftMs: 100, waitMs: 100 },
-  { deferrals: 9, leaseMs: 10_000, leftMs: 2_000, waitMs: 2_000 },
-  { deferrals: 9, leaseMs: 9_999, leftMs: 2_000, waitMs: 60_000 },
+  { deferrals: 9, leaseMs: 60_000, leftMs: 50_000, waitMs: 50_500 },
+  { deferrals: 0, leaseMs: 60_000, leftMs: 30_000, waitMs: 1_000 },
+  { deferrals: 0, leaseMs: 60_000, leftMs: 29_999, waitMs: 30_499 },
+  { deferrals: 9, leaseMs: 10_000, leftMs: 8_000, waitMs: 8_500 },
+  { deferrals: 9, leaseMs: 9_999, leftMs: 8_000, waitMs: 60_000 },
+  { deferrals: 9, leaseMs: 3_000, leftMs: 100, waitMs: 600 },
 ])(
-  'a duplicate runs when a lease ends, unless the lease is short: %o',
+  'a duplicate runs when a lease ends, unless the lease is short and renewed: %o',
   ({ deferrals, leaseMs, leftMs, waitMs }) => {
     const before = { failures: 0, deferrals, agedFromMs: 0 };
     const verdict = nackRunningDuplicate(leftMs, leaseMs);
     expect(rescheduledRetry(before, verdict, 0, 0).dueAtMs).toBe(waitMs);
   },
 );
+
+test('the back-off starts again after the lease of a dead worker', () => {
+  const before = { failures: 0, deferrals: 9, agedFromMs: 0 };
+  expect(rescheduledRetry(before, nackRunningDuplicate(10, 60_000), 0, 0).deferrals).toBe(0);
+});
 
 test('the lease of a busy stream also limits the back-off, but an outage does not', () => {
   const before = { failures: 0, deferrals: 9, agedFromMs: 0 };

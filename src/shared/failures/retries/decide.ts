@@ -4,7 +4,7 @@ import { backOffAfter, defaultBackOff, isFailure } from '../../core/retry-policy
 import { endOfWait } from '../../core/wait.ts';
 import { dedupOptions } from '../../dedup/options.ts';
 import { redeliveryMs } from '../../dedup/retrying.ts';
-import { leaseBackOffLimitMs } from '../../execution/decide-lease-wait.ts';
+import { deadLeaseWaitMs, leaseBackOffLimitMs } from '../../execution/decide-lease-wait.ts';
 import type { Replay } from '../../fifo/directives/decide.ts';
 import type { RetryOwner } from '../dead-letters/store.ts';
 import type { RetryRecord } from './store.ts';
@@ -63,7 +63,6 @@ function backOffLimitMs(verdict: Verdict): number {
   // Nothing tells an early message that is too large to park when its turn has come.
   if (verdict.reason === 'early') return 60_000;
   const lease = otherLeaseOf(verdict);
-  // Protection: a stored message runs when the lease of a dead worker ends.
   const leaseLimitMs = lease && leaseBackOffLimitMs(lease);
   if (leaseLimitMs !== undefined) return leaseLimitMs;
   const waitsForOtherRun =
@@ -94,6 +93,15 @@ export function rescheduledRetry(
       agedFromMs: isFailure(verdict) ? before.agedFromMs : dueAtMs,
     };
   }
+  const lease = otherLeaseOf(verdict);
+  const deadMs = lease && deadLeaseWaitMs(lease);
+  if (deadMs !== undefined)
+    return {
+      dueAtMs: Math.ceil(nowMs + deadMs),
+      failures,
+      deferrals: 0,
+      agedFromMs: before.agedFromMs,
+    };
   const deferrals = before.deferrals + 1;
   // The rest of another run's lease says little about when that run ends.
   const askedMs =
