@@ -18,8 +18,14 @@ export interface StoringFacts {
 /** The lowest limit that Pub/Sub accepts for a dead-letter policy. */
 const fewestDeliveryAttempts = 5;
 
-const mostDeliveriesOf = ({ known }: StoringFacts): number =>
+const mostDeliveriesOf = ({ known }: Pick<StoringFacts, 'known'>): number =>
   known?.facts.maxDeliveryAttempts ?? fewestDeliveryAttempts;
+
+/** Whether a nack may let the dead-letter policy take the message. */
+export const isLastDelivery = (
+  facts: Pick<StoringFacts, 'known'>,
+  { deliveryAttempt = 0 }: Message,
+): boolean => deliveryAttempt >= mostDeliveriesOf(facts);
 
 /** See `SubscriptionConsumer`. */
 export function mayStore(facts: StoringFacts, message: Message): boolean {
@@ -38,14 +44,14 @@ export const mustStore = (facts: StoringFacts, message: Message): boolean =>
 export function mustAvoidNack(
   facts: StoringFacts,
   worker: { isPausedForAll(): boolean; isClosing(): boolean },
-  { deliveryAttempt = 0 }: Message,
+  message: Message,
 ): boolean {
   if (!facts.hasName) return false;
-  const isLastDelivery = deliveryAttempt >= mostDeliveriesOf(facts);
+  const isLast = isLastDelivery(facts, message);
   if (!worker.isPausedForAll())
-    return isLastDelivery && worker.isClosing() && facts.plan.stores !== 'nothing';
+    return isLast && worker.isClosing() && facts.plan.stores !== 'nothing';
   // A pull gets a message once as a pause begins, but pushes continue throughout.
   return facts.isPushed
-    ? deliveryAttempt > 0 || facts.known?.deadLetterTopic !== undefined
-    : isLastDelivery;
+    ? (message.deliveryAttempt ?? 0) > 0 || facts.known?.deadLetterTopic !== undefined
+    : isLast;
 }

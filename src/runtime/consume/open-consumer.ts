@@ -29,12 +29,19 @@ import {
 } from '../context/dead-letters.ts';
 import { mayBeOfTrigger } from '../context/decide-look-ups.ts';
 import { decideRetryPlan } from './decide-retry-plan.ts';
-import { mayStore, mustAvoidNack, mustStore, type StoringFacts } from './decide-storing.ts';
+import {
+  isLastDelivery,
+  mayStore,
+  mustAvoidNack,
+  mustStore,
+  type StoringFacts,
+} from './decide-storing.ts';
 import { createFinishers } from './delivery.ts';
 import { waitingUntilDue } from './early-messages.ts';
 import { executorOf, inputBy } from './handler.ts';
 import { hooksOf } from './hooks.ts';
 import { warnIfKeyStoreChanged } from './key-store-check.ts';
+import { keepingLastDelivery } from './last-delivery.ts';
 import {
   type Consumer,
   createConsumer,
@@ -303,6 +310,7 @@ function openExecutor<Transaction>(
     isBatched: batch !== undefined,
     ...(timeoutMs !== undefined && { limit: { ms: timeoutMs, graceMs: 0, option: 'timeoutMs' } }),
     prepare: inputBy(context, config, plan.deliveryAttempts !== undefined, (job) => {
+      job.context.onStart?.();
       shadow?.checkKeys(job.message);
       replayProgress.onRun(job);
     }),
@@ -428,6 +436,9 @@ function wrap<Transaction>(
   return wrapLayers(layers, {
     ...finishers,
     transport: transport.wrapper,
+    lastDelivery: transport.isPushed
+      ? undefined
+      : keepingLastDelivery((message) => isLastDelivery(transport, message)),
     replayProgress: assembly.replayProgress.watching,
     missedReplay: checkingForMissedReplay(directives, replayRules),
     dueTime: config.deliverEarly || config.holdUntil ? undefined : waitingUntilDue(system.clock),

@@ -6,6 +6,8 @@ export type Wrapper = (next: VerdictHandler) => VerdictHandler;
 export interface Wrappers {
   /** Of a push: schedules a wake-up for the work that a delivery leaves (`transports/push-delivery.ts`). */
   readonly transport: Wrapper | undefined;
+  /** Of a pull: keeps the last delivery of a message during an outage (`last-delivery.ts`). */
+  readonly lastDelivery: Wrapper | undefined;
   /** Notes that a replay still brings messages (`replays.ts`). */
   readonly replayProgress: Wrapper;
   /** Keeps the order of an ordering key, and stores a nacked message if its plan says so (`delivery.ts`). */
@@ -34,11 +36,20 @@ const wrap = (outermostFirst: readonly (Wrapper | undefined)[], handle: VerdictH
  * receives messages (`fifo/fifo.ts`)
  */
 export function wrapLayers(layers: VerdictHandler, wrappers: Wrappers) {
-  const { transport, replayProgress, finishDelivery, finishStored } = wrappers;
+  const { transport, lastDelivery, replayProgress, finishDelivery, finishStored } = wrappers;
   const { missedReplay, dueTime, erasure, replayedKey } = wrappers;
   return {
     fromBroker: wrap(
-      [transport, replayProgress, finishDelivery, missedReplay, dueTime, erasure, replayedKey],
+      [
+        transport,
+        lastDelivery,
+        replayProgress,
+        finishDelivery,
+        missedReplay,
+        dueTime,
+        erasure,
+        replayedKey,
+      ],
       layers,
     ),
     fromStore: wrap([replayProgress, finishStored, erasure, replayedKey], layers),

@@ -77,8 +77,8 @@ export async function subscribe<Transaction>(
     ackDelayMs,
     handsOver: (message) => consuming.handsOver(message) || consuming.mustAvoidNack(message),
     mayStore: (message) => consuming.mayStore(message),
-    // In manual time a lease does not end while a delivery waits.
-    awaitsLeases: !isManualTime,
+    // Such a wait takes real time, which an advance of manual time does not shorten.
+    waitsInMemory: !isManualTime,
     retrySlots: batch?.retryDeliveries,
     startsPaused: controls.isPaused(),
   };

@@ -153,6 +153,8 @@ const nackAtOnce = each<NackReason>((reason) => branded({ kind: 'nack', reason }
  */
 export const nack = (reason: NackReason, retryAfterMs?: number): Verdict =>
   retryAfterMs === undefined ? nackAtOnce(reason) : branded({ kind: 'nack', reason, retryAfterMs });
+/** A nack that a pull postpones while it has room, and meanwhile delivers the message again itself. */
+export const nackUntilStoreReturns: Verdict = nack('storeUnavailable', 1_000);
 
 /** The lease of another run, as the database has shown it. */
 export interface OtherLease {
@@ -320,6 +322,8 @@ export type DeliveryContext = Context & {
   readonly hasNoSlot?: boolean;
   /** Set if the message is stored once it has waited this long for a connection or a batch. */
   readonly maxWaitMs?: number;
+  /** Called before the message is passed to a handler. */
+  readonly onStart?: () => void;
   /** The message that waits behind this delivery in its ordering key. */
   readonly follower?: () => Message | undefined;
   /** The message was finished before, and runs again because an operator has replayed it. */
@@ -407,6 +411,7 @@ const internalFields = [
   'checkOnly',
   'hasNoSlot',
   'maxWaitMs',
+  'onStart',
   'follower',
   'isReplayed',
   'agedFromMs',

@@ -1,5 +1,6 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { envelopeOf } from '../../../src/shared/backends/transports/push.ts';
+import { nack } from '../../../src/shared/core/delivery.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { virtualService } from '../../support/setups/memory-runtimes.ts';
 
@@ -40,6 +41,68 @@ test.each([
   expect(service.nacked).toEqual([]);
   expect(handled.sort()).toEqual(keys);
   expect(service.unacked()).toBe(0);
+});
+
+describe('a pulled message that needs the database', () => {
+  const inStream = (n: number) => ({ 'ptk-stream': 's', 'ptk-epoch': '1', 'ptk-seq': `${n + 1}` });
+
+  function outage(ofService: Parameters<typeof virtualService>[0] = {}) {
+    const policy = { hasDeadLetterPolicy: true, ordering: true, redeliverMs: 1_000, metadata };
+    const service = virtualService({ ...policy, ...ofService });
+    const start = async (handle: (message: Keyed) => unknown, options: object) => {
+      const worker = service.start();
+      await service.settled(worker.ptk.subscribe('orders', handle, options));
+      return worker;
+    };
+    const nacksOf = (key: string) => service.nacked.filter((one) => one === key).length;
+    return { service, start, nacksOf };
+  }
+  const messageOf = (key: string, attributes = {}, orderingKey = '') => ({
+    data: new Uint8Array(1),
+    attributes: { 'ptk-key': key, ...attributes },
+    orderingKey,
+  });
+
+  test.each([
+    ['for its ordering key', { onOutage: 'open' }, messageOf('a', {}, 'k')],
+    ['for its ordering key in shadow mode', { shadow: true }, messageOf('a', {}, 'k')],
+    ['for its stream', { onOutage: 'open' }, messageOf('a', inStream(0))],
+    ['for its key', {}, messageOf('a')],
+    ['for its transaction', { transaction: true }, messageOf('a')],
+  ])('%s keeps its last delivery attempt in an outage', async (_, options, message) => {
+    const { service, start, nacksOf } = outage();
+    const { handled, handle } = slowHandler(service);
+    const worker = await start(handle, options);
+    worker.isStoreDown = true;
+    await service.deliver('orders', [message]);
+    await service.advance(600_000);
+    expect([nacksOf('a'), handled]).toEqual([4, []]);
+    worker.isStoreDown = false;
+    await service.advance(45_000);
+    expect([nacksOf('a'), handled, service.unacked()]).toEqual([4, ['a'], 0]);
+  });
+
+  test.each([
+    [3, false],
+    [8, true],
+  ])('keeps a quarter of the flow control free: of %i, some are nacked: %s', async (count, are) => {
+    const { service, start, nacksOf } = outage({ maxMessages: 4 });
+    (await start(() => {}, {})).isStoreDown = true;
+    await service.deliver(
+      'orders',
+      keys.slice(0, count).map((key) => messageOf(key)),
+    );
+    await service.advance(600_000);
+    expect(keys.some((key) => nacksOf(key) > 4)).toBe(are);
+  });
+
+  test.each([{}, inStream(0)])('is nacked if its handler has been called: %o', async (more) => {
+    const { service, start, nacksOf } = outage();
+    await start(() => nack('storeUnavailable'), {});
+    await service.deliver('orders', [messageOf('a', more)]);
+    await service.advance(20_000);
+    expect(nacksOf('a')).toBeGreaterThan(4);
+  });
 });
 
 test('in an outage, a push at its last delivery attempt keeps waiting for a slot', async () => {

@@ -125,8 +125,8 @@ export type PullRules = {
   readonly handsOver?: (message: Message) => boolean;
   /** Whether `handle` stores a message that it gets with `hasNoSlot`. */
   readonly mayStore?: (message: Message) => boolean;
-  /** Whether a delivery that meets the lease of another run waits in memory, instead of being nacked. */
-  readonly awaitsLeases?: boolean;
+  /** Whether a delivery may wait for the lease of another run or for the database, instead of being nacked. */
+  readonly waitsInMemory?: boolean;
   /** How many of the slots retries may use; by default nine tenths. */
   readonly retrySlots?: number | undefined;
   /** It then opens no stream until `resume`, so that no delivery attempt is used. */
@@ -232,7 +232,7 @@ export function startSharedPull(parts: PullParts, rules: PullRules = {}) {
   const holds = createPullHolds({
     system,
     outstanding,
-    awaitsLeases: rules.awaitsLeases ?? false,
+    waitsInMemory: rules.waitsInMemory ?? false,
     nack: nackForOthers,
     runAgain: (delivery) => admit(delivery, chargedWaitMs),
     onEnd: () => fillSlots(),

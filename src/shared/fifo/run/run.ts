@@ -98,6 +98,7 @@ export async function runStream(
         attempt: index === 0 ? attempts + 1 : 1,
         scope: item.delivery?.context.scope,
         maxWaitMs: item.delivery?.context.maxWaitMs,
+        onStart: context.onStart,
         ...(round > 0 && { round }),
         ...(item.position.seq <= replayedTo && { isReplayed: true }),
       }),
