@@ -2,10 +2,10 @@
 import type { Release } from './decide-selection.ts';
 
 export const release: Release = {
-  commit: '37111e76',
+  commit: 'd9ef034b',
   // The tests with their tools, and what users have copied: the examples and the manual's commands.
   files: [
-    '{test,scripts,simulate,bench,examples,docs}/**',
+    '{test,tools,examples,docs}/**',
     'terraform/{tests,examples}/**',
     '{,terraform/**/}README.md',
     'vitest.config.ts',
@@ -61,7 +61,7 @@ export const release: Release = {
     // The low-level entries
     'test/dedup/integration/{inbox,inbox-transaction,senders,stores,two-tier}.*',
     'test/dedup/unit/{attempts,cloud-event-key,content-conflicts,dedup,external-effects,idempotent*}.*',
-    'test/dedup/unit/{key-payload,keys,outcomes,senders,store-outage,tombstones}.*',
+    'test/dedup/unit/{key-payload,keys,senders,store-outage,tombstones,verdicts}.*',
     'test/delay/integration/{cancel-in-transaction,delivery,due-times,schedule-ids,target-topics,transactions}.*',
     'test/delay/unit/{attempts,calendar,cancel,client,handler-less,limits,newest-wins,on-message}.*',
     'test/delay/unit/{payload-limits,recurring,release,status,targets,without-queue}.*',
