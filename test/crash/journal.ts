@@ -25,7 +25,14 @@ export type Entry =
   | { readonly is: 'wave' }
   | { readonly is: 'redelivery' }
   /** One entry for each attempt. */
-  | { readonly is: 'began'; readonly operation: string; readonly atMs: number }
+  | {
+      readonly is: 'began';
+      readonly operation: string;
+      readonly worker: string;
+      readonly atMs: number;
+    }
+  /** The attempt is over, with or without a result. Another worker may have ended its operation. */
+  | { readonly is: 'returned'; readonly operation: string; readonly worker: string }
   | ({ readonly is: 'ended'; readonly operation: string } & Result)
   | ({ readonly is: 'effect' } & Effect)
   /** A planned failure of a handler. */

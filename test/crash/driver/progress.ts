@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { ackDeadlineSeconds, type Report, type Trial } from './trial.ts';
 import type { World } from './world.ts';
 
@@ -5,6 +6,8 @@ import type { World } from './world.ts';
 const giveUpAfterMs = 30 * 60_000;
 /** Ends a wait in which something keeps happening, such as an effect that repeats for ever. */
 const mostTicks = 2_000;
+/** Firestore's client pauses in real time before it repeats a transaction, and then seems idle. */
+const openAttemptWaitMs = 1_000;
 
 const progressOf = (trials: Iterable<Trial>): number =>
   [...trials].flatMap(({ journal }) =>
@@ -59,13 +62,17 @@ export async function advanceUntil(
 }
 
 /**
- * Lets the workers complete each trial, delivers every message again, closes the connections and
- * checks the history. An incomplete trial gets no second delivery, which could hide a loss.
+ * Lets the workers complete each trial and every attempt that they have begun, delivers every message
+ * again, closes the connections and checks the history. An incomplete trial gets no second delivery,
+ * which could hide a loss.
  */
 export async function finish(world: World, trials: readonly Trial[]): Promise<Report[]> {
   const redelivered = new Set<Trial>();
   const incomplete = await advanceUntil(world, trials, async (trial) => {
+    // Attempts are read first, so that the check of completion sees whatever they have committed.
+    const hasOpenAttempts = trial.openAttempts().length > 0;
     if (!(await trial.isComplete())) return false;
+    if (hasOpenAttempts) return sleep(openAttemptWaitMs, false);
     const isLastPass = redelivered.has(trial);
     redelivered.add(trial);
     await (isLastPass ? trial.close() : trial.redeliver());
@@ -74,7 +81,7 @@ export async function finish(world: World, trials: readonly Trial[]): Promise<Re
   const leftOver = new Map<Trial, string[]>();
   for (const trial of incomplete) {
     await trial.recordStall();
-    leftOver.set(trial, await trial.unfinished());
+    leftOver.set(trial, [...(await trial.unfinished()), ...trial.openAttempts()]);
     await trial.close();
   }
   for (const trial of await advanceUntil(world, trials, (trial) => trial.isClosed()))

@@ -77,12 +77,28 @@ export async function openTrial(world: World, given: Case) {
     return left.length > 0 ? left : store.unfinished();
   }
 
+  /**
+   * Describes the attempts that living workers have not finished. Such an attempt can still commit,
+   * even if a successor has ended its operation.
+   */
+  function openAttempts(): string[] {
+    return openHosts().flatMap(({ name }) => {
+      const operations = new Set<string>();
+      for (const entry of journal.all()) {
+        if (entry.is === 'began' && entry.worker === name) operations.add(entry.operation);
+        if (entry.is === 'returned' && entry.worker === name) operations.delete(entry.operation);
+      }
+      return [...operations].map((operation) => `${operation} has not returned in ${name}`);
+    });
+  }
+
   return {
     id,
     case: given,
     journal,
     store,
     unfinished,
+    openAttempts,
     topicPath,
     /** Call it before the workers close, which frees their locks. Only the first stall is kept. */
     async recordStall(): Promise<readonly string[]> {

@@ -6,6 +6,7 @@ import { runFleet } from '../driver/fleet.ts';
 import { advanceUntil } from '../driver/progress.ts';
 import { createRunner } from '../driver/rounds.ts';
 import { openWorld } from '../driver/world.ts';
+import { entriesOf } from '../journal.ts';
 import { scenarioOf } from '../scenarios.ts';
 import { summarize } from '../summary.ts';
 
@@ -45,6 +46,36 @@ test('a message is reported as stuck if no ack ever succeeds', async () => {
     { kind: 'stuck', text: expect.stringContaining('billing has unacked messages') },
   ]);
 });
+
+test.each([
+  ['firestore', 'ptk.transaction', 'freeze', 'before write relays'],
+  ['postgres', 'own transaction', 'partition', 'after BEGIN'],
+] as const)(
+  'on %s, a message is handled if its %s commits long after a %s',
+  async (store, kind, faultKind, step) => {
+    const scenario: Scenario = {
+      ...scenarioOf('transaction'),
+      publishers: [
+        [
+          {
+            id: 'slow',
+            kind,
+            topic: 'orders',
+            bodies: [{ id: 'late', stream: 'a' }],
+            holdMs: 20_000,
+          },
+        ],
+      ],
+    };
+    const [report] = await runner.run([
+      { scenario, store, fault: { kind: faultKind, step, count: 1 } },
+    ]);
+    expect(report?.findings).toEqual([]);
+    // The successor gives the operation up, and then the interrupted worker commits it.
+    const ends = entriesOf(report?.history.journal ?? [], 'ended');
+    expect(ends.map(({ outcome }) => outcome)).toEqual(['unknown', 'committed']);
+  },
+);
 
 /** @returns a function for the lines that are printed until the test ends */
 function capturePrinted(): () => string[] {

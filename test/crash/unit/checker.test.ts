@@ -13,7 +13,12 @@ const operation = (id: string, bodies: readonly Body[]): Operation => ({
   kind: 'own transaction',
   bodies: bodies.map((body) => ({ stream: 's', ...body })),
 });
-const began = (operation: string): Entry => ({ is: 'began', operation, atMs: 1_000 });
+const began = (operation: string): Entry => ({
+  is: 'began',
+  operation,
+  worker: 'victim',
+  atMs: 1_000,
+});
 const committed = (operation: string): Entry => ({ is: 'ended', operation, outcome: 'committed' });
 
 /** Effects in this order, with the sequence numbers 1, 2, 3, … by first appearance. */

@@ -114,7 +114,7 @@ async function isDue({ ptk, journal }: Application, { kind, bodies, wave = 0 }: 
 }
 
 async function runOperation(application: Application, operation: Operation): Promise<void> {
-  const { journal, steps, closing, log } = application;
+  const { journal, steps, closing, log, worker } = application;
   const { id } = operation;
   const began = () => journal.read('began').find((entry) => entry.operation === id);
   const hasEnded = () => journal.read('ended').some((entry) => entry.operation === id);
@@ -127,13 +127,15 @@ async function runOperation(application: Application, operation: Operation): Pro
     if (hasEnded()) return;
     if (began() && isTransaction(operation)) return end({ outcome: 'unknown' });
     const atMs = began()?.atMs ?? clock.nowMs();
-    journal.write({ is: 'began', operation: id, atMs });
+    journal.write({ is: 'began', operation: id, worker, atMs });
     const result = await perform(application, { ...operation, atMs }).catch((error: unknown) => {
       log({ reason: textOf(error) }, `${id} failed`);
       return isTransaction(operation) ? { outcome: outcomeOf(operation, error) } : undefined;
     });
     await steps.pass();
-    if (result) return end(result);
+    if (result) end(result);
+    journal.write({ is: 'returned', operation: id, worker });
+    if (result) return;
   }
 }
 
