@@ -64,6 +64,9 @@ export async function openPostgres(): Promise<TestDatabase> {
     "select tablename from pg_tables where schemaname = $1 and tablename not like 'schema%'",
     [schema],
   );
+  // Autovacuum starts in real time. Its locks can outlast a lock timeout, and it changes query plans.
+  for (const { tablename } of rows)
+    await pool.query(`alter table ${schema}.${tablename} set (autovacuum_enabled = false)`);
   return {
     options: { database: postgres(pool, { schema }) },
     variables: { STORE: 'postgres', DATABASE_URL: String(pool.options.connectionString) },
