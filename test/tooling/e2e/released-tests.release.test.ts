@@ -51,6 +51,18 @@ test('an exception holds for moved code, until its test passes without it', asyn
   );
 });
 
+test('a released test can read the Git history', async () => {
+  const { start } = releasedProject({
+    ...files,
+    'test/a.test.ts': testFile(`import { execFileSync } from 'node:child_process';
+      test('reads a commit', () => expect(String(execFileSync('git', ['log']))).toMatch('Release'));`),
+  });
+  expect(await start().ended).toEqual({
+    code: 0,
+    lastLines: [expect.any(String), '1 passed, 0 failed, 0 skipped'],
+  });
+});
+
 test('a failed set-up says why, and ends with totals', async () => {
   const { write, start } = releasedProject(files);
   const totals = '0 passed, 1 failed, 0 skipped';

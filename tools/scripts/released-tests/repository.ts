@@ -12,6 +12,8 @@ export interface Comparison {
   releasedText(file: string): string;
   /** Writes these files of the release into a folder, or all files if the list is empty. */
   extract(files: readonly string[], folder: string): void;
+  /** Makes a new folder without files, in which Git has the history of the repository. */
+  shareHistory(folder: string): void;
 }
 
 /**
@@ -49,5 +51,6 @@ export function compareWithRelease(root: string, commit: string, index: string):
     extract(files, folder) {
       execFileSync('tar', ['-x', '-C', folder], { input: git('archive', commit, ...files) });
     },
+    shareHistory: (folder) => void git('clone', '--shared', '--no-checkout', '.', folder),
   };
 }

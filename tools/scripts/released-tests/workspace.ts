@@ -30,7 +30,7 @@ export function createWorkspace(
   root: string,
   folder: string,
   release: Release,
-  { releasedFiles, currentFiles, moves, releasedText, extract }: Comparison,
+  { releasedFiles, currentFiles, moves, releasedText, extract, shareHistory }: Comparison,
 ): Workspace {
   const isReleased = (path: string) => release.files.some((each) => posix.matchesGlob(path, each));
   // A module that has since moved into `test/` was a helper of the released tests.
@@ -39,7 +39,8 @@ export function createWorkspace(
   );
   const successors = new Set([...fromRelease].map((path) => moves.get(path)));
   const current = currentFiles.filter((path) => !isReleased(path));
-  mkdirSync(folder);
+  // Tests of upgrades take earlier releases from the history.
+  shareHistory(folder);
   extract([...fromRelease], folder);
   for (const path of current) cpSync(join(root, path), join(folder, path));
   linkPackages(join(root, 'node_modules'), join(folder, 'node_modules'));
