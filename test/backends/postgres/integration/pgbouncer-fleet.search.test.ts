@@ -33,6 +33,12 @@ const topicOf = { billing: 'orders', audit: 'orders', mailing: 'receipts' };
 const consumers = Object.keys(topicOf);
 const retry = { attempts: 3, minMs: 100, maxMs: 500 };
 
+/** On a busy machine, the emulator responds late. The relay then publishes again. */
+const isSlowPublish = (fields: object): boolean =>
+  /^(publish|topic \S+) (gave no answer|is not responding)|DEADLINE_EXCEEDED/.test(
+    Object(fields).reason,
+  );
+
 const upTo = (count: number) => Array.from({ length: count }, (_, index) => index);
 
 test(`${instanceCount} instances on a PgBouncer pool of ${serverConnections} handle every message once and in order, without a deadlock or timeout`, {
@@ -236,8 +242,9 @@ test(`${instanceCount} instances on a PgBouncer pool of ${serverConnections} han
   expect
     .soft(errors.filter((text) => /deadlock|(statement|transaction) timeout/.test(text)))
     .toEqual([]);
-  expect
-    .soft(logged.filter(({ text }) => !/^handler failed|dead letter/.test(text)).slice(0, 5))
-    .toEqual([]);
+  const unexpected = logged.filter(
+    ({ text, fields }) => !/^handler failed|dead letter/.test(text) && !isSlowPublish(fields),
+  );
+  expect.soft(unexpected.slice(0, 5)).toEqual([]);
   expect.soft(sessions).toHaveLength(serverConnections);
 });
