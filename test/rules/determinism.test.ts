@@ -14,6 +14,8 @@ const ownProcess = 'a program with a process of its own, whose clients read proc
 /** Files that may break a rule, each with its reason. */
 const exceptions: Partial<Record<Rule, Readonly<Record<string, string>>>> = {
   sleeps: {
+    'test/crash/driver/progress.ts':
+      'it slows manual time while Firestore’s client pauses in real time, and then polls again',
     'test/crash/worker/clients.ts':
       'it adds the latency of a slow machine, to test the crash driver',
     'test/crash/worker/time.ts':
