@@ -2,7 +2,12 @@ import { pullOptions } from '../../shared/backends/transports/pull.ts';
 import { queueKeyOf } from '../../shared/backends/transports/pull-ordering.ts';
 import type { VerdictHandler } from '../../shared/core/delivery.ts';
 import { lazy } from '../../shared/core/lazy.ts';
-import { attribute, fullSubscriptionName, type Message } from '../../shared/core/message.ts';
+import {
+  attribute,
+  fullSubscriptionName,
+  fullTopicName,
+  type Message,
+} from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { readOptions } from '../../shared/core/options.ts';
 import { waitFor } from '../../shared/core/wait.ts';
@@ -21,12 +26,7 @@ import type { Handover } from '../../shared/fifo/options.ts';
 import { isReplayCancelled } from '../../shared/fifo/replay/decide-progress.ts';
 import { reopenKey } from '../../shared/fifo/replay/reopen.ts';
 import type { RuntimeContext } from '../context/context.ts';
-import {
-  type DeadLetterRoute,
-  deadLettersOf,
-  deniedTopicOf,
-  retryPartsOf,
-} from '../context/dead-letters.ts';
+import { type DeadLetterRoute, deadLettersOf, retryPartsOf } from '../context/dead-letters.ts';
 import { mayBeOfTrigger } from '../context/decide-look-ups.ts';
 import { decideRetryPlan } from './decide-retry-plan.ts';
 import {
@@ -310,12 +310,14 @@ function openExecutor<Transaction>(
     isBatched: batch !== undefined,
     ...(timeoutMs !== undefined && { limit: { ms: timeoutMs, graceMs: 0, option: 'timeoutMs' } }),
     prepare: inputBy(context, config, plan.deliveryAttempts !== undefined, (job) => {
-      job.context.onStart?.();
       shadow?.checkKeys(job.message);
       replayProgress.onRun(job);
     }),
     trace: context.tracing.processing(name, batch !== undefined),
-    track: context.forwarding.handling,
+    track(jobs, call) {
+      for (const job of jobs) job.context.onStart?.();
+      return context.forwarding.handling(jobs, call);
+    },
   });
 }
 
@@ -403,6 +405,17 @@ function storingOf<Transaction>({
   };
 }
 
+/** With the option `retry` or without a policy, a stored message needs no further permission. */
+async function mayApplyPolicy<Transaction>({
+  context,
+  plan,
+  deadLetters,
+}: Assembly<Transaction>): Promise<boolean> {
+  const { topic } = deadLetters;
+  if (plan.deliveryAttempts === undefined || topic === undefined) return true;
+  return !(await context.resources.isPublishDenied(fullTopicName(topic, context.config.projectId)));
+}
+
 function wrap<Transaction>(
   assembly: Assembly<Transaction>,
   layers: VerdictHandler,
@@ -419,14 +432,12 @@ function wrap<Transaction>(
       ((message: Message, replay: Replay) =>
         reopenKey({ ...consumer.dedup, store, system }, rules, message, replay)),
   };
-  // With the option `retry`, the toolkit publishes the dead letters anyway.
-  const policyTopic = consumer.retry ? undefined : transport.known?.deadLetterTopic;
   const finishers = createFinishers(context, {
     ...replayRules,
     ...storing,
     ...assembly.expiry,
     plan: assembly.plan,
-    mayApplyPolicy: lazy(async () => (await deniedTopicOf(context, policyTopic)) === undefined),
+    mayApplyPolicy: lazy(() => mayApplyPolicy(assembly)),
     removals,
     retries: assembly.waits,
     deadLetters: assembly.deadLetters,

@@ -35,7 +35,11 @@ const messageOf = ({ attributes = {}, orderingKey = '' } = {}) => ({
 });
 
 /** Workers whose handler calls take `handlerMs`, or fail. */
-function fleet(options: object = {}, ofService: Parameters<typeof virtualService>[0] = {}) {
+function fleet(
+  options: object = {},
+  ofService: Parameters<typeof virtualService>[0] = {},
+  ofConnection = {},
+) {
   const service = virtualService({
     hasDeadLetterPolicy: true,
     ordering: true,
@@ -48,8 +52,8 @@ function fleet(options: object = {}, ofService: Parameters<typeof virtualService
     if (handler.fails) throw new Error('the downstream service is down');
     await service.pause(handler.ms);
   };
-  const start = async (state: object = {}) => {
-    const worker = Object.assign(service.start(), state);
+  const start = async () => {
+    const worker = service.start(ofConnection);
     await service.settled(worker.ptk.subscribe('orders', handle, options));
     return worker;
   };
@@ -102,6 +106,32 @@ describe('after a crash', () => {
     expect([unacked, stored()]).toEqual([1, 0]);
     await service.advance(50_000);
     expect([handler.startsAtMs.length, service.nacked]).toEqual([2, []]);
+  });
+
+  test('a delivery that has waited in memory is not stored for lack of a slot', async () => {
+    const { service, handler, start, crash, stored } = fleet({ concurrency: 1 });
+    const worker = await start();
+    await service.deliver('orders', [messageOf()]);
+    await service.advance(1_000);
+    await crash(worker, { isDenied: true });
+    handler.ms = 70_000;
+    await service.deliver('orders', [messageOf({ attributes: { 'ptk-key': 'b' } })]);
+    await service.advance(65_000);
+    expect(stored()).toBe(0);
+    await service.advance(10_000);
+    expect([handler.startsAtMs.length, service.nacked]).toEqual([3, []]);
+  });
+
+  test.each([
+    ['dead', 1],
+    ['configured', 0],
+  ])('with a configured topic, a worker that is denied %s stores %i', async (denied, count) => {
+    const { service, start, crash, stored } = fleet({}, {}, { deadLetterTopic: 'configured' });
+    const worker = await start();
+    await service.deliver('orders', [messageOf()]);
+    await service.advance(1_000);
+    await crash(worker, { deniedTopics: [`projects/shop/topics/${denied}`] });
+    expect(stored()).toBe(count);
   });
 
   test('a redelivery that meets a new lease is stored five seconds later', async () => {

@@ -82,6 +82,23 @@ describe('a pulled message that needs the database', () => {
     expect([nacksOf('a'), handled, service.unacked()]).toEqual([4, ['a'], 0]);
   });
 
+  test('keeps its last delivery attempt if the outage begins while it waits for its batch', async () => {
+    const { service, start, nacksOf } = outage();
+    const { handled, handle } = slowHandler(service);
+    const options = { batch: { size: 5, waitMs: 900 }, retry: { attempts: 1 } };
+    const first = await start(handle, options);
+    first.isDead = true;
+    await service.deliver('orders', [messageOf('a')]);
+    for (let attempt = 2; attempt < 5; attempt++) service.redeliver();
+    await service.advance(0);
+    const worker = await start(handle, options);
+    service.redeliver();
+    await service.advance(500);
+    worker.isStoreDown = true;
+    await service.advance(100_000);
+    expect([nacksOf('a'), handled]).toEqual([0, []]);
+  });
+
   test.each([
     [3, false],
     [8, true],

@@ -133,6 +133,8 @@ export function virtualService({
       isPubsubDown: false,
       isStoreDown: false,
       isDenied: false,
+      /** The topics for which a check of permissions fails. */
+      deniedTopics: [] as string[],
       afterCall: (_what: string): unknown => undefined,
     };
     const clock: Clock = {
@@ -216,7 +218,7 @@ export function virtualService({
       broker: {
         publisher: { publish },
         getTopic: (name: string) => lookUp(name, () => ({})),
-        mayPublish: async () => !state.isDenied,
+        mayPublish: async (topic: string) => !state.isDenied && !state.deniedTopics.includes(topic),
         createSubscription,
         subscription,
         pull,

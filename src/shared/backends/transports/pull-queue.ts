@@ -7,11 +7,8 @@ import type { PulledDelivery } from './pull-client.ts';
 
 /** The deliveries of a pull that wait for their first concurrency slot. */
 export interface PullQueue {
-  /**
-   * @param limitMs a delivery that has used an attempt is stored after waiting this long. By default
-   * the time counts from its receipt
-   */
-  add(delivery: PulledDelivery, limitMs?: number): void;
+  /** @param staysInMemory the delivery is not stored, however long it waits */
+  add(delivery: PulledDelivery, staysInMemory?: boolean): void;
   /** Its redelivery then runs within the share of retries. */
   noteFailure(message: Message): void;
   /** See `SlotSharing.isCrowded`. */
@@ -25,8 +22,6 @@ interface QueueParts {
   /** @param context absent if a pause or close has ended the wait */
   onEnd(delivery: PulledDelivery, context?: DeliveryContext): void;
 }
-
-export const noLimit = Number.POSITIVE_INFINITY;
 
 const rememberedFailures = 10_000;
 
@@ -45,7 +40,7 @@ export function createPullQueue({ clock, mayStore, onEnd }: QueueParts): PullQue
   };
 
   return {
-    add(delivery, limitMs = chargedWaitLeftMs(delivery.context.heldMs?.() ?? 0)) {
+    add(delivery, staysInMemory = false) {
       const { message, slot, context } = delivery;
       const hasFailed = failed.delete(message.messageId);
       let cancelTimer: (() => void) | undefined;
@@ -56,9 +51,8 @@ export function createPullQueue({ clock, mayStore, onEnd }: QueueParts): PullQue
       };
       count(message, 1);
       // Protection: a delivery that has used an attempt does not wait for a slot.
-      const hasLimit = !hasFailed && isCharged(message) && limitMs < noLimit && mayStore(message);
-      const untilMs = hasLimit ? clock.monotonicMs() + limitMs : noLimit;
-      const leftMs = () => Math.max(untilMs - clock.monotonicMs(), 0);
+      const hasLimit = !hasFailed && isCharged(message) && !staysInMemory && mayStore(message);
+      const leftMs = () => chargedWaitLeftMs(context.heldMs?.() ?? 0);
       const granted = () => (hasLimit ? extendContext(context, { maxWaitMs: leftMs() }) : context);
       const cancelWait = slot.wait(hasFailed ? 'redelivery' : 'delivery', (hasSlot) =>
         end(delivery, hasSlot ? granted() : undefined),

@@ -17,12 +17,7 @@ import type { PulledSubscription } from '../../core/pubsub-client.ts';
 import { isFailure } from '../../core/retry-policy.ts';
 import type { SlotSharing } from '../../core/slot-sharing.ts';
 import { jittered, waitAtMost } from '../../core/time.ts';
-import {
-  chargedWaitMs,
-  retrySlotsOf,
-  type SlotQueue,
-  slotQueues,
-} from '../../execution/decide-slots.ts';
+import { retrySlotsOf, type SlotQueue, slotQueues } from '../../execution/decide-slots.ts';
 import type { Scope } from '../../execution/scheduling/due-source.ts';
 import { type RunningWork, startDueWork } from '../../execution/scheduling/timer-driver.ts';
 import {
@@ -36,7 +31,7 @@ import { createPullHolds } from './pull-holds.ts';
 import { createIntake, type Intake, type IntakeParts } from './pull-intake.ts';
 import { createKeyQueues } from './pull-ordering.ts';
 import { createPullGate, type Pace } from './pull-pace.ts';
-import { createPullQueue, noLimit } from './pull-queue.ts';
+import { createPullQueue } from './pull-queue.ts';
 import { createReleasedSlots } from './pull-released-slots.ts';
 import { createSlots, type Slot } from './slots.ts';
 
@@ -196,10 +191,11 @@ export function startSharedPull(parts: PullParts, rules: PullRules = {}) {
       else decline(delivery);
     },
   });
-  const admit = (delivery: PulledDelivery, limitMs?: number) => {
+  const admit = (delivery: PulledDelivery, staysInMemory = false) => {
     if (isClosing || !intake) decline(delivery);
-    else queue.add(delivery, limitMs);
+    else queue.add(delivery, staysInMemory);
   };
+  const admitAgain = (delivery: PulledDelivery) => admit(delivery, true);
   const keyQueues = createKeyQueues(clock, admit);
   const receive = (received: PubsubMessage) => {
     if (isClosing && !ending) return received.nack();
@@ -234,7 +230,7 @@ export function startSharedPull(parts: PullParts, rules: PullRules = {}) {
     outstanding,
     waitsInMemory: rules.waitsInMemory ?? false,
     nack: nackForOthers,
-    runAgain: (delivery) => admit(delivery, chargedWaitMs),
+    runAgain: admitAgain,
     onEnd: () => fillSlots(),
   });
   /** The slots of sweeps and other stored work that has begun. */
@@ -290,7 +286,7 @@ export function startSharedPull(parts: PullParts, rules: PullRules = {}) {
     running.delete(delivery);
     delivery.slot.leave();
     // Protection: a delivery that could not be stored waits for a slot again.
-    if (context.hasNoSlot && verdict.kind === 'nack') admit(delivery, noLimit);
+    if (context.hasNoSlot && verdict.kind === 'nack') admitAgain(delivery);
     else settle(delivery, verdict);
     fillSlots();
   };
