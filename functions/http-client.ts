@@ -17,11 +17,10 @@ import {
   standardHeadersOf,
 } from './decide-http-client.ts';
 import type { ResponseHeaders } from './decide-sink.ts';
-import type { RequestBody } from './envelope-body.ts';
 
 export interface Post {
   readonly headers: Readonly<Record<string, string>>;
-  readonly body: RequestBody;
+  readonly body: string | Buffer;
   readonly signal: AbortSignal;
   /** How much of the body of an unsuccessful response is read. */
   readonly errorBodyBytes: number;
@@ -58,7 +57,7 @@ export function createHttpClient(url: URL, clock: Clock): (post: Post) => Promis
       port,
       path,
       method: 'POST',
-      headers: { ...headers, ...standardHeaders, 'content-length': body.length },
+      headers: { ...headers, ...standardHeaders, 'content-length': Buffer.byteLength(body) },
     });
     const response = await send(request, body, signal, clock);
     idleMs = idleMsOf(response.headers['keep-alive'] as string | undefined);
@@ -107,7 +106,7 @@ function createAgent(Base: typeof http.Agent, proxy: string | undefined, idleMs:
 const failure = (code: string, message: string) => Object.assign(new Error(message), { code });
 
 /** Sends the body, and waits for the headers of the response. */
-function send(request: ClientRequest, body: RequestBody, signal: AbortSignal, clock: Clock) {
+function send(request: ClientRequest, body: Post['body'], signal: AbortSignal, clock: Clock) {
   return new Promise<IncomingMessage>((resolve, reject) => {
     let isSettled = false;
     let cancelTimer = () => {};
@@ -130,7 +129,9 @@ function send(request: ClientRequest, body: RequestBody, signal: AbortSignal, cl
     const write = () => {
       if (isSettled) return;
       limit(responseTimeoutMs, failureCodes.responseTimeout, 'response');
-      writeBody(request, body);
+      // A sink may respond and close without reading the body. A further write would then fail
+      // before the response is read.
+      request.end(body);
     };
 
     signal.addEventListener('abort', abort);
@@ -151,16 +152,6 @@ function whenConnected(socket: Socket, then: () => void): void {
   if (socket.connecting)
     socket.once(socket instanceof TLSSocket ? 'secureConnect' : 'connect', then);
   else then();
-}
-
-function writeBody(request: ClientRequest, { chunks }: RequestBody): void {
-  const pending = chunks[Symbol.iterator]();
-  const writeMore = () => {
-    for (let next = pending.next(); !next.done; next = pending.next())
-      if (!request.write(next.value)) return void request.once('drain', writeMore);
-    request.end();
-  };
-  writeMore();
 }
 
 const decoders = new Map<string | undefined, () => Transform>([

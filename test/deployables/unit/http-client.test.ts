@@ -57,7 +57,7 @@ function clientOf(url: string) {
   const post = (more: Partial<Post> = {}) =>
     client({
       headers,
-      body: { length: 2, chunks: ['{}'] },
+      body: '{}',
       signal: new AbortController().signal,
       errorBodyBytes: 1_000,
       ...more,

@@ -1,6 +1,11 @@
-import { createServer, type IncomingMessage } from 'node:http';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { createServer, type IncomingMessage, type RequestListener } from 'node:http';
+import { createServer as createHttpsServer } from 'node:https';
+import type { AddressInfo } from 'node:net';
+import { getCACertificates, setDefaultCACertificates } from 'node:tls';
 import { parseItem } from 'structured-headers';
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { sinkTimeoutMsOf, sinkTimeoutWarningOf } from '../../../functions/decide-sink-timeouts.ts';
 import { envelopeBodyOf } from '../../../functions/envelope-body.ts';
 import { createSink } from '../../../functions/sink.ts';
@@ -59,6 +64,23 @@ const post = async (status: number, headers = {}, idempotencyKey = 'k', keyForm 
   });
 };
 
+/** The URL of a sink that responds with 422 to a request's headers, and closes the connection. */
+async function impatientSink(protocol: string): Promise<string> {
+  const [key = '', cert = ''] = ['named-key', 'named'].map((name) =>
+    readFileSync(new URL(`../../support/servers/redis-tls/${name}.pem`, import.meta.url), 'utf8'),
+  );
+  const trusted = getCACertificates();
+  setDefaultCACertificates([cert]);
+  onTestFinished(() => setDefaultCACertificates(trusted));
+  const refuse: RequestListener = ({ socket }, response) =>
+    response.writeHead(422).end(() => socket.destroy());
+  const sink =
+    protocol === 'https' ? createHttpsServer({ key, cert }, refuse) : createServer(refuse);
+  await once(sink.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void sink.close());
+  return `${protocol}://localhost:${(sink.address() as AddressInfo).port}/`;
+}
+
 describe('an HTTP sink', () => {
   test('receives the push envelope, with the dedup key as Idempotency-Key', async () => {
     await post(200);
@@ -89,10 +111,29 @@ describe('an HTTP sink', () => {
     },
   );
 
-  test('is sent up to 2 MB of data as one chunk, so that its early response is read', () => {
-    const { chunks } = envelopeBodyOf({ ...testMessage(), data: Buffer.alloc(2_000_000) });
-    expect([...chunks]).toHaveLength(1);
-  });
+  test.each([100_001, 147_456, 200_000, 10_000_000])(
+    'is sent %i bytes of data in one buffer',
+    (bytes) => {
+      const message = { ...testMessage(), data: Buffer.alloc(bytes, 'abcdefg') };
+      const expected = Buffer.from(JSON.stringify(envelopeOf(message)));
+      expect(expected.equals(envelopeBodyOf(message) as Buffer)).toBe(true);
+    },
+  );
+
+  test.each(['http', 'https'])(
+    'that responds over %s without reading a body of any size has refused the message',
+    async (protocol) => {
+      const sink = await createSink(
+        await impatientSink(protocol),
+        { publish: async () => [] },
+        '.',
+      );
+      for (const bytes of [50_000, 1_500_000, 3_000_000, 10_000_000]) {
+        const message = { ...testMessage(), data: Buffer.alloc(bytes) };
+        await expect(sink(message, context)).rejects.toMatchObject({ code: 'REFUSED' });
+      }
+    },
+  );
 
   test('receives a non-ASCII key percent-encoded', async () => {
     await post(200, {}, 'ö\n😀');
