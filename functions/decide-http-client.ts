@@ -1,3 +1,4 @@
+import type { IncomingHttpHeaders } from 'node:http';
 import { textOf } from '../src/shared/core/errors.ts';
 import type { Environment } from '../src/shared/core/options.ts';
 
@@ -40,6 +41,14 @@ export const standardHeadersOf = ({ protocol }: URL): Readonly<Record<string, st
   'user-agent': 'node',
   'accept-encoding': protocol === 'https:' ? 'br, gzip, deflate' : 'gzip, deflate',
 });
+
+/**
+ * Whether a response announces a body that its status forbids. Node does not wait for that body, and
+ * would read it as the start of the connection's next response.
+ */
+export const announcesStrayBody = (status: number, headers: IncomingHttpHeaders): boolean =>
+  (status === 204 || status === 304) &&
+  (Number(headers['content-length']) > 0 || headers['transfer-encoding'] !== undefined);
 
 /** Most servers close an idle connection after five seconds or more. */
 const defaultIdleMs = 4_000;

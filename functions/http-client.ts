@@ -9,6 +9,7 @@ import type { Environment } from '../src/shared/core/options.ts';
 import type { Clock } from '../src/shared/core/ports.ts';
 import { waitAtMost } from '../src/shared/core/time.ts';
 import {
+  announcesStrayBody,
   connectTimeoutMs,
   failureCodes,
   idleMsOf,
@@ -62,6 +63,7 @@ export function createHttpClient(url: URL, clock: Clock): (post: Post) => Promis
     const response = await send(request, body, signal, clock);
     idleMs = idleMsOf(response.headers['keep-alive'] as string | undefined);
     const status = response.statusCode ?? 0;
+    if (announcesStrayBody(status, response.headers)) request.destroy();
     const isSuccess = status >= 200 && status < 300;
     const errorBody =
       isSuccess || errorBodyBytes === 0 ? '' : await startOfBody(response, errorBodyBytes, clock);

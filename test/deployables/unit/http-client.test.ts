@@ -152,6 +152,35 @@ describe('the HTTP client', () => {
     expect(sockets).toHaveLength(1);
   });
 
+  test.each([
+    ['204 No Content', 'content-length: 3', 'why'],
+    ['204 No Content', 'transfer-encoding: chunked', '0\r\n\r\n'],
+    ['304 Not Modified', 'content-length: 3', 'why'],
+    ['304 Not Modified', 'transfer-encoding: chunked', '3\r\nwhy\r\n0\r\n\r\n'],
+  ])(
+    'does not take the late body of a %s with %s for the next response',
+    async (status, header, body) => {
+      const { url, sockets } = await rawServer((socket) => {
+        if (socket.bytesWritten > 0) socket.write(body);
+        socket.write(`HTTP/1.1 ${status}\r\n${header}\r\n\r\n`);
+      });
+      const { result } = clientOf(url);
+      for (const _ of [1, 2]) {
+        expect(await result()).toBe(status.slice(0, 4));
+        await new Promise(setImmediate);
+      }
+      expect(sockets).toHaveLength(2);
+    },
+  );
+
+  test('reuses a connection after a 204 that announces an empty body', async () => {
+    const { url, sockets } = await rawServer(responds('204 No Content'));
+    const { result } = clientOf(url);
+    await result();
+    await new Promise(setImmediate);
+    expect([await result(), sockets.length]).toEqual(['204 ', 1]);
+  });
+
   test('closes a connection that the server would close within two seconds', async () => {
     const { url, sockets } = await rawServer(responds('200 OK\r\nkeep-alive: max=9, timeout=2'));
     await clientOf(url).post();
