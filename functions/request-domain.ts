@@ -21,11 +21,12 @@ export const outsideDomain =
 /** Wraps a user's function, so that its uncaught errors fail the request that has called it. */
 export const insideDomain =
   <Args extends unknown[], Result>(call: (...args: Args) => Result) =>
-  (...args: Args): Result => {
+  (...args: Args): Promise<Awaited<Result>> => {
     const domain = requestDomain.getStore();
     domain?.enter();
     try {
-      return call(...args);
+      // A lazy thenable, such as a query builder, does its work where it becomes a promise.
+      return Promise.resolve(call(...args));
     } finally {
       domain?.exit();
     }

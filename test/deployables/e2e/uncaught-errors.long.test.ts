@@ -31,6 +31,7 @@ test.each([
   'listener',
   'emitter',
   'ownDomain',
+  'thenable',
 ])('an error that a handler leaves to a %s fails its own call, and no other', async (does) => {
   const waiting = () => dedup.log.filter(({ message }) => message === 'waiting').length;
   const before = waiting();

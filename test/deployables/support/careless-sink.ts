@@ -60,6 +60,12 @@ const ways: Readonly<Record<string, Way>> = {
   },
 };
 
+/** Starts its work only when it is awaited, as a query builder does. */
+// biome-ignore lint/suspicious/noThenProperty: it must be a thenable.
+const lazy = { then: () => setImmediate(fail) };
+
 /** A module sink that does what the attribute `does` names. */
 export default ({ attributes }: Message, context: Context) =>
-  new Promise((done) => ways[attributes.does ?? '']?.(done, context));
+  attributes.does === 'thenable'
+    ? lazy
+    : new Promise((done) => ways[attributes.does ?? '']?.(done, context));

@@ -39,6 +39,15 @@ test('a stored message gets the domain of the request that runs it', async () =>
   expect(await result).toBe(domain);
 });
 
+test('a lazy thenable that a module sink returns runs inside the domain', async () => {
+  const sink = insideDomain(() => ({
+    // biome-ignore lint/suspicious/noThenProperty: a query builder starts its work in `then`.
+    then: (done: (seen: unknown) => void) => done(activeLater()),
+  }));
+  const { domain, result } = request(async () => [await sink(), await activeLater()]);
+  expect((await result).map((one) => one && one === domain)).toEqual([true, undefined]);
+});
+
 test('a module sink that throws at once leaves the domain', async () => {
   const sink = insideDomain(() => {
     throw new Error('thrown');
