@@ -42,13 +42,21 @@ export const standardHeadersOf = ({ protocol }: URL): Readonly<Record<string, st
   'accept-encoding': protocol === 'https:' ? 'br, gzip, deflate' : 'gzip, deflate',
 });
 
-/**
- * Whether a response announces a body that its status forbids. Node does not wait for that body, and
- * would read it as the start of the connection's next response.
- */
-export const announcesStrayBody = (status: number, headers: IncomingHttpHeaders): boolean =>
-  (status === 204 || status === 304) &&
-  (Number(headers['content-length']) > 0 || headers['transfer-encoding'] !== undefined);
+/** A TLS connection keeps a buffer as large as its largest request body until it closes. */
+const maxKeptTlsBytes = 1_000_000;
+
+/** Whether a connection may be used again after this request and its response. */
+export function isReusable(
+  { protocol }: URL,
+  bodyBytes: number,
+  status: number,
+  headers: IncomingHttpHeaders,
+): boolean {
+  if (protocol === 'https:' && bodyBytes > maxKeptTlsBytes) return false;
+  // Node does not wait for a body that the status forbids, and would read it as the next response.
+  const announcesBody = Number(headers['content-length']) > 0 || 'transfer-encoding' in headers;
+  return !(announcesBody && (status === 204 || status === 304));
+}
 
 /** Most servers close an idle connection after five seconds or more. */
 const defaultIdleMs = 4_000;

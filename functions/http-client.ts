@@ -9,19 +9,20 @@ import type { Environment } from '../src/shared/core/options.ts';
 import type { Clock } from '../src/shared/core/ports.ts';
 import { waitAtMost } from '../src/shared/core/time.ts';
 import {
-  announcesStrayBody,
   connectTimeoutMs,
   failureCodes,
   idleMsOf,
+  isReusable,
   proxyOf,
   responseTimeoutMs,
   standardHeadersOf,
 } from './decide-http-client.ts';
 import type { ResponseHeaders } from './decide-sink.ts';
+import { freeBody, type RequestBody } from './envelope-body.ts';
 
 export interface Post {
   readonly headers: Readonly<Record<string, string>>;
-  readonly body: string | Buffer;
+  readonly body: RequestBody;
   readonly signal: AbortSignal;
   /** How much of the body of an unsuccessful response is read. */
   readonly errorBodyBytes: number;
@@ -45,25 +46,31 @@ const bodyWaitMs = 1_000;
  */
 export function createHttpClient(url: URL, clock: Clock): (post: Post) => Promise<PostResponse> {
   const protocol = url.protocol === 'https:' ? https : http;
-  let idleMs = 0;
-  const agent = createAgent(protocol.Agent, proxyOf(url, proxyVariables()), () => idleMs);
+  const idleTimes = new WeakMap<Socket, number>();
+  const agent = createAgent(protocol.Agent, proxyOf(url, proxyVariables()), idleTimes);
   const { hostname, port, path } = urlToHttpOptions(url);
   const standardHeaders = standardHeadersOf(url);
 
   return async ({ headers, body, signal, errorBodyBytes }) => {
     signal.throwIfAborted();
+    const bodyBytes = Buffer.byteLength(body);
     const request = protocol.request({
       agent,
       hostname,
       port,
       path,
       method: 'POST',
-      headers: { ...headers, ...standardHeaders, 'content-length': Buffer.byteLength(body) },
+      headers: { ...headers, ...standardHeaders, 'content-length': bodyBytes },
     });
+    const free = () => freeBody(body);
+    request.on('finish', free).on('close', free);
     const response = await send(request, body, signal, clock);
-    idleMs = idleMsOf(response.headers['keep-alive'] as string | undefined);
     const status = response.statusCode ?? 0;
-    if (announcesStrayBody(status, response.headers)) request.destroy();
+    const idleMs = idleMsOf(response.headers['keep-alive'] as string | undefined);
+    idleTimes.set(
+      response.socket,
+      isReusable(url, bodyBytes, status, response.headers) ? idleMs : 0,
+    );
     const isSuccess = status >= 200 && status < 300;
     const errorBody =
       isSuccess || errorBodyBytes === 0 ? '' : await startOfBody(response, errorBodyBytes, clock);
@@ -83,12 +90,18 @@ function proxyVariables(): Environment {
   return { ...startupEnvironment, no_proxy, NO_PROXY };
 }
 
-function createAgent(Base: typeof http.Agent, proxy: string | undefined, idleMs: () => number) {
+/** @param idleTimes how many milliseconds each connection may stay idle after its response */
+function createAgent(
+  Base: typeof http.Agent,
+  proxy: string | undefined,
+  idleTimes: WeakMap<Socket, number>,
+) {
   class Agent extends Base {
     override keepSocketAlive(socket: Socket): boolean {
       super.keepSocketAlive(socket);
-      socket.setTimeout(idleMs());
-      return idleMs() > 0;
+      const idleMs = idleTimes.get(socket) ?? 0;
+      socket.setTimeout(idleMs);
+      return idleMs > 0;
     }
   }
   const options: https.AgentOptions = {
@@ -108,7 +121,7 @@ function createAgent(Base: typeof http.Agent, proxy: string | undefined, idleMs:
 const failure = (code: string, message: string) => Object.assign(new Error(message), { code });
 
 /** Sends the body, and waits for the headers of the response. */
-function send(request: ClientRequest, body: Post['body'], signal: AbortSignal, clock: Clock) {
+function send(request: ClientRequest, body: RequestBody, signal: AbortSignal, clock: Clock) {
   return new Promise<IncomingMessage>((resolve, reject) => {
     let isSettled = false;
     let cancelTimer = () => {};

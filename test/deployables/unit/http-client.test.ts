@@ -229,6 +229,22 @@ describe('the HTTP client', () => {
     await expect.poll(() => sockets[0]?.closed).toBe(true);
   });
 
+  test('frees a large body once it is sent, or once its request has failed', async () => {
+    const large = () => {
+      const body = Buffer.from(new ArrayBuffer(200_000, { maxByteLength: 200_000 }));
+      return body.fill('{}');
+    };
+    const [sent, unsent] = [large(), large()];
+    const { url } = await rawServer(() => {});
+    clientOf(url)
+      .post({ body: sent })
+      .catch(() => {});
+    await expect(
+      clientOf(`http://${await refusingAddress()}`).post({ body: unsent }),
+    ).rejects.toThrow();
+    await expect.poll(() => [sent.length, unsent.length]).toEqual([0, 0]);
+  });
+
   test('closes the connection when the signal aborts', async () => {
     const stop = new AbortController();
     const { url, sockets } = await rawServer(() => stop.abort(new Error('too late')));

@@ -64,21 +64,21 @@ const post = async (status: number, headers = {}, idempotencyKey = 'k', keyForm 
   });
 };
 
-/** The URL of a sink that responds with 422 to a request's headers, and closes the connection. */
-async function impatientSink(protocol: string): Promise<string> {
+/** A sink of its own, whose certificate is trusted until the test ends. */
+async function sinkOver(protocol: string, listener: RequestListener) {
   const [key = '', cert = ''] = ['named-key', 'named'].map((name) =>
     readFileSync(new URL(`../../support/servers/redis-tls/${name}.pem`, import.meta.url), 'utf8'),
   );
   const trusted = getCACertificates();
   setDefaultCACertificates([cert]);
   onTestFinished(() => setDefaultCACertificates(trusted));
-  const refuse: RequestListener = ({ socket }, response) =>
-    response.writeHead(422).end(() => socket.destroy());
-  const sink =
-    protocol === 'https' ? createHttpsServer({ key, cert }, refuse) : createServer(refuse);
-  await once(sink.listen(0, '127.0.0.1'), 'listening');
-  onTestFinished(() => void sink.close());
-  return `${protocol}://localhost:${(sink.address() as AddressInfo).port}/`;
+  const own =
+    protocol === 'https' ? createHttpsServer({ key, cert }, listener) : createServer(listener);
+  await once(own.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => own.close().closeAllConnections());
+  const address = `${protocol}://localhost:${(own.address() as AddressInfo).port}/`;
+  const sink = await createSink(address, { publish: async () => [] }, '.');
+  return async (bytes: number) => sink({ ...testMessage(), data: Buffer.alloc(bytes) }, context);
 }
 
 describe('an HTTP sink', () => {
@@ -123,15 +123,28 @@ describe('an HTTP sink', () => {
   test.each(['http', 'https'])(
     'that responds over %s without reading a body of any size has refused the message',
     async (protocol) => {
-      const sink = await createSink(
-        await impatientSink(protocol),
-        { publish: async () => [] },
-        '.',
+      const send = await sinkOver(protocol, ({ socket }, response) =>
+        response.writeHead(422).end(() => socket.destroy()),
       );
-      for (const bytes of [50_000, 1_500_000, 3_000_000, 10_000_000]) {
-        const message = { ...testMessage(), data: Buffer.alloc(bytes) };
-        await expect(sink(message, context)).rejects.toMatchObject({ code: 'REFUSED' });
-      }
+      for (const bytes of [50_000, 1_500_000, 3_000_000, 10_000_000])
+        await expect(send(bytes)).rejects.toMatchObject({ code: 'REFUSED' });
+    },
+  );
+
+  test.each([
+    ['https', 700_000, 1],
+    ['https', 800_000, 2],
+    ['http', 800_000, 1],
+  ])(
+    'is sent two messages over %s with %i bytes in %i connections',
+    async (protocol, bytes, count) => {
+      const sockets = new Set<unknown>();
+      const send = await sinkOver(protocol, (request, response) => {
+        sockets.add(request.socket);
+        request.resume().on('end', () => response.writeHead(204).end());
+      });
+      for (const _ of [1, 2]) await send(bytes).then(() => new Promise(setImmediate));
+      expect(sockets.size).toBe(count);
     },
   );
 
