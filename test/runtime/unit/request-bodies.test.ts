@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 import { createApp } from '../../../appengine/app.ts';
 import { httpFunction } from '../../../functions/http.ts';
 import { createHandler } from '../../../src/console/handler.ts';
+import { readUpload } from '../../../src/shared/backends/transports/bodies.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { served } from '../../support/clients/pushes.ts';
 import { gate } from '../../support/time/manual-system.ts';
@@ -36,6 +37,15 @@ test('a body without a length is rejected at the limit', async () => {
   const url = await served(createHandler({ open: unexpected, log: silentLog }));
   expect(await post(url, 'x'.repeat(65_537)).status).toBe(413);
 });
+
+test.each([undefined, '210003', '0', '5', '300000', '99.5', '-1', 'many'])(
+  'a body arrives whole if its declared length is %s',
+  async (length) => {
+    const chunks = [3, 70_000, 0, 140_000].map((bytes, index) => Buffer.alloc(bytes, index + 1));
+    const body = await readUpload({ chunks, length }, 300_000);
+    expect(Buffer.concat(chunks).equals(body as Buffer)).toBe(true);
+  },
+);
 
 test('the App Engine app rejects an unknown caller without waiting for its body', async () => {
   expect(await post(`${await served(appEngine())}/tasks/release`, 'x').status).toBe(403);

@@ -23,6 +23,9 @@ export type BodyAllowance = {
   readonly refused: Promise<BodyRefusal>;
 };
 
+const resized = (buffer: Buffer, bytes: number): Buffer =>
+  buffer.length === bytes ? buffer : Buffer.concat([buffer], bytes);
+
 /**
  * Reads the body of a request, for every HTTP entry point.
  * @param allowance a large body stays in its connection until this has the memory for it
@@ -33,27 +36,31 @@ export function readUpload(
   allowance?: BodyAllowance,
 ): Promise<Buffer | BodyRefusal> {
   const tooLarge = { status: 413, text: `the body is larger than ${maxBytes} bytes` };
-  let kept: Uint8Array[] | undefined = [];
+  let kept: Buffer | undefined = Buffer.alloc(0);
   let allowedBytes = smallBytes;
   const allow = (bytes: number) => {
     allowedBytes = bytes;
     return allowance?.reserve(bytes);
   };
   const read = async () => {
-    const declaredBytes = Number(length);
+    const declaredBytes = Math.trunc(Number(length)) || 0;
     if (declaredBytes > maxBytes) return tooLarge;
     if (declaredBytes > allowedBytes) await allow(declaredBytes);
     let bytes = 0;
     for await (const chunk of chunks) {
       const part = typeof chunk === 'string' ? Buffer.from(chunk) : chunk;
+      const at = bytes;
       bytes += part.length;
       if (bytes > maxBytes) return tooLarge;
       // Growing step by step could leave two bodies waiting for each other's memory.
       if (bytes > allowedBytes) await allow(maxBytes);
-      kept?.push(part);
+      // Each chunk is copied at once: chunks that were kept would outlast the body as garbage.
+      if (kept && bytes > kept.length)
+        kept = resized(kept, Math.min(Math.max(declaredBytes, 2 * at, bytes), allowedBytes));
+      kept?.set(part, at);
     }
     allowance?.arrived(bytes);
-    return Buffer.concat(kept ?? []);
+    return kept ? resized(kept, bytes) : Buffer.alloc(0);
   };
   const reading = read().catch(() => ({
     status: 400,
