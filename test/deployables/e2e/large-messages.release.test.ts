@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { onPostgres } from '../../support/databases/database-under-test.ts';
+import { gate } from '../../support/time/manual-system.ts';
 import { numbered, sinkFunctions } from '../support/sink-functions.ts';
 
 const { deployed, backlog } = sinkFunctions();
@@ -40,10 +41,31 @@ test('a route runs large retries and parked messages within its memory, and refu
   isUp = true;
   await Promise.all(streams.map((stream) => send(`${stream} 1`, 1, numbered(stream, 1))));
   await expect.poll(() => done).toHaveLength(sizes.size);
-  expect(mostBytes).toBeLessThan(10.1 * megabyte);
+  // One retry and one parked message fit together.
+  expect(mostBytes).toBeLessThan(12.1 * megabyte);
   expect(done.filter((key) => key.startsWith('a'))).toEqual(['a 1', 'a 2', 'a 3']);
 
   const headers = { 'content-type': 'application/json' };
   const body = `[${'{},'.repeat(5_000)}{}]`;
   expect((await fetch(running.url, { method: 'POST', headers, body })).status).toBe(413);
+});
+
+test('a route runs a large delayed message while a large retry hangs', async () => {
+  const finish = gate();
+  const { publish, keys } = await deployed(
+    'route',
+    async (key, earlier) => {
+      if (key === 'hangs' && earlier === 0) return 503;
+      if (key === 'hangs') await finish.opened;
+      return 204;
+    },
+    { SINK_TIMEOUT_MS: '300000' },
+    { isOrdered: true, ackDeadlineSeconds: 340 },
+  );
+  await publish('hangs', {}, '', Buffer.alloc(8.5 * megabyte));
+  await expect.poll(keys).toEqual(['hangs', 'hangs']);
+  const due = { 'ptk-deliver-at': new Date(Date.now() + 5_000).toISOString() };
+  await publish('healthy', due, '', Buffer.alloc(2 * megabyte));
+  await expect.poll(keys).toEqual(['hangs', 'hangs', 'healthy']);
+  finish.open();
 });
