@@ -42,6 +42,16 @@ export const standardHeadersOf = ({ protocol }: URL): Readonly<Record<string, st
   'accept-encoding': protocol === 'https:' ? 'br, gzip, deflate' : 'gzip, deflate',
 });
 
+export const isLoopback = ({ hostname }: URL): boolean =>
+  ['localhost', '127.0.0.1', '[::1]'].includes(hostname);
+
+/**
+ * How long a body waits after its headers. A sink on the same machine can respond and close in the
+ * middle of a large write, and Node drops an unread response when a write fails.
+ */
+export const headStartMsOf = (url: URL, bodyBytes: number): number =>
+  bodyBytes > 1_000_000 && isLoopback(url) ? 20 : 0;
+
 /** A TLS connection keeps a buffer as large as its largest request body until it closes. */
 const maxKeptTlsBytes = 1_000_000;
 

@@ -11,6 +11,7 @@ import { waitAtMost } from '../src/shared/core/time.ts';
 import {
   connectTimeoutMs,
   failureCodes,
+  headStartMsOf,
   idleMsOf,
   isReusable,
   proxyOf,
@@ -64,7 +65,8 @@ export function createHttpClient(url: URL, clock: Clock): (post: Post) => Promis
     });
     const free = () => freeBody(body);
     request.on('finish', free).on('close', free);
-    const response = await send(request, body, signal, clock);
+    const writeRequest = () => writeBody(request, body, headStartMsOf(url, bodyBytes), clock);
+    const response = await send(request, writeRequest, signal, clock);
     const status = response.statusCode ?? 0;
     const idleMs = idleMsOf(response.headers['keep-alive'] as string | undefined);
     idleTimes.set(
@@ -120,8 +122,8 @@ function createAgent(
 
 const failure = (code: string, message: string) => Object.assign(new Error(message), { code });
 
-/** Sends the body, and waits for the headers of the response. */
-function send(request: ClientRequest, body: RequestBody, signal: AbortSignal, clock: Clock) {
+/** Writes the request once it has a connection, and waits for the headers of the response. */
+function send(request: ClientRequest, writeRequest: () => void, signal: AbortSignal, clock: Clock) {
   return new Promise<IncomingMessage>((resolve, reject) => {
     let isSettled = false;
     let cancelTimer = () => {};
@@ -144,9 +146,7 @@ function send(request: ClientRequest, body: RequestBody, signal: AbortSignal, cl
     const write = () => {
       if (isSettled) return;
       limit(responseTimeoutMs, failureCodes.responseTimeout, 'response');
-      // A sink may respond and close without reading the body. A further write would then fail
-      // before the response is read.
-      request.end(body);
+      writeRequest();
     };
 
     signal.addEventListener('abort', abort);
@@ -167,6 +167,22 @@ function whenConnected(socket: Socket, then: () => void): void {
   if (socket.connecting)
     socket.once(socket instanceof TLSSocket ? 'secureConnect' : 'connect', then);
   else then();
+}
+
+/**
+ * Writes the body at once, not in chunks. A sink may respond and close without reading it, and a
+ * further write would then fail before the response is read.
+ */
+function writeBody(request: ClientRequest, body: RequestBody, waitMs: number, clock: Clock): void {
+  const end = () => {
+    if (!request.writableEnded && !request.destroyed) request.end(body);
+  };
+  if (waitMs > 0) {
+    // A sink that responds first may still read the body.
+    request.once('response', end).flushHeaders();
+    // Node reads what has arrived between a timer and an immediate.
+    clock.after(waitMs, () => setImmediate(end));
+  } else end();
 }
 
 const decoders = new Map<string | undefined, () => Transform>([

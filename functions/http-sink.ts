@@ -5,7 +5,7 @@ import { invalid, ToolkitError, withExternalCause } from '../src/shared/core/err
 import { gcloudIn } from '../src/shared/core/gcloud.ts';
 import { dedupKeyOf, hash } from '../src/shared/core/message.ts';
 import { system } from '../src/shared/core/time.ts';
-import { failureCodeOf, failureTextOf } from './decide-http-client.ts';
+import { failureCodeOf, failureTextOf, isLoopback } from './decide-http-client.ts';
 import { isRefusal, retryDelayOf } from './decide-sink.ts';
 import { envelopeBodyOf } from './envelope-body.ts';
 import { createHttpClient } from './http-client.ts';
@@ -20,7 +20,6 @@ export type HttpSinkSettings = {
   readonly allowsPlainHttp?: boolean;
 };
 
-const loopback = new Set(['localhost', '127.0.0.1', '[::1]']);
 const storedBodyBytes = 1_000;
 
 /**
@@ -68,7 +67,7 @@ export function httpSink(
     throw invalid(
       `SINK is "${withoutSecret(sink)}"; it must be a valid URL without user name and password`,
     );
-  if (url.protocol === 'http:' && !allowsPlainHttp && !loopback.has(url.hostname))
+  if (url.protocol === 'http:' && !allowsPlainHttp && !isLoopback(url))
     throw invalid(`SINK is "${withoutSecret(sink)}"; http:// is allowed for loopback only`);
   const authorize = audience === '' ? undefined : idTokens(audience, system.clock);
   const post = createHttpClient(url, system.clock);

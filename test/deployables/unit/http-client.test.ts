@@ -7,6 +7,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import {
   failureCodeOf,
   failureTextOf,
+  headStartMsOf,
   idleMsOf,
   proxyOf,
 } from '../../../functions/decide-http-client.ts';
@@ -50,6 +51,11 @@ const responds =
   };
 
 const headers = { 'content-type': 'application/json', authorization: 'Bearer t' };
+
+const bodyOf = (bytes: number) =>
+  Buffer.from(new ArrayBuffer(bytes, { maxByteLength: bytes }))
+    .fill('x')
+    .fill('{}', bytes - 2);
 
 function clientOf(url: string) {
   const system = manualSystem();
@@ -229,12 +235,28 @@ describe('the HTTP client', () => {
     await expect.poll(() => sockets[0]?.closed).toBe(true);
   });
 
+  test('gives a sink on this machine 20 ms to respond before it sends a large body', async () => {
+    const { url, sockets } = await rawServer(responds('204 No Content'));
+    const { post, time } = clientOf(url);
+    const response = post({ body: bodyOf(1_000_001) });
+    await expect.poll(() => sockets[0]?.bytesRead).toBeGreaterThan(0);
+    expect(sockets[0]?.bytesRead).toBeLessThan(1_000);
+    await time.advance(20);
+    expect((await response).status).toBe(204);
+    expect(headStartMsOf(new URL('https://a.example/'), 10_000_000)).toBe(0);
+  });
+
+  test('sends a large body to a sink that responds before it reads', async () => {
+    const { url, sockets, requests } = await rawServer(() => {});
+    const response = clientOf(url).post({ body: bodyOf(1_000_001) });
+    await expect.poll(() => sockets[0]?.bytesRead).toBeGreaterThan(0);
+    responds('202 Accepted\r\nconnection: close')(sockets[0] as Socket);
+    expect((await response).status).toBe(202);
+    await expect.poll(() => requests[0]?.length).toBeGreaterThan(1_000_001);
+  });
+
   test('frees a large body once it is sent, or once its request has failed', async () => {
-    const large = () => {
-      const body = Buffer.from(new ArrayBuffer(200_000, { maxByteLength: 200_000 }));
-      return body.fill('{}');
-    };
-    const [sent, unsent] = [large(), large()];
+    const [sent, unsent] = [bodyOf(200_000), bodyOf(200_000)];
     const { url } = await rawServer(() => {});
     clientOf(url)
       .post({ body: sent })
