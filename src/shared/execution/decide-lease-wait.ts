@@ -26,10 +26,10 @@ export const isStoredDuring = (lease: OtherLease): boolean =>
 /**
  * For how long a message that was not stored stays in memory, until it asks for its key again.
  * @param waitedMs how long it has waited for a lease already
- * @returns `undefined` if the lease has been renewed, so that its run is alive. The message is then nacked
+ * @returns `undefined` if a short lease has been renewed, and so shows nothing about the end of its run. The message is then nacked
  */
 export function leaseCheckInMs(lease: OtherLease, waitedMs: number): number | undefined {
-  if (waitedMs >= lease.leaseMs) return undefined;
+  if (lease.leaseMs < shortLeaseMs && waitedMs >= lease.leaseMs) return undefined;
   const backOffMs = Math.min(Math.max(waitedMs, firstCheckMs), shortRunMs);
   const untilStoredMs = shortRunMs - silentMs(lease);
   return Math.ceil(

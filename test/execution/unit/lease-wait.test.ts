@@ -18,6 +18,7 @@ test.each([
   { leaseMs: 60_000, leftMs: 56_000, waitedMs: 4_000, inMs: 1_000 },
   { leaseMs: 60_000, leftMs: 20_000, waitedMs: 30_000, inMs: 5_000 },
   { leaseMs: 60_000, leftMs: 300, waitedMs: 30_000, inMs: 800 },
+  { leaseMs: 10_000, leftMs: 9_000, waitedMs: 600_000, inMs: 4_000 },
   { leaseMs: 3_000, leftMs: 3_000, waitedMs: 2_999, inMs: 2_999 },
   { leaseMs: 3_000, leftMs: 3_000, waitedMs: 3_000, inMs: undefined },
 ])('a delivery in memory checks a lease again: %o', ({ waitedMs, inMs, ...lease }) => {
@@ -134,6 +135,16 @@ describe('after a crash', () => {
     expect(stored()).toBe(count);
   });
 
+  test('a redelivery that has waited for the end of a lease does not wait for its batch to fill', async () => {
+    const { service, handler, start, crash } = fleet({ batch: { size: 50, waitMs: 600_000 } });
+    const worker = await start();
+    await service.deliver('orders', [messageOf()]);
+    await service.advance(1_000);
+    await crash(worker, {}, 52_000);
+    await service.advance(10_000);
+    expect(handler.startsAtMs).toHaveLength(1);
+  });
+
   test('a redelivery that meets a new lease is stored five seconds later', async () => {
     const { service, start, crash } = fleet();
     const worker = await start();
@@ -174,8 +185,8 @@ describe('after a crash', () => {
 });
 
 describe('a duplicate of a run in another worker', () => {
-  async function duplicateOfRun(handlerMs: number, options = {}) {
-    const { service, handler, start, stored } = fleet(options);
+  async function duplicateOfRun(handlerMs: number) {
+    const { service, handler, start, stored } = fleet();
     handler.ms = handlerMs;
     await start();
     await service.deliver('orders', [messageOf()]);
@@ -199,10 +210,20 @@ describe('a duplicate of a run in another worker', () => {
     expect(await duplicateOfRun(30_000)).toEqual({ runs: 1, mostStored: 1, left: 0, nacked: [] });
   });
 
-  test('is nacked once a short lease has been renewed', async () => {
-    const { nacked, mostStored } = await duplicateOfRun(30_000, {
-      dedup: { leaseMs: 10_000, storeTimeoutMs: 500 },
-    });
-    expect([nacked, mostStored]).toEqual([['a'], 0]);
+  test.each([
+    ['a message', messageOf()],
+    ['a stream', messageOf({ attributes: inStream })],
+  ])('waits in memory beyond the lease of %s if it cannot be stored', async (_, message) => {
+    const { service, handler, start, stored } = fleet();
+    handler.ms = 200_000;
+    await start();
+    await service.deliver('orders', [message]);
+    await service.advance(100);
+    (await start()).isDenied = true;
+    await service.deliver('orders', [message]);
+    await service.advance(190_000);
+    expect([service.unacked(), stored()]).toEqual([2, 0]);
+    await service.advance(20_000);
+    expect([service.unacked(), handler.startsAtMs.length, service.nacked]).toEqual([0, 1, []]);
   });
 });

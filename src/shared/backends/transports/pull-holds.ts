@@ -2,8 +2,10 @@ import { nackUntilStoreReturns, otherLeaseOf, type Verdict } from '../../core/de
 import { sizeOf } from '../../core/message-limits.ts';
 import type { System } from '../../core/ports.ts';
 import { jittered } from '../../core/time.ts';
-import { leaseCheckInMs } from '../../execution/decide-lease-wait.ts';
+import { isStoredDuring, leaseCheckInMs } from '../../execution/decide-lease-wait.ts';
+import { chargedWaitMs } from '../../execution/decide-slots.ts';
 import type { PulledDelivery } from './pull-client.ts';
+import { noLimit } from './pull-queue.ts';
 
 /** The deliveries that a pull keeps for a while after a nack verdict. They use no concurrency slot. */
 export interface PullHolds {
@@ -14,6 +16,12 @@ export interface PullHolds {
   release(): void;
 }
 
+interface LeaseWait {
+  readonly sinceMs: number;
+  /** For how long the delivery may then wait for a slot. */
+  limitMs: number;
+}
+
 interface HoldParts {
   readonly system: System;
   /** Whether a delivery may wait for the lease of another run, or for the database. */
@@ -21,7 +29,8 @@ interface HoldParts {
   /** The client's limits for unacked deliveries. */
   readonly outstanding: { readonly messages: number; readonly bytes: number };
   nack(delivery: PulledDelivery): void;
-  runAgain(delivery: PulledDelivery): void;
+  /** @param limitMs see `PullQueue.add` */
+  runAgain(delivery: PulledDelivery, limitMs: number): void;
   onEnd(): void;
 }
 
@@ -39,16 +48,16 @@ export function createPullHolds(parts: HoldParts): PullHolds {
   const { system, waitsInMemory, outstanding } = parts;
   const { clock } = system;
   const holds = new Set<() => void>();
-  const waitsSinceMs = new WeakMap<PulledDelivery, number>();
+  const leaseWaits = new WeakMap<PulledDelivery, LeaseWait>();
   let bytes = 0;
 
-  const hold = (delivery: PulledDelivery, forMs: number, then: HoldParts['nack']) => {
+  const hold = (delivery: PulledDelivery, forMs: number, then: () => void) => {
     const own = sizeOf(delivery.message);
     const end = () => {
       holds.delete(end);
       bytes -= own;
       cancel();
-      then(delivery);
+      then();
       parts.onEnd();
     };
     const cancel = clock.after(forMs, end);
@@ -56,25 +65,39 @@ export function createPullHolds(parts: HoldParts): PullHolds {
     bytes += own;
   };
 
-  const checkInMs = (delivery: PulledDelivery, verdict: Verdict): number | undefined => {
+  const runAgainAfter = (delivery: PulledDelivery, waitMs: number, limitMs: number): true => {
+    hold(delivery, waitMs, () => parts.runAgain(delivery, limitMs));
+    return true;
+  };
+
+  /** @returns false if the delivery must be nacked */
+  const keep = (delivery: PulledDelivery, verdict: Verdict): boolean => {
     const hasRoom = holds.size < outstanding.messages * share && bytes < outstanding.bytes * share;
-    if (!waitsInMemory || !hasRoom || !delivery.isExtended) return undefined;
-    if (verdict === nackUntilStoreReturns) return jittered(system, outageCheckMs);
+    if (!waitsInMemory || !hasRoom || !delivery.isExtended) return false;
+    if (verdict === nackUntilStoreReturns)
+      return runAgainAfter(delivery, jittered(system, outageCheckMs), noLimit);
     const lease = otherLeaseOf(verdict);
-    if (!lease) return undefined;
-    const sinceMs = waitsSinceMs.get(delivery) ?? clock.monotonicMs();
-    waitsSinceMs.set(delivery, sinceMs);
-    return leaseCheckInMs(lease, clock.monotonicMs() - sinceMs);
+    if (!lease) return false;
+    const wait = leaseWaits.get(delivery) ?? {
+      sinceMs: clock.monotonicMs(),
+      limitMs: chargedWaitMs,
+    };
+    // The consumer would have stored the message if it could.
+    if (isStoredDuring(lease)) wait.limitMs = noLimit;
+    leaseWaits.set(delivery, wait);
+    const waitMs = leaseCheckInMs(lease, clock.monotonicMs() - wait.sinceMs);
+    return waitMs !== undefined && runAgainAfter(delivery, waitMs, wait.limitMs);
   };
 
   return {
     add(delivery, verdict) {
-      const { retryAfterMs = 0 } = verdict;
       // Protection: a delivery that meets a lease waits in memory.
-      const waitMs = checkInMs(delivery, verdict);
-      if (waitMs !== undefined) hold(delivery, waitMs, parts.runAgain);
-      else if (retryAfterMs <= 0) parts.nack(delivery);
-      else hold(delivery, jittered(system, Math.min(retryAfterMs, longestNackDelayMs)), parts.nack);
+      const isKept = keep(delivery, verdict);
+      if (isKept) return;
+      const { retryAfterMs = 0 } = verdict;
+      if (retryAfterMs <= 0) return parts.nack(delivery);
+      const delayMs = jittered(system, Math.min(retryAfterMs, longestNackDelayMs));
+      hold(delivery, delayMs, () => parts.nack(delivery));
     },
     size: () => holds.size,
     release() {

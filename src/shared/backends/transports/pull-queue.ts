@@ -7,8 +7,11 @@ import type { PulledDelivery } from './pull-client.ts';
 
 /** The deliveries of a pull that wait for their first concurrency slot. */
 export interface PullQueue {
-  /** @param staysInMemory the delivery is not stored, however long it waits */
-  add(delivery: PulledDelivery, staysInMemory?: boolean): void;
+  /**
+   * @param limitMs a delivery that has used an attempt is stored after waiting this long. By default
+   * the time counts from its receipt
+   */
+  add(delivery: PulledDelivery, limitMs?: number): void;
   /** Its redelivery then runs within the share of retries. */
   noteFailure(message: Message): void;
   /** See `SlotSharing.isCrowded`. */
@@ -22,6 +25,9 @@ interface QueueParts {
   /** @param context absent if a pause or close has ended the wait */
   onEnd(delivery: PulledDelivery, context?: DeliveryContext): void;
 }
+
+/** For a delivery that cannot be stored. */
+export const noLimit = Number.POSITIVE_INFINITY;
 
 const rememberedFailures = 10_000;
 
@@ -40,7 +46,7 @@ export function createPullQueue({ clock, mayStore, onEnd }: QueueParts): PullQue
   };
 
   return {
-    add(delivery, staysInMemory = false) {
+    add(delivery, limitMs = chargedWaitLeftMs(delivery.context.heldMs?.() ?? 0)) {
       const { message, slot, context } = delivery;
       const hasFailed = failed.delete(message.messageId);
       let cancelTimer: (() => void) | undefined;
@@ -51,8 +57,9 @@ export function createPullQueue({ clock, mayStore, onEnd }: QueueParts): PullQue
       };
       count(message, 1);
       // Protection: a delivery that has used an attempt does not wait for a slot.
-      const hasLimit = !hasFailed && isCharged(message) && !staysInMemory && mayStore(message);
-      const leftMs = () => chargedWaitLeftMs(context.heldMs?.() ?? 0);
+      const hasLimit = !hasFailed && isCharged(message) && limitMs < noLimit && mayStore(message);
+      const untilMs = hasLimit ? clock.monotonicMs() + limitMs : noLimit;
+      const leftMs = () => Math.max(untilMs - clock.monotonicMs(), 0);
       const granted = () => (hasLimit ? extendContext(context, { maxWaitMs: leftMs() }) : context);
       const cancelWait = slot.wait(hasFailed ? 'redelivery' : 'delivery', (hasSlot) =>
         end(delivery, hasSlot ? granted() : undefined),

@@ -31,7 +31,7 @@ import { createPullHolds } from './pull-holds.ts';
 import { createIntake, type Intake, type IntakeParts } from './pull-intake.ts';
 import { createKeyQueues } from './pull-ordering.ts';
 import { createPullGate, type Pace } from './pull-pace.ts';
-import { createPullQueue } from './pull-queue.ts';
+import { createPullQueue, noLimit } from './pull-queue.ts';
 import { createReleasedSlots } from './pull-released-slots.ts';
 import { createSlots, type Slot } from './slots.ts';
 
@@ -191,11 +191,10 @@ export function startSharedPull(parts: PullParts, rules: PullRules = {}) {
       else decline(delivery);
     },
   });
-  const admit = (delivery: PulledDelivery, staysInMemory = false) => {
+  const admit = (delivery: PulledDelivery, limitMs?: number) => {
     if (isClosing || !intake) decline(delivery);
-    else queue.add(delivery, staysInMemory);
+    else queue.add(delivery, limitMs);
   };
-  const admitAgain = (delivery: PulledDelivery) => admit(delivery, true);
   const keyQueues = createKeyQueues(clock, admit);
   const receive = (received: PubsubMessage) => {
     if (isClosing && !ending) return received.nack();
@@ -230,7 +229,7 @@ export function startSharedPull(parts: PullParts, rules: PullRules = {}) {
     outstanding,
     waitsInMemory: rules.waitsInMemory ?? false,
     nack: nackForOthers,
-    runAgain: admitAgain,
+    runAgain: admit,
     onEnd: () => fillSlots(),
   });
   /** The slots of sweeps and other stored work that has begun. */
@@ -286,7 +285,7 @@ export function startSharedPull(parts: PullParts, rules: PullRules = {}) {
     running.delete(delivery);
     delivery.slot.leave();
     // Protection: a delivery that could not be stored waits for a slot again.
-    if (context.hasNoSlot && verdict.kind === 'nack') admitAgain(delivery);
+    if (context.hasNoSlot && verdict.kind === 'nack') admit(delivery, noLimit);
     else settle(delivery, verdict);
     fillSlots();
   };
