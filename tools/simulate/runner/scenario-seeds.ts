@@ -69,7 +69,7 @@ export const runsOf = (first: number, count: number): number[] =>
   ]);
 
 /** The releases that run beside the current code in mixed runs. */
-export const mixedReleases = ['0.3.0', '0.4.0', '0.5.0'] as const;
+export const mixedReleases = ['0.3.0', '0.4.0', '0.5.0', '0.6.0'] as const;
 export type MixedRelease = (typeof mixedReleases)[number];
 
 /**
@@ -78,8 +78,9 @@ export type MixedRelease = (typeof mixedReleases)[number];
  */
 export function mixedReleaseOf(seed: number): MixedRelease {
   const scenario = scenarioNameOf(seed);
-  if (seed % 11 >= 7 || scenario === 'isolation') return '0.5.0';
-  return seed % 11 < 3 && scenario !== 'outage' ? '0.3.0' : '0.4.0';
+  if (seed % 11 >= 7) return '0.6.0';
+  if (seed % 11 >= 5 || scenario === 'isolation') return '0.5.0';
+  return seed % 11 < 2 && scenario !== 'outage' ? '0.3.0' : '0.4.0';
 }
 
 /** The seeds that select a scenario, or all seeds if no scenario is given. */

@@ -6,6 +6,7 @@ export const releaseCommits = {
   '0.3.0': 'eab7dcf925c44d56fdaf48e8148dd052a785567d',
   '0.4.0': 'e45bb75611ca65079ce417feba5221629832fc64',
   '0.5.0': '37111e76fbd05c6922e09430270d290856b04709',
+  '0.6.0': 'd9ef034b6d3fdf2bcb1d6b05b5f9d0dca42246f7',
 };
 
 /** False in a shallow clone, in a source archive, and without Git. */

@@ -3,6 +3,7 @@ import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { textOf } from '../../../src/shared/core/errors.ts';
+import type { MixedRelease } from '../runner/scenario-seeds.ts';
 import { releaseCommits } from './git-history.ts';
 import type { Library } from './library.ts';
 
@@ -21,7 +22,16 @@ const sharedModules = [
   'retries/verdict',
 ].map((name) => `shared/${name}`);
 
-/** Since 0.4.0. */
+/** The same modules since 0.5.0. */
+const groupedSharedModules = [
+  'core/delivery',
+  'core/errors',
+  'core/version',
+  'backends/firestore/store',
+  'failures/retries/verdict',
+].map((name) => `shared/${name}`);
+
+/** In 0.4.0 and 0.5.0. */
 const runtimeModules = [
   'connect/toolkit',
   ...['config/config', 'runtime', 'services', 'sink-services', 'delays/task-calls'].map(
@@ -29,8 +39,16 @@ const runtimeModules = [
   ),
 ];
 
-/** `modules` are paths within `tree` at that commit. They do not change when today's files move. */
-const releases = {
+interface Layout {
+  /** The folder of the repository that is extracted. */
+  readonly tree: string;
+  /** Limits the extraction to these folders of `tree`. */
+  readonly folders?: readonly string[];
+  /** Paths within `tree` at that commit. They do not change when today's files move. */
+  readonly modules: readonly string[];
+}
+
+const releases: Readonly<Record<keyof Libraries, Layout>> = {
   '0.1.0': {
     tree: 'src/shared',
     modules: [
@@ -54,16 +72,24 @@ const releases = {
   },
   '0.5.0': {
     tree: 'src',
+    modules: [...runtimeModules, ...groupedSharedModules],
+  },
+  '0.6.0': {
+    tree: '',
+    folders: ['src', 'functions'],
     modules: [
-      ...runtimeModules,
-      ...['core/delivery', 'core/errors', 'core/version'].map((name) => `shared/${name}`),
-      'shared/backends/firestore/store',
-      'shared/failures/retries/verdict',
+      ...[
+        'connect/toolkit',
+        'operator/operator',
+        ...['config/config', 'runtime', 'delays/task-calls'].map((name) => `runtime/${name}`),
+        ...groupedSharedModules,
+      ].map((name) => `src/${name}`),
+      ...['dedup', 'delay', 'fifo', 'release'].map((name) => `functions/${name}`),
     ],
   },
 };
 
-type Libraries = { '0.1.0': Released } & Record<'0.3.0' | '0.4.0' | '0.5.0', Library>;
+type Libraries = { '0.1.0': Released } & Record<MixedRelease, Library>;
 
 export const commitOf = (version: keyof Libraries): string => releaseCommits[version];
 
@@ -74,13 +100,13 @@ const root = join(import.meta.dirname, '../../..');
  * @returns its folder, which is inside the checkout so that it finds the installed packages
  */
 function unpack(version: keyof Libraries): string {
-  const [commit, { tree }] = [commitOf(version), releases[version]];
+  const [commit, { tree, folders = [] }] = [commitOf(version), releases[version]];
   const folder = join(root, '.released', commit);
   if (existsSync(folder)) return folder;
   mkdirSync(dirname(folder), { recursive: true });
   const unpacked = mkdtempSync(`${folder}-`);
   try {
-    const input = execFileSync('git', ['archive', `${commit}:${tree}`], {
+    const input = execFileSync('git', ['archive', `${commit}:${tree}`, ...folders], {
       cwd: root,
       stdio: 'pipe',
       maxBuffer: 64_000_000,
