@@ -7,7 +7,7 @@ import { promises } from './scenarios/basic/guarantees.ts';
 import { planOf, type Troubles } from './scenarios/basic/plan.ts';
 import { simulate as simulateBasic } from './scenarios/basic/run.ts';
 import { promises as isolationPromises } from './scenarios/isolation/guarantees.ts';
-import { planOf as isolationPlanOf } from './scenarios/isolation/plan.ts';
+import { planOf as isolationPlanOf } from './scenarios/isolation/random-plan.ts';
 import { simulate as simulateIsolation } from './scenarios/isolation/run.ts';
 import { situations as isolationSituations } from './scenarios/isolation/situations.ts';
 import { promises as outagePromises } from './scenarios/outage/guarantees.ts';
@@ -195,7 +195,7 @@ export const scenarios: Readonly<Record<ScenarioName, Scenario>> = {
     simulate: simulateIsolation,
     promises: isolationPromises,
     situations: isolationSituations,
-    lists: ['disasters'],
+    lists: ['disasters', 'outages'],
     leastPlaces: 2,
   }),
 };

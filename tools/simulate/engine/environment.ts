@@ -34,7 +34,7 @@ export function createStage(plan: Troubles, isTold: boolean) {
   };
   const rollout = { isFinished: !plan.release };
   // Some runs of `services` have version 0.3.0 without being mixed runs.
-  const { release = '0.3.0' } = plan;
+  const { release = '0.3.0', releaseChance = 0.5 } = plan;
   let downUntilMs = 0;
   const isDown = () => time.nowMs() < downUntilMs;
   const documents = createDocuments(time.nowMs);
@@ -58,7 +58,7 @@ export function createStage(plan: Troubles, isTold: boolean) {
       [...(documents.collections.get(collection)?.values() ?? [])].map(({ fields }) => fields as T),
     deliveryTrouble: (): BrokerTrouble => (isTroubled() ? plan.broker : calmBroker),
     startMachine(name: string, skewMs: number, mayBeOld = !rollout.isFinished): Machine {
-      const isOld = mayBeOld && diceOf(`library of ${name}`).strikes(release, 0.5);
+      const isOld = mayBeOld && diceOf(`library of ${name}`).strikes(release, releaseChance);
       if (isOld) tell(() => `${name} has version ${release}`);
       const library = isOld ? released(release) : currentLibrary;
       return createMachine({

@@ -30,6 +30,20 @@ export type BrokerTrouble = {
   readonly lostAck: number;
 };
 
+/** One delivery of a message. */
+export interface Delivery {
+  readonly key: string;
+  readonly machine: Machine;
+  readonly beganAtMs: number;
+  /** Absent while the broker waits for an answer. */
+  end?: { readonly kind: 'ack' | 'nack' | 'expiry'; readonly atMs: number };
+}
+
+export interface DoublingBackOff {
+  readonly minMs: number;
+  readonly maxMs: number;
+}
+
 export type BrokerParts = {
   readonly time: VirtualTime;
   readonly dice: Dice;
@@ -63,6 +77,8 @@ export type Subscription = {
   readonly hasNoPolicy?: boolean;
   /** The minimum back-off of its retry policy. */
   readonly minBackOffMs?: number | undefined;
+  /** A retry policy whose back-off doubles with each failed delivery, as in the emulator. */
+  readonly doublingBackOff?: DoublingBackOff | undefined;
   /** Its dead-letter policy removes a message after so many deliveries. */
   readonly maxDeliveryAttempts?: number | undefined;
   readonly retainsAcked?: boolean;
@@ -74,8 +90,8 @@ export type Subscription = {
 const quickAttempts = 6;
 const longestBackOffMs = 60_000;
 
-const minBackOffMsOf = ({ hasNoPolicy, minBackOffMs }: Subscription): number =>
-  hasNoPolicy || minBackOffMs === undefined ? 100 : minBackOffMs;
+const minBackOffMsOf = ({ hasNoPolicy, minBackOffMs, doublingBackOff }: Subscription): number =>
+  doublingBackOff?.minMs ?? (hasNoPolicy || minBackOffMs === undefined ? 100 : minBackOffMs);
 
 export type Broker = {
   readonly publisher: Publisher;
@@ -96,6 +112,8 @@ export type Broker = {
   backlogStartMs(subscription: string): number;
   /** The messages that a dead-letter policy has removed. */
   readonly forwarded: readonly Published[];
+  /** Every delivery, in the order of their beginnings. */
+  readonly deliveries: readonly Delivery[];
   keyOf(stream: string, seq: number): string;
   waiting(): number;
   /** Whether a machine receives the messages of any subscription. */
@@ -130,6 +148,7 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
   const log: Published[] = [];
   let attached: { readonly subscription: string; readonly receiver: Receiver }[] = [];
   const forwarded: Published[] = [];
+  const deliveries: Delivery[] = [];
   const unacked = new Set<Taken>();
   const unackedIn = (name: string) => [...unacked].filter((one) => one.subscription.name === name);
   const remove = (taken: Taken): void => {
@@ -165,6 +184,8 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
     const key = outgoing.attributes[attribute.key] ?? '';
     const { machine, extendsForMs = 0 } = receiver;
     taken.attempts += 1;
+    const delivery: Delivery = { key, machine, beganAtMs: time.nowMs() };
+    deliveries.push(delivery);
     const message: Message = {
       deliveryAttempt: subscription.hidesAttempts ? undefined : taken.attempts,
       subscription: subscription.name,
@@ -179,6 +200,7 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
     const atDeadline = () => {
       const isExtending = time.nowMs() < extendedUntilMs && machine.isRunning() && !isDown();
       isExpired = !isExtending || dice.strikes('extension lost', trouble().lostAck);
+      if (isExpired) delivery.end = { kind: 'expiry', atMs: time.nowMs() };
       if (isExpired) onEnd(false);
       else cancel = time.at(time.nowMs() + subscription.ackDeadlineMs, atDeadline);
     };
@@ -191,6 +213,7 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
           `${machine.name}: ${key} from ${basename(subscription.name)} by ${route} ends with ${kind} (${reason})`,
       );
       cancel();
+      delivery.end ??= { kind, atMs: time.nowMs() };
       // Without its answer a delivery is no longer extended either.
       const isLost = dice.strikes('ack lost', trouble().lostAck);
       if (isLost && !isExpired)
@@ -206,11 +229,12 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
     return () => receiver.receive(message, answer);
   };
 
-  const backOffMs = ({ attempts, subscription }: Taken) =>
-    minBackOffMsOf(subscription) +
-    dice.below(
-      attempts > quickAttempts ? longestBackOffMs : subscription.hasNoPolicy ? 100 : 5_000,
-    );
+  const backOffMs = ({ attempts, subscription }: Taken) => {
+    const { doublingBackOff: doubling, hasNoPolicy } = subscription;
+    if (doubling) return Math.min(doubling.minMs * 2 ** (attempts - 1), doubling.maxMs);
+    const spreadMs = attempts > quickAttempts ? longestBackOffMs : hasNoPolicy ? 100 : 5_000;
+    return minBackOffMsOf(subscription) + dice.below(spreadMs);
+  };
   const onItsWayMs = () =>
     dice.strikes('detour', trouble().detour) ? dice.below(20_000) : dice.below(50);
   const isDuplicated = () => dice.strikes('duplicate', trouble().duplicate);
@@ -308,7 +332,9 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
                 seconds: Math.floor(minBackOffMsOf(found) / 1_000),
                 nanos: (minBackOffMsOf(found) % 1_000) * 1e6,
               },
-              maximumBackoff: { seconds: longestBackOffMs / 1_000 },
+              maximumBackoff: {
+                seconds: (found.doublingBackOff?.maxMs ?? longestBackOffMs) / 1_000,
+              },
             },
         ...(found.retainsAcked && { retainAckedMessages: true }),
         ...(found.maxDeliveryAttempts !== undefined && {
@@ -335,6 +361,7 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
     backlogStartMs: (name) =>
       Math.min(time.nowMs(), ...unackedIn(name).map(({ published }) => published.publishTimeMs)),
     forwarded,
+    deliveries,
     waiting: () => unacked.size,
     deliversTo: (machine) => attached.some(({ receiver }) => receiver.machine === machine),
     log,

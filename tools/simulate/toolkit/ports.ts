@@ -4,7 +4,7 @@ import type { Log, Publisher } from '../../../src/shared/core/ports.ts';
 import { pause } from '../../../src/shared/core/time.ts';
 import type { Machine } from '../engine/machine.ts';
 import type { Queue } from '../fakes/cloud-tasks.ts';
-import { type Documents, documentsClient } from '../fakes/firestore.ts';
+import { type Connection, type Documents, documentsClient } from '../fakes/firestore.ts';
 import type { Broker } from '../fakes/pubsub.ts';
 import { streamingPull } from '../fakes/pubsub-pull.ts';
 import type { SimulatedRedis } from '../fakes/redis.ts';
@@ -21,6 +21,8 @@ export type Services = {
   readonly createSubscription?: (name: string) => void;
   /** The client's default limit on unacked messages; without it there is no limit. */
   readonly flowControl?: number;
+  /** Replaces the machine's own calls to Firestore, so that only the database can be down. */
+  readonly callDatabase?: Connection['call'];
 };
 
 /** A machine with its clients. */
@@ -49,7 +51,7 @@ export function hostOf(machine: Machine, services: Services, output: Log): Host 
   const { system, call, here } = machine;
   const { createSubscription, flowControl } = services;
   const firestore = documentsClient(services.documents, {
-    call,
+    call: services.callDatabase ?? call,
     here,
     pause: (ms) => pause(system.clock, ms),
   });

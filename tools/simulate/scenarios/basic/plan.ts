@@ -119,6 +119,8 @@ export type Troubles = {
    * and rollbacks.
    */
   readonly release?: MixedRelease | undefined;
+  /** The chance that a new process runs `release`; a half by default. */
+  readonly releaseChance?: number;
 };
 
 /**

@@ -1,20 +1,49 @@
 import type { Machine } from '../../engine/machine.ts';
+import type { Delivery } from '../../fakes/pubsub.ts';
 import type { Plan } from './plan.ts';
 
-/** A call of the handler. Instants are counted from the beginning of the run. */
-export interface Run {
-  readonly id: string;
+// Instants are counted from the beginning of the run.
+
+/** A call of the handler. */
+export interface Call {
+  /** Of its messages. */
+  readonly ids: readonly string[];
   readonly machine: Machine;
   readonly beganAtMs: number;
-  /** Whether it has handled its message. */
-  isDone: boolean;
+  /** When it returned, threw or timed out. Absent if its worker ended before that. */
+  endedAtMs?: number;
+}
+
+/** One message in a call. */
+export interface Run {
+  readonly id: string;
+  readonly call: Call;
+  /** `failed` is set only in a call without other messages, because a batch is split first. */
+  result?: 'done' | 'failed' | 'postponed';
+}
+
+/** The life of a worker. */
+export interface Life {
+  readonly machine: Machine;
+  readonly place: number;
+  readonly beganAtMs: number;
+  /** When `subscribe` or `receive` resolved. */
+  readyAtMs?: number;
+  /** When it called `close`. */
+  closingAtMs?: number;
+  /** When it exited or was killed. */
+  endedAtMs?: number;
 }
 
 export interface Outcome {
   readonly plan: Plan;
   /** The ids of the published messages. */
   readonly accepted: ReadonlySet<string>;
+  readonly calls: readonly Call[];
   readonly runs: readonly Run[];
+  /** By the id of their message. */
+  readonly deliveries: ReadonlyMap<string, readonly Delivery[]>;
+  readonly lives: readonly Life[];
   readonly machines: readonly Machine[];
   /** The ids of the dead letters, of the toolkit and of Pub/Sub's policy. */
   readonly deadLetters: ReadonlySet<string>;

@@ -1,10 +1,5 @@
-import { calmBroker, calmCalls } from '../../engine/environment.ts';
-import {
-  type Choices,
-  choicesOf,
-  type Disaster,
-  type TroubledPlan,
-} from '../../engine/fault-plan.ts';
+import type { TroubledPlan } from '../../engine/fault-plan.ts';
+import type { DoublingBackOff } from '../../fakes/pubsub.ts';
 import { minute } from '../basic/plan.ts';
 
 export const subscriptionName = 'exports';
@@ -14,6 +9,8 @@ export const timeoutMs = 20_000;
 export const leaseMs = minute;
 /** The retry delay that a message with the behaviour `waits` asks for. */
 export const delayMs = 10_000;
+/** The default retry policy of the Terraform module `library`. */
+export const terraformBackOff: DoublingBackOff = { minMs: 1_000, maxMs: 10 * minute };
 
 /**
  * What the handler does with a message during the incident. Afterwards it handles every message at
@@ -22,7 +19,7 @@ export const delayMs = 10_000;
  * - `healthy` ends at once. `waits` first asks for a retry delay.
  * - `slow` takes a second. `fails` throws, and `failsOnce` only at its first attempt. `hangs` exceeds its timeout.
  * - `failsThenHangs` throws at its first attempt, so that it is known to fail before it hangs.
- * - `crashes` kills its process.
+ * - `crashes` kills its process. `interrupted` takes three seconds, after which its process is killed.
  */
 export type Behaviour =
   | 'healthy'
@@ -32,7 +29,8 @@ export type Behaviour =
   | 'failsOnce'
   | 'hangs'
   | 'failsThenHangs'
-  | 'crashes';
+  | 'crashes'
+  | 'interrupted';
 
 /** A message. Its id is its key. */
 export interface Item {
@@ -41,10 +39,17 @@ export interface Item {
   readonly behaviour: Behaviour;
   readonly stream?: string;
   readonly orderingKey?: string;
+  /** How many calls of an `interrupted` message end in a kill. */
+  readonly kills?: number;
+}
+
+export interface Batch {
+  readonly size: number;
+  readonly waitMs: number;
 }
 
 export interface Setup {
-  readonly aim: 'backlog' | 'retries' | 'crashes' | 'standby';
+  readonly aim: 'backlog' | 'retries' | 'crashes' | 'standby' | 'busy' | 'interruptions';
   readonly delivery: 'pull' | 'push';
   readonly concurrency: number;
   readonly transaction: boolean;
@@ -53,154 +58,23 @@ export interface Setup {
   readonly onPoison: 'block' | 'retry' | 'divert';
   /** Of the subscription's dead-letter policy. */
   readonly maxDeliveryAttempts: number | undefined;
+  /** Without it, the back-off is random, and at most five seconds for the first six deliveries. */
+  readonly doublingBackOff?: DoublingBackOff | undefined;
+  readonly batch?: Batch | undefined;
+  /** The option that lets handlers run while the database is down. */
+  readonly withoutDatabase?: 'open' | 'shadow' | undefined;
 }
 
-export type Plan = TroubledPlan & { readonly setup: Setup; readonly items: readonly Item[] };
-
-interface Incident extends Partial<Setup> {
-  readonly items: readonly Item[];
+/** Only the database is down. Pub/Sub and Cloud Tasks work. */
+export interface DatabaseOutage {
+  readonly atMs: number;
   readonly forMs: number;
-  readonly disasters?: readonly Disaster[];
-  readonly workers?: number;
+  /** How long a call waits for its error. */
+  readonly failsAfterMs: number;
 }
 
-const times = <T>(length: number, make: (n: number) => T): T[] =>
-  Array.from({ length }, (_, index) => make(index + 1));
-
-/** Every second one has a stream of its own. */
-const healthy = (fromMs: number, stepMs: number): Item[] =>
-  times(8, (n) => ({
-    id: `h${n}`,
-    atMs: fromMs + n * stepMs,
-    behaviour: 'healthy',
-    ...(n % 2 === 0 && { stream: `h${n}` }),
-  }));
-
-/** More than the flow control of all workers. */
-const streamBacklog = (workers: number, first: Behaviour): Item[] =>
-  times((workers + 1) * flowControl, (n) => ({
-    id: `a${n}`,
-    atMs: 5_000,
-    stream: 'a',
-    behaviour: n === 1 ? first : 'slow',
-  }));
-
-/** One stream has a backlog, and is slow, hangs, or fails until it is blocked or diverted. */
-function backlog({ pick }: Choices): Incident {
-  const workers = pick(1, 1, 1, 2);
-  const first = pick<Behaviour>('slow', 'slow', 'slow', 'hangs', 'fails');
-  return {
-    aim: 'backlog',
-    workers,
-    forMs: 80_000,
-    items: [...streamBacklog(workers, first), ...healthy(5_000, 1_000)],
-    ...(first === 'fails' && { onPoison: pick('block', 'divert') }),
-  };
-}
-
-/** The retries of more keys or streams hang than there are slots. */
-function retries({ pick, isBelow }: Choices, delivery: Setup['delivery']): Incident {
-  const place = pick<(n: number) => Partial<Item>>(
-    () => ({}),
-    (n) => ({ stream: `f${n}` }),
-    (n) => ({ orderingKey: `f${n}` }),
-  );
-  const failing = (n: number, id: string, atMs: number): Item => ({
-    id,
-    atMs,
-    behaviour: 'failsThenHangs',
-    ...place(n),
-  });
-  const hasFollowers = Object.keys(place(1)).length > 0;
-  const storesRetries = delivery === 'push' || 'orderingKey' in place(1) || isBelow(0.6);
-  return {
-    aim: 'retries',
-    forMs: 4 * minute,
-    concurrency: pick(1, 2, 5),
-    storesRetries,
-    // A worker learns only from its own runs which redeliveries have failed.
-    workers: storesRetries ? pick(1, 1, 2) : 1,
-    items: [
-      ...times(12, (n) => failing(n, `f${n}`, 5_000)),
-      ...times(hasFollowers ? 24 : 0, (n) => failing((n % 12) + 1, `g${n}`, 30_000 + n * 2_000)),
-      ...healthy(30_000, pick(100, 7_000)),
-      { id: 'w1', atMs: 40_000, behaviour: 'waits' },
-      { id: 'o1', atMs: 35_000, behaviour: 'failsOnce', stream: 'o' },
-    ],
-  };
-}
-
-const kills = (count: number, place: number, everyMs: number): Disaster[] =>
-  times(count, (n) => ({ kind: 'kill', place, atMs: n * everyMs, forMs: 1_000 }));
-
-/** Under a dead-letter policy, a worker with a backlog is killed or crashes again and again. */
-function crashes({ pick, isBelow }: Choices, delivery: Setup['delivery']): Incident {
-  const hasPoison = isBelow(0.3);
-  const plain = times(120, (n): Item => ({ id: `p${n}`, atMs: 5_000, behaviour: 'slow' }));
-  const incident: Incident = {
-    aim: 'crashes',
-    forMs: 4 * minute,
-    concurrency: pick(1, 2, 5),
-    maxDeliveryAttempts: 5,
-    storesRetries: false,
-    disasters: hasPoison ? [] : kills(7, 0, pick(18_000, 25_000)),
-    items: [
-      ...times(Number(hasPoison), (): Item => ({ id: 'x1', atMs: 4_990, behaviour: 'crashes' })),
-      ...(isBelow(0.6) ? [...streamBacklog(1, 'slow'), ...healthy(5_000, 8_000)] : plain),
-    ],
-  };
-  if (delivery === 'push' || hasPoison || isBelow(0.4)) return incident;
-  if (isBelow(0.4))
-    return { ...incident, items: plain.map((item) => ({ ...item, orderingKey: 'p' })) };
-  // Each worker starts after the ack deadlines have passed, and lives for three seconds.
-  const disasters = kills(7, 0, 19_000).map((kill) => ({ ...kill, forMs: 16_000 }));
-  return { ...incident, disasters, items: streamBacklog(1, 'slow') };
-}
-
-/** A crash loop ends with a worker that has stored a retry, beside an idle worker. */
-const standby = ({ below }: Choices): Incident => ({
-  aim: 'standby',
-  delivery: 'pull',
-  workers: 2,
-  forMs: 4 * minute,
-  items: [{ id: 'w1', atMs: minute + 44_000 + below(2_000), behaviour: 'waits' }],
-  disasters: kills(8, 1, 6_000).map((kill, index) => ({
-    ...kill,
-    atMs: minute + kill.atMs,
-    forMs: index < 7 ? kill.forMs : 10 * minute,
-  })),
-});
-
-export function planOf(seed: number): Plan {
-  const { pick, isBelow } = choicesOf(seed, 'setup');
-  const delivery = pick('pull', 'pull', 'push');
-  const incident = pick(backlog, backlog, retries, retries, retries, crashes, crashes, standby);
-  const {
-    items,
-    forMs,
-    disasters = [],
-    workers = 1,
-    ...setup
-  } = incident(choicesOf(seed, 'incident'), delivery);
-  return {
-    seed,
-    troubledMs: forMs,
-    spared: [],
-    items,
-    disasters,
-    calls: calmCalls,
-    broker: calmBroker,
-    handler: { fails: 0, slow: 0, slowMs: 0, killed: 0, frozen: 0 },
-    skewsMs: times(workers, () => 0),
-    setup: {
-      aim: 'backlog',
-      delivery,
-      concurrency: pick(1, 2, 5, 20),
-      transaction: isBelow(0.3),
-      storesRetries: true,
-      onPoison: 'retry',
-      maxDeliveryAttempts: undefined,
-      ...setup,
-    },
-  };
+export interface Plan extends TroubledPlan {
+  readonly setup: Setup;
+  readonly items: readonly Item[];
+  readonly outages: readonly DatabaseOutage[];
 }

@@ -2,19 +2,21 @@ import { basename } from 'node:path';
 import { attribute } from '../../../../src/shared/core/message.ts';
 import type { DeadLetterRecord } from '../../../../src/shared/failures/dead-letters/store.ts';
 import { createStage, type Stage } from '../../engine/environment.ts';
+import type { Machine } from '../../engine/machine.ts';
 import { type Strike, strikesOn } from '../../engine/process-faults.ts';
 import { createQueue, type Queue, type Releaser } from '../../fakes/cloud-tasks.ts';
-import { type Broker, createBroker, type Published } from '../../fakes/pubsub.ts';
+import { type Broker, createBroker, type Delivery, type Published } from '../../fakes/pubsub.ts';
 import { minute, startMs } from '../basic/plan.ts';
 import { soleSubscription } from '../serverless/callers.ts';
 import { topicPath } from '../teams/names.ts';
-import type { Outcome, Run } from './outcome.ts';
+import type { Call, Outcome, Run } from './outcome.ts';
 import { type Item, type Plan, subscriptionName } from './plan.ts';
 import { startWorker, type Worker } from './workers.ts';
 
 export type World = Stage & {
   readonly plan: Plan;
   readonly items: ReadonlyMap<string, Item>;
+  readonly calls: Call[];
   readonly runs: Run[];
   readonly broker: Broker;
   readonly queue: Queue;
@@ -26,21 +28,28 @@ export type World = Stage & {
 /** Work that is unfinished this long after the incident is stuck. */
 const longestMinutes = 15;
 
-const wakeUpsTo = ({ machine, request }: Worker): Releaser => ({
-  machine,
-  answer: async ({ body, headers }) => ({ status: await request(String(body), headers) }),
+/** The front end answers 503 for an instance that ends during a wake-up. */
+const wakeUpsTo = (front: Machine, { machine, request }: Worker): Releaser => ({
+  machine: front,
+  answer: ({ body, headers }) =>
+    new Promise((resolve) => {
+      machine.here(() => void request(String(body), headers).then((status) => resolve({ status })));
+      void machine.killed.then(() => resolve({ status: 503 }));
+    }),
 });
 
 function createWorld(plan: Plan, isTold: boolean): World {
   const stage = createStage(plan, isTold);
   const { time, diceOf, tell, isDown, deliveryTrouble: trouble } = stage;
   const workers: Worker[] = [];
-  const releasers = () => workers.filter((worker) => worker.isOpen()).map(wakeUpsTo);
+  const front = stage.startMachine('front end', 0, false);
+  const releasers = () => workers.filter((one) => one.isOpen()).map((one) => wakeUpsTo(front, one));
   const world: World = {
     ...stage,
     plan,
     workers,
     items: new Map(plan.items.map((item) => [item.id, item])),
+    calls: [],
     runs: [],
     broker: createBroker({ time, dice: diceOf('broker'), tell, trouble, isDown, onAck() {} }),
     queue: createQueue({ time, dice: diceOf('queue'), trouble, releasers }),
@@ -50,6 +59,7 @@ function createWorld(plan: Plan, isTold: boolean): World {
     ...soleSubscription(subscriptionName, plan.setup, plan.items),
     ackDeadlineMs: plan.setup.delivery === 'push' ? minute : 10_000,
     hasFlowControl: true,
+    doublingBackOff: plan.setup.doublingBackOff,
   });
   for (const place of plan.skewsMs.keys()) workers.push(startWorker(world, place));
   return world;
@@ -57,7 +67,13 @@ function createWorld(plan: Plan, isTold: boolean): World {
 
 const keyOf = ({ outgoing }: Published): string => outgoing.attributes[attribute.key] ?? '';
 
-/** Slow, failing and crashing messages arrive beside healthy ones, while all services work. */
+const sinceStart = ({ beganAtMs, end, ...delivery }: Delivery): Delivery => ({
+  ...delivery,
+  beganAtMs: beganAtMs - startMs,
+  ...(end && { end: { ...end, atMs: end.atMs - startMs } }),
+});
+
+/** Slow, failing and crashing messages arrive beside healthy ones. */
 export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   const world = createWorld(plan, isTold);
   const { time, broker, runs, sinceMs } = world;
@@ -73,6 +89,8 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     void broker.publisher.publish(topicPath('orders'), [message]);
   };
   for (const one of plan.disasters) time.at(startMs + one.atMs, () => world.strike(one));
+  for (const { atMs, forMs } of plan.outages)
+    time.at(startMs + atMs, () => world.tell(() => `the database is down for ${forMs} ms`));
   for (const item of plan.items) time.at(startMs + item.atMs, () => publish(item));
 
   const isBlocked = plan.setup.onPoison === 'block';
@@ -87,7 +105,10 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   const publishedTo = (name: string) => broker.log.filter(({ topic }) => basename(topic) === name);
   return {
     plan,
+    calls: world.calls,
     runs,
+    deliveries: Map.groupBy(broker.deliveries.map(sinceStart), ({ key }) => key),
+    lives: world.workers.map(({ life }) => life),
     accepted: new Set(publishedTo('orders').map(keyOf)),
     machines: world.workers.map(({ machine }) => machine),
     deadLetters: new Set([

@@ -1,0 +1,96 @@
+import { retrySlotsOf } from '../../../../src/shared/execution/decide-slots.ts';
+import { type Checked, each, pairsOf } from '../../checks/guarantee.ts';
+import {
+  hadDelivery,
+  type Kill,
+  killsOf,
+  meetsOutage,
+  occupiedBy,
+  runsOf,
+  withoutWorker,
+} from './history.ts';
+import type { Outcome } from './outcome.ts';
+import { type Item, leaseMs } from './plan.ts';
+import { type Span, uncoveredMs } from './spans.ts';
+
+// Each term and exception here is a sentence of "Isolation" in `docs/guarantees.md`.
+
+const beyondLeaseMs = 5_000;
+
+/** A message that a worker held when it was killed, and the time until its next start. */
+export interface Recovery extends Span {
+  readonly item: Item;
+  /** How many kills have hit this message, including this one. */
+  readonly crashes: number;
+}
+
+/** Whether the worker had a delivery of the message, or was running it. */
+function wasHeld(outcome: Outcome, item: Item, kill: Kill): boolean {
+  const { machine, atMs } = kill;
+  const runs = runsOf(outcome, item).filter(({ call }) => call.beganAtMs <= atMs);
+  // A message that has failed also waits for its back-off.
+  if (runs.some(({ result }) => result !== undefined)) return false;
+  return (
+    runs.some(({ call }) => call.machine === machine && call.endedAtMs === undefined) ||
+    hadDelivery(outcome, item, kill)
+  );
+}
+
+/** A message that never starts again is left to the checks of dead letters and of the backlog. */
+export function recoveriesOf(outcome: Outcome): Recovery[] {
+  const kills = killsOf(outcome);
+  return outcome.plan.items.flatMap((item) =>
+    kills
+      .filter((kill) => wasHeld(outcome, item, kill))
+      .flatMap(({ atMs }, index) => {
+        const next = runsOf(outcome, item).find(({ call }) => call.beganAtMs > atMs);
+        return next
+          ? [{ item, crashes: index + 1, fromMs: atMs, untilMs: next.call.beganAtMs }]
+          : [];
+      }),
+  );
+}
+
+/** Whether an earlier message of its stream or ordering key was still unfinished. */
+function hadPredecessor({ plan, runs }: Outcome, { item, fromMs }: Recovery): boolean {
+  const orderOf = ({ stream, orderingKey }: Item) => stream ?? orderingKey;
+  if (orderOf(item) === undefined) return false;
+  const before = plan.items
+    .slice(0, plan.items.indexOf(item))
+    .findLast((one) => orderOf(one) === orderOf(item));
+  return (
+    before !== undefined &&
+    !runs.some(
+      ({ id, result, call }) => id === before.id && result === 'done' && call.beganAtMs < fromMs,
+    )
+  );
+}
+
+/** From each delivery that died with its worker to the next: the ack deadline and one back-off. */
+const untilRedelivered = ({ deliveries }: Outcome, { id }: Item): Span[] =>
+  pairsOf(deliveries.get(id) ?? [])
+    .filter(([{ end }]) => end?.kind === 'expiry')
+    .map(([lost, next]) => ({ fromMs: lost.beganAtMs, untilMs: next.beganAtMs }));
+
+export function checkCrashCosts(outcome: Outcome): Checked {
+  const { concurrency } = outcome.plan.setup;
+  const excused = [
+    // A later kill may hit the worker that has taken the message over, and has its own cost.
+    ...killsOf(outcome).map(({ atMs }) => ({ fromMs: atMs, untilMs: atMs + leaseMs })),
+    ...withoutWorker(outcome),
+    ...occupiedBy(outcome, outcome.calls, retrySlotsOf(concurrency)),
+  ];
+  const recoveries = recoveriesOf(outcome).filter(
+    (recovery) => !hadPredecessor(outcome, recovery) && !meetsOutage(outcome, recovery),
+  );
+  return each(recoveries, (recovery) => {
+    const { item, crashes, fromMs, untilMs } = recovery;
+    const lastKill = killsOf(outcome).findLast(({ atMs }) => atMs < untilMs);
+    const sinceLastKill = { fromMs: lastKill?.atMs ?? fromMs, untilMs };
+    return (
+      uncoveredMs(sinceLastKill, [...excused, ...untilRedelivered(outcome, item)]) >
+        beyondLeaseMs &&
+      `crash ${crashes} of ${item.id}, at ${fromMs} ms, cost it ${untilMs - fromMs} ms`
+    );
+  });
+}

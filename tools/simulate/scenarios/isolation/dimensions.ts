@@ -1,0 +1,82 @@
+import { type Choices, choicesOf, type Disaster } from '../../engine/fault-plan.ts';
+import { minute } from '../basic/plan.ts';
+import { type Plan, type Setup, terraformBackOff } from './plan.ts';
+
+/** A setting or fault that any incident may have, whichever others it has. */
+interface Dimension {
+  /** Names its dice, so that a new dimension changes no other. */
+  readonly name: string;
+  readonly chance: number;
+  add(plan: Plan, choices: Choices): Plan;
+}
+
+const withSetup = (plan: Plan, setup: Partial<Setup>): Plan => ({
+  ...plan,
+  setup: { ...plan.setup, ...setup },
+});
+
+/** An instant after the arrival of a message, when a worker is likely to hold some. */
+const busyInstant = ({ items }: Plan, { below, pick }: Choices): number =>
+  (items[below(items.length)]?.atMs ?? 0) + below(pick(1_000, 5_000, 30_000));
+
+/** Most of a plan's faults are close to one instant, so that they meet each other. */
+const instantOfFault = (plan: Plan, choices: Choices): number =>
+  choices.isBelow(0.7)
+    ? busyInstant(plan, choicesOf(plan.seed, 'instant')) + choices.below(3_000)
+    : busyInstant(plan, choices);
+
+const withDisasters =
+  (kind: Disaster['kind'], most: number): Dimension['add'] =>
+  (plan, choices) => {
+    const added = choices.some(1, most, () => ({
+      kind,
+      atMs: instantOfFault(plan, choices),
+      place: choices.below(plan.skewsMs.length),
+      forMs: choices.below(2_000),
+    }));
+    return { ...plan, disasters: [...plan.disasters, ...added] };
+  };
+
+const dimensions: readonly Dimension[] = [
+  {
+    name: 'batches',
+    chance: 0.3,
+    add: (plan, { pick }) =>
+      withSetup(plan, { batch: { size: pick(3, 10, 30), waitMs: pick(200, 1_000, 3_000) } }),
+  },
+  {
+    name: 'back-off',
+    chance: 0.5,
+    add: (plan) => withSetup(plan, { doublingBackOff: terraformBackOff }),
+  },
+  {
+    name: 'dead-letter policy',
+    chance: 0.6,
+    add: (plan) => withSetup(plan, { maxDeliveryAttempts: 5, doublingBackOff: terraformBackOff }),
+  },
+  {
+    name: 'database outage',
+    chance: 0.4,
+    add(plan, choices) {
+      const { pick, below } = choices;
+      const outage = {
+        atMs: Math.max(instantOfFault(plan, choices) - below(6_000) - 1_000, 1_000),
+        // A long one outlasts five deliveries.
+        forMs: pick(below(minute), 3 * minute, 3 * minute),
+        failsAfterMs: pick(0, 0, 20_000),
+      };
+      // A handler with a transaction cannot run without the database.
+      const setup = { withoutDatabase: pick('open', 'shadow'), transaction: false } as const;
+      return { ...withSetup(plan, setup), outages: [outage] };
+    },
+  },
+  { name: 'replaced workers', chance: 0.6, add: withDisasters('restart', 3) },
+  { name: 'a kill', chance: 0.25, add: withDisasters('kill', 1) },
+];
+
+/** Adds each dimension by its own chance. */
+export const withDimensions = (incident: Plan): Plan =>
+  dimensions.reduce((plan, { name, chance, add }) => {
+    const choices = choicesOf(plan.seed, name);
+    return choices.isBelow(chance) ? add(plan, choices) : plan;
+  }, incident);

@@ -1,0 +1,76 @@
+import type { Delivered } from '../../../../src/runtime/context/message.ts';
+import { pause } from '../../../../src/shared/core/time.ts';
+import type { Machine } from '../../engine/machine.ts';
+import type { Call, Run } from './outcome.ts';
+import { type Behaviour, delayMs, timeoutMs } from './plan.ts';
+import type { World } from './run.ts';
+
+export interface Aborting {
+  readonly signal: AbortSignal;
+}
+
+/** @returns one result for each message */
+export type BatchHandler = (
+  messages: readonly Delivered[],
+  context: Aborting,
+) => Promise<unknown[]>;
+
+/** What a message does in one call. */
+type Act = Exclude<Behaviour, 'failsOnce' | 'failsThenHangs'>;
+
+const durationsMs: Readonly<Partial<Record<Act, number>>> = {
+  slow: 1_000,
+  interrupted: 3_000,
+  hangs: 2 * timeoutMs,
+};
+
+function actOf({ items, runs, isTroubled }: World, id: string): Act {
+  const { behaviour = 'healthy', kills = 0 } = (isTroubled() && items.get(id)) || {};
+  const earlier = runs.filter((run) => run.id === id);
+  const had = (result: Run['result']) => earlier.some((run) => run.result === result);
+  if (behaviour === 'waits') return had('postponed') ? 'healthy' : 'waits';
+  if (behaviour === 'failsOnce') return had('failed') ? 'healthy' : 'fails';
+  if (behaviour === 'failsThenHangs') return had('failed') ? 'hangs' : 'fails';
+  return behaviour === 'interrupted' && earlier.length >= kills ? 'healthy' : behaviour;
+}
+
+/** One message that fails, hangs or crashes does so for its whole batch. */
+export function handlerOf(world: World, machine: Machine, place: number): BatchHandler {
+  const { sinceMs, tell } = world;
+  const { clock } = machine.system;
+  const kill = () => world.strike({ kind: 'kill', place, forMs: 1_000 }, machine);
+  return async (messages, { signal }) => {
+    const ids = messages.map(({ key }) => key);
+    const acts = ids.map((id) => actOf(world, id));
+    const call: Call = { ids, machine, beganAtMs: sinceMs() };
+    const runs = ids.map((id): Run => ({ id, call }));
+    world.calls.push(call);
+    world.runs.push(...runs);
+    tell(() => `${machine.name}: begins ${ids.map((id, at) => `${id} (${acts[at]})`).join(', ')}`);
+    const end = () => {
+      call.endedAtMs ??= sinceMs();
+    };
+    const fail = () => {
+      end();
+      if (runs[0] && runs.length === 1) runs[0].result ??= 'failed';
+    };
+    if (acts.includes('fails')) {
+      fail();
+      throw new Error('the downstream service is down');
+    }
+    if (acts.includes('crashes')) kill();
+    signal.addEventListener('abort', fail);
+    await pause(clock, Math.max(...acts.map((act) => durationsMs[act] ?? 0)));
+    if (acts.includes('interrupted')) {
+      kill();
+      // Nothing goes on in a process that has been killed.
+      await pause(clock, 0);
+    }
+    signal.throwIfAborted();
+    end();
+    return runs.map((run, index) => {
+      run.result = acts[index] === 'waits' ? 'postponed' : 'done';
+      return run.result === 'postponed' ? machine.library.retry({ delayMs }) : undefined;
+    });
+  };
+}

@@ -1,0 +1,121 @@
+import { retrySlotsOf } from '../../../../src/shared/execution/decide-slots.ts';
+import { type Checked, each } from '../../checks/guarantee.ts';
+import {
+  hadDelivery,
+  killsOf,
+  meetsOutage,
+  neverMs,
+  occupiedBy,
+  runsOf,
+  wasStored,
+} from './history.ts';
+import type { Call, Outcome } from './outcome.ts';
+import { delayMs, type Item, leaseMs, timeoutMs } from './plan.ts';
+import { intersectionOf, type Span, uncoveredMs } from './spans.ts';
+
+// Each term and exception here is a sentence of "Isolation" in `docs/guarantees.md`.
+
+const boundMs = 10_000;
+/** The calls that park a message, at the simulator's latency. */
+const parkingMs = 60;
+/** A stream gives up its slot after a second, or after its current handler call. */
+const turnMs = 2_000;
+/** With few slots, the flow control doubles once for each turn of a busy stream. */
+const doublings = 5;
+
+const isInBacklog = ({ behaviour, stream }: Item): boolean =>
+  behaviour === 'slow' && stream !== undefined;
+
+/**
+ * The calls whose messages are not known to have failed. Without `retry`, a worker knows only of
+ * the failures that it saw. The calls for a stream's backlog are left out, because streams take turns.
+ */
+function firstAttemptsOf({ plan, runs, calls }: Outcome): Call[] {
+  const backlog = new Set(plan.items.filter(isInBacklog).map(({ id }) => id));
+  const failures = Map.groupBy(
+    runs.filter(({ result }) => result === 'failed'),
+    ({ id }) => id,
+  );
+  const isKnownToFail = (id: string, { machine, beganAtMs }: Call) =>
+    failures
+      .get(id)
+      ?.some(
+        ({ call }) =>
+          call.beganAtMs < beganAtMs && (plan.setup.storesRetries || call.machine === machine),
+      );
+  return calls.filter((call) =>
+    call.ids.some((id) => !backlog.has(id) && !isKnownToFail(id, call)),
+  );
+}
+
+/** The times at which first attempts occupy every slot of a worker that retries leave free. */
+function behindFirstAttempts(outcome: Outcome): Span[] {
+  const { concurrency } = outcome.plan.setup;
+  const reserved = Math.max(concurrency - retrySlotsOf(concurrency), 1);
+  return intersectionOf(
+    occupiedBy(outcome, outcome.calls, concurrency),
+    occupiedBy(outcome, firstAttemptsOf(outcome), reserved),
+  );
+}
+
+/** How long a healthy message may wait while first attempts leave a slot free. */
+function allowedWaitMs(outcome: Outcome, item: Item, { fromMs, untilMs }: Span): number {
+  const { items, setup } = outcome.plan;
+  const ahead = items.filter(isInBacklog).length;
+  const hangs = items.some(({ behaviour }) => /hangs/i.test(behaviour));
+  const isOnlySlot = setup.concurrency === 1;
+  const kills = killsOf(outcome).filter(({ atMs }) => atMs > fromMs - leaseMs && atMs < untilMs);
+  // A standby must take over a stored message, whichever worker had the turn to look for it.
+  const leases = kills.filter(
+    (kill) => setup.aim !== 'standby' || kill.place === 0 || hadDelivery(outcome, item, kill),
+  ).length;
+  const handovers = outcome.lives.filter(
+    ({ closingAtMs = neverMs }) => closingAtMs >= fromMs && closingAtMs < untilMs,
+  ).length;
+  return (
+    boundMs +
+    (ahead * parkingMs) / Math.max(setup.concurrency - 1, 1) +
+    (isOnlySlot && ahead > 0 ? doublings * turnMs : 0) +
+    (isOnlySlot && hangs ? (1 + handovers) * timeoutMs : 0) +
+    leases * leaseMs
+  );
+}
+
+function waitsOf(outcome: Outcome, item: Item): Span[] {
+  const runs = runsOf(outcome, item);
+  const startOf = (index: number) => runs[index]?.call.beganAtMs ?? neverMs;
+  const first = { fromMs: item.atMs, untilMs: startOf(0) };
+  const postponed = runs.findIndex(({ result }) => result === 'postponed');
+  const postponedAtMs = runs[postponed]?.call.endedAtMs;
+  if (postponedAtMs === undefined) return [first];
+  return [first, { fromMs: postponedAtMs + delayMs, untilMs: startOf(postponed + 1) }];
+}
+
+export function checkHealthyWaits(outcome: Outcome): Checked {
+  const { items, setup } = outcome.plan;
+  const busy = behindFirstAttempts(outcome);
+  const failing = new Set(
+    outcome.runs.filter(({ result }) => result === 'failed').map(({ id }) => id),
+  );
+  // With one slot, stored messages run in the order of their due times.
+  const retrying = occupiedBy(
+    outcome,
+    outcome.calls.filter(({ ids }) => ids.every((id) => failing.has(id))),
+    1,
+  );
+  const excusedOf = (item: Item, { untilMs }: Span) =>
+    setup.concurrency === 1 && wasStored(outcome, item, untilMs) ? [...busy, ...retrying] : busy;
+  const waits = items
+    .filter(({ behaviour }) => behaviour === 'healthy' || behaviour === 'waits')
+    .flatMap((item) => waitsOf(outcome, item).map((wait) => ({ item, wait })))
+    // Work that waits for the database holds its slot meanwhile.
+    .filter(({ wait }) => wait.untilMs === neverMs || !meetsOutage(outcome, wait))
+    // Dead letters have a check of their own.
+    .filter(({ item, wait }) => wait.untilMs < neverMs || !outcome.deadLetters.has(item.id));
+  return each(waits, ({ item, wait }) =>
+    wait.untilMs === neverMs
+      ? `${item.id} never started`
+      : uncoveredMs(wait, excusedOf(item, wait)) > allowedWaitMs(outcome, item, wait) &&
+        `${item.id} waited ${wait.untilMs - wait.fromMs} ms for its handler`,
+  );
+}
