@@ -72,6 +72,21 @@ const untilRedelivered = ({ deliveries }: Outcome, { id }: Item): Span[] =>
     .filter(([{ end }]) => end?.kind === 'expiry')
     .map(([lost, next]) => ({ fromMs: lost.beganAtMs, untilMs: next.beganAtMs }));
 
+/**
+ * Messages that were in several crashes run one at a time. A worker may also have held a stored
+ * message that it had not started, so every kill during a recovery counts.
+ */
+function followsSuspect(outcome: Outcome, all: readonly Recovery[], own: Recovery): boolean {
+  const kills = killsOf(outcome);
+  const isSuspect = ({ crashes, fromMs, untilMs }: Recovery) =>
+    crashes > 1 || kills.some(({ atMs }) => atMs > fromMs && atMs < untilMs);
+  const lastKillMs = kills.findLast(({ atMs }) => atMs < own.untilMs)?.atMs ?? own.fromMs;
+  return (
+    isSuspect(own) &&
+    all.some((one) => one.untilMs > lastKillMs && one.untilMs < own.untilMs && isSuspect(one))
+  );
+}
+
 export function checkCrashCosts(outcome: Outcome): Checked {
   const { concurrency } = outcome.plan.setup;
   const excused = [
@@ -80,8 +95,12 @@ export function checkCrashCosts(outcome: Outcome): Checked {
     ...withoutWorker(outcome),
     ...occupiedBy(outcome, outcome.calls, retrySlotsOf(concurrency)),
   ];
-  const recoveries = recoveriesOf(outcome).filter(
-    (recovery) => !hadPredecessor(outcome, recovery) && !meetsOutage(outcome, recovery),
+  const all = recoveriesOf(outcome);
+  const recoveries = all.filter(
+    (one) =>
+      !hadPredecessor(outcome, one) &&
+      !meetsOutage(outcome, one) &&
+      !followsSuspect(outcome, all, one),
   );
   return each(recoveries, (recovery) => {
     const { item, crashes, fromMs, untilMs } = recovery;

@@ -40,7 +40,7 @@ const withDisasters =
 const dimensions: readonly Dimension[] = [
   {
     name: 'batches',
-    chance: 0.3,
+    chance: 0.4,
     add: (plan, { pick }) =>
       withSetup(plan, { batch: { size: pick(3, 10, 30), waitMs: pick(200, 1_000, 3_000) } }),
   },

@@ -9,6 +9,7 @@ import { currentLibrary } from '../../toolkit/library.ts';
 import { checkCrashCosts } from './crash-costs.ts';
 import { checkHealthyWaits } from './healthy-waits.ts';
 import { meetsOutage, neverMs, runsOf, spanOf, waitsForOperator } from './history.ts';
+import { checkKeptDeliveries } from './kept-deliveries.ts';
 import type { Outcome, Run } from './outcome.ts';
 import type { Item } from './plan.ts';
 import { checkUnseenDeadLetters } from './unseen-dead-letters.ts';
@@ -92,6 +93,10 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
   {
     row: 'A message that no handler was given does not become a dead letter',
     check: onCurrentCode(checkUnseenDeadLetters),
+  },
+  {
+    row: 'A pull worker that can run without its database needs none to keep a message',
+    check: onCurrentCode(checkKeptDeliveries),
   },
   {
     row: 'Every crash costs a message at most the lease and five seconds',

@@ -2,7 +2,7 @@ import type { Delivered } from '../../../../src/runtime/context/message.ts';
 import { pause } from '../../../../src/shared/core/time.ts';
 import type { Machine } from '../../engine/machine.ts';
 import type { Call, Run } from './outcome.ts';
-import { type Behaviour, delayMs, timeoutMs } from './plan.ts';
+import { type Behaviour, delayMs, type Item, timeoutMs } from './plan.ts';
 import type { World } from './run.ts';
 
 export interface Aborting {
@@ -18,11 +18,11 @@ export type BatchHandler = (
 /** What a message does in one call. */
 type Act = Exclude<Behaviour, 'failsOnce' | 'failsThenHangs'>;
 
-const durationsMs: Readonly<Partial<Record<Act, number>>> = {
-  slow: 1_000,
-  interrupted: 3_000,
-  hangs: 2 * timeoutMs,
-};
+function durationMsOf(act: Act | undefined, item: Item | undefined): number {
+  if (act === 'slow') return item?.takesMs ?? 1_000;
+  if (act === 'interrupted') return 3_000;
+  return act === 'hangs' ? 2 * timeoutMs : 0;
+}
 
 function actOf({ items, runs, isTroubled }: World, id: string): Act {
   const { behaviour = 'healthy', kills = 0 } = (isTroubled() && items.get(id)) || {};
@@ -60,7 +60,10 @@ export function handlerOf(world: World, machine: Machine, place: number): BatchH
     }
     if (acts.includes('crashes')) kill();
     signal.addEventListener('abort', fail);
-    await pause(clock, Math.max(...acts.map((act) => durationsMs[act] ?? 0)));
+    await pause(
+      clock,
+      Math.max(...ids.map((id, at) => durationMsOf(acts[at], world.items.get(id)))),
+    );
     if (acts.includes('interrupted')) {
       kill();
       // Nothing goes on in a process that has been killed.
@@ -68,9 +71,12 @@ export function handlerOf(world: World, machine: Machine, place: number): BatchH
     }
     signal.throwIfAborted();
     end();
+    // With a transaction, a postponed message rolls its batch back.
+    const isRolledBack = world.plan.setup.transaction && acts.includes('waits');
     return runs.map((run, index) => {
-      run.result = acts[index] === 'waits' ? 'postponed' : 'done';
-      return run.result === 'postponed' ? machine.library.retry({ delayMs }) : undefined;
+      const waits = acts[index] === 'waits';
+      if (waits || !isRolledBack) run.result = waits ? 'postponed' : 'done';
+      return waits ? machine.library.retry({ delayMs }) : undefined;
     });
   };
 }

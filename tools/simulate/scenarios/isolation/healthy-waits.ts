@@ -3,10 +3,12 @@ import { type Checked, each } from '../../checks/guarantee.ts';
 import {
   hadDelivery,
   killsOf,
+  lifeOf,
   meetsOutage,
   neverMs,
   occupiedBy,
   runsOf,
+  spanOf,
   wasStored,
 } from './history.ts';
 import type { Call, Outcome } from './outcome.ts';
@@ -30,10 +32,28 @@ const isInBacklog = ({ behaviour, stream }: Item): boolean =>
  * The calls whose messages are not known to have failed. Without `retry`, a worker knows only of
  * the failures that it saw. The calls for a stream's backlog are left out, because streams take turns.
  */
-function firstAttemptsOf({ plan, runs, calls }: Outcome): Call[] {
-  const backlog = new Set(plan.items.filter(isInBacklog).map(({ id }) => id));
+function firstAttemptsOf(outcome: Outcome): Call[] {
+  const { plan, runs, calls } = outcome;
+  // A failure is not recorded during an outage, or if its worker is killed directly after it.
+  const isRecorded = (call: Call) => {
+    const span = spanOf(outcome, call);
+    const endedAtMs = lifeOf(outcome, call.machine)?.endedAtMs ?? neverMs;
+    return span.untilMs < endedAtMs && !meetsOutage(outcome, span);
+  };
+  // A batch of several messages counts as a first attempt, and so does each call that splits it.
+  const ofBatches = new Set(
+    [...Map.groupBy(runs, ({ id }) => id).values()].flatMap((ofMessage) =>
+      ofMessage
+        .filter((run, at) => [run, ofMessage[at - 1]].some((one) => one && one.call.ids.length > 1))
+        .map(({ call }) => call),
+    ),
+  );
+  const streams = new Set(plan.items.filter(isInBacklog).map(({ stream }) => stream));
+  const backlog = new Set(
+    plan.items.flatMap(({ id, stream }) => (streams.has(stream) ? [id] : [])),
+  );
   const failures = Map.groupBy(
-    runs.filter(({ result }) => result === 'failed'),
+    runs.filter(({ result, call }) => result === 'failed' && isRecorded(call)),
     ({ id }) => id,
   );
   const isKnownToFail = (id: string, { machine, beganAtMs }: Call) =>
@@ -44,7 +64,7 @@ function firstAttemptsOf({ plan, runs, calls }: Outcome): Call[] {
           call.beganAtMs < beganAtMs && (plan.setup.storesRetries || call.machine === machine),
       );
   return calls.filter((call) =>
-    call.ids.some((id) => !backlog.has(id) && !isKnownToFail(id, call)),
+    call.ids.some((id) => !backlog.has(id) && (ofBatches.has(call) || !isKnownToFail(id, call))),
   );
 }
 
@@ -72,11 +92,14 @@ function allowedWaitMs(outcome: Outcome, item: Item, { fromMs, untilMs }: Span):
   const handovers = outcome.lives.filter(
     ({ closingAtMs = neverMs }) => closingAtMs >= fromMs && closingAtMs < untilMs,
   ).length;
+  const batchesAhead = outcome.calls.filter(
+    ({ ids, beganAtMs }) => ids.length > 1 && beganAtMs >= fromMs && beganAtMs < untilMs,
+  ).length;
   return (
     boundMs +
     (ahead * parkingMs) / Math.max(setup.concurrency - 1, 1) +
     (isOnlySlot && ahead > 0 ? doublings * turnMs : 0) +
-    (isOnlySlot && hangs ? (1 + handovers) * timeoutMs : 0) +
+    (isOnlySlot && hangs ? (1 + handovers + batchesAhead) * timeoutMs : 0) +
     leases * leaseMs
   );
 }
@@ -90,6 +113,10 @@ function waitsOf(outcome: Outcome, item: Item): Span[] {
   if (postponedAtMs === undefined) return [first];
   return [first, { fromMs: postponedAtMs + delayMs, untilMs: startOf(postponed + 1) }];
 }
+
+/** No time limit holds while the database is down, or until a lease ends that it could not release. */
+const isHitByOutage = (outcome: Outcome, { atMs }: Item, { fromMs, untilMs }: Span): boolean =>
+  meetsOutage(outcome, { fromMs: Math.max(fromMs - leaseMs, atMs), untilMs });
 
 export function checkHealthyWaits(outcome: Outcome): Checked {
   const { items, setup } = outcome.plan;
@@ -108,8 +135,7 @@ export function checkHealthyWaits(outcome: Outcome): Checked {
   const waits = items
     .filter(({ behaviour }) => behaviour === 'healthy' || behaviour === 'waits')
     .flatMap((item) => waitsOf(outcome, item).map((wait) => ({ item, wait })))
-    // Work that waits for the database holds its slot meanwhile.
-    .filter(({ wait }) => wait.untilMs === neverMs || !meetsOutage(outcome, wait))
+    .filter(({ item, wait }) => wait.untilMs === neverMs || !isHitByOutage(outcome, item, wait))
     // Dead letters have a check of their own.
     .filter(({ item, wait }) => wait.untilMs < neverMs || !outcome.deadLetters.has(item.id));
   return each(waits, ({ item, wait }) =>

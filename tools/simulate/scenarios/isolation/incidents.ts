@@ -33,13 +33,14 @@ const streamBacklog = (workers: number, first: Behaviour): Item[] =>
 /** One stream has a backlog, and is slow, hangs, or fails until it is blocked or diverted. */
 function backlog({ pick }: Choices): Incident {
   const workers = pick(1, 1, 1, 2);
-  const first = pick<Behaviour>('slow', 'slow', 'slow', 'hangs', 'fails');
+  const first = pick<Behaviour>('slow', 'slow', 'hangs', 'hangs', 'fails');
   return {
     aim: 'backlog',
     workers,
     forMs: 80_000,
     items: [...streamBacklog(workers, first), ...healthy(5_000, 1_000)],
     ...(first === 'fails' && { onPoison: pick('block', 'divert') }),
+    concurrency: pick(1, 1, 1, 2, 5, 20),
   };
 }
 
@@ -81,22 +82,31 @@ const kills = (count: number, place: number, everyMs: number): Disaster[] =>
 /** Under a dead-letter policy, a worker with a backlog is killed or crashes again and again. */
 function crashes({ pick, isBelow }: Choices, delivery: Setup['delivery']): Incident {
   const hasPoison = isBelow(0.3);
-  const plain = times(120, (n): Item => ({ id: `p${n}`, atMs: 5_000, behaviour: 'slow' }));
+  const plain = times(
+    120,
+    (n): Item => ({ id: `p${n}`, atMs: 5_000, behaviour: 'slow', takesMs: 6_000 }),
+  );
   const incident: Incident = {
     aim: 'crashes',
     forMs: 4 * minute,
     concurrency: pick(1, 2, 5),
     maxDeliveryAttempts: 5,
     storesRetries: false,
-    disasters: hasPoison ? [] : kills(7, 0, pick(18_000, 25_000)),
+    disasters: hasPoison ? [] : kills(7, 0, pick(14_000, 18_000, 25_000)),
     items: [
       ...times(Number(hasPoison), (): Item => ({ id: 'x1', atMs: 4_990, behaviour: 'crashes' })),
       ...(isBelow(0.6) ? [...streamBacklog(1, 'slow'), ...healthy(5_000, 8_000)] : plain),
     ],
   };
   if (delivery === 'push' || hasPoison || isBelow(0.4)) return incident;
-  if (isBelow(0.4))
-    return { ...incident, items: plain.map((item) => ({ ...item, orderingKey: 'p' })) };
+  if (isBelow(0.5)) {
+    const keys = pick(1, 5);
+    const items = plain.map((item, index) => ({ ...item, orderingKey: `p${index % keys}` }));
+    if (isBelow(0.3)) return { ...incident, items };
+    // Each worker starts after the leases have ended, and lives for three seconds.
+    const disasters = kills(7, 0, 65_000).map((kill) => ({ ...kill, forMs: 62_000 }));
+    return { ...incident, items, disasters, forMs: 9 * minute };
+  }
   // Each worker starts after the ack deadlines have passed, and lives for three seconds.
   const disasters = kills(7, 0, 19_000).map((kill) => ({ ...kill, forMs: 16_000 }));
   return { ...incident, disasters, items: streamBacklog(1, 'slow') };
@@ -119,10 +129,12 @@ const standby = ({ below }: Choices): Incident => ({
 /** Slow messages without a stream keep every slot busy, and more keep arriving. */
 function busy({ pick }: Choices, delivery: Setup['delivery']): Incident {
   const keys = pick(0, 0, 0, 0, 10);
+  const takesMs = pick(1_000, 6_000);
   const slow = (id: string, atMs: number, n: number): Item => ({
     id,
     atMs,
     behaviour: 'slow',
+    takesMs,
     ...(keys > 0 && { orderingKey: `p${n % keys}` }),
   });
   return {

@@ -17,7 +17,7 @@ export const terraformBackOff: DoublingBackOff = { minMs: 1_000, maxMs: 10 * min
  * once.
  *
  * - `healthy` ends at once. `waits` first asks for a retry delay.
- * - `slow` takes a second. `fails` throws, and `failsOnce` only at its first attempt. `hangs` exceeds its timeout.
+ * - `slow` takes seconds. `fails` throws, and `failsOnce` only at its first attempt. `hangs` exceeds its timeout.
  * - `failsThenHangs` throws at its first attempt, so that it is known to fail before it hangs.
  * - `crashes` kills its process. `interrupted` takes three seconds, after which its process is killed.
  */
@@ -39,6 +39,8 @@ export interface Item {
   readonly behaviour: Behaviour;
   readonly stream?: string;
   readonly orderingKey?: string;
+  /** How long a `slow` message takes; a second by default. */
+  readonly takesMs?: number;
   /** How many calls of an `interrupted` message end in a kill. */
   readonly kills?: number;
 }

@@ -1,15 +1,34 @@
 import { type Checked, each } from '../../checks/guarantee.ts';
+import type { Machine } from '../../engine/machine.ts';
 import { killsOf, lifeOf, meetsOutage, neverMs, runsOf } from './history.ts';
 import type { Outcome } from './outcome.ts';
-import type { Item } from './plan.ts';
+import { flowControl, type Item } from './plan.ts';
+import { overlap, type Span } from './spans.ts';
 
 // Each exception here is a sentence of "Isolation" in `docs/guarantees.md`.
 
 /** How long a worker needs to store a message. */
 const storingMs = 2_000;
 
+/** A pull decides on a nack up to this long before it sends it. */
+const nackDelayMs = 1_000;
+/** 750 messages, scaled down with the flow control. */
+const mostKept = flowControl * 0.75;
+
+/** How many messages a worker held at their last delivery attempt during this time. */
+function keptBy({ plan, deliveries }: Outcome, machine: Machine, span: Span): number {
+  const { maxDeliveryAttempts = Number.POSITIVE_INFINITY } = plan.setup;
+  return [...deliveries.values()]
+    .flatMap((ofMessage) => ofMessage.slice(maxDeliveryAttempts - 1))
+    .filter(
+      (one) =>
+        one.machine === machine &&
+        overlap({ fromMs: one.beganAtMs, untilMs: one.end?.atMs ?? neverMs }, span),
+    ).length;
+}
+
 /** Whether the worker that had the last delivery could neither store nor keep it. */
-function couldNotBeKept(outcome: Outcome, { id, stream }: Item): boolean {
+function couldNotBeKept(outcome: Outcome, { id }: Item): boolean {
   const last = outcome.deliveries.get(id)?.at(-1);
   if (!last?.end || last.end.kind === 'ack') return false;
   const kill = killsOf(outcome).find(({ machine }) => machine === last.machine);
@@ -17,10 +36,10 @@ function couldNotBeKept(outcome: Outcome, { id, stream }: Item): boolean {
   const isKilled = kill !== undefined && kill.atMs <= last.end.atMs;
   if (isKilled && kill.atMs - last.beganAtMs < storingMs) return true;
   const isClosed = (lifeOf(outcome, last.machine)?.closingAtMs ?? neverMs) <= last.end.atMs;
-  // Without its database, only a pull that keeps running can hold a message, and no stream runs.
-  const needsDatabase =
-    isKilled || isClosed || stream !== undefined || outcome.plan.setup.delivery === 'push';
-  return needsDatabase && meetsOutage(outcome, held);
+  const isPushed = outcome.plan.setup.delivery === 'push';
+  const decidedFromMs = last.end.atMs - nackDelayMs;
+  const isFull = keptBy(outcome, last.machine, { ...held, fromMs: decidedFromMs }) >= mostKept;
+  return (isKilled || isClosed || isPushed || isFull) && meetsOutage(outcome, held);
 }
 
 export const checkUnseenDeadLetters = (outcome: Outcome): Checked =>

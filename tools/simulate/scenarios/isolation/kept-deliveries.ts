@@ -1,0 +1,31 @@
+import { type Checked, each } from '../../checks/guarantee.ts';
+import { lifeOf, meetsOutage, neverMs, runsOf } from './history.ts';
+import type { Outcome } from './outcome.ts';
+
+/**
+ * It takes several nacks in a row to make a dead letter, which few runs bring about. So this checks
+ * each delivery that a pull ends during an outage, unless its worker is closing. Streams and
+ * ordering keys need the database, and are left to the check of dead letters.
+ */
+export function checkKeptDeliveries(outcome: Outcome): Checked {
+  const { items, setup } = outcome.plan;
+  const isCharged = setup.delivery === 'pull' && setup.maxDeliveryAttempts !== undefined;
+  const ended = items
+    .filter(({ stream, orderingKey }) => isCharged && !stream && !orderingKey)
+    .flatMap((item) =>
+      (outcome.deliveries.get(item.id) ?? []).flatMap(({ machine, end }) =>
+        end &&
+        end.atMs < (lifeOf(outcome, machine)?.closingAtMs ?? neverMs) &&
+        meetsOutage(outcome, { fromMs: end.atMs, untilMs: end.atMs })
+          ? [{ item, ...end }]
+          : [],
+      ),
+    );
+  return each(
+    ended,
+    ({ item, kind, atMs }) =>
+      kind === 'nack' &&
+      runsOf(outcome, item).every(({ call }) => call.beganAtMs > atMs) &&
+      `${item.id} was nacked at ${atMs} ms, and no handler had been given it`,
+  );
+}
