@@ -38,7 +38,7 @@ const byRemainder: readonly ScenarioName[] = [
 const ownRanges = [
   { name: 'services', from: 7_000_000_000, every: 4 },
   { name: 'outage', from: 8_000_000_000, every: 8 },
-  { name: 'isolation', from: 9_000_000_000, every: 32 },
+  { name: 'isolation', from: 9_000_000_000, every: 16 },
 ] as const;
 const rangeSize = 1_000_000_000;
 

@@ -22,4 +22,12 @@ export const isolationProtections: readonly Protection[] = [
   { name: 'a delivery that has used an attempt does not wait for a slot', bug: setValue('false') },
   { name: 'a redelivery does not keep waiting behind its ordering key', bug: setValue('false') },
   { name: 'a push that keeps finding no slot is stored', bug: setValue('false') },
+  { name: 'a delivery that could not be stored waits for a slot again', bug: force(false) },
+  { name: 'a delivery that could not be stored runs', bug: setValue("nack('storeUnavailable')") },
+  {
+    name: 'a message that waits for the lease of a dead worker is stored',
+    bug: setValue('false'),
+    also: { name: 'a delivery that meets a lease waits in memory', bug: setValue('undefined') },
+  },
+  { name: 'an outage does not use the last delivery attempt', bug: force(false) },
 ];
