@@ -7,6 +7,7 @@ import {
   meetsOutage,
   occupiedBy,
   runsOf,
+  wasStored,
   withoutWorker,
 } from './history.ts';
 import type { Outcome } from './outcome.ts';
@@ -74,12 +75,15 @@ const untilRedelivered = ({ deliveries }: Outcome, { id }: Item): Span[] =>
 
 /**
  * Messages that were in several crashes run one at a time. A worker may also have held a stored
- * message that it had not started, so every kill during a recovery counts.
+ * message that it had not started, so each kill counts while it is stored or recovering.
  */
 function followsSuspect(outcome: Outcome, all: readonly Recovery[], own: Recovery): boolean {
   const kills = killsOf(outcome);
-  const isSuspect = ({ crashes, fromMs, untilMs }: Recovery) =>
-    crashes > 1 || kills.some(({ atMs }) => atMs > fromMs && atMs < untilMs);
+  const isSuspect = ({ item, crashes, fromMs, untilMs }: Recovery) =>
+    crashes > 1 ||
+    kills.some(({ atMs }) =>
+      atMs < fromMs ? wasStored(outcome, item, atMs) : atMs > fromMs && atMs < untilMs,
+    );
   const lastKillMs = kills.findLast(({ atMs }) => atMs < own.untilMs)?.atMs ?? own.fromMs;
   return (
     isSuspect(own) &&
