@@ -27,7 +27,7 @@ export const isolationProtections: readonly Protection[] = [
   {
     name: 'a message that waits for the lease of a dead worker is stored',
     bug: setValue('false'),
-    also: { name: 'a delivery that meets a lease waits in memory', bug: setValue('undefined') },
+    also: { name: 'a delivery that meets a lease waits in memory', bug: setValue('false') },
   },
   { name: 'an outage does not use the last delivery attempt', bug: force(false) },
 ];
