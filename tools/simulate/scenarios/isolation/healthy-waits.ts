@@ -78,6 +78,23 @@ function behindFirstAttempts(outcome: Outcome): Span[] {
   );
 }
 
+/**
+ * Without `retry`, the failed messages that a worker takes for first attempts can occupy every slot.
+ * With batches they do so while they wait for the calls that retries may use.
+ */
+function behindUnknownRetries(outcome: Outcome): Span[] {
+  const { batch, storesRetries, concurrency } = outcome.plan.setup;
+  if (!batch || storesRetries) return [];
+  const hasRunElsewhere = (id: string, { machine, beganAtMs }: Call) =>
+    outcome.runs.some(
+      (run) => run.id === id && run.call.beganAtMs < beganAtMs && run.call.machine !== machine,
+    );
+  const retries = firstAttemptsOf(outcome).filter((call) =>
+    call.ids.every((id) => hasRunElsewhere(id, call)),
+  );
+  return occupiedBy(outcome, retries, retrySlotsOf(concurrency));
+}
+
 /** How long a healthy message may wait while first attempts leave a slot free. */
 function allowedWaitMs(outcome: Outcome, item: Item, { fromMs, untilMs }: Span): number {
   const { items, setup } = outcome.plan;
@@ -120,7 +137,7 @@ const isHitByOutage = (outcome: Outcome, { atMs }: Item, { fromMs, untilMs }: Sp
 
 export function checkHealthyWaits(outcome: Outcome): Checked {
   const { items, setup } = outcome.plan;
-  const busy = behindFirstAttempts(outcome);
+  const busy = [...behindFirstAttempts(outcome), ...behindUnknownRetries(outcome)];
   const failing = new Set(
     outcome.runs.filter(({ result }) => result === 'failed').map(({ id }) => id),
   );
