@@ -49,8 +49,8 @@ test('the run after a crashed transaction of 0.1.0 may have the same fence', asy
 
 const scenariosByRelease = mixedReleases
   .flatMap((release) => scenarioNames.map((name) => [name, release] as const))
-  // Version 0.3.0 has none of the commands of `outage`.
-  .filter(([name, release]) => name !== 'outage' || release !== '0.3.0');
+  // Version 0.3.0 has none of the commands of `outage`, and rejects the options of `isolation`.
+  .filter(([name, release]) => !['outage', 'isolation'].includes(name) || release !== '0.3.0');
 
 test.for(scenariosByRelease)(
   'mixed runs of %s start the current code and version %s, and keep every guarantee',
