@@ -5,7 +5,8 @@ import { openStore } from '../stores.ts';
 
 function failWithCause(): never {
   const cause = Object.assign(new Error('violates the constraint positive_total'), {
-    code: '23514',
+    // A code of digits alone could occur in a message id.
+    code: 'P0001',
   });
   throw new Error('query failed', { cause });
 }
@@ -21,7 +22,7 @@ export const reportingRows: readonly Row[] = [
       await expectResult(['a']);
       const fields = { key: 'a', attempt: 1, ...(cell.order === 'stream' && { stream }) };
       expect(logged('query failed')).toMatchObject([{ text: 'handler failed', fields }]);
-      expect(logged('23514')).toEqual(logged('handler failed'));
+      expect(logged('P0001')).toEqual(logged('handler failed'));
       expect(logged('positive_total')).toEqual([]);
       const outcomes = metrics('ptk.dedup.handled').map(({ outcome }) => outcome);
       expect(outcomes.filter((outcome) => outcome === 'failed' || outcome === 'processed')).toEqual(
