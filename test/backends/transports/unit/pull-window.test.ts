@@ -5,7 +5,7 @@ import { createWindow } from '../../../../src/shared/backends/transports/pull-wi
 import { silentLog } from '../../../../src/testing/doubles.ts';
 import { manualSystem } from '../../../support/time/manual-system.ts';
 
-test('the flow control window doubles when full, and shrinks 30 s after the load falls', async () => {
+test('the flow control window doubles when half of it waits, and shrinks 30 s after the load falls', async () => {
   const { clock, time } = manualSystem();
   const streams: EventEmitter[] = [];
   const limits: unknown[] = [];
@@ -35,15 +35,15 @@ test('the flow control window doubles when full, and shrinks 30 s after the load
     return streams.filter((stream) => stream.listenerCount('message') > 0).length;
   };
   expect([
-    await openAfter(4, 0),
-    await openAfter(5, 0),
-    await openAfter(4, 29_000),
-    await openAfter(9, 60_000),
+    await openAfter(2, 0),
+    await openAfter(3, 0),
+    await openAfter(2, 29_000),
+    await openAfter(5, 60_000),
   ]).toEqual([0, 1, 1, 1]);
-  expect([await openAfter(0, 30_000), await openAfter(5, 0)]).toEqual([0, 1]);
-  for (const waiting of [10, 11, 22, 23, 23]) await openAfter(waiting, 0);
+  expect([await openAfter(0, 30_000), await openAfter(3, 0)]).toEqual([0, 1]);
+  for (const waiting of [5, 6, 11, 12, 12]) await openAfter(waiting, 0);
   expect(limits.splice(0)).toEqual([6, 6, 6, 12, 24]);
-  expect(await openAfter(22, 30_000)).toBe(2);
+  expect(await openAfter(11, 30_000)).toBe(2);
   for (let step = 0; step < 9; step++) await openAfter(999, 0);
   expect(limits).toEqual([24, 48, 96, 192, 384, 232]);
   window.close(0);
