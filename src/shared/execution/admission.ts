@@ -8,6 +8,7 @@ import {
   type Ticket,
   type TicketRequest,
   ticketsOf,
+  withRetryPause,
 } from './claim-tickets.ts';
 import {
   crashesOf,
@@ -314,7 +315,7 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
       const endRetry = isRetry ? await takeRetryShare(pool, maxWaitMs) : undefined;
       if (isRetry && !endRetry) return undefined;
       if (await waitIn((grant) => ticketsOf(pool).acquire(refusals, grant), maxWaitMs))
-        return grantedTicket(pool, clock, endRetry);
+        return grantedTicket(pool, clock, endRetry && withRetryPause(pool, clock, endRetry));
       endRetry?.();
       return undefined;
     },

@@ -1,56 +1,24 @@
-import { expect, test } from 'vitest';
-import { virtualService } from '../../support/setups/memory-runtimes.ts';
+import { expect, test, vi } from 'vitest';
+import { ticketsOf, withRetryPause } from '../../../src/shared/execution/claim-tickets.ts';
+import { createSemaphore } from '../../../src/shared/execution/semaphore.ts';
+import { manualSystem } from '../../support/time/manual-system.ts';
 
-const count = 90;
-
-/** Two subscriptions work off their backlogs on nine connections. */
-async function drain(handlerMs: number, hasStreams: boolean, connections: number) {
-  const service = virtualService({ connections });
-  const worker = service.start();
-  const allHandled = Promise.withResolvers<void>();
-  let [writes, handled] = [0, 0];
-  const handle = async () => {
-    await service.pause(handlerMs);
-    if (++handled === 2 * count) allHandled.resolve();
-  };
-  const leases = { leaseMs: 10_000, storeTimeoutMs: 500 };
-  const names = ['billing', 'crm'];
-  for (const name of names)
-    await service.settled(
-      worker.ptk.subscribe(name, handle, { transaction: true, dedup: leases, fifo: leases }),
-    );
-  worker.afterCall = (what) => {
-    if (!what.includes('a read')) writes += 1;
-  };
-  const startMs = worker.clock.nowMs();
-  const messages = Array.from({ length: count }, (_, n) => ({
-    data: new Uint8Array(1),
-    attributes: {
-      'ptk-key': `${n}`,
-      ...(hasStreams && { 'ptk-stream': `${n}`, 'ptk-epoch': '1', 'ptk-seq': '1' }),
-    },
-  }));
-  for (const name of names) await service.deliver(name, messages);
-  await service.settled(allHandled.promise);
-  const virtualMs = worker.clock.nowMs() - startMs;
-  await service.advance(500);
-  return { writesPerMessage: writes / handled, virtualMs };
-}
-
+// biome-ignore format: a table
 test.each([
-  [1_000, false],
-  [3_000, false],
-  [3_000, true],
-])(
-  'waiting for a connection costs no writes (handler: %d ms, streams: %s)',
-  async (handlerMs, hasStreams) => {
-    const withoutWait = await drain(handlerMs, hasStreams, 1_000);
-    const { writesPerMessage } = await drain(handlerMs, hasStreams, 9);
-    expect(writesPerMessage).toBeLessThan(withoutWait.writesPerMessage + 0.5);
-  },
-);
-
-test('the connections of quick handlers do not wait for claims', async () => {
-  // Each connection has 20 commits of 20 ms, and a claim takes as long again.
-  expect((await drain(0, false, 9)).virtualMs).toBeLessThanOrEqual(600);
+  { connections: 1, retryMs: 20_000, busyMs: 2_000, pauseMs: 2_250 },
+  { connections: 1, retryMs: 3_000, busyMs: 60_000, pauseMs: 3_000 },
+  { connections: 1, retryMs: 100, busyMs: 2_000, pauseMs: 0 },
+  { connections: 2, retryMs: 20_000, busyMs: 2_000, pauseMs: 0 },
+])('after a retry of $retryMs ms on $connections connections, the next retry waits $pauseMs ms', async ({ connections, retryMs, busyMs, pauseMs }) => {
+  const { clock, time } = manualSystem();
+  const pool = createSemaphore(connections);
+  const endRetry = vi.fn(() => clock.monotonicMs());
+  const end = withRetryPause(pool, clock, endRetry);
+  await time.advance(retryMs);
+  const endedAtMs = clock.monotonicMs();
+  ticketsOf(pool).acquire({}, () => clock.after(busyMs + 1, ticketsOf(pool).release));
+  end();
+  end();
+  await time.advance(70_000);
+  expect(endRetry.mock.results.map(({ value }) => value - endedAtMs)).toEqual([pauseMs]);
 });
