@@ -166,6 +166,7 @@ export async function createConsumer(
     deadLetters: loggingDeadLetters(deadLetters, log),
     store: cursors,
     memory: context.bodyMemory,
+    batches,
     database: ownDatabaseOf(context, store, name),
     gaps: { ...gapsOf(context, store), publisher, ...(onMissing && { onMissing }) },
     // If the user limits how many messages may wait in memory, the rest are parked.

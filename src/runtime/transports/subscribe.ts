@@ -79,6 +79,8 @@ export async function subscribe<Transaction>(
     mayStore: (message) => consuming.mayStore(message),
     // Such a wait takes real time, which an advance of manual time does not shorten.
     waitsInMemory: !isManualTime,
+    // Batches fill every slot, also while their streams are fast.
+    handlesWithoutSlot: !batch,
     retrySlots: batch?.retryDeliveries,
     startsPaused: controls.isPaused(),
   };

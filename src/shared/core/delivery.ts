@@ -63,12 +63,16 @@ export type Context = {
 };
 
 /**
- * Releases and reacquires a delivery's concurrency slot. After `leave`, do no work until `back`
+ * Releases and reacquires a delivery's concurrency slot. After `leave`, run no handler until `back`
  * resolves or `inherit` is called.
  */
 export type ReleasableSlot = {
   hasRoom(): boolean;
   leave(): void;
+  /** Like `leave`, for a few seconds at most. The delivery uses no room, and may end without `back`. */
+  leaveBriefly?(): void;
+  /** True if the transport has passed the delivery on without a slot, as after `leaveBriefly`. */
+  readonly hasLeft?: boolean;
   /** Waits for a free slot. */
   back(): Promise<void>;
   /** Takes a slot immediately, because the work that this delivery continues already holds one. */

@@ -94,6 +94,8 @@ export interface Executor {
 
   /** Waits until a claim can get a connection soon. Absent without a pool, and for batches. */
   readonly takeTicket: ((request: TicketRequest) => Promise<Ticket | undefined>) | undefined;
+  /** The connections for handlers. Absent without a pool. */
+  readonly pool: Semaphore | undefined;
   /** The phase for a claim that is about to be written; `undefined` if its handler can start at once. */
   phaseOfClaim(runsOnce: boolean): Phase | undefined;
   /** Whether a handler that runs on a pool has used its `fence`, so that no claim may be deferred. */
@@ -425,6 +427,7 @@ export function createExecutor(
       pool && !isBatched
         ? (request: TicketRequest) => admission.takeTicket(pool, request)
         : undefined,
+    pool,
     takeRetryShare: pool && (() => admission.takeRetryShare(pool)),
     takeSuspectTurn: admission.takeSuspectTurn,
     run,

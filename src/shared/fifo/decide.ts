@@ -65,7 +65,7 @@ export type StreamWait = {
    * - `retry`: the cursor has a stored retry delay.
    * - `backOff`: the message has failed, and its delay follows from the number of attempts.
    * - `blocked`: the head has used up its attempts.
-   * - `noConnection`: the head could run, but its delivery may wait no longer for a connection.
+   * - `noConnection`: the head could run, but its delivery may wait no longer for a connection or slot.
    *
    * The other reasons come from `reconcile/`.
    */

@@ -36,21 +36,39 @@ export type TurnResult =
   | Move;
 
 /** Set if a delivery asks for the turn. */
-type TurnDelivery = Partial<Pick<LocalDelivery, 'context' | 'isParkable'>>;
+type TurnDelivery = Partial<Pick<LocalDelivery, 'context' | 'isParkable' | 'slot'>>;
+
+interface Room {
+  readonly wait?: TurnWait;
+  readonly ticket?: Ticket | undefined;
+  /** Time may have passed since the cursor was read. */
+  readonly hasWaited?: boolean;
+}
 
 /** @returns the ticket of a stream that needs one, or why its delivery must not run it now */
 async function roomToRun(
   layer: FifoLayer,
   cursor: Cursor,
-  { context, isParkable }: TurnDelivery,
-): Promise<{ readonly wait?: TurnWait; readonly ticket?: Ticket | undefined }> {
+  { position, context, isParkable, slot }: Positioned & TurnDelivery,
+): Promise<Room> {
+  const { deliveries, early } = layer;
+  const lacksSlot = slot?.isReleased() === true;
+  if (lacksSlot) {
+    // The stream has a place in the queue already, and another worker can run a parked head.
+    if (deliveries.isQueued(position) && early === 'park' && isParkable?.() !== false)
+      return { wait: waitBecause('busy') };
+    await deliveries.whileQueued(position, slot.regain);
+    if (context?.signal.aborted) return { wait: waitBecause('noConnection') };
+  }
   if (lacksRetrySlot(layer, cursor, context) && isParkable?.() !== false)
     return { wait: waitBecause('retry') };
   const { takeTicket } = layer.dedup.executor;
-  if (!takeTicket) return {};
+  if (!takeTicket) return { hasWaited: lacksSlot };
   const maxWaitMs = context?.maxWaitMs;
-  const ticket = await takeTicket({ isRetry: cursor.attempts > 0, maxWaitMs });
-  return ticket || maxWaitMs === undefined ? { ticket } : { wait: waitBecause('noConnection') };
+  const request = { isRetry: cursor.attempts > 0, maxWaitMs };
+  const ticket = await deliveries.whileQueued(position, () => takeTicket(request));
+  if (!ticket && maxWaitMs !== undefined) return { wait: waitBecause('noConnection') };
+  return { ticket, hasWaited: true };
 }
 
 /**
@@ -108,7 +126,7 @@ export async function takeTurn(
     if (decision.kind !== 'process') return decision;
 
     // If the cursor changes during this wait, the conditional write fails.
-    const { wait, ticket } = await roomToRun(layer, decision.cursor, delivery);
+    const { wait, ticket, hasWaited } = await roomToRun(layer, decision.cursor, delivery);
     if (wait) return wait;
     const releaseAndThrow = (error: unknown): never => {
       ticket?.release();
@@ -116,7 +134,7 @@ export async function takeTurn(
     };
     const claimed = claimedCursor(decision.cursor, arrival, {
       ...request,
-      ...(ticket && { nowMs: layer.clock.nowMs() }),
+      ...(hasWaited && { nowMs: layer.clock.nowMs() }),
       unattendedMs: current ? unattendedMs(current, request.backOffMs) : 0,
     });
     const claim = await claimStream(layer, stream, claimed, current).catch(releaseAndThrow);

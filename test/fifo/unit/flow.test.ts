@@ -34,6 +34,21 @@ describe('a backlog', () => {
     expect(service.handled).toEqual(Array.from({ length: 600 }, (_, index) => `a${index + 1}`));
   });
 
+  test('is parked without a slot while a busy stream has the only slot', async () => {
+    const service = await flowService(1, () => 1_000, { concurrency: 1, callMs: 2 });
+    service.publish(['a'], 1, 3_000);
+    service.publish(['b'], 1, 1);
+    await service.advance(9_000);
+    expect(service.handled).toContain('b1');
+  });
+
+  test('of a fast stream is parked in time for the worker that runs it', async () => {
+    const service = await flowService(2, () => 0, { callMs: 0.2, window: 300 });
+    service.publish(['a'], 1, 4_000);
+    await service.advance(4_000);
+    expect(service.handled).toHaveLength(4_000);
+  });
+
   test('is parked behind a gap, so that the missing message can arrive', async () => {
     const service = await flowService(2, () => 500, { window: 100 });
     service.publish(['a'], 2, 600);

@@ -3,7 +3,7 @@ import { sizeOf } from '../../core/message-limits.ts';
 import type { System } from '../../core/ports.ts';
 import { jittered } from '../../core/time.ts';
 import { isStoredDuring, leaseCheckInMs } from '../../execution/decide-lease-wait.ts';
-import { chargedWaitMs } from '../../execution/decide-slots.ts';
+import { chargedWaitMs, fitsWaitingShare, type Unacked } from '../../execution/decide-slots.ts';
 import type { PulledDelivery } from './pull-client.ts';
 import { noLimit } from './pull-queue.ts';
 
@@ -12,6 +12,8 @@ export interface PullHolds {
   /** Nacks a delivery, now or after a delay, or lets it run again once a lease or outage may have ended. */
   add(delivery: PulledDelivery, verdict: Extract<Verdict, { kind: 'nack' }>): void;
   size(): number;
+  /** The deliveries that will run again. */
+  kept(): Unacked;
   /** Ends every hold now. */
   release(): void;
 }
@@ -27,7 +29,7 @@ interface HoldParts {
   /** Whether a delivery may wait for the lease of another run, or for the database. */
   readonly waitsInMemory: boolean;
   /** The client's limits for unacked deliveries. */
-  readonly outstanding: { readonly messages: number; readonly bytes: number };
+  readonly outstanding: Unacked;
   nack(delivery: PulledDelivery): void;
   /** @param limitMs see `PullQueue.add` */
   runAgain(delivery: PulledDelivery, limitMs: number): void;
@@ -39,8 +41,6 @@ interface HoldParts {
  * before the nack.
  */
 const longestNackDelayMs = 1_000;
-/** The fraction of the client's limits that may wait to run again, so that other messages can arrive. */
-const share = 0.75;
 /** In an outage, each run can occupy a slot until the database's timeout. */
 const outageCheckMs = 30_000;
 
@@ -49,30 +49,36 @@ export function createPullHolds(parts: HoldParts): PullHolds {
   const { clock } = system;
   const holds = new Set<() => void>();
   const leaseWaits = new WeakMap<PulledDelivery, LeaseWait>();
-  let bytes = 0;
+  const kept = { messages: 0, bytes: 0 };
 
-  const hold = (delivery: PulledDelivery, forMs: number, then: () => void) => {
-    const own = sizeOf(delivery.message);
+  const hold = (forMs: number, then: () => void) => {
     const end = () => {
       holds.delete(end);
-      bytes -= own;
       cancel();
       then();
       parts.onEnd();
     };
     const cancel = clock.after(forMs, end);
     holds.add(end);
-    bytes += own;
   };
 
   const runAgainAfter = (delivery: PulledDelivery, waitMs: number, limitMs: number): true => {
-    hold(delivery, waitMs, () => parts.runAgain(delivery, limitMs));
+    const bytes = sizeOf(delivery.message);
+    const count = (change: 1 | -1) => {
+      kept.messages += change;
+      kept.bytes += change * bytes;
+    };
+    count(1);
+    hold(waitMs, () => {
+      count(-1);
+      parts.runAgain(delivery, limitMs);
+    });
     return true;
   };
 
   /** @returns false if the delivery must be nacked */
   const keep = (delivery: PulledDelivery, verdict: Verdict): boolean => {
-    const hasRoom = holds.size < outstanding.messages * share && bytes < outstanding.bytes * share;
+    const hasRoom = fitsWaitingShare({ ...kept, messages: kept.messages + 1 }, outstanding);
     if (!waitsInMemory || !hasRoom || !delivery.isExtended) return false;
     if (verdict === nackUntilStoreReturns)
       return runAgainAfter(delivery, jittered(system, outageCheckMs), noLimit);
@@ -97,9 +103,10 @@ export function createPullHolds(parts: HoldParts): PullHolds {
       const { retryAfterMs = 0 } = verdict;
       if (retryAfterMs <= 0) return parts.nack(delivery);
       const delayMs = jittered(system, Math.min(retryAfterMs, longestNackDelayMs));
-      hold(delivery, delayMs, () => parts.nack(delivery));
+      hold(delayMs, () => parts.nack(delivery));
     },
     size: () => holds.size,
+    kept: () => kept,
     release() {
       for (const end of holds) end();
     },

@@ -22,6 +22,8 @@ interface QueueParts {
   readonly clock: Clock;
   /** Whether a message can be stored without a slot. */
   mayStore(message: Message): boolean;
+  /** Lets a delivery go on without a slot, if it will only wait for its turn in a stream. */
+  skipsQueue(delivery: PulledDelivery): boolean;
   /** @param context absent if a pause or close has ended the wait */
   onEnd(delivery: PulledDelivery, context?: DeliveryContext): void;
 }
@@ -31,7 +33,8 @@ export const noLimit = Number.POSITIVE_INFINITY;
 
 const rememberedFailures = 10_000;
 
-export function createPullQueue({ clock, mayStore, onEnd }: QueueParts): PullQueue {
+export function createPullQueue(parts: QueueParts): PullQueue {
+  const { clock, mayStore, skipsQueue, onEnd } = parts;
   const failed = new BoundedCache<string, true>(rememberedFailures);
   const byStream = new Map<string, number>();
   let size = 0;
@@ -49,6 +52,8 @@ export function createPullQueue({ clock, mayStore, onEnd }: QueueParts): PullQue
     add(delivery, limitMs = chargedWaitLeftMs(delivery.context.heldMs?.() ?? 0)) {
       const { message, slot, context } = delivery;
       const hasFailed = failed.delete(message.messageId);
+      if (!hasFailed && !isCharged(message) && skipsQueue(delivery))
+        return onEnd(delivery, context);
       let cancelTimer: (() => void) | undefined;
       const end: QueueParts['onEnd'] = (...call) => {
         cancelTimer?.();

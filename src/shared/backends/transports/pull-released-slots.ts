@@ -1,44 +1,88 @@
+import { BoundedCache } from '../../core/bounded-cache.ts';
 import type { ReleasableSlot } from '../../core/delivery.ts';
+import { attribute, type Message } from '../../core/message.ts';
 import { sizeOf } from '../../core/message-limits.ts';
+import type { Clock } from '../../core/ports.ts';
+import { fitsWaitingShare, type Unacked } from '../../execution/decide-slots.ts';
 import type { PulledDelivery } from './pull-client.ts';
 
-/**
- * The fraction of the client's outstanding limit that waiting deliveries may use. The rest stays
- * free for other streams, unless the backlog of a fast stream slows the intake.
- */
-const share = 0.75;
+/** The deliveries that released their concurrency slots to wait for their turn in a stream, or to be parked. */
+export interface ReleasedSlots {
+  of(delivery: PulledDelivery): ReleasableSlot;
+  size(): number;
+  /** Whether the message is numbered, and belongs to a stream whose backlog is widening the flow control. */
+  isInBacklog(message: Message): boolean;
+  /** Called when a delivery has ended. */
+  forget(delivery: PulledDelivery): void;
+  isMemoryFull(): boolean;
+  /** Aborts these deliveries, whose handlers have not started. */
+  close(why: Error): void;
+  reopen(): void;
+}
 
-/**
- * Tracks deliveries that released their concurrency slots to wait for their turn in a stream.
- * @param fillSlots called when a slot is released or requested
- */
-export function createReleasedSlots(
-  outstanding: { readonly messages: number; readonly bytes: number },
-  fillSlots: () => void,
-) {
+interface ReleasedSlotParts {
+  readonly clock: Clock;
+  readonly concurrency: number;
+  /** The client's limits. */
+  readonly outstanding: Unacked;
+  /** The deliveries that wait for a lease or the database. They come first, because they cannot be parked. */
+  held(): Unacked;
+  /** Called when a slot is released or requested. */
+  fillSlots(): void;
+}
+
+/** Longer than the usual wait of a delivery, which then releases its slot again. */
+const backlogMs = 6_000;
+const rememberedBacklogs = 2_000;
+
+export function createReleasedSlots(parts: ReleasedSlotParts): ReleasedSlots {
+  const { clock, concurrency, outstanding, fillSlots } = parts;
+  const backlogsUntilMs = new BoundedCache<string, number>(rememberedBacklogs);
   const bytesOf = new Map<PulledDelivery, number>();
-  let bytes = 0;
+  /** Those that use the share of the flow control. */
+  const waiting = new Set<PulledDelivery>();
+  const bytes = { all: 0, waiting: 0 };
   let isClosing = false;
+
   const forget = (delivery: PulledDelivery) => {
-    bytes -= bytesOf.get(delivery) ?? 0;
+    const own = bytesOf.get(delivery) ?? 0;
+    bytes.all -= own;
+    if (waiting.delete(delivery)) bytes.waiting -= own;
     bytesOf.delete(delivery);
   };
+  const release = (delivery: PulledDelivery, own: number) => {
+    forget(delivery);
+    bytesOf.set(delivery, own);
+    bytes.all += own;
+    const stream = delivery.message.attributes[attribute.stream];
+    if (stream !== undefined && bytesOf.size > concurrency + 1)
+      backlogsUntilMs.set(stream, clock.monotonicMs() + backlogMs);
+    if (!delivery.slot.isHeld()) return;
+    delivery.slot.leave();
+    // Deferred, because a backlog would otherwise recurse once per delivery.
+    queueMicrotask(fillSlots);
+  };
+
   return {
-    of(delivery: PulledDelivery): ReleasableSlot {
+    of(delivery) {
       const { slot } = delivery;
       const own = sizeOf(delivery.message);
       return {
-        hasRoom: () =>
-          !isClosing &&
-          bytesOf.size + 1 <= outstanding.messages * share &&
-          bytes + own <= outstanding.bytes * share,
-        leave() {
-          slot.leave();
-          bytesOf.set(delivery, own);
-          bytes += own;
-          // Deferred, because a backlog would otherwise recurse once per delivery.
-          queueMicrotask(fillSlots);
+        hasLeft: bytesOf.has(delivery),
+        hasRoom() {
+          const [held, added] = [parts.held(), Number(!waiting.has(delivery))];
+          const wanted = {
+            messages: held.messages + waiting.size + added,
+            bytes: held.bytes + bytes.waiting + added * own,
+          };
+          return !isClosing && fitsWaitingShare(wanted, outstanding);
         },
+        leave() {
+          release(delivery, own);
+          waiting.add(delivery);
+          bytes.waiting += own;
+        },
+        leaveBriefly: () => release(delivery, own),
         inherit() {
           slot.take();
           forget(delivery);
@@ -53,15 +97,17 @@ export function createReleasedSlots(
           }),
       };
     },
-    waiting: bytesOf as { readonly size: number },
+    size: () => bytesOf.size,
+    isInBacklog: ({ attributes }) =>
+      Boolean(attributes[attribute.sequence] && attributes[attribute.epoch]) &&
+      clock.monotonicMs() < (backlogsUntilMs.get(attributes[attribute.stream] ?? '') ?? 0),
     forget,
-    isMemoryFull: () => bytes > outstanding.bytes * share,
-    /** Aborts the waiting deliveries, whose handlers have not started. */
-    close(why: Error): void {
+    isMemoryFull: () => !fitsWaitingShare({ messages: 0, bytes: bytes.all }, outstanding),
+    close(why) {
       isClosing = true;
       for (const delivery of bytesOf.keys()) delivery.stop(why);
     },
-    reopen(): void {
+    reopen() {
       isClosing = false;
     },
   };

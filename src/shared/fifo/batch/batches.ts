@@ -5,6 +5,7 @@ import { warnOnce } from '../../core/warn-once.ts';
 import type { RunJobs } from '../../dedup/commit.ts';
 import type { KeyJob, Line, Strategy } from '../../dedup/strategy.ts';
 import { hasSuspect } from '../../execution/admission.ts';
+import { createBusyStreams } from '../../execution/busy-streams.ts';
 import { notStarted, outcomeOf } from '../../execution/decide.ts';
 import type { Executor } from '../../execution/executor.ts';
 import type { Outcome } from '../../execution/job.ts';
@@ -169,6 +170,10 @@ export function createBatches(
   };
   return {
     size: limits.size,
+    busyStreams: createBusyStreams(system.clock, {
+      capacity: Math.min(limits.concurrency, executor.pool?.capacity ?? limits.concurrency),
+      hasWaiters: () => collector.hasWaitingBatch() || executor.pool?.hasWaiters() === true,
+    }),
     strategy,
     flush: collector.flush,
     hurry: collector.hurry,

@@ -20,6 +20,8 @@ type Collector<Entry> = {
    */
   flush(): void;
   isWaiting(entry: Entry): boolean;
+  /** Whether a full batch waits for a call to end. */
+  hasWaitingBatch(): boolean;
   /** Removes all waiting messages, and returns them. */
   withdrawAll(): readonly Entry[];
 };
@@ -160,6 +162,7 @@ export function createCollector<Entry extends Sortable>(
     hurry: endWait,
     withdraw: (key) => remove(key),
     isWaiting: (entry) => queue.get(keyOf(entry))?.entries.includes(entry) ?? false,
+    hasWaitingBatch: () => running >= concurrency && waiting >= size,
     flush,
     withdrawAll: () => [...queue.keys()].flatMap((key) => remove(key)),
   };

@@ -24,6 +24,9 @@ type LineParts = {
   onComplete(): void;
 };
 
+/** When a line first looks for its next message among those that other workers have parked. */
+const firstPollMs = 100;
+
 /**
  * Starts the group's messages in order, as they arrive, until the line is closed or has
  * `group.size` of them. It also closes before a key that it has already: whether that message is a
@@ -33,16 +36,20 @@ function fillLine({ layer, group, start, onComplete }: LineParts): Line['close']
   const keys = new Set<string>();
   let isOpen = true;
   let wake: () => void = () => {};
+  /** Nothing reports a message that another worker parks. @returns a function that ends the poll */
+  const pollLater = (misses: number) =>
+    layer.peers.exist() ? layer.clock.after(firstPollMs * (misses + 1), () => wake()) : undefined;
   const fill = async () => {
     let earlier: Promise<unknown> = Promise.resolve();
-    for (let count = 0; count === 0 || (isOpen && count < group.size); ) {
+    for (let count = 0, misses = 0; count === 0 || (isOpen && count < group.size); ) {
       const arrival = Promise.withResolvers<void>();
       wake = arrival.resolve;
       const item = await group.item(count);
       if (item?.work && keys.size === keys.add(item.work.key).size) break;
       if (item) earlier = start(item, earlier);
       if (item) count += 1;
-      else await arrival.promise;
+      else await arrival.promise.finally(pollLater(misses));
+      misses = item ? 0 : misses + 1;
     }
     void earlier.then(onComplete);
   };
@@ -208,6 +215,8 @@ export const runInBatches =
       const ended = commitLine(layer, batches, { ...group, size }, () => {
         followsSuspect = true;
       });
-      return ended.finally(layer.deliveries.moving(turn.position.stream, longestBatchMs));
+      return ended.finally(
+        layer.deliveries.activityOf(turn.position.stream).moving(longestBatchMs),
+      );
     });
   };

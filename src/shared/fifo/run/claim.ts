@@ -5,6 +5,7 @@ import type { Stored } from '../../core/ports.ts';
 import { firstRev, versionOrAbsent } from '../../core/records.ts';
 import type { FreeClaim } from '../../core/timed-out-claims.ts';
 import { claimLeaseMs } from '../../dedup/decide.ts';
+import type { BusyStream } from '../../execution/busy-streams.ts';
 import type { Ticket } from '../../execution/claim-tickets.ts';
 import { inPhase, phaseOfRun } from '../../execution/decide.ts';
 import { arrivalOf } from '../arrival.ts';
@@ -23,6 +24,8 @@ export type Turn = Process &
     readonly lease: Lease<Cursor>;
     /** The run must release it. */
     readonly ticket: Ticket | undefined;
+    /** Set by the drain, if streams share connections or batch calls. */
+    readonly busy?: BusyStream | undefined;
     /** The message was parked, so later messages may be parked too. */
     readonly isParked: boolean;
     /** The cursor as it was read before the lease. */

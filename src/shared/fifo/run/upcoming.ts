@@ -35,15 +35,26 @@ export function createUpcoming(
   });
   const items = [identified({ ...turn, ...head })];
   const beganMs = layer.clock.monotonicMs();
+  let commits = 0;
   let isTurnOver = false;
+  let isSurplus = false;
   let hasLeftWork = false;
   return {
     items,
     /** See `Group.checkTurn`. */
     checkTurn({ context }: WorkLimit): void {
+      const ranMs = layer.clock.monotonicMs() - beganMs;
+      const hasHadTurn = ranMs >= turnMs;
+      commits += 1;
+      if (hasHadTurn) turn.busy?.join();
+      // Protection: surplus streams take breaks without their leases.
+      const isCrowded = hasHadTurn && turn.busy?.isSurplus(ranMs / commits) === true;
+      if (isCrowded) layer.deliveries.activityOf(turn.position.stream).noteContention();
+      // Another worker could not continue with a message that waits in this process.
+      isSurplus = isCrowded && !items.at(-1)?.delivery;
       // Protection: a busy stream gives up its slot to other work.
       const isWanted = context.slotSharing?.isWanted() || turn.ticket?.isWanted();
-      isTurnOver = Boolean(isWanted) && layer.clock.monotonicMs() - beganMs >= turnMs;
+      isTurnOver = hasHadTurn && (Boolean(isWanted) || isSurplus);
     },
     /** A group that has begun may fill up. */
     beginGroup(): void {
@@ -51,6 +62,8 @@ export function createUpcoming(
     },
     /** Whether the end of the turn has kept an available message from running. */
     hasLeftWork: () => hasLeftWork,
+    /** See `RunEnd.isSurplus`. */
+    isSurplus: () => isSurplus && hasLeftWork,
     peek: prefetcher.peek,
     /** See `Group.item`. A run ends, and frees its stream, when this offers no next message. */
     async take(index: number, guard: WorkLimit, isInTransaction = false) {

@@ -1,0 +1,101 @@
+import type { Clock } from '../core/ports.ts';
+import { ticketsOf } from './claim-tickets.ts';
+import type { Semaphore } from './semaphore.ts';
+
+// A stream keeps its lease while it waits for a connection or a batch call, so no other worker can
+// run it. If the streams with a backlog outnumber what they share, the surplus streams therefore
+// take breaks without their leases (protocol 4.6).
+
+/** The connections of a pool, or the concurrent calls of a batch handler. */
+export interface SharedResource {
+  readonly capacity: number;
+  hasWaiters(): boolean;
+}
+
+/** The streams with a backlog that share a resource. */
+export interface BusyStreams {
+  /** The membership of one stream, which does not count until it joins. */
+  member(): BusyStream;
+  /** How many further streams the resource could serve. */
+  room(): number;
+}
+
+export interface BusyStream {
+  /** Has no effect on a stream that has joined. */
+  join(): void;
+  leave(): void;
+  /**
+   * Whether the resource would stay busy without this stream.
+   * @param commitMs the average time between the stream's commits
+   */
+  isSurplus(commitMs: number): boolean;
+  /** Leaves, and joins again after a few seconds, or as soon as the resource needs another stream. */
+  takeBreak(): Promise<void>;
+}
+
+/** As long as the interval between the searches of an idle worker. */
+const breakMs = 3_000;
+const checkEveryMs = 100;
+/** Breaks would slow down a stream that commits more often. */
+const fastCommitMs = 20;
+
+export function createBusyStreams(clock: Clock, resource: SharedResource): BusyStreams {
+  /** The extra stream uses the resource while another stream reads or commits. */
+  const needed = resource.capacity + 1;
+  /** Each function ends a break. Oldest first. */
+  const breaks = new Set<() => void>();
+  const members = new Set<BusyStream>();
+  let cancelCheck: (() => void) | undefined;
+
+  const checkLater = (): void => {
+    cancelCheck = clock.after(checkEveryMs, () => {
+      checkLater();
+      const [endOldest] = breaks;
+      if (!resource.hasWaiters()) endOldest?.();
+    });
+  };
+
+  const leave = (stream: BusyStream): void => {
+    members.delete(stream);
+    for (const end of breaks) if (members.size < needed) end();
+  };
+
+  const takeBreak = (stream: BusyStream): Promise<void> =>
+    new Promise((resolve) => {
+      const end = () => {
+        cancelTimer();
+        breaks.delete(end);
+        if (breaks.size === 0) cancelCheck?.();
+        members.add(stream);
+        resolve();
+      };
+      const cancelTimer = clock.after(breakMs, end);
+      if (breaks.add(end).size === 1) checkLater();
+      leave(stream);
+    });
+
+  return {
+    member() {
+      const stream: BusyStream = {
+        join: () => void members.add(stream),
+        leave: () => leave(stream),
+        isSurplus: (commitMs) =>
+          commitMs >= fastCommitMs && members.size > needed && resource.hasWaiters(),
+        takeBreak: () => takeBreak(stream),
+      };
+      return stream;
+    },
+    room: () => (resource.hasWaiters() ? 0 : Math.max(needed - members.size, 0)),
+  };
+}
+
+const byPool = new WeakMap<Semaphore, BusyStreams>();
+
+/** The busy streams of all consumers of a pool. */
+export function busyStreamsOf(clock: Clock, pool: Semaphore): BusyStreams {
+  const hasWaiters = () => pool.hasWaiters() || ticketsOf(pool).hasWaiters();
+  const streams =
+    byPool.get(pool) ?? createBusyStreams(clock, { capacity: pool.capacity, hasWaiters });
+  byPool.set(pool, streams);
+  return streams;
+}

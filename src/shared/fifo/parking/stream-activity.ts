@@ -1,0 +1,100 @@
+import type { Clock } from '../../core/ports.ts';
+import { turnMs } from '../../core/time.ts';
+import type { StreamPosition } from '../store.ts';
+
+/** What a process has seen of a stream while it has deliveries or runs of that stream. */
+export interface StreamActivity {
+  /** @param last the stream's last completed position, as a read or a commit has shown it */
+  noteCursor(last: StreamPosition): void;
+  /** The position's distance from the cursor, if the cursor is known. */
+  deltaOf(position: StreamPosition): number | undefined;
+  /** By how many messages the cursor has advanced in the last half second. */
+  recentAdvance(): number;
+  /** Called by a run, after each commit. */
+  noteCommit(last: StreamPosition): void;
+  /**
+   * Marks the stream as progressing during a slow commit, for up to `forMs`.
+   * @returns a function that clears the mark
+   */
+  moving(forMs: number): () => void;
+  /** When this process last completed a message of the stream. */
+  movedAtMs(): number;
+  /**
+   * Marks the stream as waiting for a slot or a connection, without its lease.
+   * @returns a function that clears the mark
+   */
+  queue(epoch: number): () => void;
+  isQueued(epoch: number): boolean;
+  /** Called by a run that has to share connections or batch calls with too many other streams. */
+  noteContention(): void;
+  /** Whether the stream has recently waited for other work, and would be faster on another worker. */
+  takesTurns(): boolean;
+}
+
+interface Sample {
+  readonly seq: number;
+  readonly atMs: number;
+}
+
+const recentMs = 500;
+/** A shorter wait for a slot or connection is not worth parking a stream's backlog. */
+const shortWaitMs = 100;
+
+export function createStreamActivity(clock: Clock): StreamActivity {
+  let cursor: StreamPosition | undefined;
+  let older: Sample | undefined;
+  let newer: Sample | undefined;
+  let movedAtMs = 0;
+  let movingUntilMs = 0;
+  const queued = new Set<{ readonly epoch: number; readonly sinceMs: number }>();
+  let contendedAtMs = Number.NEGATIVE_INFINITY;
+
+  const noteCursor = (last: StreamPosition) => {
+    const sample = { seq: last.seq, atMs: clock.monotonicMs() };
+    if (!newer || cursor?.epoch !== last.epoch) [older, newer] = [sample, sample];
+    else if (sample.atMs - newer.atMs >= recentMs / 2) [older, newer] = [newer, sample];
+    cursor = last;
+  };
+  const noteLongWait = () => {
+    const [first] = queued;
+    const nowMs = clock.monotonicMs();
+    if (first && nowMs - first.sinceMs >= shortWaitMs) contendedAtMs = nowMs;
+  };
+
+  return {
+    noteCursor,
+    recentAdvance() {
+      if (!cursor || !older) return 0;
+      const ageMs = clock.monotonicMs() - older.atMs;
+      return (cursor.seq - older.seq) * Math.min(recentMs / ageMs, 1);
+    },
+    deltaOf: ({ epoch, seq }) => (cursor?.epoch === epoch ? seq - cursor.seq : undefined),
+    noteCommit(last) {
+      noteCursor(last);
+      movedAtMs = clock.monotonicMs();
+    },
+    moving(forMs) {
+      movingUntilMs = clock.monotonicMs() + forMs;
+      return () => {
+        movingUntilMs = Math.min(movingUntilMs, clock.monotonicMs());
+      };
+    },
+    movedAtMs: () => Math.max(movedAtMs, Math.min(movingUntilMs, clock.monotonicMs())),
+    queue(epoch) {
+      const mark = { epoch, sinceMs: clock.monotonicMs() };
+      queued.add(mark);
+      return () => {
+        noteLongWait();
+        queued.delete(mark);
+      };
+    },
+    isQueued: (epoch) => [...queued].some((mark) => mark.epoch === epoch),
+    noteContention() {
+      contendedAtMs = clock.monotonicMs();
+    },
+    takesTurns() {
+      noteLongWait();
+      return clock.monotonicMs() - contendedAtMs < 2 * turnMs;
+    },
+  };
+}
