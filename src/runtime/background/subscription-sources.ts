@@ -30,7 +30,7 @@ export function startSubscriptionSources(
   consuming: SubscriptionConsumer,
   transport: Transport,
 ) {
-  const { waits, sweep, described, membership } = consuming;
+  const { waits, sweep, search, described, membership } = consuming;
   const { sources, add, stop } = startSources([consuming.replayReports]);
   const { clock } = context.system;
   const storeSystem = () => withStoreClock(context.store.current()?.retries ?? {}, context.system);
@@ -87,7 +87,7 @@ export function startSubscriptionSources(
   // Their parts are open already, so this cannot fail.
   if (!context.config.preset.opensOnDemand) void addOwnDeadLetters();
   // Protection: a subscription sweeps its parked messages.
-  if (sweep) add(parkedSource(context, described.consumer, sweep, transport));
+  if (sweep) add(parkedSource(context, described.consumer, { sweep, search }, transport));
 
   return {
     async list(): Promise<readonly DueSource[]> {

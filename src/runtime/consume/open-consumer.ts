@@ -23,6 +23,7 @@ import {
 import type { RetryOwner } from '../../shared/failures/dead-letters/store.ts';
 import type { Replay } from '../../shared/fifo/directives/decide.ts';
 import type { Handover } from '../../shared/fifo/options.ts';
+import type { StartSearch } from '../../shared/fifo/parking/search-scope.ts';
 import { isReplayCancelled } from '../../shared/fifo/replay/decide-progress.ts';
 import { reopenKey } from '../../shared/fifo/replay/reopen.ts';
 import type { RuntimeContext } from '../context/context.ts';
@@ -118,6 +119,7 @@ export async function openSubscriptionConsumer<Transaction>(
       streams.endHolds();
     },
     sweep: layers.sweep,
+    search: streams.search,
     waits,
     storedRetries: {
       handle: fromStore,
@@ -251,6 +253,7 @@ function streamSettingsOf<Transaction>(assembly: Assembly<Transaction>, { maySto
   const { config, transport, plan, streamRules, waits, removals, expiry, isInStream } = assembly;
   const { controls } = transport;
   const holdEnds: (() => void)[] = [];
+  const search = Promise.withResolvers<StartSearch>();
   const handover: Handover = {
     isInKeyOrder: (message) => isInKeyOrder(transport, message),
     mayStore,
@@ -269,6 +272,7 @@ function streamSettingsOf<Transaction>(assembly: Assembly<Transaction>, { maySto
     wake: plan.stores === 'nothing' ? undefined : waits.wake,
     directive: controls.directive,
     onHolds: (end) => void holdEnds.push(end),
+    onSearch: search.resolve,
     onDeliveries: (replace) => controls.onDirectives.add(removals.following(replace)),
     handover,
     isExpiring: (message: Message) => expiry.isExpiring(message, true),
@@ -276,7 +280,7 @@ function streamSettingsOf<Transaction>(assembly: Assembly<Transaction>, { maySto
   const endHolds = () => {
     for (const end of holdEnds) end();
   };
-  return { fifo, handover, endHolds };
+  return { fifo, handover, endHolds, search: search.promise };
 }
 
 function openExecutor<Transaction>(

@@ -10,6 +10,7 @@ import type { DeadLetterRetryParts } from '../../shared/failures/dead-letters/re
 import type { RetryHandlers } from '../../shared/failures/retries/run.ts';
 import type { BatchLimits } from '../../shared/fifo/batch/options.ts';
 import type { Membership } from '../../shared/fifo/joining/membership.ts';
+import type { StartSearch } from '../../shared/fifo/parking/search-scope.ts';
 import type { Sweep } from '../../shared/fifo/parking/sweep-stream.ts';
 import type { WorkerActivity } from '../../shared/registry/activity.ts';
 import type { DeadLetterRoute } from '../context/dead-letters.ts';
@@ -164,6 +165,8 @@ export interface SubscriptionConsumer {
 
   /** Runs parked messages that were left behind. Absent if the consumer keeps no streams in order. */
   readonly sweep: Consumer['sweep'];
+  /** Starts the search for streams that wait for other workers. Resolves once the stream engine is open. */
+  readonly search: Promise<StartSearch>;
   /** Stores messages that must wait, and the timers of streams. */
   readonly waits: SubscriptionRetries;
   /** How a stored message runs when it is due. */

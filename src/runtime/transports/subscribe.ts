@@ -98,6 +98,7 @@ export async function subscribe<Transaction>(
       inRequest: (pass) => pass(slots),
       timers: { scope: slots, alarm: alarmOf(context, controls.unlessPaused), sharing },
       startSweeps,
+      hasFreeSlot: pull.hasFreeSlot,
       // During a pause or close there is no slot, and `run` only hands the message over.
       listenerOf: ({ begin, run, expect }) => ({
         expect,

@@ -25,6 +25,8 @@ export function createPeers(system: System, canPark: boolean, onFound: () => voi
   let messagesLeft = 0;
   const backlogs = new BoundedCache<string, Backlog>(rememberedBacklogs);
 
+  const watchers = new Set<() => void>();
+
   const found = (): void => {
     if (!canPark) return;
     const wasAlone = messagesLeft <= 0;
@@ -50,6 +52,18 @@ export function createPeers(system: System, canPark: boolean, onFound: () => voi
     /** Called after parking a message that is `delta` ahead of a held stream. */
     onBacklog({ stream, epoch, seq }: StreamPosition, delta: number): void {
       if (messagesLeft > 0) backlogs.set(stream, { epoch, seq, delta, atMs: clock.monotonicMs() });
+    },
+    /** Called after this worker has parked a message, or has run a backlog. */
+    noteShared(): void {
+      if (messagesLeft > 0) for (const watcher of watchers) watcher();
+    },
+    /**
+     * Calls back whenever this worker shares a backlog with other workers.
+     * @returns a function that stops watching
+     */
+    watchBacklogs(onShared: () => void): () => void {
+      watchers.add(onShared);
+      return () => void watchers.delete(onShared);
     },
     forgetBacklog: (stream: string): void => void backlogs.delete(stream),
     /**
